@@ -93,12 +93,11 @@ const MEASURED_BY_WALL_TIME =
   /(?<!performance\.)\b(?:now|wallMs)\(\) *[-+<>]|(?:[-+<]|(?<!=)>) *(?!performance)(?:[\w#]+\.)*(?:now|wallMs)\(\)/;
 /** Who reckons with wall time all the same, each with its reason. */
 const CALENDARS: Readonly<Record<string, string>> = {
-  'runtime/events/pipeline/key-features/task-requests/old-requests.ts':
-    'the time at which a request was sent is stored',
+  'runtime/pipelines/key-features/task-requests/old-requests.ts': 'the time at which a request was sent is stored',
   'runtime/ensemble/replica/replica-time.ts': 'the time of test ensembles, which is made of that of the machine',
-  'runtime/app/backup/continuous/claim.ts': 'times that an earlier process has stored',
-  'runtime/app/backup/continuous/credentials.ts': 'the expiry of a token that another machine has issued',
-  'runtime/events/pipeline/base/state/pipeline-store.ts': 'the expiry of notes that an earlier process has stored',
+  'runtime/app/data/continuous-backup/claim.ts': 'times that an earlier process has stored',
+  'runtime/app/data/continuous-backup/credentials.ts': 'the expiry of a token that another machine has issued',
+  'runtime/pipelines/base/state/pipeline-store.ts': 'the expiry of notes that an earlier process has stored',
   'plugins/job/attempt.ts': 'the end of a wait that a job asks for is stored',
   'plugins/generators/cron.ts': 'waits for times of the calendar, and knows when the clock is set',
   'plugins/generators/interval.ts': 'the timestamp of a tick that is a little late',
@@ -120,9 +119,9 @@ const MESSAGE_READERS: Readonly<Record<string, string>> = {
   'plugins/propagators/kafka/cluster.ts': 'errors of the Kafka client',
   'plugins/propagators/kafka/index.ts': 'errors of Node.js',
   'plugins/runs/values.ts': 'errors of V8',
-  'runtime/app/backup/copy.ts': 'replaces a temporary path, whatever the wording',
-  'runtime/events/pipeline/base/handler/handler-pool.ts': 'errors of Node.js and Piscina',
-  'runtime/events/pipeline/base/handler/handler-thread.ts': 'errors of Node.js',
+  'runtime/app/data/backup/copy.ts': 'replaces a temporary path, whatever the wording',
+  'runtime/pipelines/base/handler/handler-pool.ts': 'errors of Node.js and Piscina',
+  'runtime/pipelines/base/handler/handler-thread.ts': 'errors of Node.js',
   'runtime/events/registry/parse-schema.ts': 'errors of V8',
   'runtime/events/shared/owner-errors.ts': "Kafka's protocol has no other field for our code",
   'runtime/events/shared/pipeline-log.ts': 'groups similar lines, whatever the wording',
@@ -250,7 +249,7 @@ repository('no any, no skipped test and no other word that has no place in our c
 });
 
 repository("errors are recognized by isError, because those of Node.js fail instanceof in Jest's sandbox", () => {
-  const inNode = product.filter(({ path }) => path !== 'core/kit/errors.ts' && !path.includes('/page/site/'));
+  const inNode = product.filter(({ path }) => path !== 'core/kit/errors.ts' && !path.includes('runtime/page/'));
   assertNone(inNode.flatMap(({ path, text }) => findLines(path, text.code, [/\binstanceof Error\b/])));
 });
 

@@ -13,7 +13,7 @@ import { defineZnode } from '../../core/hooks/znode-definition.ts';
 import { ConfigError, EnsembleError, PluginError } from '../../core/kit/errors.ts';
 import { DirectoryInUseError } from '../ensemble/storage/errors.ts';
 import { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
-import { RuntimeConnectionError } from './remote/http-link.ts';
+import { RuntimeConnectionError } from './calls/link/http-link.ts';
 
 const MAIN_ENTRY: Record<keyof typeof import('./index.ts'), unknown> = {
   ConfigError,

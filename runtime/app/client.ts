@@ -6,6 +6,6 @@ export { defineTopic, EventDataError } from '../../core/hooks/topic-definition.t
 export { defineZnode } from '../../core/hooks/znode-definition.ts';
 export * from '../client/index.ts';
 export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
-export type { RuntimeOperations } from './operations/runtime-operations.ts';
-export { RuntimeConnectionError } from './remote/http-link.ts';
-export { type ConnectRuntimeOptions, connectRuntime, type RemoteRuntime } from './remote/remote-runtime.ts';
+export { RuntimeConnectionError } from './calls/link/http-link.ts';
+export type { RuntimeOperations } from './calls/operations/runtime-operations.ts';
+export { type ConnectRuntimeOptions, connectRuntime, type RemoteRuntime } from './calls/remote/remote-runtime.ts';

@@ -49,18 +49,6 @@ export { ConfigError, EnsembleError, PluginError } from '../../core/kit/errors.t
 export type { LocalClient } from '../client/local/local-client.ts';
 export type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
 export { DirectoryInUseError } from '../ensemble/storage/errors.ts';
-export type {
-  LimiterStatus,
-  MemoryStatus,
-  ParkedEvent,
-  PipelineStatus,
-  PipelinesStatus,
-  TasksStatus,
-} from '../events/pipeline/base/pipeline-status.ts';
-export type { RedriveOptions, RedriveReport } from '../events/pipeline/event-path/dead-letters/redrive.ts';
-export type { TimelineOptions } from '../events/pipeline/operations/keys/timelines.ts';
-export type { Pipelines, ReleaseOptions } from '../events/pipeline/pipelines.ts';
-export type { PauseOptions } from '../events/pipeline/running/lifecycle/pauses.ts';
 export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
 export type { DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
 export type {
@@ -70,6 +58,25 @@ export type {
   ConsumerOptions,
   ConsumeWork,
 } from '../events/topics/consume/consumer-options.ts';
+export type {
+  LimiterStatus,
+  MemoryStatus,
+  ParkedEvent,
+  PipelineStatus,
+  PipelinesStatus,
+  TasksStatus,
+} from '../pipelines/base/pipeline-status.ts';
+export type { RedriveOptions, RedriveReport } from '../pipelines/event-path/dead-letters/redrive.ts';
+export type { TimelineOptions } from '../pipelines/operations/keys/timelines.ts';
+export type { Pipelines, ReleaseOptions } from '../pipelines/pipelines.ts';
+export type { PauseOptions } from '../pipelines/running/lifecycle/pauses.ts';
+export type { AppPageOptions } from './api/page-server/mounted-page.ts';
+export { Runtime, type RuntimeClientOptions, type RuntimeStatus } from './assembly/runtime.ts';
+export type { LockWaitOptions } from './calls/coordination/coordinated-operations.ts';
+export type { Member } from './calls/coordination/coordinator.ts';
+export type { HeldLock } from './calls/coordination/locks.ts';
+export { RuntimeConnectionError } from './calls/link/http-link.ts';
+export type { RuntimeOperations } from './calls/operations/runtime-operations.ts';
 export {
   type AppConfiguration,
   type Configuration,
@@ -80,18 +87,11 @@ export {
   type StepSettings,
   type TopicEntry,
 } from './config/configuration.ts';
-export type { LockWaitOptions } from './coordination/coordinated-operations.ts';
-export type { Member } from './coordination/coordinator.ts';
-export type { HeldLock } from './coordination/locks.ts';
-export { type App, defineApp } from './define-app/define-app.ts';
-export type { AppOptions, AppStartOptions } from './define-app/definition.ts';
-export type { EnsembleState } from './ensemble.ts';
-export { type JoinedRuntime, type JoinOptions, joinRuntime, type Role } from './join/join-runtime.ts';
-export type { EntryHead } from './live-config/config-entry.ts';
-export type { AppliedConfig, Applying, ConfigPlan, ConfigSource, LiveConfig } from './live-config/live-config.ts';
-export type { EventsOptions, Gap } from './observers/typed-events.ts';
-export type { RuntimeOperations } from './operations/runtime-operations.ts';
-export type { AppPageOptions } from './page/mounted-page.ts';
-export { RuntimeConnectionError } from './remote/http-link.ts';
-export { Runtime, type RuntimeClientOptions, type RuntimeStatus } from './runtime.ts';
-export { type ReadyReport, type StartOptions, start } from './start-runtime.ts';
+export type { EntryHead } from './config/live/config-entry.ts';
+export type { AppliedConfig, Applying, ConfigPlan, ConfigSource, LiveConfig } from './config/live/live-config.ts';
+export type { EnsembleState } from './services/ensemble/ensemble.ts';
+export type { EventsOptions, Gap } from './services/observers/typed-events.ts';
+export { type App, defineApp } from './start/define-app/define-app.ts';
+export type { AppOptions, AppStartOptions } from './start/define-app/definition.ts';
+export { type JoinedRuntime, type JoinOptions, joinRuntime, type Role } from './start/join/join-runtime.ts';
+export { type ReadyReport, type StartOptions, start } from './start/start-runtime.ts';

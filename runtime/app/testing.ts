@@ -15,9 +15,9 @@
  */
 
 export type { LocalClient } from '../client/local/local-client.ts';
-export type { HandlerFault, InjectedFault, LostTransaction, TopologyFault } from './testing/injected-faults.ts';
-export { isolateApps } from './testing/isolate-apps.ts';
-export { type CommitFault, type FaultOfCommit, MapZnodes } from './testing/map-znodes.ts';
+export type { HandlerFault, InjectedFault, LostTransaction, TopologyFault } from '../testing/injected-faults.ts';
+export { isolateApps } from '../testing/isolate-apps.ts';
+export { type CommitFault, type FaultOfCommit, MapZnodes } from '../testing/map-znodes.ts';
 export type {
   HeldRequest,
   KafkaFailure,
@@ -27,12 +27,12 @@ export type {
   TestLink,
   TestSnapshot,
   TestTopic,
-} from './testing/options.ts';
-export { type CheckedPropagator, type PropagatorCheck, propagatorChecks } from './testing/propagator-checks.ts';
-export { startTestEnsemble } from './testing/start.ts';
-export { TestClock } from './testing/test-clock.ts';
-export { TestEnsemble } from './testing/test-ensemble.ts';
-export type { TestKafka } from './testing/test-kafka.ts';
-export { TestTopology, type TestTopologyOptions, testTopology } from './testing/test-topology.ts';
-export type { SeenEvent } from './testing/topology-record.ts';
-export { type ClockFollower, VirtualClock } from './testing/virtual-clock.ts';
+} from '../testing/options.ts';
+export { type CheckedPropagator, type PropagatorCheck, propagatorChecks } from '../testing/propagator-checks.ts';
+export { startTestEnsemble } from '../testing/start.ts';
+export { TestClock } from '../testing/test-clock.ts';
+export { TestEnsemble } from '../testing/test-ensemble.ts';
+export type { TestKafka } from '../testing/test-kafka.ts';
+export { TestTopology, type TestTopologyOptions, testTopology } from '../testing/test-topology.ts';
+export type { SeenEvent } from '../testing/topology-record.ts';
+export { type ClockFollower, VirtualClock } from '../testing/virtual-clock.ts';

@@ -1,7 +1,7 @@
 /** Two real processes share a job over `kafka`, and one of them stands still for longer than its sessions (E358). */
 
 import type { WorkflowRun } from '../../plugins/workflow/index.ts';
-import type { PipelineStatus } from '../../runtime/events/pipeline/base/pipeline-status.ts';
+import type { PipelineStatus } from '../../runtime/pipelines/base/pipeline-status.ts';
 import { type FleetProcess, GrowingFleet } from '../kills/growing-fleet.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';

@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runsOf } from '../../plugins/workflow/index.ts';
-import { defineApp } from '../../runtime/app/define-app/define-app.ts';
+import { defineApp } from '../../runtime/app/start/define-app/define-app.ts';
 import { blocking, type Order } from '../kills/blocking-steps.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';

@@ -14,7 +14,7 @@ import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../runtime/testing/seeded-chance.ts';
 import { eventually } from '../support/eventually.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { assert, suite } from '../support/suite.ts';

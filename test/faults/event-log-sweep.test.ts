@@ -7,8 +7,8 @@
 import { cpSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
+import { verifyDirectory } from '../../runtime/app/data/directory/verify-directory.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
-import { verifyDirectory } from '../../runtime/app/verify-directory.ts';
 import { nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import { Prng } from '../simulation/prng.ts';
 import { HARMS, type Harm, harmFile, kindOf } from '../support/file-damage.ts';

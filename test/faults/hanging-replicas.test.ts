@@ -1,7 +1,7 @@
 /** Replicas that hang when the others need them: together, and while the ensemble starts. */
 import { Worker } from 'node:worker_threads';
-import type { Runtime } from '../../runtime/app/runtime.ts';
-import { openOn } from '../../runtime/app/start-runtime.ts';
+import type { Runtime } from '../../runtime/app/assembly/runtime.ts';
+import { openOn } from '../../runtime/app/start/start-runtime.ts';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
 import { StandbyThreads } from '../../runtime/ensemble/replica/standby-threads.ts';
 import type { StandbyThreadData } from '../../runtime/ensemble/replica/thread-messages.ts';

@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 import type { Configuration } from 'threadkeeper';
 import { messageOf } from '../../core/kit/errors.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
-import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../runtime/testing/seeded-chance.ts';
 import type { LifeCalls } from '../kills/life-process.ts';
 import { eventually } from '../support/eventually.ts';
 import { testPlugin } from '../support/pipelines.ts';

@@ -2,7 +2,7 @@
 
 import { cpSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { verifyDirectory } from '../../runtime/app/verify-directory.ts';
+import { verifyDirectory } from '../../runtime/app/data/directory/verify-directory.ts';
 import { depositConfig, KEYS, requestAll } from '../kills/deposits.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';

@@ -1,6 +1,6 @@
 /** A process that can make no thread for a while, when a replica needs a new one. */
 import { Worker } from 'node:worker_threads';
-import { openOn } from '../../runtime/app/start-runtime.ts';
+import { openOn } from '../../runtime/app/start/start-runtime.ts';
 import { StandbyThreads } from '../../runtime/ensemble/replica/standby-threads.ts';
 import type { StandbyThreadData } from '../../runtime/ensemble/replica/thread-messages.ts';
 import { eventually } from '../support/eventually.ts';

@@ -10,7 +10,7 @@ import { mkdirSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { propertiesOf } from '../../core/kit/properties.ts';
-import { verifyDirectory } from '../../runtime/app/verify-directory.ts';
+import { verifyDirectory } from '../../runtime/app/data/directory/verify-directory.ts';
 import { configOf, type Setup, STEPS } from '../kills/first-steps.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { start } from '../support/start-runtime.ts';

@@ -4,7 +4,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Bucket } from '../../runtime/app/backup/continuous/bucket.ts';
+import { Bucket } from '../../runtime/app/data/continuous-backup/bucket.ts';
 import { Bank } from '../kills/bank.ts';
 import { OutsideWorld } from '../kills/outside-world.ts';
 import { Prng } from '../simulation/prng.ts';

@@ -2,7 +2,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { RuntimeStatus } from '../../runtime/app/runtime.ts';
+import type { RuntimeStatus } from '../../runtime/app/assembly/runtime.ts';
 import { sharedApacheKafka } from '../support/apache-kafka.ts';
 import { askAdmin } from '../support/ask-admin.ts';
 import { eventually } from '../support/eventually.ts';

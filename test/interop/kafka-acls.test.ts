@@ -3,9 +3,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Acl, Admin, Producer } from '@platformatic/kafka';
-import { formatStatus } from '../../runtime/app/cli/status.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
-import { withBench } from '../../runtime/app/testing/propagator-checks.ts';
+import { formatStatus } from '../../runtime/cli/status.ts';
+import { withBench } from '../../runtime/testing/propagator-checks.ts';
 import { type ApacheKafka, SHORT_SESSION, startApacheKafka } from '../support/apache-kafka.ts';
 import { eventually } from '../support/eventually.ts';
 import { useRecommendedKafkaClient } from '../support/kafka-client-version.ts';

@@ -12,7 +12,7 @@ import { definePropagator } from '../../core/hooks/index.ts';
 import type { Propagator, TransactionPart } from '../../core/hooks/steps.ts';
 import { options } from '../../plugins/propagators/kafka/options.ts';
 import { openKafkaTopic } from '../../plugins/propagators/kafka/topic.ts';
-import { withBench } from '../../runtime/app/testing/propagator-checks.ts';
+import { withBench } from '../../runtime/testing/propagator-checks.ts';
 import { type ApacheKafka, startApacheKafka } from '../support/apache-kafka.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';

@@ -9,7 +9,7 @@ import { createServer as createTlsServer } from 'node:tls';
 import { Admin, Producer } from '@platformatic/kafka';
 import type { Subscription } from '../../core/hooks/steps.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
-import { CHECKS, withBench } from '../../runtime/app/testing/propagator-checks.ts';
+import { CHECKS, withBench } from '../../runtime/testing/propagator-checks.ts';
 import { eventually } from '../support/eventually.ts';
 import { useRecommendedKafkaClient } from '../support/kafka-client-version.ts';
 import { moveIn } from '../support/move-topic.ts';

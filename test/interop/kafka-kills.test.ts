@@ -6,8 +6,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Producer } from '@platformatic/kafka';
-import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
 import { connect } from '../../runtime/client/index.ts';
+import { seededChance } from '../../runtime/testing/seeded-chance.ts';
 import { type ApacheKafka, SHORT_SESSION, startApacheKafka } from '../support/apache-kafka.ts';
 import { eventually } from '../support/eventually.ts';
 import { IS_LONG_RUN } from '../support/long-run.ts';

@@ -2,8 +2,8 @@
 
 import { Admin } from '@platformatic/kafka';
 import { defineHandler } from '../../core/hooks/index.ts';
-import { formatStatus } from '../../runtime/app/cli/status.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
+import { formatStatus } from '../../runtime/cli/status.ts';
 import { type ApacheKafka, startApacheKafka } from '../support/apache-kafka.ts';
 import { eventually } from '../support/eventually.ts';
 import { moveIn } from '../support/move-topic.ts';

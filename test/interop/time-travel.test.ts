@@ -4,7 +4,7 @@
  */
 
 import { EnsembleError } from '../../core/kit/errors.ts';
-import { FilePast, findHistory } from '../../runtime/app/cli/history.ts';
+import { FilePast, findHistory } from '../../runtime/cli/history.ts';
 import { connect, type ObservableClient } from '../../runtime/client/index.ts';
 import { nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import { HistoryReader } from '../../runtime/ensemble/storage/history-reader.ts';

@@ -2,7 +2,7 @@
 
 import { firstValueFrom, retry } from 'rxjs';
 import { runsOf } from '../../plugins/workflow/index.ts';
-import { defineApp } from '../../runtime/app/define-app/define-app.ts';
+import { defineApp } from '../../runtime/app/start/define-app/define-app.ts';
 import { eventually } from '../support/eventually.ts';
 import {
   event,

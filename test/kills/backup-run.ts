@@ -12,11 +12,11 @@ import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } 
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { readBatchHeader } from '../../core/events/batch-bytes/batch-header.ts';
-import type { BackupReport } from '../../runtime/app/cli/backup.ts';
+import { verifyDirectory } from '../../runtime/app/data/directory/verify-directory.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
-import { verifyDirectory } from '../../runtime/app/verify-directory.ts';
+import type { BackupReport } from '../../runtime/cli/backup.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';
-import { checkpointPath } from '../../runtime/events/pipeline/event-path/source/checkpoint.ts';
+import { checkpointPath } from '../../runtime/pipelines/event-path/source/checkpoint.ts';
 import { Prng } from '../simulation/prng.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';

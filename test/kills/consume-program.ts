@@ -4,7 +4,7 @@ import { appendFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { retry } from 'rxjs';
 import { defineApp } from 'threadkeeper';
-import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../runtime/testing/seeded-chance.ts';
 
 const [config = '', file = '', seed = ''] = process.argv.slice(2);
 const random = seededChance(Number(seed));

@@ -7,7 +7,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { RunCounts } from '../../plugins/workflow/index.ts';
-import type { PipelineStatus } from '../../runtime/events/pipeline/base/pipeline-status.ts';
+import type { PipelineStatus } from '../../runtime/pipelines/base/pipeline-status.ts';
 import { eventually } from '../support/eventually.ts';
 import type { Work } from './deploy-app.ts';
 import { type FleetOptions, type FleetProcess, GrowingFleet } from './growing-fleet.ts';

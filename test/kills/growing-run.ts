@@ -5,8 +5,8 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { Kafka, logLevel } from 'kafkajs';
-import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
-import type { PipelineStatus } from '../../runtime/events/pipeline/base/pipeline-status.ts';
+import type { PipelineStatus } from '../../runtime/pipelines/base/pipeline-status.ts';
+import { seededChance } from '../../runtime/testing/seeded-chance.ts';
 import { eventually } from '../support/eventually.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 import { type FleetOptions, GrowingFleet, tickOf } from './growing-fleet.ts';

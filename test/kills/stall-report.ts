@@ -3,8 +3,8 @@
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { formatStatus } from '../../runtime/app/cli/status.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { formatStatus } from '../../runtime/cli/status.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 

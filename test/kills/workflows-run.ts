@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connectRuntime } from 'threadkeeper/client';
 import { retryRun } from 'threadkeeper/workflow';
-import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../runtime/testing/seeded-chance.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';

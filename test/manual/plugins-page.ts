@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { HookTable, type StepKind } from '../../core/hooks/plugin-hooks.ts';
 import type { Field, Fields } from '../../core/kit/fields.ts';
 import type { StandardSchema } from '../../core/kit/standard-schema.ts';
-import { builtInNames, builtInUrl } from '../../runtime/events/pipeline/base/plugins/built-in.ts';
+import { builtInNames, builtInUrl } from '../../runtime/pipelines/base/plugins/built-in.ts';
 import { withValues } from './values.ts';
 
 export interface BuiltIn {

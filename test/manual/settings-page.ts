@@ -9,8 +9,8 @@ import { ADMIN_SETTINGS, UI_SETTINGS } from '../../runtime/ensemble/replica/ense
 import { KAFKA_SETTINGS } from '../../runtime/ensemble/security/kafka-settings.ts';
 import { ACCESS_SETTINGS, TLS_SETTINGS } from '../../runtime/ensemble/security/security-config.ts';
 import { STORAGE_SETTINGS } from '../../runtime/ensemble/storage/storage-settings.ts';
-import * as pipeline from '../../runtime/events/pipeline/base/config/pipeline-config.ts';
-import { TOPIC_SCHEMA_SETTINGS } from '../../runtime/events/pipeline/base/schemas/schema-settings.ts';
+import * as pipeline from '../../runtime/pipelines/base/config/pipeline-config.ts';
+import { TOPIC_SCHEMA_SETTINGS } from '../../runtime/pipelines/base/schemas/schema-settings.ts';
 import type { Meanings } from './meanings.ts';
 import { withValues } from './values.ts';
 

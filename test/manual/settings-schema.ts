@@ -1,7 +1,7 @@
 /** The JSON Schema of a configuration file, for editors: `"$schema": "./node_modules/threadkeeper/docs/settings.schema.json"`. */
 import { type Annotate, type Field, type JsonSchema, written } from '../../core/kit/fields.ts';
 import { CONFIGURATION, SECTIONS } from '../../runtime/app/config/configuration.ts';
-import { PIPELINE_SETTINGS, TOPIC_SETTINGS } from '../../runtime/events/pipeline/base/config/pipeline-config.ts';
+import { PIPELINE_SETTINGS, TOPIC_SETTINGS } from '../../runtime/pipelines/base/config/pipeline-config.ts';
 import type { Meanings } from './meanings.ts';
 import type { BuiltIn } from './plugins-page.ts';
 

@@ -13,8 +13,8 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { TOPIC_DEFAULTS } from '../../core/events/topics/topic-settings.ts';
-import type { BackupReport } from '../../runtime/app/cli/backup.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
+import type { BackupReport } from '../../runtime/cli/backup.ts';
 import { AdminClient } from '../../runtime/ensemble/admin/admin-client.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';

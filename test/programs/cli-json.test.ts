@@ -1,7 +1,7 @@
 /** `threadkeeper cli --json` against our own ensemble: one document a command, of the shapes that scripts rely on. */
 
-import { COMMAND_NAMES } from '../../runtime/app/cli/shell/commands.ts';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
+import { COMMAND_NAMES } from '../../runtime/cli/shell/commands.ts';
 import { runCli } from '../support/cli-process.ts';
 import { assert, suite } from '../support/suite.ts';
 

@@ -8,11 +8,11 @@ import { existsSync, mkdirSync, readFileSync, symlinkSync, utimesSync, writeFile
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { defaultLoaders } from 'cosmiconfig';
-import { STOP_MS_MAX } from '../../runtime/app/backup/continuous/continuous-backup.ts';
 import { variableOf } from '../../runtime/app/config/environment.ts';
+import { STOP_MS_MAX } from '../../runtime/app/data/continuous-backup/continuous-backup.ts';
 import { ENSEMBLE_SETTINGS } from '../../runtime/ensemble/replica/ensemble-config.ts';
-import { PLUGIN_DEADLINES_MS } from '../../runtime/events/pipeline/base/plugins/plugin-loader.ts';
-import { DRAIN_TIMEOUT_MS } from '../../runtime/events/pipeline/running/lifecycle/lifecycle.ts';
+import { PLUGIN_DEADLINES_MS } from '../../runtime/pipelines/base/plugins/plugin-loader.ts';
+import { DRAIN_TIMEOUT_MS } from '../../runtime/pipelines/running/lifecycle/lifecycle.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
 import { statusOf } from '../support/http-status.ts';
 import { assert, suite } from '../support/suite.ts';

@@ -116,9 +116,9 @@ t('under the permission model, an app runs or its error says what to do', () => 
 t('the entry points and the pipelines are in the pack', () => {
   for (const path of [
     'app/index',
-    'app/runtime',
-    'events/pipeline/pipelines',
-    'events/pipeline/base/handler/handler-thread',
+    'app/assembly/runtime',
+    'pipelines/pipelines',
+    'pipelines/base/handler/handler-thread',
   ]) {
     assert.match(readFileSync(join(ROOT, `dist/runtime/${path}.js`), 'utf8').slice(0, 20), '// A stub', path);
   }

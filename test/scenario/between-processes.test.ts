@@ -9,7 +9,7 @@ import { options as kafkaOptions } from '../../plugins/propagators/kafka/options
 import { openKafkaTopic } from '../../plugins/propagators/kafka/topic.ts';
 import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
 import { type App, defineApp, type Runtime } from '../../runtime/app/index.ts';
-import { HomeWriter } from '../../runtime/events/pipeline/event-path/intake/home-writer.ts';
+import { HomeWriter } from '../../runtime/pipelines/event-path/intake/home-writer.ts';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';

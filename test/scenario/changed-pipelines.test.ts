@@ -3,9 +3,9 @@
 import { join } from 'node:path';
 import { type Configuration, NonRetryableError, type PipelineSettings, type Runtime, start } from 'threadkeeper';
 import { defineHandler } from 'threadkeeper/plugin';
-import { CATALOG_PATH } from '../../runtime/app/catalog/catalog-znodes.ts';
-import { formatStatus } from '../../runtime/app/cli/status.ts';
-import { findingsOfProcess } from '../../runtime/app/page/health.ts';
+import { CATALOG_PATH } from '../../runtime/app/services/catalog/catalog-znodes.ts';
+import { findingsOfProcess } from '../../runtime/app/services/health/health.ts';
+import { formatStatus } from '../../runtime/cli/status.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { assert, suite } from '../support/suite.ts';

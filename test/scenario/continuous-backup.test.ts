@@ -3,12 +3,12 @@
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import { join } from 'node:path';
-import { isHeld, readClaim } from '../../runtime/app/backup/continuous/claim.ts';
-import { FolderLocation } from '../../runtime/app/backup/continuous/folder-location.ts';
-import { Lease, readHead } from '../../runtime/app/backup/continuous/lease.ts';
-import { formatStatus } from '../../runtime/app/cli/status.ts';
+import { isHeld, readClaim } from '../../runtime/app/data/continuous-backup/claim.ts';
+import { FolderLocation } from '../../runtime/app/data/continuous-backup/folder-location.ts';
+import { Lease, readHead } from '../../runtime/app/data/continuous-backup/lease.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
-import { findingsOfProcess } from '../../runtime/app/page/health.ts';
+import { findingsOfProcess } from '../../runtime/app/services/health/health.ts';
+import { formatStatus } from '../../runtime/cli/status.ts';
 import { eventually } from '../support/eventually.ts';
 import { hangingFile } from '../support/hanging-file.ts';
 import { assert, suite } from '../support/suite.ts';

@@ -3,9 +3,9 @@
 import { map } from 'rxjs';
 import { defineZnode } from '../../core/hooks/index.ts';
 import { defineJob, defineWorkflow, runsOf } from '../../plugins/workflow/index.ts';
-import { MapZnodes } from '../../runtime/app/testing/map-znodes.ts';
-import { type TestTopology, testTopology } from '../../runtime/app/testing/test-topology.ts';
 import { untilAborted } from '../../runtime/kit/race-abort.ts';
+import { MapZnodes } from '../../runtime/testing/map-znodes.ts';
+import { type TestTopology, testTopology } from '../../runtime/testing/test-topology.ts';
 import { ASYNC_PAYMENT, PAYMENT } from '../support/schemas.ts';
 import { assert, suite } from '../support/suite.ts';
 import { sale } from './flag-reader.ts';

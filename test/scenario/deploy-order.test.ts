@@ -3,7 +3,7 @@
 import { type App, defineApp, joinRuntime, start } from 'threadkeeper';
 import { defineHandler, type Plugin } from 'threadkeeper/plugin';
 import { defineJob, defineWorkflow, runsOf } from 'threadkeeper/workflow';
-import { formatStatus } from '../../runtime/app/cli/status.ts';
+import { formatStatus } from '../../runtime/cli/status.ts';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';

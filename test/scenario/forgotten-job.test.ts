@@ -1,8 +1,8 @@
 /** An old web process keeps starting a job that was removed and forgotten. */
 
 import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
-import { formatStatus } from '../../runtime/app/cli/status.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { formatStatus } from '../../runtime/cli/status.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';

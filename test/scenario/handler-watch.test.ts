@@ -3,11 +3,11 @@
 import type { WatchedZnode } from '../../core/hooks/tree-access.ts';
 import { EnsembleError } from '../../core/kit/errors.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
-import { MapZnodes } from '../../runtime/app/testing/map-znodes.ts';
-import { testTopology } from '../../runtime/app/testing/test-topology.ts';
-import { VirtualClock } from '../../runtime/app/testing/virtual-clock.ts';
-import { HandlerWatches } from '../../runtime/events/pipeline/base/handler/watches.ts';
 import { Observable } from '../../runtime/kit/rxjs.ts';
+import { HandlerWatches } from '../../runtime/pipelines/base/handler/watches.ts';
+import { MapZnodes } from '../../runtime/testing/map-znodes.ts';
+import { testTopology } from '../../runtime/testing/test-topology.ts';
+import { VirtualClock } from '../../runtime/testing/virtual-clock.ts';
 import { eventually } from '../support/eventually.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { start } from '../support/start-runtime.ts';

@@ -31,7 +31,7 @@ import {
 } from 'threadkeeper';
 import { definePlugin, fields } from 'threadkeeper/plugin';
 import { propertiesOf } from '../../core/kit/properties.ts';
-import { isHeld, readClaim } from '../../runtime/app/backup/continuous/claim.ts';
+import { isHeld, readClaim } from '../../runtime/app/data/continuous-backup/claim.ts';
 import { AdminRequests } from '../../runtime/ensemble/admin/admin-requests.ts';
 import { openAdminServer } from '../../runtime/ensemble/admin/admin-server.ts';
 import { shortPathOf } from '../../runtime/ensemble/admin/admin-sockets.ts';

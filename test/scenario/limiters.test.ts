@@ -7,7 +7,7 @@ import { defineHandler, UnavailableError } from 'threadkeeper/plugin';
 import { type TestTopology, testTopology } from 'threadkeeper/testing';
 import { defineWorkflow } from 'threadkeeper/workflow';
 import { propertiesOf } from '../../core/kit/properties.ts';
-import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../runtime/testing/seeded-chance.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 

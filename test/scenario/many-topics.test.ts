@@ -1,7 +1,7 @@
 /** A configuration of many durable topics: what it asks of its ensemble grows with their number, and not faster. */
 
+import { EVENT_REQUESTS } from '../../runtime/app/api/requests/event-requests.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
-import { EVENT_REQUESTS } from '../../runtime/app/requests/event-requests.ts';
 import { AdminRequests } from '../../runtime/ensemble/admin/admin-requests.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';

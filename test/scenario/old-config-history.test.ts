@@ -1,9 +1,9 @@
 /** Earlier releases stored the URLs and headers of webhooks in the history of configurations. */
 
+import { adminRequests } from '../../runtime/app/api/requests/all-requests.ts';
+import { znodeBytes } from '../../runtime/app/api/requests/znode-requests.ts';
+import { APPLIED_PATH, HISTORY_PATH } from '../../runtime/app/config/live/config-history.ts';
 import { start } from '../../runtime/app/index.ts';
-import { APPLIED_PATH, HISTORY_PATH } from '../../runtime/app/live-config/config-history.ts';
-import { adminRequests } from '../../runtime/app/requests/all-requests.ts';
-import { znodeBytes } from '../../runtime/app/requests/znode-requests.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 

@@ -1,9 +1,9 @@
 /** An ensemble that restarts keeps old sessions for a while, so a process that has joined again has two znodes. */
 
-import { Membership } from '../../runtime/app/processes/membership.ts';
-import { CALLS_PATH } from '../../runtime/app/processes/process-calls.ts';
-import { ownFacts, PROCESSES_PATH } from '../../runtime/app/processes/process-facts.ts';
-import { Sealer } from '../../runtime/app/processes/sealing.ts';
+import { ownFacts, PROCESSES_PATH } from '../../runtime/app/services/health/process-facts.ts';
+import { Membership } from '../../runtime/app/services/processes/membership.ts';
+import { CALLS_PATH } from '../../runtime/app/services/processes/process-calls.ts';
+import { Sealer } from '../../runtime/app/services/processes/sealing.ts';
 import { seedZnodes } from '../../runtime/events/shared/client-znodes.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';

@@ -3,8 +3,8 @@
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { defineHandler } from '../../core/hooks/index.ts';
-import { readHead } from '../../runtime/app/backup/continuous/lease.ts';
-import { openLocation } from '../../runtime/app/backup/continuous/open-location.ts';
+import { readHead } from '../../runtime/app/data/continuous-backup/lease.ts';
+import { openLocation } from '../../runtime/app/data/continuous-backup/open-location.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { followTopic } from '../../runtime/events/topics/consume/topic-follow.ts';
 import { eventually } from '../support/eventually.ts';

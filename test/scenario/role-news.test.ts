@@ -1,7 +1,7 @@
 /** What the log tells of elections, and how far replicas of different epochs are apart. */
 
-import { formatStatus } from '../../runtime/app/cli/status.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { formatStatus } from '../../runtime/cli/status.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';

@@ -5,12 +5,12 @@
 
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { loadConfig } from '../../runtime/app/config/load.ts';
-import { Processes } from '../../runtime/app/processes/processes.ts';
+import { Processes } from '../../runtime/app/services/processes/processes.ts';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';
-import { type Pipelines, startPipelines } from '../../runtime/events/pipeline/pipelines.ts';
 import { clientZnodes } from '../../runtime/events/shared/client-znodes.ts';
 import { SYSTEM_SEAMS } from '../../runtime/events/shared/seams.ts';
+import { type Pipelines, startPipelines } from '../../runtime/pipelines/pipelines.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 

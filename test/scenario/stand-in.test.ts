@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { type JoinedRuntime, joinRuntime, start } from 'threadkeeper';
 import { defineHandler } from 'threadkeeper/plugin';
-import { formatStatus } from '../../runtime/app/cli/status.ts';
+import { formatStatus } from '../../runtime/cli/status.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';

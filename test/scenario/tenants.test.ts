@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { testTopology } from 'threadkeeper/testing';
 import { defineWorkflow } from 'threadkeeper/workflow';
 import type { Handler } from '../../core/hooks/steps.ts';
-import { stallLines } from '../../runtime/app/processes/combined-flows.ts';
+import { stallLines } from '../../runtime/app/services/health/combined-flows.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';

@@ -21,7 +21,7 @@ doorExamples(
   {
     name: './testing',
     path: 'runtime/app/testing.ts',
-    documents: ['runtime/app/operations/', 'runtime/app/testing', 'runtime/client/local/'],
+    documents: ['runtime/app/calls/operations/', 'runtime/app/testing', 'runtime/testing/', 'runtime/client/local/'],
   },
   {
     start: async () => {},

@@ -2,8 +2,8 @@
 
 import { defineHandler } from '../../core/hooks/define.ts';
 import { start } from '../../runtime/app/index.ts';
-import { EndMarks } from '../../runtime/events/pipeline/event-path/intake/end-marks.ts';
 import { seamsWith } from '../../runtime/events/shared/seams.ts';
+import { EndMarks } from '../../runtime/pipelines/event-path/intake/end-marks.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';

@@ -10,7 +10,7 @@ import type { StreamChunk } from '../../core/events/streams/stream-reader.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
 import type { Clock, TaskHandler } from '../../core/hooks/steps.ts';
 import type { TaskContext, TaskOutcome } from '../../core/hooks/tasks.ts';
-import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../runtime/testing/seeded-chance.ts';
 import { PathRig } from '../support/path-rig.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { damageRead, endDamage } from '../support/store-damage.ts';

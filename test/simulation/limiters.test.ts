@@ -5,7 +5,7 @@
 
 import { UnavailableError } from '../../core/events/results/failure.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
-import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../runtime/testing/seeded-chance.ts';
 import { PathRig } from '../support/path-rig.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { assert, suite } from '../support/suite.ts';

@@ -10,7 +10,7 @@ import type { ToStore } from '../../core/events/scheduling/index-plan.ts';
 import type { PendingEvent } from '../../core/events/scheduling/pending-event.ts';
 import { Scheduler } from '../../core/events/scheduling/scheduler.ts';
 import { headOf, waitingText } from '../../core/events/state/record-format.ts';
-import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../runtime/testing/seeded-chance.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { assert, suite } from '../support/suite.ts';
 

@@ -4,7 +4,7 @@
  */
 
 import type { Clock, TaskHandler } from '../../core/hooks/steps.ts';
-import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../runtime/testing/seeded-chance.ts';
 import { PathRig } from '../support/path-rig.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { assert, suite } from '../support/suite.ts';

@@ -13,7 +13,7 @@ import { defineApp } from 'threadkeeper';
 import { defineHandler } from 'threadkeeper/plugin';
 import { defineJob, defineWorkflow } from 'threadkeeper/workflow';
 import { hasCode } from '../../core/kit/errors.ts';
-import { runInit } from '../../runtime/app/cli/init.ts';
+import { runInit } from '../../runtime/cli/init.ts';
 import { bytesIn } from '../support/folder-bytes.ts';
 import { skip } from '../support/movable-clock.ts';
 

@@ -8,7 +8,7 @@ import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.
 import { NonRetryableError } from '../../core/events/results/failure.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
-import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../runtime/testing/seeded-chance.ts';
 import { eventually } from './eventually.ts';
 import { makeTemporaryDirectory } from './temporary-directory.ts';
 import { readVisible } from './topic-progress.ts';

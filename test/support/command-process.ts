@@ -2,7 +2,7 @@
  * Runs commands of the command line in turn, for typed-commands.ts: each message is the words of one, and the answer says what it
  * printed and its exit code. It ends with the process that forked it.
  */
-import { runProgram } from '../../runtime/app/cli/program.ts';
+import { runProgram } from '../../runtime/cli/program.ts';
 import type { Ended } from './threadkeeper-process.ts';
 
 export interface TypedCommand {

@@ -3,7 +3,7 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineHandler } from '../../core/hooks/index.ts';
-import { LINKS_PREFIX } from '../../runtime/app/backup/folder.ts';
+import { LINKS_PREFIX } from '../../runtime/app/data/directory/folder.ts';
 import type { Configuration, Runtime } from '../../runtime/app/index.ts';
 import { eventually } from './eventually.ts';
 import { start } from './start-runtime.ts';

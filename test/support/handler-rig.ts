@@ -3,9 +3,9 @@
 import type { EventInit } from '../../core/events/envelope/envelope.ts';
 import { defineHandler, type HandlerDefinition } from '../../core/hooks/define.ts';
 import type { Clock, Handler } from '../../core/hooks/steps.ts';
-import { type TestTopology, testTopology } from '../../runtime/app/testing/test-topology.ts';
-import { VirtualClock } from '../../runtime/app/testing/virtual-clock.ts';
-import type { PipelineStatus } from '../../runtime/events/pipeline/base/pipeline-status.ts';
+import type { PipelineStatus } from '../../runtime/pipelines/base/pipeline-status.ts';
+import { type TestTopology, testTopology } from '../../runtime/testing/test-topology.ts';
+import { VirtualClock } from '../../runtime/testing/virtual-clock.ts';
 import { assert } from './suite.ts';
 
 export interface RigOptions<State>

@@ -45,7 +45,7 @@ function ensemble(part: string, ...parts: string[]): ImportRule {
 function runtime(room: Room): ImportRule {
   const api = room === 'events' || room === 'app' ? ['core/hooks/'] : [];
   const areas = [...upTo(room, 'core'), ...api, ...upTo(room, 'runtime')];
-  return { from: `runtime/${room}/`, areas, except: ['runtime/app/cli/'], packages: 'dependencies', node: true };
+  return { from: `runtime/${room}/`, areas, except: ['runtime/cli/'], packages: 'dependencies', node: true };
 }
 
 /** The folders of runtime/events, cut by thread and layer: each imports only those before it. */
@@ -99,8 +99,8 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     typesOf: ['rxjs'],
     node: false,
   },
-  { from: 'runtime/app/build/', areas: ['core/', 'runtime/'], packages: ['acorn', 'esbuild'], node: true },
-  { from: 'runtime/app/cli/', areas: ['core/', 'runtime/'], packages: 'dependencies', node: true },
+  { from: 'runtime/build/', areas: ['core/', 'runtime/'], packages: ['acorn', 'esbuild'], node: true },
+  { from: 'runtime/cli/', areas: ['core/', 'runtime/'], packages: 'dependencies', node: true },
   // `events move` creates its Kafka clients as the propagator does.
   {
     ...events('move', EVENT_FOLDERS.slice(0, -1)),
@@ -115,13 +115,13 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   // They ask a run's view, and know nothing of how it is stored.
   ...['listed-runs', 'run-requests', 'run-search', 'run-start', 'run-wake'].map((name) => ({
     ...runtime('app'),
-    from: `runtime/app/requests/${name}.ts`,
+    from: `runtime/app/api/requests/${name}.ts`,
     areas: [...runtime('app').areas, 'plugins/runs/'],
   })),
   // No definition brings the view of a queue that the code lacks.
   {
     ...runtime('app'),
-    from: 'runtime/app/catalog/absent-runs.ts',
+    from: 'runtime/app/services/catalog/absent-runs.ts',
     areas: [...runtime('app').areas, 'plugins/runs/', 'plugins/job/reader.ts', 'plugins/workflow/reader.ts'],
   },
   ...ROOMS.filter((room) => room !== 'events').map(runtime),

@@ -5,7 +5,7 @@ import { StateTable } from '../../core/events/operators/state-table.ts';
 import type { Plugin } from '../../core/hooks/define.ts';
 import type { Operator, OperatorOutput } from '../../core/hooks/operator.ts';
 import { HookTable } from '../../core/hooks/plugin-hooks.ts';
-import { checkOptions } from '../../runtime/events/pipeline/base/plugins/check-options.ts';
+import { checkOptions } from '../../runtime/pipelines/base/plugins/check-options.ts';
 import { makeBench } from './plugin-bench.ts';
 
 export interface OperatorBench {

@@ -7,15 +7,15 @@ import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.
 import { defineHandler } from '../../core/hooks/define.ts';
 import type { Clock, Propagator, Subscription, TaskHandler } from '../../core/hooks/steps.ts';
 import { loadConfig } from '../../runtime/app/config/load.ts';
-import { MapZnodes } from '../../runtime/app/testing/map-znodes.ts';
-import { MemoryEventLog } from '../../runtime/app/testing/memory-event-log.ts';
-import { ModelSubscription } from '../../runtime/app/testing/model-topic.ts';
-import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
-import { VirtualClock } from '../../runtime/app/testing/virtual-clock.ts';
-import type { PipelineStatus } from '../../runtime/events/pipeline/base/pipeline-status.ts';
-import type { RestoredBackup } from '../../runtime/events/pipeline/event-path/crashes/backup-wait.ts';
-import type { EagerSeams } from '../../runtime/events/pipeline/key-features/tasks/eager-starts.ts';
-import { type Pipelines, startPipelines } from '../../runtime/events/pipeline/pipelines.ts';
+import type { PipelineStatus } from '../../runtime/pipelines/base/pipeline-status.ts';
+import type { RestoredBackup } from '../../runtime/pipelines/event-path/crashes/backup-wait.ts';
+import type { EagerSeams } from '../../runtime/pipelines/key-features/tasks/eager-starts.ts';
+import { type Pipelines, startPipelines } from '../../runtime/pipelines/pipelines.ts';
+import { MapZnodes } from '../../runtime/testing/map-znodes.ts';
+import { MemoryEventLog } from '../../runtime/testing/memory-event-log.ts';
+import { ModelSubscription } from '../../runtime/testing/model-topic.ts';
+import { seededChance } from '../../runtime/testing/seeded-chance.ts';
+import { VirtualClock } from '../../runtime/testing/virtual-clock.ts';
 import { assert } from './suite.ts';
 
 export interface PathOptions<State> {

@@ -3,9 +3,9 @@
 import { fileURLToPath } from 'node:url';
 import type { Clock } from '../../core/hooks/steps.ts';
 import { loadConfig } from '../../runtime/app/config/load.ts';
-import { MapZnodes } from '../../runtime/app/testing/map-znodes.ts';
-import { type Pipelines, startPipelines } from '../../runtime/events/pipeline/pipelines.ts';
 import { systemClock } from '../../runtime/events/shared/seams.ts';
+import { type Pipelines, startPipelines } from '../../runtime/pipelines/pipelines.ts';
+import { MapZnodes } from '../../runtime/testing/map-znodes.ts';
 
 /** Plugins of the tests, as `use` and `plugins` name them. */
 export function testPlugin(name: string): string {

@@ -4,7 +4,7 @@ import type { Plugin } from '../../core/hooks/define.ts';
 import { HookTable } from '../../core/hooks/plugin-hooks.ts';
 import type { Clock, Generator, Handler, Propagator, StepContext, StepRecipe } from '../../core/hooks/steps.ts';
 import { VirtualClock } from '../../runtime/app/testing.ts';
-import { checkOptions } from '../../runtime/events/pipeline/base/plugins/check-options.ts';
+import { checkOptions } from '../../runtime/pipelines/base/plugins/check-options.ts';
 
 const PLACE = { origin: 'test', key: 'options' };
 

@@ -2,9 +2,9 @@
  * `start` as programs have it, but its replicas live on threads that an earlier runtime of this process has left: to boot three takes a second of processor time, which most claims are not about.
  */
 import type { Runtime, StartOptions } from '../../runtime/app/index.ts';
-import { openOn } from '../../runtime/app/start-runtime.ts';
-import { SpareThreads } from '../../runtime/app/testing/start.ts';
+import { openOn } from '../../runtime/app/start/start-runtime.ts';
 import { ENSEMBLE_DEFAULTS } from '../../runtime/ensemble/replica/ensemble-config.ts';
+import { SpareThreads } from '../../runtime/testing/start.ts';
 
 const spareThreads = new SpareThreads();
 

@@ -6,11 +6,11 @@
 import type { Delivery } from '../../core/events/contracts.ts';
 import { parseOffset } from '../../core/events/groups/group-state.ts';
 import { offsetPath } from '../../core/events/topics/names.ts';
+import type { LagReport } from '../../runtime/app/api/requests/event-requests.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
-import type { LagReport } from '../../runtime/app/requests/event-requests.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';
-import { checkpointPath } from '../../runtime/events/pipeline/event-path/source/checkpoint.ts';
 import { scanTopic } from '../../runtime/events/topics/consume/topic-scan.ts';
+import { checkpointPath } from '../../runtime/pipelines/event-path/source/checkpoint.ts';
 import { askAdmin } from './ask-admin.ts';
 import type { KilledService } from './killed-service.ts';
 

@@ -2,7 +2,7 @@
 
 import { syncBuiltinESMExports } from 'node:module';
 import timers from 'node:timers/promises';
-import type { VirtualClock } from '../../runtime/app/testing/virtual-clock.ts';
+import type { VirtualClock } from '../../runtime/testing/virtual-clock.ts';
 
 export async function withVirtualDeadlines(clock: VirtualClock, work: () => Promise<void>): Promise<void> {
   const [{ timeout }, { setTimeout: pause }, { now }] = [AbortSignal, timers, performance];

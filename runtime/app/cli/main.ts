@@ -4,7 +4,7 @@
  * exit-code.ts.
  */
 
-import { ExitCode } from './exit-code.ts';
+import { ExitCode } from '../../cli/base/exit-code.ts';
 
 const [subcommand, ...rest] = process.argv.slice(2);
 // A reader that stops early (`… | head`) ends the command without an error, except `start`, which keeps running.
@@ -16,13 +16,13 @@ if (subcommand !== 'start') {
 }
 if (subcommand === 'cli') {
   // Commander cannot read zkCli's long options with one dash.
-  const { runCli } = await import('./cli.ts');
+  const { runCli } = await import('../../cli/cli.ts');
   process.exitCode = await runCli(rest);
 } else if (subcommand === 'start') {
-  const { runStartCommand } = await import('./start-command.ts');
+  const { runStartCommand } = await import('../../cli/start-command.ts');
   process.exitCode = await runStartCommand(rest);
 } else {
-  const { runProgram } = await import('./program.ts');
+  const { runProgram } = await import('../../cli/program.ts');
   process.exitCode = await runProgram(process.argv, null);
   // A loaded plugin may have left a timer running, so exit once everything is printed.
   process.stdout.write('', () => process.exit());

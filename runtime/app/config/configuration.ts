@@ -17,7 +17,7 @@ import {
   written,
 } from '../../../core/kit/fields.ts';
 import { ENSEMBLE_SETTINGS, type SERVER_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
-import { step } from '../../events/pipeline/base/config/inline-plugin.ts';
+import { step } from '../../pipelines/base/config/inline-plugin.ts';
 import {
   type HANDLER_SETTINGS,
   type HANDLING_SETTINGS,
@@ -30,9 +30,9 @@ import {
   STEP_SETTINGS,
   TIMELINE_SETTINGS,
   TOPIC_SETTINGS,
-} from '../../events/pipeline/base/config/pipeline-config.ts';
-import { isPlugin } from '../../events/pipeline/base/plugins/is-plugin.ts';
-import { TOPIC_SCHEMA_SETTINGS, type TopicSchemaConfig } from '../../events/pipeline/base/schemas/schema-settings.ts';
+} from '../../pipelines/base/config/pipeline-config.ts';
+import { isPlugin } from '../../pipelines/base/plugins/is-plugin.ts';
+import { TOPIC_SCHEMA_SETTINGS, type TopicSchemaConfig } from '../../pipelines/base/schemas/schema-settings.ts';
 
 /** A path, a package, or the result of `definePlugin` and similar functions. */
 type PluginUse = string | Plugin | ConfiguredPlugin;

@@ -13,7 +13,7 @@ import { type Report, readSetting } from '../../../core/kit/config-problems.ts';
 import { ConfigError, type ConfigProblem } from '../../../core/kit/errors.ts';
 import { written } from '../../../core/kit/fields.ts';
 import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
-import type { Config } from '../../events/pipeline/base/config/pipeline-config.ts';
+import type { Config } from '../../pipelines/base/config/pipeline-config.ts';
 import { checkDataPath, type DataPath } from './build-output.ts';
 import { ensembleProblems } from './check-ensemble.ts';
 import { completeEnsemble, type EnsembleValues, type Layers } from './complete-ensemble.ts';

@@ -13,7 +13,7 @@ import { EVENT_RETRY_SETTINGS } from '../../../core/events/scheduling/poison.ts'
 import { replyTopicOf } from '../../../core/events/topics/names.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import { complete, type Written } from '../../../core/kit/fields.ts';
-import { isImportable, stepOf } from '../../events/pipeline/base/config/inline-plugin.ts';
+import { isImportable, stepOf } from '../../pipelines/base/config/inline-plugin.ts';
 import {
   type Config,
   definableSettings,
@@ -27,8 +27,8 @@ import {
   type PipelineConfig,
   type StepConfig,
   type TopicConfig,
-} from '../../events/pipeline/base/config/pipeline-config.ts';
-import { TOPIC_SCHEMA_SETTINGS, type TopicSchemaConfig } from '../../events/pipeline/base/schemas/schema-settings.ts';
+} from '../../pipelines/base/config/pipeline-config.ts';
+import { TOPIC_SCHEMA_SETTINGS, type TopicSchemaConfig } from '../../pipelines/base/schemas/schema-settings.ts';
 import type { Sections } from './configuration.ts';
 import { completeTopic, type Problem } from './topics.ts';
 

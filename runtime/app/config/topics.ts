@@ -10,8 +10,8 @@ import { fieldOf } from '../../../core/events/plan/config-shape.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
 import { deadLetterTopicOf } from '../../../core/events/topics/names.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
-import { stepOf } from '../../events/pipeline/base/config/inline-plugin.ts';
-import type { StepConfig, TopicConfig } from '../../events/pipeline/base/config/pipeline-config.ts';
+import { stepOf } from '../../pipelines/base/config/inline-plugin.ts';
+import type { StepConfig, TopicConfig } from '../../pipelines/base/config/pipeline-config.ts';
 import type { Sections } from './configuration.ts';
 
 /** The caller adds the file. */

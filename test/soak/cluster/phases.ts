@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { partitionOfKey } from '../../../core/events/envelope/partitioner.ts';
-import { formatStatus } from '../../../runtime/app/cli/status.ts';
 import { type Runtime, start } from '../../../runtime/app/index.ts';
+import { formatStatus } from '../../../runtime/cli/status.ts';
 import { runOnKafkaClasses } from '../../support/apache-kafka.ts';
 import { eventually } from '../../support/eventually.ts';
 import { useRecommendedKafkaClient } from '../../support/kafka-client-version.ts';

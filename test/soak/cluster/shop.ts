@@ -6,8 +6,8 @@
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import { defineHandler } from 'threadkeeper/plugin';
-import { formatStatus } from '../../../runtime/app/cli/status.ts';
 import { type Runtime, start } from '../../../runtime/app/index.ts';
+import { formatStatus } from '../../../runtime/cli/status.ts';
 import { connect } from '../../../runtime/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { right, SASL, type SecureCluster } from './secure-cluster.ts';

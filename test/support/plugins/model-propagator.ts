@@ -1,13 +1,13 @@
 /**
- * The durable model of `runtime/app/testing/model-topic.ts` as a propagator; `world` is what a test looks into and keeps between
+ * The durable model of `runtime/testing/model-topic.ts` as a propagator; `world` is what a test looks into and keeps between
  * starts. Events whose ids `world.refused` holds are refused for the moment, as by a full disk.
  */
 
 import { definePropagator, fields, flag, number } from 'threadkeeper/plugin';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { TransactionPart } from '../../../core/hooks/steps.ts';
-import { MapZnodes } from '../../../runtime/app/testing/map-znodes.ts';
-import { type ModelDisk, ModelTopic } from '../../../runtime/app/testing/model-topic.ts';
+import { MapZnodes } from '../../../runtime/testing/map-znodes.ts';
+import { type ModelDisk, ModelTopic } from '../../../runtime/testing/model-topic.ts';
 
 interface World {
   znodes: MapZnodes;

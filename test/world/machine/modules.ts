@@ -8,7 +8,7 @@
 import { readFileSync } from 'node:fs';
 import { createRequire, isBuiltin } from 'node:module';
 import { runInThisContext } from 'node:vm';
-import { toModuleFunction } from '../../../runtime/app/build/module-function.ts';
+import { toModuleFunction } from '../../../runtime/build/module-function.ts';
 import type { LibraryIndex } from '../../../runtime/kit/library.ts';
 import { bundleKafkaClient, KAFKA_CLIENT, KAFKA_CLIENT_IMPORTS } from './kafka-client.ts';
 

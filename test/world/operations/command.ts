@@ -7,7 +7,7 @@ import { operatorOf } from './operator.ts';
 import { isRightRefusal } from './refusals.ts';
 
 type Sockets = typeof import('../../../runtime/ensemble/admin/admin-sockets.ts');
-type Program = typeof import('../../../runtime/app/cli/program.ts');
+type Program = typeof import('../../../runtime/cli/program.ts');
 
 const LOOK_MS = 200;
 /** Far more than any outage, and the retries after it. */
@@ -51,7 +51,7 @@ async function execute(world: World, { computer, pid }: Thread, words: readonly 
   const exitCode = await new Promise<number | null>((resolve, reject) => {
     thread.onEnd(() => resolve(null));
     thread.later(COMMAND_MS_MAX, () => reject(new Violation('a command ends', words.join(' '))));
-    thread.load<Program>('runtime/app/cli/program.js').runProgram(argv, null).then(resolve, reject);
+    thread.load<Program>('runtime/cli/program.js').runProgram(argv, null).then(resolve, reject);
   });
   thread.kill();
   return { exitCode, output };

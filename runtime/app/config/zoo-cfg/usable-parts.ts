@@ -7,7 +7,7 @@ import { ConfigError } from '../../../../core/kit/errors.ts';
 import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
 import { NO_SERVER_SECTION, readAuthSettings } from '../../../ensemble/security/read-security.ts';
 import { hasTls } from '../../../ensemble/security/security-config.ts';
-import { listenError } from '../../listen-error.ts';
+import { listenError } from '../../../kit/listen-error.ts';
 
 export interface UsableParts {
   readonly config: EnsembleConfig;

@@ -1,8 +1,8 @@
 /** `interval` and `cron` in whole pipelines. */
 
-import { MapZnodes } from '../../../../runtime/app/testing/map-znodes.ts';
-import { testTopology } from '../../../../runtime/app/testing/test-topology.ts';
-import { VirtualClock } from '../../../../runtime/app/testing/virtual-clock.ts';
+import { MapZnodes } from '../../../../runtime/testing/map-znodes.ts';
+import { testTopology } from '../../../../runtime/testing/test-topology.ts';
+import { VirtualClock } from '../../../../runtime/testing/virtual-clock.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const t = suite('plugins/generators/schedules');

@@ -6,7 +6,7 @@ import type { Handler, Handling } from '../../../../core/hooks/steps.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import log from '../../../../plugins/handlers/log.ts';
 import aggregate from '../../../../plugins/handlers/znode-aggregate.ts';
-import { foldEffects, planOps } from '../../../../runtime/events/pipeline/base/effects/effect-plan.ts';
+import { foldEffects, planOps } from '../../../../runtime/pipelines/base/effects/effect-plan.ts';
 import { makeBench, makeHandler } from '../../../support/plugin-bench.ts';
 import { assert, suite } from '../../../support/suite.ts';
 

@@ -6,8 +6,8 @@
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { seededChance } from '../../../../runtime/app/testing/seeded-chance.ts';
 import { VirtualClock } from '../../../../runtime/app/testing.ts';
+import { seededChance } from '../../../../runtime/testing/seeded-chance.ts';
 import { startTestPipelines, testPlugin } from '../../../support/pipelines.ts';
 import { newWorld, world } from '../../../support/plugins/model-propagator.ts';
 import { assert, suite } from '../../../support/suite.ts';

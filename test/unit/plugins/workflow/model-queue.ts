@@ -6,7 +6,7 @@
  */
 
 import type { RunPhase, Runs } from '../../../../plugins/workflow/index.ts';
-import { seededChance } from '../../../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../../../runtime/testing/seeded-chance.ts';
 import { collect } from '../../../support/collect.ts';
 import { assert } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';

@@ -7,7 +7,7 @@ import { keepEvent } from '../../../../plugins/workflow/life/early-events.ts';
 import { type Match, OpenWaits, sortedFields } from '../../../../plugins/workflow/replay/open-waits.ts';
 import { startReplay } from '../../../../plugins/workflow/replay/start-replay.ts';
 import { Run } from '../../../../plugins/workflow/stored/run.ts';
-import { seededChance } from '../../../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../../../runtime/testing/seeded-chance.ts';
 import { seedsToPlay } from '../../../support/seeds.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';

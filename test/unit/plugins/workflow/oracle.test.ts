@@ -16,8 +16,8 @@ import {
   StepError,
   type WorkflowRun,
 } from '../../../../plugins/workflow/index.ts';
-import { seededChance } from '../../../../runtime/app/testing/seeded-chance.ts';
 import { MapZnodes, type TestTopology, testTopology, VirtualClock } from '../../../../runtime/app/testing.ts';
+import { seededChance } from '../../../../runtime/testing/seeded-chance.ts';
 import { seedsToPlay } from '../../../support/seeds.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';

@@ -8,7 +8,7 @@ import type { TaskOutcome, TaskSetting } from '../../../../core/hooks/index.ts';
 import type { RunContext } from '../../../../plugins/workflow/context.ts';
 import { WorkflowHandler } from '../../../../plugins/workflow/handler.ts';
 import type { TaskData } from '../../../../plugins/workflow/stored/records.ts';
-import { seededChance } from '../../../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../../../runtime/testing/seeded-chance.ts';
 import { seedsToPlay } from '../../../support/seeds.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';

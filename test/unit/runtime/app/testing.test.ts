@@ -5,7 +5,7 @@ import { eventually } from '../../../support/eventually.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../../support/temporary-directory.ts';
 
-const t = suite('runtime/app/testing');
+const t = suite('runtime/testing');
 let started: TestEnsemble[] = [];
 
 t.after.each(async () => {

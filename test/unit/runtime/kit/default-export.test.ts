@@ -2,8 +2,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { readConfigFile } from '../../../../runtime/app/config/find.ts';
-import { PluginLoader } from '../../../../runtime/events/pipeline/base/plugins/plugin-loader.ts';
-import { loadStandardSchema } from '../../../../runtime/events/pipeline/base/schemas/validator.ts';
+import { PluginLoader } from '../../../../runtime/pipelines/base/plugins/plugin-loader.ts';
+import { loadStandardSchema } from '../../../../runtime/pipelines/base/schemas/validator.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../../support/temporary-directory.ts';
 

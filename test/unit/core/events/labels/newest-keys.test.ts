@@ -3,7 +3,7 @@
 import { LabelIndex } from '../../../../../core/events/labels/label-index.ts';
 import { NewestKeys, type NewestRequest } from '../../../../../core/events/labels/newest-keys.ts';
 import { memoryStore } from '../../../../../core/events/store/ordered-store.ts';
-import { seededChance } from '../../../../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../../../../runtime/testing/seeded-chance.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('labels/newest keys');

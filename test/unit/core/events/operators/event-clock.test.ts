@@ -1,6 +1,6 @@
 import { observeTime, timeKey, timeOfKey, watermark } from '../../../../../core/events/operators/event-clock.ts';
 import { StateTable } from '../../../../../core/events/operators/state-table.ts';
-import { seededChance } from '../../../../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../../../../runtime/testing/seeded-chance.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const clock = suite('events/event-clock');

@@ -4,7 +4,7 @@ import type { CloudEvent, EventInit } from '../../../../../core/events/envelope/
 import { stateEvent } from '../../../../../core/events/operators/state-log.ts';
 import { listOf, STORE_COUNTED_MAX } from '../../../../../core/events/plan/mismatches.ts';
 import { storeEvent } from '../../../../../core/events/state/record-format.ts';
-import { countStore } from '../../../../../runtime/app/catalog/leftovers.ts';
+import { countStore } from '../../../../../runtime/app/services/catalog/leftovers.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('core/events/plan/mismatches');

@@ -1,6 +1,6 @@
 import type { ConfigShape, PipelineShape } from '../../../../../core/events/plan/config-shape.ts';
 import { type Plan, type PlanStep, plan } from '../../../../../core/events/plan/plan.ts';
-import { seededChance } from '../../../../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../../../../runtime/testing/seeded-chance.ts';
 import { seedsToPlay } from '../../../../support/seeds.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 

@@ -1,5 +1,5 @@
 import { type DueItem, DueQueue } from '../../../../../core/events/scheduling/due-queue.ts';
-import { seededChance } from '../../../../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../../../../runtime/testing/seeded-chance.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const due = suite('core/events/scheduling/due-queue');

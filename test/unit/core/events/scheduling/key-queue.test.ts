@@ -1,5 +1,5 @@
 import { type KeyQueue, KeyQueues } from '../../../../../core/events/scheduling/key-queue.ts';
-import { seededChance } from '../../../../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../../../../runtime/testing/seeded-chance.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('core/events/scheduling/key-queue');

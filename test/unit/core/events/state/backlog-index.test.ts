@@ -6,7 +6,7 @@ import { type StoreRecord, storeEvent, waitingText } from '../../../../../core/e
 import { memoryStore, type OrderedStore } from '../../../../../core/events/store/ordered-store.ts';
 import { type Lane, tenantOf } from '../../../../../core/events/tenants/lane.ts';
 import { positionAfter } from '../../../../../core/events/tenants/lane-index.ts';
-import { seededChance } from '../../../../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../../../../runtime/testing/seeded-chance.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('core/events/state/backlog-index');

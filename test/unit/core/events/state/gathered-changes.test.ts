@@ -4,7 +4,7 @@ import { NEVER, type StoreRecord } from '../../../../../core/events/state/record
 import { memoryStore, type OrderedStore } from '../../../../../core/events/store/ordered-store.ts';
 import { orderText } from '../../../../../core/events/tasks/lineage.ts';
 import { refRange, type StoredTask, taskText } from '../../../../../core/events/tasks/task-record.ts';
-import { seededChance } from '../../../../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../../../../runtime/testing/seeded-chance.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('core/events/state: changes that gather in memory');

@@ -6,7 +6,7 @@ import { NEVER, readStoreEvent, storeEvent } from '../../../../../core/events/st
 import { UncommittedKeys } from '../../../../../core/events/state/uncommitted-keys.ts';
 import { memoryStore, type OrderedStore } from '../../../../../core/events/store/ordered-store.ts';
 import { entryName } from '../../../../../core/events/timeline/entry.ts';
-import { seededChance } from '../../../../../runtime/app/testing/seeded-chance.ts';
+import { seededChance } from '../../../../../runtime/testing/seeded-chance.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('core/events/state/key-store');

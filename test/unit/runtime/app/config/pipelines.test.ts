@@ -2,7 +2,7 @@
 
 import { ConfigError } from '../../../../../core/kit/errors.ts';
 import { loadConfig } from '../../../../../runtime/app/config/load.ts';
-import type { PipelineConfig } from '../../../../../runtime/events/pipeline/base/config/pipeline-config.ts';
+import type { PipelineConfig } from '../../../../../runtime/pipelines/base/config/pipeline-config.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const pipelines = suite('runtime/config/pipelines');

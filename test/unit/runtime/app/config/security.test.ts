@@ -2,8 +2,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ConfigError } from '../../../../../core/kit/errors.ts';
-import { printConfig } from '../../../../../runtime/app/cli/config/print.ts';
 import { loadConfig } from '../../../../../runtime/app/config/load.ts';
+import { printConfig } from '../../../../../runtime/cli/config/print.ts';
 import type { EnsembleConfig } from '../../../../../runtime/ensemble/replica/ensemble-config.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../../../support/temporary-directory.ts';

@@ -3,12 +3,12 @@
 import { topicsOf } from '../../../../../core/events/plan/config-shape.ts';
 import { defineHandler } from '../../../../../core/hooks/index.ts';
 import type { Configuration } from '../../../../../runtime/app/config/configuration.ts';
+import { entryOf, sectionsOf } from '../../../../../runtime/app/config/live/config-entry.ts';
 import { inspectConfig, loadConfig } from '../../../../../runtime/app/config/load.ts';
 import { shownConfig } from '../../../../../runtime/app/config/shown.ts';
-import { entryOf, sectionsOf } from '../../../../../runtime/app/live-config/config-entry.ts';
-import { testTopology } from '../../../../../runtime/app/testing/test-topology.ts';
-import { lintPipelines } from '../../../../../runtime/events/pipeline/base/config/lint.ts';
 import { SYSTEM_SEAMS } from '../../../../../runtime/events/shared/seams.ts';
+import { lintPipelines } from '../../../../../runtime/pipelines/base/config/lint.ts';
+import { testTopology } from '../../../../../runtime/testing/test-topology.ts';
 import { startTestPipelines } from '../../../../support/pipelines.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 

@@ -2,9 +2,9 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: these are the placeholders of a configuration
 
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
+import { entryOf, sectionsOf } from '../../../../../runtime/app/config/live/config-entry.ts';
 import { loadConfig } from '../../../../../runtime/app/config/load.ts';
 import { shownConfig } from '../../../../../runtime/app/config/shown.ts';
-import { entryOf, sectionsOf } from '../../../../../runtime/app/live-config/config-entry.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('config/variables and secrets');

@@ -4,7 +4,6 @@ import type { Api, RequestOf } from '../../../../../../core/events/kafka/api.ts'
 import { apis } from '../../../../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../../../../core/events/kafka/error-code.ts';
 import { decodeResponse, encodeRequest } from '../../../../../../core/events/kafka/frames.ts';
-import { seededChance } from '../../../../../../runtime/app/testing/seeded-chance.ts';
 import type { ClientCarrier } from '../../../../../../runtime/ensemble/net/client-carrier.ts';
 import {
   type ConnectionOptions,
@@ -18,6 +17,7 @@ import {
   type RequestContext,
   serversOf,
 } from '../../../../../../runtime/events/shared/api-handlers.ts';
+import { seededChance } from '../../../../../../runtime/testing/seeded-chance.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { seedsToPlay } from '../../../../../support/seeds.ts';
 import { assert, suite } from '../../../../../support/suite.ts';

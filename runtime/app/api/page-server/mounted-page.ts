@@ -1,0 +1,109 @@
+/**
+ * `app.page`: the web page under a route of the application. This process checks the request and serves the files. Calls of the API
+ * go to the owner's socket, without the browser's cookies.
+ */
+
+// It lists the page's files, which a deploy may have removed by the first visit.
+import './page-files.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
+import type { HttpLink } from '../../calls/link/http-link.ts';
+import { type Refusal, refusalOfOtherSites } from '../http/admission.ts';
+import { BODY_BYTES_MAX } from '../http/api-server.ts';
+import { PAGE_HEADERS, pageAt, pageFile } from './page-files.ts';
+
+/** The options of `app.page`. */
+export interface AppPageOptions {
+  /** The path of the route, as it appears in `request.url`, such as `/admin/jobs`. */
+  readonly base: string;
+  /**
+   * Called for every request. Return true to allow everything that the page can do, or a response, such as a redirect to your login.
+   * Anything else gives 403.
+   */
+  authorize(request: Request): boolean | Response | Promise<boolean | Response>;
+}
+
+const API_PATH = /^\/(?:api(?:\/[\w.]+)?|data)$/;
+const PASSED_HEADERS = ['content-type', 'content-disposition', 'x-accel-buffering'];
+/** A shared cache would skip `authorize`, and compression would hold back the pieces of a stream. */
+const HEADERS = { ...PAGE_HEADERS, 'cache-control': 'private, no-store, no-transform' };
+
+export async function servePage(
+  request: Request,
+  options: AppPageOptions,
+  link: () => Promise<HttpLink>,
+): Promise<Response> {
+  if (typeof request?.headers?.get !== 'function')
+    throw new TypeError("app.page takes a web Request: pass it your framework's, such as event.request");
+  const verdict = await options.authorize(request);
+  // Frameworks may replace the class.
+  if (Object.prototype.toString.call(verdict) === '[object Response]' && typeof verdict === 'object') return verdict;
+  if (verdict !== true) return refuse({ status: 403, text: 'you are not allowed to use this page' });
+  const { pathname, search, host } = new URL(request.url);
+  const base = new URL(options.base, request.url).pathname.replace(/\/+$/, '');
+  if (!`${pathname}/`.startsWith(`${base}/`))
+    return refuse({ status: 404, text: `${pathname} is not below ${base}: correct the base of app.page` });
+  const path = pathname.slice(base.length);
+  if (!API_PATH.test(path)) return fileAt(path, base, request);
+  const headers: Record<string, string> = { host, ...Object.fromEntries(request.headers) };
+  // The application may allow other origins to send our header, so only the browser's own word shows a proxy.
+  const refusal = refusalOfOtherSites(
+    { method: request.method, headers },
+    { isProxied: headers['sec-fetch-site'] === 'same-origin' },
+  );
+  if (refusal !== null) return refuse(refusal);
+  try {
+    return await forward(request, path + search, await link());
+  } catch (error) {
+    return refuse({ status: 503, text: messageOf(error) });
+  }
+}
+
+function fileAt(path: string, base: string, request: Request): Response {
+  if (path === '' || path === '/') {
+    // Frameworks redirect to the address without a final slash, from where relative URLs start one level higher.
+    const { html, policy } = pageAt(path === '' ? `.${base.slice(base.lastIndexOf('/'))}/` : './');
+    return new Response(html, {
+      headers: { ...HEADERS, 'content-type': 'text/html; charset=utf-8', 'content-security-policy': policy },
+    });
+  }
+  const file = pageFile(path);
+  if (file === null) return refuse({ status: 404, text: 'not found' });
+  const headers = { ...HEADERS, 'content-type': file.type, 'cache-control': 'private, no-cache', etag: file.tag };
+  const isKnown = request.headers.get('if-none-match') === file.tag;
+  return isKnown ? new Response(null, { status: 304, headers }) : new Response(file.bytes, { headers });
+}
+
+async function forward(request: Request, path: string, link: HttpLink): Promise<Response> {
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  // Behind a body parser, an adapter has the content only as text.
+  for await (const chunk of request.body ?? [Buffer.from(await request.text())]) {
+    length += chunk.length;
+    if (length > BODY_BYTES_MAX)
+      return refuse({ status: 413, text: `the request has more than ${BODY_BYTES_MAX} bytes` });
+    chunks.push(chunk);
+  }
+  if (length === 0 && Number(request.headers.get('content-length')) > '{}'.length)
+    return refuse({ status: 500, text: 'a body parser has consumed this request: mount app.page before it' });
+  const { method, signal } = request;
+  const accept = request.headers.get('accept') ?? '';
+  const response = await link.forward({ method, path, accept, body: Buffer.concat(chunks), signal });
+  const passed = Object.entries(response.headers).filter(([name]) => PASSED_HEADERS.includes(name));
+  const pieces: AsyncIterator<Uint8Array> = response[Symbol.asyncIterator]();
+  const body = new ReadableStream<Uint8Array>({
+    async pull(controller) {
+      const { done, value } = await pieces.next();
+      if (done === true) controller.close();
+      else controller.enqueue(value);
+    },
+    cancel: () => void response.destroy(),
+  });
+  return new Response(body, {
+    status: response.statusCode ?? 502,
+    headers: { ...HEADERS, ...Object.fromEntries(passed) },
+  });
+}
+
+function refuse({ status, text }: Refusal): Response {
+  return Response.json({ error: text, code: null }, { status, headers: HEADERS });
+}

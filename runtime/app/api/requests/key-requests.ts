@@ -1,0 +1,133 @@
+/** The requests of the key's screen: finding a key, and what each pipeline has of it now. */
+
+import { StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
+import { type Labels, PROBLEM_LABEL } from '../../../../core/events/labels/labels.ts';
+import { matches } from '../../../../core/events/results/redrive.ts';
+import type { KeyTimer } from '../../../../core/events/state/key-record.ts';
+import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
+import { pluginMessageOf } from '../../../../core/kit/errors.ts';
+import { derived, flag, number, text } from '../../../../core/kit/fields.ts';
+import { type AdminRequestGroup, answered, streamed } from '../../../ensemble/admin/admin-requests.ts';
+import { type RecentKeyLine, recentLinesOf } from '../../../kit/logger.ts';
+import { TIMELINE_LIMIT_MAX } from '../../../pipelines/operations/keys/timelines.ts';
+import type { Runtime } from '../../assembly/runtime.ts';
+import { page } from '../../calls/operations/table.ts';
+import { type ListedRun, listedRuns, storedKeyOf } from './listed-runs.ts';
+import { plain } from './operation-requests.ts';
+import type { ShownLetter } from './pipeline-requests.ts';
+
+const TIMERS_MAX = 100;
+const LETTERS_MAX = 20;
+const PREVIEW_CHARS = 200;
+
+/** What one pipeline has of a key. */
+export interface KeyPart {
+  readonly pipeline: string;
+  readonly topic: string;
+  readonly hasState: boolean;
+  /** Whether the key has a state, timers, labels, entries or tasks. */
+  readonly isStored: boolean;
+  readonly hasEntries: boolean;
+  readonly hasTasks: boolean;
+  readonly state?: unknown;
+  /** Null unless the state is a workflow's run. */
+  readonly run: ListedRun | null;
+  readonly labels?: Labels | undefined;
+  readonly timers: readonly KeyTimer[];
+  /** Its newest dead letters that were neither redriven nor discarded. */
+  readonly letters: readonly ShownLetter[];
+  /** What its attempts have logged lately in this process. A worker of an earlier release leaves it out. */
+  readonly lines?: readonly RecentKeyLine[];
+}
+
+export interface KeyReport {
+  /** 0: the timeline is off. */
+  readonly keepMs: number;
+  readonly parts: readonly KeyPart[];
+}
+
+export interface EntryPreview {
+  readonly name: string;
+  /** The beginning of the value's JSON. */
+  readonly preview: string;
+}
+
+const ofKey = { pipeline: text(), key: text() };
+
+export const KEY_REQUESTS = {
+  'keys.search': answered(
+    'read',
+    { prefix: text(), limit: number({ min: 1, max: 100, whole: true, otherwise: 8 }) },
+    async ({ prefix, limit }, { host }) => {
+      const { pipelines } = host;
+      const found = new Set(await pipelines.keysWithTimeline(prefix, limit));
+      for (const { key } of pipelines.parked()) if (key?.startsWith(prefix)) found.add(key);
+      for (const { name } of pipelines.config.pipelines.filter((one) => pipelines.hasState(one.name)))
+        for await (const { key } of host.states(name, { prefix, limit, raw: true })) found.add(key);
+      return [...found].sort().slice(0, limit);
+    },
+  ),
+  'keys.timeline': streamed(
+    'read',
+    {
+      key: text(),
+      limit: number({ min: 1, max: TIMELINE_LIMIT_MAX, whole: true, otherwise: 100 }),
+      before: derived(text()),
+      pipeline: derived(text()),
+    },
+    async function* ({ key, ...options }, { host }): AsyncGenerator<TimelineEntry> {
+      yield* await host.timeline(key, options);
+    },
+  ),
+  'keys.show': answered('read', { key: text() }, async ({ key }, { host }): Promise<KeyReport> => {
+    const { config } = host.pipelines;
+    const parts = await Promise.all(config.pipelines.map((one) => partOf(host, one, key)));
+    return { keepMs: config.timeline?.keepMs ?? 0, parts };
+  }),
+  'keys.problems': answered('read', { pipeline: text(), ...page }, async ({ pipeline, ...range }, { host }) => {
+    const request = { ...range, where: { [PROBLEM_LABEL]: true } as const, raw: true };
+    const { entries, next } = await host.pipelines.keysOf(pipeline).entries(request);
+    return { entries: entries.map(({ key, labels }) => ({ key, problem: labels?.[PROBLEM_LABEL] })), next };
+  }),
+  'keys.tasks': plain('tasks', ({ entries, next }) => ({ entries: entries.map(({ data: _, ...task }) => task), next })),
+  'keys.entries': answered(
+    'read',
+    { ...ofKey, ...page, reverse: flag(false) },
+    ({ pipeline, key, after, ...range }, { host }) =>
+      host.pipelines.keysOf(pipeline).query((records) => {
+        const { entries, next } = new StoredEntries(records, key).page({ ...range, after: after ?? undefined });
+        return {
+          entries: entries.map(({ name, value }): EntryPreview => ({ name, preview: value.slice(0, PREVIEW_CHARS) })),
+          next,
+        };
+      }),
+  ),
+  'keys.entry': answered('read', { ...ofKey, name: text() }, ({ pipeline, key, name }, { host }) =>
+    host.pipelines.keysOf(pipeline).query((records) => ({ json: new StoredEntries(records, key).text(name) })),
+  ),
+} satisfies AdminRequestGroup<Runtime>;
+
+async function partOf(
+  host: Runtime,
+  { name: pipeline, topic }: Readonly<Record<'name' | 'topic', string>>,
+  key: string,
+): Promise<KeyPart> {
+  const { pipelines } = host;
+  const letters = (await host.deadLetters(pipeline)).filter((letter) => matches({ key }, letter)).slice(-LETTERS_MAX);
+  const hasState = pipelines.hasState(pipeline);
+  const stored = hasState ? await storedKeyOf(host, pipeline, key) : undefined;
+  return {
+    pipeline,
+    topic,
+    hasState,
+    isStored: stored !== undefined,
+    hasEntries: stored?.hasEntries === true,
+    hasTasks: stored?.hasTasks === true,
+    state: stored?.raw ? await host.stateOf(pipeline, key) : stored?.state,
+    run: (await listedRuns(host, pipeline, stored === undefined ? [] : [stored]))[0] ?? null,
+    labels: stored?.labels,
+    lines: stored === undefined ? [] : recentLinesOf(pipeline, key),
+    timers: stored?.timers.slice(0, TIMERS_MAX) ?? [],
+    letters: letters.map((letter) => ({ ...letter, detail: pluginMessageOf(letter.cause) })),
+  };
+}

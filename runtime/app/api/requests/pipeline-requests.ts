@@ -1,0 +1,114 @@
+/** The requests of `threadkeeper events` about pipelines: pause, resume, drain, parked events, dead letters. */
+
+import type { DeadLetter } from '../../../../core/events/contracts.ts';
+import { UNFINISHED_KINDS } from '../../../../core/events/scheduling/unfinished.ts';
+import { pluginMessageOf } from '../../../../core/kit/errors.ts';
+import { derived, flag, number, oneOf, optional, text } from '../../../../core/kit/fields.ts';
+import { type AdminRequestGroup, answered, streamed } from '../../../ensemble/admin/admin-requests.ts';
+import type { ParkedEvent } from '../../../pipelines/base/pipeline-status.ts';
+import type { KeyState, TimerOfKey } from '../../../pipelines/base/state/key-states.ts';
+import { DEAD_LETTERS_MAX } from '../../../pipelines/event-path/dead-letters/dead-letters.ts';
+import { LETTERS_SHOWN_MAX, type RedriveReport } from '../../../pipelines/event-path/dead-letters/redrive.ts';
+import { RELEASE_MODES } from '../../../pipelines/event-path/executor.ts';
+import type { Runtime } from '../../assembly/runtime.ts';
+import { letterFilter, letterLimit, partition } from '../../calls/operations/param-fields.ts';
+import { plain } from './operation-requests.ts';
+
+const WITHIN_MS_MAX = 24 * 3_600_000;
+const KEYS_MAX = 1_000_000;
+
+/** A summary that precedes the dead letters. */
+export interface LettersReport extends Omit<RedriveReport, 'letters'> {
+  readonly type: 'report';
+  /** All dead letters since the start of the process, including forgotten and redriven ones. */
+  readonly since: number;
+  /** How many memory keeps, if `from` is memory. */
+  readonly keptMax: number;
+}
+
+/** `detail` is the error without the names of the plugin and the hook. An owner of an earlier release does not send it. */
+export type ShownLetter = DeadLetter & { readonly detail?: string | undefined };
+
+export type LettersPiece =
+  | LettersReport
+  | { readonly type: 'letter'; readonly letter: DeadLetter; readonly detail?: string };
+
+const pipeline = text();
+/** Also in the other processes that share the pipeline. */
+const everywhere = flag(false);
+/** Without `key`: all keys. */
+const keySelection = {
+  pipeline,
+  key: optional(text()),
+  limit: number({ min: 1, max: KEYS_MAX, whole: true, otherwise: 100 }),
+};
+
+export const PIPELINE_REQUESTS = {
+  'pipelines.pause': plain('pause', (_, params, host) => host.statusOf(params.pipeline)),
+  'pipelines.resume': plain('resume', (_, params, host) => host.statusOf(params.pipeline)),
+  'pipelines.cancel': plain('cancel', (cancelled) => ({ cancelled })),
+  'pipelines.setState': plain('setState', () => ({})),
+  erase: plain('erase', (result) => result),
+  'pipelines.drain': answered(
+    'change',
+    { pipeline, withinMs: number({ min: 1, max: WITHIN_MS_MAX, whole: true }) },
+    async ({ pipeline: name, withinMs }, { host }) => {
+      const inTime = await host.pipelines.drain(name, { withinMs });
+      return { inTime, ...(await host.statusOf(name)) };
+    },
+  ),
+  'pipelines.parked': streamed(
+    'read',
+    { pipeline, everywhere },
+    async function* (params, { host }): AsyncGenerator<ParkedEvent> {
+      yield* host.pipelines.parked(params.pipeline);
+      if (params.everywhere) yield* (await host.allProcesses?.gather('parked', params.pipeline))?.flat() ?? [];
+    },
+  ),
+  'pipelines.unfinished': answered(
+    'read',
+    { pipeline, kind: oneOf(UNFINISHED_KINDS), limit: number({ min: 1, max: 1000, whole: true, otherwise: 100 }) },
+    async (params, { host }) => {
+      const own = host.pipelines.unfinished(params.pipeline, params);
+      const others = (await host.allProcesses?.gather('unfinished', params))?.flat() ?? [];
+      return others.length === 0 ? own : [...own, ...others].sort((a, b) => a.atMs - b.atMs).slice(0, params.limit);
+    },
+  ),
+  'pipelines.state': streamed('read', keySelection, async function* (params, { host }): AsyncGenerator<KeyState> {
+    yield* await host.pipelines.keysOf(params.pipeline).states(params);
+  }),
+  'pipelines.timers': streamed('read', keySelection, async function* (params, { host }): AsyncGenerator<TimerOfKey> {
+    yield* await host.pipelines.keysOf(params.pipeline).timers(params);
+  }),
+  'pipelines.release': answered(
+    'change',
+    /** `key: null` means events without a key; left out, events of all keys. */
+    { pipeline, by: oneOf(RELEASE_MODES), key: derived(optional(text())), partition, everywhere },
+    async ({ key, partition: index, everywhere: isForAll, ...release }, { host }) => ({
+      released: await ((isForAll && host.allProcesses) || host.pipelines).release({
+        ...release,
+        ...(key === undefined ? {} : { key }),
+        ...(index === null ? {} : { partition: index }),
+      }),
+    }),
+  ),
+  'letters.list': streamed(
+    'read',
+    { pipeline, filter: letterFilter, limit: number({ min: 1, max: LETTERS_SHOWN_MAX, whole: true }) },
+    async function* ({ limit: shownMax, ...question }, { host, signal }): AsyncGenerator<LettersPiece> {
+      const { letters, ...report } = await host.pipelines.redrive({ ...question, shownMax, dryRun: true, signal });
+      const since = (await host.statusOf(question.pipeline)).deadLetters;
+      yield { type: 'report', ...report, since, keptMax: DEAD_LETTERS_MAX };
+      for (const letter of letters) yield { type: 'letter', letter, detail: pluginMessageOf(letter.cause) };
+    },
+  ),
+  'letters.redrive': plain('redrive', (report) => report),
+  'letters.discard': answered(
+    'change',
+    { pipeline, filter: letterFilter, limit: letterLimit },
+    async (options, { host, signal }) => {
+      const { letters: _, ...report } = await host.pipelines.redrive({ ...options, discards: true, signal });
+      return report;
+    },
+  ),
+} satisfies AdminRequestGroup<Runtime>;

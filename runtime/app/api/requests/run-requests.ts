@@ -1,0 +1,203 @@
+/**
+ * Lists, counts, retries and cancels the runs of workflows, for the page and `threadkeeper events runs`.
+ * A workflow is a plugin, so these requests know only a run's labels, the responses of its view, and the commands that a handle sends.
+ */
+
+import { randomUUID } from 'node:crypto';
+import { TIMER_EVENT } from '../../../../core/events/state/key-record.ts';
+import { type KeyEntry, PAGE_KEYS_MAX } from '../../../../core/events/state/state-pages.ts';
+import { flag, list, number, optional, text, type ValuesOf } from '../../../../core/kit/fields.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { COMMANDS, type Conditions } from '../../../../plugins/runs/commands.ts';
+import {
+  cancelledStatuses,
+  conditionsOf,
+  hasLabels,
+  labelsOf,
+  type Selection,
+} from '../../../../plugins/runs/selected.ts';
+import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
+import type { Runtime } from '../../assembly/runtime.ts';
+import { page } from '../../calls/operations/table.ts';
+import { type ListedRun, listingsOf, storedKeyOf } from './listed-runs.ts';
+import { FILTER, firstRun, hasRuns, matchingRuns } from './run-search.ts';
+
+export interface RunCounts {
+  readonly byStatus: Readonly<Record<string, number>>;
+  /** Runs of data format 6 get labels at their next turn. Until then no index has them. It counts the whole pipeline. */
+  readonly unlabeled: number;
+}
+
+const pipeline = text();
+const version = optional(number({ min: 1, whole: true }));
+/** With the filter that has found the keys, a change spares the runs that have left it since. */
+const CHANGE = { pipeline, keys: list(text()), ...FILTER };
+const CHANGE_ALL = { pipeline, prefix: page.prefix, ...FILTER };
+
+export const RUN_REQUESTS = {
+  'runs.count': answered(
+    'read',
+    { pipeline, prefix: page.prefix },
+    async ({ pipeline, prefix }, { host }): Promise<RunCounts> => {
+      const unlabeled = await host.pipelines.keysOf(pipeline).query(({ counts, labels }) => {
+        const all = sum(Object.values(counts.partitions).map(({ keys }) => keys));
+        return all - sum([...labels.counts('workflow', PAGE_KEYS_MAX).values()]);
+      });
+      if (unlabeled > 0 && !(await hasRuns(host, pipeline)))
+        throw new RangeError(`pipeline ${pipeline} has no runs: its handler is not a workflow`);
+      return { byStatus: await host.countStates(pipeline, { by: 'status', prefix }), unlabeled };
+    },
+  ),
+  'runs.list': answered(
+    'read',
+    { pipeline, status: optional(text()), problems: flag(false), ...page },
+    async ({ pipeline, status, problems, ...range }, { host }) => {
+      const where = { ...(status !== null && { status }), ...(problems && { problem: problems }) };
+      const { entries, next } = await host.pipelines.keysOf(pipeline).entries({ ...range, where, raw: true });
+      return { entries: (await listingsOf(host, pipeline, entries)).map(({ row }) => row), next };
+    },
+  ),
+  /** Counts the runs that have taken their cancels. A paused pipeline takes them later, so it counts those as `stored`. */
+  'runs.cancel': answered(
+    'change',
+    { ...CHANGE, undo: flag(true) },
+    async ({ undo, ...params }, { host }): Promise<{ readonly cancelled: number; readonly stored?: number }> => {
+      const runs = (await chosenRuns(host, params)).filter((run) => run.canCancel || (!undo && run.canSkipUndo));
+      const commands = new Map(runs.map((run) => [run.key, conditionsOf({ ...params, undo }, run.status)]));
+      const { pipeline, status, phase, step } = params;
+      const { state, topic, discarded } = await host.statusOf(pipeline);
+      // Only a pipeline with operators has `discarded`. They may drop a published cancel.
+      if (state === 'paused' && discarded === undefined) {
+        for (const [partitionkey, conditions] of commands)
+          await host.publish(topic, { type: COMMANDS.cancel, partitionkey, data: { ...conditions, to: { pipeline } } });
+        return { cancelled: 0, stored: commands.size };
+      }
+      // A command passes a backlog, in which an event may wait that takes its run out of the filter.
+      if (commands.size > 0 && (status ?? phase ?? step) !== null) await host.catchUp(pipeline);
+      return { cancelled: (await send(host, pipeline, 'cancel', commands)).size };
+    },
+  ),
+  /** Counts the runs that have taken their retries. With `version`, held runs get that first. */
+  'runs.retry': answered('change', { ...CHANGE, version }, async ({ version, ...params }, { host }) => {
+    const { pipeline } = params;
+    const events = host.pipelines.deadLetters(pipeline).map(({ event }) => propertiesOf(event));
+    const runs = (await chosenRuns(host, params)).filter((run) => run.canRetry);
+    const retried = await send(
+      host,
+      pipeline,
+      'retry',
+      new Map(runs.map(({ key }) => [key, { version: version ?? undefined }])),
+    );
+    // A retry voids a stopped run's dead letter, which must not keep asking for a redrive.
+    const voided = events.filter(({ type, partitionkey }) => type === TIMER_EVENT && retried.has(partitionkey));
+    if (voided.length > 0) await host.pipelines.discardVoidTimers(pipeline, new Set(voided.map(({ id }) => id)));
+    return { retried: retried.size };
+  }),
+  /** Like `runs.cancel`, for all runs that match now. */
+  'runs.cancelAll': answered(
+    'change',
+    CHANGE_ALL,
+    async (
+      { pipeline, prefix, ...filter },
+      { host },
+    ): Promise<{ readonly cancelled: number; readonly stored?: number }> => {
+      const named = labelsOf(filter);
+      const usual = cancelledStatuses((await firstRun(host, pipeline))?.isJob).map((status) => ({ status }));
+      const { count, isStored } = await decide(host, pipeline, 'cancel', {
+        prefix,
+        where: named ? [named] : usual,
+        filter,
+      });
+      return isStored ? { cancelled: 0, stored: count } : { cancelled: count };
+    },
+  ),
+  /** Like `runs.retry`, for all runs that match now. With `problems`, it spares those that have refused their work. */
+  'runs.retryAll': answered(
+    'change',
+    { ...CHANGE_ALL, version, problems: flag(true) },
+    async ({ pipeline, prefix, version, problems, ...given }, { host }) => {
+      const filter = { ...given, ...(version !== null && { version, retryVersion: version }) };
+      const labels = problems ? { ...labelsOf(filter), problem: true as const } : labelsOf(filter);
+      const where = labels ? [labels] : [{ status: 'failed' }, { status: 'held' }];
+      const stopped = await stoppedByLetters(host, pipeline, { prefix, where, filter }, given);
+      const { count } = await decide(host, pipeline, 'retry', { prefix, where, filter });
+      if (stopped.size > 0) await host.pipelines.discardVoidTimers(pipeline, stopped);
+      return { retried: count };
+    },
+  ),
+  /** Writes back the runs of data format 6 in one page of keys, so that the workflow labels them. */
+  'runs.upgrade': answered('change', { pipeline, ...page }, async ({ pipeline, ...range }, { host }) => {
+    const { entries, next } = await host.pipelines.keysOf(pipeline).entries({ ...range, raw: true });
+    const unlabeled = entries.filter(({ labels }) => labels?.workflow === undefined);
+    const runs = new Set((await listingsOf(host, pipeline, unlabeled)).map(({ row }) => row.key));
+    const old = unlabeled.filter(({ key }) => runs.has(key));
+    await Promise.all(old.map((one) => writeBack(host, pipeline, one)));
+    return { entries: old.map(({ key }) => key), next };
+  }),
+} satisfies AdminRequestGroup<Runtime>;
+
+async function writeBack(host: Runtime, pipeline: string, { key, state }: KeyEntry): Promise<void> {
+  try {
+    await host.setState(pipeline, key, { state }, { ifState: state });
+  } catch (error) {
+    // A run that has changed meanwhile has its labels, or is gone.
+    if (propertiesOf(error).reason !== 'conflict') throw error;
+  }
+}
+
+async function chosenRuns(host: Runtime, { pipeline, keys, ...filter }: ValuesOf<typeof CHANGE>): Promise<ListedRun[]> {
+  if (keys.length > PAGE_KEYS_MAX) throw new RangeError(`expected up to ${PAGE_KEYS_MAX} keys, found ${keys.length}`);
+  const found = await Promise.all([...new Set(keys)].map((key) => storedKeyOf(host, pipeline, key)));
+  return await matchingRuns(
+    host,
+    pipeline,
+    found.filter((one) => one !== undefined),
+    filter,
+  );
+}
+
+/** The ids of the dead letters that a retry of this selection voids. */
+async function stoppedByLetters(
+  host: Runtime,
+  pipeline: string,
+  selection: Selection,
+  filter: ValuesOf<typeof FILTER>,
+) {
+  const ids = new Set<unknown>();
+  // Only runs without a version stop like that.
+  if (selection.filter.version !== undefined) return ids;
+  for (const { event } of host.pipelines.deadLetters(pipeline)) {
+    const { type, id, partitionkey: key } = propertiesOf(event);
+    if (type !== TIMER_EVENT || typeof key !== 'string' || !key.startsWith(selection.prefix)) continue;
+    const [run] = await chosenRuns(host, { pipeline, keys: [key], ...filter });
+    if (run?.canRetry && hasLabels(selection, run.status, run.hasProblem)) ids.add(id);
+  }
+  return ids;
+}
+
+/** @returns the keys whose runs it has changed */
+async function send(
+  host: Runtime,
+  pipeline: string,
+  command: 'cancel' | 'retry',
+  byKey: ReadonlyMap<string, Conditions>,
+): Promise<ReadonlySet<unknown>> {
+  const changed = Array.from(byKey, async ([key, conditions]) =>
+    (await host.commandRun(pipeline, key, command, conditions)) ? [key] : [],
+  );
+  return new Set((await Promise.all(changed)).flat());
+}
+
+/** Stores one decision, as a handle's `cancel` or `retry` of a selection does. */
+async function decide(host: Runtime, pipeline: string, command: 'cancel' | 'retry', selection: Selection) {
+  const { state, discarded } = await host.statusOf(pipeline);
+  if (state === 'paused' && command === 'retry')
+    throw new RangeError(`pipeline ${pipeline} is paused: resume it first`);
+  // The starts have to pass the pipeline's operators first.
+  if (discarded !== undefined) await host.catchUp(pipeline);
+  return await host.pipelines.keys.commandRuns(pipeline, { ...selection, command, id: randomUUID() });
+}
+
+function sum(counts: readonly number[]): number {
+  return counts.reduce((total, count) => total + count, 0);
+}

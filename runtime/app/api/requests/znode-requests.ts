@@ -1,0 +1,261 @@
+/**
+ * Requests of the web page about znodes, present and past, and its changes to them. Long answers come in pages, because a znode may
+ * have a hundred thousand children.
+ */
+
+import type { Acl } from '../../../../core/ensemble/jute/acl.ts';
+import { isOutcome } from '../../../../core/kit/errors.ts';
+import { type Field, flag, list, number, oneOf, optional, text, textLike } from '../../../../core/kit/fields.ts';
+import type { ObservableClient } from '../../../client/index.ts';
+import { childOf, nameOf } from '../../../client/requests/path.ts';
+import type { PastView } from '../../../client/watches/past.ts';
+import { type AdminRequestGroup, answered, streamed } from '../../../ensemble/admin/admin-requests.ts';
+import type { ValueWriter } from '../../../events/shared/values/value-writer.ts';
+import type { Runtime } from '../../assembly/runtime.ts';
+import { count } from '../../calls/operations/param-fields.ts';
+import { shownZnodeData } from '../../config/live/config-history.ts';
+import { JSON_SHAPES, type JsonObject, readPermissions } from './json-shapes.ts';
+
+const PAGE_MAX = 500;
+/** The largest frame that any configuration allows. */
+const FRAME_BYTES_MAX = 64 << 20;
+/** The page shows this much of a znode's data. All of it can be downloaded. */
+const SHOWN_BYTES = 64 << 10;
+const CHANGES_MAX = 1000;
+const MATCHES_MAX = 1000;
+/** The maximum number of requests in flight during a search. */
+const SEARCH_WINDOW = 64;
+
+type SearchPiece =
+  | { readonly type: 'match'; readonly path: string }
+  | { readonly type: 'end'; readonly examined: number; readonly isWhole: boolean };
+
+const aclEntry: Field<Acl> = {
+  expected: 'a scheme, an id and perms, letters out of cdrwa',
+  schema: () => ({
+    type: 'object',
+    properties: {
+      scheme: { type: 'string' },
+      id: { type: 'string' },
+      perms: { type: 'string', pattern: '^[cdrwa]+$' },
+    },
+    required: ['scheme', 'id', 'perms'],
+  }),
+  read(value, place, issues) {
+    const { scheme, id, perms }: Partial<Record<string, unknown>> =
+      typeof value === 'object' && value !== null ? { ...value } : {};
+    const bits = typeof perms === 'string' ? readPermissions(perms) : null;
+    if (typeof scheme === 'string' && typeof id === 'string' && bits !== null) return { scheme, id, perms: bits };
+    issues.push({ message: `expected ${aclEntry.expected}, found ${JSON.stringify(value)}`, path: place });
+    return undefined;
+  },
+};
+
+const path = text();
+/** Milliseconds since 1970. Default: now. */
+const pastZxid = optional(count());
+const version = number({ min: -1, max: 2 ** 31 - 1, whole: true });
+const DATA = {
+  /** Text, or base64 if `encoding` says so. null: no data. */
+  data: optional(textLike({ expected: 'a string', pattern: /^/ })),
+  encoding: oneOf(['utf8', 'base64'], 'utf8'),
+};
+
+export const ZNODE_REQUESTS: AdminRequestGroup<Runtime> = {
+  'znodes.children': answered(
+    'read',
+    {
+      path,
+      at: pastZxid,
+      from: count(0),
+      limit: number({ min: 1, max: PAGE_MAX, whole: true, otherwise: 100 }),
+      filter: optional(text()),
+    },
+    (listing, { host }) => listChildren(host, listing),
+  ),
+  'znodes.read': answered('read', { path, at: pastZxid }, (place, { host }) => readZnode(host, place)),
+  'znodes.create': answered(
+    'change',
+    { path, ...DATA, mode: oneOf(['persistent', 'persistentSequential', 'container'], 'persistent') },
+    async ({ path: wanted, mode, ...data }, { host }) => ({
+      path: await clientOf(host).create(wanted, bytesOf(data), { mode }),
+    }),
+  ),
+  'znodes.write': answered(
+    'change',
+    { path, ...DATA, version },
+    async ({ path: written, version: seen, ...data }, { host }) =>
+      JSON_SHAPES.stat(await (await writerOf(host)).setData(written, bytesOf(data), { version: seen })),
+  ),
+  'znodes.acl': answered('change', { path, acl: list(aclEntry), version }, async (params, { host }) =>
+    JSON_SHAPES.stat(await clientOf(host).setAcl(params.path, params.acl, { version: params.version })),
+  ),
+  'znodes.delete': answered('change', { path, version, recursive: flag(false) }, (deletion, { host }) =>
+    deleteZnode(host, deletion),
+  ),
+  'znodes.search': streamed('read', { path, text: text() }, (search, { host, signal }) =>
+    searchNames(clientOf(host), search, signal),
+  ),
+  'znodes.changes': answered(
+    'read',
+    { path, from: count(), to: pastZxid },
+    async ({ path: top, from, to }, { host }) => {
+      const end = to === null ? undefined : new Date(to);
+      const changes = await clientOf(host).diff(new Date(from), end, { path: top });
+      return { total: changes.length, changes: changes.slice(0, CHANGES_MAX).map(JSON_SHAPES.change) };
+    },
+  ),
+  'znodes.blame': answered('read', { path }, async (params, { host }) =>
+    JSON_SHAPES.blame(await clientOf(host).blame(params.path)),
+  ),
+  'znodes.watchers': answered('read', { path }, (params, { host }) => host.watchers(params.path)),
+};
+
+/** The whole data of a znode, for a download. */
+export async function znodeBytes(host: Runtime, path: string): Promise<Buffer> {
+  return shownZnodeData(path, (await clientOf(host).getData(path)).data ?? Buffer.alloc(0));
+}
+
+/** All requests of the page share one session per runtime, which is closed with the runtime. */
+const clients = new WeakMap<Runtime, ObservableClient>();
+
+function clientOf(host: Runtime): ObservableClient {
+  const known = clients.get(host);
+  if (known !== undefined && known.state !== 'lost') return known;
+  const client = host.client({ frameBytesMax: FRAME_BYTES_MAX });
+  clients.set(host, client);
+  return client;
+}
+
+async function writerOf(host: Runtime): Promise<ValueWriter> {
+  const { ValueWriter } = await import('../../../events/shared/values/value-writer.ts');
+  const { log } = await host.znodeHost();
+  return new ValueWriter(clientOf(host), { warn: (line) => log.warn(line) });
+}
+
+interface ZnodeAtTime {
+  readonly path: string;
+  /** Milliseconds since 1970; null: now. */
+  readonly at: number | null;
+}
+
+function viewOf(host: Runtime, at: number | null): ObservableClient | PastView {
+  const client = clientOf(host);
+  return at === null ? client : client.at(new Date(at));
+}
+
+interface Listing extends ZnodeAtTime {
+  readonly from: number;
+  readonly limit: number;
+  readonly filter: string | null;
+}
+
+async function listChildren(host: Runtime, { path, at, from, limit, filter }: Listing): Promise<JsonObject> {
+  const { children, stat } = await viewOf(host, at).getChildren(path);
+  const wanted = (filter ?? '').toLowerCase();
+  const matching = wanted === '' ? children : children.filter((name) => name.toLowerCase().includes(wanted));
+  const names = matching.toSorted().slice(from, from + limit);
+  // Reading the past searches the logs, so do it for one znode at a time.
+  const stats = at === null ? await Promise.all(names.map((name) => statOf(host, childOf(path, name)))) : [];
+  return {
+    path,
+    stat: JSON_SHAPES.stat(stat),
+    total: children.length,
+    matching: matching.length,
+    from,
+    children: names.map((name, index) => ({ name, stat: stats[index] ?? null })),
+  };
+}
+
+async function statOf(host: Runtime, path: string): Promise<JsonObject | null> {
+  const stat = await clientOf(host).exists(path);
+  return stat === null ? null : JSON_SHAPES.stat(stat);
+}
+
+async function readZnode(host: Runtime, { path, at }: ZnodeAtTime): Promise<JsonObject> {
+  const { data, stat } = await viewOf(host, at).getData(path);
+  const acl = at === null ? await readableAcl(clientOf(host), path) : null;
+  return {
+    path,
+    stat: JSON_SHAPES.stat(stat),
+    ...JSON_SHAPES.data(data === null ? null : startOf(shownZnodeData(path, data))),
+    isCut: (data?.length ?? 0) > SHOWN_BYTES,
+    acl: acl === null ? null : JSON_SHAPES.acl(acl),
+  };
+}
+
+/** Cuts after a whole character, so that the rest is still valid UTF-8. */
+function startOf(data: Buffer): Buffer {
+  if (data.length <= SHOWN_BYTES) return data;
+  let end = SHOWN_BYTES;
+  while (end > SHOWN_BYTES - 4 && ((data[end] ?? 0) & 0xc0) === 0x80) end -= 1;
+  return data.subarray(0, end);
+}
+
+/** Null without permission to read it. */
+async function readableAcl(client: ObservableClient, path: string): Promise<readonly Acl[] | null> {
+  try {
+    return (await client.getAcl(path)).acl;
+  } catch (error) {
+    if (isOutcome(error, 'NO_AUTH')) return null;
+    throw error;
+  }
+}
+
+interface Deletion {
+  readonly path: string;
+  readonly version: number;
+  readonly recursive: boolean;
+}
+
+async function deleteZnode(host: Runtime, { path, version, recursive }: Deletion): Promise<JsonObject> {
+  const writer = await writerOf(host);
+  if (recursive) return { path, deleted: await writer.deleteSubtree(path) };
+  await writer.delete(path, { version });
+  return { path, deleted: 1 };
+}
+
+/** Searches the names below a path for the text, level by level. */
+async function* searchNames(
+  client: ObservableClient,
+  { path, text }: { readonly path: string; readonly text: string },
+  signal: AbortSignal,
+): AsyncGenerator<SearchPiece> {
+  const wanted = text.toLowerCase();
+  const waiting = [path];
+  let examined = 0;
+  let matches = 0;
+  while (waiting.length > 0 && matches < MATCHES_MAX && !signal.aborted) {
+    const parents = waiting.splice(0, SEARCH_WINDOW);
+    const answers = await Promise.all(parents.map((parent) => childrenOf(client, parent)));
+    for (const child of answers.flat()) {
+      examined += 1;
+      waiting.push(child);
+      if (matches >= MATCHES_MAX || !nameOf(child).toLowerCase().includes(wanted)) continue;
+      matches += 1;
+      yield { type: 'match', path: child };
+    }
+  }
+  yield { type: 'end', examined, isWhole: waiting.length === 0 };
+}
+
+/** Empty if the znode was deleted meanwhile, or cannot be read. */
+async function childrenOf(client: ObservableClient, path: string): Promise<readonly string[]> {
+  try {
+    const { children } = await client.getChildren(path);
+    return children.toSorted().map((name) => childOf(path, name));
+  } catch (error) {
+    if (isOutcome(error, 'NO_NODE', 'NO_AUTH')) return [];
+    throw error;
+  }
+}
+
+function bytesOf({
+  data,
+  encoding,
+}: {
+  readonly data: string | null;
+  readonly encoding: BufferEncoding;
+}): Buffer | null {
+  return data === null ? null : Buffer.from(data, encoding);
+}

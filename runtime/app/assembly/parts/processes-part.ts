@@ -1,0 +1,63 @@
+/** Joins the other processes with the same configuration. A process with its own replicas runs alone. */
+
+import type { ProcessStatus } from '../../services/health/process-reports.ts';
+import type { AllProcesses } from '../../services/processes/all-processes.ts';
+import type { Processes } from '../../services/processes/processes.ts';
+import type { EnsemblePart } from './ensemble-part.ts';
+import type { Part, PartContext, PartStart } from './part.ts';
+import type { PortsPart } from './ports-part.ts';
+import type { RolePart } from './role-part.ts';
+import type { TopicsPart } from './topics-part.ts';
+
+interface Uses {
+  readonly ensemble: EnsemblePart;
+  readonly role: RolePart;
+  readonly topics: TopicsPart;
+  readonly ports: PortsPart;
+}
+
+export class ProcessesPart implements Part {
+  /** Both are null if no other process can share the pipelines. */
+  membership: Processes | null = null;
+  all: AllProcesses | null = null;
+  readonly #context: PartContext;
+  readonly #uses: Uses;
+
+  constructor(context: PartContext, uses: Uses) {
+    this.#context = context;
+    this.#uses = uses;
+  }
+
+  async start({ host }: PartStart): Promise<void> {
+    const { ensemble, role, topics, ports } = this.#uses;
+    const { log, signal } = this.#context;
+    if (ensemble.here !== null || !role.runsPipelines) return;
+    const { Processes } = await import('../../services/processes/processes.ts');
+    const { AllProcesses } = await import('../../services/processes/all-processes.ts');
+    const all = new AllProcesses(host, {
+      calls: () => membership.calls,
+      znodes: ensemble.znodes,
+      log,
+      stuckGroups: () => topics.stuckGroups(),
+    });
+    const membership: Processes = new Processes({
+      connect: (options) => ensemble.client(options),
+      name: role.config.ensemble.name,
+      log,
+      respond: (...call) => all.respond(...call),
+    });
+    this.all = all;
+    this.membership = membership;
+    ports.add(all);
+    await membership.join(signal);
+  }
+
+  async stop(): Promise<void> {
+    await this.membership?.leave();
+  }
+
+  /** Empty while the ensemble is unreachable. */
+  async status(): Promise<readonly ProcessStatus[]> {
+    return (await this.all?.status().catch(() => null)) ?? [];
+  }
+}

@@ -1,0 +1,159 @@
+/** Knows where each topic is: in memory, in the event log or on Kafka. Observers and consumers read it there. */
+
+import { isReader } from '../../../../core/events/plan/config-shape.ts';
+import type { EventLogAccess } from '../../../../core/hooks/steps.ts';
+import type { ConsumerOptions } from '../../../events/topics/consume/consumer-options.ts';
+import type { DeliverySource } from '../../../events/topics/consume/delivery-source.ts';
+import type { MemberSource } from '../../../events/topics/consume/member-source.ts';
+import { settlesWithin } from '../../../events/topics/consume/open-consumers.ts';
+import { type StuckGroup, StuckGroups } from '../../../events/topics/consume/stuck-groups.ts';
+import { monotonicMs } from '../../../kit/clock.ts';
+import type { Pipelines } from '../../../pipelines/pipelines.ts';
+import type { TopicPlaces } from '../../services/move/topic-places.ts';
+import { ExternalTopics, type OpenExternalTopic } from '../../services/observers/external-topics.ts';
+import { LogObservers } from '../../services/observers/log-observers.ts';
+import type { EnsemblePart } from './ensemble-part.ts';
+import type { EventLogPart } from './event-log-part.ts';
+import type { Part, PartContext, PartStart } from './part.ts';
+import type { RolePart } from './role-part.ts';
+
+/** `status` must also respond while the ensemble, which has the offsets, does not. */
+const OFFSETS_WITHIN_MS = 1000;
+
+interface Uses {
+  readonly ensemble: EnsemblePart;
+  readonly role: RolePart;
+  readonly eventLog: EventLogPart;
+}
+
+export class TopicsPart implements Part {
+  readonly #context: PartContext;
+  readonly #uses: Uses;
+  readonly #logObservers = new LogObservers();
+  #usedExternalTopics: ExternalTopics | undefined;
+  #stuck: StuckGroups | null = null;
+  #places: TopicPlaces | null = null;
+
+  constructor(context: PartContext, uses: Uses) {
+    this.#context = context;
+    this.#uses = uses;
+  }
+
+  async start({ loaded }: PartStart): Promise<void> {
+    const { ensemble, role, eventLog } = this.#uses;
+    const { log, signal } = this.#context;
+    const { TopicPlaces } = await import('../../services/move/topic-places.ts');
+    const origin = loaded.file ?? 'the configuration';
+    this.#places = new TopicPlaces({ znodes: ensemble.znodes, eventLog: eventLog.opener, origin, log, signal });
+    await this.#places.check(role.config, 'start');
+  }
+
+  async stop(): Promise<void> {
+    await this.#logObservers.finish();
+  }
+
+  /** @throws RangeError before the start */
+  get places(): TopicPlaces {
+    if (this.#places === null) throw new RangeError('the runtime has not started yet');
+    return this.#places;
+  }
+
+  isInEventLog(topic: string): boolean {
+    if (this.#context.pipelines()?.hasTopic(topic) === true) return this.#logObservers.topic(topic) !== undefined;
+    return this.#uses.eventLog.opener !== null;
+  }
+
+  /** What propagators get of the event log. */
+  eventLogAccess(): EventLogAccess {
+    const { eventLog } = this.#uses;
+    return {
+      topic: async (name, ...asked) => {
+        const log = await eventLog.open();
+        const propagator = await log.topic(name, ...asked);
+        return this.#logObservers.track(await log.openTopic(name), propagator);
+      },
+      reader: async (topic) => await (await eventLog.open()).reader(topic),
+    };
+  }
+
+  /** Emits a topic's events, and the reason for each gap. @throws RangeError for an unknown topic */
+  observe(pipelines: Pipelines, name: string) {
+    const published$ = pipelines.events(name);
+    const logged = this.#logObservers.topic(name);
+    if (logged !== undefined && (logged.settings.dedupeMs !== 0 || pipelines.config.ensemble.kafkaPort !== null)) {
+      return this.#logObservers.observe({
+        topic: logged,
+        open: async () => await (await this.#uses.eventLog.open()).openTopic(name),
+        decode: (deliveries) => pipelines.decode(name, deliveries),
+        life$: published$,
+      });
+    }
+    const external = this.#external(name);
+    return external === null ? published$ : this.#externalTopics.observe(external);
+  }
+
+  async joinGroup(topic: string, options: ConsumerOptions): Promise<DeliverySource> {
+    this.#checkGroup(topic, options.group);
+    const member = await this.#joinAsMember(topic, options);
+    this.#places?.addConsumer(`consumer ${options.group} of topic ${topic}`, member);
+    this.#stuck ??= new StuckGroups(monotonicMs);
+    member.notes = this.#stuck.add(member, { topic, group: options.group });
+    return member;
+  }
+
+  async stuckGroups(): Promise<readonly StuckGroup[]> {
+    const log = this.#uses.eventLog.current;
+    if (this.#stuck === null) return [];
+    const logged = this.#stuck.list().filter(({ topic }) => this.isInEventLog(topic));
+    if (log != null && logged.length > 0) {
+      const checking = log.groups().then((summaries) => {
+        for (const { topic } of logged) this.#stuck?.dropPassed(topic, summaries);
+      });
+      await settlesWithin(checking, OFFSETS_WITHIN_MS);
+    }
+    return this.#stuck.list();
+  }
+
+  async endGroups(): Promise<void> {
+    (await this.#uses.eventLog.ifOpened())?.endGroups();
+    await this.#usedExternalTopics?.endGroups();
+  }
+
+  async #joinAsMember(topic: string, options: ConsumerOptions): Promise<MemberSource> {
+    const external = this.#external(topic);
+    if (external !== null) return await this.#externalTopics.join(external, options);
+    const [{ joinAsSource }, log] = await Promise.all([
+      import('../../../events/topics/consume/member-source.ts'),
+      this.#uses.eventLog.open(),
+    ]);
+    return await joinAsSource(
+      log,
+      topic,
+      options,
+      (pulled) => this.#context.pipelines()?.decode(topic, pulled) ?? pulled,
+    );
+  }
+
+  /** Members of a group share its events, so a consumer would take them from the pipeline. */
+  #checkGroup(topic: string, group: string): void {
+    const { strict = false, pipelines = [] } = this.#context.pipelines()?.config ?? {};
+    const reader = pipelines.find((one) => one.storedName === group && one.topic === topic && isReader(one));
+    if (reader === undefined) return;
+    const problem = `a consumer in group ${group} takes events of topic ${topic} away from pipeline ${reader.name}: give it another group`;
+    if (strict) throw new RangeError(problem);
+    this.#context.log('warn', problem);
+  }
+
+  get #externalTopics(): ExternalTopics {
+    this.#usedExternalTopics ??= new ExternalTopics();
+    return this.#usedExternalTopics;
+  }
+
+  /** Null: no pipeline has this topic at an external broker. */
+  #external(name: string): OpenExternalTopic | null {
+    const pipelines = this.#context.pipelines();
+    const topic = pipelines?.externalTopic(name);
+    if (pipelines === null || topic === undefined) return null;
+    return { topic, decode: (deliveries) => pipelines.decode(name, deliveries), life$: pipelines.events(name) };
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * Runs operations in this process, and names the arguments that a remote call would refuse. The call still runs, because
+ * programs rely on some of those, such as a number as a key. If it fails, its error names them. Otherwise the log does, once.
+ */
+
+import type { Observable } from 'rxjs';
+import { type Fields, written } from '../../../../core/kit/fields.ts';
+import type { StandardIssue } from '../../../../core/kit/standard-schema.ts';
+import type { OperationHost } from './operation.ts';
+import {
+  FEEDS,
+  type FeedName,
+  type ItemOf,
+  OPERATIONS,
+  type OperationName,
+  type ParamsOf,
+  type ResultOf,
+} from './table.ts';
+
+const WARNINGS_MAX = 100;
+
+export class LocalCalls {
+  readonly #warn: (text: string) => void;
+  readonly #warned = new Set<string>();
+
+  constructor(warn: (text: string) => void) {
+    this.#warn = warn;
+  }
+
+  async perform<Name extends OperationName>(
+    name: Name,
+    params: ParamsOf<Name>,
+    host: OperationHost,
+    signal?: AbortSignal,
+    onStored?: () => void,
+  ): Promise<ResultOf<Name>> {
+    const issue = issueIn(params, OPERATIONS[name].params);
+    try {
+      const result = await OPERATIONS[name].run(params, host, signal, onStored);
+      this.#report(name, issue);
+      return result;
+    } catch (error) {
+      throw naming(error, issue);
+    }
+  }
+
+  observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>, host: OperationHost): Observable<ItemOf<Name>> {
+    const issue = issueIn(params, FEEDS[name].params);
+    try {
+      const items$ = FEEDS[name].run(params, host);
+      this.#report(name === 'stateChanges' ? 'stateOf$' : name, issue);
+      return items$;
+    } catch (error) {
+      throw naming(error, issue);
+    }
+  }
+
+  #report(method: string, issue: StandardIssue | undefined): void {
+    if (issue === undefined || this.#warned.size >= WARNINGS_MAX || this.#warned.has(`${method} ${issue.path}`)) return;
+    this.#warned.add(`${method} ${issue.path}`);
+    this.#warn(`${method} was called with a ${describe(issue)}. A call from another process would fail`);
+  }
+}
+
+function issueIn(params: unknown, shape: Fields): StandardIssue | undefined {
+  const issues: StandardIssue[] = [];
+  try {
+    written(shape).read(params, [], issues);
+  } catch {
+    // A message could not quote the value.
+    return { message: 'expected JSON', path: ['list'] };
+  }
+  return issues[0];
+}
+
+/** The error keeps its class. Others than these two are not about arguments. */
+function naming(error: unknown, issue: StandardIssue | undefined): unknown {
+  if (issue === undefined || !(error instanceof TypeError || error instanceof RangeError)) return error;
+  const { message, stack = '' } = error;
+  const longer = `${message} (${describe(issue)})`;
+  return Object.assign(error, { message: longer, stack: stack.replace(message, () => longer) });
+}
+
+function describe({ path = [], message }: StandardIssue): string {
+  return `wrong argument ${path.join('.')}: ${message}`;
+}

@@ -1,0 +1,129 @@
+/** What an entry in the table of operations declares. There are three kinds: a read, a change, and a feed. */
+
+import type { Observable } from 'rxjs';
+import type { Fields, ValuesOf } from '../../../../core/kit/fields.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import type { Pipelines } from '../../../pipelines/pipelines.ts';
+import type { AbsentRuns } from '../../services/catalog/absent-runs.ts';
+import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
+import type { AllProcesses } from '../../services/processes/all-processes.ts';
+import { withCurrentNames } from './former-names.ts';
+import type { ZnodeHost } from './znode-host.ts';
+
+/** What operations run on: a runtime, or the pipelines of a test. */
+export interface OperationHost {
+  readonly pipelines: Pipelines;
+  /** Present if other processes may share the pipelines. */
+  readonly allProcesses?: AllProcesses | null;
+  /** Present with `backup.acknowledge`. */
+  readonly untilBackedUp?: (() => Promise<void>) | undefined;
+  status(): Promise<RuntimeStatus>;
+  /** It loads with the first call. */
+  znodeHost(): Promise<ZnodeHost>;
+  /** @internal A test's pipelines store nothing for a job that they lack. */
+  absentRuns?(): Promise<AbsentRuns>;
+}
+
+/** A parameter that may be undefined can be left out. */
+type Params<Shape extends Fields, Values = ValuesOf<Shape>> = Partial<Values> & {
+  readonly [Name in keyof Values as undefined extends Values[Name] ? never : Name]: Values[Name];
+};
+
+export interface Operation<Input, Result> {
+  /** They check what comes from other processes. A call in this process runs even if they refuse it, so `run` checks its own limits. */
+  readonly params: Fields;
+  readonly access: 'read' | 'change';
+  /**
+   * What a remote call does during a stop.
+   * - `runs`: the stopping process responds.
+   * - `waits`: it is left to the next process, unless it may come from a handler that the stop waits for.
+   * - `repeats`: it waits too. Running it twice is harmless, so it is sent again if a stop or a crash interrupts it.
+   */
+  readonly inStop: 'runs' | 'waits' | 'repeats';
+  /** Whether a remote call first waits for its client's earlier publishes, so that it covers their events. */
+  readonly followsPublishes?: boolean;
+  /** It waits for work, as a request does. It must not use up the connections of other calls, and a test's clock advances for it. */
+  readonly isLong?: boolean;
+  /** Its result is parsed from JSON for each call, so the owner's transport need not copy it again. */
+  readonly returnsCopy?: boolean;
+  /**
+   * The result is JSON.
+   * @param signal  is aborted when a remote caller has gone
+   * @param onStored  is called if only the wait for the backup is left
+   */
+  run(params: Input, host: OperationHost, signal?: AbortSignal, onStored?: () => void): Result | Promise<Result>;
+}
+
+/** An observable that changes nothing. A remote subscription continues with the next process. */
+export interface Feed<Input, Item> {
+  readonly params: Fields;
+  /** Names a subscription in the log. */
+  subject(params: Input): string;
+  /** Throw for wrong parameters before you return: a remote client retries later errors. */
+  run(params: Input, host: OperationHost): Observable<Item>;
+  /**
+   * The parameters that continue after an item. Without it, the feed must begin with its current value, which a client that
+   * reconnects emits only if it has changed.
+   */
+  resume?(params: Input, last: Item): Input;
+}
+
+export function read<Shape extends Fields, Result>(
+  params: Shape,
+  run: Operation<Params<Shape>, Result>['run'],
+): Operation<Params<Shape>, Result> {
+  return { params, access: 'read', inStop: 'runs', run: byAnyName(run) };
+}
+
+/** A read that waits for work. A stop leaves it to the next process. */
+export function wait<Shape extends Fields, Result>(
+  params: Shape,
+  run: Operation<Params<Shape>, Result>['run'],
+): Operation<Params<Shape>, Result> {
+  return { ...read(params, run), inStop: 'repeats', isLong: true };
+}
+
+export function returningCopy<Input, Result>(operation: Operation<Input, Result>): Operation<Input, Result> {
+  return { ...operation, returnsCopy: true };
+}
+
+interface ChangeRules<Input, Result> extends Omit<Operation<Input, Result>, 'params' | 'access'> {
+  /** Whether a call with this result has stored something. Default: each has. */
+  readonly hasStored?: (result: unknown) => boolean;
+}
+
+/** With `backup.acknowledge`, it responds once the backup has what it has stored. */
+export function change<Shape extends Fields, Result>(
+  params: Shape,
+  rules: ChangeRules<Params<Shape>, Result>,
+): Operation<Params<Shape>, Result> {
+  return { params, access: 'change', ...rules, run: byAnyName(thenBackedUp(rules)) };
+}
+
+export function feed<Shape extends Fields, Item>(
+  params: Shape,
+  rules: Omit<Feed<Params<Shape>, Item>, 'params'>,
+): Feed<Params<Shape>, Item> {
+  return { params, ...rules, run: byAnyName(rules.run) };
+}
+
+type Run<Input, Result> = (params: Input, host: OperationHost, signal?: AbortSignal, onStored?: () => void) => Result;
+
+function thenBackedUp<Input, Result>({ run, hasStored }: ChangeRules<Input, Result>): Run<Input, Promise<Result>> {
+  return async (params, host, signal, onStored) => {
+    const result = await run(params, host, signal);
+    if (host.untilBackedUp === undefined || hasStored?.(result) === false) return result;
+    onStored?.();
+    await host.untilBackedUp();
+    return result;
+  };
+}
+
+function byAnyName<Input, Result>(run: Run<Input, Result>): Run<Input, Result> {
+  return (params, host, signal, onStored) => {
+    // `status` and znodes also work before the pipelines have started, which a full disk or a plugin's hook can delay.
+    const { pipeline, pipelines } = propertiesOf(params);
+    const hasNames = pipeline !== undefined || pipelines !== undefined;
+    return run(hasNames ? withCurrentNames(params, host.pipelines.config.pipelines) : params, host, signal, onStored);
+  };
+}

@@ -1,0 +1,524 @@
+/**
+ * The public methods that every kind of runtime has. Each turns its arguments into an operation of table.ts. A subclass decides only
+ * where operations run: in this process, in another one, or on a test's clock.
+ */
+
+import type { Observable } from 'rxjs';
+import type { DeadLetter } from '../../../../core/events/contracts.ts';
+import type { EntriesOptions, Entry } from '../../../../core/events/entries/entries.ts';
+import {
+  checkKeys,
+  type EraseOptions,
+  type EraseResult,
+  type KeysToErase,
+} from '../../../../core/events/erase/erase-plan.ts';
+import type { KeyTask } from '../../../../core/events/results/key-tasks.ts';
+import type { RequestOptions } from '../../../../core/events/results/reply.ts';
+import { stateChangeOf } from '../../../../core/events/results/state-change.ts';
+import { type CancelSelection, checkSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
+import type { KeyChange } from '../../../../core/events/state/key-record.ts';
+import type { SetStateOptions } from '../../../../core/events/state/set-state.ts';
+import type { CountOptions, KeyEntry, StatesOptions } from '../../../../core/events/state/state-pages.ts';
+import type {
+  StreamChunk,
+  StreamEnd,
+  StreamOptions,
+  WholeStreamOptions,
+} from '../../../../core/events/streams/stream-reader.ts';
+import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
+import type { EventInitOf, ReplyOf, TopicRef } from '../../../../core/hooks/topic-definition.ts';
+import { listPages } from '../../../events/shared/list-pages.ts';
+import type { Log } from '../../../kit/logger.ts';
+import { filter, takeWhile } from '../../../kit/rxjs.ts';
+import type { PipelineStatus, PipelinesStatus } from '../../../pipelines/base/pipeline-status.ts';
+import { listStates } from '../../../pipelines/base/state/list-states.ts';
+import type { RedriveOptions } from '../../../pipelines/event-path/dead-letters/redrive.ts';
+import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
+import type { MapIndex, PauseOptions } from '../../../pipelines/running/lifecycle/pauses.ts';
+import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
+import { streamResponseOf } from './stream-response.ts';
+import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './table.ts';
+
+/** What the results of `defineApp`, `start`, `connectRuntime`, `joinRuntime` and `testTopology` share. Code that takes this type works with each. */
+export interface RuntimeOperations extends Omit<Operations, `peek${string}` | 'pauseAbsent' | `commandRun${string}`> {}
+
+/** Only `runsOf` passes it. */
+type Holds = { readonly holds?: boolean | undefined };
+
+export abstract class Operations {
+  /** @internal The option `log`. */
+  protected hostLog: Log | undefined;
+
+  /** @internal */
+  protected abstract perform<Name extends OperationName>(
+    name: Name,
+    params: ParamsOf<Name>,
+    signal?: AbortSignal,
+  ): Promise<ResultOf<Name>>;
+
+  /** @internal */
+  protected abstract observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>>;
+
+  /** Publishes one or more events, and resolves once the topic has accepted them. */
+  abstract publish<Topic extends TopicRef>(
+    topic: Topic,
+    events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
+  ): Promise<void>;
+
+  /** Publishes one event, and resolves with the handler's `reply` once it is committed. */
+  abstract request<Topic extends TopicRef>(
+    topic: Topic,
+    event: EventInitOf<Topic>,
+    options?: RequestOptions,
+  ): Promise<ReplyOf<Topic>>;
+
+  /** The status of the process. A test topology returns only the part about pipelines; `statusOf` has one shape everywhere. */
+  abstract status(): Promise<RuntimeStatus> | PipelinesStatus;
+
+  /**
+   * The last 1000 dead letters of one pipeline or of each pipeline, oldest first, without redriven and discarded ones.
+   * @throws RangeError for an unknown pipeline
+   */
+  abstract deadLetters(pipeline?: string): Promise<readonly DeadLetter[]> | readonly DeadLetter[];
+
+  /** Releases what this object has opened. Idempotent. */
+  abstract close(): Promise<void>;
+
+  /**
+   * The state and the counts of one pipeline.
+   * @throws RangeError for an unknown pipeline
+   *
+   * @example
+   * await topology.publish('orders', { type: 'order' });
+   * (await topology.statusOf('ship')).handled; // → 1
+   */
+  async statusOf(pipeline: string): Promise<PipelineStatus> {
+    return await this.perform('statusOf', { pipeline });
+  }
+
+  /**
+   * Stops taking new events; running handlers finish. Resolves once the pause is stored: it lasts through restarts, until `resume`.
+   * With `{ only: 'tasks' }`, no task or step starts, but events, timers and cancels are still handled.
+   * @throws RangeError for an unknown pipeline
+   *
+   * @example
+   * await topology.pause('ship');
+   * (await topology.statusOf('ship')).state; // → 'paused'
+   */
+  async pause(pipeline: string, options?: PauseOptions & MapIndex): Promise<void> {
+    await this.perform('pause', { pipeline, only: options?.only });
+  }
+
+  /**
+   * Resumes a paused or drained pipeline and its tasks, and resolves once that is stored.
+   * @throws RangeError for an unknown pipeline, and during a move
+   *
+   * @example
+   * await topology.pause('ship');
+   * await topology.publish('orders', { type: 'order' });
+   * await topology.resume('ship');
+   * topology.events('shipped').length; // → 1
+   */
+  async resume(pipeline: string): Promise<void> {
+    await this.perform('resume', { pipeline });
+  }
+
+  /**
+   * Sends a pipeline's dead letters to it again, as `threadkeeper events dlq redrive` does.
+   * @returns how many were sent
+   *
+   * @example
+   * topology.fail('ship', { at: 'handler', times: 3 });
+   * await topology.publish('orders', [{ type: 'order' }]);
+   * await topology.advance(1000);
+   * await topology.redrive('ship'); // → 1
+   * topology.events('shipped').length; // → 1
+   */
+  async redrive(
+    pipeline: string,
+    options: Pick<RedriveOptions, 'filter' | 'limit' | 'perSecond' | 'to' | 'edited'> = {},
+  ): Promise<number> {
+    return (await this.perform('redrive', { ...options, pipeline })).redriven;
+  }
+
+  /**
+   * Cancels a key's events that were stored before this call, or only those with an `id`. A running one has its signal
+   * aborted and its result discarded, and the others never start. Timers are not affected. Resolves once that is durable.
+   * @returns how many events the pipeline held. Those that it has not read yet are cancelled too, but not counted.
+   * @throws RangeError for an unknown pipeline
+   *
+   * @example
+   * topology.fail('ship', { at: 'handler' });
+   * await topology.publish('orders', [{ type: 'order', partitionkey: 'ada' }]);
+   * await topology.cancel('ship', { key: 'ada' }); // → 1
+   * await topology.advance(1000);
+   * topology.events('shipped'); // → []
+   */
+  async cancel(pipeline: string, selection: CancelSelection): Promise<number> {
+    const { key, id } = { ...selection };
+    checkSelection({ key, id });
+    return await this.perform('cancel', { pipeline, key, id });
+  }
+
+  /**
+   * Resolves once the pipeline has handled the events that were stored before this call. It does not wait for tasks, nor for events
+   * that are delayed, parked or in a long backoff.
+   * @returns the offset at which each partition ended
+   * @throws RangeError for an unknown pipeline, or a paused one with events left
+   *
+   * @example
+   * await topology.publish('orders', { type: 'order' });
+   * await topology.catchUp('ship');
+   * topology.events('shipped').length; // → 1
+   */
+  async catchUp(pipeline: string): Promise<Readonly<Record<string, number>>> {
+    return await this.perform('catchUp', { pipeline });
+  }
+
+  /**
+   * Returns a key's committed state, or undefined if it has none. Any process that runs the pipeline can read any key.
+   * @throws RangeError for an unknown pipeline, or one whose handler has no state
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'count', state: true, create: () => ({ handle: (_, { state = 0 }) => ({ state: state + 1 }) }) });
+   * const counting = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler: { use } }] });
+   * await counting.publish('visits', [{ type: 'visit', partitionkey: 'ada' }]);
+   * await counting.stateOf('visits', 'ada'); // → 1
+   * await counting.close();
+   */
+  async stateOf<State = unknown>(pipeline: string, key: string): Promise<State | undefined> {
+    // `State` is not checked: it is the caller's claim about the JSON that the handler returned.
+    return (await this.perform('stateOf', { pipeline, key })) as State | undefined;
+  }
+
+  /**
+   * Emits a key's current state, then each committed change. Cold. Continues across reloads, and completes when the
+   * pipeline is removed or closed. A remote one reconnects instead, and then emits the current state if it has changed.
+   * @throws RangeError for an unknown pipeline, or one whose handler has no state
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'idle', state: true, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler: { use } }] });
+   * await idle.setState('visits', 'ada', { state: 7 });
+   * await new Promise((resolve) => idle.stateOf$('visits', 'ada').subscribe(resolve)); // → 7
+   * await idle.close();
+   */
+  stateOf$<State = unknown>(pipeline: string, key: string): Observable<State | undefined> {
+    return this.observe('stateChanges', { pipeline, key }) as Observable<State | undefined>;
+  }
+
+  /**
+   * Returns what the `read` of the handler's view responds to a query. Unlike `stateOf`, the view also sees the key's events that were
+   * stored before this call and are not handled yet. It writes nothing, and waits for no backlog. `runsOf` reads in this way.
+   * @throws RangeError for an unknown pipeline, or one whose view has no `read`
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const view = { show: (state) => state, store: (state) => ({ state }), read: (key) => ({ value: key.unhandled.length }) };
+   * const handler = defineHandler({ name: 'idle', state: true, view, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler }] });
+   * await idle.pause('visits');
+   * await idle.publish('visits', { type: 'visit', partitionkey: 'ada' });
+   * await idle.peek('visits', 'ada', null); // → 1
+   * await idle.close();
+   */
+  async peek(pipeline: string, key: string, query: unknown): Promise<unknown> {
+    return await this.perform('peek', { pipeline, key, query });
+  }
+
+  /** @internal For `runsOf`: reads the runs of a job or a workflow that the worker lacks. */
+  async peekAbsent(request: ParamsOf<'peekAbsent'>): Promise<unknown> {
+    return await this.perform('peekAbsent', request);
+  }
+
+  /** @internal Pauses or resumes such runs. */
+  async pauseAbsent(request: ParamsOf<'pauseAbsent'>): Promise<unknown> {
+    return await this.perform('pauseAbsent', request);
+  }
+
+  /**
+   * Like `peek`, but reads again at each change of the key, for as long as `read` returns a `next` query. It returns the last response
+   * early after `waitMs`, or when the pipelines stop.
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const view = { show: (state) => state, store: (state) => ({ state }), read: () => ({ value: 'not yet', next: null }) };
+   * const handler = defineHandler({ name: 'idle', state: true, view, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler }] });
+   * await idle.peekUntil('visits', 'ada', null, { waitMs: 500 }); // → { value: 'not yet', waitedMs: 500 }
+   * await idle.close();
+   */
+  async peekUntil(
+    pipeline: string,
+    key: string,
+    query: unknown,
+    { waitMs, signal }: { readonly waitMs: number; readonly signal?: AbortSignal | undefined },
+  ): Promise<{ readonly value: unknown; readonly waitedMs: number }> {
+    return await this.perform('peekUntil', { pipeline, key, query, waitMs }, signal);
+  }
+
+  /**
+   * Emits what `peek` returns, and then each change. It ends and reconnects like `stateOf$`.
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const view = { show: (state) => state, store: (state) => ({ state }), read: ({ key }) => ({ value: key }) };
+   * const handler = defineHandler({ name: 'idle', state: true, view, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler }] });
+   * await new Promise((resolve) => idle.peek$('visits', 'ada', null).subscribe(resolve)); // → 'ada'
+   * await idle.close();
+   */
+  peek$(pipeline: string, key: string, query: unknown): Observable<unknown> {
+    return this.observe('peeks', { pipeline, key, query });
+  }
+
+  /**
+   * Calls `read` twice for each key of each later commit: before it with the query, and after it with the `next` query that the first
+   * call has returned. Emits the items of the second response. A remote one misses what happens while it reconnects.
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const read = ({ state = 0 }, before) => (before === 'first' ? { value: [], next: state } : { value: [state - before] });
+   * const view = { show: (state) => state, store: (state) => ({ state }), read };
+   * const handler = defineHandler({ name: 'idle', state: true, view, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler }] });
+   * const seen = [];
+   * idle.peekChanges$('visits', 'first').subscribe((more) => seen.push(more));
+   * await idle.setState('visits', 'ada', { state: 7 });
+   * await idle.setState('visits', 'ada', { state: 9 });
+   * seen; // → [7, 2]
+   * await idle.close();
+   */
+  peekChanges$(pipeline: string, query: unknown): Observable<unknown> {
+    return this.observe('peekChanges', { pipeline, query });
+  }
+
+  /**
+   * Emits what a key's tasks `write`, once it is committed, until you unsubscribe. Cold. Continues across reloads, and completes when the
+   * pipeline is removed or closed. A remote one reconnects instead, without a gap or a duplicate.
+   * @throws RangeError for an unknown pipeline, or one whose handler has no state
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const create = () => ({ handle: () => ({ tasks: { answer: {} } }), runTask: (_, { write }) => write('hello') });
+   * const chat = await testTopology({ pipelines: [{ name: 'chat', topic: 'chat', handler: defineHandler({ name: 'chat', tasks: true, create }) }] });
+   * const seen = [];
+   * chat.stream('chat', 'ada').subscribe(({ data }) => seen.push(data));
+   * await chat.publish('chat', { type: 'ask', partitionkey: 'ada' });
+   * seen; // → ['hello', 'done']
+   * await chat.close();
+   */
+  stream<Data = unknown>(
+    pipeline: string,
+    key: string,
+    options: StreamOptions & WholeStreamOptions,
+  ): Observable<StreamChunk<Data> | StreamEnd>;
+  /** Without `untilStatus`, it has no `StreamEnd`. */
+  stream<Data = unknown>(pipeline: string, key: string, options?: StreamOptions): Observable<StreamChunk<Data>>;
+  stream(
+    pipeline: string,
+    key: string,
+    { after, untilStatus, holds }: StreamOptions & Partial<WholeStreamOptions> & Holds = {},
+  ): Observable<unknown> {
+    return this.observe('stream', { pipeline, key, after: after || null, untilStatus, holds }).pipe(
+      filter(({ type }) => type !== 'start'),
+      takeWhile(({ type }) => type !== 'ended', true),
+    );
+  }
+
+  /**
+   * Responds to a browser's `EventSource` with a key's stream: one server-sent event for each chunk, as JSON. It continues after the
+   * request's `Last-Event-ID`, or else its query parameter `after`. Check first that the user may read this key.
+   * @throws RangeError like `stream`. An app or a remote runtime logs it instead, and ends the response with an `error` event
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const handler = defineHandler({ name: 'chat', tasks: true, create: () => ({ handle: () => {} }) });
+   * const chat = await testTopology({ pipelines: [{ name: 'chat', topic: 'chat', handler }] });
+   * const response = chat.streamResponse('chat', 'ada', new Request('http://localhost/answers'));
+   * response.headers.get('content-type'); // → 'text/event-stream'
+   * await chat.close();
+   */
+  streamResponse(
+    pipeline: string,
+    key: string,
+    request: Request,
+    { untilStatus, holds }: Partial<WholeStreamOptions> & Holds = {},
+  ): Response {
+    return streamResponseOf(
+      request,
+      (after) => this.observe('stream', { pipeline, key, after, untilStatus, holds }),
+      this.hostLog,
+    );
+  }
+
+  /**
+   * Lists a pipeline's keys with their committed state, timers and labels, in key order. It reads one page at a time, so it is not
+   * a snapshot: a key that changes meanwhile appears with either state.
+   * @throws RangeError for an unknown pipeline, or one whose handler has no state
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'idle', state: true, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler: { use } }] });
+   * await idle.setState('visits', 'ada', { state: 7 });
+   * const keys = [];
+   * for await (const { key } of idle.states('visits')) keys.push(key);
+   * keys; // → ['ada']
+   * await idle.close();
+   */
+  states<State = unknown>(pipeline: string, options: StatesOptions = {}): AsyncIterable<KeyEntry<State>> {
+    return listStates((request) => this.perform('states', { pipeline, ...request }), options);
+  }
+
+  /**
+   * Counts a pipeline's keys by the value of a label. With a `prefix` it reads one page at a time, so it is not a snapshot.
+   * @throws RangeError like `states`, or if the label has more than 10,000 values
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'idle', labels: true, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'chats', topic: 'chats', handler: { use } }] });
+   * await idle.setState('chats', 'ada', { labels: { status: 'open' } });
+   * await idle.countStates('chats', { by: 'status' }); // → { open: 1 }
+   * await idle.close();
+   */
+  async countStates(pipeline: string, options: CountOptions): Promise<Record<string, number>> {
+    const { by, prefix, ...others } = { ...options };
+    if ('where' in others && others.where !== undefined)
+      throw new TypeError(
+        'countStates cannot filter with where: count what states lists, or combine the labels into one',
+      );
+    return await this.perform('countStates', { pipeline, by, prefix });
+  }
+
+  /**
+   * Lists a key's tasks that run or wait, and those whose outcome is not handled yet. To abort one, use `setState`.
+   * @throws RangeError like `states`
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'busy', tasks: true, create: () => ({ runTask: () => new Promise(() => {}) }) });
+   * const busy = await testTopology({ pipelines: [{ name: 'jobs', topic: 'jobs', handler: { use } }] });
+   * await busy.setState('jobs', 'ada', { tasks: { report: {} } });
+   * const found = [];
+   * for await (const { name, status } of busy.tasks('jobs', 'ada')) found.push(`${name} is ${status}`);
+   * found; // → ['report is running']
+   * await busy.close();
+   */
+  tasks(pipeline: string, key: string): AsyncIterable<KeyTask> {
+    return listPages(({ after, limit }) => this.perform('tasks', { pipeline, key, after, limit }), {});
+  }
+
+  /**
+   * Lists a key's committed entries, in the order of their names. Like `states`, it reads one page at a time.
+   * @throws RangeError like `states`
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'idle', entries: true, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'chats', topic: 'chats', handler: { use } }] });
+   * await idle.setState('chats', 'ada', { entries: { 'message/1': 'hello' } });
+   * const values = [];
+   * for await (const { value } of idle.entries('chats', 'ada')) values.push(value);
+   * values; // → ['hello']
+   * await idle.close();
+   */
+  entries<Value = unknown>(pipeline: string, key: string, options: EntriesOptions = {}): AsyncIterable<Entry<Value>> {
+    const { reverse } = options;
+    // `Value` is the caller's claim about the JSON.
+    return listPages((page) => this.perform('entries', { pipeline, key, ...page, reverse }), options) as AsyncIterable<
+      Entry<Value>
+    >;
+  }
+
+  /**
+   * Changes a key's state, timers, entries or labels, as a handler's result would, and resolves after the commit. It runs in the key's order,
+   * but passes events that are parked or wait for a retry.
+   * @throws RequestError with `conflict` if the state differs from `ifState`, or with `failed` if the change is invalid or
+   * does not match the schema; RangeError for a pipeline that is unknown, paused or has no state
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'idle', state: true, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler: { use } }] });
+   * await idle.setState('visits', 'ada', { state: 7 });
+   * await idle.stateOf('visits', 'ada'); // → 7
+   * await idle.close();
+   */
+  async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
+    await this.perform('setState', { pipeline, key, ...stateChangeOf(key, change, options) });
+  }
+
+  /**
+   * @internal For `retryRun`, the web page and the command line. It gives a run the command that a handle would send, but as `setState`
+   * travels: they also serve topics whose schemas, operators or other readers would not accept it.
+   * @returns whether the run has acted on it
+   *
+   * @example
+   * import { defineWorkflow, runsOf } from 'threadkeeper/workflow';
+   * const handler = defineWorkflow({ name: 'order', version: 1, run: (_event, { waitFor }) => waitFor('paid') });
+   * const idle = await testTopology({ pipelines: [{ name: 'order', topic: 'order', handler }] });
+   * const { key } = await runsOf(idle, handler).start('tea');
+   * await idle.advance(1);
+   * await idle.commandRun('order', key, 'cancel'); // → true
+   * await idle.close();
+   */
+  async commandRun(pipeline: string, key: string, command: 'cancel' | 'retry', conditions?: object): Promise<boolean> {
+    return await this.perform('commandRun', { pipeline, key, command, conditions });
+  }
+
+  /**
+   * @internal For a handle's `cancel` and `retry` of a selection. It stores one decision, and resolves once the runs have handled it.
+   * A repeat with the same `id` only waits for that.
+   * @returns how many runs have acted
+   *
+   * @example
+   * import { defineJob, runsOf } from 'threadkeeper/workflow';
+   * const handler = defineJob({ name: 'mail', run: () => {} });
+   * const idle = await testTopology({ pipelines: [{ name: 'mail', topic: 'mail', handler }] });
+   * await runsOf(idle, handler).start('ada', { delayMs: 60_000 });
+   * const all = { prefix: '', where: [{ status: 'running' }], filter: {} };
+   * await idle.commandRuns('mail', { id: 'first', command: 'cancel', ...all }); // → 1
+   * await idle.close();
+   */
+  async commandRuns(pipeline: string, decision: Omit<ParamsOf<'commandRuns'>, 'pipeline'>): Promise<number> {
+    return await this.perform('commandRuns', { pipeline, ...decision });
+  }
+
+  /**
+   * Returns what happened to a key in all pipelines, oldest first, followed by its unfinished events. Entries are recorded
+   * while `timeline.keepMs` is set.
+   * @throws RangeError for an unknown pipeline, or an invalid limit or cursor
+   *
+   * @example
+   * const pipelines = [{ name: 'visits', topic: 'visits', handler: () => {} }];
+   * const recording = await testTopology({ pipelines, timeline: { keepMs: 60_000 } });
+   * await recording.publish('visits', [{ type: 'visit', partitionkey: 'ada' }]);
+   * (await recording.timeline('ada')).map(({ outcome }) => outcome); // → ['handled']
+   * await recording.close();
+   */
+  async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
+    return await this.perform('timeline', { ...options, key });
+  }
+
+  /**
+   * Erases keys permanently: their state, timers, waiting events, dead letters, replies, timeline and operators' entries, and their
+   * events in the local topics that the pipelines read. When it resolves, no file of the data directory has them, except where the
+   * result's `left` says so. Events that are published later start afresh. After a crash, the next start finishes it.
+   * @param keys  a key, a list of keys, or `{ prefix: 'acme/' }` for all keys of a tenant
+   * @throws RangeError for an empty prefix, or an unknown pipeline or topic; Error during a redrive or a move
+   *
+   * @example
+   * topology.fail('ship', { at: 'handler', times: 3 });
+   * await topology.publish('orders', [{ type: 'order', partitionkey: 'ada' }]);
+   * await topology.advance(1000);
+   * await topology.erase('ada');
+   * topology.deadLetters('ship'); // → []
+   */
+  async erase(keys: KeysToErase, options: EraseOptions = {}): Promise<EraseResult> {
+    return await this.perform('erase', { ...options, ...checkKeys(keys) });
+  }
+}

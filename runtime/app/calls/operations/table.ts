@@ -1,0 +1,364 @@
+/**
+ * The table of operations. Each entry gives the route `runtime.<name>` with its access rules, the remote call, and the types for
+ * the command line. Its public method is in runtime-operations.ts.
+ *
+ * Clients load this file, so it imports only types from the pipelines. A process refuses parameters that it does not know, and a
+ * guest may be newer than its owner: send a new parameter only if the caller has set it.
+ */
+
+import { parseLabelFilter } from '../../../../core/events/labels/labels.ts';
+import { TIMEOUT_MAX_MS } from '../../../../core/events/results/reply.ts';
+import { noSuchPipeline } from '../../../../core/events/results/unknown-pipeline.ts';
+import type { KeyChange } from '../../../../core/events/state/key-record.ts';
+import { PAGE_KEYS_MAX } from '../../../../core/events/state/state-pages.ts';
+import {
+  flag,
+  json,
+  list,
+  number,
+  oneOf,
+  optional,
+  record,
+  text,
+  textLike,
+  znodePath,
+} from '../../../../core/kit/fields.ts';
+import { observeLater } from '../../../kit/observe-later.ts';
+import type { Offsets } from '../../../pipelines/operations/keys/catch-up.ts';
+import type { Peeks } from '../../../pipelines/operations/keys/peeks.ts';
+import { change, type Feed, feed, type Operation, type OperationHost, read, returningCopy, wait } from './operation.ts';
+import { eventInit, given, letterFilter, letterLimit, maybe } from './param-fields.ts';
+
+const pipeline = text();
+const key = text();
+const query = maybe(json());
+const path = znodePath();
+const version = number({ min: -1, max: 2 ** 31 - 1, whole: true });
+const znodeWrite = { path, text: textLike({ expected: 'a string', pattern: /^/ }), version: maybe(version) };
+export const page = {
+  prefix: textLike({ expected: 'a string', pattern: /^/, otherwise: '' }),
+  after: optional(text()),
+  limit: number({ min: 1, max: PAGE_KEYS_MAX, whole: true, otherwise: 100 }),
+};
+export const STATE_CHANGE = {
+  key,
+  state: maybe(json()),
+  timers: maybe(json()),
+  entries: maybe(json()),
+  labels: maybe(json()),
+  tasks: maybe(json()),
+  ifState: maybe(json()),
+  raw: maybe(flag(false)),
+};
+
+/** See plugins/runs/absent-queue.ts. */
+const absentQuery = {
+  type: oneOf(['counts', 'list', 'cancel', 'pause'] as const),
+  prefix: maybe(page.prefix),
+  after: maybe(page.after),
+  status: maybe(text()),
+  phase: maybe(text()),
+  undo: maybe(flag(true)),
+  name: text(),
+  startOn: text(),
+  ifOpen: maybe(oneOf(['update', 'reschedule', 'ignore'] as const)),
+  cancelOn: maybe(text()),
+  version: maybe(number()),
+  restart: maybe(flag(false)),
+};
+
+const operations = {
+  /** Responds once the pipelines run. */
+  hello: read({}, () => undefined),
+
+  status: read({}, (_, host) => host.status()),
+
+  statusOf: read({ pipeline }, async ({ pipeline }, host) => {
+    if (!host.allProcesses) await host.pipelines.measureWork(pipeline);
+    const all = (host.allProcesses ? (await host.status()).pipelines : host.pipelines.status()).pipelines;
+    const found = all.find(({ name }) => name === pipeline);
+    if (found !== undefined) return found;
+    const names = all.map(({ name }) => name).join(', ') || 'none';
+    throw noSuchPipeline(pipeline, `pipelines: ${names}`);
+  }),
+
+  pause: change(
+    { pipeline, only: maybe(oneOf(['tasks'] as const)) },
+    { inStop: 'repeats', run: ({ pipeline, only }, { pipelines }) => pipelines.pause(pipeline, { only }) },
+  ),
+
+  resume: change(
+    { pipeline },
+    {
+      inStop: 'repeats',
+      run({ pipeline }, { pipelines }) {
+        if (pipelines.heldFor !== null) throw new RangeError(pipelines.heldFor);
+        return pipelines.resume(pipeline);
+      },
+    },
+  ),
+
+  deadLetters: read({ pipeline: maybe(pipeline) }, async ({ pipeline }, { pipelines, allProcesses }) => {
+    if (allProcesses) return await allProcesses.letters.list(pipeline);
+    await pipelines.untilRecalled();
+    return pipelines.deadLetters(pipeline);
+  }),
+
+  redrive: change(
+    {
+      pipeline,
+      filter: maybe(letterFilter),
+      dryRun: maybe(flag(false)),
+      perSecond: maybe(optional(number({ min: 0.001 }))),
+      limit: maybe(optional(letterLimit)),
+      to: maybe(optional(text())),
+      edited: maybe(optional(eventInit)),
+    },
+    {
+      inStop: 'waits',
+      async run({ pipeline, ...options }, { pipelines }, signal) {
+        const { letters: _, ...report } = await pipelines.redrive({ pipeline, ...given({ ...options, signal }) });
+        return report;
+      },
+    },
+  ),
+
+  /** Without `key`: the events with this `id` that have no key. */
+  cancel: change(
+    { pipeline, key: optional(key), id: maybe(text()) },
+    {
+      inStop: 'waits',
+      followsPublishes: true,
+      run: ({ pipeline, ...selection }, { pipelines }) => pipelines.cancel(pipeline, selection),
+    },
+  ),
+
+  catchUp: change(
+    { pipeline },
+    {
+      inStop: 'repeats',
+      followsPublishes: true,
+      hasStored: () => false,
+      run: ({ pipeline }, host, signal) => catchUp(pipeline, host, signal),
+    },
+  ),
+
+  stateOf: read({ pipeline, key }, ({ pipeline, key }, { pipelines }) => pipelines.keysOf(pipeline).stateOf(key)),
+
+  peek: returningCopy(
+    read({ pipeline, key, query }, ({ pipeline, key, query }, host) => peeksOf(pipeline, host).once(key, query)),
+  ),
+
+  peekUntil: returningCopy(
+    wait(
+      { pipeline, key, query, waitMs: number({ min: 0, max: TIMEOUT_MAX_MS }) },
+      ({ pipeline, key, query, waitMs }, host, signal) => peeksOf(pipeline, host).until(key, query, { waitMs, signal }),
+    ),
+  ),
+
+  states: read(
+    { pipeline, ...page, where: maybe(json()), raw: maybe(flag(false)), query },
+    ({ pipeline, where, query, ...range }, host) => {
+      const request = { ...range, where: parseLabelFilter(where ?? {}) };
+      if (query !== undefined) return peeksOf(pipeline, host).page(request, query);
+      return host.pipelines.keysOf(pipeline).entries(request);
+    },
+  ),
+
+  peekAbsent: wait(
+    { pipeline, topic: text(), ...absentQuery },
+    async (request, host, signal): Promise<unknown> => (await host.absentRuns?.())?.page(request, signal),
+  ),
+
+  pauseAbsent: change(
+    { pipeline, topic: text(), isPaused: flag(true) },
+    { inStop: 'repeats', run: async (request, host) => (await host.absentRuns?.())?.pause(request) },
+  ),
+
+  countStates: read({ pipeline, by: text(), prefix: maybe(page.prefix) }, ({ pipeline, ...options }, { pipelines }) =>
+    pipelines.keys.countStates(pipeline, options),
+  ),
+
+  entries: read(
+    { pipeline, key, ...page, reverse: maybe(flag(false)) },
+    ({ pipeline, key, after, ...options }, { pipelines }) =>
+      pipelines.keysOf(pipeline).entriesOf(key, { ...options, after: after ?? undefined }),
+  ),
+
+  tasks: read(
+    { pipeline, key, after: page.after, limit: page.limit, raw: maybe(flag(false)) },
+    ({ pipeline, ...request }, { pipelines, allProcesses }) =>
+      (allProcesses ?? pipelines.keys).tasks(pipeline, request),
+  ),
+
+  setState: change(
+    { pipeline, ...STATE_CHANGE },
+    {
+      inStop: 'waits',
+      // `setState` checks the change.
+      run: ({ pipeline, key, ifState, raw, ...wanted }, { pipelines }) =>
+        pipelines.setState(pipeline, key, wanted as KeyChange, { ifState, raw }),
+    },
+  ),
+
+  commandRun: change(
+    { pipeline, key, command: oneOf(['cancel', 'retry']), conditions: maybe(json()) },
+    {
+      inStop: 'waits',
+      run: ({ pipeline, key, command, conditions }, { pipelines }) =>
+        pipelines.keys.commandRun(pipeline, key, command, conditions),
+    },
+  ),
+
+  commandRuns: change(
+    {
+      pipeline,
+      id: textLike({ expected: 'up to 100 letters, digits and hyphens', pattern: /^[\w-]{1,100}$/ }),
+      command: oneOf(['cancel', 'retry']),
+      prefix: page.prefix,
+      where: list(json()),
+      filter: record(json()),
+    },
+    {
+      inStop: 'repeats',
+      followsPublishes: true,
+      async run({ pipeline, where, ...request }, host, signal) {
+        const { keys } = host.pipelines;
+        if (keys.hidesStarts(pipeline)) await catchUp(pipeline, host, signal);
+        return (await keys.commandRuns(pipeline, { ...request, where: where.map((one) => parseLabelFilter(one)) }))
+          .count;
+      },
+    },
+  ),
+
+  timeline: read(
+    { key, limit: maybe(number()), before: maybe(text()), pipeline: maybe(pipeline) },
+    ({ key, ...options }, { pipelines, allProcesses }) => (allProcesses ?? pipelines).timeline(key, options),
+  ),
+
+  erase: change(
+    {
+      keys: list(key),
+      prefix: maybe(key),
+      pipelines: maybe(optional(list(pipeline))),
+      topics: maybe(list(text())),
+      dryRun: maybe(flag(false)),
+    },
+    {
+      inStop: 'repeats',
+      followsPublishes: true,
+      run: ({ keys, prefix, ...options }, { pipelines, allProcesses }) => {
+        if (prefix !== undefined && keys.length > 0) throw new RangeError('expected keys or a prefix, not both');
+        return (allProcesses ?? pipelines).erase(prefix === undefined ? keys : { prefix }, given(options));
+      },
+    },
+  ),
+
+  getZnode: read({ path }, async ({ path }, host, signal) => (await host.znodeHost()).readJson(path, signal)),
+
+  /** Responds with false if the version does not match. */
+  setZnode: change(znodeWrite, {
+    inStop: 'runs',
+    hasStored: (isWritten) => isWritten === true,
+    run: async (write, host, signal) => await (await host.znodeHost()).store.write(write, signal),
+  }),
+
+  /** Like `setZnode`, for a text that a schema has accepted. */
+  setTypedZnode: change(znodeWrite, {
+    inStop: 'runs',
+    hasStored: (isWritten) => isWritten === true,
+    run: async (write, host, signal) => await (await host.znodeHost()).store.write({ ...write, isTyped: true }, signal),
+  }),
+
+  /** A reader's schema has refused this version. */
+  reportZnode: change(
+    { path, version, problem: text() },
+    { inStop: 'runs', hasStored: () => false, run: async (invalid, host) => (await host.znodeHost()).report(invalid) },
+  ),
+};
+
+const feeds = {
+  watchZnode: feed(
+    { path },
+    {
+      subject: ({ path }) => `watch of ${path}`,
+      run: ({ path }, host) =>
+        observeLater(
+          () => host.znodeHost(),
+          (znodes) => znodes.watchJson(path),
+        ),
+    },
+  ),
+
+  stream: feed(
+    { pipeline, key, after: optional(text()), untilStatus: maybe(list(text())), holds: maybe(flag(false)) },
+    {
+      subject: ({ pipeline }) => `a stream of pipeline ${pipeline}`,
+      run({ pipeline, key, after, untilStatus, holds }, host) {
+        // A paused pipeline shows what it has.
+        const handleAll = () => catchUp(pipeline, host).catch(() => {});
+        const whole = untilStatus && {
+          untilStatus,
+          holds,
+          expected: peeksOf(pipeline, host).expectations(key, handleAll),
+        };
+        return host.pipelines.keys.stream(pipeline, key, after, whole);
+      },
+      resume: (params, { id }) => ({ ...params, after: id }),
+    },
+  ),
+
+  stateChanges: feed(
+    { pipeline, key },
+    {
+      subject: ({ pipeline }) => `state of pipeline ${pipeline}`,
+      run: ({ pipeline, key }, { pipelines }) => pipelines.keysOf(pipeline).stateOf$(key),
+    },
+  ),
+
+  peeks: feed(
+    { pipeline, key, query },
+    {
+      subject: ({ pipeline }) => `a key of pipeline ${pipeline}`,
+      run: ({ pipeline, key, query }, host) => peeksOf(pipeline, host).follow(key, query),
+    },
+  ),
+
+  peekChanges: feed(
+    { pipeline, query },
+    {
+      subject: ({ pipeline }) => `changes of pipeline ${pipeline}`,
+      run: ({ pipeline, query }, host) => peeksOf(pipeline, host).changes(query),
+      resume: (params) => params,
+    },
+  ),
+};
+
+export function peeksOf(pipeline: string, { pipelines, allProcesses }: OperationHost): Peeks {
+  if (!allProcesses) return pipelines.keys.peeksOf(pipeline);
+  return pipelines.keys.peeksOf(pipeline, async (key) =>
+    (await allProcesses.gather('stages', { pipeline, key })).flat(),
+  );
+}
+
+function catchUp(pipeline: string, { pipelines, allProcesses }: OperationHost, signal?: AbortSignal): Promise<Offsets> {
+  const others = async () => (await allProcesses?.gather('settledOffsets', pipeline)) ?? [];
+  return pipelines.keys.catchUp(pipeline, { others, signal });
+}
+
+export type OperationName = keyof typeof operations;
+export type FeedName = keyof typeof feeds;
+export type ParamsOf<Name extends OperationName | FeedName> = Parameters<
+  (typeof operations & typeof feeds)[Name]['run']
+>[0];
+export type ResultOf<Name extends OperationName> =
+  (typeof operations)[Name] extends Operation<infer _, infer Result> ? Result : never;
+export type ItemOf<Name extends FeedName> = (typeof feeds)[Name] extends Feed<infer _, infer Item> ? Item : never;
+
+// With these types, `OPERATIONS[name].run(params)` is checked for a generic name too.
+export const OPERATIONS: { readonly [Name in OperationName]: Operation<ParamsOf<Name>, ResultOf<Name>> } = operations;
+export const FEEDS: { readonly [Name in FeedName]: Feed<ParamsOf<Name>, ItemOf<Name>> } = feeds;
+
+export function routeOf(name: string): string {
+  return `runtime.${name}`;
+}

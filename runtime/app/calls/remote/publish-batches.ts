@@ -1,0 +1,67 @@
+/**
+ * Gives publishes to the current transport in the order of their calls, also through a takeover. While the transport holds a topic's
+ * later calls back, they collect here. They then go together, and so share a round trip and a disk sync.
+ */
+
+import { AsyncResource } from 'node:async_hooks';
+import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { recordsJsonOf } from '../../../../core/events/envelope/record-json.ts';
+import { stringifyData } from '../../../../core/kit/deep-data.ts';
+import type { Stored } from '../operations/publish-queue.ts';
+import type { PublishCall, Transport } from '../operations/transport.ts';
+
+/** The server takes 8 MiB. */
+const CALL_BYTES_MAX = 7 << 20;
+const BATCH_BYTES_MAX = 1 << 20;
+
+export class PublishBatches {
+  readonly #transport: () => Transport;
+  /** By topic. The caller's `PublishQueue` bounds them. */
+  readonly #waiting = new Map<string, PublishCall[]>();
+
+  constructor(transport: () => Transport) {
+    this.#transport = transport;
+  }
+
+  publish(topic: string, events: readonly EventInit[]): Promise<Stored> {
+    return new Promise((resolve, reject) => {
+      const json = stringifyData(events);
+      const carried = recordsJsonOf(events);
+      const records = carried && JSON.stringify(carried);
+      const bytes = Buffer.byteLength(json) + Buffer.byteLength(records ?? '');
+      if (bytes > CALL_BYTES_MAX)
+        throw new RangeError(
+          `these events take ${bytes} bytes, and a remote publish takes ${CALL_BYTES_MAX} at most: send fewer at once`,
+        );
+      const context = new AsyncResource('publish');
+      this.#add(topic, { json, records, count: events.length, bytes, context, resolve, reject });
+    });
+  }
+
+  #add(topic: string, call: PublishCall): void {
+    const waiting = this.#waiting.get(topic);
+    if (waiting !== undefined) {
+      waiting.push(call);
+      return;
+    }
+    const sending = this.#transport().publish(topic, [call]);
+    if (sending !== null) void this.#sendAfter(topic, sending);
+  }
+
+  async #sendAfter(topic: string, first: Promise<unknown>): Promise<void> {
+    const waiting: PublishCall[] = [];
+    this.#waiting.set(topic, waiting);
+    await first;
+    while (waiting.length > 0) await this.#transport().publish(topic, waiting.splice(0, batchSizeOf(waiting)));
+    this.#waiting.delete(topic);
+  }
+}
+
+function batchSizeOf(waiting: readonly PublishCall[]): number {
+  let total = 0;
+  const over = waiting.findIndex(({ bytes }) => {
+    total += bytes;
+    return total > BATCH_BYTES_MAX;
+  });
+  return over < 0 ? waiting.length : Math.max(1, over);
+}

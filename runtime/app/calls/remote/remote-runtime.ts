@@ -1,0 +1,431 @@
+/**
+ * A client for a running process: the event and state methods of `Runtime`, over its HTTP API.
+ */
+
+import { randomUUID } from 'node:crypto';
+import type { DeadLetter } from '../../../../core/events/contracts.ts';
+import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { recordJsonOf, withRecordsJson } from '../../../../core/events/envelope/record-json.ts';
+import {
+  checkTimeout,
+  REQUEST_TIMEOUT_MS,
+  type RequestOptions,
+  TIMEOUT_MAX_MS,
+} from '../../../../core/events/results/reply.ts';
+import { RequestIds } from '../../../../core/events/results/request-ids.ts';
+import {
+  type EventInitOf,
+  type EventOf,
+  type ReplyOf,
+  readReply,
+  type TopicRef,
+  topicName,
+  writeEvent,
+  writeEvents,
+} from '../../../../core/hooks/topic-definition.ts';
+import { merged } from '../../../../core/kit/merged.ts';
+import { TransientSet } from '../../../../core/kit/transient-map.ts';
+import type { ObservableClient } from '../../../client/observable-client.ts';
+import type { ClientOptions } from '../../../client/options.ts';
+import { systemClock } from '../../../events/shared/seams.ts';
+import { type ConsumeHost, consume } from '../../../events/topics/consume/consume.ts';
+import { type DeliveryOf, EventConsumer } from '../../../events/topics/consume/consumer.ts';
+import {
+  type ConsumeBatch,
+  type ConsumeOptions,
+  type ConsumeResult,
+  type ConsumerOptions,
+  type ConsumeWork,
+  checkConsumerOptions,
+} from '../../../events/topics/consume/consumer-options.ts';
+import { OpenConsumers } from '../../../events/topics/consume/open-consumers.ts';
+import { monotonicMs, wallMs } from '../../../kit/clock.ts';
+import { createLog, type Log } from '../../../kit/logger.ts';
+import { Observable } from '../../../kit/rxjs.ts';
+import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
+import { type EventsOptions, typedEvents } from '../../services/observers/typed-events.ts';
+import { withCallersTrace } from '../../services/taps/callers-trace.ts';
+import { jsonWarnings } from '../../services/taps/json-warnings.ts';
+import { CoordinatedOperations, LazyCoordinator } from '../coordination/coordinated-operations.ts';
+import type { ConfiguredPipelines, Coordinator } from '../coordination/coordinator.ts';
+import { HttpLink, type StreamSubscription } from '../link/http-link.ts';
+import type { EventsPiece, FeedPiece } from '../link/messages.ts';
+import { PublishQueue, type Stored } from '../operations/publish-queue.ts';
+import {
+  FEEDS,
+  type FeedName,
+  type ItemOf,
+  OPERATIONS,
+  type OperationName,
+  type ParamsOf,
+  type ResultOf,
+  routeOf,
+} from '../operations/table.ts';
+import type { Transport } from '../operations/transport.ts';
+import { HttpTransport } from './http-transport.ts';
+import { PublishBatches } from './publish-batches.ts';
+import { RemoteMember } from './remote-member.ts';
+
+/** The options of `connectRuntime`. */
+export interface ConnectRuntimeOptions {
+  /** The process's `ensemble.ui.password`. */
+  readonly password?: string | undefined;
+  /** For an `https` address: the certificate authority to trust, as PEM. Default: Node.js's root certificates. */
+  readonly ca?: string | Buffer | undefined;
+  /** How long a call waits for a process that is unreachable or frozen. Default 30,000. Observables wait indefinitely. */
+  readonly connectTimeoutMs?: number | undefined;
+  /** Where warnings go. Default: stderr. */
+  readonly log?: Log | undefined;
+}
+
+/**
+ * Connects to a running process at the address of its web page (`ensemble.ui`).
+ * @throws RuntimeConnectionError if it cannot be reached within `connectTimeoutMs`, or rejects the password
+ */
+export async function connectRuntime(
+  address: string | URL,
+  options: ConnectRuntimeOptions = {},
+): Promise<RemoteRuntime> {
+  const { log = createLog('client') } = options;
+  const link = linkTo(address, { ...options, log });
+  try {
+    await link.call('runtime.hello', '{}');
+  } catch (error) {
+    link.close();
+    throw error;
+  }
+  return new RemoteRuntime(link, log);
+}
+
+/** Connects with its first call. @throws TypeError for an invalid address */
+export function linkTo(
+  address: string | URL,
+  { password, ca, connectTimeoutMs = 30_000, log }: ConnectRuntimeOptions & { readonly log: Log },
+): HttpLink {
+  const url = URL.canParse(String(address)) ? new URL(address) : null;
+  if (url === null || !['http:', 'https:'].includes(url.protocol))
+    throw new TypeError("expected the address of a process's web page, such as http://127.0.0.1:8088");
+  if (!url.pathname.endsWith('/')) url.pathname += '/';
+  return new HttpLink({ url, password, ca, connectTimeoutMs, warn: (text) => log('warn', text) });
+}
+
+/**
+ * A runtime in another process, as `connectRuntime` returns it. Every call can throw RuntimeConnectionError, whose `applied` says
+ * whether it may have taken effect.
+ */
+export class RemoteRuntime extends CoordinatedOperations {
+  /** @internal */
+  readonly consumers = new OpenConsumers();
+  /** @internal */
+  readonly coordination = new LazyCoordinator(() => ({
+    perform: (name, params, onStored) => this.perform(name, params, undefined, onStored),
+    observe: (name, params) => this.observe(name, params),
+    isHost: () => this.#link.direct?.isOpen === true,
+    openRecipes: async () => (await import('../coordination/link-recipes.ts')).linkRecipes(this.#link, this.seams),
+    pipelines: () => this.configuredPipelines,
+    seams: this.seams,
+  }));
+  /** @internal */
+  protected readonly http: HttpTransport;
+  /** @internal A joined process replaces it while it is the owner. */
+  protected transport: Transport;
+  readonly #link: HttpLink;
+  readonly #batches = new PublishBatches(() => this.transport);
+  readonly #warn: (text: string, stack?: string) => void;
+  readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
+  /** Resolves once the process knows all subscriptions, so that a subscriber sees what its program publishes next. Null if it does. */
+  #subscribed: Promise<void> | null = null;
+  readonly #publishes = new PublishQueue((topic, events) => this.store(topic, events));
+  /** The publishes that have left their queue, and have no response yet. */
+  readonly #publishing = new TransientSet<Promise<Stored>>();
+  readonly #members = new Set<RemoteMember>();
+  #ids: RequestIds | null = null;
+
+  /** Use `connectRuntime`. */
+  constructor(link: HttpLink, log: Log) {
+    super();
+    this.#link = link;
+    this.http = new HttpTransport(link);
+    this.transport = this.http;
+    this.hostLog = log;
+    this.#warn = (text, stack) => log('warn', text, stack);
+    this.#warnOfJson = jsonWarnings(log, () => true);
+  }
+
+  /**
+   * Like `Runtime.publish`.
+   * @throws RuntimeConnectionError, whose `applied` says whether the events may have been published
+   */
+  publish<Topic extends TopicRef>(
+    topic: Topic,
+    events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
+  ): Promise<void> {
+    return this.#publishes.publish(topic, events);
+  }
+
+  /** @internal For a publish that has passed a queue. */
+  store(topic: TopicRef, events: EventInit | readonly EventInit[]): Promise<Stored> {
+    const storing = this.#store(topic, events);
+    const forget = (): void => void this.#publishing.delete(storing);
+    this.#publishing.add(storing);
+    storing.then((stored) => (stored === undefined ? forget() : stored.response.then(forget, forget)), forget);
+    return storing;
+  }
+
+  async #store(topic: TopicRef, events: EventInit | readonly EventInit[]): Promise<Stored> {
+    const writing = writeEvents(topic, events);
+    const written = this.#traced(writing instanceof Promise ? await writing : writing);
+    await this.#subscribed;
+    const name = topicName(topic);
+    this.#warnOfJson(name, written);
+    return await this.#batches.publish(name, this.#link.isJoined ? identified(written) : written);
+  }
+
+  /** In the process that runs the pipelines, the hook `publishing` does this. */
+  #traced(events: readonly EventInit[]): readonly EventInit[] {
+    return this.consumers.ownerHooks() === undefined ? withCallersTrace(events) : events;
+  }
+
+  /**
+   * Like `Runtime.request`. `timeoutMs` includes the wait for the process; its default is `connectTimeoutMs` if that is longer.
+   * @throws RuntimeConnectionError, whose `applied` says whether the event may have been published
+   */
+  async request<Topic extends TopicRef>(
+    topic: Topic,
+    event: EventInitOf<Topic>,
+    { signal, ...options }: RequestOptions = {},
+  ): Promise<ReplyOf<Topic>> {
+    const { timeoutMs = Math.min(TIMEOUT_MAX_MS, Math.max(REQUEST_TIMEOUT_MS, this.#link.connectTimeoutMs)) } = options;
+    checkTimeout(timeoutMs);
+    const limits = { calledMs: monotonicMs(), timeoutMs, signal, after: this.#subscribed };
+    const checked = await writeEvent(topic, event);
+    const [written = checked] = this.#traced([checked]);
+    // Such a request is repeated for the next process, which must not handle it again.
+    const repeats = this.#link.isJoined || options.onDuplicate === 'reply';
+    const once =
+      repeats && ({ onDuplicate: 'reply', event: { ...written, id: written?.id ?? this.#newId() } } as const);
+    const params = { ...options, topic: topicName(topic), event: written, record: recordJsonOf(written), ...once };
+    return await readReply(topic, await this.transport.request(params, limits));
+  }
+
+  /**
+   * Like `Runtime.events`. After a reconnect, it resumes where it left off if the topic is durable, and
+   * otherwise reports a gap.
+   */
+  events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
+    const name = topicName(topic);
+    const source = new Observable<CloudEvent | string>((subscriber) => {
+      let place: EventsPiece['place'] = null;
+      let hasMissed = false;
+      return this.#follow<EventsPiece>('runtime.events', subscriber, {
+        subject: `events of topic ${name}`,
+        isEarly: () => this.awaitsTopic(name),
+        params: () => ({ topic: name, ...place }),
+        onBreak: () => {
+          hasMissed = place === null;
+        },
+        onPiece: (piece) => {
+          if (hasMissed) subscriber.next('there was no connection, and no offset to resume from');
+          [place, hasMissed] = [piece.place, false];
+          for (const item of [...piece.gaps, ...withRecordsJson(piece.events, piece.records)]) subscriber.next(item);
+        },
+      });
+    });
+    return typedEvents(source, { ...options, topic, warn: this.#warn });
+  }
+
+  /** Like `Runtime.consume`. It continues through restarts of the process, whose orderly stop waits for the running work. */
+  consume<Topic extends TopicRef, Result, Batch extends ConsumeBatch | undefined = undefined>(
+    topic: Topic,
+    options: ConsumeOptions<Batch>,
+    work: ConsumeWork<Topic, Batch, Result>,
+  ): Observable<ConsumeResult<Result>> {
+    return this.consumeFor({}, topic, options, work);
+  }
+
+  /** @internal */
+  consumeFor<Topic extends TopicRef, Result, Batch extends ConsumeBatch | undefined>(
+    caller: Pick<ConsumeHost, 'until' | 'evaluation'>,
+    topic: Topic,
+    options: ConsumeOptions<Batch>,
+    work: ConsumeWork<Topic, Batch, Result>,
+  ): Observable<ConsumeResult<Result>> {
+    const join = (name: string, given: ConsumerOptions) => this.#joinGroup(name, given);
+    return consume(
+      { consumers: this.consumers, clock: systemClock, join, warn: this.#warn, ...caller },
+      topic,
+      options,
+      work,
+    );
+  }
+
+  /** Like `Runtime.consumer`. After a reconnect, it rejoins the group and receives the uncommitted events again. */
+  async consumer<Topic extends TopicRef, Ack extends 'auto' | 'manual' = 'auto'>(
+    topic: Topic,
+    options: ConsumerOptions & { readonly ack?: Ack },
+  ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
+    checkConsumerOptions(options);
+    await this.perform('hello', {});
+    const source = await this.#joinGroup(topicName(topic), options);
+    return new EventConsumer({ source, topic, options, consumers: this.consumers, warn: this.#warn });
+  }
+
+  async #joinGroup(topic: string, options: ConsumerOptions): Promise<RemoteMember> {
+    const source = new RemoteMember(this.#link, topic, options, () => this.awaitsTopic(topic));
+    this.#members.add(source);
+    void source.ended.then(() => this.#members.delete(source));
+    await source.joined;
+    return source;
+  }
+
+  /**
+   * Creates a ZooKeeper client with its own session, for all other recipes. It needs no ZooKeeper port, and closes with this runtime.
+   * Its session survives a takeover and a restart of the worker.
+   * @throws RuntimeConnectionError REFUSED if `ensemble.ui` is read-only or has no password
+   */
+  async client(options: ClientOptions = {}): Promise<ObservableClient> {
+    return await (await this.coordinator()).client(options);
+  }
+
+  /** @internal */
+  coordinator(): Promise<Coordinator> {
+    return this.coordination.load();
+  }
+
+  /** @internal Whether this process's configuration has the topic, and the owner's does not. */
+  protected async awaitsTopic(_topic: string): Promise<boolean> {
+    return false;
+  }
+
+  /** @internal A client of a worker has none. */
+  protected get configuredPipelines(): ConfiguredPipelines {
+    return [];
+  }
+
+  /** @internal */
+  get link(): HttpLink {
+    return this.#link;
+  }
+
+  /** Like `Runtime.status`. */
+  async status(): Promise<RuntimeStatus> {
+    return await this.perform('status', {});
+  }
+
+  async deadLetters(pipeline?: string): Promise<readonly DeadLetter[]> {
+    return await this.perform('deadLetters', { pipeline });
+  }
+
+  /**
+   * Waits for pending publishes and for the consumers' open events, and completes the observables. The remote process keeps running.
+   * Idempotent.
+   */
+  async close(): Promise<void> {
+    // Stop the consumers before the locks end. If a consumer's work then fails with its lock, the consumer knows that the stop is the
+    // cause.
+    void this.consumers.finish('work');
+    const interrupting = this.coordination.interrupt();
+    const responses = () => Array.from(this.#publishing, async (storing) => (await storing)?.response);
+    await this.#publishes.after(() => Promise.allSettled([...responses(), this.closeConsumers()]));
+    await interrupting;
+    await this.coordination.endSessions();
+    this.#link.close();
+  }
+
+  /** @internal */
+  perform<Name extends OperationName>(
+    name: Name,
+    params: ParamsOf<Name>,
+    signal?: AbortSignal,
+    onStored?: () => void,
+  ): Promise<ResultOf<Name>> {
+    if (OPERATIONS[name].followsPublishes !== true) return this.transport.perform(name, params, signal, onStored);
+    const stored = this.#publishes.after(() => Promise.allSettled(this.#publishing));
+    return stored.then(() => this.transport.perform(name, params, signal, onStored));
+  }
+
+  /** @internal */
+  observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
+    const { subject, resume } = FEEDS[name];
+    return new Observable((subscriber) => {
+      let next = params;
+      let last: string | null = null;
+      let isResumed = false;
+      const onItem = (item: ItemOf<Name>): void => {
+        next = resume?.(next, item) ?? next;
+        subscriber.next(item);
+      };
+      return this.#follow<FeedPiece<ItemOf<Name>>>(routeOf(name), subscriber, {
+        subject: subject(params),
+        params: () => next,
+        onBreak: () => {
+          isResumed = true;
+        },
+        onPiece: (piece) => {
+          if ('items' in piece) return piece.items.forEach(onItem);
+          const json = JSON.stringify(piece);
+          const isKnown = isResumed && json === last;
+          [last, isResumed] = [json, false];
+          if (!isKnown) onItem(piece.state);
+        },
+      });
+    });
+  }
+
+  /** @internal @returns false if one of them did not finish within its `stopTimeoutMs` */
+  protected async closeConsumers(): Promise<boolean> {
+    const isInTime = await this.consumers.finish('all');
+    await Promise.allSettled(Array.from(this.#members, (member) => member.close()));
+    return isInTime;
+  }
+
+  /** Another process may be an older version, which would store a counted id where its successor does not look. */
+  #newId(): string {
+    if (this.#link.direct?.isOpen !== true) return randomUUID();
+    this.#ids ??= new RequestIds(randomUUID);
+    return this.#ids.next();
+  }
+
+  /** Holds publishes and requests back. @returns a function to call once the process knows the new subscription */
+  #addSubscription(): () => void {
+    let begin = (): void => {};
+    const begun = new Promise<void>((resolve) => (begin = resolve));
+    const all = Promise.all([this.#subscribed, begun]).then(() => {
+      if (this.#subscribed === all) this.#subscribed = null;
+    });
+    this.#subscribed = all;
+    return begin;
+  }
+
+  /** Feeds a subscriber from a stream. @returns a function that stops it */
+  #follow<Piece>(
+    name: string,
+    subscriber: { error(error: unknown): void; complete(): void },
+    following: Omit<StreamSubscription<Piece>, 'signal'>,
+  ): () => void {
+    const leaving = new AbortController();
+    const begin = this.#addSubscription();
+    const onPiece = (piece: Piece): void => {
+      begin();
+      following.onPiece(piece);
+    };
+    const onBreak = (): void => {
+      begin();
+      following.onBreak();
+    };
+    void this.#link
+      .follow(name, { ...following, onPiece, onBreak, signal: leaving.signal })
+      .then(
+        () => subscriber.complete(),
+        (error: unknown) => subscriber.error(error),
+      )
+      .finally(begin);
+    return () => leaving.abort();
+  }
+}
+
+/** Gives each event its id and time. If the owner dies, the next one can then tell which events of a repeat are stored already. */
+function identified(events: readonly EventInit[]): readonly EventInit[] {
+  const now = new Date(wallMs()).toISOString();
+  return events.map((event) => merged(event, { id: event?.id ?? randomUUID(), time: event?.time ?? now }));
+}

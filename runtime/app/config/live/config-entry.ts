@@ -1,0 +1,140 @@
+/**
+ * One applied configuration, as stored in its znode: number, time, author, comment, and the sections that can change at runtime, as
+ * written in the file. Secrets and values that JSON cannot hold are left out, and their paths are listed in `hidden`
+ * (core/events/plan/redaction.ts). Pipelines are stored by name, so that a path means the same pipeline in every entry.
+ */
+
+import { createHash } from 'node:crypto';
+import { fillIn, type Path, redact, textOf } from '../../../../core/events/plan/redaction.ts';
+import { canonicalJson } from '../../../../core/kit/json-text.ts';
+import type { LoadedConfig } from '../load.ts';
+
+/** Bytes of the largest entry, which one transaction writes into two znodes. */
+export const ENTRY_BYTES_MAX = 256 * 1024;
+export const AUTHOR_CHARACTERS_MAX = 100;
+export const COMMENT_CHARACTERS_MAX = 500;
+
+export type ConfigSections = LoadedConfig['sections'];
+
+export interface ConfigEntry {
+  /** Starts at 1, without gaps. */
+  readonly number: number;
+  /** ISO 8601. */
+  readonly time: string;
+  readonly author: string;
+  readonly comment: string;
+  /** SHA-256 of `config` and `checksums`, in hexadecimal. */
+  readonly digest: string;
+  readonly config: unknown;
+  /** The paths of the omitted values. */
+  readonly hidden: readonly Path[];
+  /** Checksums of the omitted URLs and headers. Absent if nothing was omitted. */
+  readonly checksums?: Readonly<Record<string, number>>;
+}
+
+/** An entry in the history of configurations, without the configuration itself. */
+export type EntryHead = Omit<ConfigEntry, 'config' | 'hidden' | 'checksums'>;
+
+/** The comments of the entries that come with a process's code. */
+export const DEPLOY_COMMENTS = { start: 'start', reload: 'hot reload' } as const;
+
+export function isDeploy({ comment }: EntryHead): boolean {
+  return comment === DEPLOY_COMMENTS.start || comment === DEPLOY_COMMENTS.reload;
+}
+
+/** The stored part of a configuration. */
+export function entryOf(sections: ConfigSections): Pick<ConfigEntry, 'config' | 'hidden' | 'checksums' | 'digest'> {
+  const { value: config, hidden, checksums } = redact(recordable(sections));
+  const hash = createHash('sha256').update(canonicalJson(config));
+  if (Object.keys(checksums).length === 0) return { config, hidden, digest: hash.digest('hex') };
+  return { config, hidden, checksums, digest: hash.update(canonicalJson(checksums)).digest('hex') };
+}
+
+/**
+ * The configuration of an entry, in the form of a file.
+ * @param running  provides the values that the entry leaves out
+ * @param others  may provide its URLs and headers too
+ * @throws Error that names the missing ones
+ */
+export function sectionsOf(
+  entry: ConfigEntry,
+  running: ConfigSections,
+  others: readonly ConfigSections[] = [],
+): unknown {
+  const { value, missing } = fillIn({ ...entry, value: entry.config }, recordable(running), others.map(recordable));
+  if (missing.length > 0) {
+    const places = missing.map(textOf).join(', ');
+    throw new Error(
+      `configuration ${entry.number} was stored without ${places}, and the running configuration does not have it: apply a file that has it, or write it as \${NAME}`,
+    );
+  }
+  const { strict, znodes, plugins, propagator, topics, pipelines, schemas, limiters, timeline } = asObject(value);
+  return {
+    strict,
+    znodes,
+    propagator,
+    topics,
+    plugins: Array.isArray(plugins) ? plugins.map(pluginOf) : plugins,
+    pipelines: Object.values(asObject(pipelines)),
+    schemas,
+    limiters,
+    timeline,
+  };
+}
+
+/** Whether an earlier release has stored URLs or headers in it that are hidden now. */
+export function hasSecrets({ config }: ConfigEntry): boolean {
+  return canonicalJson(redact(config).value) !== canonicalJson(config);
+}
+
+/** @throws RangeError for one that is too large */
+export function encodeEntry(entry: ConfigEntry): Uint8Array {
+  const data = Buffer.from(JSON.stringify(entry));
+  if (data.length <= ENTRY_BYTES_MAX) return data;
+  throw new RangeError(`the configuration has ${data.length} bytes, but its znode takes at most ${ENTRY_BYTES_MAX}`);
+}
+
+/** @throws Error for invalid data */
+export function parseEntry(path: string, data: Uint8Array): ConfigEntry {
+  const fields = asObject(parseJson(path, data));
+  const { number, time, author, comment, digest, config, hidden, checksums } = fields;
+  const isEntry =
+    typeof number === 'number' &&
+    Number.isSafeInteger(number) &&
+    [time, author, comment, digest].every((text) => typeof text === 'string') &&
+    Array.isArray(hidden) &&
+    hidden.every((one: unknown) => Array.isArray(one) && one.every((name) => typeof name === 'string'));
+  if (!isEntry)
+    throw new Error(`${path} does not contain an applied configuration: delete the znode to start a new history`);
+  // The checks above cover every field.
+  const entry = { number, time, author, comment, digest, config, hidden };
+  return (checksums === undefined ? entry : { ...entry, checksums: asObject(checksums) }) as ConfigEntry;
+}
+
+function recordable({ znodes = {}, plugins = [], pipelines = [], schemas = {}, ...others }: ConfigSections): unknown {
+  return {
+    // Without defaults, so that a configuration that has none of them keeps its digest.
+    ...others,
+    znodes,
+    plugins: plugins.map(({ use, options }) => ({ use, options })),
+    pipelines: Object.fromEntries(pipelines.map((pipeline) => [pipeline.name, pipeline])),
+    schemas,
+  };
+}
+
+function pluginOf(value: unknown): unknown {
+  const { use, options } = asObject(value);
+  return options === undefined ? use : [use, options];
+}
+
+function parseJson(path: string, data: Uint8Array): unknown {
+  try {
+    return JSON.parse(Buffer.from(data).toString('utf8'));
+  } catch (cause) {
+    throw new Error(`${path} does not contain valid JSON: delete the znode to start a new history`, { cause });
+  }
+}
+
+function asObject(value: unknown): Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null ? Object.fromEntries(Object.entries(value)) : {};
+}

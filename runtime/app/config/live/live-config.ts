@@ -1,0 +1,466 @@
+/**
+ * Changes the configuration of a running process while events flow: plans, applies, records and rolls back.
+ *
+ *     file, content or history entry ─▶ checked as at a start ─▶ plan ─▶ reload, which also records it
+ *
+ * Only one change runs at a time. A concurrent change is rejected, and so is one that was planned against an older
+ * configuration. Relative paths always resolve against the process's own configuration file. Changes that need a
+ * restart are reported, not applied.
+ *
+ * If several processes share the configuration, the others follow the one that applies a change (`follow`). One that cannot, for example
+ * because a plugin is missing on its machine, keeps its configuration and logs the reason. Where authentication is configured, a stored
+ * configuration is loaded only if nobody else could have written it.
+ *
+ * An app's settings belong to its code. So its processes follow what you apply, but not what another version has started with.
+ */
+
+import { resolve } from 'node:path';
+import type { Plan } from '../../../../core/events/plan/plan.ts';
+import { redact, shown } from '../../../../core/events/plan/redaction.ts';
+import { asError, ConfigError } from '../../../../core/kit/errors.ts';
+import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
+import { seamsWith } from '../../../events/shared/seams.ts';
+import { wallMs } from '../../../kit/clock.ts';
+import type { Log } from '../../../kit/logger.ts';
+import { userName } from '../../../kit/user-name.ts';
+import type { Config } from '../../../pipelines/base/config/pipeline-config.ts';
+import type { Pipelines } from '../../../pipelines/pipelines.ts';
+import type { OwnZnodes } from '../access/own-znodes.ts';
+import { fileError, readConfigFile } from '../find.ts';
+import { kindOfFile } from '../kind-of-file.ts';
+import { type LoadedConfig, type LoadOptions, loadConfig } from '../load.ts';
+import { shownConfig } from '../shown.ts';
+import {
+  AUTHOR_CHARACTERS_MAX,
+  COMMENT_CHARACTERS_MAX,
+  type ConfigEntry,
+  type ConfigSections,
+  DEPLOY_COMMENTS,
+  type EntryHead,
+  entryOf,
+  isDeploy,
+  parseEntry,
+  sectionsOf,
+} from './config-entry.ts';
+import {
+  APPLIED_PATH,
+  type Applied,
+  ConfigConflictError,
+  ConfigHistory,
+  HISTORY_MAX,
+  HISTORY_PATH,
+} from './config-history.ts';
+
+interface LiveConfigOptions {
+  readonly pipelines: Pipelines;
+  readonly znodes: EventZnodes;
+  readonly own: Pick<OwnZnodes, 'claim' | 'readTrusted'>;
+  /** The configuration that the process started with. */
+  readonly loaded: LoadedConfig;
+  /** The flags, environment and working directory at startup. They apply to every file. */
+  readonly start: Pick<LoadOptions, 'flags' | 'env' | 'cwd'>;
+  /** Creates the configured znodes that don't exist yet. */
+  readonly seed: (znodes: Config['znodes']) => Promise<void>;
+  readonly log: Log;
+  /** The default author: the user who runs the process. */
+  readonly author: string;
+  /** Milliseconds since 1970. */
+  readonly nowMs: () => number;
+  /** Whether other processes run the same configuration. */
+  readonly isShared: boolean;
+  /** Called after the running pipelines have changed. */
+  readonly onReload: () => void | Promise<void>;
+}
+
+/** The configuration that a process runs. */
+export interface ConfigCondition {
+  /** The configuration's number, or 0 if none was recorded. */
+  readonly number: number;
+  /** Why the process could not apply a newer configuration, or null. */
+  readonly problem: string | null;
+}
+
+/** A configuration file or its content. With neither, the file that the process started with is used. */
+export interface ConfigSource {
+  readonly file?: string;
+  readonly content?: unknown;
+}
+
+/** Options for applying a configuration: the version that it must replace, and what the history records. */
+export interface Applying {
+  /**
+   * The configuration number that you planned against. If another one is running, the change fails with a conflict.
+   * Default: no check.
+   */
+  readonly expected?: number;
+  /** At most 100 characters. Default: the user who runs the process. */
+  readonly author?: string;
+  /** At most 500 characters. Default: none. */
+  readonly comment?: string;
+}
+
+/** What applying a configuration would change. */
+export interface ConfigPlan extends Plan {
+  /** The number of the running configuration, or 0 if none was recorded. */
+  readonly number: number;
+  /** The planned configuration's file, or another name for its source. */
+  readonly origin: string;
+}
+
+/** The result of applying a configuration. */
+export interface AppliedConfig extends ConfigPlan {
+  /** False if there was nothing to change. `number` then identifies the running configuration. */
+  readonly changed: boolean;
+}
+
+/** A configuration that could be applied. */
+interface CandidateConfig {
+  readonly config: Config;
+  readonly sections: ConfigSections;
+  readonly origin: string;
+}
+
+/** Plans, applies and rolls back the configuration of a running process. Get it from `runtime.liveConfig`. */
+export class LiveConfig {
+  readonly #options: LiveConfigOptions;
+  readonly #history: ConfigHistory;
+  /** The running configuration, with its secrets. */
+  #sections: ConfigSections;
+  /** The configurations that ran before it, for the URLs and headers of a rollback. */
+  #earlier: readonly ConfigSections[] = [];
+  /** The placeholders of all loaded configurations. */
+  readonly #placeholders: Map<string, string>;
+  /** The number of the one being applied; null: none is. */
+  #applying: number | null = null;
+  /** The number of the next one, as far as this process knows. */
+  #next = 1;
+  #adjust: LoadedConfig['adjust'];
+  /** The change that is being applied. Never rejects. */
+  #underWay: Promise<unknown> = Promise.resolve();
+  #condition: ConfigCondition = { number: 0, problem: null };
+
+  constructor(options: LiveConfigOptions) {
+    this.#options = options;
+    this.#history = new ConfigHistory(options.znodes);
+    this.#sections = options.loaded.sections;
+    this.#adjust = options.loaded.adjust;
+    this.#placeholders = new Map(options.loaded.placeholders);
+  }
+
+  /** The file that the process started with, or null. */
+  get file(): string | null {
+    return this.#options.loaded.file;
+  }
+
+  /** The running configuration without secrets, and the origin of each setting. */
+  get inForce() {
+    const { loaded, pipelines } = this.#options;
+    const config = shownConfig(pipelines.config, this.#placeholders);
+    const { hidden } = redact(this.#sections);
+    return { file: loaded.file, config, origins: loaded.origins, said: shown(this.#sections), hidden };
+  }
+
+  /** Returns an applied configuration, without its secrets. @throws RangeError if the number is not in the history */
+  async entry(number: number): Promise<ConfigEntry> {
+    const entry = await this.#history.entry(number);
+    // Earlier releases stored URLs and headers.
+    return { ...entry, config: shown(entry.config) };
+  }
+
+  /** @internal */
+  get condition(): ConfigCondition {
+    return this.#condition;
+  }
+
+  /** Returns what `apply` would do, without changing anything. @throws ConfigError or PluginError, as at startup */
+  async plan(source: ConfigSource = {}): Promise<ConfigPlan> {
+    return await this.#planOf(await this.#load(source));
+  }
+
+  /**
+   * Applies a configuration atomically. Resolves once it is recorded and events are flowing.
+   * @throws ConfigError, PluginError, ConfigConflictError or Error, with the old configuration still running
+   */
+  async apply(source: ConfigSource = {}, applying: Applying = {}): Promise<AppliedConfig> {
+    const apply = async (last: Applied) => await this.#apply(await this.#load(source), last, applying);
+    return await this.#alone(apply, applying.expected);
+  }
+
+  /** @internal Applies a later evaluation of `defineApp`. */
+  async applyLoaded({ config, sections, file, placeholders, adjust }: LoadedConfig): Promise<void> {
+    for (const [filled, written] of placeholders) this.#placeholders.set(filled, written);
+    const wanted = { config, sections, origin: file ?? 'the program' };
+    const { restart } = await this.#alone((last) => this.#apply(wanted, last, { comment: DEPLOY_COMMENTS.reload }));
+    this.#adjust = adjust;
+    if (restart.length > 0) this.#options.log('warn', `restart the process to apply ${restart.join(', ')}`);
+  }
+
+  /**
+   * Reapplies an earlier configuration under a new number.
+   * @throws RangeError if the number is not in the history, or the errors of `apply`
+   */
+  async rollback(number: number, applying: Applying = {}): Promise<AppliedConfig> {
+    const comment = applying.comment ?? `rollback to ${number}`;
+    const apply = async (last: Applied) => await this.#apply(await this.#entry(number), last, { ...applying, comment });
+    return await this.#alone(apply, applying.expected);
+  }
+
+  /**
+   * Returns what `rollback` would do, without changing anything.
+   * @throws RangeError if the number is not in the history, or the errors of `plan`
+   */
+  async planRollback(number: number): Promise<ConfigPlan> {
+    return await this.#planOf(await this.#entry(number));
+  }
+
+  /** The last 50 applied configurations, newest first. */
+  history(): Promise<readonly EntryHead[]> {
+    return this.#history.list();
+  }
+
+  /**
+   * Applies the configuration that another process has applied. Never rejects: `condition` and the log show the outcome.
+   * @param data  the data of the znode that holds the latest configuration, or null
+   * @internal
+   */
+  async follow(data: Uint8Array | null): Promise<void> {
+    if (data === null || data.length === 0) return;
+    // This process records its own changes before they run.
+    while (this.#applying !== null) await this.#underWay;
+    const following = this.#follow(data);
+    this.#underWay = following;
+    await following;
+  }
+
+  /**
+   * Records the startup configuration if it differs from the last applied one. With other processes, it does so only if
+   * that configuration was never applied before: a machine that returns with an old file must not undo later changes.
+   * Never rejects.
+   * @internal
+   */
+  async recordStart(): Promise<void> {
+    const { log, loaded, isShared, own } = this.#options;
+    const origin = loaded.file ?? 'the configuration of the program';
+    try {
+      const last = await this.#history.applied();
+      this.#next = last.next;
+      const { digest } = entryOf(this.#sections);
+      if (last.entry !== null && last.entry.digest !== digest) await this.#warnOfSecrets();
+      if (last.entry !== null && (await own.readTrusted(APPLIED_PATH)) === null) {
+        await own.claim();
+        await this.#append(this.#sections, last, { comment: DEPLOY_COMMENTS.start });
+        log('warn', `${untrusted(last.entry.number)}; ${origin} runs as number ${last.next}`);
+        return;
+      }
+      if (last.entry?.digest === digest) this.#condition = { number: last.entry.number, problem: null };
+      if (last.entry?.digest === digest || (last.entry === null && isBare(loaded.config))) return;
+      const earlier = isShared ? (await this.#replaced()).find((entry) => entry.digest === digest) : undefined;
+      // Another process has just recorded the same, which `follow` will find.
+      if (earlier !== undefined && earlier.number >= last.next) return;
+      if (earlier !== undefined && last.entry !== null) {
+        const since = `configuration ${earlier.number}, and ${last.entry.number} was applied since, which runs`;
+        log('warn', `${origin} is ${since}: to go back to the file, use config apply`);
+        return;
+      }
+      await this.#append(this.#sections, last, { comment: DEPLOY_COMMENTS.start });
+      if (last.entry === null) return;
+      log(
+        'info',
+        `${origin} differs from configuration ${last.entry.number}, which was applied last; it runs as number ${last.next}`,
+      );
+    } catch (error) {
+      // Another process started at the same time and recorded its own file, which `follow` will apply.
+      if (isShared && error instanceof ConfigConflictError) return;
+      log('warn', `the configuration was not recorded: ${String(error)}`);
+    }
+  }
+
+  /** The entries that a start must not bring back. An app that starts with those of an earlier deploy has been rolled back. */
+  async #replaced(): Promise<readonly EntryHead[]> {
+    const all = await this.#history.list();
+    const deploy = this.#adjust === undefined ? -1 : all.findIndex(isDeploy);
+    return deploy < 0 ? all : all.slice(0, deploy + 1);
+  }
+
+  /** They are not rewritten: a rollback needs them, and a znode that is written again would count as trusted. */
+  async #warnOfSecrets(): Promise<void> {
+    const numbers = await this.#history.withSecrets();
+    if (numbers.length === 0) return;
+    const found = `an earlier release has stored URLs or headers in configurations ${numbers.join(', ')}`;
+    const advice = `replace their tokens, or delete these znodes below ${HISTORY_PATH}`;
+    this.#options.log('warn', `${found}; clients that may read the znodes can see them: ${advice}`);
+  }
+
+  async #follow(data: Uint8Array): Promise<void> {
+    const { log } = this.#options;
+    let number = 0;
+    try {
+      number = parseEntry(APPLIED_PATH, data).number;
+      if (number <= this.#condition.number) return;
+      this.#applying = number;
+      const entry = await this.#trusted(APPLIED_PATH, number);
+      number = entry.number;
+      if (
+        this.#adjust !== undefined &&
+        isDeploy(entry) &&
+        entry.digest !== entryOf(this.#options.loaded.sections).digest
+      )
+        return log(
+          'info',
+          `another version of the app has started with configuration ${number}; this process keeps its own`,
+        );
+      const wanted = await this.#followed(entry);
+      const plan = await this.#planned(wanted);
+      if (plan.steps.length > 0) await this.#reload(wanted, plan);
+      this.#adopt(wanted.sections);
+      this.#next = number + 1;
+      this.#condition = { number, problem: null };
+      if (plan.steps.length > 0) log('info', `runs configuration ${number}, which ${entry.author} applied elsewhere`);
+    } catch (error) {
+      const { message } = asError(error);
+      this.#condition = { ...this.#condition, problem: `cannot run configuration ${number}: ${message}` };
+      log('error', `cannot run configuration ${number}, keeping ${this.#condition.number}: ${message}`);
+    } finally {
+      this.#applying = null;
+    }
+  }
+
+  /** Taken from the file of this process if both are the same, because the file also has the secrets. */
+  async #followed(entry: ConfigEntry): Promise<CandidateConfig> {
+    const own = this.file === null ? null : await this.#load({}).catch(() => null);
+    if (own !== null && entryOf(own.sections).digest === entry.digest) return own;
+    return await this.#wantedBy(entry, own === null ? [] : [own.sections]);
+  }
+
+  async #planOf({ config, origin }: CandidateConfig): Promise<ConfigPlan> {
+    const { entry } = await this.#history.applied();
+    const plan = await this.#options.pipelines.plan(config, origin);
+    return { ...plan, number: entry?.number ?? 0, origin };
+  }
+
+  async #apply(wanted: CandidateConfig, last: Applied, applying: Applying): Promise<AppliedConfig> {
+    const { sections, origin } = wanted;
+    const plan = await this.#planned(wanted);
+    if (plan.steps.length === 0) return { ...plan, number: last.entry?.number ?? 0, origin, changed: false };
+    await this.#reload(wanted, plan, () => this.#append(sections, last, applying));
+    this.#adopt(sections);
+    return { ...plan, number: last.next, origin, changed: true };
+  }
+
+  #adopt(sections: ConfigSections): void {
+    this.#earlier = [this.#sections, ...this.#earlier].slice(0, HISTORY_MAX);
+    this.#sections = sections;
+  }
+
+  /** @throws ConfigError for changes that need a restart */
+  async #planned({ config, origin }: CandidateConfig): Promise<Plan> {
+    const plan = await this.#options.pipelines.plan(config, origin);
+    if (plan.refusals.length > 0) throw new ConfigError(plan.refusals.map((refusal) => ({ origin, ...refusal })));
+    return plan;
+  }
+
+  async #reload({ config, origin }: CandidateConfig, { steps }: Plan, commit = async () => {}): Promise<void> {
+    const { pipelines, seed, onReload } = this.#options;
+    const fresh = steps.flatMap((step) => (step.type === 'create-znode' ? step.path : []));
+    await seed(Object.fromEntries(fresh.map((path) => [path, config.znodes[path] ?? ''])));
+    await pipelines.reload({ wanted: config, origin, commit });
+    await onReload();
+  }
+
+  async #append(sections: ConfigSections, last: Applied, applying: Applying): Promise<void> {
+    const { author = this.#options.author, comment = '' } = applying;
+    const time = new Date(this.#options.nowMs()).toISOString();
+    const told = { author: author.slice(0, AUTHOR_CHARACTERS_MAX), comment: comment.slice(0, COMMENT_CHARACTERS_MAX) };
+    await this.#history.append({ number: last.next, time, ...told, ...entryOf(sections) }, last);
+    this.#next = last.next + 1;
+    this.#condition = { number: last.next, problem: null };
+  }
+
+  /** Allows one change at a time, and only against the expected configuration. */
+  async #alone(apply: (last: Applied) => Promise<AppliedConfig>, expected?: number): Promise<AppliedConfig> {
+    if (this.#applying !== null) throw new ConfigConflictError(this.#applying, 'is being applied');
+    this.#applying = this.#next;
+    const check = async (): Promise<AppliedConfig> => {
+      await this.#options.own.claim();
+      const last = await this.#history.applied();
+      this.#applying = last.next;
+      const number = last.entry?.number ?? 0;
+      if (expected !== undefined && expected !== number) {
+        throw new ConfigConflictError(number, `was applied since this was planned, against ${expected}`);
+      }
+      return await apply(last);
+    };
+    const applied = check().finally(() => {
+      this.#applying = null;
+    });
+    this.#underWay = applied.catch(() => {}); // the caller gets the error
+    return await applied;
+  }
+
+  async #entry(number: number): Promise<CandidateConfig> {
+    // It says which numbers are kept, if this one is not.
+    await this.#history.entry(number);
+    return await this.#wantedBy(await this.#trusted(`${HISTORY_PATH}/${number}`, number));
+  }
+
+  async #trusted(path: string, number: number): Promise<ConfigEntry> {
+    const data = await this.#options.own.readTrusted(path);
+    if (data === null) throw new Error(`${untrusted(number)}: apply a file instead`);
+    return parseEntry(path, data);
+  }
+
+  async #wantedBy(entry: ConfigEntry, others: readonly ConfigSections[] = []): Promise<CandidateConfig> {
+    const origin = `configuration ${entry.number}`;
+    const content = sectionsOf(entry, this.#sections, [...others, ...this.#earlier]);
+    const { sections, config } = await this.#complete(content, origin);
+    // Entries do not contain settings of the ensemble, so those stay as they are.
+    return { sections, config: { ...config, ensemble: this.#options.pipelines.config.ensemble }, origin };
+  }
+
+  async #load({ file, content }: ConfigSource): Promise<CandidateConfig> {
+    const { loaded, start } = this.#options;
+    if (content !== undefined) return await this.#complete(content, 'the program');
+    const path = file === undefined ? loaded.file : resolve(start.cwd, file);
+    if (path === null) throw new Error('the process was started without a configuration file: name one');
+    if (kindOfFile(path) === 'zoo.cfg')
+      throw fileError(path, { expected: 'an rc file: a zoo.cfg has no pipelines', found: 'a zoo.cfg' });
+    const found = await readConfigFile(path, { isAgain: true });
+    if (found === null) throw fileError(path, { expected: 'a property "threadkeeper" in it', found: 'nothing' });
+    return await this.#complete(found.content ?? {}, path);
+  }
+
+  async #complete(content: unknown, origin: string): Promise<CandidateConfig> {
+    const { loaded, start } = this.#options;
+    const source = { inline: content, origin, directory: loaded.directory, adjust: this.#adjust };
+    const { config, sections, placeholders } = await loadConfig({ ...start, ...source });
+    for (const [filled, written] of placeholders) this.#placeholders.set(filled, written);
+    return { config, sections, origin };
+  }
+}
+
+function untrusted(number: number): string {
+  return `others could have written configuration ${number}, because its znode was open to them`;
+}
+
+/** Whether there is nothing to change at runtime. A plain ensemble then writes no znodes of its own. */
+function isBare({ plugins, topics, pipelines, schemas }: Config): boolean {
+  return plugins.length + pipelines.length + Object.keys({ ...topics, ...schemas }).length === 0;
+}
+
+interface OpenOptions extends Omit<LiveConfigOptions, 'znodes' | 'author' | 'nowMs'> {
+  readonly znodes: ZnodesWithChildren;
+  /** Aborted at the end of the process, so that nothing waits for the ensemble. */
+  readonly signal: AbortSignal;
+}
+
+/** Opens the live configuration after the start of the pipelines, and records the configuration of the start. */
+export async function openLiveConfig({ znodes, signal, ...options }: OpenOptions): Promise<LiveConfig> {
+  const live = new LiveConfig({
+    ...options,
+    znodes: new EventZnodes(znodes, seamsWith(options.log), signal),
+    author: userName(),
+    nowMs: wallMs,
+  });
+  await live.recordStart();
+  return live;
+}

@@ -1,0 +1,172 @@
+/**
+ * Reads and pauses the runs of a job or a workflow that this process lacks, for plugins/runs/absent-queue.ts (E441).
+ *
+ * It has neither the definition nor a store of keys. So each page scans the stored topics, and previews every key as `get` would.
+ * Nothing is handled, because only the real definition can check a start or undo a step.
+ */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { CurrentKey } from '../../../../core/events/entries/state-view.ts';
+import { EraseMarks } from '../../../../core/events/erase/erase-marks.ts';
+import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { hasName, type TopicPlace } from '../../../../core/events/plan/catalog.ts';
+import { isReader, topicsOf } from '../../../../core/events/plan/config-shape.ts';
+import { KeyWindow } from '../../../../core/events/plan/key-window.ts';
+import { readStoreEvent } from '../../../../core/events/state/record-format.ts';
+import { checkName } from '../../../../core/events/topics/names.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
+import { readerOf as jobReaderOf } from '../../../../plugins/job/reader.ts';
+import type { AbsentPage, ReadSettings } from '../../../../plugins/runs/absent-queue.ts';
+import { WEEK_MS } from '../../../../plugins/runs/definition.ts';
+import { readsOf } from '../../../../plugins/runs/reader.ts';
+import { isShownRefusal } from '../../../../plugins/runs/refused-start.ts';
+import type { WorkflowRun } from '../../../../plugins/runs/run-state.ts';
+import { readerOf as workflowReaderOf } from '../../../../plugins/workflow/reader.ts';
+import { erasedKeyHash } from '../../../events/shared/erased-key-hash.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import type { Pipelines } from '../../../pipelines/pipelines.ts';
+import { findAbsent } from './absent-pipelines.ts';
+import { readCatalog } from './catalog-znodes.ts';
+import { readUnsettled } from './leftovers.ts';
+import type { StoredTopics } from './stored-topics.ts';
+
+const WINDOW_BYTES = 24 << 20;
+const RESPONSE_CHARS = 4 << 20;
+const KEYS_PER_TURN = 250;
+/** One at a time, so that many callers need no more memory than one. */
+const scans = new SerialQueue();
+
+type Names = Readonly<Record<'pipeline' | 'topic', string>>;
+
+interface PageRequest extends Names, ReadSettings {
+  readonly type: 'counts' | 'list' | 'cancel' | 'pause';
+  readonly prefix?: string | undefined;
+  readonly after?: string | null | undefined;
+  readonly status?: string | undefined;
+  readonly phase?: string | undefined;
+  readonly undo?: boolean | undefined;
+}
+
+interface Found {
+  readonly storedName: string;
+  readonly names: readonly string[];
+  readonly place: TopicPlace;
+}
+
+/** It costs nothing to create. Its calls resolve with null if the names are wrong, or the topic is not durable. */
+export class AbsentRuns {
+  readonly #pipelines: Pipelines;
+  readonly #topics: StoredTopics;
+  readonly #seams: Seams;
+
+  constructor(pipelines: Pipelines, topics: StoredTopics, seams: Seams) {
+    this.#pipelines = pipelines;
+    this.#topics = topics;
+    this.#seams = seams;
+  }
+
+  async pause({ isPaused, ...names }: Names & { readonly isPaused: boolean }): Promise<true | null> {
+    const found = await this.#find(names);
+    if (found === null) return null;
+    await this.#pipelines.pauseStored(found.storedName, isPaused);
+    if (isPaused)
+      this.#seams.log.warn(`${names.pipeline} is missing from the code, and will be paused when it arrives`);
+    return true;
+  }
+
+  async page(request: PageRequest, signal?: AbortSignal): Promise<AbsentPage | null> {
+    const found = await this.#find(request);
+    if (found === null) return null;
+    const page = { isPaused: this.#pipelines.hasStoredPause(found.storedName), counts: {}, runs: [], keys: [] };
+    if (request.type === 'pause') return { ...page, next: null };
+    return await scans.run(async () => {
+      signal?.throwIfAborted();
+      return { ...page, next: await this.#fill(page, found, request) };
+    });
+  }
+
+  async #find({ pipeline, topic }: Names): Promise<Found | null> {
+    checkName('group', pipeline);
+    checkName('topic', topic);
+    const { znodes } = this.#topics;
+    const [{ entries }, { absent }] = await Promise.all([readCatalog(znodes), findAbsent(znodes)]);
+    const entry = entries.find((one) => hasName(one, pipeline));
+    const { storedName = pipeline, name = pipeline, formerNames = [] } = entry ?? {};
+    // An entry has a place while another process runs its pipeline, as during a deploy.
+    const place = entry?.place ?? absent.find((one) => one.storedName === storedName)?.place ?? this.#newPlace(topic);
+    if (place?.topic !== topic || !this.#topics.canReach(place)) return null;
+    return { storedName, names: [name, ...formerNames], place };
+  }
+
+  /** Where the first start would go. If another pipeline reads that topic, the handle probably has the wrong name. */
+  #newPlace(topic: string): TopicPlace | null {
+    const { config } = this.#pipelines;
+    if (config.pipelines.some((one) => one.topic === topic && isReader(one))) return null;
+    const step = topicsOf(config).get(topic) ?? config.propagator;
+    return step && { topic, propagator: step.use };
+  }
+
+  /** @returns where the next page begins */
+  async #fill(page: Omit<AbsentPage, 'next'>, found: Found, request: PageRequest): Promise<string | null> {
+    const { window, erased } = await this.#scan(found, request);
+    const { read } = readsOf(readerFor(request));
+    const common = { pipeline: found.storedName, pipelineNames: found.names, nowMs: this.#seams.clock.now() };
+    let [count, chars] = [0, 0];
+    for (const stored of window.keys()) {
+      const { key } = stored;
+      count += 1;
+      if (count % KEYS_PER_TURN === 0) await nextTurn();
+      const unhandled = stored.unhandled.filter((one) => !erased.cover(one));
+      const current: CurrentKey = { ...stored, ...common, unhandled, isBehind: true, stageOf: () => 'waiting' };
+      const run = read(current, { type: 'run' }).value as WorkflowRun | undefined;
+      if (run?.phase === undefined || !isSelected(run, request)) continue;
+      page.counts[run.phase] = (page.counts[run.phase] ?? 0) + 1;
+      if (request.type === 'list') {
+        page.runs.push({ key, run });
+        chars += JSON.stringify(run).length;
+      } else if (request.type === 'cancel' && takesCancel(run, request)) {
+        page.keys.push(key);
+        chars += key.length;
+      }
+      if (chars >= RESPONSE_CHARS) return key;
+    }
+    return window.last;
+  }
+
+  async #scan({ storedName, place }: Found, { prefix = '', after = null }: PageRequest) {
+    // Kafka still has the unread events of erased keys.
+    const erased = new EraseMarks(erasedKeyHash);
+    const window = new KeyWindow({ prefix, after, bytesMax: WINDOW_BYTES });
+    // The events come first. If a worker handles one meanwhile, its run is then among the records.
+    await this.#topics.use(place, async (topic) => {
+      const { deliveries } = await readUnsettled(this.#topics.znodes, topic, storedName);
+      for await (const some of deliveries) for (const one of some) window.addUnread(one);
+    });
+    await this.#topics.use({ ...place, topic: stateTopicOf(storedName) }, async (topic) => {
+      for await (const events of topic.scan()) {
+        for (const record of events.flatMap((event) => readStoreEvent(event) ?? [])) {
+          window.addStored(record);
+          if (record.type === 'note') erased.apply(record);
+        }
+      }
+    });
+    return { window, erased };
+  }
+}
+
+function readerFor({ name, startOn, ifOpen, cancelOn, version, restart }: ReadSettings) {
+  if (ifOpen === undefined) return workflowReaderOf({ name, startOn, cancelOn, version, restart });
+  const keepMs = { done: WEEK_MS, failed: WEEK_MS };
+  return jobReaderOf({ name, startOn, ifOpen, keepMs, retry: {}, timeoutMs: undefined, hasOnFailure: false });
+}
+
+function isSelected(run: WorkflowRun, { status = run.status, phase = run.phase }: PageRequest): boolean {
+  return run.status === status && run.phase === phase;
+}
+
+function takesCancel(run: WorkflowRun, { status, phase, undo }: PageRequest): boolean {
+  if (run.status === 'running' || run.status === 'held') return run.undoing !== 'cancelled' || undo === false;
+  if (run.status !== 'failed' || isShownRefusal(run)) return false;
+  // Emptying a queue keeps its failed jobs.
+  return run.isJob ? (status ?? phase) !== undefined : run.version === undefined;
+}

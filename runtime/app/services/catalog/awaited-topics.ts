@@ -1,0 +1,119 @@
+/**
+ * Takes the starts of a job that this process does not know, because a web process was deployed before its worker. Their topic is
+ * created with the top-level propagator, and `/threadkeeper/awaited/<topic>` remembers for whom, so that `status` can report it.
+ *
+ * A publish to an unknown topic is usually a typo, so the event has to ask for this, with the attribute `awaitedby`: the pipeline's
+ * name. `awaitedkeepms` is the topic's `keepHandledMs`. Neither is stored.
+ */
+
+import { randomUUID } from 'node:crypto';
+import { completeEvent, type EventInit } from '../../../../core/events/envelope/envelope.ts';
+import type { TopicPlace } from '../../../../core/events/plan/catalog.ts';
+import { fieldOf } from '../../../../core/events/plan/config-shape.ts';
+import { jsonBytes, parseJsonZnode } from '../../../../core/events/topics/json-znode.ts';
+import { checkName } from '../../../../core/events/topics/names.ts';
+import type { Propagator } from '../../../../core/hooks/steps.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
+import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import type { EventLog } from '../../../events/topics/event-log.ts';
+import type { StepConfig } from '../../../pipelines/base/config/pipeline-config.ts';
+import type { StoredTopics } from './stored-topics.ts';
+
+const AWAITED_PATH = '/threadkeeper/awaited';
+const AWAITED_MAX = 100;
+
+export interface AwaitedTopic extends TopicPlace {
+  readonly pipeline: string;
+}
+
+interface AwaitedTopicsOptions {
+  readonly znodes: EventZnodes;
+  readonly eventLog: (() => Promise<EventLog>) | null;
+  /** The top-level one. */
+  readonly propagator: () => StepConfig | null;
+  /** Why a move has stopped the pipelines; null if none has. */
+  readonly heldFor: () => string | null;
+  readonly topics: () => Promise<StoredTopics>;
+  readonly seams: Seams;
+  readonly signal: AbortSignal;
+}
+
+export class AwaitedTopics {
+  readonly #options: AwaitedTopicsOptions;
+  readonly #opening = new SerialQueue();
+  readonly #onKafka = new Map<string, Propagator>();
+
+  constructor(options: AwaitedTopicsOptions) {
+    this.#options = options;
+  }
+
+  /** For a topic that the configuration does not have. @returns false if the events are not for an awaited pipeline */
+  async publish(topic: string, events: readonly EventInit[]): Promise<boolean> {
+    const { znodes, eventLog, propagator, heldFor, seams, signal } = this.#options;
+    const { awaitedby: pipeline, awaitedkeepms: keepHandledMs } = propertiesOf(events[0]);
+    const step = propagator();
+    const isAsked = typeof pipeline === 'string' && (step?.use === 'kafka' || step?.use === 'log');
+    if (!isAsked && !this.#onKafka.has(topic)) return false;
+    if (isAsked) checkName('group', pipeline);
+    if (isAsked) await this.#opening.run(() => this.#open(topic, step, keepHandledMs));
+    // The move would leave these events behind: it has chosen its topics, and cannot close those on Kafka.
+    const refusal = heldFor();
+    if (refusal !== null) throw new RangeError(refusal);
+    const plain = events.map(({ awaitedby: _, awaitedkeepms: __, ...event }) => event);
+    const kafka = this.#onKafka.get(topic);
+    if (kafka === undefined) await (await eventLog?.())?.publish(topic, plain);
+    else {
+      const defaults = { source: '/api', time: new Date(seams.clock.now()).toISOString() };
+      await kafka.publish(
+        plain.map((event) => completeEvent(event, { ...defaults, id: randomUUID() })),
+        signal,
+      );
+    }
+    // Only now, because Kafka may create the topic late, and a record without a topic is dropped.
+    if (isAsked) await znodes.ensure(pathOf(topic), jsonBytes({ pipeline, propagator: step.use }));
+    return true;
+  }
+
+  /** A pipeline reads it now, or it was deleted. */
+  async forget(topic: string): Promise<void> {
+    await this.#options.znodes.removeTree(pathOf(topic));
+  }
+
+  async close(): Promise<void> {
+    await this.#opening.settled();
+    await Promise.all(Array.from(this.#onKafka.values(), (propagator) => propagator.close()));
+  }
+
+  async #open(topic: string, step: StepConfig, keepHandledMs: unknown): Promise<void> {
+    const { znodes, eventLog, topics, signal } = this.#options;
+    signal.throwIfAborted();
+    if (this.#onKafka.has(topic)) return;
+    checkName('topic', topic);
+    const others = await znodes.children(AWAITED_PATH);
+    if (others.length >= AWAITED_MAX && !others.includes(topic))
+      throw new RangeError(`there is no topic ${topic}, and ${AWAITED_MAX} others already wait for a worker`);
+    if (step.use === 'kafka') this.#onKafka.set(topic, await (await topics()).createOnKafka(topic, step));
+    else if (eventLog === null) throw new RangeError(`there is no topic ${topic}, and this process has no event log`);
+    else {
+      const partitions = Number(fieldOf(step.options, 'partitions') ?? 1);
+      const defaults = { partitions, ...(typeof keepHandledMs === 'number' && { keepHandledMs }) };
+      await (await eventLog()).openTopic(topic, {}, defaults);
+    }
+  }
+}
+
+export async function listAwaited(znodes: EventZnodes): Promise<readonly AwaitedTopic[]> {
+  const topics = await znodes.children(AWAITED_PATH);
+  const found = await znodes.readMany(topics.map(pathOf));
+  return topics.flatMap((topic, at) => {
+    if (found[at] == null) return [];
+    const { pipeline, propagator } = parseJsonZnode(pathOf(topic), found[at].data);
+    return { topic, pipeline: String(pipeline), propagator: String(propagator) };
+  });
+}
+
+function pathOf(topic: string): string {
+  return `${AWAITED_PATH}/${topic}`;
+}

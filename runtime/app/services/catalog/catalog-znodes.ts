@@ -1,0 +1,147 @@
+/**
+ * The catalog of pipelines in znodes: `/threadkeeper/catalog/<stored name>` has each entry as JSON.
+ *
+ * Data from before the catalog has only the history of configurations, which names its pipelines too. It is read until the catalog's
+ * own znode has data, which is set after the last of those entries.
+ */
+
+import {
+  type CatalogChange,
+  type CatalogEntry,
+  changeCatalog,
+  type WantedPipeline,
+} from '../../../../core/events/plan/catalog.ts';
+import { fieldOf, handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
+import { isSame } from '../../../../core/events/plan/differences.ts';
+import { jsonBytes, parseJsonZnode } from '../../../../core/events/topics/json-znode.ts';
+import { type Report, readSetting } from '../../../../core/kit/config-problems.ts';
+import { ConfigError } from '../../../../core/kit/errors.ts';
+import { flag, list, number, object, optional, text } from '../../../../core/kit/fields.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
+import { HISTORY_PATH } from '../../config/live/config-history.ts';
+
+export const CATALOG_PATH = '/threadkeeper/catalog';
+/** How many znodes one request reads, or one transaction writes. */
+const AT_ONCE = 100;
+
+export type CatalogReader = Pick<EventZnodes, 'read' | 'readMany' | 'children'>;
+
+const count = number({ min: 0, whole: true });
+const TOPIC = { topic: text(), propagator: text() };
+export const PLACE = { ...TOPIC, letters: optional(object(TOPIC)) };
+const operatorKeys = number({ min: 0, whole: true, otherwise: 0 });
+const COUNTS = { unhandled: count, keys: count, operatorKeys, timers: count, waiting: count, deadLetters: count };
+const ENTRY = object({
+  storedName: text(),
+  name: text(),
+  formerNames: list(text()),
+  topic: text(),
+  place: optional(object(PLACE)),
+  earlier: list(
+    object({ ...PLACE, left: optional(object({ hasRead: flag(), partitions: optional(count), ...COUNTS })) }),
+  ),
+});
+
+export interface StoredCatalog {
+  readonly entries: readonly CatalogEntry[];
+  /** By stored name. An entry without a version comes from the history. */
+  readonly versions: ReadonlyMap<string, number>;
+  readonly isComplete: boolean;
+}
+
+/** @throws EventZnodeError or ConfigError for a znode that is not an entry */
+export async function readCatalog(znodes: CatalogReader): Promise<StoredCatalog> {
+  const root = await znodes.read(CATALOG_PATH);
+  const found = await readChildren(znodes, CATALOG_PATH, root === null ? [] : await znodes.children(CATALOG_PATH));
+  const stored = found.map(({ path, data, version }) => ({ entry: parseCatalogEntry(path, data), version }));
+  const versions = new Map(stored.map(({ entry, version }) => [entry.storedName, version]));
+  const isComplete = root !== null && root.data.length > 0;
+  const older = isComplete ? [] : (await fromHistory(znodes)).filter(({ storedName }) => !versions.has(storedName));
+  return { entries: [...stored.map(({ entry }) => entry), ...older], versions, isComplete };
+}
+
+/** Writes the entries that differ. @returns false if another process has changed one of them: read the catalog again */
+export async function writeCatalog(
+  znodes: EventZnodes,
+  { versions, isComplete }: StoredCatalog,
+  changes: readonly Pick<CatalogChange, 'before' | 'after'>[],
+): Promise<boolean> {
+  const ops = changes.flatMap(({ before, after }) => {
+    const [path, version] = [`${CATALOG_PATH}/${after.storedName}`, versions.get(after.storedName)];
+    if (version === undefined) return { type: 'create', path, data: jsonBytes({ ...after }) } as const;
+    return isSame(before, after) ? [] : ({ type: 'set', path, data: jsonBytes({ ...after }), version } as const);
+  });
+  if (ops.length === 0 && (isComplete || changes.length === 0)) return true;
+  const { version } = await znodes.ensure(CATALOG_PATH);
+  const all = isComplete ? ops : [...ops, { type: 'set', path: CATALOG_PATH, data: jsonBytes({}), version } as const];
+  for (let at = 0; at < all.length; at += AT_ONCE)
+    if ((await znodes.commit(all.slice(at, at + AT_ONCE))) === 'conflict') return false;
+  return true;
+}
+
+function parseCatalogEntry(path: string, data: Uint8Array): CatalogEntry {
+  const report: Report = { problems: [], originOf: () => path };
+  const entry = readSetting(ENTRY, parseJsonZnode(path, data), { key: '', report });
+  if (entry === undefined || report.problems.length > 0) throw new ConfigError(report.problems);
+  return entry;
+}
+
+async function readChildren(znodes: CatalogReader, parent: string, names: readonly string[]) {
+  const found = [];
+  for (let at = 0; at < names.length; at += AT_ONCE) {
+    const paths = names.slice(at, at + AT_ONCE).map((name) => `${parent}/${name}`);
+    const values = await znodes.readMany(paths);
+    found.push(...paths.flatMap((path, index) => (values[index] == null ? [] : { path, ...values[index] })));
+  }
+  return found;
+}
+
+/** Each pipeline as the last configuration that had it. */
+async function fromHistory(znodes: CatalogReader): Promise<readonly CatalogEntry[]> {
+  const latest = new Map<string, WantedPipeline>();
+  const numbers = (await znodes.children(HISTORY_PATH)).map(Number).filter(Number.isInteger);
+  for (const number of numbers.sort((a, b) => a - b)) {
+    const data = (await znodes.read(`${HISTORY_PATH}/${number}`))?.data;
+    for (const pipeline of pipelinesIn(data)) latest.set(pipeline.name, pipeline);
+  }
+  return changeCatalog([], [...latest.values()]).changes.map(({ after }) => after);
+}
+
+/** Such entries have only the long form. What is not understood is left out: the history reports its own damage. */
+export function pipelinesIn(data: Uint8Array | undefined): readonly WantedPipeline[] {
+  const at = (value: unknown, ...path: readonly string[]): unknown => path.reduce(fieldOf, value);
+  let written: readonly unknown[];
+  try {
+    written = Object.values(propertiesOf(at(JSON.parse(Buffer.from(data ?? []).toString()), 'config', 'pipelines')));
+  } catch {
+    return [];
+  }
+  const propagatorOf = (topic: unknown): unknown =>
+    written.map((one) => (at(one, 'topic') === topic ? at(one, 'propagator', 'use') : undefined)).find(Boolean);
+  return written.flatMap((one): WantedPipeline[] => {
+    const [name, topic] = [at(one, 'name'), at(one, 'topic')];
+    if (typeof name !== 'string' || typeof topic !== 'string' || `${name}${topic}`.includes('$')) return [];
+    const propagator = String(propagatorOf(topic) ?? 'memory');
+    const dead = at(one, 'handler', 'deadLetter', 'topic') ?? at(one, 'handling', 'deadLetter', 'topic');
+    const letters =
+      typeof dead === 'string' ? { topic: dead, propagator: String(propagatorOf(dead) ?? propagator) } : null;
+    const hasOperators = at(one, 'operators', '0') !== undefined;
+    const isReader = hasOperators || (at(one, 'handler') ?? null) !== null;
+    const whole = {
+      name,
+      topic,
+      propagator,
+      letters,
+      isReader,
+      key: '',
+      formerly: null,
+      splitFrom: null,
+      partitions: null,
+    };
+    const part = handlerPipelineOf(name);
+    return hasOperators && at(one, 'handler', 'order') === 'key'
+      ? [whole, { ...whole, name: part, topic: part }]
+      : [whole];
+  });
+}

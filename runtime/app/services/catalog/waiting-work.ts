@@ -1,0 +1,133 @@
+/**
+ * Reports how much work waits for pipelines that no process runs: those that are missing from an app's code, and those that only a web
+ * process knows so far (awaited-topics.ts). It counts after a start, for the status, and once per minute while there are any.
+ */
+
+import { setTimeout as pause } from 'node:timers/promises';
+import { type Mismatch, textOfMismatch } from '../../../../core/events/plan/mismatches.ts';
+import { hasWork, type OpenWork, waitingFor } from '../../../../core/events/plan/open-work.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
+import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import { PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';
+import { type AbsentPipeline, findAbsent } from './absent-pipelines.ts';
+import type { AwaitedTopics } from './awaited-topics.ts';
+import type { StoredTopics } from './stored-topics.ts';
+
+/** The status must respond without a quorum or a broker too. It then has the last findings. */
+const STATUS_WAIT_MS = 2000;
+const EVERY_MS = 60_000;
+/** A count on Kafka costs a connection, and any count reads the unhandled events. A costly one is used again for a while. */
+const COSTLY = { events: 100, keepMs: 10_000 };
+
+interface WaitingWorkOptions {
+  readonly znodes: EventZnodes;
+  readonly awaited: AwaitedTopics;
+  /** Only an app's pipelines are expected to return. */
+  readonly isApp: boolean;
+  readonly topics: () => Promise<StoredTopics>;
+  readonly seams: Seams;
+  readonly signal: AbortSignal;
+}
+
+interface Count {
+  readonly topic: string;
+  /** It does not change while the pipeline is absent. */
+  readonly stored: OpenWork;
+  readonly finding: Mismatch | null;
+  readonly validUntilMs: number;
+}
+
+export class WaitingWork {
+  readonly #options: WaitingWorkOptions;
+  readonly #looks = new SerialQueue();
+  /** By the name of each absent pipeline. */
+  #counts = new Map<string, Count>();
+  #isWatching = false;
+  #timer: NodeJS.Timeout | undefined;
+  #problem: string | null = null;
+
+  constructor(options: WaitingWorkOptions) {
+    this.#options = options;
+    options.signal.addEventListener('abort', () => clearTimeout(this.#timer), { once: true });
+  }
+
+  /** Call it once a configuration runs, and when a pipeline is forgotten. It does not wait for the count. */
+  look(): void {
+    this.#isWatching = true;
+    // One look runs, and one waits.
+    if (this.#looks.size < 2) void this.#looks.run(() => this.#look());
+  }
+
+  /** The log gets a line for the first event that waits. */
+  onPublished(topic: string, { isAwaited }: { readonly isAwaited: boolean }): void {
+    const count = [...this.#counts.values()].find((one) => one.topic === topic);
+    if (count === undefined ? isAwaited : count.finding === null) this.look();
+  }
+
+  async findings(): Promise<readonly Mismatch[]> {
+    if (this.#isWatching) {
+      this.look();
+      await Promise.race([this.#looks.settled(), pause(STATUS_WAIT_MS, null, { ref: false })]);
+    }
+    return [...this.#counts.values()].flatMap(({ finding }) => finding ?? []);
+  }
+
+  /** Never rejects. */
+  async #look(): Promise<void> {
+    const { seams, signal } = this.#options;
+    clearTimeout(this.#timer);
+    try {
+      const { absent, isNeeded } = await this.#findAbsent();
+      const counts = new Map<string, Count>();
+      for (const one of absent) {
+        const count = await this.#count(one);
+        if (count !== null) counts.set(one.name, count);
+      }
+      [this.#counts, this.#isWatching, this.#problem] = [counts, isNeeded || this.#looks.size > 1, null];
+    } catch (error) {
+      if (!signal.aborted && this.#problem === null)
+        seams.log.info(`cannot count the work that waits for missing pipelines: ${messageOf(error)}`);
+      this.#problem = messageOf(error);
+    }
+    if (this.#isWatching && !signal.aborted) this.#timer = setTimeout(() => this.look(), EVERY_MS).unref();
+  }
+
+  /** @returns also whether later looks are needed: a pipeline that another process runs is absent once that has ended */
+  async #findAbsent(): Promise<{ readonly absent: readonly AbsentPipeline[]; readonly isNeeded: boolean }> {
+    const { znodes, awaited, isApp } = this.#options;
+    const { absent, arrived } = await findAbsent(znodes);
+    for (const topic of arrived) await awaited.forget(topic);
+    const found = absent.filter(({ hasRun }) => isApp || !hasRun);
+    if (found.length === 0) return { absent: [], isNeeded: false };
+    const paths = (await znodes.children(PROCESSES_PATH)).map((name) => `${PROCESSES_PATH}/${name}`);
+    const running = (await znodes.readMany(paths)).flatMap((one) => (one && parseFacts('', one.data)?.pipelines) ?? []);
+    return { absent: found.filter(({ name }) => !running.includes(name)), isNeeded: true };
+  }
+
+  /** @returns null if its topic is out of reach, or gone */
+  async #count({ name, storedName, place, hasRun }: AbsentPipeline): Promise<Count | null> {
+    const { seams, awaited } = this.#options;
+    const last = this.#counts.get(name);
+    if (last !== undefined && seams.clock.elapsedMs() < last.validUntilMs) return last;
+    const [topics, { countStoredWork, countUnhandled }] = await Promise.all([
+      this.#options.topics(),
+      import('./leftovers.ts'),
+    ]);
+    if (!topics.canReach(place)) return null;
+    const unhandled = await countUnhandled(topics, storedName, place);
+    if (unhandled === null && !hasRun) return await awaited.forget(place.topic).then(() => null);
+    const stored = last?.stored ?? (await countStoredWork(topics, storedName, place));
+    const work = { ...stored, unhandled: unhandled ?? 0 };
+    const finding = hasWork(work) ? waitingFor(name, work, { hasRun }) : null;
+    if (finding !== null && last?.finding == null) seams.log.warn(textOfMismatch(finding));
+    const isCostly = place.propagator === 'kafka' || work.unhandled > COSTLY.events;
+    return {
+      topic: place.topic,
+      stored,
+      finding,
+      validUntilMs: isCostly ? seams.clock.elapsedMs() + COSTLY.keepMs : 0,
+    };
+  }
+}

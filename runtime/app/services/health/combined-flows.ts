@@ -1,0 +1,182 @@
+/** Combines the status of the same pipelines in several processes: adds the counts, and names the process that runs each generator. */
+
+import { describeTenant } from '../../../../core/events/scheduling/fair/waiting-tenants.ts';
+import { sumWork, type WorkStatus } from '../../../../core/events/scheduling/work.ts';
+import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
+import { generatorStall } from '../../../pipelines/base/pipeline-status.ts';
+import type { ProcessStatus } from './process-reports.ts';
+
+/** How many tenants of a pipeline get a line. */
+const TENANTS_MAX = 5;
+const COUNTS = [
+  ...(['generated', 'handled', 'inFlight', 'retried', 'parked', 'delayed', 'deadLetters'] as const),
+  ...(['running', 'slots', 'retrying', 'stored', 'keys', 'timers', 'calls', 'callsMs'] as const),
+];
+
+/** A pipeline in all processes. */
+export interface CombinedFlow
+  extends Pick<PipelineStatus, 'name' | 'topic' | 'work' | 'oldestMs' | 'handlerMs' | (typeof COUNTS)[number]> {
+  /** Several states if the processes differ. */
+  readonly state: string;
+  readonly generator: string;
+  readonly problems: readonly string[];
+}
+
+/** In the order in which the processes list them. */
+export function combineFlows(processes: readonly ProcessStatus[]): readonly CombinedFlow[] {
+  const flows = processes.flatMap(({ name: process, report }) =>
+    (report?.pipelines ?? []).map((flow) => ({ ...flow, process })),
+  );
+  return [...new Set(flows.map(({ name }) => name))].map((name) => {
+    const same = flows.filter((flow) => flow.name === name);
+    const work = workOf(same, processes);
+    const generators = same.filter(({ generator }) => generator !== 'standby' && generator !== 'no generator');
+    return {
+      ...sumCounts(same),
+      name,
+      topic: same[0]?.topic ?? '',
+      work,
+      oldestMs: largest(same.map(({ oldestMs }) => oldestMs)),
+      handlerMs: largest(same.map(callMsOf)),
+      state: unique(same.map(({ state }) => state)),
+      generator:
+        unique(generators.map(({ generator, process }) => `${generator} in ${process}`)) || (same[0]?.generator ?? ''),
+      problems: [
+        ...uncountedLines(name, work, processes),
+        ...generators.flatMap(({ generator, generatorProblem, process }) =>
+          generatorProblem === null ? [] : `${name}: its generator in ${process} is ${generator}: ${generatorProblem}`,
+        ),
+        ...same.flatMap((flow) => stallLines(flow, ` in ${flow.process}`)),
+        ...discardLines(name, same),
+      ],
+    };
+  });
+}
+
+/** The status with the `work` of all processes that have responded. */
+export function withAllWork(own: PipelineStatus, processes: readonly ProcessStatus[]): PipelineStatus {
+  const same = processes.flatMap(({ report }) => report?.pipelines.find(({ name }) => name === own.name) ?? []);
+  return { ...own, work: workOf(same.length === 0 ? [own] : same, processes) };
+}
+
+/**
+ * Adds up the work of all processes. A frozen process drops out of the list of processes a while before it loses its partitions. So we
+ * count partitions to find out whether some work is missing from the sum. That is not possible if each process has the topic in its
+ * own memory, or if an older release does not report its partitions.
+ */
+function workOf(flows: readonly PipelineStatus[], processes: readonly ProcessStatus[]): WorkStatus {
+  const work = sumWork(flows.map((flow) => flow.work));
+  const shares = flows.flatMap(({ partitions }) => partitions ?? []);
+  const uncountedPartitions =
+    shares.length === flows.length
+      ? Math.max(...shares.map(({ all }) => all)) - shares.reduce((sum, { own }) => sum + own, 0)
+      : silentIn(processes).length;
+  return uncountedPartitions > 0 ? { ...work, uncountedPartitions } : work;
+}
+
+function uncountedLines(name: string, { uncountedPartitions: count }: WorkStatus, processes: readonly ProcessStatus[]) {
+  if (count === undefined) return [];
+  const silent = silentIn(processes);
+  const cause = silent.length > 0 ? `no response from ${silent.join(', ')}` : 'no process runs them at the moment';
+  return [`${name}: its counts lack ${count} of its partitions: ${cause}`];
+}
+
+function silentIn(processes: readonly ProcessStatus[]): readonly string[] {
+  return processes.flatMap(({ name, report }) => (report === null ? name : []));
+}
+
+/** The time per call of its events or its tasks, whichever is longer. The instant calls between steps would dilute a common mean. */
+export function callMsOf({ handlerMs, tasks }: PipelineStatus): number | null {
+  return largest([handlerMs, tasks?.callMs ?? null]);
+}
+
+export function sumCounts(flows: readonly PipelineStatus[]): Pick<PipelineStatus, (typeof COUNTS)[number]> {
+  // A process of an older version lacks some fields.
+  const counts = COUNTS.map((key) => [key, flows.reduce((sum, flow) => sum + (flow[key] ?? 0), 0)]);
+  return Object.fromEntries(counts);
+}
+
+/**
+ * Lines such as `orders is not moving (target-away): …` and `orders: a timer is 9 s late: …`. A stall has none if its generator's line
+ * has the cause.
+ */
+export function stallLines(
+  {
+    name,
+    stall,
+    lateTimers,
+    generatorProblem,
+    problemKeys = 0,
+    failedKeys = 0,
+    heldKeys = 0,
+    heldCause,
+    tenants = [],
+    readAheadProblem,
+    memoryProblem,
+    partitionProblem,
+    tasks,
+    limiters = [],
+  }: PipelineStatus,
+  where = '',
+): readonly string[] {
+  const lines = lateTimers ? [`${name}${where}: ${lateTimers.detail}`] : [];
+  if (tasks !== undefined && tasks.running + tasks.waiting + tasks.ended + tasks.failed + (tasks.requests ?? 0) > 0) {
+    const requests = tasks.requests === undefined ? '' : `${tasks.requests} open requests, `;
+    const waiting = `${tasks.waiting + tasks.ended} waiting${tasks.reason === null ? '' : `: ${tasks.reason}`}`;
+    lines.push(`${name}${where}: tasks: ${tasks.running} running, ${tasks.failed} failed, ${requests}${waiting}`);
+  }
+  if (tasks?.lastRetry) lines.push(`${name}${where}: ${tasks.lastRetry.detail}`);
+  for (const tenant of tenants.slice(0, TENANTS_MAX)) lines.push(`${name}${where}: ${describeTenant(tenant)}`);
+  if (memoryProblem !== undefined) lines.push(`${name}${where}: ${memoryProblem}`);
+  if (partitionProblem !== undefined) lines.push(`${name}${where}: ${partitionProblem}`);
+  if (readAheadProblem !== undefined) lines.push(`${name}${where} cannot read ahead: ${readAheadProblem}`);
+  for (const { detail } of limiters) if (detail !== null) lines.push(`${name}${where}: ${detail}`);
+  if (failedKeys > 0)
+    lines.push(`${name}${where}: ${failedKeys === 1 ? '1 key has' : `${failedKeys} keys have`} the status failed`);
+  if (heldKeys > 0)
+    lines.push(
+      `${name}${where}: ${describeHeld(heldKeys, heldCause)}. See: threadkeeper events runs list ${name} --status held --stack`,
+    );
+  if (problemKeys > heldKeys)
+    lines.push(
+      `${name}${where}: ${problemKeys === 1 ? '1 key needs' : `${problemKeys} keys need`} attention: threadkeeper events state ${name} --where problem`,
+    );
+  if (!stall || stall.detail === generatorStall(generatorProblem).detail) return lines;
+  return [`${name}${where} is not moving (${stall.cause}): ${stall.detail}`, ...lines];
+}
+
+export function describeHeld(count: number, cause: string | undefined): string {
+  const runs = count === 1 ? '1 run is held' : `${count} runs are held`;
+  // An error may quote an event's data, which must not control a terminal.
+  return cause === undefined
+    ? runs
+    : `${runs} (${count === 1 ? '' : 'for example, '}${cause.replace(/\p{Cc}/gu, ' ')})`;
+}
+
+/** A line such as `clicks: its operators discarded 7 events: 6 lines, 1 too-early`; none if they discarded nothing. */
+export function discardLines(name: string, flows: readonly Pick<PipelineStatus, 'discarded'>[]): readonly string[] {
+  const counts = new Map<string, number>();
+  for (const [cause, count] of flows.flatMap(({ discarded = {} }) => Object.entries(discarded))) {
+    counts.set(cause, (counts.get(cause) ?? 0) + count);
+  }
+  const total = [...counts.values()].reduce((sum, count) => sum + count, 0);
+  const causes = [...counts].map(([cause, count]) => `${count} ${cause}`).join(', ');
+  return total === 0
+    ? []
+    : [`${name}: its operators discarded ${total} ${total === 1 ? 'event' : 'events'}: ${causes}`];
+}
+
+/** The number of events that a pipeline still has to handle: each process reports that of its own partitions. Null: unknown. */
+export function combineLags(processes: readonly ProcessStatus[], pipeline: string): number | null {
+  const lags = processes.flatMap(({ report }) => report?.lags[pipeline] ?? []);
+  return lags.length === 0 ? null : lags.reduce((sum, lag) => sum + lag, 0);
+}
+
+function largest(values: readonly (number | null)[]): number | null {
+  const known = values.flatMap((value) => value ?? []);
+  return known.length === 0 ? null : Math.max(...known);
+}
+
+function unique(texts: readonly string[]): string {
+  return [...new Set(texts)].join(', ');
+}

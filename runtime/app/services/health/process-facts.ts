@@ -1,0 +1,115 @@
+/** Facts about a process for the others with the same configuration, in an ephemeral znode. */
+
+import { readFileSync, readlinkSync } from 'node:fs';
+import { hostname, networkInterfaces } from 'node:os';
+import type { GeneratorHost } from '../../../../core/events/groups/generator-places.ts';
+import { hasCode } from '../../../../core/kit/errors.ts';
+import { readVersion } from '../../../ensemble/admin/server-version.ts';
+
+export const PROCESSES_PATH = '/threadkeeper/processes';
+
+export interface ProcessFacts extends GeneratorHost {
+  /** Unlike the name, it never changes and is never reused. */
+  readonly id: string;
+  /** An IP address of its machine. */
+  readonly address: string;
+  readonly version: string;
+  readonly pid: number;
+  /** The scope in which the pid is unique: the machine's current boot, and the pid namespace. */
+  readonly pidSpace: string;
+  /** ISO 8601. */
+  readonly startedAt: string;
+  /** @internal The pipelines that the process runs. Absent while it starts, and in older releases. */
+  readonly pipelines?: readonly string[];
+  /** @internal Encrypts calls to the process. Each session has its own key, and older releases have none. */
+  readonly publicKey?: string;
+}
+
+export type OwnFacts = Omit<ProcessFacts, 'name' | 'generators'>;
+
+let ids = 0;
+
+/** A new one for each runtime of this process. */
+export function makeProcessId(): string {
+  ids += 1;
+  return `${machineName()}-${process.pid}-${Math.floor(performance.timeOrigin).toString(36)}-${ids}`;
+}
+
+export function ownFacts(id: string, publicKey?: string): OwnFacts {
+  const addresses = Object.values(networkInterfaces()).flatMap((found) => found ?? []);
+  const outside = addresses.filter(({ internal }) => !internal);
+  const { address } = outside.find(({ family }) => family === 'IPv4') ?? outside[0] ?? { address: '127.0.0.1' };
+  const startedAt = new Date(performance.timeOrigin).toISOString();
+  return {
+    id,
+    address,
+    version: readVersion(),
+    pid: process.pid,
+    pidSpace: pidSpace(),
+    startedAt,
+    ...(publicKey && { publicKey }),
+  };
+}
+
+/** Whether the process has certainly ended. Only a process on the same machine can know that at once. */
+export function hasEnded({ pid, pidSpace: space }: Pick<ProcessFacts, 'pid' | 'pidSpace'>): boolean {
+  if (space !== pidSpace()) return false;
+  try {
+    process.kill(pid, 0);
+    return false;
+  } catch (error) {
+    return hasCode(error, 'ESRCH');
+  }
+}
+
+let knownSpace: string | null = null;
+
+function pidSpace(): string {
+  knownSpace ??= readPidSpace();
+  return knownSpace;
+}
+
+function readPidSpace(): string {
+  try {
+    const boot = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
+    return `${boot} ${readlinkSync('/proc/self/ns/pid')}`;
+  } catch {
+    // Not Linux: there are no namespaces.
+    return machineName();
+  }
+}
+
+/** The name of this machine, as the name of a znode. */
+export function machineName(): string {
+  return hostname().replaceAll(/[^A-Za-z0-9._-]/g, '_') || 'unnamed';
+}
+
+/** Null for invalid data: anyone can create a znode there. */
+export function parseFacts(name: string, data: Uint8Array | null): ProcessFacts | null {
+  const found = parseObject(data);
+  const { id = '', generators = [], address = '', version = '', pid = 0, pidSpace = '', startedAt = '' } = found;
+  const isText = [address, version, startedAt].every((value) => typeof value === 'string');
+  if (!isText || version === '' || !Array.isArray(generators)) return null;
+  return {
+    name,
+    id: String(id),
+    address: String(address),
+    version: String(version),
+    pid: Number(pid),
+    pidSpace: String(pidSpace),
+    startedAt: String(startedAt),
+    generators: generators.map(String),
+    ...(Array.isArray(found.pipelines) && { pipelines: found.pipelines.map(String) }),
+    ...(typeof found.publicKey === 'string' && { publicKey: found.publicKey }),
+  };
+}
+
+/** Parses a JSON object; empty for anything else. */
+function parseObject(data: Uint8Array | null): Readonly<Record<string, unknown>> {
+  try {
+    const value: unknown = JSON.parse(Buffer.from(data ?? []).toString('utf8'));
+    return typeof value === 'object' && value !== null ? { ...value } : {};
+  } catch {
+    return {};
+  }
+}

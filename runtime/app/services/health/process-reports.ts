@@ -1,0 +1,34 @@
+/** What a process tells the others about its status. */
+
+import type { PluginHealth } from '../../../../core/hooks/plugin-hooks.ts';
+import type { StuckGroup } from '../../../events/topics/consume/stuck-groups.ts';
+import type { PipelinesStatus } from '../../../pipelines/base/pipeline-status.ts';
+import type { Pipelines } from '../../../pipelines/pipelines.ts';
+import type { ConfigCondition, LiveConfig } from '../../config/live/live-config.ts';
+import type { ProcessFacts } from './process-facts.ts';
+
+export interface ProcessReport extends PipelinesStatus {
+  /** The lag of each pipeline, or null if its propagator cannot tell. */
+  readonly lags: Readonly<Record<string, number | null>>;
+  readonly config: ConfigCondition;
+  readonly plugins: readonly PluginHealth[];
+  /** @internal Absent in older releases. */
+  readonly stuckGroups?: readonly StuckGroup[];
+}
+
+/** A process and its report. */
+export interface ProcessStatus extends ProcessFacts {
+  /** Null if it did not respond in time. */
+  readonly report: ProcessReport | null;
+}
+
+export async function reportOf(
+  pipelines: Pipelines,
+  liveConfig: Pick<LiveConfig, 'condition'>,
+): Promise<ProcessReport> {
+  const status = pipelines.status();
+  const lags = await Promise.all(
+    status.pipelines.map(async ({ name }) => [name, await pipelines.lag(name).catch(() => null)] as const),
+  );
+  return { ...status, lags: Object.fromEntries(lags), config: liveConfig.condition, plugins: await pipelines.health() };
+}

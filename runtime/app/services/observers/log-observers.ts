@@ -1,0 +1,91 @@
+/**
+ * The subscribers of `runtime.events` that read the event log. What this process publishes is not what a topic holds if the topic drops
+ * duplicates, or if Kafka clients write to it.
+ */
+
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { FollowPosition } from '../../../../core/hooks/followed-topic.ts';
+import type { Propagator } from '../../../../core/hooks/steps.ts';
+import type { TopicLog } from '../../../events/topics/topic-log.ts';
+import { Observable } from '../../../kit/rxjs.ts';
+import type { EventsAndGaps } from './typed-events.ts';
+
+/** How long a closing runtime lets its subscribers read the rest. */
+const FINISH_WITHIN_MS = 5000;
+
+interface ObservedTopic {
+  readonly topic: TopicLog;
+  readonly open: () => Promise<TopicLog>;
+  readonly decode: (deliveries: readonly Delivery[]) => readonly Delivery[] | Promise<readonly Delivery[]>;
+  /** Completes when the pipelines release the topic. */
+  readonly life$: Observable<unknown>;
+}
+
+export class LogObservers {
+  readonly #reading = new Set<Promise<void>>();
+  /** One entry for each open propagator. */
+  readonly #inUse = new Set<{ readonly topic: TopicLog }>();
+
+  /** Notes that a pipeline's topic is in the event log, until its propagator is closed. */
+  track(topic: TopicLog, propagator: Propagator): Propagator {
+    const use = { topic };
+    this.#inUse.add(use);
+    const close = (): Promise<void> => {
+      this.#inUse.delete(use);
+      return propagator.close();
+    };
+    return { ...propagator, close };
+  }
+
+  /** Undefined: no pipeline has this topic in the event log. */
+  topic(name: string): TopicLog | undefined {
+    return [...this.#inUse].findLast(({ topic }) => topic.name === name)?.topic;
+  }
+
+  observe({ topic, open, decode, life$ }: ObservedTopic): EventsAndGaps {
+    return new Observable((subscriber) => {
+      const ending = new AbortController();
+      subscriber.add(life$.subscribe({ complete: () => ending.abort() }));
+      const read = async (): Promise<void> => {
+        const [from, { followTopic }] = await Promise.all([
+          endOf(topic),
+          import('../../../events/topics/consume/topic-follow.ts'),
+        ]);
+        for await (const { deliveries, gaps } of followTopic({ open, from, signal: ending.signal })) {
+          if (subscriber.closed) return;
+          for (const gap of gaps) subscriber.next(gap);
+          for (const { event } of await decode(deliveries)) subscriber.next(event);
+        }
+      };
+      const fail = (error: unknown): void => {
+        if (ending.signal.aborted)
+          subscriber.next(`the topic closed before its last events were read: ${String(error)}`);
+        else subscriber.error(error);
+      };
+      if (ending.signal.aborted) return subscriber.complete();
+      const reading: Promise<void> = read()
+        .catch(fail)
+        .then(() => {
+          this.#reading.delete(reading);
+          subscriber.complete();
+        });
+      this.#reading.add(reading);
+      return () => ending.abort();
+    });
+  }
+
+  /** Call it after the pipelines have closed, and before the event log does. */
+  async finish(): Promise<void> {
+    if (this.#reading.size > 0)
+      await Promise.race([Promise.all(this.#reading), pause(FINISH_WITHIN_MS, null, { ref: false })]);
+  }
+}
+
+/** The end of a topic at the moment of the call. Only a partition that knows of no events yet has to ask its owner. */
+export async function endOf({ id, partitions }: TopicLog): Promise<FollowPosition> {
+  const ends = partitions.map((one) =>
+    one.highWater > 0 || one.stoppedFor !== null ? one.highWater : one.visibleEnd(),
+  );
+  return { topicId: id, offsets: (await Promise.all(ends)).map((end) => end ?? 0) };
+}

@@ -1,0 +1,186 @@
+/**
+ * Lets one process speak for all that share its pipelines, because a load balancer picks any of them. State needs nothing here: each
+ * process mirrors it. What only the owner of a partition knows or can do is a call in `responsesOf`.
+ */
+
+import type { EraseOptions, EraseResult, KeysToErase } from '../../../../core/events/erase/erase-plan.ts';
+import type { TaskPage, TaskPageRequest } from '../../../../core/events/results/key-tasks.ts';
+import type { UnfinishedSelection } from '../../../../core/events/scheduling/unfinished.ts';
+import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
+import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
+import { seamsWith } from '../../../events/shared/seams.ts';
+import type { StuckGroup } from '../../../events/topics/consume/stuck-groups.ts';
+import type { Log } from '../../../kit/logger.ts';
+import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
+import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
+import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
+import { FlowSampler } from '../health/flow-sampler.ts';
+import { ownCards } from '../health/pipeline-cards.ts';
+import type { PipelinesHost } from '../health/pipelines-host.ts';
+import { type ProcessReport, type ProcessStatus, reportOf } from '../health/process-reports.ts';
+import { type ProcessCalls, problemsIn, type Reply, valuesIn } from './process-calls.ts';
+import { SharedErase } from './shared-erase.ts';
+import { SharedLetters } from './shared-letters.ts';
+
+const REPLY_WITHIN_MS = 3000;
+/** Keeps the metrics current while nobody asks for a status. */
+const MEASURE_EVERY_MS = 30_000;
+const PARKED_MAX = 50;
+
+type Of<Params> = Params & { readonly pipeline: string };
+type Responses = ReturnType<typeof responsesOf>;
+type ValueOf<Name extends keyof Responses> = Awaited<ReturnType<Responses[Name]>>;
+
+/** A process of another release may call these, so add parameters and never change them. */
+function responsesOf(host: PipelinesHost, sampler: FlowSampler, report: () => Promise<ProcessReport>) {
+  return {
+    report: (_: null) => report(),
+    cards: (_: null) => ownCards(host, sampler),
+    async runningTasks({ pipeline, ...request }: Of<TaskPageRequest>) {
+      const { entries } = await host.pipelines.keys.tasks(pipeline, request);
+      return entries.filter(({ status }) => status === 'running').map(({ data: _, ...task }) => task);
+    },
+    present: async ({ key, ...options }: TimelineOptions & { readonly key: string }) =>
+      (await host.pipelines.timeline(key, { ...options, limit: 1 })).filter(({ cursor }) => cursor === undefined),
+    unfinished: (selection: Of<UnfinishedSelection>) => host.pipelines.unfinished(selection.pipeline, selection),
+    // The events may be too large for a znode.
+    parked: (pipeline: string) =>
+      host.pipelines
+        .parked(pipeline)
+        .slice(0, PARKED_MAX)
+        .map((one) => ({ ...one, letter: { ...one.letter, event: null } })),
+    stages: ({ pipeline, key }: Of<{ readonly key: string | null }>) =>
+      host.pipelines.keys.peeksOf(pipeline).ownStages(key),
+    settledOffsets: (pipeline: string) => host.pipelines.keys.settledOffsets(pipeline),
+    readOffsets: (pipeline: string) => host.pipelines.keys.readOffsets(pipeline),
+    release: (options: ReleaseOptions) => host.pipelines.release(options),
+  };
+}
+
+interface AllProcessesOptions {
+  /** @throws Error without a session */
+  readonly calls: () => ProcessCalls;
+  readonly znodes: ZnodesWithChildren;
+  readonly log: Log;
+  readonly stuckGroups: () => Promise<readonly StuckGroup[]>;
+}
+
+export class AllProcesses {
+  readonly letters: SharedLetters;
+  readonly #closing = sharedAbort();
+  readonly #host: PipelinesHost;
+  readonly #calls: () => ProcessCalls;
+  readonly #erase: SharedErase;
+  readonly #responses: ReadonlyMap<string, (params: never, signal: AbortSignal) => unknown>;
+
+  constructor(host: PipelinesHost, { calls, znodes, log, stuckGroups }: AllProcessesOptions) {
+    const { signal } = this.#closing;
+    const sampler = new FlowSampler(log);
+    signal.addEventListener('abort', () => sampler.close(), { once: true });
+    // It fails only until the pipelines have started.
+    const measuring = setInterval(() => this.measureWork().catch(() => {}), MEASURE_EVERY_MS).unref();
+    signal.addEventListener('abort', () => clearInterval(measuring), { once: true });
+    this.letters = new SharedLetters(host, new EventZnodes(znodes, seamsWith(log), signal));
+    this.#host = host;
+    this.#calls = calls;
+    this.#erase = new SharedErase(host, { calls, log });
+    const report = async (): Promise<ProcessReport> => {
+      await this.measureWork();
+      return { ...(await reportOf(host.pipelines, host.liveConfig)), stuckGroups: await stuckGroups() };
+    };
+    this.#responses = new Map(Object.entries({ ...responsesOf(host, sampler, report), ...this.#erase.responses }));
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort(new Error('the runtime closes'));
+  }
+
+  /** See `Respond`. */
+  async respond(name: string, params: unknown, signal: AbortSignal): Promise<unknown> {
+    const respond = this.#responses.get(name);
+    if (respond === undefined) throw new RangeError(`its release of Threadkeeper does not know the call ${name}`);
+    // They come from `ask` in another process.
+    return await respond(params as never, signal);
+  }
+
+  /** @throws Error while the ensemble is unreachable */
+  async ask<Name extends keyof Responses>(
+    whom: 'all' | 'others',
+    name: Name,
+    params: Parameters<Responses[Name]>[0],
+  ): Promise<readonly Reply<ValueOf<Name>>[]> {
+    const calls = this.#calls();
+    return await withAnySignal([], async (signal, end) => {
+      const timer = setTimeout(() => end(new Error('the ensemble does not respond')), REPLY_WITHIN_MS);
+      try {
+        const asked = (await calls.list(signal)).filter((one) => whom === 'all' || !calls.isOwn(one));
+        const replies = await Promise.all(asked.map((one) => calls.call(one, name, params, signal)));
+        // They come from `respond` in another process.
+        return replies.filter(({ type }) => type !== 'gone') as Reply<ValueOf<Name>>[];
+      } finally {
+        clearTimeout(timer);
+        end(null);
+      }
+    });
+  }
+
+  /** What the others reply. The page's health and `status` name those that don't. */
+  async gather<Name extends keyof Responses>(
+    name: Name,
+    params: Parameters<Responses[Name]>[0],
+  ): Promise<ValueOf<Name>[]> {
+    return valuesIn(await this.ask('others', name, params).catch(() => []));
+  }
+
+  async measureWork(): Promise<void> {
+    await this.#host.pipelines.measureWork(undefined, (pipeline) => this.letters.count(pipeline));
+  }
+
+  async status(): Promise<readonly ProcessStatus[]> {
+    return (await this.ask('all', 'report', null)).map((reply) => {
+      const { publicKey: _, pipelines: __, ...facts } = reply.process;
+      return { ...facts, report: reply.type === 'value' ? reply.value : null };
+    });
+  }
+
+  erase(keys: KeysToErase, options: EraseOptions): Promise<EraseResult> {
+    return this.#erase.run(keys, options);
+  }
+
+  /** The start of a task is not stored, so only the process that runs it knows. */
+  async tasks(pipeline: string, request: TaskPageRequest): Promise<TaskPage> {
+    const page = await this.#host.pipelines.keys.tasks(pipeline, request);
+    const unsure = page.entries.filter((task) => task.status === 'waiting' && task.request === undefined);
+    if (unsure.length === 0 || request.raw === true) return page;
+    const replies = await this.ask('others', 'runningTasks', { pipeline, ...request }).catch(() => null);
+    const running = valuesIn(replies ?? []).flat();
+    const doubt =
+      replies === null
+        ? 'the other processes cannot be reached'
+        : problemsIn(replies.filter(({ type }) => type === 'silent'));
+    const entries = page.entries.map((task) =>
+      unsure.includes(task)
+        ? { ...task, ...(running.find(({ id }) => id === task.id) ?? (doubt === '' ? {} : { doubt })) }
+        : task,
+    );
+    return { ...page, entries };
+  }
+
+  async timeline(key: string, options: TimelineOptions): Promise<readonly TimelineEntry[]> {
+    // Reads unfinished events before committed ones, so that an event that ends meanwhile is in at least one list.
+    const present =
+      options.before === undefined ? await this.gather('present', { key, pipeline: options.pipeline }) : [];
+    const own = await this.#host.pipelines.timeline(key, options);
+    const idOf = ({ pipeline, event }: TimelineEntry): string => `${pipeline} ${event.offset} ${event.id}`;
+    const known = new Set(own.filter(({ cursor, outcome }) => cursor === undefined || outcome === 'handled').map(idOf));
+    return [...own, ...present.flat().filter((entry) => !known.has(idOf(entry)))];
+  }
+
+  /** @throws Error if nothing was released, and a process has not replied */
+  async release(options: ReleaseOptions): Promise<number> {
+    const replies = await this.ask('all', 'release', options);
+    const released = valuesIn(replies).reduce((sum, count) => sum + count, 0);
+    if (released === 0 && problemsIn(replies) !== '') throw new Error(problemsIn(replies));
+    return released;
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * How processes call each other, through the ensemble alone: none needs to reach another.
+ *
+ *     caller creates /threadkeeper/calls/<callee's id>@<uuid> ─▶ callee replaces its data with the reply ─▶ caller deletes it
+ *
+ * The znode is ephemeral, so a callee learns that its caller has given up or died. Both messages are encrypted (sealing.ts).
+ */
+
+import { randomUUID } from 'node:crypto';
+import { isOutcome, messageOf } from '../../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import type { ObservableClient, ZnodeState } from '../../../client/index.ts';
+import { removeZnode } from '../../../client/recipes/pending-work.ts';
+import { persist } from '../../../client/recipes/persist.ts';
+import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
+import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
+import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
+import { PROCESSES_PATH, type ProcessFacts, parseFacts } from '../health/process-facts.ts';
+import type { Sealer } from './sealing.ts';
+
+export const CALLS_PATH = '/threadkeeper/calls';
+/** Half of what ZooKeeper takes by default. */
+export const MESSAGE_BYTES_MAX = 512 << 10;
+
+/** @param signal  is aborted once the caller has ended the call, which may be long after the reply */
+export type Respond = (name: string, params: unknown, signal: AbortSignal) => Promise<unknown>;
+
+export type Reply<Value> = { readonly process: ProcessFacts } & (
+  | { readonly type: 'value'; readonly value: Value }
+  | { readonly type: 'failed' | 'silent' | 'gone'; readonly problem: string }
+);
+
+interface CallsOptions {
+  readonly client: ObservableClient;
+  readonly id: string;
+  readonly sealer: Sealer;
+  readonly respond: Respond;
+  /** The end of the membership. */
+  readonly ended: AbortSignal;
+  readonly warn: (error: unknown) => void;
+}
+
+export class ProcessCalls {
+  readonly #options: CallsOptions;
+  readonly #serving = new Map<string, AbortController>();
+
+  constructor(options: CallsOptions) {
+    this.#options = options;
+  }
+
+  get client(): ObservableClient {
+    return this.#options.client;
+  }
+
+  isOwn({ id }: ProcessFacts): boolean {
+    return id === this.#options.id;
+  }
+
+  /** Responds to calls until the membership ends. */
+  serve(): void {
+    const { client, ended, warn } = this.#options;
+    const watch = client
+      .watchChildren$(CALLS_PATH)
+      .subscribe({ next: ({ children }) => this.#onCalls(children ?? []), error: warn });
+    void untilAborted(ended).then(() => {
+      watch.unsubscribe();
+      this.#onCalls([]);
+    });
+  }
+
+  /** All processes that had joined before the call, sorted by name. @throws the signal's reason while the ensemble is unreachable */
+  async list(signal: AbortSignal): Promise<readonly ProcessFacts[]> {
+    const { client } = this;
+    const factsOf = async (name: string) =>
+      parseFacts(name, (await unlessAbsent(client.getData(`${PROCESSES_PATH}/${name}`)))?.data ?? null) ?? [];
+    const read = async (): Promise<readonly ProcessFacts[]> => {
+      const [, { children }] = await Promise.all([client.sync(PROCESSES_PATH), client.getChildren(PROCESSES_PATH)]);
+      return (await Promise.all([...children].sort().map(factsOf))).flat();
+    };
+    return await raceAbort(persist(client, read, signal), signal);
+  }
+
+  /** Never rejects. @param signal  ends the call, so abort it after the reply too */
+  async call(process: ProcessFacts, name: string, params: unknown, signal: AbortSignal): Promise<Reply<unknown>> {
+    const failure = (type: 'failed' | 'silent' | 'gone', what: string) => ({
+      process,
+      type,
+      problem: `process ${process.name} ${what}`,
+    });
+    if (process.publicKey === undefined) return failure('silent', 'runs an older Threadkeeper, which does not respond');
+    try {
+      const reply = this.isOwn(process)
+        ? { value: await raceAbort(this.#options.respond(name, params, signal), signal) }
+        : await this.#send(process, this.#sealed({ name, params }, process.publicKey), signal);
+      if (reply === null) return failure('gone', 'has left');
+      const { value, error } = propertiesOf(reply);
+      return error === undefined ? { process, type: 'value', value } : failure('failed', `has failed: ${error}`);
+    } catch (error) {
+      return signal.aborted
+        ? failure('silent', 'does not respond')
+        : failure('failed', `has failed: ${messageOf(error)}`);
+    }
+  }
+
+  /** @returns null if the process has left */
+  async #send({ id, name, publicKey }: ProcessFacts, request: Buffer, signal: AbortSignal): Promise<unknown> {
+    const { client, sealer, ended, warn } = this.#options;
+    const path = `${CALLS_PATH}/${id}@${randomUUID()}`;
+    const created = persist(client, () => client.create(path, request, { mode: 'ephemeral' }), signal).catch(
+      (error: unknown) => {
+        if (!isOutcome(error, 'NODE_EXISTS')) throw error;
+      },
+    );
+    Promise.allSettled([created, untilAborted(signal)])
+      .then(() => removeZnode(client, path))
+      .catch(warn);
+    return await withAnySignal([signal, ended], async (until, abort) => {
+      await raceAbort(created, until);
+      const isGone = ({ data }: ZnodeState): boolean => parseFacts(name, data)?.publicKey !== publicKey;
+      return await Promise.race([
+        this.#until(path, ({ stat }) => stat?.version !== 0, until).then(({ data }) => sealer.open(data).message),
+        this.#until(`${PROCESSES_PATH}/${name}`, isGone, until).then(() => null),
+      ]).finally(() => abort(null));
+    });
+  }
+
+  #until(path: string, isWanted: (state: ZnodeState) => boolean, signal: AbortSignal): Promise<ZnodeState> {
+    const found = new Promise<ZnodeState>((resolve, reject) => {
+      const watch = this.client
+        .watch$(path)
+        .subscribe({ next: (state) => isWanted(state) && resolve(state), error: reject });
+      void untilAborted(signal).then(() => watch.unsubscribe());
+    });
+    return raceAbort(found, signal);
+  }
+
+  #onCalls(calls: readonly string[]): void {
+    for (const [call, serving] of this.#serving) {
+      if (calls.includes(call)) continue;
+      this.#serving.delete(call);
+      serving.abort(new Error('the calling process has given up'));
+    }
+    for (const call of calls) {
+      if (!call.startsWith(`${this.#options.id}@`) || this.#serving.has(call)) continue;
+      const serving = sharedAbort();
+      this.#serving.set(call, serving);
+      unlessAbsent(this.#reply(`${CALLS_PATH}/${call}`, serving.signal)).catch(this.#options.warn);
+    }
+  }
+
+  async #reply(path: string, signal: AbortSignal): Promise<void> {
+    const { client, sealer, respond } = this.#options;
+    const { message, sender } = sealer.open((await persist(client, () => client.getData(path))).data);
+    const { name, params } = propertiesOf(message);
+    const reply = await respond(String(name), params, signal)
+      .then((value) => this.#sealed({ value }, sender))
+      .catch((error: unknown) => this.#sealed({ error: messageOf(error) }, sender));
+    await persist(client, () => client.setData(path, reply));
+  }
+
+  #sealed(message: object, receiver: string): Buffer {
+    const data = this.#options.sealer.seal(message, receiver);
+    if (data.length <= MESSAGE_BYTES_MAX) return data;
+    throw new RangeError(`a message between processes takes up to ${MESSAGE_BYTES_MAX} bytes, not ${data.length}`);
+  }
+}
+
+export function valuesIn<Value>(replies: readonly Reply<Value>[]): Value[] {
+  return replies.flatMap((reply) => (reply.type === 'value' ? [reply.value] : []));
+}
+
+/** Describes the calls that have failed. Empty if all have succeeded. */
+export function problemsIn(replies: readonly Reply<unknown>[]): string {
+  return replies.flatMap((reply) => (reply.type === 'value' ? [] : reply.problem)).join('; ');
+}

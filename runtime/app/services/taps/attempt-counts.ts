@@ -1,0 +1,57 @@
+/** Counts attempts and ended runs for `/metrics`. Keys and names are left out, because each label value is a series that stays. */
+
+import type { AttemptInfo, AttemptMeter, EndedAttempt } from '../../../../core/hooks/attempts.ts';
+import { type AttemptsReport, BUCKETS_MS, type Histogram } from '../../../ensemble/admin/metrics/runtime-report.ts';
+
+export class AttemptCounts implements AttemptMeter {
+  /** By pipeline, then by kind. */
+  readonly #attempts = new Map<string, Map<string, ReturnType<typeof noAttempts>>>();
+  readonly #runs = new Map<string, Record<string, number>>();
+
+  countAttempt(
+    { pipeline, kind, startedAtMs }: AttemptInfo,
+    { outcome, ms }: Pick<EndedAttempt, 'outcome' | 'ms'>,
+    dueAtMs: number | null,
+  ): void {
+    const kinds = entryOf(this.#attempts, pipeline, () => new Map());
+    const { outcomes, durations, waits } = entryOf(kinds, kind, noAttempts);
+    outcomes[outcome] += 1;
+    add(durations, ms);
+    // The event's time may come from a clock that is ahead.
+    if (dueAtMs !== null) add(waits, Math.max(0, startedAtMs - dueAtMs));
+  }
+
+  countRun(pipeline: string, status: string): void {
+    const statuses = entryOf(this.#runs, pipeline, () => ({ done: 0, failed: 0, cancelled: 0 }));
+    statuses[status] = (statuses[status] ?? 0) + 1;
+  }
+
+  report(): AttemptsReport {
+    return {
+      kinds: [...this.#attempts].flatMap(([pipeline, kinds]) =>
+        Array.from(kinds, ([kind, counts]) => ({ pipeline, kind, ...counts })),
+      ),
+      runs: Array.from(this.#runs, ([pipeline, statuses]) => ({ pipeline, statuses })),
+    };
+  }
+}
+
+/** All outcomes begin together. Prometheus would see no increase in a series that begins with the first failure. */
+function noAttempts() {
+  const empty = (): Histogram => ({ counts: BUCKETS_MS.map(() => 0), sumMs: 0 });
+  return { outcomes: { done: 0, retry: 0, wait: 0, aborted: 0, failed: 0 }, durations: empty(), waits: empty() };
+}
+
+function add(histogram: Histogram, ms: number): void {
+  const at = BUCKETS_MS.findIndex((bound) => ms <= bound);
+  histogram.counts[at] = (histogram.counts[at] ?? 0) + 1;
+  histogram.sumMs += ms;
+}
+
+function entryOf<Value>(map: Map<string, Value>, name: string, create: () => NoInfer<Value>): Value {
+  const known = map.get(name);
+  if (known !== undefined) return known;
+  const created = create();
+  map.set(name, created);
+  return created;
+}

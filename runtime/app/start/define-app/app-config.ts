@@ -1,0 +1,196 @@
+/**
+ * The configuration of an app: the rc file, with a pipeline for each handler, and with an app's defaults where nothing is set.
+ */
+
+import { resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { isRecord } from '../../../../core/events/envelope/envelope.ts';
+import type { Plugin } from '../../../../core/hooks/define.ts';
+import type { StepKind } from '../../../../core/hooks/plugin-hooks.ts';
+import { PluginError } from '../../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { replicasIn } from '../../../ensemble/storage/data-directory.ts';
+import { hasHandlerFile, isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';
+import { importCode, readCode } from '../../../pipelines/base/plugins/plugin-code.ts';
+import { type Adjust, inspectConfig, type LoadedConfig, type LoadOptions } from '../../config/load.ts';
+import { isOfApp, listedHandlers, listedPlugins, listFolderOf } from '../handler-list.ts';
+
+const IDLE_MS = 10_000;
+/** Fewer wake-ups in an idle process. */
+const HEARTBEAT = { heartbeatMs: 1000, heartbeatTimeoutMs: 10_000 };
+/**
+ * A placeholder `file` for a handler that only the rc file names. The real definition may have a `file`, so a `threads` setting must
+ * not be reported as a mistake.
+ */
+const UNKNOWN_FILE = 'file:///';
+
+export interface AppHandler {
+  readonly name: string;
+  readonly topic: string;
+  readonly use: string | Plugin;
+}
+
+/** What a program adds to its configuration. */
+export interface AppParts {
+  readonly handlers: readonly AppHandler[];
+  readonly plugins: readonly (readonly [plugin: Plugin, options?: unknown])[];
+}
+
+/** @param given  the option `plugins` @throws TypeError */
+export function readPlugins(given: unknown = []): AppParts['plugins'] {
+  if (!Array.isArray(given)) throw new TypeError('defineApp: expected a list as plugins');
+  return given.map((entry: unknown, index) => {
+    const [plugin, options]: readonly unknown[] = Array.isArray(entry) ? entry : [entry];
+    if (isPlugin(plugin)) return [plugin, options];
+    const expected = 'what definePlugin or defineGenerator returns (paths and packages belong in the rc file)';
+    throw new TypeError(`defineApp: plugins[${index}]: expected ${expected}, found ${typeof plugin}`);
+  });
+}
+
+/** A file is imported for its name and topic. @throws PluginError */
+export async function readHandler(given: Plugin | string | URL, directory: string): Promise<AppHandler> {
+  if (isPlugin(given)) return { name: given.name, topic: given.readsTopic ?? given.name, use: given };
+  const path = String(given);
+  const url = path.startsWith('file:') ? path : pathToFileURL(resolve(directory, path)).href;
+  try {
+    const exported = await importCode(readCode(url));
+    const plugin: unknown = typeof exported === 'function' ? exported(undefined) : exported;
+    if (!isPlugin(plugin)) throw new TypeError('expected a default export from defineHandler or defineWorkflow');
+    return { ...(await readHandler(plugin, directory)), use: url };
+  } catch (cause) {
+    throw new PluginError(path, 'load', cause);
+  }
+}
+
+/**
+ * What is malformed stays as it is, for the usual checks.
+ * @param plain  the configuration without the app
+ */
+export function adjustFor({ handlers, plugins }: AppParts, plain: LoadedConfig): Adjust {
+  const defaults = ensembleDefaults(plain);
+  return (content) => {
+    const { propagator = 'log', ensemble = {}, pipelines = [], ...others } = propertiesOf(content);
+    if (!isRecord(content) || !isRecord(ensemble) || !Array.isArray(pipelines)) return content;
+    // A process without handlers may share its rc file with the worker.
+    const isProducer = handlers.length === 0 && pipelines.every(isOnlyOptions);
+    const all = isProducer ? [] : withHandlers(pipelines, handlers).map(withIdleThreads);
+    return {
+      ...others,
+      propagator,
+      ensemble: { ...ensemble, ...missingIn(ensemble, defaults) },
+      pipelines: all,
+      ...(plugins.length > 0 && { plugins: withPlugins(others.plugins ?? [], plugins) }),
+    };
+  };
+}
+
+/** Whether the entry is incomplete without the handler of its name. */
+function isOnlyOptions(entry: unknown): boolean {
+  const { name, topic, handler } = propertiesOf(entry);
+  if (typeof name !== 'string') return false;
+  return handler === undefined
+    ? topic === undefined
+    : isRecord(handler) && !isPlugin(handler) && handler.use === undefined;
+}
+
+function missingIn(given: Readonly<Record<string, unknown>>, defaults: object): object {
+  return Object.fromEntries(Object.entries(defaults).filter(([key]) => given[key] === undefined));
+}
+
+function ensembleDefaults({ config: { ensemble }, origins }: LoadedConfig): object {
+  if (ensemble.connect !== null) return {};
+  const isSet = (key: string): boolean => origins[`ensemble.${key}`] !== 'default';
+  const stored = ensemble.inMemory ? 0 : replicasIn(ensemble.dataDir).length;
+  return {
+    clientPort: null,
+    ...(isSet('servers') ? {} : { replicas: Math.max(1, stored) }),
+    ...(Object.keys(HEARTBEAT).some(isSet) ? {} : HEARTBEAT),
+  };
+}
+
+/** An entry with a handler's name gives that pipeline its options. Entries keep their index, which error messages name. */
+export function withHandlers(entries: readonly unknown[], handlers: readonly AppHandler[]): readonly unknown[] {
+  const all = [...entries];
+  for (const { name, topic: own, use } of handlers) {
+    const at = entries.findIndex((entry, index) => propertiesOf(entry).name === name && all[index] === entry);
+    const { topic = own, handler, ...others } = propertiesOf(entries[at]);
+    const settings = isRecord(handler) && !isPlugin(handler) ? handler : {};
+    all[at < 0 ? all.length : at] = { ...others, name, topic, handler: { ...settings, use } };
+  }
+  return all;
+}
+
+/**
+ * Adds the app's plugins to the rc file's `plugins`. If an entry there has a plugin's name, the plugin takes that entry's position and
+ * options. A stored configuration has such entries too.
+ */
+function withPlugins(entries: unknown, plugins: AppParts['plugins']): unknown {
+  if (!Array.isArray(entries)) return entries;
+  const all: unknown[] = [...entries];
+  for (const [plugin, own] of plugins) {
+    const at = entries.findIndex((entry) => [entry].flat()[0] === plugin.name);
+    const [, options = own]: readonly unknown[] = Array.isArray(entries[at]) ? entries[at] : [];
+    all[at < 0 ? all.length : at] = options === undefined ? plugin : [plugin, options];
+  }
+  return all;
+}
+
+function withIdleThreads(entry: unknown): unknown {
+  const pipeline = propertiesOf(entry);
+  const handler = propertiesOf(typeof pipeline.handler === 'string' ? { use: pipeline.handler } : pipeline.handler);
+  const isTuned = [handler.threads, handler.memoryMiB, handler.idleMs].some((value) => value !== undefined);
+  const hasThreads = typeof handler.use === 'string' || (isPlugin(handler.use) && hasHandlerFile(handler.use));
+  return hasThreads && !isTuned ? { ...pipeline, handler: { ...handler, idleMs: IDLE_MS } } : entry;
+}
+
+export interface CommandOptions extends LoadOptions {
+  /** The handlers that only the file names, because the app has not started here. It may have others. */
+  readonly assumed: readonly string[];
+}
+
+/** How a command loads its configuration: as the app does, if it belongs to one. @throws ConfigError for an unreadable file */
+export async function commandOptions(file: LoadOptions['file']): Promise<CommandOptions> {
+  const options = { file, env: process.env, cwd: process.cwd(), assumed: [] };
+  let content: unknown;
+  const { loaded } = await inspectConfig({ ...options, adjust: (found) => (content = found) });
+  const folder = listFolderOf(loaded.config.ensemble);
+  if (isOfApp(folder)) {
+    const handlers = listedHandlers(folder).map(({ name, topic, file, handlerFile }) => ({
+      name,
+      topic,
+      use: file ?? standIn(name, handlerFile),
+    }));
+    const plugins = listedPlugins(folder).map(
+      (name) => [standIn(name, null, ['generator', 'operator', 'handler'])] as const,
+    );
+    return { ...options, adjust: adjustFor({ handlers, plugins }, loaded) };
+  }
+  const handlers = handlersNamedIn(content);
+  const assumed = handlers.map(({ name }) => name);
+  return assumed.length === 0 ? options : { ...options, assumed, adjust: adjustFor({ handlers, plugins: [] }, loaded) };
+}
+
+/** The entries that have settings or a schedule, and no handler. Only an app can complete one that has no topic either. */
+function handlersNamedIn(content: unknown): readonly AppHandler[] {
+  const { pipelines } = propertiesOf(content);
+  const open = (Array.isArray(pipelines) ? pipelines.map(propertiesOf) : []).filter(isOnlyOptions);
+  if (open.every(({ topic }) => topic !== undefined)) return [];
+  return open.flatMap(({ name, handler }) => {
+    const file = propertiesOf(handler).threads === undefined ? null : UNKNOWN_FILE;
+    return typeof name === 'string' ? { name, topic: name, use: standIn(name, file) } : [];
+  });
+}
+
+/** For a handler or a plugin that only the program has. It accepts all options, and commands never create it. */
+function standIn(name: string, handlerFile: string | null, kinds: readonly StepKind[] = ['handler']): Plugin {
+  const options = {
+    '~standard': { version: 1, vendor: 'threadkeeper', validate: (value: unknown) => ({ value }) },
+  } as const;
+  const create = (): never => {
+    throw new Error(`${name} runs only in its app`);
+  };
+  const apply: Plugin['apply'] = ({ hooks }) => {
+    for (const kind of kinds) hooks[kind].for(name).tap(() => ({ options, create }));
+  };
+  return handlerFile === null ? { name, apply } : { name, apply, handlerFile };
+}

@@ -1,0 +1,363 @@
+/**
+ * `defineApp`: a joined runtime that is safe at a module's top level. The object only forwards its calls. The runtime behind it, and
+ * the code for that, come with the first call (shared-app.ts).
+ */
+
+import type { DeadLetter } from '../../../../core/events/contracts.ts';
+import type { RequestOptions } from '../../../../core/events/results/reply.ts';
+import {
+  type EventInitOf,
+  type EventOf,
+  type ReplyOf,
+  type TopicRef,
+  topicName,
+} from '../../../../core/hooks/topic-definition.ts';
+import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import type { ObservableClient } from '../../../client/observable-client.ts';
+import type { ClientOptions } from '../../../client/options.ts';
+import type { DeliveryOf, EventConsumer } from '../../../events/topics/consume/consumer.ts';
+import {
+  type ConsumeBatch,
+  type ConsumeOptions,
+  type ConsumeResult,
+  type ConsumerOptions,
+  type ConsumeWork,
+  checkConsume,
+} from '../../../events/topics/consume/consumer-options.ts';
+import { wallMs } from '../../../kit/clock.ts';
+import { inEmptyContext } from '../../../kit/empty-context.ts';
+import { FAKE_TIMERS, hasFakeTimers } from '../../../kit/fake-timers.ts';
+import { createLog, type Log, type Logger, logTo } from '../../../kit/logger.ts';
+import { type GetZnode, mayHoldUpStart, phases } from '../../../kit/plugin-phases.ts';
+import { Observable } from '../../../kit/rxjs.ts';
+import { isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';
+import type { AppPageOptions } from '../../api/page-server/mounted-page.ts';
+import type { Runtime } from '../../assembly/runtime.ts';
+import { CoordinatedOperations } from '../../calls/coordination/coordinated-operations.ts';
+import type { Coordinator } from '../../calls/coordination/coordinator.ts';
+import { PublishQueue } from '../../calls/operations/publish-queue.ts';
+import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../../calls/operations/table.ts';
+import { OPERATIONS } from '../../calls/operations/table.ts';
+import type { RemoteRuntime } from '../../calls/remote/remote-runtime.ts';
+import type { AppConfiguration } from '../../config/configuration.ts';
+import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
+import type { EventsOptions } from '../../services/observers/typed-events.ts';
+import { type AppHost, type AppOptions, type AppStartOptions, apps, type Definition, logOf } from './definition.ts';
+import { StartHookCalls } from './start-hooks.ts';
+import { requestAfterStart } from './start-wait.ts';
+import { AppSubscriptions, endAt } from './subscriptions.ts';
+import { unknownOptionWarnings } from './unknown-options.ts';
+
+const FRAMEWORK_COMMAND =
+  /[\\/](?:\.bin|node_modules)[\\/](?:next|vite|astro|nitro|nitropack|nuxt|nuxi|@nuxt)(?:[\\/]|$)/;
+
+/**
+ * Defines your application's runtime. It returns at once, and opens nothing until its first call or `start()`. Evaluated again, it
+ * is the same app for its data directory, with the new handlers.
+ *
+ * By default, topics are durable, `strict` is on, a new directory gets one replica, no port opens, and SIGTERM or SIGINT stops it gracefully.
+ * @throws TypeError for a handler that is neither a plugin nor a file. Other errors come from the first call.
+ */
+export function defineApp(
+  given: Omit<AppOptions, 'config' | 'log'> & {
+    readonly config?: AppConfiguration;
+    /** A logger such as pino's, or a function that gets each line. Default: the console. */
+    readonly log?: Log | Logger;
+  } = {},
+): App {
+  const { log } = given;
+  const isLogger = typeof log === 'object' && log !== null;
+  if (isLogger && [log.info, log.warn, log.error].some((method) => typeof method !== 'function'))
+    throw new TypeError('defineApp: expected a function as log, or a logger with info, warn and error');
+  // The handlers complete the configuration before it is checked.
+  const options = (isLogger ? { ...given, log: logTo(log) } : given) as AppOptions;
+  const { handlers = [], remote } = options;
+  // A mistake in the options must not turn a web process into a second worker.
+  if (remote && (typeof remote !== 'object' || 'href' in remote))
+    throw new TypeError('defineApp: expected { url, password } as remote');
+  const isHandler = (one: unknown): boolean =>
+    isPlugin(one) || typeof one === 'string' || typeof propertiesOf(one).href === 'string';
+  if (!Array.isArray(handlers)) throw new TypeError('defineApp: expected a list as handlers');
+  const wrong = handlers.findIndex((one) => !isHandler(one));
+  if (wrong >= 0) {
+    const found =
+      handlers[wrong] === undefined ? 'undefined (do the two modules import each other?)' : typeof handlers[wrong];
+    throw new TypeError(
+      `defineApp: handlers[${wrong}]: expected a file, or what defineHandler or defineWorkflow returns, found ${found}`,
+    );
+  }
+  const definition = { options, number: ++apps().evaluations, evaluatedMs: wallMs() };
+  // A handler thread would only repeat the main thread's warnings.
+  if (phases.handlerFile === null) for (const text of unknownOptionWarnings(given)) logOf(definition)('warn', text);
+  return new App(definition);
+}
+
+/** What `defineApp` returns. Each call starts the app if necessary, and then behaves as with `joinRuntime`. */
+export class App extends CoordinatedOperations {
+  readonly #definition: Definition;
+  readonly #publishes = new PublishQueue((topic, events) => this.#with((runtime) => runtime.store(topic, events)));
+  readonly #subscriptions: AppSubscriptions;
+  #hookCalls: StartHookCalls | null = null;
+  #host: Promise<AppHost> | null = null;
+  /** What `#host` has resolved with. */
+  #foundHost: AppHost | null = null;
+  /** How many calls wait for the runtime. Later calls must not overtake them. */
+  #waitingCalls = 0;
+  #hasWarnedOfTimers = false;
+  #testFolder: string | undefined;
+
+  /** @internal Use `defineApp`. */
+  constructor(definition: Definition) {
+    super();
+    this.hostLog = definition.options.log;
+    this.#definition = definition;
+    this.#subscriptions = new AppSubscriptions(definition, () => this.#withHost((host) => host));
+    // After a hot reload, timers must not run the old code until the next call.
+    if ([...apps().byDataDir.values()].some(({ isRunning }) => isRunning))
+      this.#withHost((host) => host.isRunning && this.#reload(host)).catch(() => {}); // that call gets the error
+  }
+
+  /**
+   * Starts the app, also after `stop`. Call it when your server boots, so that timers fire before the first request. Idempotent.
+   * During a framework's build, it does nothing.
+   * @throws the errors of `joinRuntime`. The next call tries again.
+   */
+  async start(options?: AppStartOptions): Promise<void> {
+    // A handler thread does not wait, so that `start().then(subscribe)` still belongs to its import.
+    if (isBuilding() || phases.handlerFile === 'importing') return;
+    await this.guardCall(() => this.#withHost((host) => host.start(this.#definition, { standby: options?.standby })));
+  }
+
+  /**
+   * Lets running handlers finish, and leaves the data directory. Later calls are rejected until `start`. Idempotent.
+   * @returns false if an event or a generator did not finish within `stopTimeoutMs`
+   */
+  async stop(): Promise<boolean> {
+    if (this.#host === null && apps().byDataDir.size === 0) return true;
+    return await this.guardCall(() =>
+      this.#publishes.after(() => this.#withHost((host) => host.stop(this.#definition))),
+    );
+  }
+
+  /** The same as `stop`. */
+  async close(): Promise<void> {
+    await this.stop();
+  }
+
+  /**
+   * Returns a route handler that serves the web page below `base`. Use it for GET and POST.
+   * @throws TypeError without `authorize`, or if `base` is not a path
+   */
+  page(options: AppPageOptions): (request: Request) => Promise<Response> {
+    const { base, authorize } = propertiesOf(options);
+    if (typeof authorize !== 'function')
+      throw new TypeError(
+        'app.page needs authorize: (request) => boolean, because the page can read and change all your data',
+      );
+    if (typeof base !== 'string' || !/^\/(?!\/)[^?#]*$/.test(base))
+      throw new TypeError(
+        `app.page: expected the path of its route as base, such as /admin/jobs, found ${String(base)}`,
+      );
+    return async (request) => {
+      const { servePage } = await import('../../api/page-server/mounted-page.ts');
+      return await servePage(request, options, () => this.#with(({ link }) => link));
+    };
+  }
+
+  publish<Topic extends TopicRef>(
+    topic: Topic,
+    events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
+  ): Promise<void> {
+    if (!mayHoldUpStart()) return this.#publishes.publish(topic, events);
+    // A closure here would cost every publish an allocation.
+    return this.guardCall(this.#publishes.publish.bind(this.#publishes, topic, events));
+  }
+
+  request<Topic extends TopicRef>(
+    topic: Topic,
+    event: EventInitOf<Topic>,
+    options: RequestOptions = {},
+  ): Promise<ReplyOf<Topic>> {
+    return this.guardCall(() =>
+      requestAfterStart(options, (started) => this.#with((runtime) => runtime.request(topic, event, started()))),
+    );
+  }
+
+  /** Like `Runtime.events`. Subscribing starts the app. */
+  events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
+    return this.#deferred((runtime) => runtime.events(topic, options));
+  }
+
+  /** Like `Runtime.consume`. Subscribing starts the app. */
+  consume<Topic extends TopicRef, Result, Batch extends ConsumeBatch | undefined = undefined>(
+    topic: Topic,
+    options: ConsumeOptions<Batch>,
+    work: ConsumeWork<Topic, Batch, Result>,
+  ): Observable<ConsumeResult<Result>> {
+    checkConsume(options, work);
+    const name = `consumer ${options.group}`;
+    return this.#subscriptions.own(name, (replaced) =>
+      this.#consuming(`${name} of topic ${topicName(topic)}`, (runtime) =>
+        runtime.consumeFor({ until: replaced, evaluation: this.#definition }, topic, options, work),
+      ),
+    );
+  }
+
+  /** Like `Runtime.consumer`. */
+  consumer<Topic extends TopicRef, Ack extends 'auto' | 'manual' = 'auto'>(
+    topic: Topic,
+    options: ConsumerOptions & { readonly ack?: Ack },
+  ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
+    return this.guardCall(() => this.#with((runtime) => runtime.consumer<Topic, Ack>(topic, options)));
+  }
+
+  /** Like `RemoteRuntime.client`. */
+  client(options: ClientOptions = {}): Promise<ObservableClient> {
+    return this.guardCall(() => this.#with((runtime) => runtime.client(options)));
+  }
+
+  /** @internal */
+  protected override owning<Item>(name: string, source: Observable<Item>, idle?: Item): Observable<Item> {
+    return this.#subscriptions.own(name, (replaced) => endAt(replaced, source, idle), idle);
+  }
+
+  /** @internal */
+  protected override guardCall<Result>(
+    call: () => Promise<Result>,
+    early?: (runtime: Runtime) => Promise<Result>,
+    read?: (get: GetZnode) => Promise<Result>,
+  ): Promise<Result> {
+    if (phases.handlerFile === 'importing') return this.#startHookCalls().makeInImport(call, read);
+    return phases.starting.size === 0 ? call() : this.#startHookCalls().make(call, early);
+  }
+
+  /** @internal */
+  protected coordinator(): Promise<Coordinator> {
+    return this.#with((runtime) => runtime.coordinator());
+  }
+
+  /** Like `Runtime.status`. */
+  status(): Promise<RuntimeStatus> {
+    return this.perform('status', {});
+  }
+
+  deadLetters(pipeline?: string): Promise<readonly DeadLetter[]> {
+    return this.perform('deadLetters', { pipeline });
+  }
+
+  /** @internal */
+  protected perform<Name extends OperationName>(
+    name: Name,
+    params: ParamsOf<Name>,
+    signal?: AbortSignal,
+  ): Promise<ResultOf<Name>> {
+    const perform = () => this.#with((runtime) => runtime.perform(name, params, signal));
+    const { followsPublishes = false } = OPERATIONS[name];
+    if (!mayHoldUpStart()) return followsPublishes ? this.#publishes.after(perform) : perform();
+    return this.guardCall(followsPublishes ? () => this.#publishes.after(perform) : perform);
+  }
+
+  /** @internal */
+  protected observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
+    return this.#deferred((runtime) => runtime.observe(name, params));
+  }
+
+  async #reload(host: AppHost): Promise<void> {
+    const definition = this.#definition;
+    await host.runtimeFor(definition);
+    if (apps().subscribed.size === 0) return;
+    const { logLeftBehind } = await import('./hot-reload.ts');
+    await logLeftBehind(host, { definition, module: undefined, calledMs: definition.evaluatedMs });
+  }
+
+  #startHookCalls(): StartHookCalls {
+    this.#hookCalls ??= new StartHookCalls(() => this.#withHost((host) => host), logOf(this.#definition));
+    return this.#hookCalls;
+  }
+
+  #consuming<Item>(subject: string, create: (runtime: RemoteRuntime) => Observable<Item>): Observable<Item> {
+    return new Observable((subscriber) => {
+      this.#with((runtime) => subscriber.closed || create(runtime).subscribe(subscriber)).catch((error: unknown) => {
+        logOf(this.#definition)('warn', `${subject} does not start: ${messageOf(error)}`);
+        // After a stop, we complete. With an error, the user's `retry` would subscribe again and again, and keep the process alive.
+        if (hasCode(error, 'CLOSED')) subscriber.complete();
+        else subscriber.error(error);
+      });
+    });
+  }
+
+  #deferred<Item>(create: (runtime: RemoteRuntime) => Observable<Item>): Observable<Item> {
+    return new Observable((subscriber) => {
+      this.#with((runtime) => subscriber.closed || create(runtime).subscribe(subscriber)).catch((error: unknown) =>
+        subscriber.error(error),
+      );
+    });
+  }
+
+  #with<Result>(act: (runtime: RemoteRuntime) => Result | Promise<Result>): Promise<Result> {
+    this.#checkTimers();
+    if (phases.starting.size > 0) this.#startHookCalls().warnIfHeldUp();
+    const isCurrent = this.#waitingCalls === 0 && apps().testFolder === this.#testFolder;
+    const runtime = isCurrent ? this.#foundHost?.runningFor?.(this.#definition) : undefined;
+    return runtime === undefined ? this.#afterStart(act) : Promise.resolve(runtime).then(act);
+  }
+
+  /** These calls wait for the same promises, so they keep their order. */
+  async #afterStart<Result>(act: (runtime: RemoteRuntime) => Result | Promise<Result>): Promise<Result> {
+    if (isBuilding()) {
+      const fix = "render this route at request time (in Next.js: export const dynamic = 'force-dynamic')";
+      // With the code CLOSED, a watch gives up. If it kept trying, the build would never end.
+      throw Object.assign(new Error(`the app does not run during a build: ${fix}`), { code: 'CLOSED' });
+    }
+    let runtime: RemoteRuntime;
+    this.#waitingCalls += 1;
+    try {
+      runtime = await this.#withHost((host) => host.runtimeFor(this.#definition));
+    } finally {
+      this.#waitingCalls -= 1;
+    }
+    return await act(runtime);
+  }
+
+  #withHost<Result>(act: (host: AppHost) => Result): Promise<Awaited<Result>> {
+    this.#checkTimers();
+    // Calls that follow a start or a stop must see its effect.
+    this.#foundHost = null;
+    return inEmptyContext(async (): Promise<Awaited<Result>> => {
+      // After a test, the app keeps its stopped host, so that a late call cannot reach the real data.
+      const { testFolder = this.#testFolder } = apps();
+      if (testFolder !== this.#testFolder) [this.#host, this.#testFolder] = [null, testFolder];
+      this.#host ??= this.#findHost();
+      this.#foundHost = await this.#host;
+      return await act(this.#foundHost);
+    });
+  }
+
+  /** A test may turn on fake timers long after the start. */
+  #checkTimers(): void {
+    if (this.#hasWarnedOfTimers || !hasFakeTimers()) return;
+    this.#hasWarnedOfTimers = true;
+    // Not to the app's own log, which tests often silence.
+    createLog('test')('warn', FAKE_TIMERS);
+  }
+
+  async #findHost(): Promise<AppHost> {
+    try {
+      // A test must not reach the real worker.
+      if (this.#definition.options.remote?.url && this.#testFolder === undefined)
+        return (await import('./remote-app.ts')).hostOf(this.#definition);
+      return await (await import('./shared-app.ts')).hostOf(this.#definition);
+    } catch (error) {
+      this.#host = null;
+      throw error;
+    }
+  }
+}
+
+/** A build that prerenders runs the server's boot code and its routes. */
+function isBuilding(): boolean {
+  const { env, argv } = process;
+  if (env.NEXT_PHASE === 'phase-production-build' || env.SVELTEKIT_FORK === 'true') return true;
+  return (argv[2] === 'build' || argv[2] === 'generate') && FRAMEWORK_COMMAND.test(argv[1] ?? '');
+}

@@ -1,0 +1,106 @@
+/** One evaluation of `defineApp`, and the apps of this thread, which outlive the modules that define them. */
+
+import type { ConfiguredPlugin, Plugin } from '../../../../core/hooks/define.ts';
+import { createLog, type Log } from '../../../kit/logger.ts';
+import type { Runtime } from '../../assembly/runtime.ts';
+import type { ConnectRuntimeOptions, RemoteRuntime } from '../../calls/remote/remote-runtime.ts';
+import type { JoinOptions } from '../join/succession.ts';
+
+type AppPlugin = Plugin | ConfiguredPlugin;
+
+/** The options of `defineApp`: those of `joinRuntime`, the handlers and the plugins. */
+export interface AppOptions extends JoinOptions {
+  /**
+   * Handlers, jobs and workflows, or their files by path or URL. A file runs on worker threads, and so does a definition with `file`. Each
+   * becomes a pipeline with its name, on its topic or else on a topic of its name. Default: only the pipelines of the rc file.
+   */
+  readonly handlers?: readonly (Plugin | string | URL)[] | undefined;
+  /**
+   * Plugins with hooks or steps, as objects. They are loaded after those of the rc file, whose pipelines can use their steps by name. To
+   * give one options, write `[plugin, options]`, or list `["its name", options]` in the rc file's `plugins`.
+   */
+  readonly plugins?: readonly (AppPlugin | readonly [plugin: AppPlugin, options: unknown])[] | undefined;
+  /**
+   * Makes this process a client of a worker: it runs no handlers, reads no configuration and has no data. `url` and `password` are
+   * those of the worker's `ensemble.ui`. With an undefined or empty `url`, it is an ordinary app.
+   */
+  readonly remote?:
+    | ({ readonly url?: string | URL | undefined } & Pick<ConnectRuntimeOptions, 'password' | 'ca'>)
+    | undefined;
+  /** Set it to false if the app should listen to no signal. Then call `stop` yourself. Default true. */
+  readonly signals?: boolean | undefined;
+}
+
+/** The options of `app.start`. */
+export interface AppStartOptions {
+  /**
+   * Resolves after its checks, even if another machine still has the backup's lease, and takes over as soon as that one stops. Until
+   * then, calls wait within their timeouts. Default false.
+   */
+  readonly standby?: boolean | undefined;
+}
+
+export interface Definition {
+  readonly options: AppOptions;
+  /** A later evaluation has a higher number. */
+  readonly number: number;
+  /** Milliseconds since 1970, to compare with the times of source files. */
+  readonly evaluatedMs: number;
+}
+
+/** The code that has asked for an observable. */
+export interface Evaluation {
+  readonly definition: Definition;
+  /** The module whose top level has asked, if it is known. */
+  readonly module: string | undefined;
+  readonly calledMs: number;
+}
+
+/** An open `leader`, `members` with `as`, or `consume`. */
+export interface Subscribed extends Evaluation {
+  /** Its kind, and its path or group. */
+  readonly name: string;
+  readonly host: () => Promise<AppHost>;
+  readonly replaced: AbortController;
+}
+
+/** What all evaluations for one data directory share. */
+export interface AppHost {
+  readonly isRunning: boolean;
+  /** The runtime whose start waits for a plugin's hook. */
+  readonly runtimeInHook?: Runtime | undefined;
+  /** On a thread of the app: whether the app takes no calls yet. */
+  isParentStarting?(): Promise<boolean>;
+  /** When a source file of the project was last written. Never rejects. */
+  lastEditMs?(): Promise<number>;
+  /** Starts if necessary. Resolves once this definition or a later one applies. */
+  runtimeFor(definition: Definition): Promise<RemoteRuntime>;
+  /** What `runtimeFor` would resolve with, if it has nothing to wait for. */
+  runningFor?(definition: Definition): RemoteRuntime | undefined;
+  /** Like `runtimeFor`, also after a stop. */
+  start(definition: Definition, options?: AppStartOptions): Promise<unknown>;
+  /** Does nothing for a definition that was refused. */
+  stop(definition?: Definition): Promise<boolean>;
+}
+
+interface Apps {
+  evaluations: number;
+  byDataDir: Map<string, AppHost>;
+  /** Empty in production. */
+  readonly subscribed: Set<Subscribed>;
+  /** Set by `isolateApps`: where these apps keep their data instead. */
+  testFolder?: string | undefined;
+}
+
+const APPS = Symbol.for('threadkeeper.apps');
+
+/** Global, because a development server may evaluate this library again too. */
+export function apps(): Apps {
+  const scope: typeof globalThis & { [APPS]?: Apps } = globalThis;
+  scope[APPS] ??= { evaluations: 0, byDataDir: new Map(), subscribed: new Set() };
+  return scope[APPS];
+}
+
+export function logOf({ options }: Definition): Log {
+  return options.log ?? createLog('runtime');
+}

@@ -1,0 +1,36 @@
+/** Decides whether another evaluation of `defineApp` replaces the running one, and which pipelines that would leave without a handler. */
+
+import { isProduction } from '../../../kit/production.ts';
+import { hasPipelines, type Start } from '../join/succession.ts';
+import type { Definition } from './definition.ts';
+
+type Evaluation = Start & { readonly definition: Definition };
+
+/** @param latest  the newest definition that runs, or is about to */
+export function compareApps(
+  next: Evaluation,
+  inForce: Evaluation,
+  latest: Definition,
+): { readonly takesOver: boolean; readonly lost: readonly string[] } {
+  const { options, number } = next.definition;
+  const isNewer = number >= latest.number;
+  if (!hasPipelines(inForce)) {
+    const isEdit = isNewer && !isProduction() && latest === inForce.definition;
+    return { takesOver: hasPipelines(next) || isEdit, lost: [] };
+  }
+  const isEmptied = options.handlers?.length === 0 && options.pipelines !== false && !isProduction();
+  if (!hasPipelines(next) && !isEmptied) return { takesOver: false, lost: [] };
+  if (!isNewer) return { takesOver: false, lost: missingIn(inForce, next) };
+  return { takesOver: !isProduction() || outlineOf(next) !== outlineOf(inForce), lost: missingIn(next, inForce) };
+}
+
+/** The pipelines that `other` runs, and that `app` neither has nor has renamed. */
+export function missingIn(app: Start, other: Start): readonly string[] {
+  const known = app.loaded.config.pipelines.flatMap(({ name, formerNames }) => [name, ...formerNames]);
+  const names = hasPipelines(other) ? other.loaded.config.pipelines.map(({ name }) => name) : [];
+  return names.filter((name) => !known.includes(name));
+}
+
+export function outlineOf({ loaded }: Start): string {
+  return JSON.stringify(loaded.config.pipelines.map(({ name, topic }) => [name, topic]));
+}

@@ -1,0 +1,44 @@
+/** The warnings for options that `defineApp` does not have. It ignores them, so data or jobs would otherwise go missing in silence. */
+
+import { nearestName } from '../../../../core/kit/nearest-name.ts';
+import type { AppOptions } from './definition.ts';
+
+const KNOWN = Object.keys({
+  handlers: true,
+  plugins: true,
+  config: true,
+  log: true,
+  pipelines: true,
+  remote: true,
+  signals: true,
+  env: true,
+  file: true,
+  flags: true,
+  cwd: true,
+  connectTimeoutMs: true,
+  signal: true,
+  onReady: true,
+  onRunning: true,
+} satisfies Record<keyof AppOptions, true>);
+
+const PLACES: readonly (readonly [names: readonly string[], advice: (name: string) => string])[] = [
+  [['jobs', 'workflows'], (name) => `list your ${name} in handlers`],
+  [['logger'], () => 'pass your logger as log'],
+  [
+    ['dataDir', 'inMemory', 'replicas', 'ui', 'backup'],
+    (name) => `set ensemble.${name} in the rc file, or pass config: { ensemble: { ${name} } }`,
+  ],
+  [['ensemble', 'topics', 'propagator'], (name) => `set it in the rc file, or pass config: { ${name} }`],
+];
+
+export function unknownOptionWarnings(options: object): readonly string[] {
+  const unknown = Object.entries(options).filter(([name, value]) => value !== undefined && !KNOWN.includes(name));
+  return unknown.map(([name]) => `defineApp ignores the unknown option ${name}: ${adviceFor(name)}`);
+}
+
+function adviceFor(name: string): string {
+  const [, advice] = PLACES.find(([names]) => names.includes(name)) ?? [];
+  if (advice !== undefined) return advice(name);
+  const near = nearestName(name, KNOWN);
+  return near === null ? `it takes ${KNOWN.join(', ')}. Other settings belong in the rc file` : `did you mean ${near}?`;
+}

@@ -1,0 +1,66 @@
+/**
+ * Commands cannot run an app to learn its handlers. So each start lists them in the data directory, before it checks them
+ * against the stored pipelines: `events forget` must know that a handler is gone when the start refuses just that.
+ */
+
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Field, list, object, optional, text } from '../../../core/kit/fields.ts';
+import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
+import { isPlugin } from '../../pipelines/base/plugins/is-plugin.ts';
+import { JOIN_FOLDER } from '../data/directory/join-folder.ts';
+
+const LIST_FILE = join(JOIN_FOLDER, 'handlers.json');
+const PLUGINS_FILE = join(JOIN_FOLDER, 'plugins.json');
+const LIST = list(object({ name: text(), topic: text(), file: optional(text()), handlerFile: optional(text()) }));
+
+/** With `connect`, only `storeDir` needs to be writable. */
+export function listFolderOf({ connect, storeDir, dataDir }: EnsembleConfig): string {
+  return connect === null ? dataDir : (storeDir ?? join(dataDir, 'stores'));
+}
+
+/** Not synced: the next start writes it again. @throws the system's error */
+export function listHandlers(
+  ensemble: EnsembleConfig,
+  handlers: readonly { name: string; topic: string; use: unknown }[],
+  plugins: readonly string[],
+): void {
+  const listed = handlers.map(({ name, topic, use }) => ({
+    name,
+    topic,
+    file: typeof use === 'string' ? use : null,
+    handlerFile: isPlugin(use) ? use.handlerFile : undefined,
+  }));
+  const folder = listFolderOf(ensemble);
+  if (ensemble.connect !== null) mkdirSync(join(folder, JOIN_FOLDER), { recursive: true, mode: 0o700 });
+  writeFileSync(join(folder, PLUGINS_FILE), JSON.stringify(plugins));
+  writeFileSync(join(folder, LIST_FILE), JSON.stringify(listed));
+}
+
+/** Whether an app was the last to run there. */
+export function isOfApp(dataDir: string): boolean {
+  return existsSync(join(dataDir, LIST_FILE));
+}
+
+/** For a start without `defineApp`. */
+export function unlistHandlers(dataDir: string): void {
+  if (isOfApp(dataDir)) rmSync(join(dataDir, LIST_FILE), { force: true });
+}
+
+export function listedHandlers(dataDir: string) {
+  return readList(join(dataDir, LIST_FILE), LIST);
+}
+
+/** The names of the plugins that the app has passed as objects. Earlier releases wrote no such list. */
+export function listedPlugins(dataDir: string): readonly string[] {
+  const path = join(dataDir, PLUGINS_FILE);
+  return existsSync(path) ? readList(path, list(text())) : [];
+}
+
+function readList<Item>(path: string, field: Field<readonly Item[]>): readonly Item[] {
+  try {
+    return field.read(JSON.parse(readFileSync(path, 'utf8')), [], []) ?? [];
+  } catch (cause) {
+    throw new Error(`cannot read ${path}: start the app, which writes it again`, { cause });
+  }
+}

@@ -1,0 +1,466 @@
+/**
+ * Decides when this process takes over a data directory that several processes have joined.
+ *
+ *     owner's socket accepts ──▶ wait until the connection closes; an owner without pipelines is asked to hand over
+ *     directory is locked    ──▶ its holder is starting or stopping, or has no socket yet: ask it for one
+ *     directory is free      ──▶ leave it to newer guests for a while, then start the runtime
+ *
+ * The order of guests is only a preference. The directory's lock is what allows one owner, and the socket keeps guests from
+ * taking the lock of a frozen owner in another container, which looks stale.
+ * So a frozen owner must be killed, and a frozen guest delays the others by 2 s.
+ */
+
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import type { Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { messageOf } from '../../../../core/kit/errors.ts';
+import { AdminClient, RefusedError } from '../../../ensemble/admin/admin-client.ts';
+import { StandbyThreads } from '../../../ensemble/replica/standby-threads.ts';
+import { type DirectoryLock, lockDirectory } from '../../../ensemble/storage/directory-lock.ts';
+import { DataDirectoryError, DirectoryInUseError, fullDiskFix } from '../../../ensemble/storage/errors.ts';
+import { monotonicMs, wallMs } from '../../../kit/clock.ts';
+import { createLog, type Log, setLogFormat } from '../../../kit/logger.ts';
+import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
+import { sharedAbort } from '../../../kit/shared-abort.ts';
+import { limitMemory } from '../../../kit/thread-memory.ts';
+import { acceptGuests } from '../../api/sockets/owner-socket.ts';
+import type { OwnersCode } from '../../api/sockets/owners-code.ts';
+import type { ClaimResponse } from '../../assembly/parts/stand-in.ts';
+import { HttpLink, RuntimeConnectionError } from '../../calls/link/http-link.ts';
+import type { PipelineNames } from '../../calls/operations/former-names.ts';
+import { useOfDirectories } from '../../data/directory/data-directories.ts';
+import { BEFORE_THE_LAST, connectTo, JoinFolder, type Rank, type Ticket } from '../../data/directory/join-folder.ts';
+import { requireFreePorts } from '../../services/ensemble/ensemble.ts';
+import {
+  loadForStart,
+  type OpenedRuntime,
+  openLoaded,
+  type StartOptions,
+  warnOfIgnoredDataDir,
+} from '../start-runtime.ts';
+import { OwnRoutes } from './own-routes.ts';
+import {
+  checkAgainstOwner,
+  checkDirectories,
+  checkPlugins,
+  checkPropagators,
+  checkSchemas,
+  idlePipelines,
+  loadOwnerCode,
+  newPorts,
+  nullIfMissing,
+  startHandlerThreads,
+} from './warm-up.ts';
+
+/** A handover is watched closely at first. */
+const POLL_MS = { first: 5, later: 100, firstFor: 3000 };
+/** How long each newer guest gets to begin its takeover. One that takes longer is probably frozen. */
+const HEAD_START_MS = 2000;
+const ASK_EVERY_MS = 500;
+const NEWS_AFTER_MS = 5000;
+/** How a check fails once the owner's stop has begun. That error has no code, in earlier releases either. */
+const OWNER_STOPS = 'the runtime closes';
+
+/** The options of `start`, and one of `connectRuntime`. */
+export interface JoinOptions extends StartOptions {
+  /** How long a call waits while there is no owner, or the owner is frozen. Default 30,000. */
+  readonly connectTimeoutMs?: number | undefined;
+}
+
+export type Start = Awaited<ReturnType<typeof loadForStart>>;
+
+export function hasPipelines({ loaded, start }: Start): boolean {
+  return start.pipelines !== false && loaded.config.pipelines.length > 0;
+}
+
+export function linkToOwner(
+  folder: JoinFolder,
+  { dataDir, log, connectTimeoutMs = 30_000 }: JoinOptions & { readonly dataDir: string; readonly log: Log },
+): HttpLink {
+  const owner = { dataDir, socketPath: folder.ownerSocket, restorePath: (): void => void folder.ensureShortPath() };
+  const warn = (text: string): void => log('warn', text);
+  return new HttpLink({
+    url: new URL('http://localhost/'),
+    password: undefined,
+    ca: undefined,
+    connectTimeoutMs,
+    warn,
+    owner,
+  });
+}
+
+export class Succession {
+  readonly dataDir: string;
+  /** Leads to the current owner, which may be this process. */
+  readonly link: HttpLink;
+  readonly log: Log;
+  /** What the next takeover runs. */
+  start: Start;
+  /** See standby.ts. */
+  isStandby = false;
+  /** Called when this process owns the directory without pipelines, and a guest has some. Without it, the process keeps it. */
+  onClaim: (() => void) | undefined;
+  readonly #folder: JoinFolder;
+  /** False in memory and with an external ensemble: the process is then the owner of a temporary folder. */
+  readonly #isShared: boolean;
+  readonly #leaving = sharedAbort();
+  #threads: StandbyThreads | null;
+  #endHandlerThreads: (() => Promise<unknown>) | null = null;
+  #ticket: Ticket | null = null;
+  #isWarm = false;
+  #isShuttingDown = false;
+  /** The connection that shows the owner's end. */
+  #owner: Socket | null = null;
+  #isAccepted = false;
+  #hasJoined = false;
+
+  /** @throws ConfigError, DataDirectoryError */
+  static async enter(options: JoinOptions, threads: StandbyThreads | null): Promise<Succession> {
+    const start = await loadForStart(options);
+    warnOfIgnoredDataDir(options, start.loaded);
+    return new Succession(start, threads, options.connectTimeoutMs);
+  }
+
+  /** @throws DataDirectoryError */
+  constructor(start: Start, threads: StandbyThreads | null, connectTimeoutMs?: number) {
+    const { inMemory, connect, dataDir, logFormat, memoryLimitMiB } = start.loaded.config.ensemble;
+    setLogFormat(logFormat);
+    limitMemory(memoryLimitMiB);
+    this.start = start;
+    this.#threads = threads;
+    this.#isShared = !inMemory && connect === null;
+    this.log = start.start.log ?? createLog('runtime');
+    this.dataDir = this.#isShared ? dataDir : mkdtempSync(join(tmpdir(), 'threadkeeper-join-'));
+    this.#folder = new JoinFolder(this.dataDir);
+    this.link = linkToOwner(this.#folder, { dataDir: this.dataDir, log: this.log, connectTimeoutMs });
+  }
+
+  /** The pipelines in this process's configuration. */
+  get pipelines(): PipelineNames {
+    return this.start.loaded.config.pipelines;
+  }
+
+  /** Aborted by `leave`. */
+  get leaving(): AbortSignal {
+    return this.#leaving.signal;
+  }
+
+  /**
+   * Waits for this process's turn, and starts the runtime. After a failure, another call waits behind all other guests.
+   * @param onGuest  called once, when this process has passed its checks and an owner has answered that stays
+   * @param notBeforeMs  an elapsed time
+   * @returns null after `leave`
+   * @throws the errors of `start`; DataDirectoryError if the owner's version is incompatible
+   */
+  async takeOver(onGuest: () => void, notBeforeMs = 0): Promise<OpenedRuntime | null> {
+    try {
+      for (;;) {
+        const lock = await this.#untilLocked(onGuest, notBeforeMs).catch((error: unknown) => {
+          if (!this.leaving.aborted) throw error;
+        });
+        if (lock === undefined) return null;
+        const opened = await this.#open().finally(() => lock.release());
+        if (opened !== null) return opened;
+      }
+    } finally {
+      this.#dropTicket();
+    }
+  }
+
+  /** Makes the owner a guest before its stop, so that it may follow itself. */
+  async queueAgain(): Promise<void> {
+    [this.#isAccepted, this.#hasJoined] = [false, false];
+    await this.#queue();
+  }
+
+  /** Makes a guest look at its rank and its owner again, after a change of `start`. */
+  reconsider(): void {
+    this.#owner?.destroy();
+  }
+
+  /** From now on, all other guests go first. */
+  giveWay(): void {
+    this.#isShuttingDown = true;
+    this.reconsider();
+  }
+
+  /** This process no longer takes over, unless it has already begun to. */
+  leave(): void {
+    this.#leaving.abort();
+    this.#dropTicket();
+  }
+
+  /** Whether another process has the directory or may take it. */
+  async hasOthers(): Promise<boolean> {
+    return this.#holder() !== null || (await this.#folder.countGuests()) > 0 || this.#holder() !== null;
+  }
+
+  async close(): Promise<void> {
+    this.leave();
+    this.link.close();
+    await Promise.all([this.#threads?.close(), this.#endHandlerThreads?.()]);
+    if (!this.#isShared) rmSync(this.dataDir, { recursive: true, force: true });
+  }
+
+  async #untilLocked(onGuest: () => void, notBeforeMs: number): Promise<DirectoryLock> {
+    const signal = this.leaving;
+    let [ownedMs, lockedMs, askedMs] = [monotonicMs(), monotonicMs(), 0];
+    let hasTold = false;
+    for (;;) {
+      signal.throwIfAborted();
+      const owner = await connectTo(this.#folder.ownerSocket);
+      const holder = typeof owner === 'string' ? this.#holder() : null;
+      if (typeof owner !== 'string') {
+        await this.#whileGuest(owner, onGuest, notBeforeMs);
+        [ownedMs, lockedMs, askedMs, hasTold] = [monotonicMs(), monotonicMs(), monotonicMs(), false];
+      } else if (holder !== null || owner === 'busy') {
+        await this.#warmUp();
+        lockedMs = monotonicMs();
+        if (holder !== null && lockedMs - askedMs > ASK_EVERY_MS) {
+          await this.#askForSocket(holder.pid);
+          askedMs = monotonicMs();
+        }
+        if (!hasTold && lockedMs - ownedMs > NEWS_AFTER_MS) {
+          this.#warnOfSilence(holder === null ? 'its owner' : `process ${holder.pid}`);
+          hasTold = true;
+        }
+      } else if (monotonicMs() >= notBeforeMs) {
+        const ahead = await this.#folder.countGuests(this.#ticket ?? (this.#rank === 'last' ? null : BEFORE_THE_LAST));
+        const lock = monotonicMs() - lockedMs >= ahead * HEAD_START_MS && !signal.aborted ? this.#lockTakeover() : null;
+        if (lock !== null) return lock;
+      }
+      await pause(monotonicMs() - ownedMs < POLL_MS.firstFor ? POLL_MS.first : POLL_MS.later, null, { signal });
+    }
+  }
+
+  #warnOfSilence(holder: string): void {
+    const hint = this.#folder.holdsSockets
+      ? ''
+      : '. This disk cannot hold a Unix socket, so only processes with the same temp folder can share it. For containers, use a volume';
+    this.log(
+      'warn',
+      `waiting for data directory ${this.dataDir}: ${holder} has it, and does not answer guests yet${hint}`,
+    );
+  }
+
+  /** Resolves when the owner has gone. */
+  async #whileGuest(owner: Socket, onGuest: () => void, notBeforeMs: number): Promise<void> {
+    this.#owner = owner;
+    const gone = sharedAbort();
+    const closed = once(owner.resume(), 'close')
+      .catch(() => {}) // a reset
+      .then(() => gone.abort());
+    const disconnect = (): void => void owner.destroy();
+    this.leaving.addEventListener('abort', disconnect);
+    try {
+      this.leaving.throwIfAborted();
+      this.link.retryNow();
+      await this.#warmUp();
+      if (!this.#isAccepted && !(await this.#greet(gone.signal))) return;
+      // After a failed takeover it has no ticket, and stays behind the others.
+      if (!this.#isAccepted || this.#ticket !== null) await this.#queue();
+      this.#isAccepted = true;
+      this.leaving.throwIfAborted();
+      if (hasPipelines(this.start) && (await this.#claim(gone.signal, notBeforeMs))) return;
+      if (!this.#hasJoined) onGuest();
+      this.#hasJoined = true;
+      await closed;
+    } finally {
+      this.leaving.removeEventListener('abort', disconnect);
+      disconnect();
+    }
+  }
+
+  /** @returns false if the owner stays. Otherwise it is leaving or has not answered, and is asked again */
+  async #claim(signal: AbortSignal, notBeforeMs: number): Promise<boolean> {
+    try {
+      await pause(Math.max(0, notBeforeMs - monotonicMs()), null, { signal });
+      const response = await this.link.call<ClaimResponse>('join.claim', '{}', { signal }).catch(nullIfMissing);
+      if (response === 'keeps')
+        this.log('warn', `the owner of data directory ${this.dataDir} has no pipelines: none runs until you stop it`);
+      if (response === 'has-pipelines') await this.#warnOfIdlePipelines(signal);
+      // A later owner is a newer process.
+      if (response === 'has-pipelines' && !this.#hasJoined) await this.#warnOfOtherCode(signal);
+      if (response === 'hands-over') await this.#queue();
+      return response === 'hands-over';
+    } catch (error) {
+      if (signal.aborted || error instanceof RuntimeConnectionError) return true;
+      throw error;
+    }
+  }
+
+  async #warnOfIdlePipelines(signal: AbortSignal): Promise<void> {
+    const idle = await idlePipelines(this.start.loaded, this.link, signal);
+    if (idle.length === 0) return;
+    const cause = `another process owns data directory ${this.dataDir}, and only the owner runs handlers`;
+    this.log(
+      'warn',
+      `${idle.join(', ')} will not run until this process takes over: ${cause}. Give every worker all handlers`,
+    );
+  }
+
+  async #warnOfOtherCode(signal: AbortSignal): Promise<void> {
+    try {
+      const code = await this.link.call<OwnersCode>('join.code', '{}', { signal });
+      const warning = (await import('../../api/sockets/owners-code.ts')).otherCodeWarning(this.start.loaded, code);
+      if (warning !== null) this.log('warn', warning);
+    } catch {
+      // An earlier release lacks the request, and no hint is worth a failed start. Only the owner's end matters.
+      signal.throwIfAborted();
+    }
+  }
+
+  get #isStandIn(): boolean {
+    return this.onClaim !== undefined && !hasPipelines(this.start);
+  }
+
+  get #rank(): Rank {
+    return this.#isStandIn || this.#isShuttingDown ? 'last' : 'newest';
+  }
+
+  async #queue(): Promise<void> {
+    if (this.#ticket?.rank === this.#rank) return;
+    const ticket = await this.#folder.takeTicket(this.#rank);
+    this.#dropTicket();
+    this.#ticket = ticket;
+  }
+
+  /** @returns false if the owner has not answered */
+  async #greet(signal: AbortSignal): Promise<boolean> {
+    try {
+      await this.link.call('runtime.hello', '{}', { signal });
+      const { loaded, start } = this.start;
+      checkDirectories(loaded);
+      await this.#checkPorts(signal);
+      if (start.pipelines !== false && !this.#isStandIn) {
+        await checkPropagators(loaded, this.link, signal);
+        await checkAgainstOwner(loaded, this.link, signal);
+        await checkSchemas(loaded, this.link, signal, this.log);
+      }
+      await this.#checkBackup(signal);
+      return true;
+    } catch (error) {
+      if (signal.aborted) return false;
+      if (messageOf(error) === OWNER_STOPS) {
+        this.log('info', `waiting to join: the owner of data directory ${this.dataDir} is stopping`);
+        await untilAborted(signal);
+        return false;
+      }
+      if (!(error instanceof RuntimeConnectionError)) throw error;
+      if (error.code === 'REFUSED') throw new DataDirectoryError(this.dataDir, messageOf(error.cause));
+      this.log('warn', `waiting to join: ${error.message}`);
+      return false;
+    }
+  }
+
+  /** The check listens on each new port for a moment, so it must not overlap with a takeover or with another guest's check. */
+  async #checkPorts(signal: AbortSignal): Promise<void> {
+    const { loaded } = this.start;
+    while ((await newPorts(loaded, this.link, signal)).length > 0) {
+      const lock = this.#lockTakeover();
+      try {
+        // Asks again, because another guest may have taken over, with these ports, just before the lock.
+        if (lock !== null)
+          return await requireFreePorts(loaded.config.ensemble, await newPorts(loaded, this.link, signal));
+      } finally {
+        lock?.release();
+      }
+      await pause(POLL_MS.later, null, { signal });
+    }
+  }
+
+  async #checkBackup(signal: AbortSignal): Promise<void> {
+    const { ensemble: config } = this.start.loaded.config;
+    if (config.backup === null) return;
+    const { checkBackup } = await import('../../data/continuous-backup/prepare.ts');
+    await checkBackup({ config, settings: config.backup, env: this.start.start.env, log: this.log, signal });
+  }
+
+  async #warmUp(): Promise<void> {
+    if (!this.#isWarm) {
+      if (this.start.start.pipelines !== false) await checkPlugins(this.start.loaded, this.log);
+      await loadOwnerCode();
+      this.#isWarm = true;
+    }
+    const count = this.start.loaded.config.ensemble.servers.length;
+    this.#threads ??= new StandbyThreads({ count, storage: 'files' });
+    if (this.start.start.pipelines !== false) this.#endHandlerThreads = startHandlerThreads(this.start.loaded);
+  }
+
+  /** A holder that is frozen, starting or in another container does not answer, and is asked again later. */
+  async #askForSocket(pid: number): Promise<void> {
+    const clients = await AdminClient.connectAll(pid).catch(() => []);
+    const asking = clients.map(async (client) => {
+      const timeout = AbortSignal.timeout(ASK_EVERY_MS);
+      try {
+        await raceAbort(client.ask('join.open', { dataDir: this.dataDir }), timeout);
+      } catch (error) {
+        if (!(error instanceof RefusedError && error.code === 'UNKNOWN_REQUEST') || this.#isAccepted) return;
+        const problem = `incompatible versions: process ${pid} runs a Threadkeeper that takes no guests. Stop it first`;
+        throw new DataDirectoryError(this.dataDir, problem);
+      } finally {
+        client.close();
+      }
+    });
+    await Promise.all(asking);
+  }
+
+  /** One takeover at a time: a start checks its ports before it locks the directory, so two would find each other's checks. */
+  #lockTakeover(): DirectoryLock | null {
+    try {
+      return lockDirectory(this.#folder.path, { onLost: () => {}, now: wallMs });
+    } catch (error) {
+      if (error instanceof DirectoryInUseError) return null;
+      const fix = fullDiskFix(this.dataDir, error);
+      // The same error, because callers may act on its code.
+      throw fix === '' ? error : Object.assign(error as Error, { message: messageOf(error) + fix });
+    }
+  }
+
+  /** @returns null if another process was faster, or this one has left while it waited for its backup */
+  async #open(): Promise<OpenedRuntime | null> {
+    if (this.#holder() !== null) return null;
+    const threads = this.#threads ?? new StandbyThreads({ count: 0, storage: 'files' });
+    this.#threads = null;
+    const { loaded, start } = this.start;
+    if (this.#isAccepted) this.log('info', `taking over data directory ${this.dataDir}`);
+    try {
+      const onClaim = this.#isStandIn ? this.onClaim : undefined;
+      // The caller's signal is for the join, which may be long over.
+      const { runtime, begun } = await openLoaded(loaded, threads, {
+        ...start,
+        onClaim,
+        isStandby: () => this.isStandby,
+        signal: this.leaving,
+      });
+      // Calls would otherwise wait for the next owner, and fail without the cause.
+      runtime.onDeleted((cause) => this.link.close(messageOf(cause)));
+      const accepting = begun.then(async () => {
+        await acceptGuests(runtime, this.#folder, this.log).catch(async (error: unknown) => {
+          await runtime.close();
+          throw error;
+        });
+        const own = new OwnRoutes(runtime);
+        runtime.addEntryPoint(own);
+        if (!runtime.isStopping) this.link.direct = own;
+        this.link.retryNow();
+      });
+      return { runtime, begun: accepting };
+    } catch (error) {
+      if (error instanceof DirectoryInUseError || (this.leaving.aborted && error === this.leaving.reason)) return null;
+      throw error;
+    }
+  }
+
+  #holder(): DirectoryInUseError | null {
+    return this.#isShared ? useOfDirectories(this.start.loaded.config.ensemble) : null;
+  }
+
+  #dropTicket(): void {
+    this.#ticket?.close();
+    this.#ticket = null;
+  }
+}

@@ -1,0 +1,297 @@
+/**
+ * Starts a process: configuration, ensemble, control socket, web page, then the runtime with its pipelines. RxJS and the pipelines are loaded after the
+ * ensemble, because the replicas need all cores to start.
+ */
+
+import { resolve } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { ConfigError } from '../../../core/kit/errors.ts';
+import type { ProcessAddress } from '../../ensemble/admin/admin-sockets.ts';
+import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
+import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
+import { monotonicMs } from '../../kit/clock.ts';
+import { inEmptyContext } from '../../kit/empty-context.ts';
+import { createLog, describeError, type Log, setLogFormat } from '../../kit/logger.ts';
+import type { RunningConfig } from '../../pipelines/base/config/pipeline-config.ts';
+import { openControlSocket } from '../api/sockets/control-socket.ts';
+import type { Connect } from '../assembly/parts/ensemble-part.ts';
+import type { RunningPorts, StartContext } from '../assembly/parts/part.ts';
+import type { Runtime } from '../assembly/runtime.ts';
+import { exposuresOf, trustedClientsOf } from '../config/access/exposure.ts';
+import { projectOf } from '../config/build-output.ts';
+import type { Configuration } from '../config/configuration.ts';
+import { withoutSettings } from '../config/environment.ts';
+import { type Adjust, type LoadedConfig, type LoadOptions, loadUsable } from '../config/load.ts';
+import { followProblems } from '../config/pipelines.ts';
+import type { ContinuousBackup } from '../data/continuous-backup/continuous-backup.ts';
+import type { PrepareOptions } from '../data/continuous-backup/prepare.ts';
+import { startEnsemble } from '../services/ensemble/ensemble.ts';
+
+/** The options of `start`. */
+export interface StartOptions {
+  /**
+   * The configuration file, or each server's zoo.cfg. By default, it is searched for as docs/configuration.md
+   * describes.
+   */
+  readonly file?: string | readonly string[];
+  /** An inline configuration, instead of a file. */
+  readonly config?: Configuration;
+  /** `ensemble` settings that override all other sources. */
+  readonly flags?: Readonly<Record<string, unknown>>;
+  readonly env?: Readonly<Record<string, string | undefined>>;
+  readonly cwd?: string;
+  /** Set it to false to run only the ensemble. Default true. */
+  readonly pipelines?: boolean;
+  /** Gets every log line. Those of pipelines and replicas start with their source in brackets. Default: the console. */
+  readonly log?: Log;
+  /** Ends a start that waits for its backup, or restores it: `start` then rejects with the signal's reason. */
+  readonly signal?: AbortSignal;
+  /** Called once the ensemble is ready. Pipelines start after it resolves. */
+  readonly onReady?: (ready: ReadyReport) => void | Promise<void>;
+  /** Called once all pipelines are created and all ports are open, right before the first event. */
+  readonly onRunning?: (config: RunningConfig, ports: RunningPorts) => void | Promise<void>;
+}
+
+/** The addresses and the start time of a runtime that is ready. */
+export interface ReadyReport {
+  readonly clientPorts: readonly number[];
+  /** The TLS client ports. Empty without TLS. */
+  readonly secureClientPorts: readonly number[];
+  readonly connectString: string;
+  /** Milliseconds from calling `start` until every replica was ready. */
+  readonly startMs: number;
+  /** The URL of the web page, or null if it is disabled or could not be opened. */
+  readonly page: string | null;
+  /** The configuration file, or null if none was found. */
+  readonly file: string | null;
+  /** Whether startup is already complete, with no znodes, plugins or pipelines to create and no more ports to open. */
+  readonly isWhole: boolean;
+}
+
+/**
+ * Starts the configured ensemble and pipelines.
+ * @throws ConfigError, DataDirectoryError or another storage error, before anything has started
+ * @throws PluginError if a plugin fails. Everything that had started is stopped.
+ */
+export async function start(options: StartOptions = {}): Promise<Runtime> {
+  return await startOn(new StandbyThreads({ count: 0, storage: 'files' }), options);
+}
+
+async function startOn(threads: StandbyThreads, options: StartOptions): Promise<Runtime> {
+  const { runtime, begun } = await openOn(threads, options);
+  await begun;
+  return runtime;
+}
+
+export interface OpenedRuntime {
+  readonly runtime: Runtime;
+  /** Resolves once its znodes and pipelines exist, which a full disk may delay. Rejects like `start`, after everything was stopped. */
+  readonly begun: Promise<void>;
+}
+
+/** Like `start`, but resolves as soon as the ensemble serves, so that commands work while the pipelines start. */
+export async function openOn(threads: StandbyThreads, options: StartOptions): Promise<OpenedRuntime> {
+  const { loaded, start } = await loadForStart(options);
+  warnOfIgnoredDataDir(options, loaded);
+  return await openLoaded(loaded, threads, start);
+}
+
+/** Loads the configuration, and completes the options. @throws ConfigError */
+export async function loadForStart(options: StartOptions, adjust?: Adjust): Promise<Omit<RuntimeOpenOptions, 'log'>> {
+  const load = loadOptionsOf(options);
+  return { loaded: await loadUsable({ ...load, adjust }), start: { ...options, env: load.env, cwd: load.cwd } };
+}
+
+/** Following the variable would move an existing program away from its data. */
+export function warnOfIgnoredDataDir(options: StartOptions, loaded: LoadedConfig): void {
+  const { config, env, flags, cwd = '', log = createLog('runtime') } = options;
+  const { dataDir, inMemory, logFormat } = loaded.config.ensemble;
+  const wanted = process.env.THREADKEEPER_DATA_DIR?.trim();
+  if (config === undefined || env !== undefined || flags?.dataDir !== undefined) return;
+  if (inMemory || !wanted || resolve(cwd, wanted) === dataDir) return;
+  const fix = `To use ${wanted}, stop the program, move the data there, and pass env: process.env`;
+  setLogFormat(logFormat);
+  log('warn', `THREADKEEPER_DATA_DIR is ignored because you pass config, so the data is in ${dataDir}. ${fix}`);
+}
+
+export function loadOptionsOf({ file, config, flags = {}, env, cwd = process.cwd() }: StartOptions): LoadOptions {
+  return {
+    file,
+    inline: config,
+    flags,
+    env: env ?? (config === undefined ? process.env : withoutSettings(process.env)),
+    cwd,
+  };
+}
+
+/** Like `openOn`, for a configuration that is already loaded. */
+export async function openLoaded(
+  loaded: LoadedConfig,
+  threads: StandbyThreads,
+  start: RuntimeOpenOptions['start'],
+): Promise<OpenedRuntime> {
+  setLogFormat(loaded.config.ensemble.logFormat);
+  const { memoryLimitMiB } = loaded.config.ensemble;
+  if (memoryLimitMiB !== null) (await import('../../kit/thread-memory.ts')).limitMemory(memoryLimitMiB);
+  const log = start.log ?? createLog('runtime');
+  for (const warning of loaded.warnings) log('warn', warning);
+  for (const { message } of exposuresOf(loaded.config.ensemble)) log('warn', message);
+  // A request may be what starts the runtime, and plugins must not keep its context.
+  if (loaded.config.ensemble.connect === null)
+    return await inEmptyContext(() => openHere({ loaded, start, log, threads }));
+  await threads.close();
+  return await inEmptyContext(() => openElsewhere({ loaded, start, log }));
+}
+
+interface RuntimeOpenOptions {
+  readonly loaded: LoadedConfig;
+  readonly start: StartOptions &
+    Required<Pick<StartOptions, 'env' | 'cwd'>> &
+    Pick<StartContext, 'onClaim'> &
+    Pick<PrepareOptions, 'isStandby'>;
+  readonly log: Log;
+}
+
+/** With replicas in this process. */
+async function openHere({
+  loaded,
+  start,
+  log,
+  threads,
+}: RuntimeOpenOptions & { readonly threads: StandbyThreads }): Promise<OpenedRuntime> {
+  const backup = await openBackup({ loaded, start, log }).catch(async (error) => {
+    await threads.close();
+    throw error;
+  });
+  const ensemble = await startEnsemble({ config: loaded.config.ensemble, log, threads });
+  const { connectString, clientPorts, secureClientPorts, startMs } = ensemble;
+  const { dataDir, servers } = loaded.config.ensemble;
+  const port = ensemble.state.replicas[0]?.clientPort ?? null;
+  const address = port === null ? { dataDir, folder: projectOf(start.cwd) } : { port, host: servers[0]?.host ?? '' };
+  const page = await startRequests(address, loaded.config.ensemble, log);
+  try {
+    if (loaded.adjust === undefined && start.onClaim === undefined && !loaded.config.ensemble.inMemory)
+      (await import('./handler-list.ts')).unlistHandlers(dataDir);
+    const { znodes, plugins, topics, pipelines } = loaded.config;
+    const flow = start.pipelines === false ? [] : [...pipelines, ...Object.keys(topics)];
+    const toMake = [Object.keys(znodes), plugins, flow].flat();
+    const { kafkaPort, registryPort } = loaded.config.ensemble;
+    const isWhole = toMake.length === 0 && kafkaPort === null && registryPort === null;
+    const addresses = { clientPorts, secureClientPorts, connectString, page: page.address };
+    await start.onReady?.({ ...addresses, startMs, file: loaded.file, isWhole });
+    const [{ Runtime }, { RuntimeParts }, { ObservableClient }, { connectByBus }] = await Promise.all([
+      import('../assembly/runtime.ts'),
+      import('../assembly/parts/runtime-parts.ts'),
+      import('../../client/observable-client.ts'),
+      import('../../client/bus-client.ts'),
+    ]);
+    const connect: Connect = (clientOptions) => {
+      return connectByBus({ ensemble, make: ObservableClient, options: clientOptions });
+    };
+    const trusted = trustedClientsOf(loaded.config.ensemble);
+    const runtime = new Runtime(
+      new RuntimeParts({ ensemble, connect, log, page, trusted, backup, onClaim: start.onClaim }),
+    );
+    return page.serve({ runtime, begun: runtime.begin(loaded, start) });
+  } catch (error) {
+    await page.close();
+    await ensemble.close();
+    throw error;
+  }
+}
+
+/** With `ensemble.backup`, an empty data directory is restored first. */
+async function openBackup({ loaded, start, log }: RuntimeOpenOptions): Promise<ContinuousBackup | undefined> {
+  const { ensemble: config } = loaded.config;
+  if (config.backup === null || config.inMemory) return undefined;
+  const { prepareBackup } = await import('../data/continuous-backup/prepare.ts');
+  const { env, signal, isStandby } = start;
+  return await prepareBackup({ config, settings: config.backup, env, log, signal, isStandby });
+}
+
+/** With an external ensemble. Returns immediately; the runtime starts its work once the ensemble can be reached. */
+async function openElsewhere({ loaded, start, log }: RuntimeOpenOptions): Promise<OpenedRuntime> {
+  const startedAtMs = monotonicMs();
+  const [{ Runtime }, { RuntimeParts }, { connectEnsemble }] = await Promise.all([
+    import('../assembly/runtime.ts'),
+    import('../assembly/parts/runtime-parts.ts'),
+    import('../services/ensemble/connected-ensemble.ts'),
+  ]);
+  const ensemble = await connectEnsemble(loaded.config.ensemble, log);
+  const { connectString } = ensemble;
+  const page = await startRequests({ connect: connectString }, loaded.config.ensemble, log);
+  const connect: Connect = (clientOptions) => ensemble.connect(clientOptions);
+  const trusted = trustedClientsOf(loaded.config.ensemble);
+  const runtime = new Runtime(new RuntimeParts({ ensemble, connect, log, page, trusted, onClaim: start.onClaim }));
+  const whenReached = async (signal: AbortSignal): Promise<void> => {
+    const { reportsCommits } = await ensemble.reached(signal);
+    const { config, origins } = loaded;
+    const problems =
+      reportsCommits || start.pipelines === false ? [] : followProblems(config.pipelines, origins.pipelines);
+    if (problems.length > 0) throw new ConfigError(problems);
+    const { listFolderOf, unlistHandlers } = await import('./handler-list.ts');
+    if (loaded.adjust === undefined) unlistHandlers(listFolderOf(config.ensemble));
+    const startMs = monotonicMs() - startedAtMs;
+    const addresses = { clientPorts: [], secureClientPorts: [], connectString, page: page.address };
+    await start.onReady?.({ ...addresses, startMs, file: loaded.file, isWhole: false });
+  };
+  return page.serve({ runtime, begun: runtime.begin(loaded, { ...start, whenReached }) });
+}
+
+/** How long requests wait for pipelines that are starting. A full disk can delay those for hours. */
+const PATIENCE_MS = 3000;
+
+interface StartedPage {
+  /** The address for a browser; null: the page is off, or could not be opened. */
+  readonly address: string | null;
+  /** Lets this runtime answer the requests. @returns its argument */
+  serve(opened: OpenedRuntime): OpenedRuntime;
+  close(): Promise<void>;
+}
+
+const NO_PAGE: StartedPage = { address: null, serve: (opened) => opened, close: async () => undefined };
+
+/** Opens the page and the control socket. Both come before `onReady`, because a reader of the `ready` line may use them immediately. */
+async function startRequests(address: ProcessAddress, ensemble: EnsembleConfig, log: Log): Promise<StartedPage> {
+  const [socket, page] = await Promise.all([openControlSocket(address, log), startPage(ensemble, log)]);
+  return {
+    address: page.address,
+    serve(opened) {
+      socket.serve(opened);
+      return page.serve(opened);
+    },
+    async close() {
+      await Promise.all([socket.close(), page.close()]);
+    },
+  };
+}
+
+/**
+ * Opens the web page while the process starts. Its requests are answered once there is a runtime. If the page cannot be opened, the log
+ * says why, and the process runs without it.
+ */
+async function startPage(ensemble: EnsembleConfig, log: Log): Promise<StartedPage> {
+  const { ui } = ensemble;
+  if (ui === null) return NO_PAGE;
+  let resolve: (runtime: Promise<Runtime>) => void = () => undefined;
+  const runtime = new Promise<Runtime>((onServed) => {
+    resolve = onServed;
+  });
+  try {
+    const { openPage } = await import('../api/page-server/page-server.ts');
+    const { address, close } = await openPage({ ui, ensemble, runtime: () => runtime, log });
+    return {
+      address,
+      close,
+      serve(opened) {
+        const patience = pause(PATIENCE_MS, undefined, { ref: false });
+        resolve(Promise.race([opened.begun.catch(() => undefined), patience]).then(() => opened.runtime));
+        return opened;
+      },
+    };
+  } catch (error) {
+    const why = `the page cannot be served on ${ui.host}:${ui.port} (${describeError(error)})`;
+    log('warn', `${why}: choose another port, with --ui-port`);
+    return NO_PAGE;
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * Writes the list of everything that the package loads at run time, as code that never runs. Next.js and Nitro ship only the files that
+ * their tracers find, and those cannot look into the library's pack.
+ */
+
+import { readdirSync } from 'node:fs';
+import { join, sep } from 'node:path';
+import { DIST, isEntryPoint, type Library, replace } from './pack-library.ts';
+
+/** What is loaded with `createRequire`, or read by a computed name. */
+const REQUIRED = ['piscina', 'semver', 'libsql'];
+const IMPORTED = ['@dagrejs/dagre', 'preact', 'preact/hooks', 'preact/jsx-runtime'];
+const READ = [
+  'uplot/dist/uPlot.esm.js',
+  'uplot/dist/uPlot.min.css',
+  ...['api', 'descriptor', 'source_context', 'type'].map((name) => `protobufjs/google/protobuf/${name}.proto`),
+];
+/** libsql computes the name of its binary. */
+const BINARIES = [
+  'darwin-arm64',
+  'darwin-x64',
+  'linux-arm64-gnu',
+  'linux-arm64-musl',
+  'linux-x64-gnu',
+  'linux-x64-musl',
+  'win32-x64-msvc',
+];
+const OWN_FILES = /\.(pack|bundle|bundled\.cjs|proto|css)$|^page\/.*\.js$/;
+/** Stubs that Node.js itself imports, or that are read. */
+const NAMED_STUBS = /(-thread|\/module-hooks|\/server-version)\.js$/;
+
+export function writeTracedFiles(library: Library): void {
+  replace(join(DIST, 'runtime/kit/traced-files.cjs'), listOf(library));
+  // The entry points import it as `#packaging`. Bundlers get ../bundled.ts instead, so they never meet an optional package.
+  replace(
+    join(DIST, 'runtime/kit/packaging.mjs'),
+    "export { load } from './library.js';\nexport const forTracers = () => import('./traced-files.cjs');\n",
+  );
+}
+
+function listOf({ paths, packed }: Library): string {
+  const isLoaded = (path: string): boolean => !packed.has(path) || NAMED_STUBS.test(path) || isEntryPoint(path);
+  const modules = paths.filter((path) => isLoaded(path) && !path.includes('/cli/'));
+  const packagesOf = (kind: 'imports' | 'laterImports'): readonly string[] =>
+    [...new Set([...packed.values()].flatMap((module) => module[kind]))].filter(
+      (name) => !/^(node:|(core|runtime|plugins)\/)/.test(name),
+    );
+  const files = readdirSync(join(DIST, 'runtime'), { recursive: true, encoding: 'utf8' })
+    .map((name) => name.replaceAll(sep, '/'))
+    .filter((name) => OWN_FILES.test(name));
+  const calls = (name: string, targets: readonly string[]) =>
+    targets.map((target) => `try { ${name}('${target}'); } catch {}`);
+  return [
+    '// Never runs. It shows file tracers what the package loads.',
+    ...calls('import', [...modules.map((path) => `../../${path}`), ...packagesOf('laterImports'), ...IMPORTED]),
+    ...calls('require', [...packagesOf('imports'), ...REQUIRED, ...BINARIES.map((name) => `@libsql/${name}`)]),
+    ...calls('require.resolve', READ),
+    `const fs = require("fs"), path = require("path");`,
+    ...[...files, '../../package.json'].map((name) => `fs.readFileSync(path.join(__dirname, '../${name}'));`),
+    '',
+  ].join('\n');
+}

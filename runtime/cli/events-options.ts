@@ -1,0 +1,416 @@
+/** The options and help of `threadkeeper events …`. The commands are in events/ and are loaded when called. */
+
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { TOPIC_PARTITIONS_MAX } from '../../core/events/topics/topic-settings.ts';
+import { messageOf } from '../../core/kit/errors.ts';
+import { parseKafkaAddress } from '../events/move/kafka-address.ts';
+import { wallMs } from '../kit/clock.ts';
+import type { ReleaseMode } from '../pipelines/event-path/executor.ts';
+import { askingCommand, type RunCommand, withProcessOptions } from './base/client-port.ts';
+import { addFilter, FILTER_HELP, PLACE_HELP, parsePlace } from './events/arguments.ts';
+import { wholeNumber } from './start-options.ts';
+
+const PARTITION_MAX = 65_535;
+const TAIL_MAX = 1_000_000_000;
+/** The number that memory keeps, and the limit for one response. */
+const LETTERS_MAX = 1000;
+const KEYS_MAX = 100_000;
+const DAY_MS = 86_400_000;
+
+/** Adds the commands to a program. */
+export function declareEvents(program: Command, run: RunCommand): void {
+  const events = program
+    .command('events')
+    .description('inspect and manage topics, consumer groups, pipelines and dead letters');
+  declareReading(events, run);
+  declareProduce(events, run);
+  declareMove(events, run);
+  declareSchemas(events, run);
+  declareGroups(events, run);
+  declareFlow(events, run);
+  declareParked(events, run);
+  declareState(events, run);
+  declareRuns(events, run);
+  declareDeadLetters(events, run);
+  declareLosses(events, run);
+  declareForget(events, run);
+  declareErase(events, run);
+}
+
+function declareReading(events: Command, run: RunCommand): void {
+  askingCommand(events, 'tail', 'print the events of a topic, one per line, without joining a consumer group')
+    .argument('<TOPIC>', 'a topic; unless it is a log topic, only --follow works, and shows new events')
+    .option('--from <POSITION>', `${PLACE_HELP}; default: the last 10 events`, (text) => parsePlace(text, wallMs()))
+    .option('--partition <P>', 'only this partition', wholeNumber({ min: 0, max: PARTITION_MAX }))
+    .option(
+      '-n <N>',
+      'the last N events (at most 10000); with --from, at most N',
+      wholeNumber({ min: 0, max: TAIL_MAX }),
+    )
+    .option('-f, --follow', 'keep printing new events', false)
+    .addHelpText(
+      'after',
+      examples(
+        'threadkeeper events tail orders -n 100',
+        'threadkeeper events tail orders --from 15m --follow --json | jq .event.data',
+        'threadkeeper events tail orders --from 2024-05-01T10:00:00Z --partition 3 -n 1',
+      ),
+    )
+    .action(run(async () => (await import('./events/tail.ts')).tailEvents));
+  askingCommand(events, 'topics', 'list topics with their partitions and owners').action(
+    run(async () => (await import('./events/topics.ts')).printTopics),
+  );
+  askingCommand(events, 'grow', 'add partitions to a topic while it is in use; you cannot undo this')
+    .argument('<TOPIC>', 'a topic of the event log, or one on Kafka')
+    .requiredOption('--partitions <N>', 'the new total', wholeNumber({ min: 1, max: TOPIC_PARTITIONS_MAX }))
+    .addHelpText('after', examples('threadkeeper events grow orders --partitions 16'))
+    .action(run(async () => (await import('./events/topics.ts')).growTopic));
+}
+
+function declareSchemas(events: Command, run: RunCommand): void {
+  askingCommand(events, 'schemas', 'list the versions in the schema registry').action(
+    run(async () => (await import('./events/schemas.ts')).printSchemas),
+  );
+  askingCommand(events, 'move-schemas', 'copy all schemas, with their ids, to an external schema registry or from one')
+    .addOption(new Option('--to <URL>', 'the registry to copy to').conflicts('from'))
+    .option('--from <URL>', 'the registry to copy from')
+    .addHelpText('after', examples('threadkeeper events move-schemas --to https://user:password@registry.example.com'))
+    .action(run(async () => (await import('./events/schemas.ts')).moveSchemas));
+}
+
+function declareProduce(events: Command, run: RunCommand): void {
+  askingCommand(events, 'produce', 'publish events from arguments or from lines on stdin')
+    .argument('<TOPIC>', 'a topic of a pipeline or of the event log')
+    .argument(
+      '[DATA...]',
+      'one event each, as JSON: its data, or a CloudEvent (an object with specversion); default: lines on stdin',
+    )
+    .option('--key <K>', 'key for events without one')
+    .option('--type <T>', 'type for events given as data only', 'event')
+    .option('--text', 'treat each argument or line as plain text', false)
+    .addHelpText(
+      'after',
+      examples(
+        `threadkeeper events produce orders --key k1 '{"total":12}' '{"total":7}'`,
+        'threadkeeper generate load --count 1000 | threadkeeper events produce orders',
+        'tail -f app.log | threadkeeper events produce lines --text',
+      ),
+    )
+    .action(run(async () => (await import('./events/produce.ts')).produceEvents));
+}
+
+function declareMove(events: Command, run: RunCommand): void {
+  const address =
+    'kafka://HOST:PORT[,HOST:PORT...][/TOPIC], or kafkas:// for TLS; USER:PASSWORD@ before the host, for SASL; at the end ?prefix=TEXT, sasl=MECHANISM, and tokenFile, ca, cert or key=PATH, joined by &';
+  askingCommand(
+    events,
+    'move',
+    'move topics and the offsets of their groups to Apache Kafka, or back, and compare both sides',
+  )
+    .argument('[TOPIC]', 'copy only this topic, and pause nothing')
+    .option('--all', 'move every topic, and pause the pipelines until they start with the new propagator', false)
+    .addOption(new Option('--to <ADDRESS>', address).argParser(kafkaAddress).conflicts('from'))
+    .addOption(new Option('--from <ADDRESS>', 'the address to copy from, in the same form').argParser(kafkaAddress))
+    .option('--registry <URL>', 'with --all: copy the schemas to this registry, or from it')
+    .option(
+      '--partitions <N>',
+      'with --all --to: first grow the topics that pipelines read, so that N processes can share them',
+      wholeNumber({ min: 1, max: TOPIC_PARTITIONS_MAX }),
+    )
+    .addOption(
+      new Option('--abort', 'give up a move of all topics, and continue on the old side').conflicts([
+        'to',
+        'from',
+        'registry',
+        'partitions',
+      ]),
+    )
+    .addHelpText(
+      'after',
+      `\nYou can interrupt it and run it again: it skips the events that it has already copied.\n${examples(
+        'threadkeeper events move --all --to kafka://kafka-1:9092,kafka-2:9092',
+        'threadkeeper events move --abort',
+        'threadkeeper events move orders --from kafka://kafka-1:9092',
+      )}`,
+    )
+    .action(run(async () => (await import('./events/move.ts')).moveEvents));
+}
+
+function declareGroups(events: Command, run: RunCommand): void {
+  askingCommand(events, 'groups', 'list the consumer groups of a topic')
+    .argument('<TOPIC>', 'a topic of the event log')
+    .action(run(async () => (await import('./events/topics.ts')).printGroups));
+  askingCommand(events, 'offsets', "show a group's offset in each partition")
+    .argument('<GROUP>', "a consumer group; a pipeline's group has the pipeline's first name")
+    .argument('<TOPIC>', 'a topic of the event log')
+    .action(run(async () => (await import('./events/topics.ts')).printOffsets));
+  askingCommand(events, 'seek', 'reset the offsets of a group; its unsettled deliveries are discarded')
+    .argument('<GROUP>', 'a consumer group; a new one is created at this position')
+    .argument('<TOPIC>', 'a topic of the event log')
+    .requiredOption('--to <POSITION>', PLACE_HELP, (text) => parsePlace(text, wallMs()))
+    .option('--partition <P>', 'only in this partition', wholeNumber({ min: 0, max: PARTITION_MAX }))
+    .addHelpText(
+      'after',
+      examples('threadkeeper events seek billing orders --to start', 'threadkeeper events seek billing orders --to 2h'),
+    )
+    .action(run(async () => (await import('./events/topics.ts')).seekGroup));
+  askingCommand(events, 'lag', 'show how many events each pipeline and group still has to handle').action(
+    run(async () => (await import('./events/topics.ts')).printLag),
+  );
+}
+
+function declareFlow(events: Command, run: RunCommand): void {
+  askingCommand(events, 'pause', 'stop taking new events; running handlers finish')
+    .argument('<PIPELINE>', 'name of a pipeline')
+    .action(run(async () => (await import('./events/pipelines.ts')).pausePipeline));
+  askingCommand(events, 'resume', 'resume a paused or drained pipeline')
+    .argument('<PIPELINE>', 'name of a pipeline')
+    .action(run(async () => (await import('./events/pipelines.ts')).resumePipeline));
+  askingCommand(
+    events,
+    'drain',
+    'stop the generator and wait until all published events are handled; continue with resume',
+  )
+    .argument('<PIPELINE>', 'name of a pipeline')
+    .option(
+      '--within <MS>',
+      'how long to wait, in milliseconds; then exit with code 1',
+      wholeNumber({ min: 1, max: DAY_MS }),
+      10_000,
+    )
+    .action(run(async () => (await import('./events/pipelines.ts')).drainPipeline));
+}
+
+function declareParked(events: Command, run: RunCommand): void {
+  askingCommand(events, 'parked', 'list poison events that block others of their key or partition')
+    .argument('<PIPELINE>', 'name of a pipeline')
+    .action(run(async () => (await import('./events/pipelines.ts')).printParked));
+  askingCommand(events, 'release', 'unblock events that wait behind poison events: all of them, or those you choose')
+    .argument('<PIPELINE>', 'name of a pipeline')
+    .option('--key <K>', "only this key; '' for events without a key")
+    .option('--partition <P>', 'only this partition', wholeNumber({ min: 0, max: PARTITION_MAX }))
+    .addOption(
+      new Option('--by <HOW>', 'what to do with the poison event itself')
+        .choices(['retry', 'skip', 'dead-letter'] satisfies readonly ReleaseMode[])
+        .default('retry'),
+    )
+    .action(run(async () => (await import('./events/pipelines.ts')).releaseParked));
+  askingCommand(events, 'cancel', "cancel a key's events that are running or waiting; its timers stay")
+    .argument('<PIPELINE>', 'name of a pipeline')
+    .requiredOption('--key <K>', "their key; '' for an event without a key, with --id")
+    .option('--id <ID>', 'only the event with this id')
+    .action(run(async () => (await import('./events/pipelines.ts')).cancelEvents));
+}
+
+function declareState(events: Command, run: RunCommand): void {
+  const ofKeys = (name: string, description: string): Command =>
+    askingCommand(events, name, description)
+      .argument('<PIPELINE>', 'name of a pipeline whose handler has state')
+      .option('--key <K>', 'only this key')
+      .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100);
+  const ofState = (name: string, description: string): Command =>
+    askingCommand(events, name, description).argument('<PIPELINE>', 'name of a pipeline whose handler has state');
+  const ifState = ['--if-state <JSON>', 'only if this is its state now; null if it has none'] as const;
+  const prefix = ['--prefix <P>', 'only keys that start with P'] as const;
+  const where = [
+    '--where <LABEL[=VALUE]>',
+    'only keys with this label; you can repeat it',
+    (one: string, earlier: string[] = []) => [...earlier, one],
+  ] as const;
+  ofKeys('state', "list the committed state of a pipeline's keys, in key order")
+    .option(...prefix)
+    .option(...where)
+    .option('--after <K>', 'only keys after K, for the next page')
+    .addHelpText('after', examples("threadkeeper events state customers --key ada --json | jq '.[0].state'"))
+    .action(run(async () => (await import('./events/state.ts')).printState));
+  ofState('count-state', "count a pipeline's keys by the value of a label")
+    .requiredOption('--by <LABEL>', 'the name of the label')
+    .option(...prefix)
+    .action(run(async () => (await import('./events/state.ts')).printCounts));
+  ofState('entries', "list a key's entries, in the order of their names")
+    .requiredOption('--key <K>', 'the key')
+    .option('--prefix <P>', 'only names that start with P')
+    .option('--after <NAME>', 'only entries after this one, for the next page')
+    .option('--reverse', 'list the last name first')
+    .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100)
+    .action(run(async () => (await import('./events/state.ts')).printEntries));
+  ofState('tasks', "list a key's tasks")
+    .requiredOption('--key <K>', 'the key')
+    .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100)
+    .action(run(async () => (await import('./events/state.ts')).printTasks));
+  ofKeys('timers', "list the timers of a pipeline's keys, earliest first").action(
+    run(async () => (await import('./events/state.ts')).printTimers),
+  );
+  askingCommand(events, 'timeline', 'show what happened to a key in all pipelines, oldest first')
+    .argument('<KEY>', 'the key')
+    .option('--pipeline <NAME>', 'only this pipeline')
+    .option('--limit <N>', 'the last N entries, up to 1000', wholeNumber({ min: 1, max: 1000 }), 100)
+    .option('--before <CURSOR>', 'only entries before the one with this cursor')
+    .action(run(async () => (await import('./events/timeline.ts')).printTimeline));
+  ofState('set-state', "change a key's state, timers, entries, labels or tasks, in order with its events")
+    .argument('[STATE]', 'the new state as JSON; without it, the state stays')
+    .requiredOption('--key <K>', 'the key')
+    .option('--timers <JSON>', 'timers to set or cancel, as a handler returns them')
+    .option('--entries <JSON>', 'entries to set or delete; null deletes all')
+    .option('--labels <JSON>', 'labels that replace all of its labels')
+    .option('--tasks <JSON>', 'tasks to start or abort, as a handler returns them')
+    .option(...ifState)
+    .addHelpText('after', examples(`threadkeeper events set-state carts --key ada '["tea"]' --timers '{"idle":null}'`))
+    .action(run(async () => (await import('./events/set-state.ts')).setState));
+  ofState('delete-state', "delete a key's state, entries and labels, and cancel its timers")
+    .requiredOption('--key <K>', 'the key')
+    .option(...ifState)
+    .action(run(async () => (await import('./events/set-state.ts')).deleteState));
+  ofState('export-state', "print a pipeline's keys with their state, timers, entries and labels, as JSON lines")
+    .option(...prefix)
+    .option(...where)
+    .addHelpText('after', examples('threadkeeper events export-state carts > carts.jsonl'))
+    .action(run(async () => (await import('./events/state.ts')).exportState));
+  ofState('import-state', 'set keys from JSON lines on stdin, as export-state prints them')
+    .addHelpText('after', examples('threadkeeper events import-state carts < carts.jsonl'))
+    .action(run(async () => (await import('./events/set-state.ts')).importState));
+}
+
+function declareRuns(events: Command, run: RunCommand): void {
+  const runs = events.command('runs').description('list, count, retry and cancel the runs of a workflow or job');
+  const ofRuns = (name: string, description: string): Command =>
+    askingCommand(runs, name, description)
+      .argument('<PIPELINE>', 'name of a pipeline whose handler is a workflow')
+      .option('--prefix <P>', 'only runs whose key starts with P');
+  const statuses = ['running', 'held', 'failed', 'done', 'cancelled', 'not-started'];
+  const problems = 'only runs that need attention: not those in which run itself threw a NonRetryableError';
+  ofRuns('list', 'list runs in key order, with what each waits for or why it is held or has failed')
+    .addOption(new Option('--status <STATUS>', 'only runs with this status').choices(statuses))
+    .option('--problems', problems)
+    .option('--stack', 'also print the stacks of their errors')
+    .option('--after <K>', 'only keys after K, for the next page')
+    .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100)
+    .addHelpText('after', examples('threadkeeper events runs list orders --status failed'))
+    .action(run(async () => (await import('./events/runs.ts')).printRuns));
+  ofRuns('count', 'count runs by status').action(run(async () => (await import('./events/runs.ts')).countRuns));
+  ofRuns('retry', 'continue held runs, failed jobs, and failed runs without a version')
+    .addOption(
+      new Option('--key <K>', 'only this run; it may also be one that waits for a redrive').conflicts([
+        'prefix',
+        'problems',
+        'all',
+      ]),
+    )
+    .option('--problems', problems)
+    .option('--all', 'all of those')
+    .addHelpText('after', examples('threadkeeper events runs retry orders --prefix acme/'))
+    .action(run(async () => (await import('./events/runs.ts')).retryRuns));
+  ofRuns('cancel', 'stop runs and undo their steps; without --key, it shows their count and asks first')
+    .addOption(new Option('--key <K>', 'only this run').conflicts(['prefix', 'status', 'all']))
+    .addOption(new Option('--status <STATUS>', 'only runs with this status').choices(['running', 'held', 'failed']))
+    .option('--all', 'all runs that have not ended, and failed ones without a version')
+    .option('-y, --yes', 'do not ask for confirmation')
+    .addHelpText('after', examples('threadkeeper events runs cancel orders --prefix acme/ --status held'))
+    .action(run(async () => (await import('./events/runs.ts')).cancelRuns));
+  ofRuns('upgrade', 'label the runs of data format 6, so that status, the metrics and the web page count them').action(
+    run(async () => (await import('./events/runs.ts')).upgradeRuns),
+  );
+}
+
+function declareDeadLetters(events: Command, run: RunCommand): void {
+  const dlq = events
+    .command('dlq')
+    .description(
+      "inspect and redrive dead letters: from the pipeline's dead-letter topic, or the last 1000 kept in memory",
+    );
+  lettersOf(dlq, 'list', 'list dead letters that were not redriven, one per line').action(
+    run(async () => (await import('./events/dead-letters.ts')).listLetters),
+  );
+  lettersOf(dlq, 'show', 'print complete dead letters as JSON').action(
+    run(async () => (await import('./events/dead-letters.ts')).showLetters),
+  );
+  filtered(dlq, 'redrive', 'publish dead letters again')
+    .option('--limit <N>', 'at most N', wholeNumber({ min: 1, max: TAIL_MAX }))
+    .option('--dry-run', 'only count them', false)
+    .option('--rate <N>', 'events per second (default: no limit)', positive)
+    .option('--to <TOPIC>', 'topic of a pipeline (default: the topic that the event came from)')
+    .addHelpText(
+      'after',
+      examples(
+        'threadkeeper events dlq redrive billing --dry-run',
+        'threadkeeper events dlq redrive billing --filter cause=timeout --filter since=2024-05-01T00:00:00Z --rate 50',
+      ),
+    )
+    .action(run(async () => (await import('./events/dead-letters.ts')).redriveLetters));
+}
+
+function declareLosses(events: Command, run: RunCommand): void {
+  askingCommand(events, 'losses', 'read a whole topic, and show what damaged files have cost it')
+    .argument('<TOPIC>', "a topic of the event log; a pipeline's state is in PIPELINE.state")
+    .option('--accept', 'give up on the lost records for good, so that pipelines and backups continue', false)
+    .option('--limit <N>', 'name at most N keys, up to 10000', wholeNumber({ min: 0, max: 10_000 }), 100)
+    .addHelpText(
+      'after',
+      examples('threadkeeper events losses carts.state', 'threadkeeper events losses carts.state --accept'),
+    )
+    .action(run(async () => (await import('./events/losses.ts')).printLosses));
+}
+
+function declareForget(events: Command, run: RunCommand): void {
+  withProcessOptions(events.command('forget'), 'optional')
+    .description('show what a removed pipeline has left, and delete it; also works while no process runs')
+    .argument('<PIPELINE>', 'name of a pipeline that the configuration no longer has')
+    .option('--config <FILE>', 'the configuration; default: the one that start would find')
+    .option('--dry-run', 'only show it', false)
+    .option('-y, --yes', 'do not ask for confirmation', false)
+    .option('--json', 'as JSON', false)
+    .action(run(async () => (await import('./events/forget.ts')).forgetPipeline));
+}
+
+function declareErase(events: Command, run: RunCommand): void {
+  const more = (name: string, names: readonly string[] = []): readonly string[] => [...names, name];
+  askingCommand(events, 'erase', 'show what is stored under keys, and remove it from all files')
+    .argument('[KEY...]', 'the keys; one erase of many costs about as much as an erase of one; default: from stdin')
+    .option('--prefix <TEXT>', 'all keys that begin with this, such as acme/ for a tenant', more)
+    .option('--file <FILE>', 'read keys from a file, or - for stdin: one per line, a table, or JSON')
+    .option('--column <NAME>', 'the column of a table, or the field of JSON objects, that has the keys')
+    .option('--pipeline <NAME>', 'only this pipeline and the topic that it reads; repeatable; default: all', more)
+    .option('--topic <NAME>', 'also this topic; repeatable', more)
+    .option('--dry-run', 'only show it', false)
+    .option('-y, --yes', 'do not ask for confirmation', false)
+    .action(run(async () => (await import('./events/erase.ts')).eraseKeys));
+}
+
+function lettersOf(dlq: Command, name: string, description: string): Command {
+  return filtered(dlq, name, description).option(
+    '--limit <N>',
+    'at most N, up to 1000',
+    wholeNumber({ min: 1, max: LETTERS_MAX }),
+    100,
+  );
+}
+
+function filtered(dlq: Command, name: string, description: string): Command {
+  return askingCommand(dlq, name, description)
+    .argument('<PIPELINE>', 'name of a pipeline')
+    .addOption(
+      new Option('--filter <FIELD=VALUE>', `${FILTER_HELP}; repeat it to combine filters`)
+        .argParser(addFilter)
+        .default({}, 'all dead letters'),
+    );
+}
+
+function examples(...lines: readonly string[]): string {
+  return `\nExamples:\n${lines.map((line) => `  ${line}\n`).join('')}`;
+}
+
+/** Checks the address and returns it unchanged. */
+function kafkaAddress(text: string): string {
+  try {
+    parseKafkaAddress(text);
+    return text;
+  } catch (error) {
+    throw new InvalidArgumentError(messageOf(error));
+  }
+}
+
+function positive(text: string): number {
+  const value = Number(text);
+  if (/^\d+(\.\d+)?$/.test(text) && value > 0) return value;
+  throw new InvalidArgumentError('expected a number above 0');
+}

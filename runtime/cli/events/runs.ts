@@ -1,0 +1,184 @@
+/** `threadkeeper events runs`: lists, counts, retries, cancels and upgrades the runs of a workflow. */
+
+import { isCancelledWithAll, type RunRow } from '../../app/api/requests/listed-runs.ts';
+import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
+import { listPages } from '../../events/shared/list-pages.ts';
+import { wallMs } from '../../kit/clock.ts';
+import { type AskFlags, ask, asking, UsageError } from '../base/asking.ts';
+import { confirm } from '../base/confirm.ts';
+import { ExitCode } from '../base/exit-code.ts';
+import { formatTable, printable } from '../base/printing.ts';
+import { printRows } from './state.ts';
+
+const CHANGES_AT_ONCE = 100;
+
+interface Selection {
+  readonly status?: string;
+  readonly prefix?: string | undefined;
+  readonly problems?: true | undefined;
+  readonly after?: string;
+}
+
+export async function printRuns(
+  pipeline: string,
+  flags: AskFlags & Selection & { readonly limit: number; readonly stack?: true },
+): Promise<number> {
+  return await asking(flags.clientPort, async (client) => {
+    const found: RunRow[] = [];
+    for await (const run of runsOf(client, pipeline, flags)) if (found.push(run) > flags.limit) break;
+    const cells = ({ key, status, startedAtMs, waitsFor, error }: RunRow) => [
+      key,
+      status,
+      startedAtMs === null ? '-' : new Date(startedAtMs).toISOString(),
+      waitsFor ?? '-',
+      error ?? '-',
+    ];
+    const advice = `continue with --after ${JSON.stringify(found[flags.limit - 1]?.key)}`;
+    printRows(found, flags, { heads: ['key', 'status', 'started', 'waits for', 'error'], cells }, advice);
+    for (const { key, stack } of flags.stack && !flags.json ? found.slice(0, flags.limit) : [])
+      if (stack !== null) console.log(['', `${key}:`, ...stack.split('\n')].map(printable).join('\n'));
+    return ExitCode.ok;
+  });
+}
+
+export async function countRuns(pipeline: string, { clientPort, json, prefix }: AskFlags & Selection): Promise<number> {
+  return await asking(clientPort, async (client) => {
+    const { byStatus, unlabeled } = await ask(client, 'runs.count', { pipeline, prefix });
+    const counts = new Map(unlabeled > 0 ? [] : Object.entries(byStatus));
+    for await (const { status } of unlabeled > 0 ? runsOf(client, pipeline, { prefix }) : [])
+      counts.set(status, (counts.get(status) ?? 0) + 1);
+    const rows = [...counts].sort().map(([status, count]) => [printable(status), String(count)]);
+    console.log(json ? JSON.stringify(Object.fromEntries(counts), null, 2) : formatTable(['status', 'runs'], rows));
+    return ExitCode.ok;
+  });
+}
+
+export async function retryRuns(
+  pipeline: string,
+  {
+    clientPort,
+    json,
+    key,
+    prefix,
+    problems,
+    all,
+  }: AskFlags & Selection & { readonly key?: string; readonly all?: true },
+): Promise<number> {
+  return await asking(clientPort, async (client) => {
+    // An empty prefix is probably a script's unset variable.
+    if (!key && !prefix && !all && !(problems && prefix === undefined))
+      throw new UsageError('choose the runs with --problems, --key, --prefix or --all');
+    // Failed runs go first, because a held run may fail after its retry.
+    const selections = problems ? [{ prefix, problems }] : ['failed', 'held'].map((status) => ({ prefix, status }));
+    let [retried, stuck] = [0, 0];
+    for await (const { status } of key || problems ? [] : runsOf(client, pipeline, { prefix, problems: true }))
+      if (status === 'running') stuck += 1;
+    try {
+      if (!key && (await hasAllLabels(client, pipeline)))
+        ({ retried } = await ask(client, 'runs.retryAll', { pipeline, prefix, problems: problems === true }));
+      else
+        for await (const keys of key ? [[key]] : keysOf(client, pipeline, selections))
+          retried += (await ask(client, 'runs.retry', { pipeline, keys })).retried;
+    } catch (error) {
+      if (retried > 0) console.error(`at least ${retried} runs were retried before this error`);
+      throw error;
+    }
+    if (key && retried === 0)
+      throw new Error(`key ${printable(key)} of ${pipeline} has no failed run that can be retried, and no held one`);
+    const text = `retried ${retried} ${retried === 1 ? 'run' : 'runs'} of ${pipeline}`;
+    console.log(json ? JSON.stringify({ pipeline, retried }) : text);
+    if (stuck > 0)
+      console.error(
+        `${stuck} ${stuck === 1 ? 'run waits' : 'runs wait'} for a redrive: add --problems to retry those too`,
+      );
+    return ExitCode.ok;
+  });
+}
+
+export async function cancelRuns(
+  pipeline: string,
+  flags: AskFlags & Selection & { readonly key?: string; readonly all?: true; readonly yes?: true },
+): Promise<number> {
+  const { key, prefix, status, all, yes } = flags;
+  return await asking(flags.clientPort, async (client) => {
+    if (!key && !prefix && !all && !(status && prefix === undefined))
+      throw new UsageError('choose the runs with --key, --prefix, --status or --all');
+    // A key may get another run while you read the question.
+    const filter = { pipeline, status, untilMs: key ? null : wallMs() };
+    const keys = key ? [key] : [];
+    const canDecide = !key && (await hasAllLabels(client, pipeline));
+    for await (const run of key ? [] : runsOf(client, pipeline, flags)) {
+      if (isCancelledWithAll(run, status)) keys.push(run.key);
+      // Jobs keep beginning while we count, and only the question needs their number.
+      if (yes && canDecide && keys.length > CHANGES_AT_ONCE) break;
+    }
+    const runs = (count: number): string => `${count} ${count === 1 ? 'run' : 'runs'} of ${pipeline}`;
+    if (!key && !yes && keys.length > 0 && !(await confirm(`Cancel and undo ${runs(keys.length)}?`)))
+      throw new Error('nothing was cancelled: answer yes, or add --yes');
+    let [cancelled, stored] = [0, 0];
+    try {
+      // You have confirmed a count. As long as one request can name those runs, no others join them.
+      const isByFilter = canDecide && keys.length > CHANGES_AT_ONCE;
+      if (isByFilter) ({ cancelled, stored = 0 } = await ask(client, 'runs.cancelAll', { ...filter, prefix }));
+      while (!isByFilter && keys.length > 0) {
+        const changed = await ask(client, 'runs.cancel', { ...filter, keys: keys.splice(0, CHANGES_AT_ONCE) });
+        cancelled += changed.cancelled;
+        stored += changed.stored ?? 0;
+      }
+    } catch (error) {
+      if (cancelled + stored > 0) console.error(`at least ${cancelled + stored} runs got a cancel before this error`);
+      throw error;
+    }
+    if (key && cancelled + stored === 0) throw new Error(`key ${printable(key)} of ${pipeline} has no run to cancel`);
+    const text = `cancelled ${runs(cancelled)}${stored > 0 ? `. It is paused: ${stored} more get their cancels when you resume it` : ''}`;
+    console.log(flags.json ? JSON.stringify({ pipeline, cancelled, ...(stored > 0 && { stored }) }) : text);
+    return ExitCode.ok;
+  });
+}
+
+export async function upgradeRuns(
+  pipeline: string,
+  { clientPort, json, prefix }: AskFlags & Selection,
+): Promise<number> {
+  return await asking(clientPort, async (client) => {
+    const { unlabeled } = await ask(client, 'runs.count', { pipeline });
+    const keys = listPages((page) => ask(client, 'runs.upgrade', { pipeline, ...page, limit: CHANGES_AT_ONCE }), {
+      prefix,
+    });
+    let upgraded = 0;
+    for await (const _ of unlabeled > 0 ? keys : []) upgraded += 1;
+    const text = `upgraded ${upgraded} ${upgraded === 1 ? 'run' : 'runs'} of ${pipeline}`;
+    console.log(json ? JSON.stringify({ pipeline, upgraded }) : text);
+    return ExitCode.ok;
+  });
+}
+
+/** A decision finds runs by their labels, which those of data format 6 lack. */
+async function hasAllLabels(client: AdminClient, pipeline: string): Promise<boolean> {
+  return (await ask(client, 'runs.count', { pipeline })).unlabeled === 0;
+}
+
+/** In key order, so a run that fails again is not listed twice. */
+async function* keysOf(
+  client: AdminClient,
+  pipeline: string,
+  selections: readonly Selection[],
+): AsyncGenerator<string[]> {
+  const keys: string[] = [];
+  for (const selection of selections)
+    for await (const { key } of runsOf(client, pipeline, selection))
+      if (keys.push(key) === CHANGES_AT_ONCE) yield keys.splice(0);
+  if (keys.length > 0) yield keys;
+}
+
+/** If some runs have no labels, the index would miss them, so this reads all. */
+async function* runsOf(
+  client: AdminClient,
+  pipeline: string,
+  { status, problems, prefix, after }: Selection,
+): AsyncGenerator<RunRow> {
+  const { unlabeled } = await ask(client, 'runs.count', { pipeline });
+  const filter = { pipeline, ...(unlabeled > 0 ? {} : { status, problems }) };
+  for await (const run of listPages((page) => ask(client, 'runs.list', { ...filter, ...page }), { prefix, after }))
+    if ((status === undefined || run.status === status) && (!problems || run.hasProblem)) yield run;
+}

@@ -1,0 +1,87 @@
+/** `threadkeeper events topics`, `grow`, `groups`, `offsets`, `seek` and `lag`: topics, their consumer groups, and the groups' positions. */
+
+import type { TopicReport } from '../../app/api/requests/event-requests.ts';
+import type { GroupSummary } from '../../events/topics/admin/summaries.ts';
+import type { StartPosition } from '../../events/topics/groups/place.ts';
+import { type AskFlags, ask, asking, printAnswer } from '../base/asking.ts';
+import { ExitCode } from '../base/exit-code.ts';
+import { formatTable } from '../base/printing.ts';
+
+const TOPIC_HEADS = ['topic', 'kept', 'partitions', 'events', 'owners', 'published here'];
+
+interface SeekFlags extends AskFlags {
+  readonly to: StartPosition;
+  readonly partition?: number;
+}
+
+export async function printTopics(flags: AskFlags): Promise<number> {
+  return await printAnswer(flags, { name: 'events.topics' }, (topics) =>
+    formatTable(TOPIC_HEADS, topics.map(formatTopic)),
+  );
+}
+
+function formatTopic({ topic, log, flow, count, movedTo }: TopicReport): readonly string[] {
+  const here = flow === null ? '-' : String(flow.published);
+  if (log === null)
+    return [topic, movedTo === undefined ? 'not in the log' : `moved to ${movedTo}`, '-', '-', '-', here];
+  const { partitions } = log;
+  // A process of an older version sends no count.
+  const offsets = partitions.reduce((sum, { start, highWater }) => sum + highWater - start, 0);
+  const events = `${count?.isExact === false ? '~' : ''}${count?.events ?? offsets}`;
+  const owners = partitions.map(({ owner }) => owner ?? '-').join(',');
+  return [topic, 'log', String(partitions.length), events, owners, here];
+}
+
+export async function growTopic(topic: string, flags: AskFlags & { readonly partitions: number }): Promise<number> {
+  const { partitions } = flags;
+  const done = `topic ${topic} has ${partitions} partitions: set "partitions": ${partitions} in the configuration for the next start`;
+  return await printAnswer(flags, { name: 'events.grow', params: { topic, partitions } }, () => done);
+}
+
+export async function printGroups(topic: string, flags: AskFlags): Promise<number> {
+  return await printAnswer(flags, { name: 'events.groups', params: { topic } }, (groups) => {
+    const rows = groups.map(({ group, members, generation, lag }) => [
+      group,
+      ...[members, generation, lag].map(String),
+    ]);
+    return formatTable(['group', 'members', 'generation', 'lag'], rows);
+  });
+}
+
+export async function printOffsets(group: string, topic: string, { clientPort, json }: AskFlags): Promise<number> {
+  return await asking(clientPort, async (client) => {
+    const groups = await ask(client, 'events.groups', { topic });
+    const found = groups.find((one) => one.group === group);
+    if (found === undefined) {
+      const known = groups.map((one) => one.group).join(', ') || 'none';
+      throw new RangeError(`topic ${topic} has no group ${group} (groups: ${known})`);
+    }
+    console.log(json ? JSON.stringify(found, null, 2) : formatOffsets(found));
+    return ExitCode.ok;
+  });
+}
+
+/** Sets where a group continues. Its members continue there immediately. */
+export async function seekGroup(group: string, topic: string, { to, partition, ...flags }: SeekFlags): Promise<number> {
+  return await printAnswer(flags, { name: 'events.seek', params: { group, topic, to, partition } }, formatOffsets);
+}
+
+export async function printLag(flags: AskFlags): Promise<number> {
+  return await printAnswer(flags, { name: 'events.lag' }, (lags) => {
+    const rows = lags.map(({ group, topic, isPipeline, pipeline = '', members, lag }) => {
+      return [
+        group,
+        isPipeline ? `pipeline ${pipeline}`.trim() : 'group',
+        topic,
+        String(members ?? '-'),
+        String(lag ?? '-'),
+      ];
+    });
+    return formatTable(['group', 'of', 'topic', 'members', 'lag'], rows);
+  });
+}
+
+function formatOffsets({ partitions }: GroupSummary): string {
+  const rows = partitions.map(({ partition, offset, lag }) => [partition, offset, lag].map(String));
+  return formatTable(['partition', 'offset', 'lag'], rows);
+}

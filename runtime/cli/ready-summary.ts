@@ -1,0 +1,89 @@
+/** The summary that `start` prints at a terminal once everything runs: addresses, directories, pipelines, and commands to try. */
+
+import { httpAddressOf } from '../../core/events/plan/config-warnings.ts';
+import type { RunningPorts } from '../app/assembly/parts/part.ts';
+import type { ReadyReport } from '../app/start/start-runtime.ts';
+import type { Config, PipelineConfig, StepConfig } from '../pipelines/base/config/pipeline-config.ts';
+import { printable } from './base/printing.ts';
+
+export interface Ready
+  extends Pick<ReadyReport, 'clientPorts' | 'secureClientPorts' | 'connectString' | 'startMs' | 'page'>,
+    RunningPorts {
+  /** Since the process started. */
+  readonly ms: number;
+}
+
+interface SummaryOptions {
+  /** The running configuration. */
+  readonly config: Pick<Config, 'ensemble' | 'pipelines'>;
+  readonly hasColors: boolean;
+}
+
+type SummaryLine = readonly [head: string, text: string];
+
+export function readySummary(ready: Ready, { config, hasColors }: SummaryOptions): string {
+  const { ensemble, pipelines } = config;
+  const { connectString, clientPorts } = ready;
+  const [port = null] = clientPorts;
+  const style = (code: number, text: string): string => (hasColors ? `\u001b[${code}m${text}\u001b[0m` : text);
+  const isConnected = port === null && connectString !== '';
+  const page = isConnected ? 'readyz' : 'commands';
+  const rows: readonly SummaryLine[] = [
+    ...(isConnected ? [['ZooKeeper', `connected to ${connectString}`] as const] : replicaRows(ready, ensemble)),
+    ...(ready.page === null ? [] : [['page', ready.page] as const]),
+    ...(ensemble.adminPort === null || ensemble.adminPort === 0
+      ? []
+      : [['admin', `http://${ensemble.adminHost ?? ensemble.host}:${ensemble.adminPort}/${page}`] as const]),
+    ...pipelines.map((pipeline, index) => [index === 0 ? 'pipelines' : '', flowOf(pipeline)] as const),
+  ];
+  const server = port === null ? connectString : `localhost:${port}`;
+  const option = port === null || port === 2181 ? '' : ` --client-port ${port}`;
+  const commands = [...(server === '' ? [] : [`cli -server ${server} ls /`]), `status${option}`];
+  return [
+    `${style(32, 'ready')} in ${ready.ms} ms`,
+    '',
+    ...rows.map(([head, text]) => `  ${style(2, head.padEnd(10))} ${printable(text)}`),
+    '',
+    ...commands.map(
+      (command, index) => `  ${index === 0 ? style(2, 'try'.padEnd(10)) : ' '.repeat(10)} npx threadkeeper ${command}`,
+    ),
+    `  ${style(2, 'stop'.padEnd(10))} Ctrl-C`,
+    '',
+  ].join('\n');
+}
+
+function replicaRows(
+  { clientPorts, secureClientPorts, kafkaPorts, registryUrl }: Ready,
+  ensemble: Config['ensemble'],
+): readonly SummaryLine[] {
+  const count = clientPorts.length;
+  const replicas = `${count} replica${count === 1 ? '' : 's'}`;
+  return [
+    [
+      'ZooKeeper',
+      count === 0
+        ? 'no client port'
+        : `${replicas} on ${ensemble.host}, port${count === 1 ? '' : 's'} ${clientPorts.join(', ')}`,
+    ],
+    ...(secureClientPorts.length === 0 ? [] : [['TLS', `ports ${secureClientPorts.join(', ')}`] as const]),
+    ...(kafkaPorts.length === 0 ? [] : [['Kafka', `ports ${kafkaPorts.join(', ')}`] as const]),
+    ...(registryUrl === undefined ? [] : [['schemas', registryUrl] as const]),
+    ['data', ensemble.inMemory ? 'in memory, lost on exit' : ensemble.dataDir],
+  ];
+}
+
+/** `earthquakes: replay → znode-aggregate`, with the address of a generator that receives HTTP requests. */
+function flowOf({ name, topic, generator, operators, handler, to }: PipelineConfig): string {
+  const steps = [
+    generator === null ? `topic ${topic}` : `${generator.use}${addressOf(generator)}`,
+    ...operators.map(({ use }) => use),
+    ...(handler === null ? [] : [handler.use]),
+    ...(to === null ? [] : [`topic ${to}`]),
+  ];
+  return `${name}: ${steps.join(' → ')}`;
+}
+
+function addressOf(generator: StepConfig): string {
+  const place = httpAddressOf(generator);
+  return place === null || place.port === 0 ? '' : ` (POST http://${place.host}:${place.port}${place.path})`;
+}

@@ -1,0 +1,222 @@
+/** `threadkeeper start`: runs the ensemble and its pipelines until SIGTERM or Ctrl-C, then drains them and exits with 0. */
+
+// It has to see the terminal before that is closed.
+import '../app/services/signals/terminal.ts';
+import { failureOf } from '../../core/events/results/failure.ts';
+import { ConfigError, PluginError } from '../../core/kit/errors.ts';
+import {
+  ECHO_MS,
+  ignoreOutputErrors,
+  isTerminalClosed,
+  leaveClosedTerminal,
+} from '../app/services/signals/terminal.ts';
+import {
+  loadForStart,
+  type OpenedRuntime,
+  openLoaded,
+  type ReadyReport,
+  type StartOptions as RuntimeOptions,
+} from '../app/start/start-runtime.ts';
+import { StandbyThreads } from '../ensemble/replica/standby-threads.ts';
+import { isStorageError } from '../ensemble/storage/errors.ts';
+import { monotonicMs } from '../kit/clock.ts';
+import { createLog, describeError, LOG_FORMATS, logFormat, setLogFormat, writeLog } from '../kit/logger.ts';
+import type { Config } from '../pipelines/base/config/pipeline-config.ts';
+import { ExitCode } from './base/exit-code.ts';
+import type { Ready } from './ready-summary.ts';
+import type { StartOptions } from './start-arguments.ts';
+
+const log = createLog('runtime');
+
+const STOP_SIGNALS = ['SIGTERM', 'SIGINT'] as const;
+
+/** Runs until a signal. @returns the exit code */
+export async function runStart(options: StartOptions, threads: StandbyThreads | null): Promise<number> {
+  ignoreOutputErrors();
+  const stopped = stopSignal();
+  const waiting = new AbortController();
+  void stopped.then(() => waiting.abort());
+  const hangUp = hangUpSignal();
+  const { files, pipelines, watch: watches, join, uiPort, ...settings } = options;
+  const flags = { ...settings, ...(uiPort === undefined ? {} : { ui: { port: uiPort } }) };
+  setFirstLogFormat(flags.logFormat ?? process.env.THREADKEEPER_LOG_FORMAT);
+  let unreported: ReadyReport | null = null;
+  const start: RuntimeOptions = {
+    file: files,
+    flags,
+    pipelines,
+    signal: waiting.signal,
+    onReady: (ready) => {
+      // Without pipelines everything is ready now. Loading the rest takes as long again.
+      if (ready.isWhole && !process.stdout.isTTY) printReadyLine({ ...ready, kafkaPorts: [], ms: monotonicMs() });
+      else unreported = ready;
+    },
+    onRunning: async (config, ports) => {
+      if (unreported === null) return;
+      // Once the process is ready, its clients may use up the file descriptors.
+      await loadForCommands();
+      await printReady({ ...unreported, ...ports, ms: monotonicMs() }, config);
+    },
+  };
+  const standby = threads ?? new StandbyThreads({ count: 0, storage: 'files' });
+  try {
+    const opened = await (join ? openAsSuccessor(standby, start, stopped) : open(standby, start));
+    if (opened === null) return ExitCode.ok;
+    const { runtime, begun } = opened;
+    runtime.onDeleted(() => process.exit(ExitCode.failure));
+    const [hasBegun] = await Promise.all([
+      Promise.race([begun.then(() => true), stopped.then(() => false)]),
+      pipelines && import('../pipelines/base/plugins/stray-rejections.ts').then((strays) => strays.declareNoHost()),
+    ]);
+    const loaded = await loadForCommands().catch(reportUnloaded);
+    const reloads = hasBegun
+      ? loaded?.startReloads(() => runtime.liveConfig, { isDue: hangUp.handOver(), watches })
+      : null;
+    await stopped;
+    await reloads?.close();
+    const code = (await runtime.stop()) ? ExitCode.ok : ExitCode.failure;
+    leaveClosedTerminal();
+    // Pipelines may still wait for space on a full disk, which must not delay the exit.
+    if (!hasBegun) process.exit(code);
+    return code;
+  } catch (error) {
+    if (waiting.signal.aborted && error === waiting.signal.reason) return ExitCode.ok;
+    printFailure(error);
+    return exitCodeOf(error);
+  }
+}
+
+/** Without pipelines, it also takes the file of an app, whose entries lack their handlers. */
+async function open(threads: StandbyThreads, options: RuntimeOptions): Promise<OpenedRuntime> {
+  const { loaded, start } = await loadForStart(options).catch(async (error: unknown) => {
+    if (options.pipelines !== false) throw error;
+    const { commandOptions } = await import('../app/start/define-app/app-config.ts');
+    return await loadForStart(options, (await commandOptions(options.file)).adjust);
+  });
+  return await openLoaded(loaded, threads, start);
+}
+
+/** For `--join`. @returns null if the process was stopped while it waited */
+async function openAsSuccessor(
+  threads: StandbyThreads,
+  options: RuntimeOptions,
+  stopped: Promise<void>,
+): Promise<OpenedRuntime | null> {
+  const { Succession } = await import('../app/start/join/succession.ts');
+  const succession = await Succession.enter(options, threads);
+  // Scripts wait for this line before they stop the old process.
+  const opening = succession.takeOver(() => printLine(`joined dataDir=${succession.dataDir}`));
+  const close = (): Promise<void> => succession.close();
+  void stopped.then(() => succession.leave());
+  void opening.then((opened) => Promise.all([opened?.begun, stopped])).then(close, close);
+  return await opening;
+}
+
+/** The configuration may set the format too, but errors before it is read also need one. */
+function setFirstLogFormat(format: string | undefined): void {
+  setLogFormat(LOG_FORMATS.find((known) => known === format) ?? 'text');
+}
+
+/** Loads what answers commands, before file descriptors can run out: Node.js never retries a failed import. */
+async function loadForCommands(): Promise<typeof import('./reloads.ts')> {
+  const [reloads] = await Promise.all([
+    import('./reloads.ts'),
+    import('../ensemble/admin/admin-connection.ts'),
+    import('../app/api/requests/all-requests.ts'),
+    import('../app/api/sockets/owner-socket.ts'),
+  ]);
+  return reloads;
+}
+
+/** The process already serves its clients, so it continues, and a signal still stops it cleanly. */
+function reportUnloaded(error: unknown): null {
+  log('error', `commands such as status and reloads may fail until you restart the process: ${describeError(error)}`);
+  return null;
+}
+
+async function printReady(ready: Ready, config: Config): Promise<void> {
+  const { stdout } = process;
+  if (!stdout.isTTY) return printReadyLine(ready);
+  const { readySummary } = await import('./ready-summary.ts');
+  console.log(readySummary(ready, { config, hasColors: stdout.hasColors() }));
+}
+
+/** Programs parse this line: add new fields only at the end. */
+export function readyLine(ready: Ready): string {
+  const { clientPorts, secureClientPorts, kafkaPorts, connectString, startMs, ms, page, registryUrl } = ready;
+  const secure = secureClientPorts.length === 0 ? '' : ` securePorts=${secureClientPorts.join(',')}`;
+  const connected = clientPorts.length === 0 && connectString !== '' ? ` connected=${connectString}` : '';
+  const ui = page === null ? '' : ` page=${page}`;
+  const kafka = kafkaPorts.length === 0 ? '' : ` kafkaPorts=${kafkaPorts.join(',')}`;
+  const registry = registryUrl === undefined ? '' : ` registry=${registryUrl}`;
+  const parts = `ready ports=${clientPorts.join(',')} ms=${ms} replicas=${clientPorts.length} startMs=${startMs}`;
+  return `${parts}${secure}${connected}${ui}${kafka}${registry}`;
+}
+
+function printReadyLine(ready: Ready): void {
+  printLine(readyLine(ready));
+}
+
+/** With a JSON log, the line is the message of an entry. */
+function printLine(text: string): void {
+  if (logFormat() === 'text') console.log(text);
+  else writeLog({ level: 'info', source: 'runtime', text }, 'log');
+}
+
+/** Prints why the start failed, like other commands do, or as an entry of a JSON log. */
+function printFailure(error: unknown): void {
+  const stack = error instanceof PluginError && error.hook !== 'load' ? failureOf(error.cause).stack : undefined;
+  if (logFormat() === 'json') log('error', describeFailure(error), stack);
+  else console.error(`threadkeeper: ${describeFailure(error)}${stack === undefined ? '' : `\n${stack}`}`);
+}
+
+/** Remembers a SIGHUP until `handOver`. Without a handler it would end the process. */
+function hangUpSignal(): { handOver(): boolean } {
+  let hasCome = false;
+  const remember = (): void => {
+    hasCome ||= !isTerminalClosed();
+  };
+  process.on('SIGHUP', remember);
+  return {
+    handOver: () => {
+      setImmediate(() => process.off('SIGHUP', remember));
+      return hasCome;
+    },
+  };
+}
+
+/**
+ * Resolves at the first SIGTERM or SIGINT, or when the terminal is closed. Further signals within `ECHO_MS` are ignored; later ones end
+ * the process immediately.
+ */
+function stopSignal(): Promise<void> {
+  return new Promise((resolve) => {
+    let isStopping = false;
+    const stop = (signal: NodeJS.Signals): void => {
+      if (isStopping) return;
+      isStopping = true;
+      for (const name of STOP_SIGNALS) process.on(name, ignore).off(name, stop);
+      setTimeout(() => {
+        for (const name of STOP_SIGNALS) process.off(name, ignore);
+      }, ECHO_MS).unref();
+      log('info', `${signal}, draining`);
+      resolve();
+    };
+    for (const name of STOP_SIGNALS) process.on(name, stop);
+    process.on('SIGHUP', (signal) => {
+      if (isTerminalClosed()) stop(signal);
+    });
+  });
+}
+
+function ignore(): void {}
+
+function describeFailure(error: unknown): string {
+  const isExpected = error instanceof ConfigError || error instanceof PluginError || isStorageError(error);
+  return isExpected ? error.message : describeError(error);
+}
+
+function exitCodeOf(error: unknown): number {
+  if (error instanceof ConfigError || isStorageError(error)) return ExitCode.usage;
+  return error instanceof PluginError ? ExitCode.pluginFailed : ExitCode.failure;
+}

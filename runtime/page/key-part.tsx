@@ -1,0 +1,98 @@
+/** What one pipeline has of a key now: its labels, state or run, timers, tasks, stream and entries. */
+
+import type { JSX } from 'preact';
+import type { KeyPart } from '#runtime/app/api/requests/key-requests.js';
+import { ask } from './api.js';
+import { Icon } from './icons.js';
+import { Entries } from './key-entries.js';
+import { EditState } from './key-repairs.js';
+import { isRun, Run } from './key-run.js';
+import { Stream } from './key-stream.js';
+import { Tasks } from './key-tasks.js';
+import { linkTo } from './route.js';
+import { RunActions } from './run-actions.js';
+import { RunLog } from './run-log.js';
+import { distanceText, Repair } from './widgets.js';
+
+interface PartProps {
+  readonly name: string;
+  readonly part: KeyPart;
+}
+
+export function Part({ name: key, part, hasStream }: PartProps & { readonly hasStream: boolean }): JSX.Element {
+  const { pipeline, topic, state, timers, labels, hasTasks, hasEntries } = part;
+  const run = isRun(state) ? state : null;
+  const stored = (
+    <>
+      <section class="json" aria-label={`State in ${pipeline}`} tabIndex={0}>
+        {state === undefined ? <p class="quiet">No state.</p> : <pre>{JSON.stringify(state, null, 2)}</pre>}
+      </section>
+      {labels !== undefined && (
+        <div class="block">
+          <h4>Labels</h4>
+          <ul class="list labels" aria-label={`Labels in ${pipeline}`}>
+            {Object.entries(labels).map(([name, value]) => (
+              <li key={name} class={name === 'problem' ? 'warn' : 'quiet'}>
+                {name} <b>{value}</b>
+              </li>
+            ))}
+          </ul>
+        </div>
+      )}
+    </>
+  );
+  const entries = hasEntries && <Entries pipeline={pipeline} name={key} />;
+  return (
+    <article class="card part" aria-label={pipeline}>
+      <header>
+        <h3>
+          <a href={run === null ? linkTo('pipelines', { name: pipeline }) : linkTo('runs', { pipeline })}>{pipeline}</a>
+        </h3>
+        <div class="actions">
+          {part.run && <RunActions pipeline={pipeline} run={part.run} />}
+          <EditState pipeline={pipeline} name={key} state={state} />
+        </div>
+      </header>
+      {run === null ? (
+        stored
+      ) : (
+        <Run run={run} phase={part.run?.phase ?? null} address={{ pipeline, topic, key }}>
+          {stored}
+          {entries}
+        </Run>
+      )}
+      {/* A run's timers are the plugin's. Firing one would time out whichever wait is next. */}
+      {run === null && timers.length > 0 && <Timers name={key} part={part} />}
+      {hasTasks && <Tasks pipeline={pipeline} name={key} areSteps={run !== null} />}
+      {hasStream && <Stream pipeline={pipeline} name={key} />}
+      <RunLog part={part} />
+      {run === null && entries}
+    </article>
+  );
+}
+
+function Timers({ name: key, part: { pipeline, timers } }: PartProps): JSX.Element {
+  const setTimer = (name: string, setting: unknown) => () =>
+    ask('pipelines.setState', { pipeline, key, timers: { [name]: setting } });
+  return (
+    <ul class="list timers" aria-label={`Timers in ${pipeline}`}>
+      {timers.map(({ name, atMs, data }) => (
+        <li key={name}>
+          <Icon name="schedules" />
+          <p>
+            <b>{name}</b>
+            <small title={new Date(atMs).toLocaleString()}>due {distanceText(atMs)}</small>
+          </p>
+          <div class="actions">
+            <Repair label="Fire now" act={setTimer(name, { afterMs: 0, data })}>
+              Timer {name} fires now instead of {distanceText(atMs)}.
+            </Repair>
+            <Repair label="Cancel timer" kind="danger" act={setTimer(name, null)}>
+              Timer {name} will not fire.
+            </Repair>
+          </div>
+        </li>
+      ))}
+    </ul>
+  );
+}

@@ -1,0 +1,183 @@
+/** One pipeline: its health, its counts, its last hour, and tabs with its events, state and timers. */
+
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { Dashboard, PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
+import { ask } from './api.js';
+import { HistoryCharts } from './chart.js';
+import { shortName } from './graph.js';
+import { Findings, HealthBadge, isReader } from './health.js';
+import { Letters } from './letters.js';
+import { Keys, Parked, ProblemKeys, Unfinished } from './pipeline-lists.js';
+import { useAnswer } from './requests.js';
+import { linkTo, type ViewProps } from './route.js';
+import { PhaseTiles, useOverviews } from './run-phases.js';
+import { Tenants } from './tenants.js';
+import { Action, countText, durationText, Heading, Problem, rateText } from './widgets.js';
+
+const PARENT = { title: 'Pipelines', href: linkTo('pipelines') };
+/** The process keeps this many dead letters in memory, and counts no further. */
+const LETTERS_MAX = 1000;
+
+export function PipelineView({
+  dashboard,
+  refresh,
+  params,
+}: ViewProps & { readonly dashboard: Dashboard }): JSX.Element {
+  const pipeline = dashboard.pipelines.find(({ name }) => name === params.name);
+  const withRuns = useAnswer<readonly string[]>('runs.pipelines', {}, { everyMs: 5000 }).answer;
+  if (pipeline === undefined) {
+    return (
+      <>
+        <Heading title={params.name ?? ''} parent={PARENT} />
+        <Problem text="There is no pipeline with this name." />
+      </>
+    );
+  }
+  const { name, state } = pipeline;
+  const hasRuns = withRuns?.includes(name) === true;
+  const findings = [...dashboard.findings, ...pipeline.findings];
+  const isRunning = state === 'running' && !pipeline.tasks?.isPaused;
+  const toggle = () => ask(isRunning ? 'pipelines.pause' : 'pipelines.resume', { pipeline: name }).then(refresh);
+  return (
+    <>
+      <Heading title={name} parent={PARENT} badge={<HealthBadge pipeline={pipeline} />}>
+        {hasRuns && <a href={linkTo('runs', { pipeline: name })}>Show runs</a>}
+        <Action act={toggle}>{isRunning ? 'Pause' : 'Resume'}</Action>
+      </Heading>
+      <Steps pipeline={pipeline} />
+      {findings.length > 0 && (
+        <div class="card summary">
+          <Findings findings={findings} />
+        </div>
+      )}
+      {hasRuns && <RunTiles pipeline={name} />}
+      <Tiles pipeline={pipeline} hasRuns={hasRuns} />
+      {isReader(pipeline) && <HistoryCharts pipeline={name} />}
+      <Tabs pipeline={pipeline} params={params} />
+    </>
+  );
+}
+
+function RunTiles({ pipeline }: { readonly pipeline: string }): JSX.Element {
+  const { answer, problem } = useOverviews({ pipeline });
+  return answer?.[0] === undefined ? <Problem text={problem} /> : <PhaseTiles overview={answer[0]} />;
+}
+
+function lettersText({ letters }: PipelineCard): string {
+  return `${letters.toLocaleString()}${letters >= LETTERS_MAX ? '+' : ''}`;
+}
+
+function Steps({ pipeline: { outline, outputs } }: { readonly pipeline: PipelineCard }): JSX.Element {
+  const { generator, topic, operators, handler } = outline;
+  const link = (name: string) => <a href={linkTo('topics', { topic: name })}>{name}</a>;
+  return (
+    <ol class="steps" aria-label="Steps">
+      {generator !== null && <li>generator {shortName(generator)}</li>}
+      <li>topic {link(topic)}</li>
+      {operators.map((operator, index) => (
+        <li key={index}>{shortName(operator)}</li>
+      ))}
+      {handler !== null && <li>handler {shortName(handler)}</li>}
+      {outputs.length > 0 && (
+        <li>
+          {outputs.length === 1 ? 'topic' : 'topics'} {outputs.map((name, index) => [index > 0 && ', ', link(name)])}
+        </li>
+      )}
+    </ol>
+  );
+}
+
+type Tile = readonly [name: string, value: string, note: string];
+
+function Tiles({ pipeline, hasRuns }: { readonly pipeline: PipelineCard; readonly hasRuns: boolean }): JSX.Element {
+  const { outline, generated, dropped, skipped, expired, cancelled, duplicates, discarded = {} } = pipeline;
+  const lost = Object.entries({ dropped, skipped, expired, cancelled, duplicates, ...discarded }).filter(
+    ([, count]) => count > 0,
+  );
+  const tiles: Tile[] = isReader(pipeline) ? handlerTiles(pipeline, { hasRuns }) : [];
+  if (outline.generator !== null) tiles.unshift(['Generated', generated.toLocaleString(), 'since the start']);
+  if (lost.length > 0) {
+    const causes = lost.map(([cause, count]) => `${count.toLocaleString()} ${cause}`).join(', ');
+    tiles.push(['Discarded', lost.reduce((sum, [, count]) => sum + count, 0).toLocaleString(), causes]);
+  }
+  return (
+    <dl class="tiles">
+      {tiles.map(([name, value, note]) => (
+        <div key={name} class="card">
+          <dt>{name}</dt>
+          <dd>
+            {value} <small>{note}</small>
+          </dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+/**
+ * For a pipeline with runs, these tiles avoid the names of phases. The tiles count work, and one run can have many steps at once, so
+ * "running" would have two meanings.
+ */
+function handlerTiles(pipeline: PipelineCard, { hasRuns }: { readonly hasRuns: boolean }): Tile[] {
+  const { handled, rate, work, slots, tasks, deadLetters, skipped, callMs, handlerMs, calls } = pipeline;
+  const oldest = work.oldestWaitingMs === null ? '' : `oldest ${durationText(work.oldestWaitingMs)}, `;
+  const delayed = `${work.delayed.toLocaleString()} delayed`;
+  const retried = pipeline.retried + (tasks?.retried ?? 0);
+  const failed = retried + deadLetters + skipped + (tasks?.failed ?? 0);
+  return [
+    ['Handled', handled.toLocaleString(), `${rateText(rate)} per second`],
+    [hasRuns ? 'Backlog' : 'Waiting', work.waiting.toLocaleString(), oldest + (hasRuns ? 'events and steps' : delayed)],
+    [hasRuns ? 'Busy' : 'Running', work.running.toLocaleString(), `of ${countText(slots, 'slot')}`],
+    ['Errors', failed.toLocaleString(), `${retried.toLocaleString()} retried`],
+    ['Per call', durationText(callMs), countText(callMs === handlerMs ? calls : (tasks?.calls ?? 0), 'call')],
+  ];
+}
+
+const TAB_NAMES: Readonly<Record<string, string>> = { state: 'State and timers', failed: 'Dead letters' };
+/** Unlike the tiles, these have no tasks. */
+const EVENT_TABS = ['running', 'retrying', 'delayed'];
+
+function Tabs({
+  pipeline,
+  params,
+}: {
+  readonly pipeline: PipelineCard;
+  readonly params: ViewProps['params'];
+}): JSX.Element {
+  const { name, running, retrying, delayed, parked, hasState, findings, tenants, problemKeys: problems = 0 } = pipeline;
+  const tabs = [
+    ...(tenants === undefined ? [] : Object.entries({ tenants: tenants.length })),
+    ...(isReader(pipeline) ? Object.entries({ running, retrying, delayed }) : []),
+    ...(parked > 0 || params.tab === 'parked' ? Object.entries({ parked }) : []),
+    ['failed', lettersText(pipeline)] as const,
+    ...(problems > 0 || params.tab === 'problems' ? Object.entries({ problems }) : []),
+    ...(hasState ? Object.entries({ state: pipeline.keys }) : []),
+  ];
+  // Chosen once: the list must not change under the reader when the health does.
+  const [initial] = useState(findings[0]?.tab ?? (hasState ? 'state' : null));
+  const wanted = params.tab ?? initial;
+  const [tab = 'failed'] = tabs.find(([one]) => one === wanted) ?? tabs[0] ?? [];
+  return (
+    <>
+      <ul class="tabs" aria-label="Lists">
+        {tabs.map(([one, count]) => (
+          <li key={one}>
+            <a href={linkTo('pipelines', { name, tab: one })} aria-current={one === tab ? 'true' : undefined}>
+              {TAB_NAMES[one] ?? one.charAt(0).toUpperCase() + one.slice(1)}
+              {pipeline.tasks && EVENT_TABS.includes(one) && ' events'} <span>{count.toLocaleString()}</span>
+            </a>
+          </li>
+        ))}
+      </ul>
+      {(tab === 'running' || tab === 'retrying' || tab === 'delayed') && (
+        <Unfinished key={tab} pipeline={pipeline} kind={tab} />
+      )}
+      {tab === 'tenants' && <Tenants tenants={tenants ?? []} />}
+      {tab === 'parked' && <Parked pipeline={name} />}
+      {tab === 'failed' && <Letters pipeline={name} />}
+      {tab === 'problems' && <ProblemKeys pipeline={name} />}
+      {tab === 'state' && <Keys key={params.key} pipeline={pipeline} initial={params.key ?? ''} />}
+    </>
+  );
+}

@@ -1,0 +1,51 @@
+/** Reads the view from the address: `#/tree?path=/config`. Links are ordinary links, so back, bookmarks and new tabs work. */
+
+import { useEffect, useState } from 'preact/hooks';
+import type { Dashboard } from '#runtime/app/api/page-server/dashboard.js';
+
+export interface Route {
+  readonly view: string;
+  readonly params: Readonly<Record<string, string>>;
+}
+
+export interface ViewProps {
+  /** Null until it has arrived for the first time. */
+  readonly dashboard: Dashboard | null;
+  /** Loads the dashboard now, after a change. */
+  readonly refresh: () => void;
+  readonly params: Route['params'];
+}
+
+export function linkTo(
+  view: string,
+  params: Readonly<Record<string, string | number | null | undefined>> = {},
+): string {
+  const given = Object.entries(params).flatMap(([name, value]) =>
+    value === null || value === undefined || value === '' ? [] : [[name, String(value)]],
+  );
+  const query = new URLSearchParams(given).toString();
+  return `#/${view}${query === '' ? '' : `?${query}`}`;
+}
+
+export function go(view: string, params: Parameters<typeof linkTo>[1] = {}): void {
+  location.hash = linkTo(view, params);
+}
+
+export function useRoute(): Route {
+  const [route, setRoute] = useState(readRoute);
+  useEffect(() => {
+    const read = (): void => setRoute(readRoute());
+    addEventListener('hashchange', read);
+    return () => removeEventListener('hashchange', read);
+  }, []);
+  return route;
+}
+
+function readRoute(): Route {
+  const [view = '', query = ''] = location.hash.replace(/^#\/?/, '').split('?', 2);
+  // `overview` is in bookmarks.
+  return {
+    view: view === '' || view === 'overview' ? 'pipelines' : view,
+    params: Object.fromEntries(new URLSearchParams(query)),
+  };
+}

@@ -1,0 +1,344 @@
+/** Retry and cancel: for one run, for the ticked ones, or for all that match a filter. Each dialog says what will follow. */
+
+import type { JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { ListedRun } from '#runtime/app/api/requests/listed-runs.js';
+import { ask, type Params, wordsOf } from './api.js';
+import { Action, countText, Dialog, Problem, Repair } from './widgets.js';
+
+const CHANGES_AT_ONCE = 100;
+const NAMES_MAX = 10;
+const ACTIONS = {
+  retry: { verb: 'Retry', past: 'retried', kind: 'main', can: 'canRetry', Effect: RetryEffect },
+  cancel: { verb: 'Cancel', past: 'cancelled', kind: 'danger', can: 'canCancel', Effect: CancelEffect },
+  skipUndo: { verb: 'Cancel', past: 'cancelled', kind: 'danger', can: 'canSkipUndo', Effect: SkipUndoEffect },
+} as const;
+type ActionName = keyof typeof ACTIONS;
+
+/** What a dialog needs to know of a run. */
+type Affected = Pick<ListedRun, 'phase' | 'undos' | 'undoCounts' | 'isJob' | 'isChild' | 'retryVersion'>;
+
+const STORED_TEXT = 'The pipeline is paused, so the cancel is stored. It acts once you resume the pipeline.';
+
+/** @returns how many runs it has changed, and for how many a paused pipeline has stored it */
+async function change(action: ActionName, params: Params): Promise<Record<'changed' | 'stored', number>> {
+  const [request, more] = action === 'skipUndo' ? ['cancel', { undo: false }] : [action, {}];
+  const counts = await ask<Record<string, number>>(`runs.${request}${params.keys === undefined ? 'All' : ''}`, {
+    ...params,
+    ...more,
+  });
+  return { changed: counts[ACTIONS[action].past] ?? 0, stored: counts.stored ?? 0 };
+}
+
+interface OneProps {
+  readonly pipeline: string;
+  readonly run: ListedRun;
+  /** A list offers a cancel without undo only if no other cancel is left. */
+  readonly isInList?: boolean;
+  readonly onDone?: () => void;
+}
+
+export function RunActions({ pipeline, run, isInList = false, onDone }: OneProps): JSX.Element {
+  const [isStored, setStored] = useState(false);
+  const act = (action: ActionName, version?: number) => async (): Promise<void> => {
+    const { changed, stored } = await change(action, { pipeline, keys: [run.key], version });
+    setStored(stored > 0);
+    if (changed + stored === 0)
+      throw new Error(`Nothing was ${ACTIONS[action].past}: the run has continued, or is gone.`);
+    onDone?.();
+  };
+  const subject = (
+    <p>
+      The run of <b>{run.key}</b> is {run.phase}.
+    </p>
+  );
+  return (
+    <>
+      {run.canRetry && (
+        <Repair label="Retry" act={act('retry')}>
+          {subject}
+          <RetryEffect runs={[run]} />
+        </Repair>
+      )}
+      {run.retryVersion !== undefined && (
+        <Repair label={`Retry with version ${run.retryVersion}`} act={act('retry', run.retryVersion)}>
+          {subject}
+          <VersionEffect version={run.retryVersion} />
+        </Repair>
+      )}
+      {run.canCancel && (
+        <Repair label="Cancel run" kind="danger" act={act('cancel')}>
+          {subject}
+          <CancelEffect runs={[run]} />
+          <ParentEffect runs={[run]} />
+        </Repair>
+      )}
+      {run.canSkipUndo && !(isInList && run.canCancel) && (
+        <Repair label="Cancel without undo" kind="danger" act={act('skipUndo')}>
+          {subject}
+          <SkipUndoEffect runs={[run]} />
+          <ParentEffect runs={[run]} />
+        </Repair>
+      )}
+      {isStored && run.canCancel && <p role="status">{STORED_TEXT}</p>}
+    </>
+  );
+}
+
+function RetryEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.Element {
+  const ended = runs.filter(({ phase }) => phase !== 'held');
+  return (
+    <>
+      {ended.length < runs.length && (
+        <p>A held run continues where it is held, with the deployed code. Its finished steps don't run again.</p>
+      )}
+      {ended.some(({ isJob }) => isJob) && <p>A failed job runs again, and gets all its attempts.</p>}
+      {ended.some(({ isJob }) => !isJob) && (
+        <p>A failed run repeats its failed steps and those that were undone. Its other results stay.</p>
+      )}
+    </>
+  );
+}
+
+function VersionEffect({ version }: { readonly version: number }): JSX.Element {
+  return (
+    <p>
+      A run gets version {version}, and continues on the path that the code has for that version. Use this if it began
+      on that path, under a deploy that forgot to raise the version. If it began on the old path, keep that path in the
+      code, and use Retry instead.
+    </p>
+  );
+}
+
+function ParentEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.Element | null {
+  return runs.some(({ isChild }) => isChild) ? (
+    <p>
+      <b>A child's parent gets an error.</b> Unless it catches that, the parent fails, and undoes its own steps.
+    </p>
+  ) : null;
+}
+
+function CancelEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.Element {
+  if (runs.every(({ isJob }) => isJob))
+    return <p>A job that has not begun never does, and a running one is aborted. You cannot retry it afterwards.</p>;
+  return (
+    <>
+      <p>
+        No further step starts, and you cannot retry a cancelled run. A step that is running may still finish. Children
+        are cancelled too, and undo their own steps.
+      </p>
+      <Undos runs={runs} fate="will run" detail="for these steps:" />
+    </>
+  );
+}
+
+function SkipUndoEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.Element {
+  return (
+    <>
+      <p>No further step or undo starts, also not in children. You cannot retry a cancelled run, or undo it later.</p>
+      <Undos runs={runs} fate="will be skipped" detail="so you have to clean up after these steps:" />
+    </>
+  );
+}
+
+/** A worker of an older release sends only the names. */
+function undoCountsOf({ undos, undoCounts }: Affected): NonNullable<Affected['undoCounts']> {
+  return undoCounts ?? { certain: undos.length, byName: undos.map(() => 1), possible: 0, unreadSteps: 0 };
+}
+
+function Undos({ runs, fate, detail }: { runs: readonly Affected[]; fate: string; detail: string }): JSX.Element {
+  const total = (name: 'certain' | 'possible' | 'unreadSteps'): number =>
+    runs.reduce((sum, run) => sum + undoCountsOf(run)[name], 0);
+  const certain = total('certain');
+  const possible = total('possible');
+  const unread = total('unreadSteps');
+  const isExact = possible + unread === 0 && runs.every(({ undos, undoCounts }) => undoCounts || undos.length === 0);
+  if (certain + possible + unread === 0) return <p>So far, no finished step has an undo.</p>;
+  return (
+    <div class="notice warn undos">
+      {certain > 0 && (
+        <>
+          <p>
+            <b>
+              {!isExact && 'At least '}
+              {countText(certain, 'undo')} {fate},
+            </b>{' '}
+            {detail}
+          </p>
+          <UndoList runs={runs} total={certain} />
+        </>
+      )}
+      {possible > 0 && <p>{countText(possible, 'unfinished step')} may need an undo.</p>}
+      {unread > 0 && (
+        <p>{countText(unread, 'older step')} may need an undo: the page reads only the end of a large run.</p>
+      )}
+    </div>
+  );
+}
+
+function UndoList({ runs, total }: { readonly runs: readonly Affected[]; readonly total: number }): JSX.Element {
+  const timesIn = (run: Affected, name: string) => undoCountsOf(run).byName[run.undos.indexOf(name)] ?? 0;
+  const rows = tally(runs.flatMap(({ undos }) => undos))
+    .slice(0, NAMES_MAX)
+    .map(([name, inRuns]) => ({ name, inRuns, times: runs.reduce((sum, run) => sum + timesIn(run, name), 0) }));
+  const more = rows.reduce((left, { times }) => left - times, total);
+  return (
+    <ul aria-label="Steps with an undo">
+      {rows.map(({ name, inRuns, times }) => (
+        <li key={name}>
+          <b>{name}</b>
+          {times > inRuns && ` ${countText(times, 'time')}`}
+          {runs.length > 1 && ` in ${countText(inRuns, 'run')}`}
+        </li>
+      ))}
+      {more > 0 && <li>and {more.toLocaleString()} more</li>}
+    </ul>
+  );
+}
+
+function tally(names: readonly string[]): readonly (readonly [name: string, count: number])[] {
+  const counts = new Map<string, number>();
+  for (const name of names) counts.set(name, (counts.get(name) ?? 0) + 1);
+  return [...counts];
+}
+
+interface ManyProps {
+  readonly action: ActionName;
+  /** For a retry: it covers only the runs whose holds advise this version, and gives it to them. */
+  readonly version?: number | undefined;
+  /** The parameters of the list. */
+  readonly filter: Params;
+  /** Null: all that match. A cancel without undo is only for ticked runs. */
+  readonly ticked: readonly ListedRun[] | null;
+  readonly onDone: () => void;
+  /** Called when the dialog closes after a change. */
+  readonly onClose: () => void;
+}
+
+export function ChangeMany(props: ManyProps): JSX.Element {
+  const { action, ticked, onDone, onClose } = props;
+  const [dialog, setDialog] = useState<'closed' | 'open' | 'done'>('closed');
+  const label = `${ACTIONS[action].verb} ${ticked === null ? 'all that match' : 'selected'}${suffixOf(props)}`;
+  const done = (): void => {
+    setDialog((before) => (before === 'open' ? 'done' : before));
+    onDone();
+  };
+  const close = (): void => {
+    if (dialog === 'done') onClose();
+    setDialog('closed');
+  };
+  return (
+    <>
+      <button type="button" onClick={() => setDialog('open')}>
+        {label}
+      </button>
+      {dialog !== 'closed' && (
+        <Dialog title={label} onClose={close}>
+          <Confirmation {...props} onDone={done} />
+        </Dialog>
+      )}
+    </>
+  );
+}
+
+function suffixOf({ action, version }: ManyProps): string {
+  if (version !== undefined) return ` with version ${version}`;
+  return action === 'skipUndo' ? ' without undo' : '';
+}
+
+interface Selection {
+  readonly keys: readonly string[];
+  readonly runs: readonly Affected[];
+  /** Later runs of these keys were not counted. */
+  readonly untilMs: number;
+}
+
+async function select({ action, version, filter, ticked }: ManyProps, signal: AbortSignal): Promise<Selection> {
+  const isCovered = (run: Affected | undefined): boolean => version === undefined || run?.retryVersion === version;
+  if (ticked !== null) {
+    const runs = ticked.filter((run) => run[ACTIONS[action].can] && isCovered(run));
+    const untilMs = 1 + Math.max(0, ...runs.map(({ startedAtMs }) => startedAtMs ?? 0));
+    return { keys: runs.map(({ key }) => key), runs, untilMs };
+  }
+  type Page = Pick<Selection, 'runs' | 'untilMs'> & { entries: string[]; next: string | null };
+  const [keys, runs]: [string[], Affected[]] = [[], []];
+  for (let rest = {}; ; ) {
+    const page = await ask<Page>('runs.select', { ...filter, ...rest, to: action, limit: 500 }, signal);
+    keys.push(...page.entries.filter((_, at) => isCovered(page.runs[at])));
+    runs.push(...page.runs.filter(isCovered));
+    if (page.next === null) return { keys, runs, untilMs: page.untilMs };
+    rest = { after: page.next, untilMs: page.untilMs };
+  }
+}
+
+/**
+ * It changes only the runs that it has counted, and that still match the filter. If more match than one request can name, it sends the
+ * filter instead, which the worker stores as one decision.
+ */
+function Confirmation(props: ManyProps): JSX.Element {
+  const { action, version, filter, ticked, onDone } = props;
+  const { verb, past, kind, Effect } = ACTIONS[action];
+  const [closing] = useState(() => new AbortController());
+  const [selection, setSelection] = useState<Selection | null>(null);
+  const [problem, setProblem] = useState<string | null>(null);
+  const [progress, setProgress] = useState({ sent: 0, changed: 0, stored: 0 });
+  useEffect(() => {
+    select(props, closing.signal).then(setSelection, (error) => setProblem(wordsOf(error)));
+    return () => closing.abort();
+  }, []);
+  if (selection === null) return problem === null ? <p class="quiet">Counting…</p> : <Problem text={problem} />;
+  const { keys, runs, untilMs } = selection;
+  const isByFilter = ticked === null && keys.length > CHANGES_AT_ONCE;
+  const changeAll = async (): Promise<void> => {
+    setProgress({ sent: keys.length, ...(await change(action, { ...filter, untilMs, version })) });
+    onDone();
+  };
+  const changeEach = async (): Promise<void> => {
+    for (let { sent, changed, stored } = progress; sent < keys.length && !closing.signal.aborted; ) {
+      const some = keys.slice(sent, sent + CHANGES_AT_ONCE);
+      const counts = await change(action, { ...filter, prefix: undefined, untilMs, keys: some, version });
+      changed += counts.changed;
+      stored += counts.stored;
+      sent += some.length;
+      setProgress({ sent, changed, stored });
+    }
+    onDone();
+  };
+  const phases = tally(runs.map(({ phase }) => phase ?? 'open'));
+  return (
+    <>
+      <div class="consequence">
+        <p>
+          {keys.length === 0
+            ? `No ${ticked === null ? 'run that matches' : 'selected run'} can be ${past}.`
+            : `This covers ${phases.map(([phase, count]) => countText(count, `${phase} run`)).join(', ')}.`}
+          {action === 'retry' &&
+            version === undefined &&
+            ticked === null &&
+            ' It leaves out runs that ended themselves with a NonRetryableError.'}
+        </p>
+        {keys.length > 0 && (version === undefined ? <Effect runs={runs} /> : <VersionEffect version={version} />)}
+        {action !== 'retry' && <ParentEffect runs={runs} />}
+        {keys.length > 0 && action !== 'retry' && (filter.phase ?? filter.step) !== undefined && (
+          <p>A run that moves on before its cancel arrives is spared.</p>
+        )}
+        {isByFilter && (
+          <p>It covers the runs that match when you confirm, except those that were started after this count.</p>
+        )}
+      </div>
+      {progress.sent > 0 && (
+        <p role="status">
+          {progress.changed.toLocaleString()} of {countText(keys.length, 'run')} {past}.
+          {progress.stored > 0 &&
+            ` The pipeline is paused: ${progress.stored} more get their cancels when you resume it.`}
+          {progress.changed + progress.stored < progress.sent && ' Some had changed since the count.'}
+        </p>
+      )}
+      {progress.sent < keys.length && (
+        <Action kind={kind} act={isByFilter ? changeAll : changeEach}>
+          {verb} {countText(keys.length - progress.sent, 'run') + suffixOf(props)}
+        </Action>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,243 @@
+/** The runs of a workflow or a job: counts by phase, and a list with where each one is or why it has failed. */
+
+import type { JSX } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { ListedRun } from '#runtime/app/api/requests/listed-runs.js';
+import type { RunCounts } from '#runtime/app/api/requests/run-requests.js';
+import type { Groups } from '#runtime/app/api/requests/run-search.js';
+import { Findings } from './health.js';
+import { KeyLink } from './key-search.js';
+import { usePages } from './pages.js';
+import { useAnswer, useSettled } from './requests.js';
+import { go, linkTo, type ViewProps } from './route.js';
+import { ChangeMany, RunActions } from './run-actions.js';
+import { NOT_STARTED, PhaseBadge, PhaseTiles, stepText, useOverviews } from './run-phases.js';
+import { StartRun } from './run-start.js';
+import { countText, durationText, Field, Heading, Loading, Problem, Table, When } from './widgets.js';
+
+const PAGE = 50;
+const REPEAT = { everyMs: 2000 };
+const ANY_STEP = 'Any step';
+
+/** The filter is kept in the URL, so that it is still there when you come back from a run. An empty string matches all runs. */
+type Filter = Readonly<Record<'pipeline' | 'prefix' | 'step' | 'error', string>> & {
+  readonly phase: string | undefined;
+  /** In the browser's time zone. */
+  readonly since: string;
+  readonly until: string;
+};
+
+export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
+  const { answer: withRuns, problem } = useAnswer<readonly string[]>('runs.pipelines', {}, REPEAT);
+  // A worker of an older release refuses this request, and cannot start runs either.
+  const startable = useAnswer<readonly string[]>('runs.startable', {}, REPEAT).answer ?? [];
+  if (withRuns === null) return problem === null ? <Loading /> : <Problem text={problem} />;
+  const names = [...withRuns, ...startable];
+  // `status` is in bookmarks.
+  const {
+    pipeline = names[0],
+    phase = params.status,
+    step = '',
+    error = '',
+    prefix = '',
+    since = '',
+    until = '',
+  } = params;
+  const holdUps = (dashboard?.pipelines ?? [])
+    .filter(({ name, stall }) => name === pipeline || stall?.cause === 'loading')
+    .flatMap(({ name, findings }) => findings.map((one) => ({ ...one, pipeline: name })))
+    .filter(({ tab }) => tab !== 'problems');
+  return (
+    <>
+      <Heading title="Runs">
+        {pipeline !== undefined && startable.includes(pipeline) && <StartRun pipeline={pipeline} />}
+      </Heading>
+      {holdUps.length > 0 && (
+        <div class="card summary">
+          <Findings findings={holdUps} />
+        </div>
+      )}
+      {pipeline === undefined ? (
+        <p class="card empty">No runs yet. They appear here once your app has a workflow or a job.</p>
+      ) : (
+        <Runs
+          key={pipeline}
+          names={[...new Set([...names, pipeline])]}
+          filter={{ pipeline, phase, step, error, prefix, since, until }}
+        />
+      )}
+    </>
+  );
+}
+
+function Runs({ names, filter }: { readonly names: readonly string[]; readonly filter: Filter }): JSX.Element {
+  const { pipeline, phase, step, error, prefix, since, until } = filter;
+  const overviews = useOverviews({ pipeline, prefix });
+  const [overview] = overviews.answer ?? [];
+  const unlabeled = useAnswer<RunCounts>('runs.count', { pipeline }, REPEAT).answer?.unlabeled ?? 0;
+  const wanted = paramsOf(filter);
+  const isNarrowed = Boolean(step || error || since || until);
+  const isByKey = unlabeled > 0 && !phase && !isNarrowed;
+  const list = usePages<ListedRun>(isByKey ? 'runs.byKey' : 'runs.newest', { ...wanted, limit: PAGE });
+  const ticks = useTicks(list.items ?? [], JSON.stringify(filter));
+  const refresh = (): void => {
+    list.again();
+    overviews.again();
+  };
+  const hasUndos = !list.items?.some(({ isJob }) => isJob);
+  // We remember the advised version once we have seen it. Otherwise its dialog would vanish as soon as the retry has ended the holds.
+  const [version, setVersion] = useState<number | undefined>(undefined);
+  const advised = list.items?.find(({ retryVersion }) => retryVersion)?.retryVersion ?? version;
+  if (advised !== version) setVersion(advised);
+  const many = { filter: wanted, ticked: ticks.runs, onDone: refresh, onClose: ticks.clear };
+  return (
+    <div class="runs">
+      <Filters names={names} filter={filter} steps={overview?.steps ?? []} />
+      <Problem text={overviews.problem ?? list.problem} />
+      {overview !== undefined && <PhaseTiles overview={overview} filter={filter} />}
+      {unlabeled > 0 && (
+        <p class="quiet">
+          Not counted, and listed only under All: {countText(unlabeled, 'run')} from an earlier version. To include them
+          here and in the health, run <code>threadkeeper events runs upgrade {pipeline}</code>.
+        </p>
+      )}
+      <div class="actions for-all">
+        {ticks.all}
+        <small>
+          {isByKey ? 'In key order.' : 'Newest first.'}
+          {isNarrowed && ' Counts ignore step, error and times.'}
+        </small>
+        <ChangeMany action="retry" {...many} />
+        {version !== undefined && <ChangeMany action="retry" version={version} {...many} />}
+        <ChangeMany action="cancel" {...many} />
+        {ticks.runs !== null && hasUndos && <ChangeMany action="skipUndo" {...many} />}
+      </div>
+      {list.items !== null && (
+        <Table
+          caption="Runs"
+          heads={['Key', 'Phase', 'Details', 'Started', 'Duration', 'Actions']}
+          numbers={[4, 5]}
+          keys={list.items.map(({ key }) => key)}
+          empty={emptyText(list)}
+          rows={list.items.map((run) => [
+            <div key="key" class="pick">
+              {ticks.one(run)}
+              <KeyLink name={run.key} />
+            </div>,
+            <PhaseBadge key="phase" phase={run.phase} />,
+            <Details key="details" run={run} />,
+            run.startedAtMs !== null && <When key="started" ms={run.startedAtMs} />,
+            run.startedAtMs !== null && durationText((run.endedAtMs ?? Date.now()) - run.startedAtMs),
+            <RunActions key="actions" pipeline={pipeline} run={run} isInList onDone={refresh} />,
+          ])}
+        />
+      )}
+      {list.pager}
+    </div>
+  );
+}
+
+function paramsOf({ pipeline, phase, step, error, prefix, since, until }: Filter) {
+  return {
+    pipeline,
+    prefix,
+    [phase === NOT_STARTED ? 'status' : 'phase']: phase,
+    step: step || undefined,
+    error: error || undefined,
+    sinceMs: timeOf(since),
+    untilMs: timeOf(until),
+  };
+}
+
+/** While you type a year, it is first a small number. */
+function timeOf(local: string): number | undefined {
+  return Date.parse(local) > 0 ? Date.parse(local) : undefined;
+}
+
+function emptyText({ isFirst, hasNext }: Readonly<Record<'isFirst' | 'hasNext', boolean>>): string {
+  if (hasNext) return 'None of these runs matches. Press Next to search older ones.';
+  return isFirst ? 'No run matches.' : 'No more runs.';
+}
+
+function Filters({ names, filter, steps }: { names: readonly string[]; filter: Filter; steps: Groups }): JSX.Element {
+  const set = (name: keyof Filter) => (value: string) => location.replace(linkTo('runs', { ...filter, [name]: value }));
+  const known = [...new Set([...steps.map(([step]) => step), filter.step || []].flat())];
+  return (
+    <div class="form">
+      <Field
+        label="Pipeline"
+        list={names}
+        value={filter.pipeline}
+        onValue={(pipeline) => go('runs', { ...filter, pipeline, step: '', error: '' })}
+      />
+      <Field
+        label="At step"
+        list={[ANY_STEP, ...known.map(stepText)]}
+        value={stepText(filter.step) || ANY_STEP}
+        onValue={(text) => set('step')(known.find((step) => stepText(step) === text) ?? '')}
+      />
+      <Search label="Key starts with" placeholder="tenant/" value={filter.prefix} onValue={set('prefix')} />
+      <Search label="Error contains" placeholder="timeout" value={filter.error} onValue={set('error')} />
+      <Field label="Started from" type="datetime-local" value={filter.since} onValue={set('since')} />
+      <Field label="Started before" type="datetime-local" value={filter.until} onValue={set('until')} />
+    </div>
+  );
+}
+
+/** It reports its text once you have stopped typing. */
+function Search({ value, onValue, ...rest }: Parameters<typeof Field>[0]): JSX.Element {
+  const [typed, setTyped] = useState(value);
+  const settled = useSettled(typed);
+  useEffect(() => {
+    if (settled !== value) onValue(settled);
+  }, [settled]);
+  useEffect(() => {
+    if (settled !== value) setTyped(value);
+  }, [value]);
+  return <Field {...rest} type="search" value={typed} onValue={setTyped} />;
+}
+
+/** Only runs that you can see count as ticked. `runs` is null until you tick one, and another filter starts again. */
+function useTicks(shown: readonly ListedRun[], filter: string) {
+  const [state, setState] = useState({ filter, ids: [] as readonly string[] });
+  if (state.filter !== filter) setState({ filter, ids: [] });
+  const set = (ids: readonly string[]): void => setState({ filter, ids });
+  // The key's next run is not the one that you have ticked.
+  const idOf = ({ key, startedAtMs }: ListedRun): string => `${startedAtMs} ${key}`;
+  const changeable = shown.filter((run) => run.canRetry || run.canCancel || run.canSkipUndo);
+  const runs = changeable.filter((run) => state.ids.includes(idOf(run)));
+  const isAll = runs.length > 0 && runs.length === changeable.length;
+  const others = (run: ListedRun) => runs.filter((one) => one !== run);
+  const one = (run: ListedRun) => (
+    <input
+      type="checkbox"
+      aria-label={`Select ${run.key}`}
+      disabled={!changeable.includes(run)}
+      checked={runs.includes(run)}
+      onChange={() => set((runs.includes(run) ? others(run) : [...runs, run]).map(idOf))}
+    />
+  );
+  const all = (
+    <label class="check">
+      <input type="checkbox" checked={isAll} onChange={() => set(isAll ? [] : changeable.map(idOf))} />
+      <span>Select this page</span>
+    </label>
+  );
+  return { runs: state.ids.length === 0 ? null : runs, one, all, clear: () => set([]) };
+}
+
+function Details({ run: { steps, error, phase } }: { readonly run: ListedRun }): JSX.Element {
+  const [first, ...others] = steps;
+  return (
+    <>
+      {first !== undefined && !error?.startsWith(first) && (
+        <div>
+          <span class="quiet">{phase === 'suspended' && !first.startsWith('sleep') ? 'Waits for' : 'At'}</span>{' '}
+          {stepText(first)}
+          {others.length > 0 && <span class="quiet"> and more</span>}
+        </div>
+      )}
+      {error !== null && <div class={phase === 'cancelled' ? 'quiet' : 'problem'}>{error}</div>}
+    </>
+  );
+}

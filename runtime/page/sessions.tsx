@@ -1,0 +1,56 @@
+/** The clients connected to each replica. */
+
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { ReplicaConnections } from '#runtime/app/services/ensemble/ensemble.js';
+import { useAnswer } from './requests.js';
+import { linkTo, type ViewProps } from './route.js';
+import { Badge, Field, Heading, Problem, Table, When } from './widgets.js';
+
+const SHOWN = 500;
+
+export function SessionsView({ params }: ViewProps): JSX.Element {
+  const { answer, problem } = useAnswer<readonly ReplicaConnections[]>('sessions.list', {}, { everyMs: 5000 });
+  const [find, setFind] = useState(params.find ?? '');
+  const all = answer?.flatMap(({ replica, connections }) => connections.map((one) => ({ replica, ...one }))) ?? [];
+  const found = all.filter(({ session, peer, ephemerals }) =>
+    [session, peer, ...ephemerals].some((text) => text.includes(find)),
+  );
+  return (
+    <>
+      <Heading title="Sessions" />
+      <Problem text={problem} />
+      <Field label="Session, address or znode" type="search" value={find} onValue={setFind} />
+      {answer !== null && (
+        <Table
+          caption="Connections"
+          heads={['Session', 'Client', 'Replica', 'Since', 'Timeout', 'Requests', 'Latency', 'Ephemeral znodes']}
+          numbers={[2, 4, 5, 6]}
+          rows={found.slice(0, SHOWN).map((one) => [
+            <code key="session">{one.session}</code>,
+            <>
+              {one.peer.endsWith(':0') ? 'this process' : one.peer} {one.isSecure && <Badge tone="good">TLS</Badge>}
+            </>,
+            one.replica,
+            <When key="since" ms={one.establishedMs} />,
+            `${one.timeoutMs / 1000} s`,
+            one.received.toLocaleString(),
+            `${one.averageLatencyMs} ms, at most ${one.maxLatencyMs}`,
+            <ul key="ephemerals" class="list">
+              {one.ephemerals.map((path) => (
+                <li key={path}>
+                  <a href={linkTo('tree', { path })}>{path}</a>
+                </li>
+              ))}
+            </ul>,
+          ])}
+        />
+      )}
+      {found.length > SHOWN && (
+        <p class="quiet">
+          The first {SHOWN} of {found.length.toLocaleString()}.
+        </p>
+      )}
+    </>
+  );
+}

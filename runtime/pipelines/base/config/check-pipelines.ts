@@ -1,0 +1,467 @@
+/**
+ * Checks the pipelines of a configuration: loads their plugins, and validates their options. Nothing is created yet.
+ *
+ * All problems of all pipelines are reported together. A plugin that cannot be loaded, or whose `create` throws, is a
+ * `PluginError` with its name.
+ */
+
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { handlerPipelineOf, neededTopics, type StepShape } from '../../../../core/events/plan/config-shape.ts';
+import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
+import type { AttemptInfo } from '../../../../core/hooks/attempts.ts';
+import type { KeyDeclarations } from '../../../../core/hooks/key-access.ts';
+import type { Operator } from '../../../../core/hooks/operator.ts';
+import type { StepKind, StepTable } from '../../../../core/hooks/plugin-hooks.ts';
+import type { Generator, Handler, Propagator, StepContext, StepRecipe } from '../../../../core/hooks/steps.ts';
+import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/kit/errors.ts';
+import { nearestName } from '../../../../core/kit/nearest-name.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { loadCallContexts } from '../../../events/shared/call-contexts.ts';
+import { namedLog } from '../../../events/shared/pipeline-log.ts';
+import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
+import { poolHost } from '../handler/handler-pool.ts';
+import type { HandlerRunner } from '../handler/handler-runner.ts';
+import { InlineHost } from '../handler/inline-host.ts';
+import { type HandlerHost, SlotRunner } from '../handler/slot-runner.ts';
+import { HandlerWatches } from '../handler/watches.ts';
+import { builtInNames } from '../plugins/built-in.ts';
+import { checkOptions } from '../plugins/check-options.ts';
+import { threadSourceOf } from '../plugins/handler-file.ts';
+import type { PluginLoader } from '../plugins/plugin-loader.ts';
+import { withDefaults } from './handler-defaults.ts';
+import { heapFlagWarning } from './heap-flag.ts';
+import { type Config, type HandlerConfig, NO_STEP, type PipelineConfig, type StepConfig } from './pipeline-config.ts';
+import { scheduleWarnings } from './schedule-warnings.ts';
+import { schedulesRecipe } from './schedules.ts';
+
+const SLOW_CREATE_MS = 10_000;
+/** Only a warning: a call of the app in `create` works unless it is awaited, and nothing shows whether it is. */
+const SLOW_CREATE = `create has not returned after ${SLOW_CREATE_MS} ms, and the pipeline waits for it. If it awaits a call of its own app, remove that await: the call waits for the start`;
+
+/** A step that can be created: its plugin, its recipe, its validated options. */
+export interface CheckedStep<Step> {
+  readonly name: string;
+  readonly plugin: string;
+  readonly recipe: StepRecipe<Step>;
+  readonly options: unknown;
+}
+
+export interface CheckedPipeline {
+  readonly config: PipelineConfig;
+  readonly generator: CheckedStep<Generator> | null;
+  readonly propagator: CheckedStep<Propagator>;
+  readonly operators: readonly CheckedStep<Operator>[];
+  readonly handler: HandlerFactory | null;
+}
+
+export interface CheckedConfig {
+  readonly pipelines: readonly CheckedPipeline[];
+  /** Every topic that the configuration names. */
+  readonly topics: readonly CheckedTopic[];
+}
+
+export interface CheckedTopic {
+  readonly name: string;
+  /** The pipeline that opens it; null if it is only declared. */
+  readonly pipeline: string | null;
+  /** Its propagator, as the configuration names it. */
+  readonly use: string;
+  readonly propagator: CheckedStep<Propagator>;
+  readonly purpose: NonNullable<StepContext['purpose']>;
+  /** For a new topic in the event log, from the definitions of its handlers. */
+  readonly defaults?: { readonly keepHandledMs: number } | undefined;
+}
+
+interface HandlerFactory {
+  /** The plugin's name for it, even if the configuration has a path. */
+  readonly name: string;
+  readonly plugin: string;
+  /** With the defaults of its definition. */
+  readonly config: HandlerConfig;
+  /** Threads that were started early are looked up by the identity of this object. */
+  readonly pool: HandlerConfig;
+  /** The defaults that cannot apply, and the schedules that cannot start its runs. */
+  readonly warnings: readonly string[];
+  /** From the configuration, or else from the plugin. */
+  readonly concurrency: number;
+  readonly concurrencyZnode: StepRecipe<Handler>['concurrencyZnode'];
+  readonly hasState: boolean;
+  readonly hasTasks: boolean;
+  readonly keepHandledMs?: number | undefined;
+  readonly view: KeyDeclarations['view'];
+  readonly startOn: string | undefined;
+  readonly schedules: StepRecipe<Handler>['schedules'];
+  open(context: StepContext): Promise<HandlerRunner>;
+}
+
+interface AssembleOptions {
+  readonly config: Config;
+  readonly loader: PluginLoader;
+  /** What configuration errors call the place: the file, or `the program`. */
+  readonly origin: string;
+  readonly directory: string;
+  readonly seams: Seams;
+  /** Plugins of the `plugins` list that are loaded already, by `use`. Default: none. */
+  readonly loaded?: ReadonlySet<string>;
+  /** Called for plugins that fail, instead of throwing, so that the rest is still checked. */
+  readonly failed?: (error: PluginError) => void;
+  readonly wrapHandler?: WrapHandler | undefined;
+}
+
+/** Wraps a handler that runs on the main thread. */
+export type WrapHandler = (pipeline: string, handler: Handler) => Handler;
+
+/** Loads every plugin, seals the hooks, checks every step. @throws PluginError, ConfigError */
+export async function checkPipelines(options: AssembleOptions): Promise<CheckedConfig> {
+  const { config, loader, loaded } = options;
+  const problems: ConfigProblem[] = [];
+  for (const [index, { use, inline, options: pluginOptions }] of config.plugins.entries()) {
+    if (use === NO_STEP.use || loaded?.has(use)) continue;
+    const place = { origin: options.origin, key: `plugins[${index}].options` };
+    await tolerated(options, () => gather(problems, () => loader.load(inline ?? use, pluginOptions, place)));
+  }
+  const propagators = new Map<StepShape, CheckedStep<Propagator> | null>();
+  const checkPropagator = async (step: StepConfig, key: string): Promise<CheckedStep<Propagator> | null> => {
+    if (!propagators.has(step))
+      propagators.set(step, await checkStep(options, loader.hooks.propagator, step, key, problems));
+    return propagators.get(step) ?? null;
+  };
+  // A program may pass `reload` a configuration that it has built without these two.
+  const { propagator: common = null, topics: declared = {} } = config;
+  if (common !== null) await checkPropagator(common, 'propagator');
+  for (const { propagator, key } of Object.values(declared)) await checkPropagator(propagator, key);
+  const checked: CheckedPipeline[] = [];
+  for (const [index, pipeline] of config.pipelines.entries()) {
+    const writtenAt = config.pipelines.findIndex(({ name }) => handlerPipelineOf(name) === pipeline.name);
+    const key = `pipelines[${pipeline.handler?.order === 'key' && writtenAt >= 0 ? writtenAt : index}]`;
+    const { propagator: by, handler: to } = pipeline;
+    // A program may reload a copy of the running configuration, which has the schedules of the last definition.
+    const from = pipeline.generator?.isOfHandler ? null : pipeline.generator;
+    const { hooks } = loader;
+    const generator =
+      from === null ? null : await checkStep(options, hooks.generator, from, `${key}.generator`, problems);
+    const propagator = await checkPropagator(by, `${key}.propagator`);
+    const operators: CheckedStep<Operator>[] = [];
+    for (const [place, operator] of pipeline.operators.entries()) {
+      const step = await checkStep(options, hooks.operator, operator, `${key}.operators[${place}]`, problems);
+      if (step !== null) operators.push(step);
+    }
+    const handler = to === null ? null : await checkHandler(options, to, { key: `${key}.handler`, pipeline }, problems);
+    if (handler?.hasState === true && pipeline.operators.length > 0) {
+      const expected = '"key": after operators, a handler with state needs the order of its keys';
+      problems.push({ origin: options.origin, key: `${key}.handler.order`, expected, found: '"partition"' });
+    }
+    if (config.strict && !config.ensemble.inMemory && handler?.hasState === true && propagator?.name === 'memory') {
+      const expected = 'log or kafka, because the handler has state, which a restart would lose (strict)';
+      problems.push({ origin: options.origin, key: `${key}.propagator`, expected, found: 'memory' });
+    }
+    const own = await checkSchedules(options, handler, { key, isTaken: from !== null }, problems);
+    const settings =
+      handler === null || handler.config === to ? null : { handler: handler.config, handling: handler.config };
+    const source = own?.config ?? from;
+    const applied =
+      settings === null && source === pipeline.generator ? pipeline : { ...pipeline, ...settings, generator: source };
+    if (propagator !== null)
+      checked.push({ config: applied, generator: own?.step ?? generator, propagator, operators, handler });
+  }
+  loader.hooks.seal();
+  // Many topics can have one propagator, and so one problem.
+  const distinct = new Map(problems.map((problem) => [JSON.stringify(problem), problem]));
+  if (distinct.size > 0) throw new ConfigError([...distinct.values()]);
+  const pipelines = checked.map((one) => withSiblings(one, checked));
+  return { pipelines, topics: checkedTopics(config, checked, propagators) };
+}
+
+/** The generator for the `schedules` of a handler's definition. @param isTaken  the pipeline has a generator already */
+async function checkSchedules(
+  assemble: AssembleOptions,
+  handler: HandlerFactory | null,
+  { key, isTaken }: { readonly key: string; readonly isTaken: boolean },
+  problems: ConfigProblem[],
+): Promise<{ readonly config: StepConfig; readonly step: CheckedStep<Generator> } | null> {
+  const schedules = handler?.schedules ?? [];
+  const { origin, loader } = assemble;
+  if (isTaken && schedules.length > 0) {
+    const expected = `no generator, because ${handler?.name} has a schedule: remove it, or give it a pipeline of its own`;
+    problems.push({ origin, key: `${key}.generator`, expected, found: null });
+  }
+  const steps: (CheckedStep<Generator> | null)[] = [];
+  for (const [at, options] of schedules.entries()) {
+    const place = `${key}.handler.schedule[${at}]`;
+    steps.push(await checkStep(assemble, loader.hooks.generator, { use: 'cron', options }, place, problems));
+  }
+  const [cron] = steps;
+  if (cron == null) return null;
+  const step = { ...cron, recipe: schedulesRecipe(cron.recipe), options: steps.map((one) => one?.options) };
+  return { config: { use: 'cron', options: schedules, isOfHandler: true }, step };
+}
+
+/**
+ * If the pipeline's generator starts runs, this gives it the options of its siblings: the generators of the same kind that start runs
+ * on the same topic.
+ */
+function withSiblings(pipeline: CheckedPipeline, all: readonly CheckedPipeline[]): CheckedPipeline {
+  const { generator, config } = pipeline;
+  if (generator === null) return pipeline;
+  const ofTopic = all.filter((one) => one.config.topic === config.topic);
+  const { type } = propertiesOf(generator.options);
+  if (type === undefined || !ofTopic.some(({ handler }) => handler?.startOn === type)) return pipeline;
+  const siblings = ofTopic.flatMap(({ generator: other }) =>
+    other !== generator && other?.name === generator.name && propertiesOf(other.options).type === type
+      ? [other.options]
+      : [],
+  );
+  const create: StepRecipe<Generator>['create'] = (options, context) =>
+    generator.recipe.create(options, { ...context, siblings });
+  return siblings.length === 0
+    ? pipeline
+    : { ...pipeline, generator: { ...generator, recipe: { ...generator.recipe, create } } };
+}
+
+function checkedTopics(
+  config: AssembleOptions['config'],
+  checked: readonly CheckedPipeline[],
+  propagators: ReadonlyMap<StepShape, CheckedStep<Propagator> | null>,
+): CheckedConfig['topics'] {
+  return neededTopics(config).flatMap(({ name, pipeline, propagator: step, purpose }) => {
+    const propagator = propagators.get(step) ?? null;
+    const wanted = checked.flatMap((one) => (one.config.topic === name && one.handler?.keepHandledMs) || []);
+    const defaults = wanted.length === 0 ? config.topics[name]?.defaults : { keepHandledMs: Math.max(...wanted) };
+    const hasLetters =
+      name.endsWith(deadLetterTopicOf('')) ||
+      config.pipelines.some(({ handling }) => handling.deadLetter?.topic === name);
+    return propagator === null
+      ? []
+      : {
+          name,
+          pipeline: pipeline?.name ?? null,
+          use: step.use,
+          propagator,
+          purpose,
+          defaults: hasLetters ? undefined : defaults,
+        };
+  });
+}
+
+/** The configuration with the defaults of the handlers' definitions. A reload compares these. */
+export function appliedConfig(config: Config, { pipelines }: CheckedConfig): Config {
+  return { ...config, pipelines: pipelines.map((checked) => checked.config) };
+}
+
+export function lostStateWarning(topic: string): string {
+  return `topic ${topic} is in memory, so a restart loses the handler's state and timers: use the propagator log`;
+}
+
+/** An abandoned start must not keep the process alive. */
+function backgroundTimer(ms: number, onTime: () => void): () => void {
+  const timer = setTimeout(onTime, ms).unref();
+  return () => clearTimeout(timer);
+}
+
+/** Creates a step on this thread. @throws PluginError when `create` throws */
+export async function makeStep<Step>(
+  step: CheckedStep<Step>,
+  kind: StepKind,
+  context: StepContext,
+  startTimer = backgroundTimer,
+): Promise<Step> {
+  const log = namedLog(context.log, `${kind} ${step.name}`);
+  // A propagator may have a long log to recover.
+  const cancel = kind === 'propagator' ? null : startTimer(SLOW_CREATE_MS, () => log.warn(SLOW_CREATE));
+  try {
+    return await step.recipe.create(step.options, { ...context, log });
+  } catch (cause) {
+    throw new PluginError(step.plugin, `${kind} ${step.name}`, cause);
+  } finally {
+    cancel?.();
+  }
+}
+
+/** @returns null for a failure that `failed` has received */
+async function tolerated<Result>(
+  { failed }: AssembleOptions,
+  act: () => Promise<Result>,
+): Promise<{ readonly result: Result } | null> {
+  try {
+    return { result: await act() };
+  } catch (error) {
+    if (!(error instanceof PluginError) || failed === undefined) throw error;
+    failed(error);
+    return null;
+  }
+}
+
+async function checkStep<Step>(
+  assemble: AssembleOptions,
+  table: StepTable<Step>,
+  config: StepConfig,
+  key: string,
+  problems: ConfigProblem[],
+): Promise<CheckedStep<Step> | null> {
+  if (config.use === NO_STEP.use) return null;
+  const { loader, origin } = assemble;
+  const found = await tolerated(assemble, async () => {
+    const name = await loader.loadStep(table, config.inline ?? config.use);
+    return { name, recipe: name === null ? null : table.recipeOf(name) };
+  });
+  if (found === null) return null;
+  const { name, recipe } = found.result;
+  if (name === null || recipe === null) {
+    problems.push({ origin, key: `${key}.use`, ...unknownStep(table, config.use) });
+    return null;
+  }
+  const plugin = table.pluginOf(name) ?? name;
+  const options = await gather(problems, () => checkOptions(recipe, config.options, { origin, key: `${key}.options` }));
+  return { name, plugin, recipe, options };
+}
+
+const NOT_PLAIN = {
+  expected: 'plain data, because the handler runs on pool threads (threads: 0 runs it inline)',
+  found: 'a function or another value that cannot be sent',
+};
+
+async function checkHandler(
+  assemble: AssembleOptions,
+  given: HandlerConfig,
+  { key, pipeline: whole }: { readonly key: string; readonly pipeline: PipelineConfig },
+  problems: ConfigProblem[],
+): Promise<HandlerFactory | null> {
+  const { loader, origin, directory, seams, wrapHandler = (_, handler) => handler } = assemble;
+  const { name: pipelineName, operators } = whole;
+  const step = await checkStep(assemble, loader.hooks.handler, given, key, problems);
+  const source = step === null ? undefined : loader.plugins.get(step.plugin)?.source;
+  if (step === null || source === undefined) return null;
+  const { name, plugin, recipe } = step;
+  const limiters = Object.keys(assemble.config.limiters ?? {});
+  const { config, warnings: ignored } = withDefaults(given, recipe.defaults, {
+    limiters,
+    isAfterOperators: operators.length > 0,
+  });
+  const startOn = loader.plugins.get(plugin)?.startOn;
+  const hasGenerators = assemble.config.pipelines.some(({ generator }) => generator);
+  const warnings = [...ignored, ...(hasGenerators ? scheduleWarnings(assemble.config, whole, startOn) : [])];
+  const { threads, timeoutMs, memoryMiB } = config;
+  // A guest starts its threads early, from `given`, before it has loaded the definition. Keep that object if those threads still fit.
+  const pool = threads === given.threads ? given : config;
+  const concurrency = config.concurrency ?? recipe.concurrency ?? 1;
+  const state = recipe.state ?? null;
+  const { startTimer = systemTimer, clock } = seams;
+  if (threads > 0 && (!isPlain(config.options) || !isPlain(source.options)))
+    problems.push({ origin, key: `${key}.options`, ...NOT_PLAIN });
+  const openHost = async (context: StepContext, contextModules: readonly string[]): Promise<HandlerHost> => {
+    const { pipeline, pipelineNames, isShared, topic, log, watch, znodeSource } = context;
+    if (threads > 0) {
+      const warning = heapFlagWarning(memoryMiB);
+      if (warning !== null) namedLog(log, `handler ${name}`).warn(warning);
+      const place = {
+        pipeline,
+        pipelineNames,
+        isShared,
+        topic,
+        directory,
+        concurrency,
+        timeoutMs,
+        memoryMiB,
+        contextModules,
+      };
+      const services = { log: namedLog(log, `handler ${name}`), znodes: { watch, znodeSource } };
+      return poolHost(pool, { source: threadSourceOf(source), name, options: config.options, ...place }, services);
+    }
+    const watches = new HandlerWatches(watch, { log: namedLog(log, `handler ${name}`), clock, znodeSource });
+    const { get } = watches;
+    const cache = threadBudget.cacheAccount();
+    const create: typeof recipe.create = (options, given) => {
+      const own = { ...given, get, cache };
+      return watches.load((safe) => recipe.create(options, { ...own, watch: safe }));
+    };
+    const handler = wrapHandler(pipelineName, await makeStep({ ...step, recipe: { create } }, 'handler', context));
+    const enter = contextModules.length === 0 ? null : await loadCallContexts(contextModules, log);
+    const loaded = { pipeline, handler, state, declares: recipe, clock, get, log: namedLog(log, `handler ${name}`) };
+    return new InlineHost({ name, loaded, enter, concurrency, timeoutMs, startTimer, watches, cache });
+  };
+  const facts = {
+    concurrency,
+    hasState: state !== null,
+    hasOnFailure: recipe.failures === true,
+    hasTasks: recipe.tasks === true,
+  };
+  const open = async (context: StepContext): Promise<HandlerRunner> => {
+    const contexts = loader.hooks.callContexts();
+    const attemptContexts = facts.hasTasks ? loader.hooks.attemptContexts() : [];
+    const thread = threads > 0 ? 'handler' : 'main';
+    const attemptContextsOf = (attempt: AttemptInfo) =>
+      attemptContexts.map(({ valueFor }) => valueFor(attempt, thread));
+    const contextsOf =
+      contexts.length === 0
+        ? undefined
+        : (event: CloudEvent) => contexts.map(({ valueFor }) => valueFor(event, thread));
+    const host = await openHost(
+      context,
+      [...contexts, ...attemptContexts].map(({ module }) => module),
+    );
+    const log = namedLog(context.log, `handler ${name}`);
+    const inline = threads > 0 ? {} : { threads: 1, idleMs: null };
+    return new SlotRunner({
+      ...config,
+      ...facts,
+      ...inline,
+      startOn,
+      host,
+      log,
+      contextsOf,
+      attemptContextsOf,
+      startTimer,
+    });
+  };
+  const { view, keepHandledMs, schedules, concurrencyZnode } = recipe;
+  return {
+    name,
+    plugin,
+    config,
+    pool,
+    warnings,
+    ...facts,
+    view,
+    keepHandledMs,
+    startOn,
+    schedules,
+    concurrencyZnode,
+    open,
+  };
+}
+
+/** A warning if `perKey.concurrent` is above 1 for a handler without tasks, where it has no effect. Otherwise null. */
+export function perKeyWarning({ config, hasTasks }: HandlerFactory): string | null {
+  const { concurrent } = config.limits.perKey;
+  if (hasTasks || concurrent === null || concurrent <= 1) return null;
+  return `limits.perKey.concurrent is ${concurrent}, but a key's events run one call at a time. For ${concurrent} at once for each customer, use keys such as "acme/job-1" and set limits.perTenant.concurrent`;
+}
+
+/** Collects the problems of a ConfigError instead of throwing it. */
+async function gather(problems: ConfigProblem[], check: () => Promise<unknown>): Promise<unknown> {
+  try {
+    return await check();
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    problems.push(...error.problems);
+    return undefined;
+  }
+}
+
+function isPlain(value: unknown): boolean {
+  try {
+    structuredClone(value);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function unknownStep<Step>({ kind, names }: StepTable<Step>, use: string): Pick<ConfigProblem, 'expected' | 'found'> {
+  const known = [...new Set([...names, ...builtInNames(kind)])].sort();
+  const near = nearestName(use, known);
+  const hint = near === null ? '' : ` (did you mean ${near}?)`;
+  const expected = `a ${kind}: ${known.join(', ')}, or the path or installed package of a plugin that defines one${hint}`;
+  return { expected, found: JSON.stringify(use) };
+}

@@ -1,0 +1,108 @@
+/**
+ * The interface through which a pipeline runs its handler or its operators.
+ *
+ * A runner takes as much work as it has room for, and reports outcomes as they come. Whatever a handler does (throws, hangs,
+ * dies) comes back as an outcome, and every event comes back once.
+ */
+
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
+import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
+import type { WatchedCall } from './call-watch.ts';
+import type { MainServices } from './main-calls.ts';
+import type { DoneOutcome, Outcome } from './outcome.ts';
+import type { SentTasks } from './sent-tasks.ts';
+
+export interface HandlerRunner {
+  /** With `batch`, one result covers several events. Known once the runner is ready. */
+  readonly unit: 'event' | 'batch';
+  /** With `partition`, each batch builds on the previous one, so a partition is one queue regardless of keys. */
+  readonly order: 'key' | 'partition';
+  /** Whether it takes events that are given up, for the handler's `onFailure`. */
+  readonly hasOnFailure?: boolean;
+  /** An event of this type goes to `onFailure` even if its topic's schema refuses it. */
+  readonly startOn?: string | undefined;
+  /** The limits that its scheduler has to apply. */
+  readonly limits: HandlingLimits;
+  readonly load: RunnerLoad;
+  /** Serves the handler's calls to the main thread. Operators have none. */
+  readonly main?: MainServices;
+  /** Only if the handler declares tasks. */
+  readonly tasks?: SentTasks | undefined;
+  /** Resolves once the handler is loaded on all its threads. Rejects if loading fails. */
+  ready(): Promise<void>;
+  /** Sets the one listener. It is also called without outcomes when a slot has become free, and never from within `feed`. */
+  listen(onOutcomes: (outcomes: readonly Outcome[]) => void): void;
+  /** Sets who hears of the handler's calls. Operators make no attempts, and lack it. */
+  watch?(watcher: CallWatcher): void;
+  /** Takes as many events as it has room for. */
+  feed(source: RunSource): void;
+  /** Running calls continue. Nothing starts while they exceed the new limits. */
+  setLimits(limits: RunnerLimits): void;
+  /** Returns the events that it has taken and not started. */
+  recall(): void;
+  /** Aborts the signals of the running events that match. What their calls return then is discarded. */
+  abort(matches: (event: PendingEvent) => boolean, reason: string): void;
+  /** Runs time-based work, and returns null if nothing was due. Called regularly, while nothing else is uncommitted. */
+  tick?: (() => Promise<DoneOutcome | null>) | undefined;
+  /** Like `tick`, but deletes some of the keys' entries. Null if it has no more. Only operators have it. */
+  erase?(keys: KeyMatcher): Promise<DoneOutcome | null>;
+  readonly entryKeyFinders?: EntryKeyFinders;
+  /** Ends running events. Idempotent. */
+  close(): Promise<void>;
+}
+
+export interface CallWatcher {
+  readonly isOn: boolean;
+  /** Comes before the event's outcome. */
+  onCalled(event: PendingEvent, call: WatchedCall): void;
+}
+
+export interface RunnerLimits {
+  /** For each thread. */
+  readonly concurrency: number;
+  readonly limits: HandlingLimits;
+}
+
+/** The `keyOfEntry` of each operator with state, by its name in the change log. Null if it has none. */
+export type EntryKeyFinders = ReadonlyMap<string, ((name: string) => string | null) | null>;
+
+export interface RunnerLoad {
+  /** How many events, or batches, can run at once, and how many do. */
+  readonly slots: number;
+  readonly running: number;
+  /** The mean duration of recent calls. Null before the first call. */
+  readonly meanMs: number | null;
+  /** Since the start: finished calls, their duration, and the part of it that they spent waiting. */
+  readonly calls: number;
+  readonly totalMs: number;
+  readonly waitedMs: number;
+  /** Threads that exited and were replaced. */
+  readonly restarts: number;
+  /**
+   * For a runner that retries internally: failed attempts since the start, events waiting for a retry, and why their
+   * target is unavailable.
+   */
+  readonly inner?: { readonly retried: number; readonly retrying: number; readonly outage: string | null };
+}
+
+/** The next events of one key. They run one after another, in one slot. */
+export interface Run {
+  readonly events: readonly PendingEvent[];
+  /** The key's state and timers, for a handler that has them. */
+  readonly record: string | null;
+  /** The task that has ended, if the run's only event is a task's outcome. */
+  readonly ended?: EndedTask | null | undefined;
+}
+
+export interface RunSource {
+  /** The first event of the next run; null if nothing may start. */
+  peek(): PendingEvent | null;
+  /** Call it after `peek` has found an event. */
+  take(max: number): Run;
+  /** Runs of several keys, for a runner without state and timers. Empty if nothing may start. */
+  takeBatch(max: number): readonly PendingEvent[];
+  /** Runs have been taken, and are about to start. */
+  announce?(): void;
+}

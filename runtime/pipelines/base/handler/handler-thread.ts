@@ -1,0 +1,237 @@
+/**
+ * The handler's side of a pool thread: loads the plugin, then runs what comes through its port in its slots.
+ *
+ * In: one `HandlerTask` that never ends. Out: `ThreadMessage`s of plain data. It never
+ * throws, because an error would lose its fields between threads, and Piscina would take an early one for a broken pool.
+ */
+
+import { getHeapStatistics } from 'node:v8';
+import type { MessagePort } from 'node:worker_threads';
+import {
+  largeBytesIn,
+  type PackedRecords,
+  packRecords,
+  unpackRecords,
+} from '../../../../core/events/envelope/carried-record.ts';
+import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
+import { LineLog, type WrittenLine } from '../../../../core/hooks/context-log.ts';
+import type { PluginLog } from '../../../../core/hooks/steps.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
+import { plainFields } from '../../../../core/kit/log-fields.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import type { EnterContexts } from '../../../events/shared/attempt.ts';
+import { loadCallContexts } from '../../../events/shared/call-contexts.ts';
+import { CauseLog, logPluginErrors } from '../../../events/shared/pipeline-log.ts';
+import { systemClock, systemTimer } from '../../../events/shared/seams.ts';
+import { watchGarbage } from '../../../kit/container-garbage.ts';
+import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
+import { periodicChecks } from '../../../kit/periodic-checks.ts';
+import { type GetZnode, phases } from '../../../kit/plugin-phases.ts';
+import { sharedAbort } from '../../../kit/shared-abort.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
+import { checkOptions } from '../plugins/check-options.ts';
+import { importerIn } from '../plugins/handler-file.ts';
+import type { PluginSource } from '../plugins/plugin-code.ts';
+import { PluginLoader } from '../plugins/plugin-loader.ts';
+import { type LoadedHandler, unitOf } from './call-handler.ts';
+import { unflatten } from './flat-deliveries.ts';
+import { emittedIn, SharedTable, type SlotMessage, type SlotReport } from './shared-table.ts';
+import { Slots } from './slots.ts';
+import { HandlerWatches, relayedZnodes } from './watches.ts';
+
+/** Everything that a thread needs to create its handler. Plain data. */
+export interface HandlerOrigin {
+  readonly source: PluginSource;
+  readonly name: string;
+  readonly options: unknown;
+  readonly concurrency: number;
+  readonly timeoutMs: number;
+  /** Also the limit of the memory outside the heap. */
+  readonly memoryMiB: number;
+  readonly pipeline: string;
+  readonly pipelineNames?: readonly string[] | undefined;
+  readonly isShared?: boolean | undefined;
+  readonly topic: string;
+  readonly directory: string;
+  /** The modules of the hook `callContext`, then those of `attemptContext`. */
+  readonly contextModules?: readonly string[];
+}
+
+export interface HandlerTask {
+  readonly origin: HandlerOrigin;
+  readonly port: MessagePort;
+  /** The memory of its `SharedTable`. */
+  readonly memory: Int32Array;
+}
+
+export type ThreadMessage =
+  | { readonly type: 'loaded'; readonly unit: 'event' | 'batch' }
+  | { readonly type: 'not loaded'; readonly error: string; readonly importer: string | undefined }
+  | { readonly type: 'report'; readonly report: SlotReport; readonly carried: PackedRecords }
+  | { readonly type: 'lines'; readonly lines: readonly WrittenLine[] }
+  /** The port through which it reads and watches znodes. */
+  | { readonly type: 'watches'; readonly port: MessagePort }
+  /** Its caches have lost so many more items. */
+  | { readonly type: 'evicted'; readonly count: number }
+  /** A call has outlasted its timeout twice. */
+  | { readonly type: 'overdue' }
+  /** It uses too much memory outside its heap. */
+  | { readonly type: 'overMemoryLimit' }
+  /** The handler's `close` has ended. */
+  | { readonly type: 'closed'; readonly failure: Failure | null };
+
+/** The exit code of a thread that could not read its modules. */
+export const EXIT_OUT_OF_DESCRIPTORS = 79;
+
+/** Lines that are kept between two reports; the rest is counted. */
+const LOG_LINES_MAX = 1000;
+const TRIM_MS = 1000;
+const MIB = 1024 * 1024;
+
+/** Whether a message reports the limit of open files, of the system or of the process. The shortage is temporary. */
+export function isOutOfDescriptors(message: string): boolean {
+  return /\bE[MN]FILE\b/.test(message);
+}
+
+export default async function run({ origin, port, memory }: HandlerTask): Promise<never> {
+  const outbox = new Outbox(port);
+  // Ending the thread would interrupt every other event for one forgotten `await`.
+  const strays = new CauseLog(outbox.log);
+  process.on('unhandledRejection', (reason) => {
+    const { message, stack = '' } = failureOf(reason);
+    strays.warn('a promise was rejected, and nothing awaited it', { plugin: '', hook: '', message, stack });
+  });
+  try {
+    const loaded = await loadHandler(origin, outbox.log, port);
+    // After the handler, which may set up what these modules look for.
+    const enter = await loadCallContexts(origin.contextModules ?? [], outbox.log);
+    serve(loaded, { origin, enter, port, outbox, table: new SharedTable(memory) });
+  } catch (error) {
+    const message = messageOf(error);
+    // Node.js never retries a module that it could not read. A new thread can.
+    if (isOutOfDescriptors(message)) process.exit(EXIT_OUT_OF_DESCRIPTORS);
+    const importer = origin.source.pluginName === undefined ? undefined : importerIn(propertiesOf(error).cause);
+    outbox.send({ type: 'not loaded', error: message, importer });
+  }
+  return await new Promise(() => {});
+}
+
+/** A task that creates a handler and closes it again. Rejects if either fails. */
+export async function tryLoad({ origin, port }: Omit<HandlerTask, 'memory'>): Promise<'event' | 'batch'> {
+  const outbox = new Outbox(port);
+  const loaded = await loadHandler(origin, outbox.log, port);
+  await loaded.handler.close?.();
+  outbox.send({ type: 'closed', failure: null });
+  return unitOf(loaded);
+}
+
+/** A task that ends as soon as the thread has loaded this module. */
+export function ping(): void {}
+
+interface HandlerThreadParts {
+  readonly enter: EnterContexts | null;
+  readonly origin: HandlerOrigin;
+  readonly port: MessagePort;
+  readonly outbox: Outbox;
+  readonly table: SharedTable;
+}
+
+function serve(loaded: LoadedHandler, { origin, enter, port, outbox, table }: HandlerThreadParts): void {
+  const { concurrency, timeoutMs, memoryMiB } = origin;
+  let isOverMemoryLimit = false;
+  let largeBytes = 0;
+  const report = (report: SlotReport): void => {
+    // Before the report, which makes room for more events.
+    if (!isOverMemoryLimit && getHeapStatistics().external_memory > memoryMiB * MIB) {
+      isOverMemoryLimit = true;
+      outbox.send({ type: 'overMemoryLimit' });
+    }
+    outbox.send({ type: 'report', report, carried: packRecords(emittedIn(report)) });
+    // In the next turn, when the calls have let go of their events.
+    if (largeBytes > 0) setImmediate(noteLargeGarbage, largeBytes);
+    largeBytes = 0;
+  };
+  const onOverdue = (): void => outbox.send({ type: 'overdue' });
+  const slots = new Slots({ loaded, enter, table, concurrency, timeoutMs, startTimer: systemTimer, report, onOverdue });
+  periodicChecks.add(TRIM_MS, () => trimCaches(outbox));
+  watchGarbage();
+  outbox.send({ type: 'loaded', unit: slots.unit });
+  port.on('message', (message: SlotMessage | { readonly type: 'close' }) => {
+    if (message.type === 'close') {
+      const closed = slots.close().then(() => null, failureOf);
+      return void closed.then((failure) => outbox.send({ type: 'closed', failure }));
+    }
+    if (message.type !== 'runs') return slots.take(message);
+    const { flat = null, carried = null } = message;
+    const deliveries = flat === null ? message.deliveries : unflatten(flat);
+    unpackRecords(deliveries, carried);
+    largeBytes += largeBytesIn(carried);
+    slots.take({ ...message, deliveries, flat: null });
+  });
+}
+
+/** An idle thread must give way too, when other threads fill the container. */
+function trimCaches(outbox: Outbox): void {
+  if (threadBudget.cachedBytes > 0) threadBudget.trim();
+  if (threadBudget.evictions > 0) outbox.send({ type: 'evicted', count: threadBudget.evictions });
+  threadBudget.evictions = 0;
+}
+
+async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessagePort): Promise<LoadedHandler> {
+  const { source, name, options, pipeline, pipelineNames, isShared, topic, directory } = origin;
+  // A pool thread is ended from outside: this signal is never aborted.
+  const { signal } = sharedAbort();
+  const context = { pipeline, topic, directory, log, clock: systemClock, signal, checkpoint: null };
+  const relayed = relayedZnodes((own) =>
+    port.postMessage({ type: 'watches', port: own } satisfies ThreadMessage, [own]),
+  );
+  const watches = new HandlerWatches(relayed.watch, { ...context, ...relayed });
+  const { get } = watches;
+  phases.handlerGet = get as GetZnode;
+  const loader = new PluginLoader({ directory, thread: 'handler', log, report: logPluginErrors(log) });
+  await loader.loadSource(name, source);
+  loader.hooks.seal();
+  const recipe = loader.hooks.handler.recipeOf(name);
+  if (recipe === null) throw new Error(`the plugin defines no handler ${name} on handler threads`);
+  const checked = await checkOptions(recipe, options, { origin: 'configuration', key: `${pipeline}.handler.options` });
+  const own = { ...context, pipelineNames, isShared, get, cache: threadBudget.cacheAccount() };
+  const handler = await watches.load((watch) => recipe.create(checked, { ...own, watch }));
+  return { pipeline, handler, state: recipe.state ?? null, declares: recipe, clock: systemClock, get, log };
+}
+
+/** Sends the handler's log lines ahead of the next message, or at the end of the turn. */
+class Outbox {
+  readonly log = new LineLog((line) => this.#note(line));
+  readonly #port: MessagePort;
+  #lines: WrittenLine[] = [];
+  /** Debug lines have a limit of their own, so that they cannot crowd out an error. */
+  #counts = { debug: 0, other: 0 };
+  #dropped = 0;
+
+  constructor(port: MessagePort) {
+    this.#port = port;
+  }
+
+  send(message: ThreadMessage): void {
+    this.#sendLines();
+    this.#port.postMessage(message);
+  }
+
+  #note(line: WrittenLine): void {
+    if (this.#lines.length === 0) setImmediate(() => this.#sendLines());
+    const kind = line.level === 'debug' ? 'debug' : 'other';
+    this.#counts[kind] += 1;
+    if (this.#counts[kind] <= LOG_LINES_MAX)
+      this.#lines.push({ ...line, fields: line.fields && plainFields(line.fields) });
+    else this.#dropped += 1;
+  }
+
+  #sendLines(): void {
+    if (this.#lines.length === 0) return;
+    if (this.#dropped > 0) this.#lines.push({ level: 'warn', text: `… and ${this.#dropped} more lines` });
+    this.#port.postMessage({ type: 'lines', lines: this.#lines } satisfies ThreadMessage);
+    this.#lines = [];
+    this.#counts = { debug: 0, other: 0 };
+    this.#dropped = 0;
+  }
+}

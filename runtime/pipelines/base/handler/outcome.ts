@@ -1,0 +1,74 @@
+/** What comes back from a handler: plain facts about events, never a throw. The outcomes of one key come in order. */
+
+import type { DeadLetter } from '../../../../core/events/contracts.ts';
+import type { Failure } from '../../../../core/events/results/failure.ts';
+import type { RepliedResult } from '../../../../core/events/results/reply.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+
+export type Outcome =
+  /** These succeeded without effects. Settling costs more than most handlers, so they are reported together. */
+  | { readonly status: 'plain'; readonly events: readonly PendingEvent[] }
+  | DoneOutcome
+  | FailedOutcome
+  /** These were not attempted, or were interrupted from outside. They run again without using up an attempt. */
+  | { readonly status: 'returned'; readonly events: readonly PendingEvent[] };
+
+/** The result of one event, or of a whole batch. */
+export interface DoneOutcome {
+  readonly status: 'done';
+  readonly events: readonly PendingEvent[];
+  readonly result: RepliedResult;
+  /** The key's state and timers after the event (see key-record.ts), or undefined if unchanged. */
+  readonly record?: string | null | undefined;
+  /** Only for a result of `onFailure`: whether it has dealt with the failure. */
+  readonly isHandled?: boolean | undefined;
+  readonly batch?: OperatorBatch;
+}
+
+/** What operators add to the result of a batch. */
+export interface OperatorBatch {
+  /** Their state, which is committed or rolled back with the result. */
+  readonly staged?: StagedState;
+  /** Dead letters of events that operators derived from these; written in the same transaction. */
+  readonly letters?: readonly DeadLetter[];
+  /** The number of derived events that were dropped without a dead letter. */
+  readonly skipped?: number;
+  /** How many of the events were discarded by an operator, or given up by the handler after it. They do not count as handled. */
+  readonly unhandled?: number;
+}
+
+/** Several events share a failure when their batch threw or their thread died. */
+export interface FailedOutcome {
+  readonly status: 'failed';
+  readonly events: readonly PendingEvent[];
+  readonly failure: Failure;
+  /** The plugin that failed. Default: the handler. */
+  readonly by?: StepName;
+  /** The call timed out and is still running. Resolves when it finishes or is abandoned; its key waits until then. */
+  readonly lingering?: Promise<void>;
+}
+
+export interface StepName {
+  readonly plugin: string;
+  readonly hook: string;
+}
+
+/** Exactly one callback is called, once, in outcome order. Neither is called if the pipeline closes first. */
+interface StagedState {
+  /** Partitions that must still be assigned to this member, even if none of their deliveries is settled. */
+  readonly partitions: readonly number[];
+  committed(): void;
+  /** @param why  `fenced`: another member may have changed the state of these partitions */
+  aborted(why: 'refused' | 'fenced'): void;
+}
+
+/** One result with the effects of all. */
+export function joined(results: readonly RepliedResult[]): RepliedResult {
+  const [only] = results;
+  if (only !== undefined && results.length === 1) return only;
+  return {
+    znodes: results.flatMap(({ znodes }) => znodes ?? []),
+    events: results.flatMap(({ events }) => events ?? []),
+    replies: results.flatMap(({ replies }) => replies ?? []),
+  };
+}

@@ -1,0 +1,87 @@
+/**
+ * Fills in the optional members of a propagator and its subscriptions, so that no other file asks whether they exist.
+ * Where no default can stand in for a member, a flag says whether the plugin has it. core/hooks/steps.ts documents the members.
+ */
+
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import type { GroupPosition } from '../../../../core/events/groups/offset-tracker.ts';
+import type { Propagator, ScanStart } from '../../../../core/hooks/steps.ts';
+import type { AppendingPropagator, NotingSubscription } from '../../../events/shared/batch-commits.ts';
+
+export type CompletePropagator = Readonly<ReturnType<typeof completePropagator>>;
+export type CompleteSubscription = Readonly<ReturnType<typeof completeSubscription>>;
+
+const NO_ASSIGNMENTS: ReadonlyMap<number, number> = new Map();
+
+export function completePropagator(given: AppendingPropagator) {
+  return {
+    guarantee: given.guarantee,
+    external: given.external,
+    diskGate: given.diskGate,
+    canPrepare: given.prepare !== undefined,
+    canAppend: given.append !== undefined,
+    canScan: given.scan !== undefined,
+    canScanPartition: given.scanPartition !== undefined,
+    hasWrittenEnds: given.writtenEnds !== undefined,
+    hasCursor: given.cursor !== undefined,
+    hasPartitionCount: given.partitionCount !== undefined,
+    /** A reload can change it. */
+    get batchMax() {
+      return given.batchMax;
+    },
+    publish: (...all: Parameters<Propagator['publish']>) => given.publish(...all),
+    faultOf: (event: CloudEvent) => given.faultOf?.(event) ?? null,
+    problem: () => given.problem?.() ?? null,
+    prepare: (events: readonly CloudEvent[], signal: AbortSignal) =>
+      given.prepare?.(events, signal) ?? missing('prepare'),
+    append: (events: readonly CloudEvent[]) => given.append?.(events) ?? null,
+    scan: (signal: AbortSignal) => given.scan?.(signal) ?? [],
+    scanFrom: (start: ScanStart, signal: AbortSignal) => given.scanFrom?.(start, signal) ?? Promise.resolve(null),
+    scanPartition: (partition: number, from: number, signal: AbortSignal) =>
+      given.scanPartition?.(partition, from, signal) ?? missing('scanPartition'),
+    cursor: (from: 'start' | 'end', signal: AbortSignal) => given.cursor?.(from, signal) ?? missing('cursor'),
+    writtenEnds: () => given.writtenEnds?.() ?? missing('writtenEnds'),
+    dedupeMs: (): number => given.dedupeMs?.() ?? 0,
+    partitionCount: () => given.partitionCount?.() ?? null,
+    subscribe: (group: string, from?: 'start') => completeSubscription(given.subscribe(group, from)),
+    close: () => given.close(),
+  };
+}
+
+export function completeSubscription(given: NotingSubscription) {
+  return {
+    isTransactional: given.progress !== undefined,
+    /** Without `assignments`, this member always has every partition. */
+    hasAssignments: given.assignments !== undefined,
+    hasOffsets: given.offsetsOf !== undefined,
+    positions: given.positions ?? null,
+    pull: (max: number) => given.pull(max),
+    settle: (deliveries: readonly Delivery[]) => given.settle(deliveries),
+    progress: (deliveries: readonly Delivery[], guarded: readonly number[]) =>
+      given.progress?.(deliveries, guarded) ?? missing('progress'),
+    assignments: () => given.assignments?.() ?? NO_ASSIGNMENTS,
+    onAssigned: (listener: () => void) => given.onAssigned?.(listener) ?? (() => {}),
+    handovers: given.handovers,
+    seekOf: (partition: number) => given.seekOf?.(partition) ?? 0,
+    keptBelowOf: (partition: number) => given.keptBelowOf?.(partition) ?? 0,
+    seeksBackOf: (partition: number) => given.seeksBackOf?.(partition),
+    mayHavePriority: () => given.mayHavePriority?.() ?? true,
+    isFull: () => given.isFull?.() === true,
+    problem: () => given.problem?.() ?? null,
+    joined: () => given.joined?.() ?? Promise.resolve(),
+    lag: () => given.lag?.() ?? null,
+    lags: () => given.lags?.() ?? null,
+    offsetsOf: (partition: number) => given.offsetsOf?.(partition) ?? missing('offsetsOf'),
+    async positionOf(partition: number): Promise<GroupPosition | null> {
+      if (given.positionOf !== undefined) return await given.positionOf(partition);
+      const offsets = await given.offsetsOf?.(partition);
+      return offsets === undefined ? null : { offset: offsets.unsettled, ahead: [] };
+    },
+    close: () => given.close(),
+  };
+}
+
+function missing(member: string): never {
+  throw new Error(`the topic's propagator has no ${member}`);
+}

@@ -1,0 +1,432 @@
+/**
+ * Lets programs read the committed state and timers of keys. It outlives reloads.
+ *
+ * Everything comes from the store of keys, which first catches up with the topic where processes share the pipeline.
+ */
+
+import type { Observer } from 'rxjs';
+import type { EntriesOptions } from '../../../../core/events/entries/entries.ts';
+import { type StateView, shownState, viewedKey, viewedKeyOf } from '../../../../core/events/entries/state-view.ts';
+import { type EntryPage, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
+import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
+import {
+  exportedTimers,
+  type KeyRecord,
+  type KeyTimer,
+  parseKeyRecord,
+} from '../../../../core/events/state/key-record.ts';
+import type { KeyStore } from '../../../../core/events/state/key-store.ts';
+import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
+import {
+  checkString,
+  type KeyEntry,
+  type StatePage,
+  type StatePageRequest,
+} from '../../../../core/events/state/state-pages.ts';
+import { pageRange } from '../../../../core/events/store/ordered-store.ts';
+import { keyOfStreamRecord } from '../../../../core/events/streams/stream-notes.ts';
+import { Observable } from '../../../kit/rxjs.ts';
+import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
+import type { PipelineStore } from './pipeline-store.ts';
+
+const PAGE = 256;
+
+/** A page ends after so many characters, so that it fits into one response. */
+const PAGE_CHARS_MAX = 1 << 19;
+
+export interface KeyState {
+  readonly key: string;
+  readonly state: unknown;
+}
+
+export interface TimerOfKey extends KeyTimer {
+  readonly key: string;
+}
+
+export interface KeySelection {
+  /** Null selects all keys. */
+  readonly key: string | null;
+  readonly limit: number;
+}
+
+/** Why a key may have changed. `work`: a call or a task of it has begun or ended. `loaded`: its store is new, or has been loaded. */
+export type Touch = StoreRecord | 'published' | 'work' | 'loaded';
+
+interface Watcher {
+  next(json: string | undefined): void;
+  error(error: unknown): void;
+  complete(): void;
+}
+
+/** Looks at a key before a commit. The function that it returns looks again afterwards, and lists what has changed. */
+export type Comparison = (records: KeyStore, key: string) => (records: KeyStore) => readonly unknown[];
+
+interface Comparer {
+  readonly compare: Comparison;
+  readonly observer: Observer<unknown>;
+  /** The keys that the current commit changes. */
+  readonly changing: Set<string>;
+}
+
+/** The keys of one pipeline. */
+export class KeyStates {
+  readonly storedName: string;
+  readonly #watchers = new Map<string, Set<Watcher>>();
+  readonly #streamReaders = new Map<string, Set<Observer<'added' | 'removed'>>>();
+  readonly #touchListeners = new Map<string, Set<Observer<Touch>>>();
+  readonly #comparers = new Set<Comparer>();
+  readonly #ending = sharedAbort();
+  #store: PipelineStore;
+  #view: StateView | undefined;
+  #stopListening = (): void => {};
+  /** Set while it follows what other processes commit. */
+  #following: AbortController | null = null;
+
+  constructor(storedName: string, store: PipelineStore, view?: StateView) {
+    this.storedName = storedName;
+    this.#store = store;
+    this.attach(store, view);
+  }
+
+  get view(): StateView | undefined {
+    return this.#view;
+  }
+
+  get isClosed(): boolean {
+    return this.#ending.signal.aborted;
+  }
+
+  /** Switches to the store of the new sink after a reload. */
+  attach(store: PipelineStore, view?: StateView): void {
+    const isOtherStore = store !== this.#store;
+    const sendAll = (): void => {
+      for (const [key, watchers] of this.#watchers) for (const watcher of watchers) this.#sendCurrent(key, watcher);
+      if (this.#hasObservers) this.#follow();
+      for (const key of this.#touchListeners.keys()) this.#touch(key, 'loaded');
+      for (const readers of this.#streamReaders.values()) for (const reader of readers) reader.next('removed');
+    };
+    // A key that changes its partition has two records in one commit, so the store says which one counts.
+    const changed = new Set<string>();
+    const tell = (key: string): void => {
+      const watchers = [...(this.#watchers.get(key) ?? [])];
+      changed.delete(key);
+      try {
+        store.mirror.attempt(() => {
+          const json = JSON.stringify(store.mirror.read((records) => this.#stateIn(records, key)));
+          for (const watcher of watchers) watcher.next(json);
+        });
+      } catch (error) {
+        for (const watcher of watchers) watcher.error(error);
+      }
+    };
+    this.#store = store;
+    this.#view = view;
+    store.touch = (key, why) => this.#touch(key, why ?? 'work');
+    store.isObserved = (key) => this.#comparers.size > 0 || this.#watchers.has(key);
+    this.#listenToCommits();
+    this.#stopListening();
+    this.#stopListening = store.listen({
+      onRecord: (record) => {
+        if (this.#streamReaders.size > 0) this.#wakeStreamReaders(record);
+        if (this.#watchers.size + this.#touchListeners.size === 0) return;
+        const key = this.#keyOf(record);
+        if (key !== null) this.#touch(key, record);
+        if (key === null || !this.#watchers.has(key) || changed.has(key)) return;
+        if (view === undefined) return tell(key);
+        // A view reads several records, so it waits for the rest of the commit.
+        changed.add(key);
+        queueMicrotask(() => tell(key));
+      },
+      onLoaded: sendAll,
+      onHalted: (cause) => this.#fail(cause),
+    });
+    if (!isOtherStore) return;
+    this.#stopFollowing();
+    sendAll();
+  }
+
+  /** Returns undefined if the key has no state. */
+  async stateOf(key: string): Promise<unknown> {
+    return await this.show(key, (records) => this.#stateIn(records, key));
+  }
+
+  /** Emits the current state, then each committed change. Cold; completes when the pipeline is removed or closed, and fails if it halts. */
+  stateOf$(key: string): Observable<unknown> {
+    return new Observable((subscriber) => {
+      if (this.#endIfOver(subscriber)) return;
+      let last: string | undefined | null = null;
+      const watcher: Watcher = {
+        next: (text) => {
+          // A record also changes when only its timers do.
+          if (text === last) return;
+          last = text;
+          subscriber.next(text === undefined ? undefined : JSON.parse(text));
+        },
+        error: (error) => subscriber.error(error),
+        complete: () => subscriber.complete(),
+      };
+      const watchers = this.#watchers.get(key) ?? new Set();
+      this.#watchers.set(key, watchers.add(watcher));
+      this.#sendCurrent(key, watcher);
+      return () => {
+        watchers.delete(watcher);
+        if (watchers.size === 0) this.#watchers.delete(key);
+        if (!this.#hasObservers) this.#stopFollowing();
+      };
+    });
+  }
+
+  /** @internal Emits when the key's stream has grown, or may have lost a task. It ends like `stateOf$`. */
+  streamChanges$(key: string): Observable<'added' | 'removed'> {
+    return this.#observe(this.#streamReaders, key);
+  }
+
+  /** @internal Emits when the key may have changed, also in the middle of a commit, and for `PipelineStore.touch`. It ends like `stateOf$`. */
+  touches$(key: string): Observable<Touch> {
+    return this.#observe(this.#touchListeners, key);
+  }
+
+  #observe<Item>(byKey: Map<string, Set<Observer<Item>>>, key: string): Observable<Item> {
+    return new Observable((subscriber) => {
+      if (this.#endIfOver(subscriber)) return;
+      const observers = byKey.get(key) ?? new Set();
+      byKey.set(key, observers.add(subscriber));
+      this.#follow();
+      return () => {
+        observers.delete(subscriber);
+        if (observers.size === 0) byKey.delete(key);
+        if (!this.#hasObservers) this.#stopFollowing();
+      };
+    });
+  }
+
+  #touch(key: string, touch: Touch): void {
+    if (this.#touchListeners.size === 0) return;
+    for (const listener of this.#touchListeners.get(key) ?? []) listener.next(touch);
+  }
+
+  /** @internal Emits what `compare` finds for each key of each later commit. It ends like `stateOf$`. */
+  commits$(compare: Comparison): Observable<unknown> {
+    return new Observable((observer) => {
+      if (this.#endIfOver(observer)) return;
+      const comparer = { compare, observer, changing: new Set<string>() };
+      const add = (): void => {
+        if (observer.closed) return;
+        this.#comparers.add(comparer);
+        this.#listenToCommits();
+        this.#follow();
+      };
+      // The mirror may lag behind other processes. Catch up first, so that their earlier commits are not reported as new.
+      if (this.#store.isShared) this.#store.mirror.catchUp().then(add, () => observer.complete());
+      else add();
+      return () => {
+        this.#comparers.delete(comparer);
+        this.#listenToCommits();
+        if (!this.#hasObservers) this.#stopFollowing();
+      };
+    });
+  }
+
+  #listenToCommits(): void {
+    const onApplying = (record: StoreRecord): void => {
+      const key = this.#keyOf(record);
+      if (key !== null) for (const comparer of this.#comparers) this.#compare(comparer, key);
+    };
+    this.#store.onApplying = this.#comparers.size === 0 ? null : onApplying;
+  }
+
+  #compare({ compare, observer, changing }: Comparer, key: string): void {
+    if (changing.has(key)) return;
+    const { mirror } = this.#store;
+    const read = <Result>(use: (records: KeyStore) => Result): Result | undefined => {
+      try {
+        return mirror.attempt(() => mirror.read(use));
+      } catch (error) {
+        return void observer.error(error);
+      }
+    };
+    const changesIn = read((records) => compare(records, key));
+    changing.add(key);
+    queueMicrotask(() => {
+      changing.delete(key);
+      for (const change of (changesIn && read(changesIn)) ?? []) observer.next(change);
+    });
+  }
+
+  /** The key whose shown state the record may change. */
+  #keyOf(record: StoreRecord): string | null {
+    return record.type === 'key' ? record.key : this.#view === undefined ? null : viewedKeyOf(record);
+  }
+
+  get #hasObservers(): boolean {
+    return this.#watchers.size + this.#streamReaders.size + this.#touchListeners.size + this.#comparers.size > 0;
+  }
+
+  /** @internal */
+  hasStreamReader(key: string): boolean {
+    return this.#streamReaders.has(key);
+  }
+
+  #wakeStreamReaders(record: StoreRecord): void {
+    const key = keyOfStreamRecord(record);
+    if (key === null) return;
+    for (const reader of this.#streamReaders.get(key) ?? []) reader.next(record.text === null ? 'removed' : 'added');
+  }
+
+  /**
+   * The first keys that have the prefix and come after `after`, in key order. It reads only the records that fit into the page.
+   * @param show  returns what to list as a key's state
+   */
+  entries(
+    { prefix, after, limit, where = {}, raw = false }: StatePageRequest,
+    show = (records: KeyStore, key: string, record: KeyRecord): unknown => this.#stateIn(records, key, record),
+  ): Promise<StatePage> {
+    const range = pageRange({ prefix, after, limit });
+    return this.show(null, (records) => {
+      const { length: labelCount } = Object.keys(where);
+      const keys = labelCount === 0 ? records.keyNames(range) : records.labels.candidates(where, range);
+      const entries: KeyEntry[] = [];
+      let chars = 0;
+      for (const key of keys.filter((one) => labelCount < 2 || records.labels.matches(one, where))) {
+        const text = records.key(key)?.text ?? null;
+        const record = parseKeyRecord(text);
+        const { timers, labels } = record;
+        const state = raw ? record.state : show(records, key, record);
+        const hasEntries = (): boolean => new StoredEntries(records, key).names({ limit: 1 }).length > 0;
+        if (state !== undefined || timers.length > 0 || labels !== undefined || hasEntries() || hasTasks(records, key))
+          entries.push({
+            key,
+            state,
+            timers: raw ? exportedTimers(record) : timers,
+            ...(labels && { labels }),
+            ...(raw && hasEntries() && { hasEntries: true }),
+            ...(raw && hasTasks(records, key) && { hasTasks: true }),
+            ...(raw && this.#view && { raw }),
+          });
+        chars += key.length + (text?.length ?? 0) + (state === record.state ? 0 : JSON.stringify([state]).length);
+        if (chars > PAGE_CHARS_MAX) return { entries, next: key };
+      }
+      return { entries, next: keys.length < limit ? null : (keys.at(-1) ?? null) };
+    });
+  }
+
+  /** One page of a key's committed entries. */
+  async entriesOf(key: string, options: EntriesOptions & { readonly limit: number }): Promise<EntryPage<unknown>> {
+    checkString(key, 'key');
+    const { entries, next } = await this.query((records) => new StoredEntries(records, key).page(options));
+    return { entries: entries.map(({ name, value }) => ({ name, value: JSON.parse(value) })), next };
+  }
+
+  /** Keys with a state, in their order. */
+  async states({ key, limit }: KeySelection): Promise<readonly KeyState[]> {
+    if (key !== null) {
+      const state = await this.stateOf(key);
+      return state === undefined ? [] : [{ key, state }];
+    }
+    const found: KeyState[] = [];
+    for (let after: string | null = null; found.length < limit; ) {
+      const { entries, next }: StatePage = await this.entries({ prefix: '', after, limit: PAGE });
+      for (const { key, state } of entries) if (state !== undefined) found.push({ key, state });
+      if (next === null) break;
+      after = next;
+    }
+    return found.slice(0, limit);
+  }
+
+  /** The timers that are due first. */
+  timers({ key, limit }: KeySelection): Promise<readonly TimerOfKey[]> {
+    return this.show(key, (records) => {
+      const firsts = (partition: string) => records.due('timer', Number(partition), { limit });
+      const earliest = key !== null ? [] : Object.keys(records.counts.partitions).flatMap(firsts);
+      const keys =
+        key !== null
+          ? [key]
+          : earliest
+              .sort((a, b) => a.dueMs - b.dueMs)
+              .slice(0, limit)
+              .map(({ name }) => name);
+      const timersOf = (key: string) =>
+        parseKeyRecord(records.key(key)?.text ?? null).timers.map((timer) => ({ key, ...timer }));
+      return keys
+        .flatMap(timersOf)
+        .sort((a, b) => a.atMs - b.atMs)
+        .slice(0, limit);
+    });
+  }
+
+  /** Completes the observables. Idempotent. */
+  close(): void {
+    this.#ending.abort(new Error(`pipeline ${this.storedName} was closed`));
+    this.#stopListening();
+    for (const watcher of this.#allWatchers()) watcher.complete();
+  }
+
+  /** @internal A reload may replace the store meanwhile. `local` does not ask what other processes have committed. */
+  async query<Result>(use: (records: KeyStore) => Result, scope?: 'local'): Promise<Result> {
+    for (;;) {
+      const store = this.#store;
+      try {
+        const read = (): Result => store.mirror.read(use);
+        return await (scope === 'local' ? store.mirror.whenReady(read) : store.query(read));
+      } catch (error) {
+        if (store === this.#store) throw error;
+      }
+    }
+  }
+
+  /** @internal A query for the state, timers or tasks of a key, or of all keys. */
+  show<Result>(key: string | null, use: (records: KeyStore) => Result): Promise<Result> {
+    const revealed = this.#store.reveal(key);
+    return revealed === undefined ? this.query(use) : revealed.then(() => this.query(use));
+  }
+
+  #stateIn(
+    records: KeyStore,
+    key: string,
+    record: KeyRecord = parseKeyRecord(records.key(key)?.text ?? null),
+  ): unknown {
+    if (this.#view === undefined) return record.state;
+    return shownState(this.#view, viewedKey(key, record, new StoredEntries(records, key)));
+  }
+
+  #sendCurrent(key: string, watcher: Watcher): void {
+    this.#follow();
+    this.show(key, (records) => watcher.next(JSON.stringify(this.#stateIn(records, key)))).catch((error: unknown) =>
+      watcher.error(error),
+    );
+  }
+
+  #follow(): void {
+    const { topic, mirror, isShared } = this.#store;
+    if (!isShared || this.#following !== null) return;
+    this.#following = new AbortController();
+    const signal = sharedSignal(this.#following.signal, this.#ending.signal);
+    topic
+      .follow(signal, () => mirror.catchUp())
+      .catch((error: unknown) => {
+        if (!signal.aborted) this.#fail(error);
+      });
+  }
+
+  #stopFollowing(): void {
+    this.#following?.abort();
+    this.#following = null;
+  }
+
+  /** Ends a new observer at once if no change can follow. @returns whether it has */
+  #endIfOver(observer: Omit<Watcher, 'next'>): boolean {
+    const { halted } = this.#store.mirror;
+    if (this.isClosed) observer.complete();
+    else if (halted !== null) observer.error(halted);
+    return this.isClosed || halted !== null;
+  }
+
+  #fail(error: unknown): void {
+    for (const watcher of this.#allWatchers()) watcher.error(error);
+  }
+
+  #allWatchers(): readonly Omit<Watcher, 'next'>[] {
+    const byKey = [...this.#watchers.values(), ...this.#streamReaders.values(), ...this.#touchListeners.values()];
+    return [...byKey.flatMap((watchers) => [...watchers]), ...Array.from(this.#comparers, (one) => one.observer)];
+  }
+}

@@ -1,0 +1,22 @@
+/** `runtime.states`, in this process or from another. */
+
+import { parseLabelFilter } from '../../../../core/events/labels/labels.ts';
+import type {
+  KeyEntry,
+  StatePage,
+  StatePageRequest,
+  StatesOptions,
+} from '../../../../core/events/state/state-pages.ts';
+import { listPages } from '../../../events/shared/list-pages.ts';
+
+/** @throws RangeError or TypeError for invalid options */
+export async function* listStates<State>(
+  pageOf: (request: StatePageRequest) => Promise<StatePage>,
+  { where, raw, query, ...options }: StatesOptions,
+): AsyncGenerator<KeyEntry<State>, void> {
+  // JSON would drop an undefined label, and select too many keys.
+  if (where !== undefined) parseLabelFilter(where);
+  // `State` is not checked: it is the caller's claim about the JSON that the handler returned.
+  for await (const { key, state, ...rest } of listPages((page) => pageOf({ ...page, where, raw, query }), options))
+    yield { key, state: state as State | undefined, ...rest };
+}

@@ -1,0 +1,584 @@
+/**
+ * Keeps a local store equal to the topic `<pipeline>.state`, which stays the truth (E160).
+ *
+ * Commits of this process are applied directly; all other records are read from the topic. A start reads on from where the store was
+ * saved, unless store-trust.ts finds a reason to rebuild it.
+ *
+ * This is the one place that handles a store that fails (E172). Damage costs a rebuild, and so does a broken invariant, which a restart
+ * would find again in the saved store. After a read error of the machine, the store is opened again at its last save. Meanwhile every read
+ * throws, so no caller can mistake that for a missing record. Read inside a step, before the step changes anything:
+ * `whenReady` repeats an interrupted step, and `attempt` leaves it to `onLoaded`.
+ */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { KeyStore, noRecords, type RecordCounts } from '../../../../core/events/state/key-store.ts';
+import { readStoreEvent, type StoreRecord, storeEvent } from '../../../../core/events/state/record-format.ts';
+import { checkKeyStore } from '../../../../core/events/state/store-invariants.ts';
+import {
+  type Anchor,
+  NEW_STORE,
+  NO_FINDINGS,
+  progressOf,
+  reasonToRebuild,
+  type StorePosition,
+  startOffsetOf,
+  type TopicFindings,
+  type TopicRead,
+} from '../../../../core/events/state/store-trust.ts';
+import {
+  memoryStore,
+  type OrderedStore,
+  StoreDamageError,
+  StoreReadError,
+} from '../../../../core/events/store/ordered-store.ts';
+import { UnsavedChanges } from '../../../../core/events/store/unsaved-changes.ts';
+import { InvariantViolation } from '../../../../core/kit/assert.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
+import { TransientSet } from '../../../../core/kit/transient-map.ts';
+import type { ScannedChunk } from '../../../events/shared/scanned-chunk.ts';
+import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
+import { pauseAfter, retry } from '../../../kit/retry.ts';
+import { sharedAbort } from '../../../kit/shared-abort.ts';
+import { takeTurn } from '../../../kit/take-turn.ts';
+import { Recounts, reportToTests, runsExpensiveChecks } from '../../../kit/test-checks.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
+import type { TopicEvents } from '../effects/transaction.ts';
+import type { Topics } from '../topics/topics.ts';
+import { ClockGap } from './clock-gap.ts';
+import type { StateTopic } from './state-topic.ts';
+
+const MIB = 1024 * 1024;
+/** When to save. A crash rereads the topic since the last save, but rare saves are cheaper: many changes share one page write. */
+const SAVE = {
+  everyMs: 5000,
+  usefulBytes: () => Math.min(72 * MIB, threadBudget.workBytesMax / 2),
+  atShare: 1 / 3,
+  pieceBytes: MIB / 2,
+};
+/** A quiet process that shares the topic reads it this often. Otherwise its next read could not rule out missed tombstones. */
+const REFRESH_MS = 3_600_000;
+const PROGRESS_MS = 5000;
+const CLOSE_MS = 1000;
+/** Read errors with less time between them count as one lasting problem. */
+const READ_ERRORS_MS = 60_000;
+
+const unsavedChanges = new UnsavedChanges();
+
+/** What is saved with the store. */
+interface Saved extends StorePosition {
+  readonly counts: RecordCounts;
+  /** Absent before data format 8, which indexes a backlog differently. */
+  readonly hasPacks?: true;
+}
+
+export interface MirrorOptions {
+  readonly pipeline: string;
+  /** Null if nothing is durable. */
+  readonly topic: StateTopic | null;
+  /** Where the stores of all pipelines are. Null: in memory. */
+  readonly directory: string | null;
+  /** Whether other processes write to the topic. */
+  readonly isShared: boolean;
+  readonly topics: Topics;
+  readonly seams: Seams;
+}
+
+export interface MirrorListener {
+  /** A committed record is about to change the store. */
+  onApplying?(record: StoreRecord): void;
+  /** A record was committed, here or by another process. */
+  onRecord(record: StoreRecord): void;
+  onDue: KeyStore['onDue'];
+  /** The store has been opened or rebuilt, and is ready. */
+  onLoaded(): void;
+  /** The pipeline has halted, so no more records follow. */
+  onHalted?(cause: Error): void;
+}
+
+class OutdatedStore extends Error {}
+
+/** Interrupts a step. */
+class StoreUnavailable extends Error {}
+
+export class StateMirror {
+  /** Why the topic or the store cannot be read or written; null if all is well. */
+  problem: string | null = null;
+  /** Null unless the store is being loaded. */
+  loading: { readonly sinceMs: number; readonly reason: string | null; share: number } | null = null;
+  isOnDisk = false;
+  /** Set if it was closed because its pipeline has halted. */
+  halted: Error | null = null;
+  readonly clockGap = new ClockGap();
+  readonly #options: MirrorOptions;
+  readonly #listener: MirrorListener;
+  readonly #closing = sharedAbort();
+  readonly #memory = threadBudget.workAccount(SAVE.usefulBytes(), this.#closing.signal);
+  readonly #recounts = new Recounts(1);
+  #store: OrderedStore = memoryStore();
+  #records: KeyStore;
+  #status: 'unopened' | 'absent' | 'loading' | 'ready';
+  /** What the store needs before it is loaded. */
+  #repair: 'clear' | 'reopen' | null = null;
+  #readErrors = { count: 0, lastMs: -Infinity };
+  /** Calls of `catchUp` for partitions that have arrived, which no read has served yet. */
+  #takeovers = 0;
+  #position = NEW_STORE;
+  /** The id prefix of the events that this process has applied directly. */
+  #idPrefix = '';
+  #idCount = 0;
+  #loggedMs = 0;
+  /** Reads of the topic, and saves. */
+  readonly #queue = new SerialQueue();
+  /** A read that has not begun. */
+  #nextRead: Promise<void> | null = null;
+  readonly #commits = new TransientSet<Promise<unknown>>();
+  #saving: Promise<void> | null = null;
+  #stopTimer: (() => void) | null = null;
+  #stopRefresh = (): void => {};
+  #closed: Promise<void> | null = null;
+  #onClosed = (): void => {};
+
+  constructor(options: MirrorOptions, listener: MirrorListener) {
+    this.#options = options;
+    this.#listener = listener;
+    this.#status = options.topic === null ? 'ready' : 'unopened';
+    this.#records = this.#recordsOf(noRecords());
+  }
+
+  get isReady(): boolean {
+    return this.#status === 'ready' || this.#status === 'absent';
+  }
+
+  /** Whether the unsaved changes are far more than the disk should take in one save. */
+  get isSaveLate(): boolean {
+    return this.#store.unsavedBytes > 2 * (this.#store.unsavedBytesMax ?? Infinity);
+  }
+
+  get unsavedBytes(): number {
+    return this.#store.unsavedBytes;
+  }
+
+  get counts(): RecordCounts {
+    return this.#records.counts;
+  }
+
+  /** Call it inside a step. It interrupts the step if the store is not ready, or fails. */
+  read<Result>(use: (records: KeyStore) => Result): Result {
+    try {
+      if (this.isReady) return use(this.#records);
+    } catch (error) {
+      this.#onFailure(error);
+    }
+    throw new StoreUnavailable(`pipeline ${this.#options.pipeline} is loading its store of keys`);
+  }
+
+  /** Runs a step that is due again after `onLoaded` anyway. @returns undefined if the store is not ready, or interrupts the step */
+  attempt<Result>(step: () => Result): Result | undefined {
+    try {
+      return this.isReady ? step() : undefined;
+    } catch (error) {
+      if (error instanceof StoreUnavailable) return undefined;
+      throw error;
+    }
+  }
+
+  /** Runs a step within this call if the store is ready, or else once it is, and again if it is interrupted. @throws Error once it is closed */
+  async whenReady<Result>(step: () => Result): Promise<Result> {
+    for (;;) {
+      if (this.halted !== null) throw this.halted;
+      const done = this.attempt(() => ({ result: step() }));
+      if (done !== undefined) return done.result;
+      await this.catchUp();
+    }
+  }
+
+  /** Resolves once the store has all that was committed before the call. Waits while that is impossible. @throws Error once it is closed */
+  catchUp(why?: 'takeover'): Promise<void> {
+    if (why === 'takeover') this.#takeovers += 1;
+    if (this.#options.topic === null) return Promise.resolve();
+    this.#nextRead ??= this.#queue.run(() => {
+      this.#nextRead = null;
+      return this.#patiently(() => this.#catchUp(this.#closing.signal));
+    });
+    return this.#nextRead;
+  }
+
+  /**
+   * Commits records, and applies them.
+   * @param write  commits a transaction with these events
+   * @param onWritten  called right before they are applied
+   */
+  async commit(
+    wanted: readonly StoreRecord[],
+    write: (publishes: TopicEvents[]) => Promise<void>,
+    onWritten?: () => void,
+  ): Promise<void> {
+    const topic = await this.#options.topic?.own.create();
+    if (this.#status === 'absent') await this.catchUp();
+    while (this.#hasUnsaved(1) && this.#memory.room < 0 && this.isReady && !this.#mayFixSave(wanted))
+      await this.#save();
+    const records = await this.whenReady(() => this.read((stored) => stored.toCommit(wanted)));
+    const events = topic === undefined ? [] : records.map((record) => this.#eventOf(record));
+    const commit = write(topic === undefined ? [] : [{ topic, events }]).then(() => {
+      this.#move({ unreadId: events.at(-1)?.id ?? null });
+      onWritten?.();
+      this.apply(records);
+    });
+    this.#commits.add(commit);
+    await commit.finally(() => this.#commits.delete(commit));
+  }
+
+  /** Resolves once the commits that are on their way have been applied, or have failed. */
+  async settled(): Promise<void> {
+    await Promise.allSettled(this.#commits);
+  }
+
+  /** Takes records without writing them to the topic. */
+  apply(records: readonly StoreRecord[]): void {
+    for (const record of records) this.#listener.onApplying?.(record);
+    // A store that is being loaded gets them from the topic.
+    this.attempt(() =>
+      this.read((stored) => {
+        for (const record of records) stored.apply(record);
+      }),
+    );
+    for (const record of records) this.#listener.onRecord(record);
+    // A store on disk is checked when it closes. Earlier reads would fill its cache, and find the damage that a test has planted.
+    if (!this.isOnDisk && this.#recounts.isDue()) this.#recount();
+    this.#saveSoon();
+  }
+
+  #recount(): void {
+    try {
+      if (this.isReady) this.#recounts.onChecked(checkKeyStore(this.#records, this.#store));
+    } catch (error) {
+      if (!(error instanceof StoreDamageError || error instanceof StoreReadError)) this.#onFailure(error);
+    }
+  }
+
+  /** Removes the bytes of deleted records from the store's files. */
+  async purge(): Promise<void> {
+    const purge = async (): Promise<void> => {
+      if (!this.isOnDisk || !this.isReady) return;
+      await this.#write();
+      if (this.isReady) await this.#store.purge();
+    };
+    do {
+      await this.catchUp();
+      await this.#queue.run(purge).catch((error: unknown) => this.#onFailure(error));
+    } while (!this.isReady);
+  }
+
+  /** Opens the folder only after the mirror that this one replaces has closed. */
+  openAfter(other: StateMirror): void {
+    const closed = other.#closed ?? new Promise<void>((resolve) => (other.#onClosed = resolve));
+    void this.#queue.run(() => raceAbort(closed, this.#closing.signal));
+  }
+
+  /** Saves the store, so that the next start reads nothing. Never rejects. Idempotent. */
+  close(halted: Error | null = null): Promise<void> {
+    this.#closed ??= this.#close(halted).then(() => this.#onClosed());
+    return this.#closed;
+  }
+
+  async #close(halted: Error | null): Promise<void> {
+    this.halted = halted;
+    this.#closing.abort(halted ?? new Error(`pipeline ${this.#options.pipeline} was closed`));
+    this.#countUnsaved();
+    if (halted !== null) this.#listener.onHalted?.(halted);
+    this.#stopTimer?.();
+    this.#stopRefresh();
+    await this.#queue.settled();
+    if (!this.isOnDisk) return;
+    if (this.isReady && this.#position.unreadId !== null) {
+      const late = AbortSignal.timeout(CLOSE_MS);
+      const isLate = new Promise((resolve) => late.addEventListener('abort', resolve));
+      await Promise.race([this.#readOn(late), isLate]).catch(() => {}); // the next start reads the rest
+    }
+    if (runsExpensiveChecks()) this.#recount();
+    if (this.isReady && this.#store.unsavedBytes > 0) await this.#write().catch(() => {}); // the same
+    this.#status = 'unopened';
+    await this.#store.close().catch(() => {});
+  }
+
+  // Reading the topic
+
+  async #catchUp(signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted();
+    if (this.#status === 'unopened' || this.#status === 'absent') {
+      if ((await this.#options.topic?.own.find()) == null) {
+        this.#status = 'absent';
+        return;
+      }
+      this.#beginLoading(null);
+    }
+    try {
+      if (!this.isReady) await this.#open();
+      await this.#readOn(signal);
+    } catch (error) {
+      const wasRepaired = this.loading?.reason != null;
+      this.#planRepair(error);
+      // The caller tries again after a pause.
+      if (wasRepaired || error instanceof StoreReadError) throw error;
+    }
+    if (this.isReady) return;
+    if (this.#repair !== null) return await this.#catchUp(signal);
+    const { reason, sinceMs } = this.loading ?? { reason: null, sinceMs: 0 };
+    const { log, clock } = this.#options.seams;
+    if (reason !== null) log.warn(`its store of keys is rebuilt, after ${Math.round(clock.elapsedMs() - sinceMs)} ms`);
+    const homes = this.#options.isShared ? null : Object.keys(this.counts.partitions).map(Number);
+    const gap = this.clockGap.onLoaded(clock.now(), homes);
+    if (gap !== null) log.warn(gap);
+    this.#status = 'ready';
+    this.loading = null;
+    this.#listener.onLoaded();
+  }
+
+  /** @param reason  why the store has to be rebuilt; null if it is only opened */
+  #beginLoading(reason: string | null): void {
+    const { seams, topic } = this.#options;
+    this.#status = 'loading';
+    this.loading = { sinceMs: seams.clock.elapsedMs(), reason, share: 0 };
+    if (reason !== null) seams.log.warn(`rebuilding its store of keys from topic ${topic?.name}: ${reason}`);
+  }
+
+  #onFailure(error: unknown): void {
+    this.#planRepair(error);
+    this.catchUp().catch(() => {}); // closed
+  }
+
+  /** @throws the error, unless it comes from the store */
+  #planRepair(error: unknown): void {
+    if (error instanceof InvariantViolation) {
+      reportToTests(error);
+      const { log } = this.#options.seams;
+      log.warn('Threadkeeper has found a bug in itself. Please report it', error.stack);
+      // Without a topic, there is nothing to rebuild the store from.
+      if (this.#options.topic === null) throw error;
+    }
+    if (error instanceof InvariantViolation || error instanceof OutdatedStore || error instanceof StoreDamageError) {
+      this.#repair = 'clear';
+      return this.#beginLoading(error.message);
+    }
+    if (!(error instanceof StoreReadError)) throw error;
+    const { seams, directory } = this.#options;
+    const nowMs = seams.clock.elapsedMs();
+    const count = nowMs - this.#readErrors.lastMs < READ_ERRORS_MS ? this.#readErrors.count + 1 : 1;
+    this.#readErrors = { count, lastMs: nowMs };
+    this.#repair ??= 'reopen';
+    this.problem = `its store of keys in ${directory} cannot be read: ${error.message}`;
+    if (count === 1)
+      seams.log.warn(`${this.problem}. It is opened again. If this lasts, check the disk and free memory`);
+    if (this.loading === null) this.#beginLoading(null);
+  }
+
+  /** Discards the unsaved changes, because a read error may have interrupted one. */
+  async #closeForReopening(): Promise<void> {
+    await pauseAfter(this.#readErrors.count, this.#options.seams, this.#closing.signal);
+    await this.#store.close().catch(() => {}); // opening it reports a lasting problem
+    this.#store = memoryStore();
+    this.isOnDisk = false;
+    this.#repair = null;
+    this.#continueAt(null);
+  }
+
+  async #open(): Promise<void> {
+    const { directory, pipeline, seams } = this.#options;
+    if (this.#repair === 'reopen') await this.#closeForReopening();
+    await Promise.allSettled(this.#commits);
+    this.#idPrefix = `${Math.floor(seams.random() * 2 ** 48).toString(36)}${Math.floor(seams.clock.now()).toString(36)}-`;
+    if (!this.isOnDisk && directory !== null) {
+      const { openPipelineStore } = await import('./store-folders.ts');
+      const opened = await openPipelineStore({ directory, pipeline, log: seams.log });
+      if (this.#closing.signal.aborted) await opened?.close();
+      this.#closing.signal.throwIfAborted();
+      this.isOnDisk = opened !== null;
+      this.#store = opened ?? this.#store;
+      const saved: Saved | null = JSON.parse(this.#store.mark ?? 'null');
+      this.#continueAt(saved);
+      if (!saved?.hasPacks && Object.values(this.counts.partitions).some(({ backlog }) => backlog?.events))
+        throw new OutdatedStore('it has a backlog of data format 7');
+    }
+    if (this.#repair !== 'clear') return;
+    this.#continueAt(null);
+    await this.#store.clear();
+    this.#repair = null;
+  }
+
+  #continueAt(saved: Saved | null): void {
+    this.#position = { ...NEW_STORE, ...saved };
+    this.#records = this.#recordsOf(saved?.counts ?? noRecords());
+  }
+
+  #move(change: Partial<StorePosition>): void {
+    this.#position = { ...this.#position, ...change };
+  }
+
+  /** Reads the topic from the position to its end. @throws OutdatedStore, StoreDamageError, or any error from the propagator */
+  async #readOn(signal: AbortSignal): Promise<void> {
+    const { topic, isShared, seams } = this.#options;
+    if (topic === null) return;
+    const purpose = !this.isReady ? 'load' : !topic.hasOffsets ? 'rescan' : isShared ? 'follow' : 'anchor';
+    const read: TopicRead = { purpose, from: this.#position, nowMs: seams.clock.now(), isRetry: this.problem !== null };
+    const takeovers = this.#takeovers;
+    // A start does not wait for a save, nor do the partitions that arrive once the store has loaded.
+    const saveAtShare = purpose === 'load' || takeovers > 0 ? 1 : SAVE.atShare;
+    let found = NO_FINDINGS;
+    for await (const chunk of topic.scanFrom({ offset: startOffsetOf(read), isTakeover: takeovers > 0 }, signal)) {
+      const { events, next, end, losses = '', isGapless = false } = chunk;
+      found = {
+        ...found,
+        first: found.first ?? anchorOf(events[0]),
+        end,
+        losses,
+        isGapless,
+        hasRemovals: chunk.isGapless === false,
+      };
+      requireTrust(read, found);
+      // A commit of ours may come before these records, and has to be applied first.
+      if (this.#commits.size > 0) await Promise.allSettled(this.#commits);
+      signal.throwIfAborted();
+      if (purpose !== 'load' && !this.isReady) return;
+      this.#take(chunk, read);
+      this.#move(progressOf(read, found, { last: anchorOf(events.at(-1)), next }));
+      if (this.#hasUnsaved(saveAtShare)) await this.#write();
+      this.#reportProgress(next / Math.max(1, end));
+      // A port delivers all messages that come meanwhile in one turn, so waiting for the next chunk is no pause.
+      if (this.isOnDisk && next < end) await nextTurn();
+    }
+    const { anchor, unreadId } = this.#position;
+    requireTrust(read, { ...found, isComplete: true, hasLastCommit: unreadId === null });
+    if (purpose === 'anchor' && anchor !== read.from.anchor && unreadId === read.from.unreadId)
+      this.#move({ unreadId: null });
+    this.#takeovers -= takeovers;
+    this.#move({ atMs: read.nowMs });
+    if (this.#store.unsavedBytes > 0) this.#saveSoon();
+    if (isShared) this.#refreshLater();
+  }
+
+  #take({ events, losses = '' }: ScannedChunk, { purpose, from }: TopicRead): void {
+    if (purpose === 'load') this.#move({ losses });
+    for (const { offset, event } of events) {
+      if (purpose === 'load') this.clockGap.lastTime = event.time;
+      if (event.id === this.#position.unreadId) this.#move({ unreadId: null });
+      const isNew = offset >= from.next && purpose !== 'anchor' && !event.id.startsWith(this.#idPrefix);
+      const record = isNew ? readStoreEvent(event) : null;
+      if (record === null) continue;
+      if (purpose !== 'load') this.#listener.onApplying?.(record);
+      this.#records.apply(record);
+      if (purpose !== 'load') this.#listener.onRecord(record);
+    }
+  }
+
+  #reportProgress(share: number): void {
+    const { seams, topic } = this.#options;
+    if (this.loading === null) return;
+    this.loading.share = share;
+    if (seams.clock.elapsedMs() - Math.max(this.#loggedMs, this.loading.sinceMs) < PROGRESS_MS) return;
+    this.#loggedMs = seams.clock.elapsedMs();
+    seams.log.warn(`its store of keys has ${Math.floor(100 * share)} % of topic ${topic?.name}`);
+  }
+
+  // Saving
+
+  #countUnsaved(): void {
+    this.#memory.bytes = this.#store.unsavedBytes;
+    unsavedChanges.update(this, this.#closing.signal.aborted ? { unsavedBytes: 0 } : this.#store);
+  }
+
+  /** Counts them towards the thread's budget. A small disk lowers the limit. @param share  of what the budget allows them */
+  #hasUnsaved(share: number): boolean {
+    const { unsavedBytes, unsavedBytesMax = Infinity } = this.#store;
+    this.#countUnsaved();
+    return unsavedBytes > Math.min(share * (unsavedBytes + this.#memory.room), unsavedBytesMax);
+  }
+
+  /** A save that fails on a full disk may fit after an erase or an expiry, so those must not wait for it. */
+  #mayFixSave(records: readonly StoreRecord[]): boolean {
+    return this.problem !== null && records.every(({ text }) => text === null);
+  }
+
+  #saveSoon(): void {
+    if (!this.isOnDisk || this.#saving !== null || this.#closing.signal.aborted) return;
+    const { startTimer = systemTimer } = this.#options.seams;
+    const save = (): void => void this.#save().catch(() => {}); // closed
+    const isDue = this.#hasUnsaved(SAVE.atShare) || unsavedChanges.shouldSave(this);
+    if (isDue && this.isReady) save();
+    else this.#stopTimer ??= startTimer(SAVE.everyMs, save);
+  }
+
+  #refreshLater(): void {
+    if (this.#closing.signal.aborted) return;
+    const { startTimer = systemTimer } = this.#options.seams;
+    this.#stopRefresh();
+    this.#stopRefresh = startTimer(REFRESH_MS, () => void this.#save().catch(() => {})); // closed
+  }
+
+  /** Waits out a full disk. @throws Error once it is closed */
+  #save(): Promise<void> {
+    const { signal } = this.#closing;
+    this.#stopTimer?.();
+    this.#stopTimer = null;
+    const save = async (): Promise<void> => {
+      if (this.#options.topic?.hasOffsets === true) await this.#catchUp(signal);
+      if (this.isReady) await this.#write().catch((error: unknown) => this.#onFailure(error));
+    };
+    this.#saving ??= this.#queue
+      .run(() => this.#patiently(save))
+      .finally(() => {
+        this.#saving = null;
+        if (this.#store.unsavedBytes > 0) this.#saveSoon();
+      });
+    return this.#saving;
+  }
+
+  async #write(): Promise<void> {
+    // Commits may add changes meanwhile, so the number of pieces is fixed.
+    let pieces = Math.floor(this.#store.unsavedBytes / SAVE.pieceBytes);
+    while (pieces-- > 0 && this.#store.prepareSave?.(SAVE.pieceBytes) === true) {
+      await takeTurn();
+      // A failed read may have interrupted a change, which must not be saved.
+      if (this.#repair !== null) return;
+    }
+    this.#records.flush();
+    await this.#store.save(JSON.stringify({ ...this.#position, counts: this.counts, hasPacks: true } satisfies Saved));
+    this.#countUnsaved();
+  }
+
+  /** Waiting is better than working with a part of the state. */
+  async #patiently(call: () => Promise<void>): Promise<void> {
+    const { seams, topic } = this.#options;
+    const { signal } = this.#closing;
+    const onFailure = (error: unknown): void => {
+      const what = this.isReady ? 'update its store of keys' : `read topic ${topic?.name}`;
+      if (this.problem === null) seams.log.warn(`cannot ${what} yet; retrying: ${String(error)}`);
+      this.problem = String(error);
+    };
+    await retry(() => raceAbort(call(), signal), { time: seams, signal, passes: () => true, onFailure }).finally(
+      () => (this.problem = null),
+    );
+  }
+
+  #eventOf(record: StoreRecord): CloudEvent {
+    const { topics, pipeline } = this.#options;
+    this.#idCount += 1;
+    return topics.complete(storeEvent(record, this.#idPrefix + this.#idCount), `/pipelines/${pipeline}`);
+  }
+
+  #recordsOf(counts: RecordCounts): KeyStore {
+    const records = new KeyStore(this.#store, counts);
+    records.onDue = (kind, partition, at, dueMs) => this.isReady && this.#listener.onDue(kind, partition, at, dueMs);
+    return records;
+  }
+}
+
+function requireTrust(read: TopicRead, found: TopicFindings): void {
+  const reason = reasonToRebuild(read, found);
+  if (reason !== null) throw new OutdatedStore(reason);
+}
+
+function anchorOf(one: ScannedChunk['events'][number] | undefined): Anchor | null {
+  return one === undefined ? null : { offset: one.offset, id: one.event.id };
+}

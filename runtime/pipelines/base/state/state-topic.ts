@@ -1,0 +1,90 @@
+/**
+ * The one reader of a pipeline's topic `<pipeline>.state`, which has its waiting events, the records of its keys, and the change log of
+ * its operators.
+ */
+
+import { type LoggedChange, readStateEvent } from '../../../../core/events/operators/state-log.ts';
+import type { ScanStart } from '../../../../core/hooks/steps.ts';
+import type { ScannedChunk } from '../../../events/shared/scanned-chunk.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import { retry } from '../../../kit/retry.ts';
+import type { OwnTopic } from '../topics/own-topic.ts';
+import type { Topics } from '../topics/topics.ts';
+
+export class StateTopic {
+  readonly own: OwnTopic;
+  /** Why the last attempt of `loadOperators` failed; null once one succeeds. */
+  problem: string | null = null;
+  /** False once a `scanFrom` had to read the whole topic. */
+  hasOffsets = true;
+  readonly #topics: Topics;
+  readonly #seams: Seams;
+
+  constructor(own: OwnTopic, { topics, seams }: { readonly topics: Topics; readonly seams: Seams }) {
+    this.own = own;
+    this.#topics = topics;
+    this.#seams = seams;
+  }
+
+  get name(): string {
+    return this.own.name;
+  }
+
+  /**
+   * Reads everything from an offset that was committed before the call. If the propagator cannot, an event's offset is its position in
+   * a scan. Call it once the topic is open.
+   */
+  async *scanFrom(start: ScanStart, signal: AbortSignal): AsyncGenerator<ScannedChunk> {
+    const { offset } = start;
+    const propagator = this.own.current?.propagator;
+    const chunks = (await propagator?.scanFrom(start, signal)) ?? null;
+    this.hasOffsets = chunks !== null;
+    if (chunks !== null) return yield* chunks;
+    let next = 0;
+    for await (const some of propagator?.scan(signal) ?? []) {
+      const events = some.map((event) => ({ offset: next++, event })).filter((one) => one.offset >= offset);
+      if (next > offset) yield { events, next, end: next };
+    }
+  }
+
+  /** Calls `onMore` at first, and whenever the topic may have new events. Resolves at once if its propagator has no `cursor`. */
+  async follow(signal: AbortSignal, onMore: () => Promise<void>): Promise<void> {
+    const propagator = this.#topics.get(this.name)?.propagator;
+    if (propagator?.hasCursor !== true) return;
+    const cursor = await propagator.cursor('end', signal);
+    for (;;) {
+      await onMore();
+      await cursor.untilMore(signal);
+      for await (const _ of cursor.rest(signal));
+    }
+  }
+
+  /**
+   * Reads the changes of operators into what `create` returns. A failed read starts over for as long as the pipeline lives, because
+   * waiting is better than working with a part of the state.
+   * @throws the signal's reason
+   */
+  async loadOperators<Result>(
+    signal: AbortSignal,
+    create: () => Result,
+    visit: (result: Result, change: LoggedChange) => void,
+  ): Promise<Result> {
+    const readOnce = async (): Promise<Result> => {
+      const result = create();
+      for await (const events of this.#topics.get(this.name)?.propagator.scan(signal) ?? []) {
+        for (const change of events.map(readStateEvent)) if (change !== null) visit(result, change);
+      }
+      return result;
+    };
+    const onFailure = (error: unknown): void => {
+      if (this.problem === null && !signal.aborted)
+        this.#seams.log.warn(`cannot read topic ${this.name} yet; retrying: ${String(error)}`);
+      this.problem = String(error);
+    };
+    try {
+      return await retry(readOnce, { time: this.#seams, signal, passes: () => true, onFailure });
+    } finally {
+      this.problem = null;
+    }
+  }
+}

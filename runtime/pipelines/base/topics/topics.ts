@@ -1,0 +1,223 @@
+/**
+ * All topics of this process, by name.
+ *
+ * Also publishes what handlers emit: checks events before anything is applied, and separates those that can join the handler's
+ * transaction from those that follow it (`emissionOf`).
+ */
+
+import type { EmittedEvent } from '../../../../core/events/contracts.ts';
+import {
+  type CloudEvent,
+  completeEvent,
+  EventFormatError,
+  type EventInit,
+} from '../../../../core/events/envelope/envelope.ts';
+import type { Clock } from '../../../../core/hooks/steps.ts';
+import { CountedIds } from '../../../../core/kit/counted-ids.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
+import { withAnySignal } from '../../../kit/shared-abort.ts';
+import type { TopicEvents } from '../effects/transaction.ts';
+import type { Topic } from './topic.ts';
+
+/** How long an emitted event waits for room in its topic. Without a limit, a cycle of full topics would never move again. */
+const ROOM_TIMEOUT_MS = 10_000;
+
+export interface Emission {
+  /** One for each topic. */
+  readonly publishes: readonly TopicEvents[];
+  readonly later: readonly TopicEvent[];
+}
+
+export const NO_EMISSION: Emission = Object.freeze({ publishes: [], later: [] });
+
+export interface TopicEvent {
+  readonly topic: Topic;
+  readonly event: CloudEvent;
+}
+
+interface LostEvent {
+  readonly lost: TopicEvent;
+  readonly message: string;
+}
+
+export class Topics {
+  readonly #ids: CountedIds;
+  readonly #clock: Clock;
+  /** By pipeline. Handlers do not declare their outputs, so the page's graph learns them here. */
+  readonly #emittedTo = new Map<string, Set<string>>();
+  readonly #byName = new Map<string, Topic>();
+  #timeMs = Number.NaN;
+  #timeText = '';
+
+  /** @param run  part of generated event ids, unique for each start of the process */
+  constructor({ run, clock }: { readonly run: string; readonly clock: Clock }) {
+    this.#ids = new CountedIds(`${run}-e`);
+    this.#clock = clock;
+  }
+
+  add(topic: Topic): void {
+    this.#byName.set(topic.name, topic);
+  }
+
+  /** Closes the topic and forgets it. Idempotent. */
+  async remove(name: string): Promise<void> {
+    const topic = this.#byName.get(name);
+    this.#byName.delete(name);
+    await topic?.close();
+  }
+
+  get(name: string): Topic | undefined {
+    return this.#byName.get(name);
+  }
+
+  /** Null if the topic is not open, or its propagator cannot tell. */
+  readonly partitionCountOf = (name: string): number | null => this.get(name)?.propagator.partitionCount() ?? null;
+
+  /** @throws RangeError for an unknown topic */
+  named(name: string): Topic {
+    const topic = this.#byName.get(name);
+    if (topic !== undefined) return topic;
+    throw new RangeError(
+      `no pipeline has the topic ${name} (topics: ${[...this.#byName.keys()].join(', ') || 'none'}): add it to topics in the configuration`,
+    );
+  }
+
+  /** The topics that a pipeline has emitted events to since the start, if they still exist. */
+  emittedTo(pipeline: string): readonly string[] {
+    return [...(this.#emittedTo.get(pipeline) ?? [])].filter((name) => this.#byName.has(name));
+  }
+
+  all(): readonly Topic[] {
+    return [...this.#byName.values()];
+  }
+
+  /** @throws EventFormatError */
+  complete(event: EventInit, source: string): CloudEvent {
+    return this.#complete(event, source, this.#now());
+  }
+
+  /** Completes events, giving all of them the same time. @throws EventFormatError */
+  completeAll(events: readonly EventInit[], source: string): readonly CloudEvent[] {
+    const time = this.#now();
+    return events.map((event) => this.#complete(event, source, time));
+  }
+
+  newId(): string {
+    return this.#ids.next();
+  }
+
+  #complete(event: EventInit, source: string, time: string): CloudEvent {
+    return completeEvent(event, { id: this.#ids.next(), source, time });
+  }
+
+  /** The time as a string. Formatting it costs more than the rest of an event, so it is done once per millisecond. */
+  #now(): string {
+    const now = this.#clock.now();
+    if (now !== this.#timeMs) {
+      this.#timeMs = now;
+      this.#timeText = new Date(now).toISOString();
+    }
+    return this.#timeText;
+  }
+
+  /** For each event, why the topic can never accept it, or null. */
+  async faultsFor(topic: Topic, events: readonly EventInit[]): Promise<readonly (string | null)[]> {
+    const faults: (string | null)[] = [];
+    for (const event of events) {
+      try {
+        const complete = this.complete(event, '/check');
+        const [fault = null] = (await topic.faultsOf([complete])) ?? [];
+        faults.push(fault ?? topic.faultOf(complete));
+      } catch (error) {
+        if (!(error instanceof EventFormatError)) throw error;
+        faults.push(error.message);
+      }
+    }
+    return faults;
+  }
+
+  /** Completes and checks the events that a pipeline emits. @returns the reason, as a string, if they cannot be published */
+  async emissionOf(emitted: readonly EmittedEvent[], pipeline: string): Promise<Emission | string> {
+    const byTopic = new Map<Topic, CloudEvent[]>();
+    const later: TopicEvent[] = [];
+    const [source, time] = [`/pipelines/${pipeline}`, this.#now()];
+    try {
+      for (const { topic: name, event: init } of emitted) {
+        const topic = this.named(name);
+        const event = this.#complete(init, source, time);
+        const others = byTopic.get(topic);
+        if (others === undefined) byTopic.set(topic, [event]);
+        else others.push(event);
+        if (!topic.canPrepare) later.push({ topic, event });
+      }
+    } catch (error) {
+      return messageOf(error);
+    }
+    const publishes: TopicEvents[] = [];
+    for (const [topic, events] of byTopic) {
+      const refusal = await refusalOf(topic, events);
+      if (refusal !== null) return refusal;
+      if (topic.canPrepare) publishes.push({ topic, events });
+      this.#emittedTo.set(pipeline, (this.#emittedTo.get(pipeline) ?? new Set<string>()).add(topic.name));
+    }
+    return { publishes, later };
+  }
+
+  /**
+   * Publishes the events one at a time. Each waits up to `ROOM_TIMEOUT_MS` for space.
+   * @returns the events that were not accepted, with the reason; once `signal` is aborted, only those known by then
+   */
+  async publishLater(events: readonly TopicEvent[], signal: AbortSignal): Promise<readonly LostEvent[]> {
+    const lost: LostEvent[] = [];
+    // A signal costs more than publishing to memory, so the events share one until a publish times out.
+    for (let at = 0; at < events.length && !signal.aborted; ) {
+      await withAnySignal([signal], async (until, abort) => {
+        for (let one = events[at]; one !== undefined && !until.aborted; one = events[++at]) {
+          try {
+            await this.#publishInTime(one, until, abort);
+          } catch (error) {
+            if (signal.aborted) return;
+            lost.push({ lost: one, message: `topic ${one.topic.name} did not accept it: ${String(error)}` });
+          }
+        }
+      });
+    }
+    return lost;
+  }
+
+  async #publishInTime(
+    { topic, event }: TopicEvent,
+    until: AbortSignal,
+    abort: (reason: Error) => void,
+  ): Promise<void> {
+    let taken: AbortController | undefined;
+    // Nearly all are accepted within the turn, and need no timer.
+    const timing = setImmediate(() => {
+      taken = new AbortController();
+      this.#clock.wait(ROOM_TIMEOUT_MS, taken.signal).then(
+        () => abort(new Error(`it had no room for ${ROOM_TIMEOUT_MS} ms`)),
+        () => {}, // accepted or refused in time
+      );
+    });
+    try {
+      await topic.publish([event], until);
+    } finally {
+      clearImmediate(timing);
+      // Without a reason it would be an error with a stack trace, which takes longer than the rest.
+      taken?.abort(null);
+    }
+  }
+
+  async close(): Promise<void> {
+    for (const topic of this.#byName.values()) await topic.close();
+  }
+}
+
+async function refusalOf(topic: Topic, events: readonly CloudEvent[]): Promise<string | null> {
+  const { name, batchMax, canPrepare } = topic;
+  if (canPrepare && events.length > batchMax) {
+    return `${events.length} events for topic ${name} exceed its limit of ${batchMax} in one transaction`;
+  }
+  const fault = (await topic.faultsOf(events))?.find((one) => one !== null) ?? null;
+  return fault === null ? null : `an event for topic ${name} does not match its schema: ${fault}`;
+}

@@ -1,0 +1,117 @@
+/** The kinds of commits, and the interface through which a feature adds its records to them. */
+
+import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
+import type { RepliedResult } from '../../../../core/events/results/reply.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
+import type { OperatorBatch } from '../../base/handler/outcome.ts';
+import type { Draft } from './draft.ts';
+
+export type Commit = HandledCommit | GivenUpCommit | DroppedCommit | RecordsCommit;
+
+interface CommitBase {
+  /** The events that this commit finishes, all or none. */
+  readonly events: readonly PendingEvent[];
+  readonly result: RepliedResult;
+  /** Called once, however the commit ends. */
+  readonly onSettled?: ((isCommitted: boolean) => void) | undefined;
+}
+
+/** What a handler has returned. If it is refused, its events fail. */
+interface HandledCommit extends CommitBase {
+  readonly type: 'handled';
+  /** The record of the one event's key. Undefined: unchanged. */
+  readonly record: string | null | undefined;
+  readonly batch?: OperatorBatch | undefined;
+  /** Set if `onFailure` has dealt with the failure. */
+  readonly givenUp?: GivenUp;
+}
+
+/** An event is skipped, or becomes a dead letter. */
+interface GivenUpCommit extends CommitBase {
+  readonly type: 'given-up';
+  readonly record: string | null | undefined;
+  readonly givenUp: GivenUp;
+  /** Whether it has the result of `onFailure`. If that is refused, the event is given up without it. */
+  readonly hasResult: boolean;
+}
+
+/** Work ends without changing its key. */
+export interface DroppedCommit extends CommitBase {
+  readonly type: 'dropped';
+  /** `obsolete`: a timer was moved or removed, or an outcome's task is gone. `rejected`: the caller of `setState` gets an error. */
+  readonly reason: 'expired' | 'cancelled' | 'duplicate' | 'obsolete' | 'rejected';
+}
+
+/** Records that belong to no event, such as those of a cancel or an erase. */
+export interface RecordsCommit extends CommitBase {
+  readonly type: 'records';
+  readonly writer: RecordWriter;
+  /** The key whose earlier commits it has to follow. */
+  readonly key?: string;
+  /** The partition for the notes of its result's events. */
+  readonly partition?: number;
+  /** What they are, for the log. */
+  readonly what: string;
+  /** Whether it is tried again after a refusal, unless its partition has moved. */
+  readonly isRetried: boolean;
+}
+
+export interface RecordWriter {
+  /** At most how many records `addRecords` adds. */
+  countOf(commit: Commit): number;
+  /**
+   * Called for each commit of a transaction, in order, once all earlier transactions are committed. It may be called again with a new
+   * draft, so it changes nothing else. If it throws, the commit is refused.
+   */
+  addRecords(commit: Commit, draft: Draft): void;
+}
+
+/** A feature that sees every commit. After `onAdded`, it gets one of the other two calls, unless the sink closes first. */
+export interface CommitPart extends RecordWriter {
+  /** The key's next event may start now, and has to see the result. */
+  onAdded?(commit: Commit): void;
+  /** The store has its records. */
+  onCommitted?(commit: Commit): void;
+  /** It was refused or discarded, and so are the later results of its keys (E83). */
+  onUndone?(commit: Commit): void;
+}
+
+export interface Commits {
+  /** Commits take effect in the order in which they are added. One that is held keeps only the order of its key. */
+  add(commit: Commit): void;
+  /** Commits only the offsets of finished events. */
+  settle(deliveries: readonly Delivery[]): void;
+}
+
+export interface HeldCommits {
+  /** Queues a commit that was held when it was added. */
+  release(commit: Commit): void;
+}
+
+/** Each commit gets one of these calls, unless the sink closes first. */
+export interface CommitListener {
+  onCommitted(commits: readonly Commit[]): void;
+  onRefused(commit: Commit, error: unknown): void;
+  /** One of its events is stale or revoked, or the disk has no room for it. */
+  onDiscarded(commit: Commit): void;
+}
+
+/** The key of a commit with a record. */
+export function addressOf(events: readonly PendingEvent[]): { readonly partition: number; readonly key: string } {
+  const event = events[0];
+  return { partition: event?.partition ?? 0, key: event?.delivery.key ?? '' };
+}
+
+export function recordOf(commit: Commit): string | null | undefined {
+  return commit.type === 'handled' || commit.type === 'given-up' ? commit.record : undefined;
+}
+
+export function batchOf(commit: Commit): OperatorBatch | undefined {
+  return commit.type === 'handled' ? commit.batch : undefined;
+}
+
+export function lettersOf(commit: Commit): readonly DeadLetter[] {
+  if (commit.type === 'given-up' && commit.givenUp.fate === 'dead-letter') return [commit.givenUp.letter];
+  return batchOf(commit)?.letters ?? [];
+}

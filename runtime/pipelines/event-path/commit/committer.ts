@@ -1,0 +1,537 @@
+/**
+ * Commits results, dead letters and moves to the index, in the order in which they came: as many in one transaction as have gathered
+ * during the one before.
+ *
+ * A transaction holds znodes, events for topics that can prepare, state, timers, dead letters, replies, and the offsets if the
+ * subscription has `progress`. What cannot join it follows: first events to other topics, then the offsets. So this is what a
+ * crash can do, by propagator:
+ *
+ *   events come from, and go to   | a handler's znodes | what it emits            | its dead letters
+ *   with progress, with prepare   | exactly once       | exactly once             | exactly once
+ *   with progress, without        | exactly once       | at most once             | at most once
+ *   without progress              | at least once where the propagator repeats, else at most once: as its guarantee says
+ *
+ * A group that is refused is halved until the commit at fault is alone. Later results of its keys are then stale (E83).
+ */
+
+import type { DeadLetter, Delivery, EmittedEvent, ZnodeEffect } from '../../../../core/events/contracts.ts';
+import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
+import { FencedError } from '../../../../core/events/results/failure.ts';
+import { type Reply, replyEvent } from '../../../../core/events/results/reply.ts';
+import { queueOf } from '../../../../core/events/scheduling/key-queue.ts';
+import { keyBytes } from '../../../../core/events/state/key-store.ts';
+import { NEVER, type StoreRecord } from '../../../../core/events/state/record-format.ts';
+import { invariant } from '../../../../core/kit/assert.ts';
+import { PluginError } from '../../../../core/kit/errors.ts';
+import { Fifo } from '../../../../core/kit/fifo.ts';
+import { SerialQueues } from '../../../../core/kit/serial-queue.ts';
+import { CauseLog } from '../../../events/shared/pipeline-log.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
+import { pauseAfter } from '../../../kit/retry.ts';
+import { runsExpensiveChecks } from '../../../kit/test-checks.ts';
+import type { TopicEvents } from '../../base/effects/transaction.ts';
+import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
+import type { StepName } from '../../base/handler/outcome.ts';
+import { whyNoStore } from '../../base/plugins/propagator-features.ts';
+import type { Topic } from '../../base/topics/topic.ts';
+import { NO_EMISSION, type TopicEvent, type Topics } from '../../base/topics/topics.ts';
+import type { DeadLetters } from '../dead-letters/dead-letters.ts';
+import type { Intake } from '../intake/intake.ts';
+import {
+  addressOf,
+  batchOf,
+  type Commit,
+  type CommitListener,
+  type CommitPart,
+  type Commits,
+  type HeldCommits,
+  lettersOf,
+  recordOf,
+} from './commit.ts';
+import { CommitParts } from './commit-parts.ts';
+import { type DiskRoom, NoRoomError } from './disk-room.ts';
+import { Draft } from './draft.ts';
+import { type IndexIntake, IndexMoves } from './index-moves.ts';
+
+/** The limit per transaction, unless a single commit has more. All effects on one znode become one write. */
+const GROUP_ZNODES_MAX = 500;
+const GROUP_COMMITS_MAX = 4096;
+
+export interface Replies {
+  /** The name by which requests address this pipeline. */
+  readonly topic: string;
+  /** For how long the topic that gets the requests drops duplicates. */
+  readonly dedupeMs: () => number;
+  /** Whether a reply has to go through the topic: its caller may be outside this process. */
+  needsTopic(reply: Reply): boolean;
+  /** Returns null if replies stay in this process. Never rejects. */
+  open(): Promise<Topic | null>;
+  /** Hands a committed reply to its caller, if that is in this process. */
+  deliver(reply: Reply): void;
+  /** Rejects the requests with these keys that wait in this process for a later reply. */
+  onErased(keys: KeyMatcher): void;
+}
+
+interface CommitterOptions {
+  readonly pipeline: string;
+  readonly step: StepName;
+  readonly intake: IndexIntake & Pick<Intake, 'dropReassigned'>;
+  readonly writer: TransactionWriter;
+  readonly topics: Topics;
+  readonly letters: DeadLetters;
+  readonly replies: Replies;
+  readonly room: DiskRoom;
+  readonly parts: readonly CommitPart[];
+  /** Turns the events of a result's request tasks into requests. If it throws, the commit is refused. */
+  readonly address: (commit: Commit) => void;
+  /** Whether a new commit waits until it is released. The parts know it meanwhile. */
+  readonly holds: (commit: Commit) => boolean;
+  readonly listener: () => CommitListener;
+  readonly seams: Seams;
+  /** Aborted when the sink closes. */
+  readonly signal: AbortSignal;
+  /** Something has been committed, or has failed. */
+  readonly onChange: () => void;
+}
+
+interface Composed {
+  readonly znodes: ZnodeEffect[];
+  readonly publishes: TopicEvents[];
+  readonly draft: Draft;
+}
+
+export class Committer implements Commits, HeldCommits {
+  readonly index: IndexMoves;
+  /** Finished events whose offsets are still being committed, outside a transaction. */
+  settling = 0;
+  /** Refused commits that wait for their next try. They don't keep it from being idle. */
+  retrying = 0;
+  /** No transaction begins, and the commits that wait don't keep it from being idle. */
+  isHeld = false;
+  readonly #options: CommitterOptions;
+  readonly #parts: CommitParts;
+  readonly #causes: CauseLog;
+  readonly #queue = new Fifo<Commit>();
+  /** By key queue: the end of what still follows a transaction. Later commits of the key wait for it; other keys do not. */
+  readonly #publishing = new SerialQueues<unknown>();
+  /** How many times each commit was rejected and tried again. */
+  readonly #refusals = new WeakMap<Commit, number>();
+  readonly #checksOrder = runsExpensiveChecks();
+  /** What the current transaction publishes. */
+  #publishes: readonly TopicEvents[] = [];
+  /** Elapsed times at which the current transaction began, and since which no commit of offsets has finished. */
+  #busySinceMs: number | null = null;
+  #settlingSinceMs: number | null = null;
+  /** The topic for notes cannot be created. */
+  #areNotesInMemory = false;
+
+  constructor(options: CommitterOptions) {
+    this.#options = options;
+    this.#parts = new CommitParts(options.parts);
+    this.#causes = new CauseLog(options.seams.log);
+    this.index = new IndexMoves(options);
+  }
+
+  get isIdle(): boolean {
+    const isWriting = this.#busySinceMs !== null || (this.#queue.size > 0 && !this.isHeld) || this.#publishing.size > 0;
+    return !isWriting && this.settling === 0 && !this.index.isOpening;
+  }
+
+  /** The elapsed time since which a write has been waiting; null if none is. */
+  get waitingSinceMs(): number | null {
+    return this.#busySinceMs ?? this.#settlingSinceMs;
+  }
+
+  /** Why a topic holds up the current transaction; null: none does. */
+  get problem(): string | null {
+    if (this.#busySinceMs === null) return null;
+    const { topics, intake } = this.#options;
+    const written = [...this.#publishes.map(({ topic }) => topics.get(topic.name)), intake.store.topic.own.current];
+    const topic = written.find((one) => one?.writeProblem);
+    return topic ? `topic ${topic.name} cannot be written: ${topic.writeProblem}` : null;
+  }
+
+  /** For a feature that is created at its first use. */
+  addPart(part: CommitPart): void {
+    this.#parts.add(part);
+  }
+
+  add(commit: Commit): void {
+    this.#parts.onAdded(commit);
+    if (!this.#options.holds(commit)) this.#queue.push(commit);
+  }
+
+  release(commit: Commit): void {
+    this.#queue.push(commit);
+  }
+
+  /** Later events of their keys need not wait for this: a commit with a later event has the earlier ones too. */
+  settle(deliveries: readonly Delivery[]): void {
+    const { intake, pipeline, seams, onChange } = this.#options;
+    if (deliveries.length === 0) return;
+    this.settling += deliveries.length;
+    this.#settlingSinceMs ??= seams.clock.elapsedMs();
+    const settle = async (): Promise<void> => await intake.subscription.settle(deliveries);
+    void settle()
+      // The effects are applied. If the propagator forgets the offsets it may deliver the events again, as its guarantee says.
+      .catch((error: unknown) => {
+        if (!intake.haltIfBug(error)) seams.log.warn(new PluginError(pipeline, 'propagator settle', error).message);
+      })
+      .then(() => {
+        this.settling -= deliveries.length;
+        this.#settlingSinceMs = this.settling === 0 ? null : seams.clock.elapsedMs();
+        onChange();
+      });
+  }
+
+  /** Resolves once others can see the offsets that batches have committed, or the sink closes. The notes keep them in any case. */
+  async saveOffsets(): Promise<void> {
+    const { intake, signal } = this.#options;
+    const saving = intake.subscription.positions?.save();
+    if (saving !== undefined) await raceAbort(saving, signal).catch(() => {});
+  }
+
+  /** Starts a transaction if there is work and none is in progress. */
+  run(): void {
+    if (this.#busySinceMs !== null || !this.#hasWork) return;
+    this.#run().catch((error: unknown) => {
+      if (!this.#options.intake.haltIfBug(error)) throw error;
+    });
+  }
+
+  get #hasWork(): boolean {
+    return (this.#queue.size > 0 || this.index.waitMs() === 0) && !this.isHeld && !this.#options.signal.aborted;
+  }
+
+  /** Results and moves to the index alternate, so an event is never stored and finished at the same time. */
+  async #run(): Promise<void> {
+    const { seams, onChange, intake } = this.#options;
+    while (this.#hasWork) {
+      this.#busySinceMs = seams.clock.elapsedMs();
+      await this.#commit(this.#takeGroup());
+      intake.dropReassigned();
+      if (this.index.waitMs() === 0) {
+        onChange();
+        await this.index.write();
+      }
+      if (this.#hasWork) onChange();
+    }
+    this.#busySinceMs = null;
+    onChange();
+  }
+
+  /** As many commits as fit into one transaction. */
+  #takeGroup(): readonly Commit[] {
+    const { topics, letters, intake, replies } = this.#options;
+    const group: Commit[] = [];
+    const rooms = new Map<string, number>();
+    const fits = (topic: string, count: number): boolean => {
+      if (count === 0) return true;
+      const room = (rooms.get(topic) ?? topics.get(topic)?.batchMax ?? Infinity) - count;
+      rooms.set(topic, room);
+      return room >= 0;
+    };
+    const paths = new Set<string>();
+    for (let next = this.#queue.peek(); next !== undefined; next = this.#queue.peek()) {
+      const { result } = next;
+      if (result.znodes !== undefined) for (const { path } of result.znodes) paths.add(path);
+      const records = this.#parts.countOf(next);
+      let isFitting = paths.size <= GROUP_ZNODES_MAX && fits(intake.store.topic.name, records);
+      if (result.events !== undefined) for (const { topic } of result.events) isFitting &&= fits(topic, 1);
+      if (letters.place !== null) isFitting &&= fits(letters.place.name, lettersOf(next).length);
+      if (result.replies !== undefined) isFitting &&= fits(replies.topic, result.replies.length);
+      if (!isFitting && group.length > 0) break;
+      group.push(next);
+      this.#queue.shift();
+      if (!isFitting || group.length === GROUP_COMMITS_MAX) break;
+    }
+    return group;
+  }
+
+  /** Rejects only with a broken invariant. */
+  async #commit(group: readonly Commit[]): Promise<void> {
+    const { signal, intake } = this.#options;
+    if (group.length === 0 || signal.aborted) return;
+    intake.dropReassigned();
+    // A discarded commit rolls back what is uncommitted, so those before it have to be committed first.
+    const firstDiscarded = group.findIndex(isDiscarded);
+    if (firstDiscarded >= 0) return await this.#commitAround(group, firstDiscarded);
+    try {
+      await this.#apply(group);
+    } catch (error) {
+      // Once the sink has closed, the effects may be applied or not, and nothing here needs to know.
+      if (intake.haltIfBug(error) || signal.aborted) return;
+      const [only] = group;
+      if (only !== undefined && group.length === 1) return this.#refuse(only, error);
+      await this.#commit(group.slice(0, group.length >>> 1));
+      await this.#commit(group.slice(group.length >>> 1));
+    }
+  }
+
+  async #commitAround(group: readonly Commit[], firstDiscarded: number): Promise<void> {
+    await this.#commit(group.slice(0, firstDiscarded));
+    const rest: Commit[] = [];
+    for (const commit of group.slice(firstDiscarded)) {
+      if (this.#options.signal.aborted) return;
+      if (isDiscarded(commit) && (batchOf(commit)?.staged === undefined || rest.length === 0))
+        this.#options.listener().onDiscarded(this.#undo(commit));
+      else rest.push(commit);
+    }
+    await this.#commit(rest);
+  }
+
+  #undo(commit: Commit): Commit {
+    this.#parts.onUndone(commit);
+    return commit;
+  }
+
+  #refuse(commit: Commit, error: unknown): void {
+    const { seams, signal, letters, step, listener } = this.#options;
+    // A dead letter cannot wait here: an erase waits for the commits of its keys' events.
+    if (error instanceof NoRoomError && commit.type !== 'records') {
+      this.#causes.warn('a call runs again once there is space', { ...step, message: error.message });
+      return listener().onDiscarded(this.#undo(commit));
+    }
+    if (!isRetried(commit) || error instanceof FencedError) return listener().onRefused(this.#undo(commit), error);
+    const refusals = (this.#refusals.get(commit) ?? 0) + 1;
+    this.#refusals.set(commit, refusals);
+    const what =
+      lettersOf(commit).length > 0 ? `topic ${letters.topic?.name} refuses a dead letter` : 'a commit is refused';
+    if (refusals === 1) this.#causes.warn(`${what}, and is tried again`, { ...step, message: String(error) });
+    this.retrying += 1;
+    pauseAfter(refusals, seams, signal).then(
+      () => {
+        this.retrying -= 1;
+        this.#queue.push(commit);
+        this.run();
+      },
+      () => {}, // closed
+    );
+  }
+
+  async #apply(group: readonly Commit[]): Promise<void> {
+    const { writer, intake, room } = this.#options;
+    const { kind, mirror } = intake.store;
+    for (const commit of group) requireResults(commit);
+    if (this.#checksOrder) checkOrder(group);
+    const { znodes, publishes, draft } = await this.#compose(group);
+    const records = draft.records();
+    const isStored = records.length > 0 && (await this.#canStore(records));
+    // If there is nothing else to commit, the propagator may commit offsets in its own, cheaper way.
+    const hasEffects =
+      znodes.length > 0 || publishes.length > 0 || (isStored && kind === 'durable') || group.some(hasReplies);
+    const hasOffsets = hasEffects && intake.subscription.isTransactional;
+    if (hasOffsets) for (const commit of group) addOffsets(commit, draft);
+    const [settles, guards] = hasOffsets ? [draft.settles, draft.guards] : [[], new Set<number>()];
+    const isCurrent = (): boolean => {
+      intake.dropReassigned();
+      return !group.some(isDiscarded) && draft.conditions.every((holds) => holds());
+    };
+    const write = (stored: readonly TopicEvents[]): Promise<void> =>
+      writer.apply(znodes, { publishes: [...publishes, ...stored], settles, guards: [...guards], isCurrent });
+    const release = room.claim(group, records);
+    this.#publishes = publishes;
+    try {
+      await (isStored ? mirror.commit(records, write) : write([]));
+    } finally {
+      release();
+      this.#publishes = [];
+    }
+    if (!isStored && records.length > 0) mirror.apply(records);
+    if (!hasOffsets) this.settle(draft.settles);
+    this.#conclude(group, draft.emission.later, hasOffsets);
+  }
+
+  /** @throws Error if something can never be committed */
+  async #compose(group: readonly Commit[]): Promise<Composed> {
+    const { topics, letters, pipeline, intake } = this.#options;
+    const [znodes, emitted, lost]: [ZnodeEffect[], EmittedEvent[], DeadLetter[]] = [[], [], []];
+    for (const commit of group) {
+      if (commit.result.tasks !== undefined) this.#options.address(commit);
+      append(znodes, commit.result.znodes);
+      append(emitted, commit.result.events);
+      append(lost, lettersOf(commit));
+    }
+    const emission = emitted.length === 0 ? NO_EMISSION : await topics.emissionOf(emitted, pipeline);
+    if (typeof emission === 'string') throw new Error(emission);
+    const publishes = [...emission.publishes];
+    if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost)));
+    const draft = await intake.store.mirror.whenReady(() => this.#draftOf(group, emission));
+    if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
+    return { znodes, publishes, draft };
+  }
+
+  #draftOf(group: readonly Commit[], emission: Draft['emission']): Draft {
+    const { intake, seams } = this.#options;
+    this.#requireRoom(group);
+    const draft = new Draft(intake.store, emission, seams.clock.now());
+    for (const commit of group) this.#parts.addRecords(commit, draft);
+    return draft;
+  }
+
+  /** A cluster that forbids creating topics must not stop a pipeline that has no state. */
+  async #canStore(records: readonly StoreRecord[]): Promise<boolean> {
+    const { intake, seams, signal } = this.#options;
+    const { store } = intake;
+    if (store.kind === 'memory' || store.topic.own.current !== null || records[0]?.type !== 'note') return true;
+    // Entries are as durable as state.
+    if (records.some((one) => one.type === 'note' && one.expiresMs === NEVER)) return true;
+    if (this.#areNotesInMemory) return false;
+    try {
+      if (store.kind === 'none') throw new Error(whyNoStore(this.#options.intake));
+      await store.topic.own.create();
+      return true;
+    } catch (error) {
+      signal.throwIfAborted();
+      this.#areNotesInMemory = true;
+      seams.log.warn(
+        `a restart loses cancels, the marks of erases, earlier replies and the timeline, because topic ${store.topic.name} cannot be created: ${String(error)}`,
+      );
+      return false;
+    }
+  }
+
+  async #repliesOf(group: readonly Commit[]): Promise<readonly TopicEvents[]> {
+    const { replies, topics, pipeline } = this.#options;
+    const events = group.flatMap((commit) => replyEventsOf(commit, replies));
+    const topic = events.length === 0 ? null : await replies.open();
+    if (topic === null) return [];
+    return [{ topic, events: topics.completeAll(events, `/pipelines/${pipeline}`) }];
+  }
+
+  /** Only a store in memory can be full. */
+  #requireRoom(group: readonly Commit[]): void {
+    const { intake } = this.#options;
+    const { mirror, keys } = intake.store;
+    if (mirror.isOnDisk) return;
+    let growth = 0;
+    for (const commit of group) {
+      growth += commit.result.entries?.bytes ?? 0;
+      for (const { name, task } of commit.result.tasks ?? []) growth += keyBytes(name, task?.data ?? null);
+      if (commit.type !== 'handled' || commit.record === undefined) continue;
+      const { key } = addressOf(commit.events);
+      growth += keyBytes(key, commit.record) - keyBytes(key, keys.committed(key));
+    }
+    if (growth > 0 && growth > intake.storeRoom)
+      throw new RangeError(`state and waiting events have reached ${intake.storeLimit}: raise it, or delete state`);
+  }
+
+  /** The transaction is committed. Commits that have nothing to follow it end now. */
+  #conclude(group: readonly Commit[], later: readonly TopicEvent[], hasOffsets: boolean): void {
+    const { intake, letters, topics } = this.#options;
+    const areLettersIn = letters.topic?.canPrepare === true;
+    const done: Commit[] = [];
+    let at = 0;
+    for (const commit of group) {
+      const { events, result } = commit;
+      batchOf(commit)?.staged?.committed();
+      this.#parts.onCommitted(commit);
+      if (areLettersIn) for (const letter of lettersOf(commit)) letters.add(letter);
+      const outside = later.length === 0 ? [] : result.events?.filter(({ topic }) => !topics.get(topic)?.canPrepare);
+      const own = later.slice(at, at + (outside?.length ?? 0));
+      const lost = areLettersIn ? [] : lettersOf(commit);
+      at += own.length;
+      const queue = intake.settings.by === 'partition' ? this : events[0]?.queue;
+      if (own.length + lost.length === 0 && !this.#publishing.has(queue)) done.push(commit);
+      else
+        this.#follow(
+          queue,
+          () => this.#publish(own, lost),
+          () => this.#finish([commit], hasOffsets),
+        );
+    }
+    this.#finish(done, hasOffsets);
+  }
+
+  #finish(commits: readonly Commit[], hasOffsets: boolean): void {
+    const { listener, replies } = this.#options;
+    if (!hasOffsets) {
+      const unsettled: Delivery[] = [];
+      for (const { events } of commits) for (const one of events) if (one.hasCredit) unsettled.push(one.delivery);
+      this.settle(unsettled);
+    }
+    listener().onCommitted(commits);
+    for (const { result } of commits)
+      if (result.replies !== undefined) for (const reply of result.replies) replies.deliver(reply);
+  }
+
+  #follow(queue: unknown, publish: () => Promise<void>, finish: () => void): void {
+    void this.#publishing.run(queue, publish).then(() => {
+      if (this.#options.signal.aborted) return;
+      finish();
+      this.#options.onChange();
+    });
+  }
+
+  /** An emitted event that finds no room becomes a dead letter of its own. The event that emitted it counts as handled. */
+  async #publish(events: readonly TopicEvent[], lost: readonly DeadLetter[]): Promise<void> {
+    const { topics, pipeline, seams, signal, letters } = this.#options;
+    const undeliverable = (await topics.publishLater(events, signal)).map(({ lost: { topic, event }, message }) => {
+      const [time, cause] = [new Date(seams.clock.now()).toISOString(), { plugin: pipeline, hook: 'emit', message }];
+      return { pipeline, topic: topic.name, partition: null, offset: null, event, attempts: 1, time, cause };
+    });
+    if (lost.length + undeliverable.length > 0)
+      await letters.write([...lost, ...undeliverable], signal).catch(() => {}); // closed
+  }
+}
+
+/** An event without an offset to commit guards its partition instead. */
+function addOffsets(commit: Commit, { settles, guards }: Draft): void {
+  const partitions = batchOf(commit)?.staged?.partitions;
+  if (partitions !== undefined) for (const partition of partitions) guards.add(partition);
+  for (const event of commit.events) {
+    if (event.hasCredit) settles.push(event.delivery);
+    else guards.add(event.partition);
+  }
+}
+
+function append<Item>(list: Item[], more: readonly Item[] | undefined): void {
+  if (more !== undefined) for (const item of more) list.push(item);
+}
+
+function requireResults({ events }: Commit): void {
+  for (const { status } of events)
+    invariant(status === 'committing', 'E1: an event is committed once, and only with its result');
+}
+
+/** Only tests run it. */
+function checkOrder(group: readonly Commit[]): void {
+  for (const commit of group) {
+    const [event] = commit.events;
+    if (event === undefined || recordOf(commit) === undefined) continue;
+    const { key, cursor } = queueOf(event);
+    const isOvertaking = cursor !== null && cursor.sequence < event.sequence;
+    invariant(!isOvertaking, 'E83: no state is committed while an earlier event of its key waits', { key });
+  }
+}
+
+function hasReplies({ result }: Commit): boolean {
+  return result.replies?.some(isFinal) === true;
+}
+
+/** The events for the reply topic. Each has the key of its request, or else of the event that replies to it. */
+function replyEventsOf({ events, result }: Commit, target: Replies): EventInit[] {
+  const replies = result.replies?.filter((reply) => isFinal(reply) && target.needsTopic(reply)) ?? [];
+  if (replies.length === 0) return [];
+  const keys = events.length > 1 ? new Map(events.map(({ delivery }) => [delivery.replyId, delivery.key])) : null;
+  return replies.map((reply) =>
+    replyEvent(reply, (keys === null ? events[0]?.delivery.key : keys.get(reply.id)) ?? null),
+  );
+}
+
+function isFinal({ isLater }: Reply): boolean {
+  return isLater !== true;
+}
+
+function isDiscarded({ events }: Commit): boolean {
+  for (const event of events) if (event.isDiscarded) return true;
+  return false;
+}
+
+/** A refused commit that cannot count as a failed attempt is retried for as long as the pipeline runs. */
+function isRetried(commit: Commit): boolean {
+  if (commit.type === 'records') return commit.isRetried;
+  return commit.type === 'dropped' || (commit.type === 'given-up' && !commit.hasResult);
+}

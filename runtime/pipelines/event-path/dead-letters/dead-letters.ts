@@ -1,0 +1,291 @@
+/**
+ * The dead letters of one pipeline. The last `DEAD_LETTERS_MAX` are kept in memory. All of them go to the pipeline's topic for
+ * dead letters: the configured one, or on a durable topic `<pipeline>.dead-letters`, which the first dead letter creates.
+ *
+ * If that topic has transactions, the committer adds a handler's dead letters to the transaction of their offsets (`forTransaction`).
+ * `write` is for all others.
+ */
+
+import type { DeadLetter, Delivery, FailureCause } from '../../../../core/events/contracts.ts';
+import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
+import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
+import { isAsItCame } from '../../../../core/events/envelope/passed-record.ts';
+import { type RecordJson, recordJsonOf } from '../../../../core/events/envelope/record-json.ts';
+import { deadLetterEvent } from '../../../../core/events/results/dead-letter.ts';
+import type { Failure } from '../../../../core/events/results/failure.ts';
+import { staysOpen } from '../../../../core/events/results/reply.ts';
+import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
+import { PluginError } from '../../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { CauseLog } from '../../../events/shared/pipeline-log.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import type { TopicEvents } from '../../base/effects/transaction.ts';
+import type { StepName } from '../../base/handler/outcome.ts';
+import type { OwnTopic } from '../../base/topics/own-topic.ts';
+import { publishWithRetries, type Topic } from '../../base/topics/topic.ts';
+import type { Topics } from '../../base/topics/topics.ts';
+
+export const DEAD_LETTERS_MAX = 1000;
+
+interface DeadLettersOptions {
+  readonly pipeline: string;
+  readonly hooks: HookTable;
+  readonly topics: Topics;
+  /** Its log names the pipeline. */
+  readonly seams: Seams;
+  /** If null, dead letters are kept in memory only. */
+  readonly topic: LettersTopic;
+}
+
+export type LettersTopic = Topic | OwnTopic | null;
+
+export class DeadLetters {
+  /** How many are neither redriven nor discarded, also beyond those in memory. */
+  open = 0;
+  /** During a `recount`: the identities of the new ones. */
+  #added: Set<string> | null = null;
+  #place: LettersTopic;
+  /** Why the pipeline's own topic was given up. */
+  #creationFault: string | null = null;
+  readonly #options: DeadLettersOptions;
+  readonly #log: CauseLog;
+  #letters: DeadLetter[] = [];
+  #count = 0;
+
+  constructor(options: DeadLettersOptions) {
+    this.#options = options;
+    this.#log = new CauseLog(options.seams.log);
+    this.#place = options.topic;
+  }
+
+  get place(): LettersTopic {
+    return this.#place;
+  }
+
+  /** Null if there is no topic, or it is not open yet. */
+  get topic(): Topic | null {
+    const place = this.#place;
+    return place !== null && 'current' in place ? place.current : place;
+  }
+
+  /** Changes the topic for later dead letters. Those in memory stay. */
+  redirect(topic: LettersTopic): void {
+    this.#place = topic;
+    this.#creationFault = null;
+  }
+
+  /** What a transaction has to publish for these letters; nothing if the topic has no transactions. Call `add` after the commit. */
+  async forTransaction(lost: readonly DeadLetter[]): Promise<readonly TopicEvents[]> {
+    const topic = await this.#open();
+    return topic?.canPrepare === true ? [{ topic, events: lost.map((letter) => this.eventOf(letter)) }] : [];
+  }
+
+  /**
+   * Writes dead letters outside a transaction: to their topic first, then to memory. Those that the topic does not accept are kept in
+   * memory only, and logged. Rejects with the signal's reason.
+   * @param wholeOrFail  rejects instead, also if a letter would lack its event, so that the event's source keeps it
+   */
+  async write(lost: readonly DeadLetter[], signal: AbortSignal, { wholeOrFail = false } = {}): Promise<void> {
+    const { topics, seams } = this.#options;
+    const topic = lost.length === 0 ? null : await this.#open();
+    const events = topic === null ? [] : lost.map((letter) => this.eventOf(letter));
+    const warn = (message: string): void => {
+      if (wholeOrFail) throw notStored(lost[0], message);
+      seams.log.warn(`dead letters are kept in memory only: ${message}`);
+    };
+    if (wholeOrFail) {
+      if (topic === null && this.#creationFault !== null) throw notStored(lost[0], this.#creationFault);
+      const cut = events.findIndex(({ data }) => propertiesOf(data).event === null);
+      if (cut >= 0) throw notStored(lost[cut], `it is too large for topic ${topic?.name}`);
+    }
+    if (topic?.canPrepare === true) {
+      await publishWithRetries(events, { topic, seams }, signal).catch((error: unknown) => {
+        signal.throwIfAborted();
+        warn(String(error));
+      });
+    } else if (topic !== null) {
+      const later = events.map((event) => ({ topic, event }));
+      for (const { message } of await topics.publishLater(later, signal)) warn(message);
+    }
+    signal.throwIfAborted();
+    for (const letter of lost) this.add(letter);
+  }
+
+  /**
+   * The dead letter as an event that its topic accepts. An event that cannot be nested is included as text. If the result is
+   * too large, it goes without the stack; then with only one of the event and its record; then with neither, and the event remains
+   * where the dead letter says.
+   */
+  eventOf(letter: DeadLetter): CloudEvent {
+    const { pipeline, topics } = this.#options;
+    const { topic } = this;
+    const holding = (content: LetterContent, cause: FailureCause): CloudEvent =>
+      topics.complete({ ...deadLetterEvent(letter), data: { ...letter, ...content, cause } }, `/pipelines/${pipeline}`);
+    for (const content of contentsOf(letter)) {
+      const { stack: _, ...bare } = content.cause;
+      for (const cause of [content.cause, bare]) {
+        const event = holding(content, cause);
+        if (topic === null || topic.faultOf(event) === null) return event;
+      }
+    }
+    return holding({ event: null, cause: letter.cause }, letter.cause);
+  }
+
+  /** Creates the pipeline's own topic when it is first needed. Never rejects. */
+  async #open(): Promise<Topic | null> {
+    const place = this.#place;
+    if (place === null || !('current' in place) || place.current !== null) return this.topic;
+    await place.create().catch((error: unknown) => {
+      if (this.#place !== place) return;
+      this.#place = null;
+      this.#creationFault = `topic ${place.name} cannot be created: ${String(error)}`;
+      this.#options.seams.log.warn(
+        `dead letters are kept in memory only, and a restart loses them. Topic ${place.name} cannot be created: ${String(error)}`,
+      );
+    });
+    return this.topic;
+  }
+
+  /** Opens and returns the topic, or returns null if it does not exist. */
+  async find(): Promise<Topic | null> {
+    const place = this.#place;
+    return place !== null && 'current' in place ? await place.find() : place;
+  }
+
+  /** See `OwnTopic.isInherited`. */
+  async isInherited(): Promise<boolean> {
+    const place = this.#place;
+    return place !== null && 'current' in place && (await place.isInherited());
+  }
+
+  /** Puts dead letters of earlier runs in front of those in memory. */
+  recall(earlier: readonly DeadLetter[]): void {
+    const known = new Set(this.#letters.map(identityOf));
+    this.#letters = [...earlier.filter((letter) => !known.has(identityOf(letter))), ...this.#letters];
+  }
+
+  /** The number of dead letters since the start, including evicted and redriven ones. */
+  get count(): number {
+    return this.#count;
+  }
+
+  /** Keeps a dead letter, calls the hook, and logs it. */
+  add(letter: DeadLetter): void {
+    this.#count += 1;
+    this.open = this.#isStored ? this.open + 1 : Math.min(DEAD_LETTERS_MAX, this.open + 1);
+    this.#added?.add(identityOf(letter));
+    this.#letters.push(letter);
+    // Trimmed only now and then, so that many dead letters do not move the whole list each time.
+    if (this.#letters.length >= 2 * DEAD_LETTERS_MAX) this.#letters = this.#letters.slice(-DEAD_LETTERS_MAX);
+    this.#options.hooks.deadLettered.call(letter);
+    this.#log.warn(`dead letter ${this.#count}`, letter.cause);
+  }
+
+  /** The dead letters in memory, oldest first. */
+  list(): readonly DeadLetter[] {
+    return this.#letters.slice(-DEAD_LETTERS_MAX);
+  }
+
+  /** Forgets the dead letters of these keys. */
+  erase(keys: KeyMatcher): void {
+    this.#letters = this.#letters.filter(({ event }) => !keys.has(propertiesOf(event).partitionkey));
+    if (!this.#isStored) this.open = this.list().length;
+  }
+
+  /** Removes dead letters that were redriven. They may be copies from the topic. */
+  remove(letters: ReadonlySet<DeadLetter>): void {
+    const copied = new Set(this.topic?.canPrepare === true ? [...letters].map(identityOf) : []);
+    const isGone = (letter: DeadLetter): boolean =>
+      letters.has(letter) || (copied.size > 0 && copied.has(identityOf(letter)));
+    this.#letters = this.#letters.filter((letter) => !isGone(letter));
+    this.open = this.#isStored ? Math.max(0, this.open - letters.size) : this.list().length;
+  }
+
+  /** Corrects `open` by a pass over the topic, during which more letters may come. Call `see` for each one that it finds. */
+  recount() {
+    const added = new Set<string>();
+    let found = 0;
+    this.#added = added;
+    return {
+      see: (letter: DeadLetter): void => {
+        found += Number(added.size === 0 || !added.has(identityOf(letter)));
+      },
+      /** @param pass  null if it has failed. `unreadMax` may include offsets without a letter */
+      end: (pass: { readonly removed: number; readonly unreadMax: number } | null): void => {
+        this.#added = null;
+        if (pass === null) return;
+        const least = found + added.size - pass.removed;
+        this.open = Math.max(least, Math.min(this.open, least + pass.unreadMax));
+      },
+    };
+  }
+
+  get #isStored(): boolean {
+    return this.topic?.canPrepare === true;
+  }
+}
+
+function notStored(letter: DeadLetter | undefined, why: string): Error {
+  const { id } = propertiesOf(letter?.event);
+  const fix = 'Fix or delete the event at its source, and restart';
+  return new Error(`the dead letter of event ${id} cannot be stored: ${why}. ${fix}: ${letter?.cause.message}`);
+}
+
+function identityOf({ partition, offset, time, event, cause }: DeadLetter): string {
+  return `${partition}/${offset}/${time}/${propertiesOf(event).id}/${cause.message}`;
+}
+
+interface LetterFacts {
+  readonly pipeline: string;
+  readonly attempts: number;
+  readonly failure: Pick<Failure, 'message' | 'stack'>;
+  readonly by: StepName;
+  /** How many the topic has, if that is known. */
+  readonly partitions: number | undefined;
+  readonly nowMs: number;
+}
+
+/** The dead letter of a delivery. Timers, redriven events, and what operators emit on time have no offset. */
+export function letterOf({ topic, partition, offset, event, replyId }: Delivery, facts: LetterFacts): DeadLetter {
+  const { pipeline, attempts, failure, by, partitions, nowMs } = facts;
+  const { message } = new PluginError(by.plugin, by.hook, failure.message);
+  const cause = { ...by, message, ...(failure.stack === undefined ? {} : { stack: failure.stack }) };
+  const key = keyOf(event);
+  const isChosen = key !== null && partitions !== undefined && partitionOfKey(key, partitions) !== partition;
+  const place = {
+    partition,
+    offset: offset < 0 ? null : offset,
+    ...(staysOpen(replyId) && { replyId }),
+    ...(isChosen ? { keepsPartition: true as const } : {}),
+  };
+  return { pipeline, topic, ...place, event, attempts, time: new Date(nowMs).toISOString(), cause };
+}
+
+interface LetterContent {
+  readonly event: unknown;
+  readonly record?: RecordJson;
+  readonly cause: FailureCause;
+}
+
+/** From the most complete to the smallest. */
+function* contentsOf({ event, cause }: DeadLetter): Iterable<LetterContent> {
+  const record = recordJsonOf(event);
+  if (record !== undefined) {
+    yield { event, record, cause };
+    yield { event: textOf(event), record, cause };
+    if (isAsItCame(event as CloudEvent)) yield { event: null, record, cause };
+  }
+  const note = record === undefined ? '' : ' (its record is too large to keep: a redrive writes a new one)';
+  const noted = { ...cause, message: cause.message + note };
+  yield { event, cause: noted };
+  yield { event: textOf(event), cause: noted };
+}
+
+function textOf(event: unknown): string {
+  try {
+    return JSON.stringify(event) ?? String(event);
+  } catch {
+    return String(event);
+  }
+}

@@ -1,0 +1,698 @@
+/**
+ * The life of an event, from top to bottom: it starts, and its outcome leads to a commit, a retry, a parked key or a dead letter.
+ * Timers have the same life, and so do the events of a handler after operators.
+ *
+ *     scheduler ──▶ start ──▶ runner ──▶ outcome ─┬─ success ──▶ commit ─┬─ committed ──▶ finished
+ *         ▲                                       │                      └─ refused ──┐
+ *         ├──────────── retry, park ◀─────────────┴─ failure ◀────────────────────────┘
+ *         │                                             └──▶ onFailure ──▶ dead letter, or skip ──▶ commit
+ *
+ * The scheduler says which event may start, the runner calls the handler and checks its result (results/handler-result.ts), and the
+ * committer writes. scheduling/poison.ts chooses between a retry and the poison policy. An event that waits for long moves to the
+ * pipeline's index of waiting events, on disk. A key that is held starts nothing until its hold is released.
+ * Every event that starts comes back to the scheduler once. Nothing here outlives a reload.
+ */
+
+import type { DeadLetter, Delivery } from '../../../core/events/contracts.ts';
+import type { StateView } from '../../../core/events/entries/state-view.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import type { Instant } from '../../../core/events/envelope/event-times.ts';
+import { type Failure, FencedError, failureOf } from '../../../core/events/results/failure.ts';
+import { type RefusalReason, refusal } from '../../../core/events/results/reply.ts';
+import { LONG_WAIT_MS } from '../../../core/events/scheduling/index-plan.ts';
+import type { PendingEvent } from '../../../core/events/scheduling/pending-event.ts';
+import { decideAfterFailure, type GivenUp, type Retry } from '../../../core/events/scheduling/poison.ts';
+import type { ParkedSelection, Scheduler } from '../../../core/events/scheduling/scheduler.ts';
+import { pauseMsOf } from '../../../core/events/scheduling/shared-limiter.ts';
+import { PendingTimer } from '../../../core/events/scheduling/timers.ts';
+import { keyRecordText, parseKeyRecord, timerDelivery, withoutTimer } from '../../../core/events/state/key-record.ts';
+import type { UncommittedKeys } from '../../../core/events/state/uncommitted-keys.ts';
+import type { EndedTask } from '../../../core/events/tasks/task-record.ts';
+import { tenantOf } from '../../../core/events/tenants/lane.ts';
+import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
+import { merged } from '../../../core/kit/merged.ts';
+import { CauseLog } from '../../events/shared/pipeline-log.ts';
+import { RetryLog } from '../../events/shared/retry-log.ts';
+import { instantOf, type Seams } from '../../events/shared/seams.ts';
+import type { HandlingConfig } from '../base/config/pipeline-config.ts';
+import type { HandlerRunner, Run, RunSource } from '../base/handler/handler-runner.ts';
+import type { DoneOutcome, FailedOutcome, Outcome, StepName } from '../base/handler/outcome.ts';
+import type { StartGate } from '../base/memory/start-gate.ts';
+import type { StateMirror } from '../base/state/state-mirror.ts';
+import {
+  addressOf,
+  batchOf,
+  type Commit,
+  type CommitListener,
+  type Commits,
+  type DroppedCommit,
+} from './commit/commit.ts';
+import type { EventSuspects } from './crashes/event-suspects.ts';
+import { letterOf } from './dead-letters/dead-letters.ts';
+import type { Duplicates } from './duplicates.ts';
+import { EventReports } from './event-reports.ts';
+import type { TimelineWriter } from './timeline-writer.ts';
+
+const NOTHING = Object.freeze({});
+const WITHDRAWN = 'its caller has withdrawn the request';
+
+/** How to release poison events: retry them, or give up on them. */
+export type ReleaseMode = (typeof RELEASE_MODES)[number];
+export const RELEASE_MODES = ['retry', 'skip', 'dead-letter'] as const;
+
+/** Calls a hook of plugins; null while the hook has no taps. */
+type Observer = () => ((events: readonly CloudEvent[]) => void) | null;
+
+interface GiveUpOptions {
+  /** For the caller of a request. Default: the event's fate. */
+  readonly reason?: RefusalReason;
+  readonly onSettled?: () => void;
+}
+
+interface FailOptions {
+  readonly by?: StepName | undefined;
+  /** The event ends the process. `onFailure` is not called, because it may be the cause. */
+  readonly isCrash?: boolean;
+  readonly thrown?: Failure;
+}
+
+interface SharedFailure extends FailOptions {
+  readonly failure: Failure;
+  /** How many events have failed with it. */
+  readonly together: number;
+  readonly now: Instant;
+}
+
+interface ExecutorOptions {
+  readonly pipeline: string;
+  /** The step to blame for failures that name no plugin. */
+  readonly step: StepName;
+  readonly policy: Pick<HandlingConfig, 'retry' | 'onPoison' | 'onExpired'>;
+  readonly scheduler: Scheduler;
+  /** How many partitions the topic has now. Absent if a redrive need not return to the partition of a key. */
+  readonly partitions?: () => number | undefined;
+  readonly runner: HandlerRunner;
+  readonly commits: Commits;
+  /** The state and timers of keys. Null if the handler has none. */
+  readonly keys: Pick<UncommittedKeys, 'latest'> | null;
+  /** Runs the steps that read `keys` or `duplicates`. */
+  readonly store: Pick<StateMirror, 'attempt' | 'whenReady'>;
+  /** Null if nothing survives a crash. */
+  readonly guard: EventSuspects | null;
+  /** Absent after operators, whose pipeline has its own. */
+  readonly gate?: StartGate;
+  /** Null after operators, whose pipeline has dropped the duplicates. */
+  readonly duplicates: Pick<Duplicates, 'isDuplicate'> | null;
+  readonly timeline?: Pick<TimelineWriter, 'isOn' | 'onFailed'>;
+  /** Finds what an outcome stands for. Absent if the handler has no tasks: their outcomes then stay in the store. */
+  readonly tasks?: { find(outcome: PendingEvent): EndedTask | null } | undefined;
+  /** Whether a request's caller has withdrawn it. Undefined: that is not known yet. */
+  readonly isWithdrawn?: ((delivery: Delivery) => boolean | undefined) | undefined;
+  /** Absent after operators, whose pipeline has its own. See lingering-events.ts. */
+  readonly lingering?: {
+    holdIfRunning(event: PendingEvent): boolean;
+    onTimedOut(events: readonly PendingEvent[], returned: Promise<void>): void;
+  };
+  /** The hooks `handling` and `handled`. */
+  readonly observers: { readonly starting: Observer; readonly handled: Observer } | null;
+  /** For the reports of attempts. */
+  readonly hooks: HookTable;
+  readonly view?: StateView | undefined;
+  readonly seams: Seams;
+  /** Something has ended or become free, outside a call from the sink. */
+  readonly onChange: () => void;
+}
+
+export class Executor implements RunSource, CommitListener {
+  /** Since the start. `fenced`: events whose partition had moved by the time they were handled; their effects were discarded. */
+  readonly counts = { handled: 0, retried: 0, skipped: 0, expired: 0, cancelled: 0, duplicates: 0, fenced: 0 };
+  /** The failure of the last call, if it reported an unavailable target. */
+  outage: string | null = null;
+  /** The stop timeout has expired, so a failure is most likely caused by the abort, not by the event. */
+  isAborting = false;
+  /** Elapsed time at which a call last started or ended. */
+  activeMs: number;
+  readonly #options: ExecutorOptions;
+  readonly #scheduler: Scheduler;
+  readonly #causes: CauseLog;
+  readonly #retries: RetryLog;
+  readonly #reports: EventReports | undefined;
+  /** Events whose current attempt the hook `handling` has seen. */
+  readonly #announced = new WeakSet<PendingEvent>();
+  /** Events that the hook has yet to see; null if it has no taps. */
+  #starting: CloudEvent[] | null = null;
+  #now: Instant;
+  /** Of the key that `peek` has found last. */
+  #record: string | null = null;
+  #ended: EndedTask | null = null;
+
+  constructor(options: ExecutorOptions) {
+    this.#options = options;
+    this.#scheduler = options.scheduler;
+    this.#causes = new CauseLog(options.seams.log);
+    this.#retries = new RetryLog(options.seams.log);
+    this.#reports = options.runner.watch && new EventReports(options);
+    if (this.#reports) options.runner.watch?.(this.#reports);
+    this.#now = instantOf(options.seams.clock);
+    this.activeMs = this.#now.elapsedMs;
+  }
+
+  // 1. Start
+
+  /** Gives the runner as many events as it has room for. It calls `peek`, and `take` or `takeBatch`. */
+  start(now: Instant): void {
+    const { runner, observers } = this.#options;
+    this.#now = now;
+    this.#starting = observers?.starting() ? [] : null;
+    runner.feed(this);
+    this.announce();
+  }
+
+  peek(): PendingEvent | null {
+    return this.#options.store.attempt(() => this.#findNext()) ?? null;
+  }
+
+  #findNext(): PendingEvent | null {
+    const { guard, gate, keys, lingering } = this.#options;
+    for (;;) {
+      const next = this.#scheduler.peek(this.#now);
+      if (next === null) return null;
+      if (lingering?.holdIfRunning(next)) continue;
+      const { key } = next.delivery;
+      this.#record = keys === null || key === null ? null : keys.latest(key);
+      if (!next.kind.isPublished && this.#isObsolete(next)) {
+        this.#drop(this.#scheduler.takeRun(1, this.#now), 'obsolete');
+        continue;
+      }
+      if (this.#isDuplicate(next)) {
+        this.#scheduler.takeRun(1, this.#now);
+        this.#dropDuplicate(next);
+        continue;
+      }
+      const isWithdrawn = this.#isWithdrawn(next);
+      if (isWithdrawn === undefined) return null;
+      if (isWithdrawn) {
+        this.#causes.warn(`event ${next.delivery.event.id} is not handled`, {
+          ...this.#options.step,
+          message: WITHDRAWN,
+        });
+        this.#drop(this.#scheduler.takeRun(1, this.#now), 'cancelled', refusal(next.delivery, 'cancelled', WITHDRAWN));
+        continue;
+      }
+      // A reload may have removed `onFailure`.
+      if (next.givenUp !== null && this.#options.runner.hasOnFailure !== true) next.givenUp = null;
+      if (next.delivery.schemaFault !== undefined && next.givenUp === null) {
+        this.#refuseStart(next);
+        continue;
+      }
+      if (this.#isUncertain(next)) next.delivery = merged(next.delivery, { isUncertain: true } as const);
+      const ended = next.kind.taskOf ? this.#ended : null;
+      if (gate?.admitsEvent(next, { record: this.#record, ended }, this.#scheduler.out, this.#now.elapsedMs) === false)
+        return null;
+      const verdict = guard?.check(next) ?? 'start';
+      if (verdict === 'skip') continue;
+      if (verdict === 'start' || verdict === 'wait') return verdict === 'start' ? next : null;
+      this.#fail(this.#scheduler.takeRun(1, this.#now), verdict, { isCrash: true });
+    }
+  }
+
+  take(max: number): Run {
+    const events = this.#noteStart(this.#takeRun(max, []));
+    return { events, record: this.#record, ended: events[0]?.kind.taskOf ? this.#ended : null };
+  }
+
+  /** Runs of several keys. An event that has failed before comes alone, so that it cannot fail its neighbors again. */
+  takeBatch(max: number): readonly PendingEvent[] {
+    const batch: PendingEvent[] = [];
+    while (batch.length < max) {
+      const next = this.peek();
+      if (next === null || (next.isSolitary && batch.length > 0)) break;
+      this.#takeRun(max - batch.length, batch);
+      if (next.isSolitary) break;
+    }
+    return this.#noteStart(batch);
+  }
+
+  /** Adds a run to `taken`. It ends before a duplicate, a refused start, a withdrawn request or an uncertain event, which `peek` finds next. */
+  #takeRun(max: number, taken: PendingEvent[]): readonly PendingEvent[] {
+    const second = taken.length + 1;
+    this.#scheduler.takeRun(max, this.#now, taken);
+    for (let at = second; at < taken.length; at += 1) {
+      const event = taken[at];
+      if (event?.delivery.fingerprint !== undefined && !this.#options.store.attempt(() => !this.#isDuplicate(event)))
+        this.#putBack(taken.splice(at));
+      else if (event !== undefined && this.#needsPeek(event)) this.#putBack(taken.splice(at));
+    }
+    return taken;
+  }
+
+  #needsPeek(event: PendingEvent): boolean {
+    return event.delivery.schemaFault !== undefined || this.#isWithdrawn(event) !== false || this.#isUncertain(event);
+  }
+
+  #isUncertain(event: PendingEvent): boolean {
+    return event.isUncertain || this.#options.guard?.mayHaveRunEagerly(event) === true;
+  }
+
+  #isWithdrawn({ delivery }: PendingEvent): boolean | undefined {
+    const { isWithdrawn } = this.#options;
+    return delivery.replyId === undefined || isWithdrawn === undefined ? false : isWithdrawn(delivery);
+  }
+
+  #isDuplicate(event: PendingEvent): boolean {
+    return event.delivery.fingerprint !== undefined && this.#options.duplicates?.isDuplicate(event) === true;
+  }
+
+  #drop(events: readonly PendingEvent[], reason: DroppedCommit['reason'], result: Commit['result'] = NOTHING): void {
+    this.#commit({ type: 'dropped', events, reason, result });
+  }
+
+  /** `Duplicates` adds the first one's reply to the result. */
+  #dropDuplicate(event: PendingEvent): void {
+    this.#drop([event], 'duplicate', {});
+  }
+
+  announce(): void {
+    if (this.#starting?.length) this.#options.observers?.starting()?.(this.#starting.splice(0));
+  }
+
+  #noteStart(events: readonly PendingEvent[]): readonly PendingEvent[] {
+    const last = events.at(-1);
+    if (last === undefined) return events;
+    this.activeMs = this.#now.elapsedMs;
+    this.#options.gate?.onEventStarted(last, this.activeMs);
+    if (this.#starting === null) return events;
+    for (const event of events) {
+      if (!this.#announced.has(event) && event.kind.callsHandler) this.#starting.push(event.delivery.event);
+      this.#announced.add(event);
+    }
+    return events;
+  }
+
+  #isObsolete(work: PendingEvent): boolean {
+    if (work.kind.taskOf === null) return work instanceof PendingTimer && !this.#findTimer(work);
+    this.#ended = this.#options.tasks?.find(work) ?? null;
+    if (this.#ended === null) this.#scheduler.timers.forgetOutcome(work);
+    return this.#ended === null;
+  }
+
+  /** The events before a timer may have moved or cancelled it (E84). @returns whether one of the key's timers is still due */
+  #findTimer(firing: PendingTimer): boolean {
+    const delivery = timerDelivery(firing.delivery, this.#options.pipeline, this.#record);
+    if (delivery?.event.id !== firing.delivery.event.id) firing.givenUp = null;
+    if (delivery !== null) firing.delivery = delivery;
+    return delivery !== null;
+  }
+
+  /** Settles the events that never start: they have expired or are cancelled, or the topic's schema refuses them. */
+  settleExpired(): void {
+    for (const event of this.#scheduler.takeExpired()) this.#withStore(() => this.#settleUnstarted(event));
+  }
+
+  #settleUnstarted(event: PendingEvent): void {
+    const { policy, seams } = this.#options;
+    const { delivery } = event;
+    if (this.#isDuplicate(event)) return this.#dropDuplicate(event);
+    if (event.isCancelled) {
+      this.#drop([event], 'cancelled', refusal(delivery, 'cancelled', `event ${delivery.event.id} is not handled`));
+      return;
+    }
+    if (delivery.schemaFault !== undefined) return this.#giveUp(event, this.#refusalBySchema(event));
+    this.counts.expired += 1;
+    const message = `it expired at ${delivery.event.expiresat}, before ${new Date(seams.clock.now()).toISOString()}`;
+    if (policy.onExpired === 'drop') this.#drop([event], 'expired', refusal(delivery, 'expired', message));
+    else {
+      const letter = this.#letterOf(event, { message });
+      this.#giveUp(event, { fate: 'dead-letter', letter, message }, { reason: 'expired' });
+    }
+  }
+
+  #refusalBySchema(event: PendingEvent): GivenUp {
+    // No plugin has seen it, so none is blamed.
+    const cause = { plugin: 'schemas', hook: 'schema', message: event.delivery.schemaFault ?? '' };
+    const letter = { ...this.#letterOf(event, cause), cause, attempts: 0 };
+    return { fate: 'dead-letter', letter, message: cause.message };
+  }
+
+  /** A deploy may have replaced the handler while the event waited. */
+  #refuseStart(event: PendingEvent): void {
+    const givenUp = this.#refusalBySchema(event);
+    const isStart = event.delivery.event.type === this.#options.runner.startOn;
+    this.#scheduler.takeRun(1, this.#now);
+    if (!isStart || !this.#askOnFailure(event, givenUp)) this.#giveUp(event, givenUp);
+  }
+
+  // 2. The outcome of the call
+
+  onOutcomes(outcomes: readonly Outcome[]): void {
+    const nowMs = this.#options.seams.clock.elapsedMs();
+    this.activeMs = nowMs;
+    for (const outcome of outcomes) {
+      if (outcome.status === 'returned') this.#putBack(outcome.events);
+      else if (outcome.status === 'failed') this.#onFailed(outcome);
+      else if (outcome.status === 'done' && outcome.isHandled !== undefined) this.#commitOnFailure(outcome);
+      else {
+        this.outage = null;
+        this.#scheduler.index.succeededMs = nowMs;
+        if (outcome.status === 'done') this.commitResult(outcome);
+        else this.#onPlain(outcome.events);
+      }
+    }
+  }
+
+  #onFailed({ events, failure: thrown, by, lingering }: FailedOutcome): void {
+    const { shared } = this.#scheduler;
+    const mayPause =
+      shared !== null || (this.#scheduler.fair !== null && this.#options.runner.limits.perTenant !== undefined);
+    const failure: Failure = mayPause && thrown.isRateLimited ? { ...thrown, isUnavailable: true } : thrown;
+    // A call that has timed out still runs, so its key waits.
+    if (lingering !== undefined) {
+      this.#options.lingering?.onTimedOut(events, lingering);
+      void lingering.then(this.#hold(events)).then(this.#options.onChange);
+    }
+    if (this.isAborting) return this.#putBack(events);
+    this.outage = failure.isUnavailable === true ? failure.message : null;
+    if (shared !== null) shared.onFailed(failure, this.activeMs);
+    else if (mayPause) this.#pauseTenant(events, failure);
+    this.#fail(events, failure, { by, thrown });
+  }
+
+  #pauseTenant(events: readonly PendingEvent[], failure: Failure): void {
+    const [tenant, other] = new Set(events.map(({ delivery }) => tenantOf(delivery.key)));
+    const pauseMs = pauseMsOf(failure);
+    // The failure of a batch does not say whose service is unavailable.
+    if (pauseMs === 0 || tenant === undefined || other !== undefined) return;
+    this.#scheduler.fair?.pause(tenant, pauseMs, this.activeMs);
+    this.#causes.warn(`tenant ${JSON.stringify(tenant)} is paused for ${pauseMs} ms`, {
+      ...this.#options.step,
+      message: failure.message,
+    });
+  }
+
+  // 3. Success: commit
+
+  /** Without effects, most events need no transaction: only their offsets move. */
+  #onPlain(events: readonly PendingEvent[]): void {
+    const settled: Delivery[] = [];
+    const isRecorded = this.#options.timeline?.isOn === true;
+    for (const event of events) {
+      const hasNote = event.delivery.fingerprint !== undefined || (isRecorded && event.delivery.key !== null);
+      if (hasNote || !this.#scheduler.isPlain(event))
+        this.#commit({ type: 'handled', events: [event], result: NOTHING, record: undefined });
+      else {
+        this.#reports?.end(event, 'done');
+        settled.push(event.delivery);
+        this.#scheduler.finish(event);
+      }
+    }
+    this.#options.commits.settle(settled);
+    this.#countHandled(settled);
+  }
+
+  /** @param onSettled  for the result of an operator's tick, which has no events */
+  commitResult({ events, result, record, batch }: DoneOutcome, onSettled?: Commit['onSettled']): void {
+    if (events[0]?.kind.isRetried === false && result.replies?.[0]?.error !== undefined)
+      return this.#drop(events, 'rejected', result);
+    const { unit, order } = this.#options.runner;
+    // A batch is committed before its keys continue.
+    const release = unit === 'batch' && order === 'key' ? this.#hold(events) : onSettled;
+    this.#commit({ type: 'handled', events, result, record, batch, onSettled: release });
+  }
+
+  /** The key's next event starts now, on the state that this one leaves. */
+  #commit(commit: Commit): void {
+    for (const event of commit.events) {
+      event.givenUp = null;
+      this.#scheduler.end(event);
+    }
+    this.#options.commits.add(commit);
+  }
+
+  onCommitted(commits: readonly Commit[]): void {
+    const handled: Delivery[] = [];
+    for (const commit of commits) {
+      this.#count(commit);
+      for (const event of commit.events) {
+        this.#reports?.end(event, 'done');
+        if (commit.type === 'handled' && event.kind.callsHandler) handled.push(event.delivery);
+        this.#scheduler.finish(event);
+      }
+    }
+    this.#countHandled(handled);
+    for (const { onSettled } of commits) onSettled?.(true);
+  }
+
+  #count(commit: Commit): void {
+    const { counts } = this;
+    counts.handled -= batchOf(commit)?.unhandled ?? 0;
+    counts.skipped += batchOf(commit)?.skipped ?? 0;
+    if (commit.type === 'given-up' && commit.givenUp.fate === 'skipped') counts.skipped += 1;
+    if (commit.type !== 'dropped') return;
+    if (commit.reason === 'cancelled' || commit.reason === 'rejected') counts.cancelled += 1;
+    if (commit.reason === 'duplicate' && ++counts.duplicates === 1)
+      this.#options.seams.log.info(
+        'a request repeats an earlier one, and is not handled again. status counts such duplicates',
+      );
+  }
+
+  #countHandled(deliveries: readonly Delivery[]): void {
+    this.counts.handled += deliveries.length;
+    if (deliveries.length > 0) this.#options.observers?.handled()?.(deliveries.map(({ event }) => event));
+  }
+
+  /** A result that cannot be committed fails its event, like an error that the handler throws. */
+  onRefused(commit: Commit, error: unknown): void {
+    const isFenced = error instanceof FencedError;
+    this.#undo(commit, isFenced ? 'fenced' : 'refused');
+    const failure = failureOf(error);
+    if (isFenced) this.#onFenced(commit.events);
+    else if ('givenUp' in commit) this.#onFailureFailed(commit.events, commit.givenUp, failure);
+    else if (commit.events.length > 0) this.#fail(commit.events, failure);
+    else
+      this.#options.seams.log.warn(
+        `the result of ${commit.type === 'records' ? commit.what : 'a timed action'} was refused: ${failure.message}`,
+        failure.stack,
+      );
+    commit.onSettled?.(false);
+  }
+
+  /** The result builds on one that was refused, or its partition has moved. Its events run again, here or there. */
+  onDiscarded(commit: Commit): void {
+    const revoked = commit.events.filter(({ status }) => status === 'revoked').length;
+    this.#undo(commit, revoked > 0 ? 'fenced' : 'refused');
+    if (commit.type === 'handled') this.counts.fenced += revoked;
+    this.#putBack(commit.events);
+    commit.onSettled?.(false);
+  }
+
+  /** Discards what the commit has staged, and everything that builds on it (E83). */
+  #undo(commit: Commit, why: 'refused' | 'fenced'): void {
+    batchOf(commit)?.staged?.aborted(why);
+    this.#scheduler.invalidateAfter(commit.events);
+  }
+
+  // 4. Failure: retry, park, dead-letter or skip
+
+  #fail(events: readonly PendingEvent[], failure: Failure, options: FailOptions = {}): void {
+    const shared = { ...options, failure, together: events.length, now: instantOf(this.#options.seams.clock) };
+    for (const event of events) this.#failEvent(event, shared);
+  }
+
+  #failEvent(event: PendingEvent, shared: SharedFailure): void {
+    const { failure, together } = shared;
+    if (event.isDiscarded || event.isCancelled) return this.#putBack([event]);
+    if (!event.kind.isRetried)
+      return this.#drop([event], 'rejected', refusal(event.delivery, 'failed', failure.message));
+    if (event.givenUp === null) return this.#afterFailedAttempt(event, shared);
+    // If a thread died with several events, each runs again by itself.
+    if (together > 1 && event.isAlone) return this.#putBack([event]);
+    this.#onFailureFailed([event], event.givenUp, failure);
+  }
+
+  #afterFailedAttempt(event: PendingEvent, { failure, together, now, by, isCrash, thrown }: SharedFailure): void {
+    const { policy, seams, timeline } = this.#options;
+    timeline?.onFailed(event, failure.message);
+    this.#announced.delete(event);
+
+    const { attempt } = event;
+    const outage = event.failure?.outage ?? null;
+    const next = decideAfterFailure(
+      { kind: 'event', attempt, together, failure, outage, chance: seams.random(), nowMs: now.elapsedMs },
+      policy,
+    );
+    if (next.type === 'retry') return this.#retry(event, next, failure, now);
+
+    this.#reports?.end(event, 'failed', failure);
+    const letter = this.#letterOf(event, failure, by);
+    if (next.type === 'park' || next.type === 'stop') return this.#park(event, next.type, letter);
+    const givenUp = { ...givenUpBy(next.type, letter, failure.message), thrown };
+    if (isCrash || !this.#askOnFailure(event, givenUp)) this.#giveUp(event, givenUp);
+  }
+
+  /** A long backoff moves the key's events to the index, with the attempt, so it survives a restart. */
+  #retry(event: PendingEvent, retry: Retry, failure: Failure, now: Instant): void {
+    this.#reports?.end(event, failure.usesAttempt === false ? 'wait' : 'retry', failure);
+    if (retry.isCounted) this.counts.retried += 1;
+    this.#retries.onRetry(`event ${JSON.stringify(event.delivery.event.id)}`, failure, retry);
+    this.#scheduler.retry(event, retry, now, failure.message);
+  }
+
+  /** Another member now owns one of these events. It is unknown which, so each runs again by itself. */
+  #onFenced(events: readonly PendingEvent[]): void {
+    for (const event of events) this.#reports?.end(event, 'aborted');
+    const [only] = events;
+    // The index and the timers deliver nothing again, so theirs stay until the partition is dropped.
+    if (only !== undefined && events.length === 1 && (only.hasCredit || only.status === 'revoked')) {
+      this.counts.fenced += 1;
+      return this.#scheduler.finish(only);
+    }
+    const now = instantOf(this.#options.seams.clock);
+    for (const event of events) {
+      const atMs = now.elapsedMs + (event.hasCredit ? 0 : LONG_WAIT_MS);
+      this.#scheduler.retry(event, { atMs, attempt: event.attempt, isAlone: events.length > 1, outage: null }, now);
+    }
+  }
+
+  #park(event: PendingEvent, how: 'park' | 'stop', letter: DeadLetter): void {
+    const { key, partition, offset } = event.delivery;
+    this.#scheduler.park(event, { scope: how === 'park' ? 'key' : 'partition', letter });
+    const what = how === 'stop' ? `partition ${partition} is stopped` : `key ${JSON.stringify(key)} is parked`;
+    const which = offset < 0 ? JSON.stringify(event.delivery.event.id) : `${partition}/${offset}`;
+    this.#causes.warn(`${what} behind event ${which}, until it is released`, letter.cause);
+  }
+
+  // 5. Giving up: `onFailure`, then the dead letter
+
+  /** The event starts once more, and its call goes to `onFailure`. @returns false if the handler has none, or needs a key */
+  #askOnFailure(event: PendingEvent, givenUp: GivenUp): boolean {
+    const { runner, keys } = this.#options;
+    if (runner.hasOnFailure !== true || (keys !== null && event.delivery.key === null)) return false;
+    event.givenUp = givenUp;
+    this.#announced.add(event);
+    this.#scheduler.putBack(event);
+    return true;
+  }
+
+  #commitOnFailure({ events, result, record, isHandled }: DoneOutcome): void {
+    const [event] = events;
+    if (event?.givenUp == null) return this.#putBack(events);
+    const { givenUp } = event;
+    if (isHandled) this.#commit({ type: 'handled', events, result, record, givenUp });
+    else this.#giveUp(event, givenUp, {}, { result, record });
+  }
+
+  /** It threw, timed out, or returned what cannot be committed. It is not tried again. */
+  #onFailureFailed(events: readonly PendingEvent[], givenUp: GivenUp, failure: Failure): void {
+    const { letter, message } = givenUp;
+    const more = failure.message === message ? '' : `; then onFailure failed: ${failure.message}`;
+    const cause = { ...letter.cause, message: letter.cause.message + more };
+    for (const event of events) {
+      this.#reports?.end(event, 'failed', failure);
+      this.#causes.warn('onFailure failed, and is not called again', this.#letterOf(event, failure).cause);
+      if (event.isDiscarded) this.#scheduler.putBack(event);
+      else this.#giveUp(event, { ...givenUp, letter: { ...letter, cause } });
+    }
+  }
+
+  /**
+   * The dead letter is committed with the event's offset. The key waits for that, because the event would be lost without it.
+   * @param ofOnFailure  what `onFailure` has returned
+   */
+  #giveUp(
+    event: PendingEvent,
+    givenUp: GivenUp,
+    { reason = givenUp.fate, onSettled }: GiveUpOptions = {},
+    ofOnFailure?: Pick<DoneOutcome, 'result' | 'record'>,
+  ): void {
+    const release = this.#hold([event]);
+    const hasResult = ofOnFailure !== undefined;
+    this.#withStore(() =>
+      this.#commit({
+        type: 'given-up',
+        events: [event],
+        result: refusal(event.delivery, reason, givenUp.message, ofOnFailure?.result, causeOf(givenUp)),
+        record: hasResult
+          ? ofOnFailure.record
+          : this.#withoutTimer(event, givenUp.fate === 'skipped' ? 'gone' : 'dead'),
+        givenUp,
+        hasResult,
+        onSettled: () => {
+          release();
+          onSettled?.();
+        },
+      }),
+    );
+  }
+
+  /**
+   * Releases parked events, so that the events behind them continue.
+   * @param mode  `retry` resets their attempts. The other modes act like the poison policy of the same name.
+   * @param onSettled  called for each event that is given up, once that is committed or waits for `onFailure`
+   * @returns how many matched
+   */
+  release(selection: ParkedSelection, mode: ReleaseMode, onSettled: () => void): number {
+    if (mode === 'retry') return this.#scheduler.unpark(selection);
+    const taken = this.#scheduler.takeParked(selection);
+    for (const { event, letter } of taken) {
+      const givenUp = givenUpBy(mode, letter, letter.cause.message);
+      if (this.#askOnFailure(event, givenUp)) onSettled();
+      else this.#giveUp(event, givenUp, { onSettled });
+    }
+    return taken.length;
+  }
+
+  /** The key's record once the timer that is given up is gone. */
+  #withoutTimer(firing: PendingEvent, how: 'gone' | 'dead'): string | null | undefined {
+    const { keys } = this.#options;
+    const timer = firing.kind.timerOf?.(firing.delivery.event) ?? null;
+    if (timer === null || keys === null) return undefined;
+    return keyRecordText(withoutTimer(parseKeyRecord(keys.latest(addressOf([firing]).key)), timer, how));
+  }
+
+  /** Runs the step now, or once the store is loaded. */
+  #withStore(step: () => void): void {
+    const { store, onChange } = this.#options;
+    if (store.attempt(() => [step()]) === undefined) store.whenReady(step).then(onChange, () => {}); // closed
+  }
+
+  #letterOf(
+    { delivery, attempt: attempts }: PendingEvent,
+    failure: Pick<Failure, 'message' | 'stack'>,
+    by = this.#options.step,
+  ): DeadLetter {
+    const { pipeline, partitions, seams } = this.#options;
+    return letterOf(delivery, {
+      pipeline,
+      attempts,
+      failure,
+      by,
+      partitions: partitions?.(),
+      nowMs: seams.clock.now(),
+    });
+  }
+
+  #putBack(events: readonly PendingEvent[]): void {
+    for (const event of events) {
+      this.#reports?.end(event, 'aborted');
+      this.#scheduler.putBack(event);
+    }
+  }
+
+  /** Keeps their keys from starting anything. @returns a function that ends this */
+  #hold(events: readonly PendingEvent[]): () => void {
+    const releases = events.flatMap((one, at) =>
+      one.queue === events[at - 1]?.queue ? [] : this.#scheduler.hold(one),
+    );
+    return () => {
+      for (const release of releases) release();
+    };
+  }
+}
+
+function causeOf({ thrown }: GivenUp): object | undefined {
+  return thrown && { ...thrown, name: thrown.isDeclared ? 'NonRetryableError' : 'Error' };
+}
+
+function givenUpBy(policy: 'dead-letter' | 'skip', letter: DeadLetter, message: string): GivenUp {
+  return { fate: policy === 'skip' ? 'skipped' : policy, letter, message };
+}

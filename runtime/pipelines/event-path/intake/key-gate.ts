@@ -1,0 +1,91 @@
+/**
+ * Keeps the events of erased keys that a pipeline has not read yet away from its scheduler. They may be in memory already, or in a topic
+ * that cannot be rewritten.
+ *
+ *     open ──close──▶ a pull that has such a key waits ──open(ends)──▶ drops the key's events below the ends
+ */
+
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
+import { EraseMarks } from '../../../../core/events/erase/erase-marks.ts';
+import { erasedKeyHash } from '../../../events/shared/erased-key-hash.ts';
+
+interface PartitionEnd {
+  readonly end: number;
+  /** A recreated topic has other events at the same offsets. */
+  readonly topicId: string | undefined;
+}
+
+interface Backlog {
+  readonly keys: KeyMatcher;
+  /** By partition, until it is read that far. */
+  readonly ends: Map<number, PartitionEnd>;
+}
+
+export class KeyGate {
+  /** What the store knows of erases, also of those by other or earlier processes. */
+  readonly marks = new EraseMarks((text) => erasedKeyHash(text));
+  #closed: { readonly keys: KeyMatcher; readonly opened: Promise<void>; open(): void } | null = null;
+  readonly #passing = new Set<Promise<void>>();
+  #backlogs: readonly Backlog[] = [];
+
+  close(keys: KeyMatcher): void {
+    let open = (): void => {};
+    const opened = new Promise<void>((resolve) => (open = resolve));
+    this.#closed = { keys, opened, open };
+  }
+
+  /** Idempotent. */
+  open(): void {
+    this.#closed?.open();
+    this.#closed = null;
+  }
+
+  /** Writes an event of the key straight to the pipeline's store, once the gate is open for it. */
+  async pass(key: string, write: () => Promise<void>): Promise<void> {
+    while (this.#closed?.keys.has(key) === true) await this.#closed.opened;
+    const writing = write();
+    this.#passing.add(writing);
+    await writing.finally(() => this.#passing.delete(writing));
+  }
+
+  /** Resolves once the writes that have passed are over. */
+  async passed(): Promise<void> {
+    await Promise.allSettled(this.#passing);
+  }
+
+  /** From now on, `split` finds the events of these keys below the ends. */
+  drop(keys: KeyMatcher, ends: ReadonlyMap<number, PartitionEnd>): void {
+    if (ends.size > 0) this.#backlogs = [...this.#backlogs, { keys, ends: new Map(ends) }];
+  }
+
+  /** Null if the deliveries need not wait. */
+  waitFor(deliveries: readonly Delivery[]): Promise<void> | null {
+    const closed = this.#closed;
+    return closed !== null && deliveries.some(({ key }) => closed.keys.has(key)) ? closed.opened : null;
+  }
+
+  /** Whether the event was erased. */
+  covers(delivery: Delivery): boolean {
+    const isIn = ({ keys, ends }: Backlog): boolean =>
+      keys.has(delivery.key) && isBelow(ends.get(delivery.partition), delivery.offset, delivery.topicId);
+    return this.#backlogs.some(isIn) || this.marks.cover(delivery);
+  }
+
+  split(deliveries: readonly Delivery[]): Record<'kept' | 'erased', readonly Delivery[]> {
+    if (this.#backlogs.length === 0 && this.marks.isEmpty) return { kept: deliveries, erased: [] };
+    const [kept, erased]: [Delivery[], Delivery[]] = [[], []];
+    for (const delivery of deliveries) {
+      const { partition, offset, topicId } = delivery;
+      (this.covers(delivery) ? erased : kept).push(delivery);
+      for (const { ends } of this.#backlogs)
+        if (!isBelow(ends.get(partition), offset + 1, topicId)) ends.delete(partition);
+    }
+    this.#backlogs = this.#backlogs.filter(({ ends }) => ends.size > 0);
+    return { kept, erased };
+  }
+}
+
+function isBelow(last: PartitionEnd | undefined, offset: number, topicId: string | undefined): boolean {
+  return last !== undefined && offset < last.end && topicId?.endsWith(last.topicId ?? '') !== false;
+}

@@ -1,0 +1,509 @@
+/**
+ * Runs batches through a pipeline's operators, and their output through its handler: a runner whose batches build on each
+ * other.
+ *
+ *     deliveries ─▶ by partition and offset ─▶ chain ─▶ handler, if any ─▶ one outcome: events, znodes, state changes
+ *                                               └─▶ if an operator throws: a separate outcome for that event
+ *
+ * One batch runs at a time, and the next starts from its state without waiting for its commit. If that is refused, the state
+ * returns to the last commit, and the later batches run again. Operators are
+ * functions, so an event that makes one throw would fail again and is not retried. Later events of its partition move to the
+ * next batch, so that none overtakes it.
+ * Bound: a batch ends before the event that would bring it above `changesMax` outputs and changed keys.
+ */
+
+import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
+import { keyOf } from '../../../../core/events/envelope/envelope.ts';
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
+import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
+import { asRequest, type Reply } from '../../../../core/events/results/reply.ts';
+import { NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import { replyTopicOf } from '../../../../core/events/topics/names.ts';
+import {
+  type ChainDiscard,
+  type ChainLink,
+  type ChainOutput,
+  OperatorChain,
+  OperatorError,
+} from '../../../../core/hooks/operator-chain.ts';
+import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
+import type { StepContext } from '../../../../core/hooks/steps.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import { sharedAbort } from '../../../kit/shared-abort.ts';
+import { type CheckedPipeline, makeStep } from '../../base/config/check-pipelines.ts';
+import { causeOf, deriveId, withOwnIdentity } from '../../base/handler/causes.ts';
+import type {
+  EntryKeyFinders,
+  HandlerRunner,
+  RunnerLimits,
+  RunnerLoad,
+  RunSource,
+} from '../../base/handler/handler-runner.ts';
+import type { DoneOutcome, Outcome } from '../../base/handler/outcome.ts';
+import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
+import { changesOf, OperatorStates } from '../../base/state/operator-states.ts';
+import type { StateTopic } from '../../base/state/state-topic.ts';
+import type { Topics } from '../../base/topics/topics.ts';
+import type { Limiters } from '../limiters.ts';
+import { Discards, type DiscardsByPipeline } from './discards.ts';
+import { HandlerStage, pastOperators, type StageResult } from './handler-stage.ts';
+import { TickGate } from './tick-gate.ts';
+
+/** The maximum outputs and changed keys per transaction, unless a topic takes fewer events at once. */
+const CHANGES_MAX = 2000;
+
+interface OperatorRunnerOptions {
+  readonly pipeline: string;
+  readonly storedName: string;
+  readonly topic: string;
+  readonly chain: OperatorChain;
+  readonly entryKeyFinders: EntryKeyFinders;
+  readonly subscription: CompleteSubscription;
+  readonly states: OperatorStates;
+  readonly changeLog: StateTopic | null;
+  readonly discards: Discards;
+  /** Handles what passes the last operator; null: it goes to the topic `to`. */
+  readonly stage: HandlerStage | null;
+  /** Null: output without a topic is an error, unless there is a handler. */
+  readonly to: string | null;
+  /** The maximum outputs and changed keys per transaction. A single event may exceed it if the topics accept that. */
+  readonly changesMax: number;
+  readonly batchMax: number;
+  readonly seams: Seams;
+  /** Aborted by `close`: ends all waiting for the change log and the handler. */
+  readonly closing: AbortController;
+}
+
+/** What one batch or tick has produced so far. */
+interface BatchOutput {
+  readonly discards: ChainDiscard[];
+  /** The events that led to a discard, as `partition/offset`. */
+  readonly unhandled: Set<string>;
+  readonly states: Map<number, PartitionState>;
+  readonly emitted: EmittedEvent[];
+  /** Events for the handler. */
+  readonly passed: Delivery[];
+  /** For requests that no operator output carries on. */
+  readonly replies: Reply[];
+}
+
+interface ApplyOptions {
+  /** The timestamp of the input's record. */
+  readonly timeMs?: number | undefined;
+  readonly topicId?: string | undefined;
+  /** The input's reply id, if it is a request. */
+  readonly replyId?: string | undefined;
+  readonly state: PartitionState;
+  readonly offset: number;
+  readonly output: BatchOutput;
+  readonly roomMax: number;
+}
+
+class OperatorRunner implements HandlerRunner {
+  readonly unit = 'batch';
+  readonly order = 'partition';
+  /** The limits are the handler's, so its stage applies them. */
+  readonly limits = NO_LIMITS;
+  readonly #options: OperatorRunnerOptions;
+  /** Only operators that act on time need the pause that a tick takes. */
+  readonly tick: (() => Promise<DoneOutcome | null>) | undefined;
+  readonly #gate: TickGate;
+  #onOutcomes: (outcomes: readonly Outcome[]) => void = () => {};
+  #batch: readonly PendingEvent[] = [];
+  readonly #times = { meanMs: null as number | null, calls: 0, totalMs: 0 };
+
+  constructor(options: OperatorRunnerOptions) {
+    this.#options = options;
+    this.#gate = new TickGate(options.subscription, options.seams.clock);
+    this.tick = options.chain.ticks ? () => this.#gate.during(() => this.#tick()) : undefined;
+  }
+
+  get load(): RunnerLoad {
+    const running = Math.min(1, this.#batch.length);
+    return this.#options.stage?.load ?? { slots: 1, running, waitedMs: 0, restarts: 0, ...this.#times };
+  }
+
+  /** The operators' state. The next runner of the same operators takes it over if there is no change log. */
+  get states(): OperatorStates {
+    return this.#options.states;
+  }
+
+  get entryKeyFinders(): EntryKeyFinders {
+    return this.#options.entryKeyFinders;
+  }
+
+  async ready(): Promise<void> {
+    await this.#options.stage?.ready();
+  }
+
+  setLimits(changed: RunnerLimits): void {
+    this.#options.stage?.setLimits(changed);
+  }
+
+  listen(onOutcomes: (outcomes: readonly Outcome[]) => void): void {
+    this.#onOutcomes = onOutcomes;
+  }
+
+  feed(source: RunSource): void {
+    const { stage, batchMax, seams } = this.#options;
+    if (this.#batch.length > 0) return;
+    const batch = source.takeBatch(stage?.batchMax ?? batchMax);
+    if (batch.length === 0) return;
+    this.#batch = batch;
+    const startedMs = seams.clock.elapsedMs();
+    void this.#gate
+      .during(() => this.#run(batch))
+      .then((outcomes) => {
+        const tookMs = seams.clock.elapsedMs() - startedMs;
+        const { calls, totalMs } = this.#times;
+        Object.assign(this.#times, {
+          meanMs: tookMs / batch.length,
+          calls: calls + batch.length,
+          totalMs: totalMs + tookMs,
+        });
+        this.#batch = [];
+        this.#onOutcomes(outcomes);
+      });
+  }
+
+  /** A batch is applied as a whole, so there is nothing to return. Operators must not mistake the pause for an idle topic. */
+  recall(): void {
+    this.#gate.interrupt();
+  }
+
+  /** A partition that moves fences its batch at the commit. Only a stop aborts the handler. */
+  abort(matches: (pending: PendingEvent) => boolean, reason: string): void {
+    if (this.#batch.some((pending) => pending.status !== 'revoked' && matches(pending)))
+      this.#options.stage?.abort(reason);
+  }
+
+  async #run(batch: readonly PendingEvent[]): Promise<readonly Outcome[]> {
+    const states = await this.#statesOf(batch.map(({ partition }) => partition));
+    if (states === null) return [{ status: 'returned', events: batch }];
+    const output = emptyOutput();
+    const { done, left, failed } = this.#applyAll(batch, states, output);
+    const outcomes = [...failed, { status: 'returned', events: left } as const];
+    if (done.length === 0) return outcomes;
+    const outcome = await this.#outcomeOf(done, output);
+    return outcome === null ? [{ status: 'returned', events: batch }] : [outcome, ...outcomes];
+  }
+
+  /**
+   * Does what is due in the partitions of this member; null if nothing is. Skips partitions with unprocessed events: in event
+   * time, they have not advanced beyond their last processed event.
+   */
+  async #tick(): Promise<DoneOutcome | null> {
+    const { chain, seams } = this.#options;
+    const states = await this.#statesOf([]);
+    const output = emptyOutput();
+    // The time first: a partition without a backlog has then processed all that came before it.
+    const nowMs = seams.clock.now();
+    const hasBacklog = await this.#gate.backlogs();
+    const { runningMs } = this.#gate;
+    for (const state of states?.values() ?? []) {
+      if (hasBacklog(state.partition)) continue;
+      const roomMax = sizeOf(output) === 0 ? Number.POSITIVE_INFINITY : this.#options.changesMax;
+      const outcome = this.#apply(() => chain.tick(state, nowMs, runningMs), { state, offset: -1, output, roomMax });
+      // The next tick does the rest.
+      if (outcome === 'no room') break;
+      if (outcome !== 'applied') this.#reportTick(outcome.failure);
+    }
+    return sizeOf(output) === 0 ? null : await this.#outcomeOf([], output);
+  }
+
+  async erase(keys: KeyMatcher): Promise<DoneOutcome | null> {
+    const { chain, changesMax } = this.#options;
+    for (const state of (await this.#statesOf([]))?.values() ?? []) {
+      // An operator may change one more entry for each that is deleted.
+      if (chain.erase(keys, state, Math.max(1, changesMax >>> 1)) === 0) continue;
+      return await this.#outcomeOf([], { ...emptyOutput(), states: new Map([[state.partition, state]]) });
+    }
+    return null;
+  }
+
+  /** Idempotent. */
+  async close(): Promise<void> {
+    this.#options.closing.abort(new Error('the pipeline was closed'));
+    await this.#options.stage?.close();
+  }
+
+  #applyAll(
+    batch: readonly PendingEvent[],
+    states: ReadonlyMap<number, PartitionState>,
+    output: BatchOutput,
+  ): {
+    readonly done: readonly PendingEvent[];
+    readonly left: readonly PendingEvent[];
+    readonly failed: readonly Outcome[];
+  } {
+    const [done, left, failed]: [PendingEvent[], PendingEvent[], Outcome[]] = [[], [], []];
+    const halted = new Set<number>();
+    for (const pending of batch) {
+      const { delivery } = pending;
+      const state = states.get(delivery.partition);
+      if (state === undefined || halted.has(delivery.partition)) {
+        left.push(pending);
+        continue;
+      }
+      const roomMax = done.length === 0 ? Number.POSITIVE_INFINITY : this.#options.changesMax;
+      const { offset, timeMs, topicId, replyId } = delivery;
+      const options = { state, offset, timeMs, topicId, replyId, output, roomMax };
+      const outcome = this.#apply(() => this.#outputsOf(delivery, state), options);
+      if (outcome === 'applied') done.push(pending);
+      else if (outcome === 'no room') {
+        left.push(pending);
+        for (const partition of states.keys()) halted.add(partition);
+      } else {
+        halted.add(delivery.partition);
+        failed.push({ status: 'failed', events: [pending], ...outcome });
+      }
+    }
+    return { done, left, failed };
+  }
+
+  #outputsOf(delivery: Delivery, state: PartitionState): readonly ChainOutput[] {
+    const { chain, seams, stage, to, storedName: pipeline } = this.#options;
+    const { event } = delivery;
+    const handled = stage === null ? null : pastOperators(event);
+    if (handled !== null) return [{ event: handled, topic: null }];
+    return chain.apply(event, state, seams.clock.now()).map((output, index) => {
+      const topic = output.topic ?? (stage === null ? to : null) ?? delivery.topic;
+      const cause = (): string => deriveId(causeOf(delivery, null), index);
+      const own = withOwnIdentity(output.event, topic, { pipeline, cause });
+      return own === output.event ? output : { ...output, event: own };
+    });
+  }
+
+  /** Applies one event or tick, completely or not at all. */
+  #apply(act: () => readonly ChainOutput[], options: ApplyOptions) {
+    const { state, replyId, output, roomMax } = options;
+    const undo = state.savepoint();
+    const changedBefore = state.changedKeys;
+    try {
+      const outputs = act();
+      const size = sizeOf(output) + outputs.length + (output.states.has(state.partition) ? 0 : state.changedKeys);
+      if (size > roomMax) {
+        undo();
+        return 'no room';
+      }
+      if (outputs.length > 0 || state.changedKeys > changedBefore) this.#take(outputs, options);
+      if (replyId !== undefined && !outputs.some(isPassed)) output.replies.push(filtered(replyId, outputs));
+      return 'applied';
+    } catch (error) {
+      undo();
+      return failedBy(error);
+    }
+  }
+
+  /** Takes all outputs or none. @throws RangeError for an output without a destination */
+  #take(outputs: readonly ChainOutput[], { state, offset, timeMs, topicId, replyId, output }: ApplyOptions): void {
+    const { states, emitted, passed, discards } = output;
+    const first = passed.length;
+    const { stage, to } = this.#options;
+    if (stage === null && to === null && outputs.some(({ topic, discard }) => topic === null && !discard)) {
+      throw new RangeError('the output of the last operator has no destination: set a topic (to), or add a handler');
+    }
+    states.set(state.partition, state);
+    if (offset >= 0 && outputs.some(({ discard }) => discard !== undefined))
+      output.unhandled.add(`${state.partition}/${offset}`);
+    // The first output that reaches the handler gets the reply.
+    const request = replyId === undefined ? undefined : outputs.find(isPassed);
+    for (const one of outputs) {
+      const { event, topic, discard } = one;
+      const id = one === request ? replyId : undefined;
+      if (discard !== undefined) discards.push(discard);
+      if (discard !== undefined && topic === null) continue;
+      const target = topic ?? (stage === null ? to : null);
+      if (target !== null)
+        emitted.push({
+          topic: target,
+          event: id === undefined ? event : asRequest(event, replyTopicOf(this.#options.storedName), id),
+        });
+      else {
+        const { partition } = state;
+        const [key, outputIndex] = [keyOf(event), passed.length - first];
+        const delivery = { topic: this.#options.topic, partition, offset, key, event, timeMs, topicId, outputIndex };
+        passed.push(id === undefined ? delivery : { ...delivery, replyId: id });
+      }
+    }
+  }
+
+  /** Null if the handler was aborted. */
+  async #outcomeOf(events: readonly PendingEvent[], output: BatchOutput): Promise<DoneOutcome | null> {
+    const { states, emitted, passed } = output;
+    const { stage, changeLog } = this.#options;
+    const nothing: StageResult = { result: {}, letters: [], skipped: 0, givenUp: [] };
+    const changes = changeLog === null ? [] : changesOf(states.values(), changeLog.name);
+    const handled = stage === null || passed.length === 0 ? nothing : await stage.run(passed);
+    if (handled === null) return null;
+    const { result, letters, skipped, givenUp } = handled;
+    for (const { partition, offset } of givenUp) if (offset >= 0) output.unhandled.add(`${partition}/${offset}`);
+    for (const state of states.values()) state.seal();
+    const published = [...emitted, ...(result.events ?? []), ...changes];
+    return {
+      status: 'done',
+      events,
+      result: { ...result, events: published, replies: [...output.replies, ...(result.replies ?? [])] },
+      batch: {
+        staged: this.#staged([...states.values()], output.discards),
+        unhandled: output.unhandled.size,
+        letters,
+        skipped,
+      },
+    };
+  }
+
+  #staged(states: readonly PartitionState[], discards: readonly ChainDiscard[]) {
+    const partitions = states.map(({ partition }) => partition);
+    return {
+      partitions,
+      committed: () => {
+        for (const state of states) state.commit();
+        this.#options.discards.add(discards, this.#options.seams.log);
+      },
+      aborted: (why: 'refused' | 'fenced') => {
+        for (const state of states) state.rollback();
+        // Another member may have changed these states, even if the partitions are back here by now.
+        if (why === 'fenced') this.#options.states.drop(partitions);
+      },
+    };
+  }
+
+  /** Null once the pipeline closes. */
+  async #statesOf(partitions: readonly number[]): Promise<ReadonlyMap<number, PartitionState> | null> {
+    try {
+      return await this.#options.states.of(partitions);
+    } catch (error) {
+      if (this.#options.closing.signal.aborted) return null;
+      throw error;
+    }
+  }
+
+  #reportTick({ message, stack }: Failure): void {
+    this.#options.seams.log.warn(`a timed action of its operators failed: ${message}`, stack);
+  }
+}
+
+function emptyOutput(): BatchOutput {
+  return { states: new Map(), emitted: [], passed: [], replies: [], discards: [], unhandled: new Set() };
+}
+
+function isPassed({ topic, discard }: ChainOutput): boolean {
+  return topic === null && discard === undefined;
+}
+
+function filtered(id: string, outputs: readonly ChainOutput[]): Reply {
+  const { discard } = outputs.find((one) => one.discard !== undefined) ?? {};
+  const message =
+    discard === undefined
+      ? 'the operators dropped it, kept it, or sent it to another topic'
+      : `operator ${discard.operator} discarded it (${discard.cause}): ${discard.detail}`;
+  return { id, error: { reason: 'filtered', message } };
+}
+
+function sizeOf({ states, emitted, passed, discards }: BatchOutput): number {
+  let size = emitted.length + passed.length + discards.length;
+  for (const { changedKeys } of states.values()) size += changedKeys;
+  return size;
+}
+
+function failedBy(error: unknown) {
+  const { message, stack } = failureOf(error instanceof OperatorError ? error.cause : error);
+  const failure = { message, stack, retryable: false };
+  if (!(error instanceof OperatorError)) return { failure };
+  return { failure, by: { plugin: error.plugin, hook: `operator ${error.operator}` } };
+}
+
+interface OperatorParts {
+  readonly checked: CheckedPipeline;
+  readonly subscription: CompleteSubscription;
+  readonly stateTopic: StateTopic;
+  readonly context: StepContext;
+  /** State of the previous runner of the same operators: used if there is no change log. */
+  readonly states?: OperatorStates | null;
+}
+
+interface OperatorServices {
+  readonly limiters: Limiters;
+  readonly hooks: HookTable;
+  readonly seams: Seams;
+  readonly topics: Topics;
+  /** Where `status` finds the counts. */
+  readonly discards?: DiscardsByPipeline;
+}
+
+/**
+ * Creates the operator runner of a pipeline: its operators, their state and change log, and the handler after them.
+ * @throws PluginError if one of them cannot be created
+ */
+export async function makeOperatorRunner(parts: OperatorParts, services: OperatorServices): Promise<OperatorRunner> {
+  const { checked, subscription, context } = parts;
+  const { name: pipeline, storedName, topic, to } = checked.config;
+  const { seams, topics } = services;
+  const closing = sharedAbort();
+  const links: ChainLink[] = [];
+  for (const step of checked.operators) {
+    const { name, plugin, recipe } = step;
+    const operator = await makeStep(step, 'operator', context);
+    links.push({ name, plugin, operator, isStateless: recipe.stateless === true });
+  }
+  const log = subscription.isTransactional ? topics.get(stateTopicOf(storedName)) : undefined;
+  const changeLog = log === undefined ? null : parts.stateTopic;
+  const discards = services.discards?.get(pipeline) ?? new Discards();
+  services.discards?.set(pipeline, discards);
+  return new OperatorRunner({
+    pipeline,
+    storedName,
+    topic,
+    chain: new OperatorChain(links, (event) => topics.complete(event, `/pipelines/${storedName}`)),
+    entryKeyFinders: entryKeyFindersOf(links),
+    subscription,
+    states:
+      changeLog === null && parts.states
+        ? parts.states
+        : new OperatorStates({ operators: loggedNames(links), subscription, changeLog, signal: closing.signal }),
+    changeLog,
+    discards,
+    stage: await makeStage(parts, services, closing.signal),
+    to,
+    changesMax: Math.min(CHANGES_MAX, topics.named(topic).batchMax),
+    batchMax: checked.config.handling.batchMax,
+    seams,
+    closing,
+  });
+}
+
+async function makeStage(
+  { checked, context }: OperatorParts,
+  { seams, limiters, hooks }: OperatorServices,
+  signal: AbortSignal,
+) {
+  const { config, handler } = checked;
+  if (handler === null) return null;
+  const { plugin, name, config: settings } = handler;
+  const step = { plugin, hook: `handler ${name}` };
+  const runner = await handler.open(context);
+  return new HandlerStage({ pipeline: config.name, step, handler: settings, runner, limiters, hooks, seams, signal });
+}
+
+function entryKeyFindersOf(links: readonly ChainLink[]): EntryKeyFinders {
+  const names = loggedNames(links);
+  return new Map(
+    links.flatMap(({ operator, isStateless }, at) =>
+      isStateless === true ? [] : [[names[at] ?? '', operator.keyOfEntry?.bind(operator) ?? null] as const],
+    ),
+  );
+}
+
+/** The names of operators in the change log: the second `window` is `window#2`. Adding or removing other operators does not change them. */
+function loggedNames(links: readonly ChainLink[]): readonly string[] {
+  const counts = new Map<string, number>();
+  return links.map(({ name }) => {
+    const count = (counts.get(name) ?? 0) + 1;
+    counts.set(name, count);
+    return count === 1 ? name : `${name}#${count}`;
+  });
+}

@@ -1,0 +1,83 @@
+/**
+ * Decides which partitions may tick, and tells operators how long the pipeline has run without a pause.
+ *
+ * A tick lets operators conclude something from silence. A partition with a backlog is not silent, however long its events have
+ * waited, and neither is one whose backlog is unknown. After a start or a pause, events may still wait in front of the topic.
+ */
+
+import type { Clock } from '../../../../core/hooks/steps.ts';
+import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
+
+/** A running pipeline ticks every second unless it is busy. After a longer gap, the process has stood still. */
+const GAP_MAX_MS = 2000;
+/** How long a tick waits for a broker to report the backlog. */
+const ANSWER_MS = 1000;
+
+type HasBacklog = (partition: number) => boolean;
+
+export class TickGate {
+  readonly #subscription: CompleteSubscription;
+  readonly #clock: Clock;
+  #sinceMs: number;
+  #activeMs: number;
+  #isAsking = false;
+  #wasInterrupted = false;
+
+  constructor(subscription: CompleteSubscription, clock: Clock) {
+    this.#subscription = subscription;
+    this.#clock = clock;
+    this.#sinceMs = this.#activeMs = clock.elapsedMs();
+  }
+
+  get runningMs(): number {
+    return this.#clock.elapsedMs() - this.#sinceMs;
+  }
+
+  /** The pipeline is paused, or has lost a partition. */
+  interrupt(): void {
+    this.#wasInterrupted = true;
+  }
+
+  /** Runs a batch or a tick. Its duration does not count as a pause. */
+  async during<Result>(work: () => Promise<Result>): Promise<Result> {
+    const nowMs = this.#clock.elapsedMs();
+    if (this.#wasInterrupted || nowMs - this.#activeMs > GAP_MAX_MS) this.#sinceMs = nowMs;
+    this.#wasInterrupted = false;
+    try {
+      return await work();
+    } finally {
+      this.#activeMs = this.#clock.elapsedMs();
+    }
+  }
+
+  /** Never rejects. */
+  async backlogs(): Promise<HasBacklog> {
+    if (this.#isAsking) return this.#unknown();
+    const answered = new AbortController();
+    const timeout = this.#clock.wait(ANSWER_MS, answered.signal);
+    const answer = await Promise.race([this.#ask(), timeout]).catch(() => undefined);
+    answered.abort();
+    return answer ?? this.#unknown();
+  }
+
+  async #ask(): Promise<HasBacklog> {
+    this.#isAsking = true;
+    try {
+      const lags = await this.#subscription.lags();
+      if (lags !== null) {
+        const behind = new Set(lags.filter(({ lag }) => lag > 0).map(({ partition }) => partition));
+        return (partition) => behind.has(partition);
+      }
+      const lag = (await this.#subscription.lag()) ?? 0;
+      return () => lag > 0;
+    } finally {
+      this.#isAsking = false;
+    }
+  }
+
+  /** While the broker is unavailable, producers hold their events back, as they do in a pause. */
+  #unknown(): HasBacklog {
+    this.#sinceMs = this.#clock.elapsedMs();
+    return () => true;
+  }
+}

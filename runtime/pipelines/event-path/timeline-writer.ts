@@ -1,0 +1,133 @@
+/** Turns the commits of one transaction into timeline entries. The committer writes them with the results, so each exists once. */
+
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import { keyOf } from '../../../core/events/envelope/envelope.ts';
+import type { PendingEvent } from '../../../core/events/scheduling/pending-event.ts';
+import { type Ended, entryName, entryText, stampAfter } from '../../../core/events/timeline/entry.ts';
+import { timelineEventOf } from '../../../core/events/timeline/present.ts';
+import type { PipelineStore } from '../base/state/pipeline-store.ts';
+import type { Emission } from '../base/topics/topics.ts';
+import { type Commit, type CommitPart, lettersOf, recordOf } from './commit/commit.ts';
+import type { Draft } from './commit/draft.ts';
+
+/** What the pipelines of a process share. With one stamp for all, an emitted event's entry always follows its cause. */
+export interface TimelineClock {
+  /** 0: the timeline is off. A reload may change it. */
+  keepMs(): number;
+  lastStamp: number;
+}
+
+export class TimelineWriter implements CommitPart {
+  readonly #shared: TimelineClock;
+  readonly #store: PipelineStore;
+  readonly #emitted = new WeakMap<Draft, (topic: string) => Ended['emitted']>();
+  readonly #errors = new WeakMap<PendingEvent, string>();
+
+  constructor(shared: TimelineClock, store: PipelineStore) {
+    this.#shared = shared;
+    this.#store = store;
+  }
+
+  get isOn(): boolean {
+    return this.#shared.keepMs() > 0 && this.#store.kind !== 'none';
+  }
+
+  /** The scheduler forgets a failure before the event is committed. */
+  onFailed(event: PendingEvent, message: string): void {
+    if (this.isOn) this.#errors.set(event, message);
+  }
+
+  countOf({ events }: Commit): number {
+    return this.isOn ? events.length : 0;
+  }
+
+  addRecords(commit: Commit, draft: Draft): void {
+    if (!this.isOn) return;
+    const shared = this.#shared;
+    const atMs = Math.floor(draft.nowMs);
+    const expiresMs = atMs + shared.keepMs();
+    const emittedBy = causesOf(this.#emittedOf(commit, draft), commit.events);
+    for (const pending of commit.events) {
+      const { partition, key } = pending.delivery;
+      const ended = key === null ? null : this.#endOf(pending, commit, { atMs, emitted: emittedBy(pending) });
+      if (key === null || ended === null) continue;
+      // The clock of the next process may be behind this one.
+      const name = clockName(partition);
+      const stamp = stampAfter(Math.max(shared.lastStamp, Number(draft.noteOf(name)?.text ?? 0)), atMs);
+      shared.lastStamp = stamp;
+      draft.add({ type: 'note', partition, name: entryName(key, stamp), text: entryText(ended), expiresMs });
+      draft.add({ type: 'note', partition, name, text: String(stamp), expiresMs });
+    }
+  }
+
+  #emittedOf({ result: { events } }: Commit, draft: Draft): Ended['emitted'] {
+    if (events === undefined) return [];
+    const next = this.#emitted.get(draft) ?? emittedIn(draft.emission);
+    this.#emitted.set(draft, next);
+    // Operators write their state as emitted events.
+    return events.flatMap(({ topic }) => (topic === this.#store.topic.name ? [] : next(topic)));
+  }
+
+  /** Null if nothing has happened to the key. */
+  #endOf(pending: PendingEvent, commit: Commit, { atMs, emitted }: Pick<Ended, 'atMs' | 'emitted'>): Ended | null {
+    const { delivery } = pending;
+    const outcome = outcomeOf(commit, pending);
+    if (outcome === null) return null;
+    // Operators finish a batch as a whole, and give up its events one by one.
+    const letter = lettersOf(commit).find(
+      ({ partition, offset }) =>
+        commit.type === 'given-up' || (partition === delivery.partition && offset === delivery.offset),
+    );
+    const hasStarted = outcome === 'handled' || outcome === 'skipped';
+    return {
+      atMs,
+      event: timelineEventOf(delivery),
+      outcome: letter === undefined ? outcome : 'dead-letter',
+      attempts: letter?.attempts ?? (hasStarted ? pending.attempt : pending.attempt - 1),
+      error: ('givenUp' in commit ? commit.givenUp.message : this.#errors.get(pending)) ?? letter?.cause.message,
+      emitted,
+      record: recordOf(commit),
+      entries: commit.result.entries,
+    };
+  }
+}
+
+function outcomeOf(commit: Commit, { kind }: PendingEvent): Ended['outcome'] | null {
+  if (commit.type === 'given-up') return commit.givenUp.fate;
+  if (commit.type !== 'dropped') return kind.doneAs;
+  return kind.isPublished && (commit.reason === 'expired' || commit.reason === 'cancelled') ? commit.reason : null;
+}
+
+function clockName(partition: number): string {
+  return `t-clock/${partition}`;
+}
+
+/** A batch does not say which event caused what. What it emits for a key goes to that key's last event. */
+function causesOf(
+  emitted: Ended['emitted'],
+  events: readonly PendingEvent[],
+): (event: PendingEvent) => Ended['emitted'] {
+  if (events.length === 1 || emitted.length === 0) return () => emitted;
+  const lastOfKey = new Map(events.map((event) => [event.delivery.key, event]));
+  const byCause = new Map<PendingEvent | undefined, Ended['emitted'][number][]>();
+  for (const one of emitted) {
+    const cause = lastOfKey.get(one.key);
+    if (byCause.get(cause)?.push(one) === undefined) byCause.set(cause, [one]);
+  }
+  return (event) => byCause.get(event) ?? [];
+}
+
+/** Emitted events get their ids at the commit. @returns a function that gives a topic's next event */
+function emittedIn({ publishes, later }: Emission): (topic: string) => Ended['emitted'] {
+  const byTopic = new Map<string, Iterator<CloudEvent, undefined>>();
+  return (topic) => {
+    let events = byTopic.get(topic);
+    if (events === undefined) {
+      const joint = publishes.find((one) => one.topic.name === topic)?.events;
+      events = (joint ?? later.flatMap((one) => (one.topic.name === topic ? [one.event] : []))).values();
+      byTopic.set(topic, events);
+    }
+    const { value: event } = events.next();
+    return event === undefined ? [] : [{ topic, id: event.id, key: keyOf(event) }];
+  };
+}

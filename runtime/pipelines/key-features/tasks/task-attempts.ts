@@ -1,0 +1,536 @@
+/**
+ * The main thread's side of a task's attempt: it takes a slot, is sent to its thread, and ends in an outcome or a retry (E192).
+ * The call itself, with its signal and its timeout, is in shared/attempt.ts.
+ *
+ *     begin ──▶ (its start is recorded) ──▶ run ──▶ end ─┬─▶ outcome
+ *                                            ▲           └─▶ its progress is committed ──▶ it waits in the store again
+ *                                          abort
+ *
+ * A task is busy from its beginning until its call has ended and all its writes are over, and only then can it begin again. If its partition
+ * moves, the call is detached: it keeps running, and the partition's next owner takes its end (E357).
+ */
+
+import {
+  DISK_HOLD_MS,
+  runningTasksFor,
+  SMALL_DISK_BYTES,
+  unwrittenBytesFor,
+} from '../../../../core/events/disk/disk-level.ts';
+import type { StateView } from '../../../../core/events/entries/state-view.ts';
+import type { Instant } from '../../../../core/events/envelope/event-times.ts';
+import type { CallEnd, CallWrite } from '../../../../core/events/scheduling/call-note.ts';
+import type { EventRetryPolicy } from '../../../../core/events/scheduling/poison.ts';
+import type { TaskQueue } from '../../../../core/events/scheduling/task-queue.ts';
+import {
+  type AttemptEnd,
+  afterAbort,
+  afterAttempt,
+  afterBlock,
+  INTERRUPTED,
+  isSuspect,
+  type TaskVerdict,
+} from '../../../../core/events/scheduling/task-retry.ts';
+import {
+  type PlainError,
+  type StoredTask,
+  type TaskProgress,
+  taskEvent,
+} from '../../../../core/events/tasks/task-record.ts';
+import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
+import { TransientMap, TransientSet } from '../../../../core/kit/transient-map.ts';
+import { CauseLog } from '../../../events/shared/pipeline-log.ts';
+import { RetryLog } from '../../../events/shared/retry-log.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import type { CallNotes } from '../../base/handler/call-watch.ts';
+import type { StepName } from '../../base/handler/outcome.ts';
+import type { SentTasks } from '../../base/handler/sent-tasks.ts';
+import type { StartGate } from '../../base/memory/start-gate.ts';
+import type { Draft } from '../../event-path/commit/draft.ts';
+import type { LongBlocks } from '../../event-path/crashes/event-suspects.ts';
+import type { TaskBars } from '../unhandled/task-bars.ts';
+import type { AwaitedCalls } from './awaited-calls.ts';
+import type { DetachedCalls } from './detached-calls.ts';
+import type { EagerStarts } from './eager-starts.ts';
+import type { ResumeOrder } from './resume-order.ts';
+import type { TaskOutcomes } from './task-outcomes.ts';
+import { charsIn, recordsFor, type TaskIntake, type TaskRecords } from './task-records.ts';
+import { TaskReports } from './task-reports.ts';
+import { TaskSuspects } from './task-suspects.ts';
+
+/** The mean duration covers about this many recent calls. */
+const MEAN_CALLS = 16;
+const ATTEMPT_OVER = 'this attempt of the task is over, so it can store nothing';
+const NO_ROOM = 'the disk has no room for chunks or checkpoints';
+
+/** `interrupted`: by a stop or a reload. `revoked`: its partition was taken away, or its key is erased. */
+type AbortCause = 'cancelled' | 'interrupted' | 'revoked';
+
+interface Attempt {
+  readonly callId: number;
+  readonly task: StoredTask;
+  readonly startedMs: number;
+  readonly startedElapsedMs: number;
+  /** It has begun before its task was committed. */
+  readonly isEager: boolean;
+  isRunning: boolean;
+  /** Its partition has been handed over. */
+  isDetached: boolean;
+  /** Whether it had to wait for disk space. If so, a timeout uses no attempt. */
+  hasWaitedForDisk: boolean;
+  abortedBy: AbortCause | null;
+}
+
+interface TaskAttemptsOptions {
+  readonly pipeline: string;
+  readonly step: StepName;
+  readonly view: StateView | undefined;
+  readonly retry: EventRetryPolicy;
+  readonly intake: TaskIntake;
+  readonly sent: SentTasks;
+  readonly gate: StartGate;
+  readonly bars: TaskBars;
+  readonly queue: TaskQueue;
+  readonly records: TaskRecords;
+  readonly outcomes: TaskOutcomes;
+  readonly eager: EagerStarts;
+  readonly order: ResumeOrder;
+  readonly detached: DetachedCalls;
+  readonly awaited: Pick<AwaitedCalls, 'has' | 'size' | 'tasks' | 'startOf'>;
+  readonly blocks: LongBlocks | null;
+  readonly hooks: HookTable;
+  readonly seams: Seams;
+  /** Aborted when the sink closes. */
+  readonly signal: AbortSignal;
+  /** The task is no longer busy, and has no outcome. */
+  readonly onFree: (task: StoredTask) => void;
+  readonly onChange: () => void;
+}
+
+export class TaskAttempts {
+  readonly counts = { retried: 0, failed: 0 };
+  /** Null until a call has ended. */
+  times: { readonly calls: number; readonly callsMs: number; readonly callMs: number } | null = null;
+  readonly suspects: TaskSuspects;
+  /** Why the gate holds the next task; null if it does not. */
+  gateProblem: string | null = null;
+  readonly #options: TaskAttemptsOptions;
+  readonly #causes: CauseLog;
+  #retries: RetryLog | null = null;
+  readonly #reports: TaskReports;
+  readonly #byCall = new TransientMap<number, Attempt>();
+  readonly #byRef = new TransientMap<string, Attempt>();
+  /** They have a slot, and wait for their thread. */
+  readonly #unsent = new TransientSet<Attempt>();
+  /** By ref: how many of its updates are not committed. */
+  readonly #updates = new Map<string, number>();
+  readonly #updating = new Set<{ readonly task: StoredTask }>();
+  /** Each releases the disk space of a write. The disk outlives the sink, whose last commits may never settle. */
+  readonly #claims = new Set<() => void>();
+  #detachedCount = 0;
+  #waitingWrites = 0;
+  #lastCallId = 0;
+  #lastRetried: StoredTask | null = null;
+
+  constructor(options: TaskAttemptsOptions) {
+    this.#options = options;
+    this.#causes = new CauseLog(options.seams.log);
+    this.suspects = new TaskSuspects({
+      ...options,
+      update: (task, progress) => new Promise((resolve) => this.#update(task, progress, resolve)),
+    });
+    this.#reports = new TaskReports(options);
+    options.sent.onStart = (callId, task) => this.#reports.begin(callId, task);
+    options.sent.onEnd = (callId, end, notes) => this.#end(this.#byCall.get(callId), end, notes);
+    options.signal.addEventListener('abort', () => {
+      for (const release of this.#claims) release();
+      this.#claims.clear();
+      this.#reports.close();
+    });
+  }
+
+  get size(): number {
+    return this.#byRef.size;
+  }
+
+  /** How many tasks of this process's partitions are running, here or elsewhere. */
+  get ownSize(): number {
+    return this.size - this.#detachedCount + this.#options.awaited.size;
+  }
+
+  get lastRetry() {
+    const task = this.#lastRetried;
+    if (task === null || this.#options.intake.partitionOf(task.home) === null) return null;
+    return { detail: `${describe(task)} is retried: ${task.failure}`, isUnavailable: task.outage !== undefined };
+  }
+
+  isBusy(ref: string): boolean {
+    const { detached, awaited } = this.#options;
+    return this.isBusyAsOwner(ref) || detached.has(ref) || awaited.has(ref);
+  }
+
+  isBusyAsOwner(ref: string): boolean {
+    return this.#byRef.get(ref)?.isDetached === false || this.#updates.has(ref) || this.#options.outcomes.has(ref);
+  }
+
+  /** The running tasks of this process's partitions, here or elsewhere. */
+  get running(): readonly StoredTask[] {
+    const here = [...this.#byRef.values()].filter(
+      ({ abortedBy, isDetached }) => abortedBy !== 'revoked' && !isDetached,
+    );
+    return [...here.map(({ task }) => task), ...this.#options.awaited.tasks];
+  }
+
+  hasUpdates(matches: (task: StoredTask) => boolean): boolean {
+    return [...this.#updating].some(({ task }) => matches(task)) || this.#options.detached.isCommitting(matches);
+  }
+
+  /** When the task's current attempt began, in wall time. */
+  startOf(ref: string): number | undefined {
+    return this.#byRef.get(ref)?.startedMs ?? this.#options.awaited.startOf(ref);
+  }
+
+  /** Starts as many tasks as may run. */
+  start(now: Instant): void {
+    const { queue, records, outcomes, eager } = this.#options;
+    this.suspects.reason = null;
+    this.gateProblem = null;
+    const { isBehind } = outcomes;
+    while (this.suspects.reason === null && !outcomes.isFull && !isBehind) {
+      const next = queue.peek(now.elapsedMs);
+      const held = eager.next(next);
+      const verdict = held === null ? 'begin' : this.#verdictOn(held, now.elapsedMs);
+      const task = held ?? (next && records.read(next.ref));
+      if (task === null || verdict === 'wait') break;
+      if (verdict === 'store') eager.store(task.key);
+      else if (this.#admits(task, held !== null, now.elapsedMs)) this.#begin(task, now);
+      else break;
+    }
+    for (const attempt of this.#unsent) this.#run(attempt);
+  }
+
+  /** Whether an eager task begins before its commit (E195). Only the store has the queues in which tasks wait for limits. */
+  #verdictOn(task: StoredTask, elapsedMs: number): 'begin' | 'wait' | 'store' {
+    const { queue, eager, intake, bars } = this.#options;
+    const heldBy = queue.holdOf(task, elapsedMs);
+    if (heldBy === 'limits' || intake.guard?.isActive || this.suspects.needsRecord(task)) return 'store';
+    if (heldBy === 'slots' || eager.wouldOvertake(task) || intake.guard?.admitsEagerTask() === false) return 'wait';
+    return eager.isAlone(task) && !this.isBusy(task.ref) && !bars.has(task.key) ? 'begin' : 'store';
+  }
+
+  /** Whether it is its turn, and the disk and the memory have room for it. */
+  #admits(task: StoredTask, isHeld: boolean, elapsedMs: number): boolean {
+    const { queue, gate, order } = this.#options;
+    if (!order.admits(task, elapsedMs)) return false;
+    if (this.diskProblem !== null) {
+      queue.nextMs = Math.min(queue.nextMs, elapsedMs + DISK_HOLD_MS);
+      return false;
+    }
+    if (gate.admitsTask(task, this.#recordOf(task, isHeld), this.size, elapsedMs)) return true;
+    this.gateProblem = gate.problem;
+    return false;
+  }
+
+  #recordOf({ key }: StoredTask, isEager: boolean): string | null {
+    const { keys } = this.#options.intake.store;
+    return isEager ? keys.latest(key) : keys.committed(key);
+  }
+
+  /** Why the disk lets no more tasks start; null if it does. */
+  get diskProblem(): string | null {
+    const { intake, outcomes } = this.#options;
+    const disk = intake.topic.propagator.diskGate;
+    if (disk === undefined || disk.freeBytes >= SMALL_DISK_BYTES) return null;
+    const { freeBytes } = disk;
+    const isWriting = intake.store.mirror.isSaveLate || outcomes.heldChars > unwrittenBytesFor(freeBytes);
+    const isCrowded = isWriting || this.size >= (disk.problemAt('tight') === null ? runningTasksFor(freeBytes) : 1);
+    return (
+      disk.problemAt('critical') ??
+      (isCrowded ? 'the disk has little room for results, so fewer tasks run at once' : null)
+    );
+  }
+
+  #begin(stored: StoredTask, now: Instant): void {
+    const { intake, queue, step, eager } = this.#options;
+    const { wallMs, elapsedMs } = now;
+    const admission = this.suspects.admit(stored, this.size, now);
+    if (admission.type === 'wait') return;
+    if (admission.type === 'fail') return this.conclude(stored, admission.verdict);
+    const { task } = admission;
+    if (isSuspect(task))
+      this.#causes.warn(`${describe(task)} runs alone`, {
+        ...step,
+        message: 'its thread or the process has ended repeatedly',
+      });
+    eager.onBegun(task, elapsedMs);
+    const attempt = {
+      callId: ++this.#lastCallId,
+      task,
+      startedMs: wallMs,
+      startedElapsedMs: elapsedMs,
+      isEager: eager.isHeld(task),
+      isRunning: false,
+      isDetached: false,
+      hasWaitedForDisk: false,
+      abortedBy: null,
+    };
+    this.#byCall.set(attempt.callId, attempt);
+    this.#byRef.set(task.ref, attempt);
+    queue.onStarted(task, elapsedMs);
+    intake.store.touch(task.key);
+    this.#options.gate.onTaskStarted(task, elapsedMs);
+    if (admission.type === 'run') return void this.#unsent.add(attempt);
+    this.suspects.record(admission, (mayRun) => {
+      if (mayRun) this.#unsent.add(attempt);
+      else this.#abort(attempt, 'revoked', '');
+    });
+  }
+
+  #run(attempt: Attempt): void {
+    const { records, sent, pipeline } = this.#options;
+    const { callId, task, isEager } = attempt;
+    const record = this.#recordOf(task, isEager);
+    const resumed = records.valueOf(task);
+    const hasWritten = !isEager && records.streams.hasWritten(task);
+    attempt.isRunning = sent.start({ type: 'start task', callId, task, record, resumed, hasWritten }, () =>
+      taskEvent(task, pipeline),
+    );
+    if (attempt.isRunning) this.#unsent.delete(attempt);
+  }
+
+  /**
+   * Commits something for a running attempt, before its end.
+   * @returns the sequence of its chunks
+   * @throws Error if that is refused
+   */
+  async write(callId: number, write: CallWrite): Promise<number> {
+    const attempt = this.#byCall.get(callId);
+    if (attempt === undefined || attempt.abortedBy === 'revoked') throw new Error(ATTEMPT_OVER);
+    const sequence = await (attempt.isDetached
+      ? this.#options.detached.write(attempt.task.ref, write)
+      : this.#commitWrite(attempt, write));
+    if (sequence !== null) return sequence;
+    throw new Error('nothing was stored: the task has moved or is erased, or the log has the cause');
+  }
+
+  /** Waits until the disk has room (E383). @returns null if it is refused */
+  async #commitWrite(attempt: Attempt, write: CallWrite): Promise<number | null> {
+    const { intake, records, signal, onChange } = this.#options;
+    const [disk, bytes] = [intake.topic.propagator.diskGate, charsIn(write)];
+    while (disk && disk.freeBytes < SMALL_DISK_BYTES && !disk.fits(bytes, intake.store.mirror.unsavedBytes))
+      await this.#waitForDisk(attempt);
+    // Now, because the writes of many tasks gather for one commit.
+    const release = signal.aborted ? undefined : disk?.claim(bytes);
+    if (release !== undefined) this.#claims.add(release);
+    let sequence = 0;
+    const add = (task: StoredTask, draft: Draft): void => {
+      sequence = records.addWrite(task, write, draft);
+    };
+    const isApplied = await new Promise((resolve) => {
+      records.write(attempt.task, { count: recordsFor(write), isRetried: false, add }, resolve);
+      onChange();
+    });
+    if (release !== undefined && this.#claims.delete(release)) release();
+    return isApplied ? sequence : null;
+  }
+
+  async #waitForDisk(attempt: Attempt): Promise<void> {
+    const { seams, signal, step } = this.#options;
+    if (!attempt.hasWaitedForDisk)
+      this.#causes.warn(`${describe(attempt.task)} waits for space`, { ...step, message: NO_ROOM });
+    attempt.hasWaitedForDisk = true;
+    this.#waitingWrites += 1;
+    try {
+      await seams.clock.wait(DISK_HOLD_MS, signal);
+    } finally {
+      this.#waitingWrites -= 1;
+    }
+    if (attempt.abortedBy !== null || !this.#byCall.has(attempt.callId)) throw new Error(ATTEMPT_OVER);
+  }
+
+  /** Why running tasks wait for the disk; null if none does. */
+  get writeProblem(): string | null {
+    return this.#waitingWrites > 0 ? NO_ROOM : null;
+  }
+
+  /** Aborts the task's attempt if its committed record says so. */
+  onStored(ref: string, task: StoredTask | null): void {
+    // Nothing retries a request that is a dead letter.
+    if (task?.status === 'ready' && task.failure !== undefined && task.letter === undefined) this.#lastRetried = task;
+    else if (this.#lastRetried?.ref === ref) this.#lastRetried = null;
+    const attempt = this.#byRef.get(ref);
+    if (attempt === undefined) return;
+    if (task?.status !== 'ready') this.#abort(attempt, 'revoked', 'the task has ended elsewhere');
+    else if (task.isAborted) this.#abort(attempt, 'cancelled', 'the task was cancelled');
+  }
+
+  abortWhere(matches: (task: StoredTask) => boolean, cause: AbortCause, reason: string): void {
+    for (const attempt of [...this.#byRef.values()]) if (matches(attempt.task)) this.#abort(attempt, cause, reason);
+  }
+
+  /** Lets the calls keep running, although their partition moves. @returns how many */
+  detach(matches: (task: StoredTask) => boolean): number {
+    const before = this.#detachedCount;
+    for (const attempt of [...this.#byRef.values()]) {
+      if (attempt.isDetached || attempt.abortedBy === 'revoked' || !matches(attempt.task)) continue;
+      if (!attempt.isRunning) this.#abort(attempt, 'interrupted', '');
+      else {
+        attempt.isDetached = true;
+        this.#detachedCount += 1;
+        this.#options.detached.detach(attempt);
+      }
+    }
+    return this.#detachedCount - before;
+  }
+
+  /** Gives back the slots of attempts that their threads have not started. */
+  recall(matches: (key: string) => boolean): void {
+    for (const callId of this.#options.sent.withdraw(matches)) {
+      const attempt = this.#byCall.get(callId);
+      if (attempt !== undefined) attempt.isRunning = false;
+    }
+    for (const attempt of [...this.#byRef.values()])
+      if (!attempt.isRunning && matches(attempt.task.key)) this.#abort(attempt, 'interrupted', '');
+  }
+
+  /** Stops waiting for aborted calls. @param dueMs  before which their tasks neither start again nor end */
+  abandon(dueMs: number): void {
+    for (const attempt of [...this.#byRef.values()]) {
+      if (!attempt.isDetached && this.#options.intake.partitionOf(attempt.task.home) !== null)
+        this.#update(attempt.task, { ...INTERRUPTED, dueMs, lingersMs: dueMs });
+      attempt.abortedBy = 'interrupted';
+      this.#end(attempt, { type: 'interrupted' }, undefined, dueMs);
+    }
+  }
+
+  #abort(attempt: Attempt, cause: AbortCause, reason: string): void {
+    if (attempt.abortedBy !== null && cause !== 'revoked') return;
+    attempt.abortedBy = cause;
+    const { intake, records } = this.#options;
+    const { home, started } = attempt.task;
+    if (started !== undefined && intake.store.isShared && intake.partitionOf(home) === null)
+      records.noteRebalance(home, started.load);
+    // Records the interruption now, because the process may exit before the call returns.
+    if (cause === 'interrupted' && !attempt.isDetached && (attempt.isRunning || started !== undefined))
+      this.#update(attempt.task, { started: undefined, isUncertain: attempt.isRunning || attempt.task.isUncertain });
+    if (attempt.isRunning) this.#options.sent.abort(attempt.callId, reason);
+    else this.#end(attempt, { type: 'interrupted' });
+  }
+
+  /**
+   * The call may have returned before its abort arrived. A cancel or a revocation still counts. An interruption does not, because it
+   * would only repeat finished work.
+   */
+  #end(attempt: Attempt | undefined, given: AttemptEnd, notes?: CallNotes, lingersMs?: number): void {
+    if (attempt === undefined) return;
+    if (attempt.abortedBy === 'interrupted' && given.type === 'returned') attempt.abortedBy = null;
+    const isExcused = attempt.hasWaitedForDisk && given.type === 'failed' && given.failure.isTimeout;
+    const end: AttemptEnd = isExcused ? { type: 'interrupted' } : given;
+    const { queue, seams, onFree } = this.#options;
+    const { task, abortedBy } = attempt;
+    this.#byCall.delete(attempt.callId);
+    this.#byRef.delete(task.ref);
+    this.#unsent.delete(attempt);
+    this.suspects.onEnded(task);
+    queue.onEnded(task);
+    if (attempt.isRunning) this.#countCall(seams.clock.elapsedMs() - attempt.startedElapsedMs);
+    this.#options.gate.onTaskEnded(task, end.type === 'returned' ? end.result.length : null);
+    if (end.type === 'failed') queue.onFailed(task, end.failure, seams.clock.elapsedMs());
+    this.#reports.end(attempt.callId, abortedBy === null ? end : null, notes);
+    this.#tellOwner(attempt, { type: 'ended', end, lingersMs });
+    if (attempt.isDetached) this.#detachedCount -= 1;
+    else if (abortedBy === 'cancelled') this.conclude(task, afterAbort(task, attempt.isRunning));
+    else if (abortedBy !== null) onFree(task);
+    else this.#concludeAttempt(task, end);
+  }
+
+  /**
+   * Sends the end of a detached call to the partition's owner.
+   *
+   * We also do that if this thread was blocked for long, because the partition may have been taken away meanwhile. If the new owner
+   * did not learn of the end, it would run the task again, and be blocked in turn (E358).
+   */
+  #tellOwner(attempt: Attempt, ended: CallEnd): void {
+    const { intake, detached, blocks, seams } = this.#options;
+    const { task, abortedBy, isDetached, startedElapsedMs } = attempt;
+    if (!intake.store.isShared || !(attempt.isRunning || isDetached)) return;
+    const blockedMs = blocks?.longBlockMs(seams.clock.elapsedMs() - startedElapsedMs) ?? null;
+    if (!isDetached && blockedMs === null) return;
+    if (abortedBy === null) detached.end(attempt, ended);
+    else if (abortedBy !== 'revoked') detached.end(attempt, { ...ended, end: { type: 'interrupted' } });
+    else detached.end(attempt, blockedMs === null ? null : { type: 'ended', end: afterBlock(task, blockedMs) });
+  }
+
+  /** A call in another process has ended. */
+  takeEnd(task: StoredTask, { end, lingersMs }: CallEnd): void {
+    if (lingersMs) this.#update(task, { ...INTERRUPTED, dueMs: lingersMs, lingersMs });
+    else if (task.isAborted) this.conclude(task, afterAbort(task, true));
+    else this.#concludeAttempt(task, end);
+  }
+
+  #concludeAttempt(task: StoredTask, end: AttemptEnd): void {
+    const { retry, seams } = this.#options;
+    const verdict = afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() });
+    if (end.type === 'failed' && verdict.retry) {
+      this.#retries ??= new RetryLog(this.#options.seams.log);
+      this.#retries.onRetry(describe(task), end.failure, verdict.retry);
+    }
+    this.conclude(task, verdict);
+  }
+
+  #countCall(ms: number): void {
+    const { calls = 0, callsMs = 0, callMs = 0 } = this.times ?? {};
+    this.times = {
+      calls: calls + 1,
+      callsMs: callsMs + ms,
+      callMs: callMs + (ms - callMs) / Math.min(calls + 1, MEAN_CALLS),
+    };
+  }
+
+  /** A request has no attempts, and ends here too. */
+  conclude(task: StoredTask, { progress, end }: TaskVerdict): void {
+    const { outcomes, queue, step } = this.#options;
+    if ((progress.attempt ?? 0) > task.attempt) this.counts.retried += 1;
+    if (progress.outage?.tries === 1)
+      this.#causes.warn(`${describe(task)} waits for its target`, { ...step, message: progress.failure ?? '' });
+    if (end === undefined) return this.#update(task, progress);
+    if (end.type === 'failed') {
+      this.counts.failed += 1;
+      this.#logLastFailure(task, end.error);
+    }
+    outcomes.end(task, { progress, end });
+    queue.onChanged(task.key);
+  }
+
+  #logLastFailure(task: StoredTask, error: PlainError): void {
+    const { view = {}, step } = this.#options;
+    const isRequest = task.request !== undefined;
+    // A cancel is deliberate, so it needs no warning.
+    if (isRequest && error.code === 'cancelled') return;
+    // This is how a workflow's retry learns that it must send its request again.
+    if (error.code === 'discarded' && task.letter?.isToRedrive && 'showsRuns' in view) return;
+    // A job or a workflow logs the failure itself, and says what it means for the run.
+    if (!isRequest && 'showsRuns' in view) return;
+    this.#causes.warn(`${describe(task)} has failed in attempt ${task.attempt}`, { ...step, ...error });
+  }
+
+  #update(task: StoredTask, progress: Partial<TaskProgress>, onSettled?: (isApplied: boolean) => void): void {
+    const { records, onFree } = this.#options;
+    const { ref } = task;
+    const add = (stored: StoredTask, draft: Draft): void => records.update(stored, progress, draft);
+    this.#updates.set(ref, (this.#updates.get(ref) ?? 0) + 1);
+    const write = { count: 1, isRetried: true, add, task };
+    this.#updating.add(write);
+    records.write(task, write, (isApplied) => {
+      this.#updating.delete(write);
+      const left = (this.#updates.get(ref) ?? 1) - 1;
+      if (left === 0) this.#updates.delete(ref);
+      else this.#updates.set(ref, left);
+      onSettled?.(isApplied);
+      if (!this.isBusy(ref)) onFree(task);
+    });
+  }
+}
+
+function describe({ name, key }: StoredTask): string {
+  return `task ${JSON.stringify(name)} of key ${JSON.stringify(key)}`;
+}

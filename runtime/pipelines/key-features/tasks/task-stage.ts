@@ -1,0 +1,47 @@
+/**
+ * Finds out how far a task has come. The start of an attempt is not stored, so only the process that owns the task's partition can
+ * tell.
+ */
+
+import { isInBackoff, isLeftover } from '../../../../core/events/scheduling/task-retry.ts';
+import { firstRef, refRange, type StoredTask } from '../../../../core/events/tasks/task-record.ts';
+import type { TaskStage } from '../../../../core/hooks/key-access.ts';
+import type { TaskIntake } from './task-records.ts';
+import type { Tasks } from './tasks.ts';
+
+/**
+ * Returns the stage of the key's latest task with this name. A task that is not committed yet is `waiting`, unless it is eager and has
+ * begun.
+ */
+export function stageOf({ attempts, outcomes }: Tasks, intake: TaskIntake, key: string, name: string): TaskStage {
+  const task = latestTask(intake, key, name);
+  if (task === null) {
+    const ref = firstRef(key, name);
+    if (attempts.startOf(ref) !== undefined || outcomes.has(ref)) return 'running';
+    return attempts.isBusy(ref) ? 'begun' : 'waiting';
+  }
+  if (task.status === 'blocked') return 'waiting';
+  // A call that an earlier handler has left behind may still run.
+  const lingers = task.dueMs > 0 && task.lingersMs === task.dueMs;
+  if (lingers || attempts.startOf(task.ref) !== undefined) return 'running';
+  if (task.isAborted) return 'waiting';
+  if (task.status !== 'ready' || outcomes.has(task.ref)) return 'running';
+  const hasRun = task.failure !== undefined || task.isUncertain || attempts.isBusy(task.ref);
+  return hasRun || isLeftover(task, intake.loadOf(task.home)) ? 'begun' : 'waiting';
+}
+
+export function hasBackoff(
+  intake: TaskIntake,
+  { key, name }: Pick<StoredTask, 'key' | 'name'>,
+  nowMs: number,
+): boolean {
+  const task = latestTask(intake, key, name);
+  return task !== null && isInBackoff(task, nowMs);
+}
+
+export function latestTask(intake: TaskIntake, key: string, name: string): StoredTask | null {
+  return intake.store.mirror.read((records) => {
+    const [ref] = records.noteNames({ ...refRange(key, name), limit: 1, reverse: true });
+    return ref === undefined ? null : records.task(ref);
+  });
+}

@@ -1,0 +1,67 @@
+/** Waits until a pipeline has handled the events that its topic has now, except delayed ones and those that it has set aside. */
+
+import { backoffMs } from '../../../../core/kit/retry.ts';
+import type { Intake } from '../../event-path/intake/intake.ts';
+import { hasBacklog } from '../../key-features/unhandled/stored-backlog.ts';
+import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+
+const LOOKS = { delayMs: 5, maxDelayMs: 250 };
+
+/** An offset for each partition. */
+export type Offsets = Readonly<Record<string, number>>;
+
+export interface CatchUpOptions {
+  /** What `ownOffsets` returns in the other processes. */
+  readonly others?: (() => Promise<readonly Offsets[]>) | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** @returns where the partitions ended @throws RangeError if the pipeline is paused before it gets there */
+export async function catchUp(
+  running: RunningPipelines,
+  pipeline: string,
+  { others, signal }: CatchUpOptions,
+): Promise<Offsets> {
+  const { propagator } = intakeOf(running, pipeline).topic;
+  const ends = propagator.hasWrittenEnds
+    ? Object.fromEntries(await propagator.writtenEnds())
+    : await ownOffsets(running, pipeline, 'end');
+  for (let looks = 1; ; looks += 1) {
+    const { halted, store } = intakeOf(running, pipeline);
+    if (halted !== null) throw halted;
+    await store.reveal(null);
+    const settled = [await ownOffsets(running, pipeline, 'unsettled'), ...((await others?.()) ?? [])];
+    const isRead = Object.entries(ends).every(([partition, end]) =>
+      settled.some((one) => (one[partition] ?? 0) >= end),
+    );
+    if (isRead && !(await hasBacklog(intakeOf(running, pipeline), ends))) return ends;
+    if (running.named(pipeline).status().state === 'paused')
+      throw new RangeError(`pipeline ${pipeline} is paused, and has events left: resume it first`);
+    signal?.throwIfAborted();
+    await running.services.seams.clock.wait(backoffMs(LOOKS, looks), running.ended.signal);
+  }
+}
+
+/** The offsets of the partitions that this process owns. */
+export async function ownOffsets(
+  running: RunningPipelines,
+  pipeline: string,
+  which: 'end' | 'next' | 'unsettled',
+): Promise<Offsets> {
+  const { subscription, topic } = intakeOf(running, pipeline);
+  if (!subscription.hasOffsets) throw new RangeError(`the propagator of topic ${topic.name} has no offsetsOf`);
+  const all = subscription.hasAssignments
+    ? subscription.assignments().keys()
+    : Array(topic.propagator.partitionCount() ?? 0).keys();
+  // A partition may move meanwhile.
+  const found = await Promise.allSettled(
+    Array.from(all, async (one) => [one, (await subscription.offsetsOf(one))[which]]),
+  );
+  return Object.fromEntries(found.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])));
+}
+
+function intakeOf(running: RunningPipelines, pipeline: string): Intake {
+  const { intake } = running.named(pipeline);
+  if (intake === null) throw new RangeError(`pipeline ${pipeline} does not read its topic`);
+  return intake;
+}

@@ -1,0 +1,71 @@
+/** The caller's side of a decision about many runs (E470): stores it, and waits until they have handled it. */
+
+import { RequestError } from '../../../../core/events/results/reply.ts';
+import { countNotesOf, type DecisionRequest } from '../../../../core/events/scheduling/decision.ts';
+import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { Sink } from '../../running/sink/sink.ts';
+
+const SINK_POLL_MS = 20;
+
+export interface Commanded {
+  /** How many runs have acted. */
+  readonly count: number;
+  /** The pipeline is paused, so the runs are only selected. They handle their cancels once it resumes. */
+  readonly isStored?: true;
+}
+
+/** It continues with the next sink after a reload, which may also rename the pipeline. */
+export async function commandRuns(
+  running: RunningPipelines,
+  storedName: string,
+  request: DecisionRequest,
+): Promise<Commanded> {
+  const { signal } = running.ended;
+  for (let isStored = false; ; ) {
+    const name = running.checked.pipelines.find(({ config }) => config.storedName === storedName)?.config.name;
+    if (name === undefined || signal.aborted) throw closedError(request, isStored);
+    const pipeline = running.byName.get(name);
+    const sink = pipeline?.stages.sink?.sink;
+    if (sink?.intake.halted) throw sink.intake.halted;
+    const caller = running.services.requests.addWaiter(name);
+    // A stop lets the pipeline work on for such a caller.
+    caller.waitsForEvents(true);
+    try {
+      if (sink?.isRunning) {
+        const isPaused = !isStored && sink.isPaused && pipeline?.status().state === 'paused';
+        if (!isStored) await store(sink, request);
+        isStored = true;
+        const count =
+          isPaused && request.command === 'cancel' ? await sink.decisions?.countSelected(request.id) : undefined;
+        return count === undefined ? await untilHandled(sink, request) : { count, isStored };
+      }
+    } catch (error) {
+      if (sink?.isRunning) throw error;
+    } finally {
+      caller.end();
+    }
+    await running.services.seams.clock.wait(SINK_POLL_MS, signal).catch(() => {}); // ended
+  }
+}
+
+async function store(sink: Sink, request: DecisionRequest): Promise<void> {
+  const { topic, store } = sink.intake;
+  const disk = topic.propagator.diskGate;
+  // A cancel is a way to free space, so it may use the disk's reserve.
+  const hasReserve = request.command === 'cancel' && disk?.fits(0, store.mirror.unsavedBytes);
+  const problem = hasReserve ? null : disk?.problemAt('full');
+  if (problem) throw new Error(`the ${request.command} was not stored: ${problem}`);
+  await sink.openDecisions().decide(request);
+}
+
+async function untilHandled(sink: Sink, { id }: DecisionRequest): Promise<Commanded> {
+  const { store } = sink.intake;
+  await sink.openDecisions().untilOver(id);
+  const counts = await store.query(() => store.notes(countNotesOf(id)));
+  return { count: counts.reduce((sum, { text }) => sum + Number(text), 0) };
+}
+
+function closedError({ command }: DecisionRequest, isStored: boolean): RequestError {
+  const fate = isStored ? 'is stored, and continues at its next start' : 'may not be stored';
+  return new RequestError('closed', `the pipeline was closed: the ${command} ${fate}`);
+}

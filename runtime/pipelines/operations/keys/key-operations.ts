@@ -1,0 +1,205 @@
+/**
+ * The operations on the keys of running pipelines. Add a new one here: callers reach it as `pipelines.keys`.
+ * One that writes calls `lock.checkNotHeld` first.
+ */
+
+import type { Observable } from 'rxjs';
+import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { handlerPipelineOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import { type TaskPage, type TaskPageRequest, taskPageOf } from '../../../../core/events/results/key-tasks.ts';
+import { RequestError } from '../../../../core/events/results/reply.ts';
+import { stateChangeOf } from '../../../../core/events/results/state-change.ts';
+import { type CancelSelection, checkSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
+import type { DecisionRequest } from '../../../../core/events/scheduling/decision.ts';
+import type { KeyChange } from '../../../../core/events/state/key-record.ts';
+import { type SetStateOptions, setEventOf } from '../../../../core/events/state/set-state.ts';
+import { type CountOptions, checkString } from '../../../../core/events/state/state-pages.ts';
+import type { StreamEnd, StreamHold, StreamItem } from '../../../../core/events/streams/stream-reader.ts';
+import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
+import type { KeyStates } from '../../base/state/key-states.ts';
+import { countStates } from '../../key-features/count-states.ts';
+import { followStream, type Whole } from '../../key-features/streams/follow-stream.ts';
+import { logsFor, writerOf } from '../../running/lifecycle/make-pipeline.ts';
+import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import { type CatchUpOptions, catchUp, type Offsets, ownOffsets } from './catch-up.ts';
+import { type Commanded, commandRuns } from './command-runs.ts';
+import { type OtherStages, Peeks } from './peeks.ts';
+import { StateSetter } from './state-setter.ts';
+import { keysWithTimeline, type TimelineOptions, timelineOf } from './timelines.ts';
+
+const CONDITIONS_CHARS_MAX = 10_000;
+const SINK_POLL_MS = 20;
+
+export class KeyOperations {
+  readonly #running: RunningPipelines;
+  /** By intake. */
+  readonly #setters = new WeakMap<object, StateSetter>();
+
+  constructor(running: RunningPipelines) {
+    this.#running = running;
+  }
+
+  statesOf(pipeline: string): KeyStates {
+    const { name } = this.#running.named(pipeline);
+    const { keyStates } = this.#running.services;
+    const found = keyStates.get(name) ?? keyStates.get(handlerPipelineOf(name));
+    if (found !== undefined) return found;
+    throw new RangeError(`pipeline ${name} has no state: it needs a handler whose plugin declares state`);
+  }
+
+  /** See `Runtime.countStates`. */
+  async countStates(pipeline: string, options: CountOptions): Promise<Record<string, number>> {
+    if (typeof options.by !== 'string')
+      throw new TypeError("countStates needs the name of a label, such as { by: 'status' }");
+    if (options.prefix !== undefined) checkString(options.prefix, 'prefix');
+    return await countStates(this.statesOf(pipeline), options);
+  }
+
+  /** One page of `Runtime.tasks`. */
+  async tasks(pipeline: string, request: TaskPageRequest): Promise<TaskPage> {
+    checkString(request.key, 'key');
+    const states = this.statesOf(pipeline);
+    const handling = this.#running.named(
+      this.#running.services.requests.handlerNameOf(this.#running.configOf(pipeline)),
+    );
+    const startOf = (ref: string) => handling.stages.sink?.sink.tasks?.attempts.startOf(ref);
+    return await states.show(request.key, (records) => taskPageOf(records, request, startOf));
+  }
+
+  peeksOf(pipeline: string, others?: OtherStages): Peeks {
+    return new Peeks(this.#running, this.statesOf(pipeline), others);
+  }
+
+  /** @internal See `Runtime.stream`. */
+  stream(pipeline: string, key: string, after: string | null): Observable<StreamItem | StreamEnd>;
+  stream(
+    pipeline: string,
+    key: string,
+    after: string | null,
+    whole?: Whole,
+  ): Observable<StreamItem | StreamHold | StreamEnd>;
+  stream(
+    pipeline: string,
+    key: string,
+    after: string | null,
+    whole?: Whole,
+  ): Observable<StreamItem | StreamHold | StreamEnd> {
+    checkString(key, 'key');
+    return followStream(this.statesOf(pipeline), key, after, this.#running.services.seams.clock, whole);
+  }
+
+  /** See `Runtime.catchUp`. */
+  async catchUp(pipeline: string, options: CatchUpOptions): Promise<Offsets> {
+    return await catchUp(this.#running, pipeline, options);
+  }
+
+  /** Up to where this process has settled its partitions. */
+  async settledOffsets(pipeline: string): Promise<Offsets> {
+    return await ownOffsets(this.#running, pipeline, 'unsettled');
+  }
+
+  /** How far this process has read its partitions. */
+  async readOffsets(pipeline: string): Promise<Record<'end' | 'next', Offsets>> {
+    const end = await ownOffsets(this.#running, pipeline, 'end');
+    return { end, next: await ownOffsets(this.#running, pipeline, 'next') };
+  }
+
+  /** See `Runtime.timeline`. */
+  async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
+    if (options.pipeline !== undefined) this.#running.named(options.pipeline);
+    const { timeline, seams } = this.#running.services;
+    return await timelineOf(key, options, { pipelines: this.#running.all(), timeline, clock: seams.clock });
+  }
+
+  /** Keys that begin with `start` and have timeline entries: up to `limit` of each pipeline. */
+  async keysWithTimeline(start: string, limit: number): Promise<readonly string[]> {
+    return await keysWithTimeline(start, limit, this.#running.all());
+  }
+
+  /** See `Runtime.setState`. */
+  async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
+    await this.#ask(pipeline, key, setEventOf(key, stateChangeOf(key, change, options)));
+  }
+
+  /** See `Runtime.commandRun`. */
+  async commandRun(pipeline: string, key: string, command: 'cancel' | 'retry', data: unknown = {}): Promise<boolean> {
+    this.#checkCommand(pipeline, data);
+    return (await this.#ask(pipeline, key, { type: `threadkeeper.run.${command}`, partitionkey: key, data })) === true;
+  }
+
+  /** See `Runtime.commandRuns`. */
+  async commandRuns(pipeline: string, request: DecisionRequest): Promise<Commanded> {
+    this.#checkCommand(pipeline, [request.where, request.filter]);
+    this.#running.lock.checkNotHeld();
+    return await commandRuns(this.#running, this.statesOf(pipeline).storedName, request);
+  }
+
+  /** Whether a decision would miss or miscount the unread starts: they have yet to pass operators, or nobody reads them. */
+  hidesStarts(pipeline: string): boolean {
+    const hasOperators = this.statesOf(pipeline).storedName !== this.#running.configOf(pipeline).storedName;
+    return hasOperators || this.#running.named(pipeline).stages.sink?.sink.isPaused === true;
+  }
+
+  #checkCommand(pipeline: string, data: unknown): void {
+    if (JSON.stringify(data).length > CONDITIONS_CHARS_MAX)
+      throw new RangeError(`expected conditions of up to ${CONDITIONS_CHARS_MAX} characters`);
+    if (!('showsRuns' in (this.statesOf(pipeline).view ?? {})))
+      throw new RangeError(`pipeline ${pipeline} has no runs: its handler is not a job or a workflow`);
+  }
+
+  /** A request that skips the topic, and so its schema, its operators and its other readers. */
+  async #ask(pipeline: string, key: string, event: EventInit): Promise<unknown> {
+    this.statesOf(pipeline);
+    this.#running.lock.checkNotHeld();
+    const { topics, requests } = this.#running.services;
+    const config = this.#running.configOf(pipeline);
+    const { topic } = config;
+    const handling = requests.handlerNameOf(config);
+    const setter = this.#setterOf(handling);
+    if (!this.#running.admits(topic, 'request'))
+      throw new RequestError('closed', 'the pipelines are stopping or closed, so the key was not changed');
+    const gate = this.#running.named(handling).intake?.gate;
+    const send = (request: EventInit): Promise<void> => {
+      const write = (): Promise<void> => setter.send(topics.complete(request, '/api'));
+      return gate?.pass(key, write) ?? write();
+    };
+    return await requests.ask(event, { topic, pipeline, send });
+  }
+
+  #setterOf(pipeline: string): StateSetter {
+    const running = this.#running.named(pipeline);
+    const { intake } = running;
+    if (intake === null || !intake.isStarted) throw new RangeError(`pipeline ${pipeline} has not started`);
+    if (running.status().state === 'paused')
+      throw new RangeError(`pipeline ${pipeline} is paused, and this change runs among its events: resume it first`);
+    const { storedName } = this.#running.configOf(pipeline);
+    const services = logsFor(pipeline, this.#running.services);
+    const part = services.sharing === null ? 'set' : `set@${services.sharing.process}`;
+    const openWriter = () => writerOf(storedName, services, { part });
+    const { seams, closing: signal } = services;
+    const setter = this.#setters.get(intake) ?? new StateSetter({ storedName, intake, openWriter, seams, signal });
+    this.#setters.set(intake, setter);
+    return setter;
+  }
+
+  /** See `Runtime.cancel`. */
+  async cancel(pipeline: string, selection: CancelSelection): Promise<number> {
+    checkSelection(selection);
+    this.#running.lock.checkNotHeld();
+    const handling = this.#running.services.requests.handlerNameOf(this.#running.configOf(pipeline));
+    let count = 0;
+    for (const name of new Set([pipeline, handling])) count += await this.#cancelIn(name, selection);
+    return count;
+  }
+
+  /** It waits for the new sink during a reload, and for the store during a rebuild. */
+  async #cancelIn(pipeline: string, selection: CancelSelection): Promise<number> {
+    if (!isReader(this.#running.configOf(pipeline)))
+      throw new RangeError(`pipeline ${pipeline} has neither a handler nor operators, so it has nothing to cancel`);
+    for (;;) {
+      const count = (await this.#running.named(pipeline).stages.sink?.sink.cancel(selection)) ?? null;
+      if (count !== null) return count;
+      await this.#running.services.seams.clock.wait(SINK_POLL_MS, this.#running.ended.signal);
+    }
+  }
+}

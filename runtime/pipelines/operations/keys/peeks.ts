@@ -1,0 +1,351 @@
+/**
+ * Lets a handler's view answer a query about a key as it is now: with its committed records, the events that are stored for it and not
+ * handled yet, and how far its tasks have come (E400). Nothing here writes.
+ */
+
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import {
+  type CurrentKey,
+  outdates,
+  type Reading,
+  type StateView,
+  viewedKey,
+} from '../../../../core/events/entries/state-view.ts';
+import { StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
+import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
+import { RequestError } from '../../../../core/events/results/reply.ts';
+import { parseKeyRecord } from '../../../../core/events/state/key-record.ts';
+import type { KeyStore } from '../../../../core/events/state/key-store.ts';
+import { keyNoteRange } from '../../../../core/events/state/record-format.ts';
+import type { StatePage, StatePageRequest } from '../../../../core/events/state/state-pages.ts';
+import { namesIn, type TaskStage } from '../../../../core/events/tasks/task-record.ts';
+import { systemTimer } from '../../../events/shared/seams.ts';
+import { Observable } from '../../../kit/rxjs.ts';
+import { withAnySignal } from '../../../kit/shared-abort.ts';
+import type { KeyStates, Touch } from '../../base/state/key-states.ts';
+import type { Whole } from '../../key-features/streams/follow-stream.ts';
+import type { UnreadEvents } from '../../key-features/unhandled/unhandled-events.ts';
+import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { Sink } from '../../running/sink/sink.ts';
+
+const SINK_POLL_MS = 20;
+/** Another process can finish an event without a record, so a wait for that looks again this often. */
+const OTHERS_POLL_MS = 1000;
+const STAGES_MAX = 1000;
+
+export type KeyStage = readonly [key: string, task: string, stage: TaskStage];
+
+/** Calls `ownStages` in the other processes. Undefined if there are no other processes. */
+export type OtherStages = ((key: string | null) => Promise<readonly KeyStage[]>) | undefined;
+
+export interface Waited {
+  readonly value: unknown;
+  /** By the runtime's clock, which may be virtual. */
+  readonly waitedMs: number;
+}
+
+interface WaitOptions {
+  readonly waitMs: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** One key, as of the events that were stored when it was first read. */
+interface Probe {
+  readonly key: string;
+  scanned?: { readonly sink: Sink; readonly unread: UnreadEvents } | undefined;
+  /** Whether the last read has found unhandled events. */
+  hasUnhandled?: boolean;
+  /** What the last response depends on, if the view has said so. */
+  dependsOn?: Reading['dependsOn'];
+}
+
+/** Whether the key has to be read again. Unhandled events always count, because a stop waits for those of a waiting caller. */
+function needsRead({ dependsOn, hasUnhandled }: Probe, touch: Touch): boolean {
+  if (dependsOn === undefined || hasUnhandled) return true;
+  return typeof touch === 'string' ? touch !== 'work' : outdates(touch, dependsOn);
+}
+
+/** The reads of one pipeline. It costs nothing to create. */
+export class Peeks {
+  readonly #running: RunningPipelines;
+  readonly #states: KeyStates;
+  readonly #others: OtherStages;
+
+  constructor(running: RunningPipelines, states: KeyStates, others?: OtherStages) {
+    this.#running = running;
+    this.#states = states;
+    this.#others = others;
+  }
+
+  /** See `Runtime.peek`. */
+  async once(key: string, query: unknown): Promise<unknown> {
+    return (await this.#read({ key }, (current) => this.#answer(current, query))).value;
+  }
+
+  /** Reads again at each change, until the view has no `next` query, the time is up, or the pipelines stop. */
+  until(key: string, query: unknown, { waitMs, signal }: WaitOptions): Promise<Waited> {
+    return withAnySignal([this.#running.ended.signal, signal], (over) => this.#until(key, query, waitMs, over));
+  }
+
+  async #until(key: string, query: unknown, waitMs: number, signal: AbortSignal): Promise<Waited> {
+    const { services } = this.#running;
+    const { clock, startTimer = systemTimer } = services.seams;
+    const sinceMs = clock.elapsedMs();
+    const probe: Probe = { key };
+    const caller = services.requests.addWaiter(this.#config.name);
+    const changes = this.#changesOf(probe);
+    if (signal.aborted) changes.end();
+    signal.addEventListener('abort', changes.end);
+    const stopTimer = startTimer(waitMs, changes.end);
+    try {
+      for (let asked = query; ; ) {
+        const { value, next } = await this.#read(probe, (current) => {
+          const reading = this.#answer(current, asked);
+          // Set during the read, so that it covers exactly the changes after it.
+          probe.dependsOn = reading.dependsOn;
+          return reading;
+        });
+        caller.waitsForEvents(probe.hasUnhandled === true);
+        if (next === undefined || !(await changes.next())) return { value, waitedMs: clock.elapsedMs() - sinceMs };
+        asked = next;
+      }
+    } finally {
+      stopTimer();
+      changes.end();
+      caller.end();
+    }
+  }
+
+  /** See `Runtime.peek$`. */
+  follow(key: string, query: unknown): Observable<unknown> {
+    this.#reader();
+    return new Observable((subscriber) => {
+      const probe: Probe = { key };
+      const changes = this.#changesOf(probe);
+      const follow = async (): Promise<void> => {
+        let last: string | undefined | null = null;
+        do {
+          probe.scanned = undefined;
+          const { value } = await this.#read(probe, (current) => this.#answer(current, query));
+          const json = JSON.stringify(value);
+          if (json !== last) subscriber.next(value);
+          last = json;
+        } while (await changes.next());
+      };
+      follow().then(
+        () => subscriber.complete(),
+        (error: unknown) => (this.#states.isClosed ? subscriber.complete() : subscriber.error(error)),
+      );
+      return changes.end;
+    });
+  }
+
+  /** For one stream. @param handleAll  waits for all earlier events, because without `statusOf` nothing says which ones matter */
+  expectations(key: string, handleAll: () => Promise<unknown>): Whole['expected'] {
+    const probe: Probe = { key };
+    return async (hasEnded) => {
+      const { view } = this.#states;
+      if (view?.statusOf !== undefined)
+        return await this.#read(probe, (now) => (now.unhandled.length === 0 ? null : { status: view.statusOf?.(now) }));
+      if (hasEnded) await handleAll();
+      return null;
+    };
+  }
+
+  /** See `Runtime.peekChanges$`. */
+  changes(query: unknown): Observable<unknown> {
+    this.#reader();
+    const read = (records: KeyStore, key: string, asked: unknown): Reading =>
+      this.#answer(this.#currentKey(records, key, { sink: this.#sinkNow }), asked);
+    return this.#states.commits$((before, key) => {
+      const { next } = read(before, key, query);
+      return (after) => [read(after, key, next).value ?? []].flat();
+    });
+  }
+
+  /** A page of `Runtime.states` with a `query`. It looks for no unhandled events. */
+  async page(request: StatePageRequest, query: unknown): Promise<StatePage> {
+    const stages = await this.#others?.(null);
+    const sink = this.#sinkNow;
+    const show = (records: KeyStore, key: string): unknown =>
+      this.#answer(this.#currentKey(records, key, { sink, stages }), query).value;
+    return await this.#states.entries(request, show);
+  }
+
+  /** The same for these keys. Without a view that reads, it has no responses. */
+  async committed(keys: readonly string[], query: unknown): Promise<readonly unknown[]> {
+    if (this.#states.view?.read === undefined) return [];
+    const known = { stages: await this.#others?.(null), sink: this.#sinkNow };
+    return await this.#states.query((records) =>
+      keys.map((key) => this.#answer(this.#currentKey(records, key, known), query).value),
+    );
+  }
+
+  /** For another process: the stages of a key's tasks, or else the tasks that run here. It also finds the key's bar. */
+  async ownStages(key: string | null): Promise<readonly KeyStage[]> {
+    const sink = this.#sinkNow;
+    if (sink === undefined) return [];
+    if (key === null) return sink.tasks?.attempts.running.map((task) => [task.key, task.name, 'running']) ?? [];
+    if (sink.intake.partitionOf(sink.bars.unhandled.partitionOf(key)) === null) return [];
+    await sink.bars.lookFor(key);
+    return await this.#states.query((records) => {
+      const refs = records.noteNames({ ...keyNoteRange('j', key), limit: STAGES_MAX });
+      return refs.map((ref) => namesIn(ref).name).map((name): KeyStage => [key, name, sink.stageOf(key, name)]);
+    }, 'local');
+  }
+
+  /** Calls `use`, which must change nothing, with the key as it is now. */
+  async #read<Result>(probe: Probe, use: (key: CurrentKey) => Result): Promise<Result> {
+    for (;;) {
+      const sink = this.#sinkNow?.isRunning ? this.#sinkNow : await this.#sink();
+      try {
+        const read = await this.#readIn(sink, probe, use);
+        if (read !== null) return read.result;
+      } catch (error) {
+        if (sink.isRunning) throw error;
+      }
+      probe.scanned = undefined;
+    }
+  }
+
+  async #readIn<Result>(sink: Sink, probe: Probe, use: (key: CurrentKey) => Result) {
+    const { key } = probe;
+    const { unhandled } = sink.bars;
+    // If we have stored a cancel for another process's key, tell that process first. The scan below may take longer than the cancel's
+    // caller waits.
+    const told = sink.bars.takeUntold(key) ? await this.#others?.(key) : undefined;
+    if (probe.scanned?.sink !== sink) {
+      const read = await unhandled.readNow(key, (unread, records, events) => {
+        probe.scanned = { sink, unread };
+        probe.hasUnhandled = events.length > 0;
+        return use(
+          this.#currentKey(records, key, { sink, events, isBehind: sink.isPaused || unhandled.isBehind(unread) }),
+        );
+      });
+      if (read !== null) return read;
+      probe.scanned = { sink, unread: await unhandled.findUnread(key) };
+    }
+    const { unread } = probe.scanned;
+    const isBehind = sink.isPaused || unhandled.isBehind(unread);
+    let needsOwner = false;
+    const readWith = (stages?: readonly KeyStage[]) =>
+      unhandled.read(unread, (records, events) => {
+        const onStage = (): void => {
+          needsOwner ||= !unread.partition.isOwn && hasTasks(records, key);
+        };
+        probe.hasUnhandled = events.length > 0;
+        needsOwner ||= !unread.partition.isOwn && events.some(({ event }) => this.#states.view?.stopsTasks?.(event));
+        return use(this.#currentKey(records, key, { sink, events, stages, isBehind, onStage }));
+      });
+    const read = await readWith(told);
+    // Only the owner of the key's partition knows which tasks have begun, and only it can bar them.
+    return needsOwner && told === undefined && this.#others !== undefined
+      ? await readWith(await this.#others(key))
+      : read;
+  }
+
+  #currentKey(
+    records: KeyStore,
+    key: string,
+    known: {
+      readonly sink: Sink | undefined;
+      readonly events?: readonly Delivery[];
+      readonly stages?: readonly KeyStage[] | undefined;
+      readonly isBehind?: boolean;
+      readonly onStage?: () => void;
+    },
+  ): CurrentKey {
+    const { sink, events, stages, isBehind = false } = known;
+    const { name, storedName, formerNames, splitFrom } = this.#config;
+    const record = parseKeyRecord(records.key(key)?.text ?? null);
+    const stageOf = (task: string): TaskStage => {
+      known.onStage?.();
+      return stages?.find((one) => one[0] === key && one[1] === task)?.[2] ?? sink?.stageOf(key, task) ?? 'waiting';
+    };
+    return {
+      ...viewedKey(key, record, new StoredEntries(records, key)),
+      pipeline: storedName,
+      pipelineNames: [name, ...formerNames].concat(splitFrom ?? []),
+      nowMs: this.#running.services.seams.clock.now(),
+      unhandled: events === undefined ? [] : (sink?.decisions?.withCommands(key, events) ?? events),
+      isBehind,
+      stageOf,
+    };
+  }
+
+  #answer(key: CurrentKey, query: unknown): Reading {
+    const { value, next, dependsOn } = this.#reader()(key, query);
+    // As JSON, so that a call has the same result in every process.
+    return { value: value === undefined ? undefined : JSON.parse(JSON.stringify(value)), next, dependsOn };
+  }
+
+  #reader(): NonNullable<StateView['read']> {
+    const { view } = this.#states;
+    if (view?.read !== undefined) return view.read.bind(view);
+    throw new RangeError(`pipeline ${this.#config.name} has no view with read: its handler is not a job or a workflow`);
+  }
+
+  /**
+   * Follows a key's changes. `next` resolves once the key may have changed since the previous `next`. After `end`, it resolves with
+   * false.
+   */
+  #changesOf(probe: Probe) {
+    const { startTimer = systemTimer } = this.#running.services.seams;
+    const due = { isChanged: false, isOver: false, errors: [] as unknown[], wake: (): void => {} };
+    const onChange = (): void => {
+      due.isChanged = true;
+      due.wake();
+    };
+    const onEnd = (): void => {
+      due.isOver = true;
+      due.wake();
+    };
+    const onError = (error: unknown): void => {
+      due.errors.push(error);
+      onEnd();
+    };
+    const onTouch = (touch: Touch): void => {
+      if (needsRead(probe, touch)) onChange();
+    };
+    const touches = this.#states.touches$(probe.key).subscribe({ next: onTouch, error: onError, complete: onEnd });
+    return {
+      async next(): Promise<boolean> {
+        const polls = probe.hasUnhandled && probe.scanned?.unread.partition.isOwn === false;
+        const stopPoll = polls ? startTimer(OTHERS_POLL_MS, onChange) : undefined;
+        if (!due.isChanged && !due.isOver) await new Promise<void>((resolve) => (due.wake = resolve));
+        stopPoll?.();
+        if (due.errors.length > 0) throw due.errors[0];
+        due.isChanged = false;
+        return !due.isOver;
+      },
+      end(): void {
+        touches.unsubscribe();
+        onEnd();
+      },
+    };
+  }
+
+  /** A reload may rename the pipeline. */
+  get #config() {
+    const { storedName } = this.#states;
+    const found = this.#running.checked.pipelines.find(({ config }) => config.storedName === storedName);
+    if (found === undefined) throw new RequestError('closed', `pipeline ${storedName} was removed`);
+    return found.config;
+  }
+
+  get #sinkNow(): Sink | undefined {
+    return this.#running.byName.get(this.#config.name)?.stages.sink?.sink;
+  }
+
+  /** Waits for the next one during a reload. */
+  async #sink(): Promise<Sink> {
+    const { services, closing } = this.#running;
+    for (let sink = this.#sinkNow; ; sink = this.#sinkNow) {
+      if (sink?.isRunning) return sink;
+      if (sink?.intake.halted) throw sink.intake.halted;
+      if (closing.signal.aborted || this.#states.isClosed)
+        throw new RequestError('closed', `pipeline ${this.#config.name} was closed`);
+      await services.seams.clock.wait(SINK_POLL_MS, closing.signal).catch(() => {}); // closed
+    }
+  }
+}

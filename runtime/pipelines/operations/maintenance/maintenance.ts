@@ -1,0 +1,273 @@
+/** The long operations on running pipelines: reload, redrive, erase, and the hold for a move. `PipelineLock` says which may overlap. */
+
+import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
+import type { EraseOptions, EraseResult, KeysToErase } from '../../../../core/events/erase/erase-plan.ts';
+import { inFlowOrder } from '../../../../core/events/plan/config-shape.ts';
+import type { Plan } from '../../../../core/events/plan/plan.ts';
+import { TIMER_EVENT } from '../../../../core/events/state/key-record.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { inEmptyContext } from '../../../kit/empty-context.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
+import { sharedSignal } from '../../../kit/shared-abort.ts';
+import { appliedConfig } from '../../base/config/check-pipelines.ts';
+import type { Config } from '../../base/config/pipeline-config.ts';
+import type { Topic } from '../../base/topics/topic.ts';
+import { DEAD_LETTERS_MAX } from '../../event-path/dead-letters/dead-letters.ts';
+import {
+  type OwnSelection,
+  type RedriveOptions,
+  type RedriveReport,
+  redrive,
+} from '../../event-path/dead-letters/redrive.ts';
+import { DRAIN_TIMEOUT_MS, type Lifecycle } from '../../running/lifecycle/lifecycle.ts';
+import { logsFor, writerOf } from '../../running/lifecycle/make-pipeline.ts';
+import type { Pipeline } from '../../running/lifecycle/pipeline.ts';
+import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { ReloadOptions, ReloadOutcome } from '../reload/reload.ts';
+import type { EraseRole, LocalTopics } from './erase.ts';
+
+const HOLD_POLL_MS = 20;
+/** From the system, and from a partition's owner. */
+const FULL_DISK_CODES: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 'DISK_FULL']);
+/** A start counts up to this many dead letters of a pipeline. Each later pass over them corrects the count. */
+const COUNTED_MAX = 100_000;
+
+export interface MaintenanceOptions {
+  /** Default: `erase` is not available. */
+  readonly localTopics?: LocalTopics;
+  /** Rejects to refuse a reload. Default: does nothing. */
+  readonly beforeReload?: (wanted: Config) => Promise<void>;
+}
+
+export interface HoldOptions {
+  /** How long the pipelines may handle their backlog first. */
+  readonly drainMs: number;
+  /** Ends the wait for running events. The pipelines stay held. */
+  readonly signal: AbortSignal;
+}
+
+export class Maintenance {
+  readonly #running: RunningPipelines;
+  readonly #lifecycle: Lifecycle;
+  readonly #options: MaintenanceOptions;
+  /** Reads the dead letters of earlier runs. Never rejects. */
+  #recalling: Promise<unknown> | undefined;
+
+  constructor(running: RunningPipelines, lifecycle: Lifecycle, options: MaintenanceOptions) {
+    this.#running = running;
+    this.#lifecycle = lifecycle;
+    this.#options = options;
+  }
+
+  /** Lets events flow, and takes up what the last run has left: an unfinished erase, and dead letters. */
+  async start(): Promise<void> {
+    await this.#startAndFinishErase(() => {
+      for (const pipeline of this.#running.all()) pipeline.start();
+    });
+    this.#recalling = Promise.all(this.#running.all().map((one) => this.#recall(one)));
+  }
+
+  async reload(options: ReloadOptions): Promise<ReloadOutcome> {
+    const { lock, services, catalog } = this.#running;
+    services.draining.throwIfAborted();
+    return await lock.run('a reload', async () => {
+      lock.checkNotHeld();
+      await this.#options.beforeReload?.(options.wanted);
+      const { Reload } = await import('../reload/reload.ts');
+      // `events forget` may have removed a pause.
+      await services.pauses.load();
+      const { origin = this.#running.origin } = options;
+      const wanted = await catalog.withStoredNames(options.wanted, origin);
+      return await inEmptyContext(() => new Reload({ ...options, wanted, origin }, this.#running).run());
+    });
+  }
+
+  async plan(config: Config, origin = this.#running.origin): Promise<Plan> {
+    const { planReload } = await import('../reload/plan-reload.ts');
+    const { seams, directory, znodes, topics } = this.#running.services;
+    const place = { origin, directory, seams, znodes, partitionCountOf: topics.partitionCountOf };
+    const wanted = await this.#running.catalog.withStoredNames(config, origin);
+    const running = appliedConfig(this.#running.config, this.#running.checked);
+    const plan = await planReload({ running, wanted, loaded: this.#running.loader, ...place });
+    const { refusals, warnings } = await this.#running.catalog.check(wanted, 'reload');
+    return { ...plan, refusals: [...plan.refusals, ...refusals], ...(warnings.length === 0 ? {} : { warnings }) };
+  }
+
+  async untilRecalled(): Promise<void> {
+    await this.#recalling;
+  }
+
+  async redrive(options: RedriveOptions, selection?: OwnSelection): Promise<RedriveReport> {
+    const { name } = this.#running.named(options.pipeline);
+    await this.#recalling;
+    if (options.dryRun !== true) this.#running.lock.checkNotHeld();
+    return await this.#running.lock.redrive(name, () => this.#redrive(options, selection));
+  }
+
+  /** @param replier  a stored name */
+  async redriveRequests(replier: string, replyIds: ReadonlySet<unknown>, discards: boolean): Promise<void> {
+    const sinks = this.#running.services.requests.sinksOf(replier);
+    if (sinks.length === 0) throw new RangeError(`pipeline ${replier} is not running`);
+    for (const { name, intake } of this.#running.all())
+      if (sinks.some((sink) => sink.intake === intake))
+        await this.redrive({ pipeline: name, limit: replyIds.size, discards }, { replyIds });
+  }
+
+  async discardVoidTimers(pipeline: string, ids: ReadonlySet<unknown>): Promise<void> {
+    await this.redrive({ pipeline, filter: { type: TIMER_EVENT }, discards: true }, { ids }).catch((error: unknown) =>
+      this.#running.services.seams.log.warn(
+        `${pipeline}: outdated dead letters stay until you discard them: ${String(error)}`,
+      ),
+    );
+  }
+
+  /** Brings the dead letters that earlier runs left in the pipeline's own topic back into memory, and counts those of any topic. */
+  async #recall({ name, letters }: Pipeline): Promise<void> {
+    try {
+      const isOwn = letters.place !== letters.topic;
+      // Processes that share a pipeline read them from their topic. A new ensemble needs this read to copy the group's offsets from Kafka.
+      const isNeeded = this.#running.services.sharing === null || (await letters.isInherited());
+      // Opened in any case: that checks its configs, and finishes the commit of a process that has died.
+      const topic = await letters.find();
+      if (!isNeeded) return;
+      // Reading creates a group, which an empty topic does not need.
+      if (topic === null || (!isOwn && !(await hasEvents(topic)))) return;
+      const found = await this.#redrive({
+        pipeline: name,
+        dryRun: true,
+        limit: COUNTED_MAX,
+        shownMax: DEAD_LETTERS_MAX,
+      });
+      if (isOwn) letters.recall(found.letters);
+    } catch (error) {
+      if (!this.#running.services.closing.aborted)
+        this.#running.services.seams.log.warn(`${name}: its earlier dead letters cannot be read: ${String(error)}`);
+    }
+  }
+
+  async #redrive(options: RedriveOptions, selection?: OwnSelection): Promise<RedriveReport> {
+    const { letters, name, intake } = this.#running.named(options.pipeline);
+    const services = logsFor(name, this.#running.services);
+    const { storedName, formerNames } = this.#running.configOf(name);
+    const { topics, seams, closing } = services;
+    const { signal } = options;
+    return await redrive(options, {
+      storedName,
+      formerNames,
+      ...selection,
+      intake,
+      letters,
+      topics,
+      seams,
+      signal: signal === undefined ? closing : sharedSignal(signal, closing),
+      writer: (subscription) => writerOf(storedName, services, { part: 'redrive', subscription }),
+    });
+  }
+
+  async erase(keys: KeysToErase, options: EraseOptions, role?: EraseRole): Promise<EraseResult> {
+    const { localTopics: local } = this.#options;
+    if (local === undefined) throw new RangeError('the runtime was started without pipelines');
+    const { Erasure, intentOf } = await import('./erase.ts');
+    const { lock, services } = this.#running;
+    return await lock.run(options.dryRun === true ? 'a dry run' : 'an erase', async () => {
+      services.closing.throwIfAborted();
+      const place = this.#erasePlace(local);
+      const intent = await intentOf(keys, options, place, (name) => this.#running.configOf(name));
+      const erasure = new Erasure({ ...place, intent, role });
+      if (options.dryRun === true) return await erasure.preview();
+      await this.#recalling;
+      lock.checkNotHeld();
+      const unfinished = local.readIntent();
+      if (unfinished !== null) await new Erasure({ ...place, intent: unfinished }).run().catch(explainFullDisk);
+      return await erasure.run().catch(explainFullDisk);
+    });
+  }
+
+  #erasePlace(local: LocalTopics) {
+    const discardLetters = (pipeline: string, erased: KeyMatcher) =>
+      this.#redrive({ pipeline, discards: true }, { erased });
+    const { config, checked, byName: running, services } = this.#running;
+    return {
+      local,
+      catalog: this.#running.catalog,
+      config,
+      checked: checked.pipelines,
+      running,
+      services,
+      discardLetters,
+    };
+  }
+
+  async #startAndFinishErase(start: () => void): Promise<void> {
+    const { localTopics: local } = this.#options;
+    const intent = local?.readIntent() ?? null;
+    if (local === undefined || intent === null) return start();
+    const { Erasure } = await import('./erase.ts');
+    const { log } = this.#running.services.seams;
+    log.info('finishing the erase that the last run began');
+    const finish = (): Promise<EraseResult> => {
+      start();
+      return new Erasure({ ...this.#erasePlace(local), intent }).run();
+    };
+    await this.#running.lock.run('an erase', finish).then(
+      ({ left }) => {
+        for (const { kind, detail } of left) if (kind === 'file') log.warn(`not erased: ${detail}`);
+      },
+      (error: unknown) => log.warn(`the erase is not finished, so repeat it: ${String(error)}`),
+    );
+  }
+
+  /**
+   * For `events move`: ends the generators, handles the backlog for up to `drainMs`, and pauses all pipelines. Resolves once nothing
+   * writes any more. Until `endHold`, `publish` and all that would write are refused with the reason. Idempotent.
+   */
+  async hold(reason: string, { drainMs, signal }: HoldOptions): Promise<void> {
+    const within = (ms: number): AbortSignal => sharedSignal(AbortSignal.timeout(ms), this.#running.services.closing);
+    await this.#running.lock.run('a move', async () => {
+      const all = inFlowOrder(this.#running.config.pipelines).map(({ name }) => this.#running.named(name));
+      // A paused generator would keep events that it has read, and publish them when the process stops.
+      const ended = await Promise.all(all.map((one) => one.removeSource(within(DRAIN_TIMEOUT_MS))));
+      const late = within(drainMs);
+      if (drainMs > 0) for (const one of all) await one.untilTopicIsEmpty(late);
+      this.#running.lock.heldFor = reason;
+      for (const one of all) one.pause();
+      const slow = all.find((_, at) => !ended[at]);
+      if (slow !== undefined)
+        throw new Error(`the generator of ${slow.name} has not ended: restart, and repeat the move`);
+    });
+    const finishing = this.#running
+      .all()
+      .map((one) => one.untilStill(within(this.#running.configOf(one.name).handling.stopTimeoutMs)));
+    await raceAbort(Promise.all(finishing), signal);
+    while (this.#running.publishing > 0 || this.#running.lock.hasRedrives)
+      await this.#running.services.seams.clock.wait(HOLD_POLL_MS, signal);
+    await raceAbort(Promise.all(this.#running.all().map(({ stages }) => stages.sink?.sink.hold())), signal);
+  }
+
+  /** Resumes the pipelines that nobody has paused, and starts the generators from their checkpoints. Idempotent. */
+  async endHold(): Promise<void> {
+    if (this.#running.lock.heldFor === null) return;
+    await this.#running.lock.run('a move', async () => {
+      this.#running.lock.heldFor = null;
+      for (const one of this.#running.all()) {
+        one.stages.sink?.sink.endHold();
+        if (!this.#running.services.pauses.has(this.#running.configOf(one.name).storedName)) one.resume();
+      }
+      const services = this.#running.nextServices();
+      for (const checked of this.#running.checked.pipelines) await this.#lifecycle.startSource(checked, services);
+    });
+  }
+}
+
+async function hasEvents({ canPrepare, propagator }: Topic): Promise<boolean> {
+  if (!canPrepare || !propagator.hasWrittenEnds) return false;
+  return [...(await propagator.writtenEnds()).values()].some((end) => end > 0);
+}
+
+/** Throws the error of an erase, with advice if the disk is full. */
+function explainFullDisk(error: unknown): never {
+  const { code } = propertiesOf(error);
+  if (!FULL_DISK_CODES.has(code)) throw error;
+  const what = 'the erase is not finished, because the disk is full, and it needs room to rewrite files';
+  throw Object.assign(new Error(`${what}: free some space, and repeat the erase`, { cause: error }), { code });
+}

@@ -1,0 +1,201 @@
+/**
+ * One pipeline's part in a reload: its old stages stop, new ones are created, and either these start or the old ones return.
+ *
+ *     stopOld ─▶ createNew ─┬─▶ startNew, cleanUp   the new stages run; an unused intake closes
+ *         │                 └─▶ restoreOld          the old stages return, with committed state and unsettled deliveries
+ *         └── too late ─▶ restoreOld
+ *
+ * Between `stopOld` and the end these stages process nothing, and nothing is lost: the generator has its checkpoint, events
+ * wait in their topic, and unsettled deliveries wait in the intake. Old
+ * stages end before new ones are created, because a port, a file or a consumer has one owner; so a handler that cannot be
+ * created costs its pipeline a pause.
+ */
+
+import { isReader } from '../../../../core/events/plan/config-shape.ts';
+import { isSame } from '../../../../core/events/plan/differences.ts';
+import { type PipelineChange, type Stage, withoutCode } from '../../../../core/events/plan/plan.ts';
+import { sharedSignal } from '../../../kit/shared-abort.ts';
+import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
+import type { OperatorStates } from '../../base/state/operator-states.ts';
+import type { Topic } from '../../base/topics/topic.ts';
+import type { LettersTopic } from '../../event-path/dead-letters/dead-letters.ts';
+import type { Intake } from '../../event-path/intake/intake.ts';
+import {
+  checkLimits,
+  joinGroup,
+  lettersTopicOf,
+  logsFor,
+  makeStages,
+  type PipelineServices,
+} from '../../running/lifecycle/make-pipeline.ts';
+import type { Pipeline, Stages } from '../../running/lifecycle/pipeline.ts';
+
+interface ReplacementOptions {
+  readonly pipeline: Pipeline;
+  /** Takes over from `pipeline` in a rename. Default: `pipeline` itself continues. */
+  readonly successor?: Pipeline;
+  /** Null: the pipeline is new. */
+  readonly old: CheckedPipeline | null;
+  /** Null: the pipeline is removed. */
+  readonly wanted: CheckedPipeline | null;
+  readonly change: Pick<PipelineChange, 'stages' | 'moves' | 'setsLimits'>;
+}
+
+const NOTHING: Stages = Object.freeze({ source: null, sink: null });
+
+export class PipelineReplacement {
+  readonly pipeline: Pipeline;
+  /** The one that gets the new stages. */
+  readonly successor: Pipeline;
+  readonly #old: CheckedPipeline | null;
+  readonly #wanted: CheckedPipeline | null;
+  readonly #stages: readonly Stage[];
+  readonly #moves: boolean;
+  readonly #setsLimits: boolean;
+  readonly #oldTopic: Topic;
+  readonly #oldLetters: LettersTopic;
+  #oldIntake: Intake | null = null;
+  #oldStates: OperatorStates | null = null;
+  /** The generator was signalled to stop and is still running. */
+  #isStillEnding = false;
+  #topic: Topic | null = null;
+  #intake: Intake | null = null;
+  #created: Stages = NOTHING;
+
+  constructor({ pipeline, successor = pipeline, old, wanted, change }: ReplacementOptions) {
+    this.pipeline = pipeline;
+    this.successor = successor;
+    this.#old = old;
+    this.#wanted = wanted;
+    this.#stages = change.stages;
+    this.#moves = change.moves;
+    this.#setsLimits = change.setsLimits === true;
+    this.#oldTopic = pipeline.topic;
+    this.#oldLetters = pipeline.letters.place;
+  }
+
+  /** Stops the old stages. @throws Error naming what did not finish in time */
+  async stopOld(late: AbortSignal, tasksLate: AbortSignal): Promise<void> {
+    const { pipeline } = this;
+    const { name } = pipeline;
+    if (this.#stages.includes('source') && !(await pipeline.removeSource(late))) {
+      this.#isStillEnding = true;
+      throw new Error(
+        `pipeline ${name}: its generator did not end in time (its topic may be full); it restarts as soon as it has ended`,
+      );
+    }
+    const { sink } = pipeline.stages;
+    if (!this.#stages.includes('sink') || sink === null) return;
+    if (this.#losesEvents && !(await pipeline.untilTopicIsEmpty(late))) {
+      throw new Error(
+        `pipeline ${name}: its topic did not become empty in time, and would lose its events; pause the pipeline first to discard them`,
+      );
+    }
+    this.#oldIntake = sink.sink.intake;
+    this.#oldStates = sink.states;
+    const stopLate = AbortSignal.timeout(this.#old?.config.handling.stopTimeoutMs ?? 0);
+    if (await pipeline.removeSink(late, sharedSignal(tasksLate, stopLate))) return;
+    this.#oldIntake = null;
+    const cause = pipeline.unstoredOutcomes;
+    throw new Error(`pipeline ${name}: its handler did not finish in time${cause === null ? '' : `: ${cause}`}`);
+  }
+
+  /** Creates the new stages. @throws PluginError, Error; `restoreOld` closes what was created */
+  async createNew(services: PipelineServices): Promise<void> {
+    const wanted = this.#wanted;
+    if (wanted === null) return;
+    const topic = services.topics.named(wanted.config.topic);
+    this.#topic = topic;
+    if (this.#setsLimits && this.pipeline.intake !== null)
+      checkLimits(wanted, this.pipeline.intake, logsFor(wanted.config.name, services));
+    const isFresh = this.#moves || this.#oldIntake === null;
+    const wantsSink = this.#stages.includes('sink') && isReader(wanted.config);
+    this.#intake = !wantsSink ? null : isFresh ? joinGroup(wanted, topic, services) : this.#oldIntake;
+    if (isFresh && this.#oldIntake !== null) this.#intake?.store.mirror.openAfter(this.#oldIntake.store.mirror);
+    this.successor.letters.redirect(lettersTopicOf(wanted, services));
+    const isSameChain = isSame(withoutCode(this.#old?.config.operators), withoutCode(wanted.config.operators));
+    const states = isSameChain && !this.#moves ? this.#oldStates : null;
+    const { letters } = this.successor;
+    this.#created = await makeStages(
+      wanted,
+      { topic, letters, intake: this.#intake, stages: this.#stages, states },
+      services,
+    );
+    await this.#created.sink?.ready();
+  }
+
+  /** Starts the new stages. */
+  startNew(): void {
+    const { pipeline, successor } = this;
+    if (successor !== pipeline) {
+      successor.letters.recall(pipeline.letters.list());
+      successor.letters.open = pipeline.letters.open;
+      if (pipeline.status().state === 'paused') successor.pause();
+    }
+    if (this.#topic !== null) successor.take(this.#created, this.#topic);
+    if (this.#setsLimits && this.#wanted !== null) successor.stages.sink?.limits.apply(this.#wanted);
+    if (this.#wanted !== null) successor.start();
+  }
+
+  /** Frees what is no longer used, once everything runs. */
+  async cleanUp(): Promise<void> {
+    if (this.#oldIntake !== null && this.#oldIntake !== this.#intake) await this.#endIntake(this.#oldIntake);
+    if (this.#wanted === null || this.successor !== this.pipeline) await this.pipeline.close();
+  }
+
+  /** Creates the old stages again. @throws PluginError, Error if that fails: the pipeline then stays stopped */
+  async restoreOld(services: PipelineServices): Promise<void> {
+    await this.#discardNew();
+    if (this.#old === null) return;
+    const { letters, stages } = this.pipeline;
+    letters.redirect(this.#oldLetters);
+    // If stopping took too long, some of the old stages still run.
+    const missing = this.#stages.filter((stage) => stages[stage] === null);
+    const [topic, intake, states] = [this.#oldTopic, this.#oldIntake, this.#oldStates];
+    try {
+      this.pipeline.take(await makeStages(this.#old, { topic, letters, intake, stages: missing, states }, services));
+    } catch (error) {
+      await intake?.close();
+      throw error;
+    }
+    this.pipeline.start();
+    if (this.#isStillEnding) void this.#restartSource(services);
+  }
+
+  /** Restarts a generator that ended too late. */
+  async #restartSource(services: PipelineServices): Promise<void> {
+    const { pipeline } = this;
+    if (this.#old === null || !(await pipeline.removeSource(services.closing))) return;
+    try {
+      const parts = { topic: this.#oldTopic, letters: pipeline.letters, intake: null, stages: ['source'] } as const;
+      pipeline.take(await makeStages(this.#old, parts, services));
+      pipeline.start();
+    } catch (error) {
+      pipeline.warn(`its generator could not be restarted: ${String(error)}`);
+    }
+  }
+
+  /** Whether events in the topic would be lost when the pipeline stops reading it. */
+  get #losesEvents(): boolean {
+    const wanted = this.#wanted;
+    const leaves = this.#moves || wanted === null || !isReader(wanted.config);
+    return leaves && this.#oldTopic.propagator.guarantee === 'at-most-once';
+  }
+
+  /** A durable topic keeps its events for the next pipeline of this name. */
+  async #endIntake(intake: Intake): Promise<void> {
+    const held = intake.scheduler.held + intake.feed.counts.delayed;
+    const isLost = this.#oldTopic.propagator.guarantee === 'at-most-once' && held > 0;
+    if (isLost) this.pipeline.warn(`it no longer reads ${this.#oldTopic.name}, and discards ${held} waiting events`);
+    await intake.close();
+  }
+
+  async #discardNew(): Promise<void> {
+    const { source, sink } = this.#created;
+    this.#created = NOTHING;
+    source?.end();
+    source?.release();
+    await sink?.sink.close();
+    if (this.#intake !== null && this.#intake !== this.#oldIntake) await this.#intake.close();
+  }
+}

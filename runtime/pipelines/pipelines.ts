@@ -1,0 +1,513 @@
+/**
+ * All pipelines of a configuration, from start to close: the entry to this folder. `Pipelines` is a facade: it reads what
+ * runs, and leaves the operations to lifecycle.ts, key-operations.ts and maintenance.ts.
+ *
+ * An event passes these files, in this order:
+ *
+ *     source.ts             runs the generator, and completes and checks its events
+ *     checkpoint.ts         publishes them together with the generator's checkpoint
+ *     topic.ts              gives them to the propagator, and shows them to observers
+ *     intake.ts             pulls as many as it has credits for, and gives them to the scheduler (core/events/scheduling)
+ *     executor.ts           starts it, and decides what follows from the outcome: a commit, a retry, or a dead letter
+ *     slot-runner.ts        sends it to a thread, where slots.ts calls the handler
+ *     committer.ts          commits effects, emitted events (topics.ts), state and offsets in one marked-transaction.ts
+ */
+
+import type { Observable } from 'rxjs';
+import type { DeadLetter, Delivery } from '../../core/events/contracts.ts';
+import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
+import type { EraseOptions, EraseResult, KeysToErase } from '../../core/events/erase/erase-plan.ts';
+import type { Plan } from '../../core/events/plan/plan.ts';
+import type { RequestOptions } from '../../core/events/results/reply.ts';
+import type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
+import type { ParkedSelection } from '../../core/events/scheduling/scheduler.ts';
+import type { UnfinishedEvent, UnfinishedSelection } from '../../core/events/scheduling/unfinished.ts';
+import type { KeyChange } from '../../core/events/state/key-record.ts';
+import type { SetStateOptions } from '../../core/events/state/set-state.ts';
+import type { TimelineEntry } from '../../core/events/timeline/entry.ts';
+import type { HookTable, PluginHealth } from '../../core/hooks/plugin-hooks.ts';
+import type { ExternalTopic, GeneratorInstances } from '../../core/hooks/steps.ts';
+import type { RegistryApi } from '../events/registry/registry-api.ts';
+import { type Seams, SYSTEM_SEAMS } from '../events/shared/seams.ts';
+import { raceAbort } from '../kit/race-abort.ts';
+import { type CheckedConfig, checkPipelines } from './base/config/check-pipelines.ts';
+import type { Config, RunningConfig } from './base/config/pipeline-config.ts';
+import { type GeneratorLease, runsHere } from './base/config/sharing.ts';
+import type { ParkedEvent, PipelinesStatus, TopicStatus } from './base/pipeline-status.ts';
+import { mainThreadLoader, type PluginLoader } from './base/plugins/plugin-loader.ts';
+import type { TopicSchema } from './base/schemas/topic-schema.ts';
+import type { KeyStates } from './base/state/key-states.ts';
+import { observeFeed } from './base/topics/observe.ts';
+import type { Topic } from './base/topics/topic.ts';
+import type { RedriveOptions, RedriveReport } from './event-path/dead-letters/redrive.ts';
+import type { ReleaseMode } from './event-path/executor.ts';
+import { KeyOperations } from './operations/keys/key-operations.ts';
+import type { TimelineOptions } from './operations/keys/timelines.ts';
+import type { EraseRole } from './operations/maintenance/erase.ts';
+import type { Readers } from './operations/maintenance/grow.ts';
+import { type HoldOptions, Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
+import type { ReloadOptions, ReloadOutcome } from './operations/reload/reload.ts';
+import { type Admission, admitted, NO_CATALOG } from './running/lifecycle/catalog-access.ts';
+import { Lifecycle } from './running/lifecycle/lifecycle.ts';
+import type { MapIndex, PauseOptions } from './running/lifecycle/pauses.ts';
+import type { Pipeline } from './running/lifecycle/pipeline.ts';
+import { type RunningOptions, RunningPipelines } from './running/lifecycle/running-pipelines.ts';
+import { windDown } from './running/lifecycle/wind-down.ts';
+
+interface PipelinesOptions extends RunningOptions, MaintenanceOptions {
+  /** Called when everything is ready, right before events flow. Default: does nothing. */
+  readonly beforeStart?: (pipelines: Pipelines) => void | Promise<void>;
+}
+
+/** Which poison events to release, and what happens to them. */
+export interface ReleaseOptions extends ParkedSelection {
+  readonly pipeline: string;
+  /** Default `retry`. */
+  readonly by?: ReleaseMode;
+}
+
+/** How long a status waits for a broker or a rebuild. One pipeline's status waits longer, because programs act on it. */
+const MEASURE_MS = { all: 1000, one: 5000 };
+
+/**
+ * Starts the pipelines. Resolves when events flow.
+ * @throws ConfigError for an unknown step, or options that a plugin's schema rejects
+ * @throws PluginError for a plugin that fails to load, apply, create, init or start; nothing keeps running then
+ */
+export async function startPipelines(options: PipelinesOptions): Promise<Pipelines> {
+  const seams = options.seams ?? SYSTEM_SEAMS;
+  const { directory, origin = 'configuration', catalog = NO_CATALOG, wrapHandler } = options;
+  const config = await catalog.withStoredNames(options.config, origin);
+  const loader = mainThreadLoader(directory, seams);
+  const checked = await checkPipelines({ config, loader, origin, directory, seams, wrapHandler });
+  const admission = admitted(await catalog.check(config, 'start'), origin);
+  const pipelines = new Pipelines({ ...options, config }, seams, loader);
+  try {
+    await pipelines.open(checked, admission);
+  } catch (error) {
+    await pipelines.close();
+    throw error;
+  }
+  return pipelines;
+}
+
+/** Inspects and controls the running pipelines. Get it from `runtime.pipelines`. */
+export class Pipelines {
+  /** @internal */
+  readonly keys: KeyOperations;
+  readonly #running: RunningPipelines;
+  readonly #lifecycle: Lifecycle;
+  readonly #maintenance: Maintenance;
+  readonly #options: PipelinesOptions;
+
+  /** Use `startPipelines`. @internal */
+  constructor(options: PipelinesOptions, seams: Seams, loader: PluginLoader) {
+    this.#running = new RunningPipelines(options, seams, loader, (replier, ids, discards) =>
+      this.#maintenance.redriveRequests(replier, ids, discards),
+    );
+    this.#lifecycle = new Lifecycle(this.#running);
+    this.#maintenance = new Maintenance(this.#running, this.#lifecycle, options);
+    this.keys = new KeyOperations(this.#running);
+    this.#options = options;
+  }
+
+  /** @internal Where the relative paths of the configuration begin. */
+  get directory(): string {
+    return this.#running.services.directory;
+  }
+
+  /** The running configuration of the pipelines. */
+  get config(): RunningConfig {
+    return this.#running.config as RunningConfig;
+  }
+
+  /**
+   * Observes a topic's events. Hot, bounded, without replay; see `observeFeed`.
+   * @throws RangeError for an unknown topic
+   */
+  events(topic: string): Observable<CloudEvent> {
+    return observeFeed(this.#running.services.topics.named(topic).feed);
+  }
+
+  /**
+   * Publishes events from your program. Resolves once the topic's propagator has accepted them, and waits while the
+   * topic is full.
+   * @throws EventFormatError for an invalid event, or data that violates the topic's schema, before anything is published;
+   *   RangeError for an unknown topic; Error during a stop, once no handler is running
+   */
+  publish(topic: string, events: readonly EventInit[]): Promise<void> {
+    return this.#running.publish(topic, events);
+  }
+
+  /** @internal The id that `publish` would give the next event. */
+  newEventId(): string {
+    return this.#running.services.topics.newId();
+  }
+
+  /**
+   * Publishes one event, and resolves with the handler's reply once it is committed.
+   * @throws RequestError, or the errors of `publish`
+   */
+  request(topic: string, event: EventInit, options: RequestOptions = {}): Promise<unknown> {
+    return this.#running.request(topic, event, options);
+  }
+
+  /** The ensemble's schema registry, with the operations of its REST API. */
+  async registry(): Promise<RegistryApi> {
+    const [{ apiOf }, { registryIn }] = await Promise.all([
+      import('../events/registry/registry-api.ts'),
+      import('../events/registry/schema-registry.ts'),
+    ]);
+    return apiOf(registryIn(this.#running.services.znodes));
+  }
+
+  status(): PipelinesStatus {
+    const { checked, services, lock } = this.#running;
+    const elsewhere = checked.pipelines.filter((one) => one.generator !== null && !runsHere(one, services.sharing));
+    const standby = new Set(elsewhere.map(({ config }) => config.name));
+    return {
+      pipelines: this.#running.all().map((pipeline) => {
+        const counted = pipeline.status();
+        const status = services.discards.get(pipeline.name)?.applyTo(counted) ?? counted;
+        if (lock.heldFor !== null) return { ...status, stall: { cause: 'commit-waits', detail: lock.heldFor } };
+        const isStandby = status.generator === 'no generator' && standby.has(status.name);
+        return isStandby ? { ...status, generator: 'standby' } : status;
+      }),
+      topics: services.topics.all().map(topicStatusOf),
+      ...services.memory.status,
+    };
+  }
+
+  /** @internal */
+  get hooks(): HookTable {
+    return this.#running.loader.hooks;
+  }
+
+  /**
+   * @internal Makes `work` current for the next `status`, as far as that is possible within a moment. Never rejects.
+   * @param countLetters  for shared pipelines, whose dead letters are not all in this process
+   */
+  async measureWork(only?: string, countLetters?: (pipeline: string) => Promise<number>): Promise<void> {
+    const late = new AbortController();
+    const timer = setTimeout(() => late.abort(), MEASURE_MS[only === undefined ? 'all' : 'one']);
+    const measured = this.#running
+      .all()
+      .filter(({ name }) => (only ?? name) === name)
+      .map(async (pipeline) => {
+        const { name, letters, stages } = pipeline;
+        await stages.sink?.sink.work.measure(late.signal);
+        if (countLetters && pipeline.countsLetters) letters.open = await countLetters(name);
+      });
+    await raceAbort(Promise.allSettled([...measured, this.untilRecalled()]), late.signal).catch(() => {}); // `stall` says why
+    clearTimeout(timer);
+  }
+
+  /** The health of the plugins that report it. Never rejects. */
+  async health(): Promise<readonly PluginHealth[]> {
+    const { loader, services } = this.#running;
+    return [...(await loader.hooks.health()), ...services.topics.all().flatMap((topic) => topic.health() ?? [])];
+  }
+
+  /**
+   * The number of published events that the pipeline's consumer group has not settled, or null if its propagator cannot
+   * tell.
+   * @throws RangeError for an unknown pipeline, like every method that takes a pipeline's name
+   */
+  async lag(pipeline: string): Promise<number | null> {
+    return await this.#running.named(pipeline).lag();
+  }
+
+  /** The earliest events in this process that are running, waiting for a retry, or not due yet. */
+  unfinished(pipeline: string, selection: UnfinishedSelection): readonly UnfinishedEvent[] {
+    return this.#running.named(pipeline).stages.sink?.sink.list(selection) ?? [];
+  }
+
+  /** @internal Resolves once `deadLetters` has those of earlier runs too. */
+  untilRecalled(): Promise<void> {
+    return this.#maintenance.untilRecalled();
+  }
+
+  /** The dead letters in memory, oldest first: the last 1000 of one pipeline or of each pipeline. */
+  deadLetters(pipeline?: string): readonly DeadLetter[] {
+    return this.#chosen(pipeline).flatMap(({ letters }) => letters.list());
+  }
+
+  /**
+   * The poison events that block other events, in the order in which they were parked. Covers all pipelines unless you
+   * name one.
+   */
+  parked(pipeline?: string): readonly ParkedEvent[] {
+    return this.#chosen(pipeline).flatMap((chosen) => chosen.parked());
+  }
+
+  /** Releases poison events, so that the events behind them continue. @returns how many matched */
+  async release({ pipeline, by = 'retry', ...selection }: ReleaseOptions): Promise<number> {
+    this.#running.lock.checkNotHeld();
+    return await this.#running.named(pipeline).release(selection, by);
+  }
+
+  /**
+   * The committed state and timers of a pipeline's keys.
+   * @throws RangeError for an unknown pipeline, or one whose handler has no state
+   */
+  keysOf(pipeline: string): KeyStates {
+    return this.keys.statesOf(pipeline);
+  }
+
+  /** See `Runtime.timeline`. */
+  timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
+    return this.keys.timeline(key, options);
+  }
+
+  /** See `Runtime.setState`. */
+  setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
+    return this.keys.setState(pipeline, key, change, options);
+  }
+
+  /** See `Runtime.cancel`. */
+  cancel(pipeline: string, selection: CancelSelection): Promise<number> {
+    return this.keys.cancel(pipeline, selection);
+  }
+
+  /**
+   * Stops taking new events; running handlers finish. Takes effect in this process immediately, and lasts through
+   * restarts and reloads, until you resume the pipeline. Idempotent.
+   * @returns a promise that resolves once the pause is stored, and so applies to all processes that share the pipeline
+   */
+  pause(pipeline: string, options?: PauseOptions & MapIndex): Promise<void> {
+    return this.#lifecycle.pause(pipeline, options);
+  }
+
+  /** Resumes a paused or drained pipeline. Idempotent. The promise settles as for `pause`. */
+  resume(pipeline: string): Promise<void> {
+    return this.#lifecycle.resume(pipeline);
+  }
+
+  /**
+   * With a name, pauses that pipeline's generator and waits until all published events are handled, except parked and
+   * delayed ones. The pipeline stays drained until `resume`. Returns false if this takes longer than `withinMs`
+   * (default 10,000).
+   *
+   * Without a name, stops all generators permanently and waits in the same way, by default for each pipeline's
+   * `stopTimeoutMs`. After that, no new events start, and running ones finish. Pipelines that did not finish are
+   * logged.
+   */
+  drain(pipeline?: string, { withinMs }: { readonly withinMs?: number } = {}): Promise<boolean> {
+    return this.#lifecycle.drain(pipeline, withinMs);
+  }
+
+  /**
+   * Stops all generators, handles the accepted requests, and commits finished work. A durable topic keeps its backlog for
+   * the next start. An in-memory topic is drained, because it would lose its backlog.
+   * @returns false if a generator or an event did not finish within its pipeline's `stopTimeoutMs`
+   */
+  stop(): Promise<boolean> {
+    return this.#lifecycle.end('keep');
+  }
+
+  /**
+   * Closes all pipelines. Unless you drain them first, in-flight events may be lost, as far as the topic's guarantee
+   * allows. Idempotent.
+   */
+  close(): Promise<void> {
+    return this.#lifecycle.close();
+  }
+
+  /** Sends the events of dead letters to their pipeline again. Rejects if the pipeline already has a redrive in progress. */
+  redrive(options: RedriveOptions): Promise<RedriveReport> {
+    return this.#maintenance.redrive(options);
+  }
+
+  /** @internal Discards the dead letters of timers that were set again, by their events' ids. Logs a failure, and never rejects. */
+  discardVoidTimers(pipeline: string, ids: ReadonlySet<unknown>): Promise<void> {
+    return this.#maintenance.discardVoidTimers(pipeline, ids);
+  }
+
+  /** See `Runtime.erase`. Erases and reloads run one after the other. */
+  erase(keys: KeysToErase, options: EraseOptions = {}): Promise<EraseResult> {
+    return this.#maintenance.erase(keys, options);
+  }
+
+  /** @internal This process's part of an erase by several. */
+  eraseAs(role: EraseRole, keys: KeysToErase, options: EraseOptions): Promise<EraseResult> {
+    return this.#maintenance.erase(keys, options, role);
+  }
+
+  /** @internal Null if the pipeline has no topic for dead letters yet. */
+  lettersTopicOf(pipeline: string): Promise<Topic | null> {
+    return this.#running.named(pipeline).letters.find();
+  }
+
+  /**
+   * Switches to a new configuration, replacing only the stages that differ. It is all or nothing: see `Reload`. Unlike
+   * `Runtime.liveConfig`, it does not record the change.
+   * @throws ConfigError, PluginError or Error, with the old configuration still running. Also rejects if another reload
+   * is in progress.
+   */
+  reload(options: ReloadOptions): Promise<ReloadOutcome> {
+    return this.#maintenance.reload(options);
+  }
+
+  /** Returns what a reload would do, without changing anything. @throws ConfigError or PluginError, like `reload` */
+  plan(config: Config, origin = this.#running.origin): Promise<Plan> {
+    return this.#maintenance.plan(config, origin);
+  }
+
+  // The rest is wiring for the runtime, which the API reference leaves out.
+
+  /** Creates everything and starts the flow. @internal */
+  async open(checked: CheckedConfig, admission: Admission): Promise<void> {
+    await this.#lifecycle.open(checked, admission);
+    await this.#options.beforeStart?.(this);
+    await this.#maintenance.start();
+  }
+
+  /** @internal */
+  hasTopic(topic: string): boolean {
+    return this.#running.services.topics.get(topic) !== undefined;
+  }
+
+  /** Whether the topic loses its events on a restart. @internal */
+  isInMemory(topic: string): boolean {
+    return this.#running.services.topics.get(topic)?.propagator.guarantee === 'at-most-once';
+  }
+
+  /** Returns undefined unless a pipeline has this topic on an external broker. @internal */
+  externalTopic(topic: string): ExternalTopic | undefined {
+    return this.#running.services.topics.get(topic)?.propagator.external;
+  }
+
+  /** @internal Adds partitions to a topic at an external broker. */
+  async growExternalTopic(topic: string, partitions: number, others?: Readers): Promise<void> {
+    const all: Readers = async (name) => [await this.keys.readOffsets(name), ...((await others?.(name)) ?? [])];
+    await (await import('./operations/maintenance/grow.ts')).growExternalTopic(this.#running, topic, partitions, all);
+  }
+
+  /** Returns null if the topic has no configured schema. @internal */
+  schemaOf(topic: string): TopicSchema | null {
+    return this.#running.services.topics.get(topic)?.schema ?? null;
+  }
+
+  /** Decodes the data of deliveries with their topic's schema. @internal */
+  decode(topic: string, deliveries: readonly Delivery[]): readonly Delivery[] | Promise<readonly Delivery[]> {
+    const found = this.#running.services.topics.get(topic);
+    return found?.schema?.encodes === true ? found.read(deliveries) : deliveries;
+  }
+
+  /** The name of the pipeline's consumer group, own topics and znodes. It differs from its name after a rename. @internal */
+  storedNameOf(pipeline: string): string {
+    return this.#running.configOf(pipeline).storedName;
+  }
+
+  /** Whether the pipeline's handler keeps state and timers. @internal */
+  hasState(pipeline: string): boolean {
+    return this.#running.services.keyStates.has(pipeline);
+  }
+
+  /** The topics that the pipeline has emitted events to since the process started. @internal */
+  emittedTo(pipeline: string): readonly string[] {
+    return this.#running.services.topics.emittedTo(pipeline);
+  }
+
+  /** The generators that any of the sharing processes can run, and how many instances of each should run, by stored name. @internal */
+  get sharedGenerators(): ReadonlyMap<string, Exclude<GeneratorInstances, 'one-per-process'>> {
+    return new Map(
+      this.#running.checked.pipelines.flatMap(({ config, generator }) => {
+        const { instances = 'one' } = generator?.recipe ?? {};
+        return generator === null || instances === 'one-per-process' ? [] : [[config.storedName, instances] as const];
+      }),
+    );
+  }
+
+  /** Why `hold` has stopped the pipelines; null if it has not. @internal */
+  get heldFor(): string | null {
+    return this.#running.lock.heldFor;
+  }
+
+  /** @internal */
+  windDown(hasReaders: () => boolean): void {
+    windDown(this.#running, hasReaders);
+  }
+
+  /** @internal */
+  admits(topic: string, by: 'publish' | 'request'): boolean {
+    return this.#running.admits(topic, by);
+  }
+
+  /** @internal */
+  keysWithTimeline(start: string, limit: number): Promise<readonly string[]> {
+    return this.keys.keysWithTimeline(start, limit);
+  }
+
+  /** @internal */
+  pauseStored(storedName: string, isPaused: boolean): Promise<void> {
+    return this.#lifecycle.pauseStored(storedName, isPaused);
+  }
+
+  /** @internal */
+  hasStoredPause(storedName: string): boolean {
+    const { pauses } = this.#running.services;
+    return pauses.has(storedName) || pauses.has(storedName, { only: 'tasks' });
+  }
+
+  /** @internal */
+  followPauses(data: Uint8Array | null): void {
+    this.#lifecycle.followPauses(data);
+  }
+
+  /** @internal */
+  lend(pipeline: string, lease: GeneratorLease): Promise<void> {
+    return this.#lifecycle.lend(pipeline, lease);
+  }
+
+  /** @internal */
+  withdraw(pipeline: string): Promise<void> {
+    return this.#lifecycle.withdraw(pipeline);
+  }
+
+  /** @internal An erase would miss the partitions that a seek holds, and a seek would read what the erase has yet to remove. */
+  seekAlone(seek: () => Promise<void>): Promise<void> {
+    return this.#running.lock.run('a seek', async () => {
+      // A seek discards what is not committed, and may skip the event of a job that has begun.
+      await Promise.all(this.#running.all().map(({ stages }) => stages.sink?.sink.intake.store.reveal(null)));
+      await seek();
+    });
+  }
+
+  /** @internal */
+  beginCopy(): Promise<() => void> {
+    return this.#running.lock.beginCopy();
+  }
+
+  /** @internal */
+  hold(reason: string, options: HoldOptions): Promise<void> {
+    return this.#maintenance.hold(reason, options);
+  }
+
+  /** @internal */
+  endHold(): Promise<void> {
+    return this.#maintenance.endHold();
+  }
+
+  /** @internal */
+  betweenReloads<Result>(act: () => Promise<Result>): Promise<Result> {
+    return this.#running.lock.run('a change of the catalog', act);
+  }
+
+  #chosen(name: string | undefined): readonly Pipeline[] {
+    return name === undefined ? this.#running.all() : [this.#running.named(name)];
+  }
+}
+
+function topicStatusOf(topic: Topic): TopicStatus {
+  const { name, propagator, canPrepare, published, duplicates, schema, writeProblem } = topic;
+  return {
+    name,
+    guarantee: propagator.guarantee,
+    transactional: canPrepare,
+    published,
+    dropped: duplicates,
+    ...(schema?.registry.problem == null ? {} : { registryProblem: schema.registry.problem }),
+    ...(writeProblem === null ? {} : { writeProblem }),
+  };
+}

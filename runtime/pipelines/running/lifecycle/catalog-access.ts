@@ -1,0 +1,36 @@
+/** What the pipelines need of the catalog, which knows the names and places that earlier configurations had (runtime/app/services/catalog). */
+
+import type { NameProblem } from '../../../../core/events/plan/catalog.ts';
+import { ConfigError } from '../../../../core/kit/errors.ts';
+import type { Config } from '../../base/config/pipeline-config.ts';
+
+export interface CatalogAccess {
+  /** @throws ConfigError for a name that is in use */
+  withStoredNames(config: Config, origin: string): Promise<Config>;
+  /** Compares the configuration with what is stored. Changes nothing. */
+  check(config: Config, occasion: 'start' | 'reload'): Promise<Admission>;
+  /** The topics on Kafka that pipelines have which the configuration lacks. */
+  absentTopicsOnKafka(): Promise<readonly string[]>;
+}
+
+export interface Admission {
+  readonly refusals: readonly NameProblem[];
+  readonly warnings: readonly string[];
+  /** Call it before events flow. It logs the warnings. */
+  record(): Promise<void>;
+}
+
+export const ADMITTED: Admission = { refusals: [], warnings: [], record: async () => {} };
+
+/** For pipelines without a past, as in tests. */
+export const NO_CATALOG: CatalogAccess = {
+  withStoredNames: async (config) => config,
+  check: async () => ADMITTED,
+  absentTopicsOnKafka: async () => [],
+};
+
+/** @throws ConfigError with its refusals */
+export function admitted(admission: Admission, origin: string): Admission {
+  if (admission.refusals.length === 0) return admission;
+  throw new ConfigError(admission.refusals.map((refusal) => ({ origin, ...refusal })));
+}

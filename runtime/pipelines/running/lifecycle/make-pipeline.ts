@@ -1,0 +1,540 @@
+/**
+ * Creates a pipeline from its checked configuration: its steps, source, sink and writers. Nothing flows yet.
+ *
+ * Resources are acquired in the order of the flow: checkpoint, generator, subscription, handler threads. The caller closes
+ * what it got, even if a later pipeline fails. Source and sink are made separately, because a reload can replace each alone.
+ */
+
+import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { isReader } from '../../../../core/events/plan/config-shape.ts';
+import type { RequestOptions } from '../../../../core/events/results/reply.ts';
+import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
+import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
+import type { BrokerGroups, EventLogAccess, StepContext } from '../../../../core/hooks/steps.ts';
+import type { TreeAccess, WatchZnode } from '../../../../core/hooks/tree-access.ts';
+import type { ZnodeSource } from '../../../../core/hooks/znode-definition.ts';
+import { PluginError } from '../../../../core/kit/errors.ts';
+import { merged } from '../../../../core/kit/merged.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { backedUpReply } from '../../../events/shared/backed-up-reply.ts';
+import { namedLog } from '../../../events/shared/pipeline-log.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import type { Znodes } from '../../../events/shared/znodes.ts';
+import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
+import { threadBudget, workerLimitOf } from '../../../kit/thread-memory.ts';
+import { type CheckedPipeline, lostStateWarning, makeStep, perKeyWarning } from '../../base/config/check-pipelines.ts';
+import { fenceOf, type GeneratorLease, placeOf, runsHere, type Sharing } from '../../base/config/sharing.ts';
+import { TransactionWriter } from '../../base/effects/transaction-writer.ts';
+import type { HandlerRunner } from '../../base/handler/handler-runner.ts';
+import type { StepName } from '../../base/handler/outcome.ts';
+import { HandlerWatches } from '../../base/handler/watches.ts';
+import type { MemoryWatch } from '../../base/memory/memory-watch.ts';
+import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
+import { whyNoStore } from '../../base/plugins/propagator-features.ts';
+import { KeyStates } from '../../base/state/key-states.ts';
+import type { OperatorStates } from '../../base/state/operator-states.ts';
+import { PipelineStore } from '../../base/state/pipeline-store.ts';
+import { StateTopic } from '../../base/state/state-topic.ts';
+import { OwnTopic } from '../../base/topics/own-topic.ts';
+import type { Topic } from '../../base/topics/topic.ts';
+import type { Topics } from '../../base/topics/topics.ts';
+import type { Replies } from '../../event-path/commit/committer.ts';
+import type { CrashGuard } from '../../event-path/crashes/crash-guard.ts';
+import { DeadLetters, type LettersTopic } from '../../event-path/dead-letters/dead-letters.ts';
+import { redrivesPath } from '../../event-path/dead-letters/resend.ts';
+import { Intake } from '../../event-path/intake/intake.ts';
+import type { Limiters } from '../../event-path/limiters.ts';
+import { makeOperatorRunner } from '../../event-path/operators/operator-runner.ts';
+import { Checkpoint, checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
+import { GeneratorHealth, Source } from '../../event-path/source/source.ts';
+import { type TimelineClock, TimelineWriter } from '../../event-path/timeline-writer.ts';
+import type { RequestPeers } from '../../key-features/task-requests/request-peers.ts';
+import { isFair } from '../../key-features/tenants/fairness.ts';
+import { type Requests, replyTopicFor } from '../requests.ts';
+import type { BlockWatch } from '../sink/block-watch.ts';
+import { Sink } from '../sink/sink.ts';
+import type { Pauses } from './pauses.ts';
+import { Pipeline, type SinkStage, type SourceStage } from './pipeline.ts';
+import { inFlightMaxOf, SinkLimits } from './sink-limits.ts';
+
+const BATCH_SIZE = 256;
+const DURABLE_BATCH_SIZE = 1024;
+
+/** What all pipelines of a process share. */
+export interface PipelineServices {
+  readonly directory: string;
+  /** Where the stores of keys are; null: in memory. */
+  readonly storeDirectory: string | null;
+  /** For generators, with `backup.acknowledge`. */
+  readonly untilBackedUp?: StepContext['untilBackedUp'];
+  readonly memory: MemoryWatch;
+  /** Null with a virtual clock. */
+  readonly blocks: BlockWatch | null;
+  readonly znodes: Znodes;
+  /** For propagators that use the durable event log; null without an ensemble. */
+  readonly eventLog: EventLogAccess | null;
+  /** For propagators that use an external broker. Null without an ensemble. */
+  readonly brokerGroups: (() => Promise<BrokerGroups>) | null;
+  /** For generators that watch znodes; null without an ensemble. */
+  readonly tree: TreeAccess | null;
+  /** For handlers; null without an ensemble. */
+  readonly watch: WatchZnode | null;
+  readonly znodeSource: ZnodeSource | undefined;
+  readonly frameBytesMax: number;
+  readonly hooks: HookTable;
+  readonly seams: Seams;
+  readonly topics: Topics;
+  /** Opens one more topic with a pipeline's propagator, or finds it open. */
+  readonly openTopic: (
+    pipeline: CheckedPipeline,
+    name: string,
+    purpose: 'letters' | 'state' | 'replies',
+  ) => Promise<Topic>;
+  readonly onPublished: (topic: string, events: readonly CloudEvent[]) => void;
+  readonly requests: Requests;
+  readonly redriveRequests: RequestPeers['redrive'];
+  /** The key states of the pipelines whose handler has state, by name. */
+  readonly keyStates: Map<string, KeyStates>;
+  readonly pauses: Pauses;
+  readonly limiters: Limiters;
+  readonly timeline: TimelineClock;
+  readonly crashGuard: CrashGuard;
+  /** Distinguishes this run of the process from earlier ones, and new stages from those that they replaced. */
+  readonly run: string;
+  /** Null: no other process runs these pipelines. */
+  readonly sharing: Sharing | null;
+  /** Aborted to stop the generators. */
+  readonly draining: AbortSignal;
+  /** Aborted to end all waiting. */
+  readonly closing: AbortSignal;
+}
+
+export async function makePipeline(checked: CheckedPipeline, services: PipelineServices): Promise<Pipeline> {
+  const topic = services.topics.named(checked.config.topic);
+  const pipeline = emptyPipeline(checked, topic, services);
+  const { letters } = pipeline;
+  letters.redirect(lettersTopicOf(checked, services));
+  pipeline.take(await makeStages(checked, { topic, letters, intake: joinGroup(checked, topic, services) }, services));
+  return pipeline;
+}
+
+/** A pipeline without stages. */
+export function emptyPipeline({ config }: CheckedPipeline, topic: Topic, services: PipelineServices): Pipeline {
+  const { name, storedName } = config;
+  const { hooks, seams, topics, pauses } = logsFor(name, services);
+  const letters = new DeadLetters({ pipeline: storedName, hooks, topics, seams, topic: null });
+  const pipeline = new Pipeline({ name, topic, letters, log: seams.log });
+  if (pauses.has(storedName)) {
+    pipeline.pause();
+    seams.log.warn(`it starts paused, as it was left. To resume it: threadkeeper events resume ${name}`);
+  } else if (pauses.has(storedName, { only: 'tasks' }))
+    seams.log.warn(`its tasks are still paused. To resume them: threadkeeper events resume ${name}`);
+  return pipeline;
+}
+
+interface StageParts {
+  readonly topic: Topic;
+  readonly letters: DeadLetters;
+  /** Null: the pipeline does not read its topic. */
+  readonly intake: Intake | null;
+  /** Which stages to create. Default: both. */
+  readonly stages?: readonly ('source' | 'sink')[];
+  /** State of the previous operators, if they are the same ones. */
+  readonly states?: OperatorStates | null;
+}
+
+/** The topic of the pipeline's dead letters; null: they are kept in memory only. @throws RangeError if it is not open */
+export function lettersTopicOf(checked: CheckedPipeline, services: PipelineServices): LettersTopic {
+  const { storedName, topic, handling } = checked.config;
+  if (handling.deadLetter !== null) return services.topics.named(handling.deadLetter.topic);
+  const isDurable = services.topics.named(topic).canPrepare;
+  return isDurable ? ownTopic(checked, { name: deadLetterTopicOf(storedName), purpose: 'letters' }, services) : null;
+}
+
+function ownTopic(
+  checked: CheckedPipeline,
+  { name, purpose }: { readonly name: string; readonly purpose: 'letters' | 'state' },
+  { openTopic, topics, znodes, seams, closing }: PipelineServices,
+): OwnTopic {
+  const isOnBroker = async (): Promise<boolean> =>
+    (await topics.get(checked.config.topic)?.propagator.external?.hasTopic?.(name, closing)) === true;
+  return new OwnTopic({
+    name,
+    open: () => openTopic(checked, name, purpose),
+    isOnBroker,
+    znodes,
+    seams,
+    signal: closing,
+  });
+}
+
+/** Joins the pipeline's consumer group; null if the pipeline does not read its topic. */
+export function joinGroup(checked: CheckedPipeline, topic: Topic, shared: PipelineServices): Intake | null {
+  const { name, storedName: pipeline } = checked.config;
+  if (!isReader(checked.config)) return null;
+  const services = logsFor(name, shared);
+  const { znodes, seams, watch, sharing, crashGuard } = services;
+  const subscription = topic.propagator.subscribe(pipeline);
+  const onRedrives = (listener: () => void): (() => void) => {
+    if (watch === null) return () => {};
+    const watches = new HandlerWatches(watch, seams);
+    watches.watch(redrivesPath(pipeline)).subscribe(({ type }) => type === 'present' && listener());
+    return () => watches.close();
+  };
+  return new Intake({
+    pipeline,
+    topic,
+    subscription,
+    store: makeStore(checked, { topic, subscription }, services),
+    crashes: {
+      znodes,
+      path: `/threadkeeper/pipelines/${pipeline}/starts`,
+      crashGuard,
+      blocks: sharing && services.blocks,
+    },
+    onRedrives: sharing === null ? null : onRedrives,
+    moves: sharing && {
+      writer: writerOf(pipeline, services, { part: `homes@${sharing.process}`, subscription }),
+      noticePath: redrivesPath(pipeline),
+    },
+    seams,
+  });
+}
+
+/** Nothing flows yet. If one stage fails, the other is closed. */
+export async function makeStages(
+  checked: CheckedPipeline,
+  { topic, letters, intake, stages = ['source', 'sink'], states = null }: StageParts,
+  shared: PipelineServices,
+): Promise<{ readonly source: SourceStage | null; readonly sink: SinkStage | null }> {
+  const { generator, config } = checked;
+  const services = logsFor(config.name, shared);
+  const source =
+    generator === null || !stages.includes('source') || !runsHere(checked, shared.sharing)
+      ? null
+      : await makeSource({ checked, generator, topic, letters }, services);
+  try {
+    const sink =
+      intake === null || !stages.includes('sink')
+        ? null
+        : await makeSink({ checked, topic, letters, intake, states }, services);
+    return { source, sink };
+  } catch (error) {
+    source?.end();
+    source?.release();
+    throw error;
+  }
+}
+
+/** The services with a log that names the pipeline. */
+export function logsFor(pipeline: string, services: PipelineServices): PipelineServices {
+  const { seams } = services;
+  return { ...services, seams: { ...seams, log: namedLog(seams.log, pipeline) } };
+}
+
+/** The context of a step, without the checkpoint of a generator. */
+export function contextOf(
+  pipeline: string,
+  topic: string,
+  { directory, seams, draining, eventLog, brokerGroups, tree, watch, znodeSource, sharing }: PipelineServices,
+): StepContext {
+  const { log, clock } = seams;
+  return {
+    pipeline,
+    topic,
+    directory,
+    log,
+    clock,
+    signal: draining,
+    checkpoint: null,
+    ...(eventLog === null ? {} : { eventLog }),
+    workAccount: () => threadBudget.workAccount(),
+    ...(brokerGroups === null ? {} : { brokerGroups }),
+    ...(tree === null ? {} : { tree }),
+    ...(watch === null ? {} : { watch, znodeSource }),
+    ...(sharing === null ? {} : { neighbours: sharing.neighbours }),
+  };
+}
+
+/** A writer of transactions. Each has its own marker below the pipeline's. */
+export function writerOf(
+  pipeline: string,
+  services: PipelineServices,
+  { part, subscription = null, lease = null }: WriterParts,
+): TransactionWriter {
+  const { znodes, run, frameBytesMax, seams, sharing } = services;
+  // Writers in several processes would wait for each other at one marker.
+  const own = part ?? (sharing === null ? null : `effects@${sharing.process}`);
+  const marker = own === null ? {} : { marker: `/threadkeeper/pipelines/${pipeline}/${own}` };
+  const fence = lease === null ? null : () => fenceOf(lease);
+  return new TransactionWriter({ znodes, pipeline, run, frameBytesMax, seams, subscription, fence, ...marker });
+}
+
+interface WriterParts {
+  readonly part: string | null;
+  readonly subscription?: CompleteSubscription | null;
+  /** Only its holder may write. Default null: every process may. */
+  readonly lease?: GeneratorLease | null;
+}
+
+const REPLAY_REPEATS =
+  'replay emits its whole file at every start, so rows repeat unless it has the option id and the topic has dedupeMs. Remove the generator once it is done';
+
+interface SourceParts extends Pick<StageParts, 'topic' | 'letters'> {
+  readonly checked: CheckedPipeline;
+  readonly generator: NonNullable<CheckedPipeline['generator']>;
+}
+
+async function makeSource(
+  { checked, generator, topic, letters }: SourceParts,
+  services: PipelineServices,
+): Promise<SourceStage> {
+  const { name: pipeline, storedName, overflow, overflowMax, overflowBytesMax } = checked.config;
+  const { znodes, seams, hooks, run, topics, sharing } = services;
+  const lease = sharing?.leases.get(storedName) ?? null;
+  const place = placeOf(checked, sharing);
+  const path = checkpointPath(storedName, place);
+  // What waits for room in the topic must not get there once another process may run the generator.
+  const lost = lease === null ? [] : [lease.signal];
+  const closing = sharedSignal(services.closing, ...lost);
+  const ending = sharedAbort();
+  const signal = sharedSignal(services.draining, ending.signal, ...lost);
+  const reached = await readCheckpoint({ znodes, path, seams, signal: closing });
+  // With `loop`, rows are meant to repeat.
+  if (generator.name === 'replay' && topic.canPrepare && !propertiesOf(generator.options).loop)
+    seams.log.warn(REPLAY_REPEATS);
+  const health = new GeneratorHealth({ pipeline, generator: generator.name, log: seams.log });
+  const context = {
+    ...contextOf(storedName, topic.name, { ...services, draining: signal }),
+    report: health.report,
+    checkpoint: reached,
+    batchSize: batchSizeFor(topic, checked.config),
+    ...(lease === null ? {} : { standbySince: lease.standbySince }),
+    faultsOf: (events: readonly EventInit[]) => topics.faultsFor(topic, events),
+    request: async (event: EventInit, options: RequestOptions, send: (event: EventInit) => Promise<void>) => {
+      const { name } = services.requests.replierOf(topic.name, options.pipeline, pipeline).config;
+      const reply = services.requests.ask(event, merged(options, { pipeline: name, topic: topic.name, send }));
+      return await backedUpReply(reply, options, services.untilBackedUp);
+    },
+    untilBackedUp: services.untilBackedUp,
+  };
+  const writer = writerOf(storedName, services, { part: `generator${place}`, lease });
+  const gone = sharedAbort();
+  closing.addEventListener('abort', () => writer.close(), { once: true, signal: gone.signal });
+  const report = (error: unknown): void => {
+    if (!closing.aborted) seams.log.warn(`the generator's checkpoint was not written: ${String(error)}`);
+  };
+  const source = new Source({
+    pipeline,
+    storedName,
+    topic,
+    plugin: generator.plugin,
+    generator: await makeStep(generator, 'generator', context),
+    health,
+    checkpoint: new Checkpoint({ path, topic, seams, writer, lease, report }),
+    overflow,
+    overflowMax,
+    overflowBytesMax,
+    hooks,
+    seams,
+    run,
+    signal,
+    closing,
+    // The outbox deletes each row that it has passed on.
+    writeDeadLetters: (lost) => letters.write(lost, closing, { wholeOrFail: generator.name === 'outbox' }),
+  });
+  return {
+    source,
+    end: () => ending.abort(new Error(`the generator of ${pipeline} is being replaced`)),
+    release: () => {
+      writer.close();
+      gone.abort();
+    },
+  };
+}
+
+/** A durable topic takes each batch with a sync or a transaction, which costs as much as a thousand events. */
+function batchSizeFor({ canPrepare, batchMax }: Topic, { overflow, overflowMax }: CheckedPipeline['config']): number {
+  const waitingMax = overflow === 'wait' ? Number.POSITIVE_INFINITY : Math.min(BATCH_SIZE, overflowMax);
+  // What exceeds `batchMax` would be published before the transaction of its checkpoint.
+  return Math.min(waitingMax, canPrepare ? Math.min(DURABLE_BATCH_SIZE, batchMax) : BATCH_SIZE);
+}
+
+interface SinkParts extends Pick<StageParts, 'topic' | 'letters'> {
+  readonly checked: CheckedPipeline;
+  readonly intake: Intake;
+  readonly states: OperatorStates | null;
+}
+
+async function makeSink(
+  { checked, topic, letters, intake, states }: SinkParts,
+  services: PipelineServices,
+): Promise<SinkStage> {
+  const { name: pipeline, storedName, handling } = checked.config;
+  const { hooks, seams, topics } = services;
+  const { subscription, store } = intake;
+  const { plugin, hook } = stepOf(checked);
+  const hasState = checked.handler?.hasState === true;
+  if (hasState) {
+    await requireStore(intake).catch((cause: unknown) => {
+      throw new PluginError(plugin, hook, cause);
+    });
+  }
+  checkLimits(checked, intake, services);
+  const { runner, states: known } = await makeRunner(checked, { intake, states }, services);
+  const { threads = 0, memoryMiB = 0 } = checked.handler?.config ?? {};
+  const sink = new Sink({
+    pipeline,
+    step: { plugin, hook },
+    handler: handling,
+    hasState,
+    memory: services.memory,
+    poolBytes: threads === 0 ? Infinity : threads * workerLimitOf(memoryMiB),
+    blocks: services.blocks,
+    view: checked.handler?.view,
+    timeoutMs: checked.handler?.config.timeoutMs ?? 0,
+    inFlightMax: inFlightMaxOf(checked),
+    intake,
+    runner,
+    writer: writerOf(storedName, services, { part: null, subscription }),
+    topics,
+    letters,
+    replies: repliesOf(checked, topic, services),
+    peers: peersOf(services),
+    hasStreamReader: (key) => services.keyStates.get(pipeline)?.hasStreamReader(key) === true,
+    areTasksPaused: () => services.pauses.has(storedName, { only: 'tasks' }),
+    timeline: new TimelineWriter(services.timeline, store),
+    limiters: services.limiters,
+    hooks,
+    seams,
+  });
+  const limits = new SinkLimits(sink, checked, contextOf(storedName, topic.name, services));
+  await limits.watch().catch(async (cause: unknown) => {
+    await sink.close();
+    throw new PluginError(plugin, hook, cause);
+  });
+  if (hasState) showKeys(checked, sink, services);
+  const ready = async (): Promise<void> => {
+    await runner.ready().catch((cause: unknown) => {
+      throw new PluginError(plugin, hook, cause);
+    });
+  };
+  return { sink, limits, states: known, ready };
+}
+
+/** @throws PluginError if its topic does not allow its limits */
+export function checkLimits(checked: CheckedPipeline, intake: Intake, { seams }: PipelineServices): void {
+  const { plugin, hook } = stepOf(checked);
+  if (checked.handler !== null && isFair(checked.config.handling) && intake.store.kind === 'none') {
+    const why = `limits.perTenant and priorities need an index of waiting events, and so a propagator such as log: ${whyNoStore(intake)}`;
+    throw new PluginError(plugin, hook, new Error(why));
+  }
+  const warning = checked.handler && perKeyWarning(checked.handler);
+  for (const text of [warning ?? [], checked.handler?.warnings ?? []].flat()) seams.log.warn(text);
+}
+
+function peersOf({ requests, redriveRequests, znodes, watch }: PipelineServices): RequestPeers {
+  return {
+    all: () => requests.sinks(),
+    stagesOf: (pipeline) => requests.sinksOf(pipeline).map(({ intake }) => intake),
+    replierOf: (topic, wanted) => requests.replierForTask(topic, wanted),
+    redrive: redriveRequests,
+    isKnown: async (pipeline) => (await znodes.read(`/threadkeeper/pipelines/${pipeline}`)) !== null,
+    watch,
+  };
+}
+
+function repliesOf(
+  checked: CheckedPipeline,
+  { canPrepare }: Topic,
+  { requests, seams, closing }: PipelineServices,
+): Replies {
+  const name = replyTopicFor(checked);
+  let hasWarned = false;
+  const open = async (): Promise<Topic | null> => {
+    try {
+      const topic = canPrepare ? await requests.topicOf(checked) : null;
+      return topic?.canPrepare === true ? topic : null;
+    } catch (error) {
+      // Otherwise one request would stop the pipeline.
+      if (!hasWarned && !closing.aborted)
+        seams.log.warn(`replies reach only this process, because topic ${name} cannot be created: ${String(error)}`);
+      hasWarned = true;
+      return null;
+    }
+  };
+  return {
+    topic: name,
+    dedupeMs: () => requests.dedupeMsOf(name),
+    needsTopic: (reply) => requests.needsTopic(reply),
+    open,
+    deliver: (reply) => requests.deliver(reply),
+    onErased: (keys) => requests.onErased(name, keys),
+  };
+}
+
+/** Lets programs read the keys of the new sink. */
+function showKeys(
+  { config: { name: pipeline, storedName }, handler }: CheckedPipeline,
+  sink: Sink,
+  { keyStates, seams }: PipelineServices,
+): void {
+  // Readers follow a rename. Both names stay until the reload ends, because it may fail.
+  const known = keyStates.get(pipeline) ?? [...keyStates.values()].find((keys) => keys.storedName === storedName);
+  keyStates.set(pipeline, known ?? new KeyStates(storedName, sink.intake.store, handler?.view));
+  if (known !== undefined) return known.attach(sink.intake.store, handler?.view);
+  if (sink.intake.store.kind === 'memory') seams.log.warn(lostStateWarning(sink.intake.topic.name));
+}
+
+function makeStore(
+  checked: CheckedPipeline,
+  {
+    topic: { canPrepare, propagator },
+    subscription,
+  }: { readonly topic: Topic; readonly subscription: CompleteSubscription },
+  services: PipelineServices,
+): PipelineStore {
+  const { storedName: pipeline } = checked.config;
+  const isDurable = canPrepare && propagator.canScan && subscription.isTransactional;
+  const kind = isDurable ? 'durable' : propagator.guarantee === 'at-most-once' ? 'memory' : 'none';
+  const topic = new StateTopic(
+    ownTopic(checked, { name: stateTopicOf(pipeline), purpose: 'state' }, services),
+    services,
+  );
+  const { storeDirectory: directory, sharing, topics, seams } = services;
+  return new PipelineStore({ pipeline, kind, topic, directory, isShared: sharing !== null, topics, seams });
+}
+
+/** Rejects state on a topic that cannot store it. */
+async function requireStore(intake: Intake): Promise<void> {
+  const { kind, topic } = intake.store;
+  if (kind === 'none') throw new Error(`it has state, which needs a propagator such as log: ${whyNoStore(intake)}`);
+  if (kind === 'durable') await topic.own.open();
+}
+
+/** Names for failures that no plugin is to blame for. */
+function stepOf({ config, handler }: CheckedPipeline): StepName {
+  if (handler === null) return { plugin: config.name, hook: 'operators' };
+  return { plugin: handler.plugin, hook: `handler ${handler.name}` };
+}
+
+async function makeRunner(
+  checked: CheckedPipeline,
+  { intake, states }: { readonly intake: Intake; readonly states: OperatorStates | null },
+  services: PipelineServices,
+): Promise<{ readonly runner: HandlerRunner; readonly states: OperatorStates | null }> {
+  const { config, handler, operators } = checked;
+  const context = contextOf(config.storedName, config.topic, services);
+  if (operators.length > 0) {
+    const { subscription, store } = intake;
+    const runner = await makeOperatorRunner(
+      { checked, subscription, stateTopic: store.topic, context, states },
+      services,
+    );
+    return { runner, states: runner.states };
+  }
+  if (handler === null) throw new Error(`pipeline ${config.name} has neither operators nor a handler`);
+  const pipelineNames = [config.name, ...config.formerNames].concat(config.splitFrom ?? []);
+  return { runner: await handler.open({ ...context, pipelineNames, isShared: intake.store.isShared }), states: null };
+}

@@ -1,0 +1,485 @@
+/**
+ * A running pipeline: its source, its sink, its dead letters, and its state.
+ *
+ *     running ──pause──▶ paused ──resume──▶ running
+ *        └──drain──▶ draining ──nothing left──▶ drained ──resume──▶ running
+ *
+ * A reload removes stages (`removeSource`, `removeSink`) and installs new ones (`take`), each separately; state, counts and
+ * dead letters stay. The caller's signal bounds everything that takes time; the log names what did not finish.
+ */
+
+import type { ParkedSelection } from '../../../../core/events/scheduling/scheduler.ts';
+import { NO_WORK, sumWork } from '../../../../core/events/scheduling/work.ts';
+import type { PluginLog } from '../../../../core/hooks/steps.ts';
+import type { FlowState, ParkedEvent, PipelineStatus, SinkStatus } from '../../base/pipeline-status.ts';
+import { generatorStall } from '../../base/pipeline-status.ts';
+import type { OperatorStates } from '../../base/state/operator-states.ts';
+import type { Topic } from '../../base/topics/topic.ts';
+import type { DeadLetters } from '../../event-path/dead-letters/dead-letters.ts';
+import type { ReleaseMode } from '../../event-path/executor.ts';
+import type { Intake } from '../../event-path/intake/intake.ts';
+import type { Source } from '../../event-path/source/source.ts';
+import type { Sink } from '../sink/sink.ts';
+import type { SinkLimits } from './sink-limits.ts';
+
+/** A source, and how to end its generator. */
+export interface SourceStage {
+  readonly source: Source;
+  end(): void;
+  /** Frees its resources, once it has ended or if it never started. */
+  release(): void;
+}
+
+export interface SinkStage {
+  readonly sink: Sink;
+  readonly limits: SinkLimits;
+  /** State of its operators; null without operators. */
+  readonly states: OperatorStates | null;
+  /** Resolves once the handler is loaded wherever it runs; rejects if it cannot be. */
+  ready(): Promise<void>;
+}
+
+export interface Stages {
+  readonly source: SourceStage | null;
+  readonly sink: SinkStage | null;
+}
+
+interface PipelineParts {
+  readonly name: string;
+  readonly topic: Topic;
+  readonly letters: DeadLetters;
+  readonly log: PluginLog;
+}
+
+const NO_COUNTS = {
+  generated: 0,
+  dropped: 0,
+  handled: 0,
+  retried: 0,
+  skipped: 0,
+  expired: 0,
+  cancelled: 0,
+  duplicates: 0,
+  fenced: 0,
+  threadRestarts: 0,
+  calls: 0,
+  callsMs: 0,
+} satisfies Partial<PipelineStatus>;
+type Counts = Readonly<typeof NO_COUNTS>;
+
+const NO_SINK: SinkStatus = Object.freeze({
+  work: NO_WORK,
+  inFlight: 0,
+  slots: 0,
+  running: 0,
+  retrying: 0,
+  delayed: 0,
+  parked: 0,
+  parkedKeys: 0,
+  stoppedPartitions: [],
+  stored: 0,
+  keys: 0,
+  timers: 0,
+  lateTimers: null,
+  storeBytes: 0,
+  oldestMs: null,
+  handlerMs: null,
+  stall: null,
+});
+
+/** After their signals are aborted, handlers get this long to end, and what is done gets this long to be committed. */
+const ABORTED_MS = 500;
+/** How long a stop waits for its last commit at an external broker. */
+const BROKER_COMMIT_MS = 5000;
+/** A stop has to end, so it cannot wait for them as a handover does (E351). */
+const STILL_RUNNING =
+  'On the main thread they keep running, and the next process may start their keys meanwhile. End this process, and let your handler follow its signal';
+
+export class Pipeline {
+  readonly name: string;
+  readonly letters: DeadLetters;
+  /** The intake of the last sink. It stays set while a reload replaces the sink. */
+  intake: Intake | null = null;
+  readonly #log: PluginLog;
+  #topic: Topic;
+  #stages: Stages = { source: null, sink: null };
+  /** Stages that have been started. */
+  readonly #started = new Set<Source | Sink>();
+  #generating: Promise<void> = Promise.resolve();
+  #state: FlowState = 'running';
+  /** Counts of stages that were replaced. */
+  #past: Counts = NO_COUNTS;
+  /** Stands in while a reload replaces the sink. */
+  #lastWork = NO_WORK;
+
+  constructor({ name, topic, letters, log }: PipelineParts) {
+    this.name = name;
+    this.#topic = topic;
+    this.letters = letters;
+    this.#log = log;
+  }
+
+  get topic(): Topic {
+    return this.#topic;
+  }
+
+  get #source(): Source | null {
+    return this.#stages.source?.source ?? null;
+  }
+
+  get #sink(): Sink | null {
+    return this.#stages.sink?.sink ?? null;
+  }
+
+  get state(): FlowState {
+    return this.#state;
+  }
+
+  get stages(): Stages {
+    return this.#stages;
+  }
+
+  /** Installs stages. Null leaves the current stage in place. */
+  take({ source, sink }: Stages, topic = this.#topic): void {
+    this.#stages = { source: source ?? this.#stages.source, sink: sink ?? this.#stages.sink };
+    this.intake = this.#sink?.intake ?? null;
+    this.#lastWork = NO_WORK;
+    this.#topic = topic;
+  }
+
+  /** Starts the stages that do not run yet; in a paused pipeline they start paused. */
+  start(): void {
+    const [source, sink] = [this.#source, this.#sink];
+    if (sink !== null && !this.#started.has(sink)) {
+      this.#started.add(sink);
+      if (this.#state === 'paused') sink.pause();
+      sink.run();
+    }
+    if (source === null || this.#started.has(source)) return;
+    this.#started.add(source);
+    if (this.#state !== 'running') source.pause();
+    this.#generating = source.run();
+  }
+
+  /**
+   * Ends the generator, publishes what it has yielded, and writes its checkpoint. Does nothing without a source.
+   * @returns false if that takes longer than `late` allows: the source then stays, and generates nothing more
+   */
+  async removeSource(late: AbortSignal): Promise<boolean> {
+    const stage = this.#stages.source;
+    if (stage === null) return true;
+    stage.end();
+    // Its last events are published even if it is paused.
+    stage.source.resume();
+    if (this.#started.has(stage.source) && !(await isBefore(late, this.#generating))) return false;
+    stage.release();
+    this.#past = sum(this.#past, sourceCounts(stage.source));
+    this.#started.delete(stage.source);
+    this.#stages = { ...this.#stages, source: null };
+    return true;
+  }
+
+  /**
+   * Waits until all its events in the topic are handled, except parked and delayed ones. Returns at once if it is paused.
+   * @returns whether that took no longer than `late` allows
+   */
+  async untilTopicIsEmpty(late: AbortSignal): Promise<boolean> {
+    if (this.#state === 'paused') return true;
+    return await isBefore(late, this.#sink?.untilIdle() ?? Promise.resolve());
+  }
+
+  /**
+   * Removes the sink once its running handlers have finished. Its intake keeps the waiting events for the next sink. Does
+   * nothing without a sink.
+   * @param tasksLate  running tasks are interrupted then
+   * @returns false if that takes longer than `late` allows: the sink then continues
+   */
+  async removeSink(late: AbortSignal, tasksLate = late): Promise<boolean> {
+    const stage = this.#stages.sink;
+    if (stage === null) return true;
+    const { sink } = stage;
+    sink.pause();
+    await endTasks(sink, tasksLate, 'reload');
+    if (!(await isBefore(late, sink.untilHandlersFinish()))) {
+      if (this.#state !== 'paused') sink.resume();
+      return false;
+    }
+    this.#lastWork = sink.work.read();
+    await sink.handOver();
+    this.#past = sum(this.#past, sinkCounts(sink));
+    this.#started.delete(sink);
+    this.#stages = { ...this.#stages, sink: null };
+    await sink.close();
+    return true;
+  }
+
+  /** For a paused pipeline: resolves once nothing runs any more. @param late  running tasks are interrupted then */
+  async untilStill(late: AbortSignal): Promise<void> {
+    if (this.#sink !== null) await endTasks(this.#sink, late, 'move');
+    await this.#sink?.untilHandlersFinish();
+  }
+
+  /** Takes no new events; running handlers finish. Idempotent. */
+  pause(): void {
+    if (this.#state === 'closed') return;
+    this.#state = 'paused';
+    this.#source?.pause();
+    this.#sink?.pause();
+  }
+
+  resume(): void {
+    if (this.#state === 'closed') return;
+    this.#state = 'running';
+    this.#source?.resume();
+    this.#sink?.resume();
+  }
+
+  /**
+   * Pauses the generator and waits until all published events are handled, except parked and delayed ones.
+   * @returns whether that took no longer than `late` allows; the pipeline then stays drained until it is resumed
+   */
+  async drain(late: AbortSignal): Promise<boolean> {
+    if (this.#state === 'closed') return true;
+    this.resume();
+    this.#source?.pause();
+    this.#state = 'draining';
+    const inTime = (await isBefore(late, this.#untilDrained())) && !this.intake?.halted;
+    // The pipeline may have been paused, resumed or closed meanwhile.
+    if (inTime && this.#isDraining) this.#state = 'drained';
+    return inTime;
+  }
+
+  /** Until its group has assigned the partitions, it knows of no backlog. */
+  async #untilDrained(): Promise<void> {
+    const sink = this.#sink;
+    await sink?.intake.subscription.joined().catch(() => {}); // `status` has the problem
+    await sink?.untilIdle();
+  }
+
+  /**
+   * Handles the backlog for the last time, and waits for the generator, which has been signalled to stop. A paused
+   * pipeline stays paused.
+   * @returns whether that took no longer than `late` allows
+   */
+  async drainForGood(late: AbortSignal, boundMs: number): Promise<boolean> {
+    if (this.#state === 'paused') return true;
+    this.resume();
+    this.#state = 'draining';
+    const handledBefore = this.handled;
+    if (
+      await isBefore(
+        late,
+        this.#generating.then(() => this.#sink?.untilIdle()),
+      )
+    )
+      return true;
+    const sink = this.#sink;
+    if (sink?.tasks && this.#source?.state !== 'running') {
+      // Tasks alone don't make a stop unclean.
+      await endTasks(sink, late, 'stop');
+      if (await isBefore(AbortSignal.timeout(ABORTED_MS), sink.untilIdle())) return true;
+    }
+    const what = this.#source?.state === 'running' ? 'generator' : 'handler';
+    const handled = this.handled - handledBefore;
+    if (what === 'handler' && handled > 0)
+      this.#log.warn(`it handled ${handled} events in ${boundMs} ms, but more are left`);
+    else this.#log.warn(`its ${what} did not finish within ${boundMs} ms`);
+    return false;
+  }
+
+  get handled(): number {
+    return this.#counts().handled;
+  }
+
+  /** Whether its topic keeps the events that a stop leaves. */
+  get keepsBacklog(): boolean {
+    return this.#topic.propagator.guarantee === 'at-least-once';
+  }
+
+  /** Holds its backlog back, or serves it for a caller. A paused pipeline stays paused. */
+  windDown(mode: 'hold' | 'serve'): void {
+    const sink = this.#sink;
+    if (sink === null || this.#state === 'paused' || this.#state === 'closed') return;
+    this.#state = 'draining';
+    if (mode === 'hold' && !sink.isPaused) sink.pause();
+    if (mode === 'serve' && sink.isPaused) sink.resume();
+  }
+
+  /** Starts nothing new, and waits for the generator's last events. @returns whether that took no longer than `late` allows */
+  async stopStarting(late: AbortSignal, boundMs: number): Promise<boolean> {
+    if (this.#state === 'paused') return true;
+    this.#state = 'draining';
+    this.#source?.resume();
+    this.#sink?.pause();
+    if (await isBefore(late, this.#generating)) return true;
+    this.#log.warn(`its generator did not finish within ${boundMs} ms`);
+    return false;
+  }
+
+  /**
+   * Starts nothing new, lets the running events finish, and commits what is done. After `late`, their signals are aborted.
+   * @returns whether all of them finished
+   */
+  async finishRunning(late: AbortSignal, boundMs: number): Promise<boolean> {
+    const sink = this.#sink;
+    if (sink === null) return true;
+    if (sink.intake.halted !== null) return false;
+    sink.pause();
+    const isInTime = await isBefore(late, sink.untilHandlersFinish());
+    const { unfinished } = sink;
+    if (!isInTime) {
+      sink.abortRunning();
+      await isBefore(AbortSignal.timeout(ABORTED_MS), sink.untilHandlersFinish());
+      const fate = this.keepsBacklog ? 'they run again after the next start' : 'they are lost';
+      if (unfinished > 0)
+        this.#log.warn(`${unfinished} events did not finish within ${boundMs} ms (stopTimeoutMs): ${fate}`);
+      if (sink.calls > 0)
+        this.#log.warn(`${sink.calls} calls have not ended on their aborted signal. ${STILL_RUNNING}`);
+    }
+    // Without these commits, the next process would take this stop for a crash.
+    const recorded = Promise.all([sink.intake.guard?.onCleanStop(), sink.untilTasksAreStored()]);
+    await isBefore(AbortSignal.timeout(this.#topic.propagator.external ? BROKER_COMMIT_MS : ABORTED_MS), recorded);
+    this.#reportLeft(sink);
+    return isInTime || unfinished === 0;
+  }
+
+  /** Null unless tasks have ended whose outcomes are only in memory. */
+  get unstoredOutcomes(): string | null {
+    const count = this.#sink?.tasks?.outcomes.held ?? 0;
+    if (count === 0) return null;
+    const cause = this.#topic.propagator.diskGate?.problemAt('low');
+    return `the outcomes of ${count} tasks are not stored${cause ? `, and ${cause}` : ''}`;
+  }
+
+  #reportLeft(sink: Sink): void {
+    const unstored = this.keepsBacklog && this.unstoredOutcomes;
+    if (unstored) this.#log.warn(`tasks that have ended may run again after the next start: ${unstored}`);
+    const { inFlight, setAside } = sink;
+    const { parked, timers, tasks } = sink.status();
+    const lost = tasks === undefined || this.keepsBacklog ? 0 : tasks.running + tasks.waiting + tasks.ended;
+    if (lost > 0) this.#log.warn(`${lost} tasks are lost, because its topic is in memory`);
+    if (this.#state === 'paused' && inFlight > 0)
+      this.#log.warn(`it is paused, so ${inFlight} events were not handled`);
+    if (this.keepsBacklog ? parked > 0 : setAside > 0)
+      this.#log.warn(`${setAside} events are parked or not due yet, and were not handled`);
+    if (!this.keepsBacklog && timers > 0)
+      this.#log.warn(`the timers of ${timers} keys are lost, because its topic is in memory`);
+  }
+
+  warn(text: string): void {
+    this.#log.warn(text);
+  }
+
+  async release(selection: ParkedSelection, mode: ReleaseMode): Promise<number> {
+    return (await this.#sink?.release(selection, mode)) ?? 0;
+  }
+
+  parked(): readonly ParkedEvent[] {
+    return (this.#sink?.parkedKeys ?? []).map((parked) => ({
+      pipeline: this.name,
+      topic: this.topic.name,
+      ...parked,
+    }));
+  }
+
+  async lag(): Promise<number | null> {
+    return (await this.#sink?.lag()) ?? null;
+  }
+
+  /** Of the processes that share a topic of dead letters, one counts them, so that their counts add up. */
+  get countsLetters(): boolean {
+    const { intake, topic } = this;
+    return !intake?.store.isShared || topic.propagator.external === undefined || intake.partitionOf(0) !== null;
+  }
+
+  status(): PipelineStatus {
+    const condition = this.#source?.condition ?? { generator: 'no generator', generatorProblem: null };
+    const sink = this.#sink?.status() ?? NO_SINK;
+    const failed = generatorStall(condition.generatorProblem);
+    const problem = this.#source === null || this.#state !== 'running' ? null : this.topic.writeProblem;
+    const held =
+      problem === null ? null : ({ cause: 'commit-waits', detail: `its topic cannot be written: ${problem}` } as const);
+    return {
+      name: this.name,
+      topic: this.topic.name,
+      state: this.#state,
+      ...condition,
+      waiting: this.#source?.waiting ?? 0,
+      deadLetters: this.letters.count,
+      ...sink,
+      work: sumWork([
+        this.#sink === null ? this.#lastWork : sink.work,
+        { failed: this.countsLetters ? this.letters.open : 0 },
+      ]),
+      stall: sink.stall ?? (condition.generator === 'failed' ? failed : held),
+      ...this.#counts(),
+      ...this.#partitionCounts(),
+    };
+  }
+
+  #partitionCounts(): Pick<PipelineStatus, 'partitions'> {
+    const { intake, topic } = this;
+    if (this.#state === 'closed' || !intake?.store.isShared || !intake.subscription.hasAssignments) return {};
+    const all = topic.propagator.partitionCount() ?? 1;
+    const loading = intake.loadedShare !== null && { loadedShare: intake.loadedShare };
+    return { partitions: { own: intake.partitions.length, all, ...loading } };
+  }
+
+  /** The counts of the current stages plus all earlier ones. */
+  #counts(): Counts {
+    const source = this.#source === null ? NO_COUNTS : sourceCounts(this.#source);
+    return sum(sum(this.#past, source), this.#sink === null ? NO_COUNTS : sinkCounts(this.#sink));
+  }
+
+  /** Ends the sink and its threads. Idempotent. */
+  async close(): Promise<void> {
+    this.#state = 'closed';
+    this.#source?.resume();
+    await this.#sink?.close();
+  }
+
+  get #isDraining(): boolean {
+    return this.#state === 'draining';
+  }
+}
+
+/** Lets running tasks finish until `late`, and then interrupts them. A task may take a day, so nothing waits for it. */
+async function endTasks(sink: Sink, late: AbortSignal, why: 'stop' | 'reload' | 'move'): Promise<void> {
+  const { tasks } = sink;
+  if (tasks === null) return;
+  await isBefore(late, sink.untilTasksFinish());
+  if (why === 'stop') tasks.stop();
+  else tasks.interrupt(why === 'move' ? 'a topic is being moved' : 'its handler is being replaced');
+  await isBefore(AbortSignal.timeout(ABORTED_MS), sink.untilTasksFinish());
+  // After a move that fails, the same handler continues.
+  if (why !== 'move') tasks.abandon(why);
+}
+
+function sourceCounts({ generated, dropped }: Source): Counts {
+  return { ...NO_COUNTS, generated, dropped };
+}
+
+function sinkCounts({ counts }: Sink): Counts {
+  return { ...NO_COUNTS, ...counts };
+}
+
+function sum(a: Counts, b: Counts): Counts {
+  const total = { ...a };
+  for (const name of Object.keys(b) as (keyof Counts)[]) total[name] += b[name];
+  return total;
+}
+
+/** Whether the work finished before the signal was aborted. */
+async function isBefore(signal: AbortSignal, work: Promise<unknown>): Promise<boolean> {
+  let onAbort = (): void => {};
+  const late = new Promise<false>((resolve) => {
+    onAbort = () => resolve(false);
+    if (signal.aborted) onAbort();
+    else signal.addEventListener('abort', onAbort, { once: true });
+  });
+  try {
+    return await Promise.race([work.then(() => true), late]);
+  } finally {
+    signal.removeEventListener('abort', onAbort);
+  }
+}

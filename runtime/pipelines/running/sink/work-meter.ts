@@ -1,0 +1,134 @@
+/**
+ * Counts the work of one process's partitions, without dead letters (E323).
+ *
+ * The counts come from counters of the scheduler and the store, and the age from the first entries of each partition. So a longer
+ * backlog costs no more reads.
+ */
+
+import { setTimeout as pause } from 'node:timers/promises';
+import { type Instant, timesOf } from '../../../../core/events/envelope/event-times.ts';
+import type { WorkStatus } from '../../../../core/events/scheduling/work.ts';
+import type { Clock } from '../../../../core/hooks/steps.ts';
+import { instantOf } from '../../../events/shared/seams.ts';
+import type { HandlerRunner } from '../../base/handler/handler-runner.ts';
+import type { Intake } from '../../event-path/intake/intake.ts';
+import { taskCountsOf } from '../../key-features/tasks/task-status.ts';
+import type { Tasks } from '../../key-features/tasks/tasks.ts';
+
+/** Without `measure`, a broker is asked no more often than this. */
+const ASK_MS = 5000;
+const LOAD_POLL_MS = 10;
+
+interface WorkMeterOptions {
+  readonly sink: {
+    readonly intake: Intake;
+    readonly tasks: Tasks | null;
+    readonly settling: number;
+    readonly isRunning: boolean;
+  };
+  readonly runner: Pick<HandlerRunner, 'load' | 'unit'>;
+  readonly clock: Clock;
+}
+
+export class WorkMeter {
+  readonly #options: WorkMeterOptions;
+  readonly #createdMs: number;
+  /** Events that the scheduler does not have yet, and the wall time since which there have been some. */
+  #unread = { count: 0, sinceMs: Infinity };
+  #asking: Promise<void> | null = null;
+  #askedMs = -Infinity;
+
+  constructor(options: WorkMeterOptions) {
+    this.#options = options;
+    this.#createdMs = options.clock.now();
+  }
+
+  /** Makes the next `read` current: waits for the partitions of a start, and asks the broker. Never rejects. */
+  async measure(late: AbortSignal): Promise<void> {
+    const { sink } = this.#options;
+    const { intake } = sink;
+    const isLoading = (): boolean => intake.loadingSinceMs !== null || (!intake.store.isShared && intake.loads === 0);
+    const isStuck = (): boolean =>
+      (intake.problem ?? intake.store.topic.problem ?? intake.store.mirror.problem) !== null;
+    while (sink.isRunning && isLoading() && !isStuck() && !late.aborted) await pause(LOAD_POLL_MS);
+    if (isStuck()) return;
+    // The response to an earlier request may lack the caller's events.
+    await this.#asking;
+    this.#askLag();
+    await this.#asking;
+  }
+
+  read(): WorkStatus {
+    const { sink, runner, clock } = this.#options;
+    const { scheduler, feed, store } = sink.intake;
+    const { counts } = scheduler;
+    const now = instantOf(clock);
+    if (now.elapsedMs - this.#askedMs >= ASK_MS) this.#askLag();
+    const [stored, { open, ended, delayed: backingOff = 0 }] = [feed.counts, taskCountsOf(sink.intake)];
+    const events = this.#unread.count + scheduler.held + counts.overdue + feed.backlog.size + stored.delayed;
+    // The scheduler's outcomes are among its events.
+    const tasks = Math.max(0, open + ended - scheduler.timers.outcomes);
+    const notDue = store.mirror.attempt(() => feed.delayedAfter(now.wallMs)) ?? stored.delayed;
+    const delayed = scheduler.delayedAfter(now.wallMs) + notDue + backingOff;
+    // The scheduler also counts what a thread has in advance, and the runner counts a batch as one.
+    const calls = runner.unit === 'batch' ? counts.running : Math.min(counts.running, runner.load.running);
+    const running = calls + (sink.tasks?.attempts.size ?? 0);
+    const waiting = Math.max(0, events + tasks - delayed - calls - (sink.tasks?.attempts.ownSize ?? 0));
+    const oldestWaitingMs = waiting === 0 ? null : Math.max(0, Math.round(now.wallMs - this.#sinceMs(now)));
+    return { waiting, delayed: delayed + stored.delayedKeys, running, failed: stored.problems, oldestWaitingMs };
+  }
+
+  /** A local topic responds at once. While a broker does not, its last count stays, and `stall` has the cause. */
+  #askLag(): void {
+    const { sink, clock } = this.#options;
+    const take = (lag: number | null): void => {
+      const count = Math.max(0, (lag ?? 0) - sink.intake.scheduler.credits - sink.settling);
+      this.#unread = { count, sinceMs: count === 0 ? Infinity : Math.min(this.#unread.sinceMs, clock.now()) };
+    };
+    const ask = async (): Promise<void> => {
+      const lag = sink.intake.subscription.lag();
+      if (typeof lag === 'number' || lag === null) return take(lag);
+      this.#askedMs = clock.elapsedMs();
+      const done = (): void => {
+        this.#asking = null;
+      };
+      this.#asking = lag.then(take).then(done, done);
+    };
+    if (this.#asking === null && sink.isRunning) ask().catch(() => {}); // a propagator that throws has no lag
+  }
+
+  /** In wall time. Infinity if it finds nothing that waits. */
+  #sinceMs(now: Instant): number {
+    const { intake, tasks } = this.#options.sink;
+    const { scheduler, feed, store } = intake;
+    const homes = Object.keys(store.mirror.counts.partitions)
+      .map(Number)
+      .filter((home) => intake.partitionOf(home) !== null);
+    const isBusy = (ref: string): boolean => tasks?.attempts.isBusy(ref) === true;
+    const storedMs = store.mirror.attempt(() =>
+      store.mirror.read((records) =>
+        Math.min(feed.backlog.sinceMs, ...homes.map((home) => records.taskSinceMs(home, isBusy))),
+      ),
+    );
+    const readMs = Math.min(storedMs ?? Infinity, this.#heldSinceMs(now), scheduler.timers.overdue?.dueMs ?? Infinity);
+    return readMs === Infinity ? this.#unread.sinceMs : readMs;
+  }
+
+  #heldSinceMs({ wallMs, elapsedMs }: Instant): number {
+    const first = this.#options.sink.intake.scheduler.firstWaiting();
+    if (first === null) return Infinity;
+    const { event, offset, timeMs } = first.delivery;
+    first.shrink();
+    const joinedMs = wallMs - (elapsedMs - first.joinedMs);
+    // A redriven event keeps its original time, so its wait counts from when it was queued again.
+    const sentMs = offset < 0 ? joinedMs : (timeMs ?? this.#publishedMs(event.time) ?? joinedMs);
+    return Math.min(joinedMs, Math.max(sentMs, first.dueMs, timesOf(event).notBeforeMs ?? 0));
+  }
+
+  /** Stands in for a missing timestamp. In memory, an event's `time` from before our start is about the past, as in a replay. */
+  #publishedMs(time = ''): number | null {
+    const timeMs = Date.parse(time);
+    const earliestMs = this.#options.sink.intake.store.kind === 'durable' ? 0 : this.#createdMs;
+    return timeMs >= earliestMs ? timeMs : null;
+  }
+}

@@ -1,0 +1,79 @@
+/** Options count in a handler's definition, and one that cannot count gets a warning. */
+
+import type { HandlerSettings } from 'threadkeeper';
+import { defineHandler } from 'threadkeeper/plugin';
+import { testTopology } from 'threadkeeper/testing';
+import { assert, suite } from '../../../../../support/suite.ts';
+
+const t = suite('pipeline/handler defaults');
+const MINUTE = 60_000;
+
+/** Runs a job of five minutes for each priority. @returns the calls, as `key@minute` */
+async function run(defined: object, configured: Partial<HandlerSettings> = {}, priorities = [3]) {
+  const calls: string[] = [];
+  const use = defineHandler({
+    name: 'video',
+    ...defined,
+    create(_, { clock }) {
+      const startMs = clock.now();
+      return {
+        async handle({ partitionkey }, { signal }) {
+          calls.push(`${partitionkey}@${Math.floor((clock.now() - startMs) / MINUTE)}`);
+          await clock.wait(5 * MINUTE, signal);
+        },
+      };
+    },
+  });
+  const pipelines = [{ name: 'video', topic: 'video', handler: { use, ...configured } }];
+  const topology = await testTopology({ propagator: 'log', limiters: { gpu: { concurrent: 1 } }, pipelines });
+  for (const [at, priority] of priorities.entries())
+    await topology.publish('video', { type: 'uploaded', partitionkey: `k${at}`, priority });
+  await topology.advance(60 * MINUTE);
+  await topology.close();
+  return { calls: calls.join(' '), log: topology.lines.join('\n') };
+}
+
+const LONG = { timeoutMs: 10 * MINUTE };
+
+t("a definition's timeoutMs and retry apply", async () => {
+  assert.is((await run(LONG)).calls, 'k0@0');
+  assert.is((await run({ timeoutMs: MINUTE, retry: { attempts: 2 } })).calls, 'k0@0 k0@1');
+});
+
+t('the configuration wins value by value, also where it repeats a default', async () => {
+  const retry = { delayMs: 2 * MINUTE, maxDelayMs: 2 * MINUTE, jitter: 0 };
+  assert.is((await run({ ...LONG, retry: { attempts: 2 } }, { timeoutMs: 30_000, retry })).calls, 'k0@0 k0@2');
+});
+
+t("a definition's limits and limiter apply, unless the configuration lifts them", async () => {
+  for (const [defined, lifted] of [
+    [{ limits: { concurrent: 1 } }, { limits: { concurrent: null } }],
+    [{ limiter: 'gpu' }, { limiter: null }],
+  ]) {
+    const limited = { ...LONG, concurrency: 5, ...defined };
+    assert.is((await run(limited, {}, [3, 3])).calls, 'k0@0 k1@5');
+    assert.is((await run(limited, lifted, [3, 3])).calls, 'k0@0 k1@0');
+  }
+});
+
+t("a definition's priorities apply", async () => {
+  assert.is((await run({ ...LONG, priorities: true }, {}, [3, 5, 1])).calls, 'k0@0 k2@5 k1@10');
+});
+
+for (const [defined, warning] of [
+  [{ timeout: 5 }, /unknown option timeout: did you mean timeoutMs\?/],
+  [{ attempts: 5 }, /unknown option attempts: did you mean retry/],
+  [{ memoryMiB: 64 }, /unknown option memoryMiB: .*belong in the pipeline's configuration/],
+  [{ threads: 2 }, /threads in the handler's definition is ignored: add file/],
+  [{ retry: { atempts: 2 } }, /retry.atempts in the handler's definition is ignored: .*attempts/],
+  [{ limiter: { max: 5 } }, /limiter in the handler's definition is ignored: expected a name/],
+  [{ limiter: 'cpu' }, /ignored: add cpu to the section "limiters"/],
+] as const) {
+  t(`${JSON.stringify(defined)} gets a warning, and the other options still apply`, async () => {
+    const { calls, log } = await run({ ...LONG, ...defined });
+    assert.match(log, warning);
+    assert.is(calls, 'k0@0');
+  });
+}
+
+t.run();

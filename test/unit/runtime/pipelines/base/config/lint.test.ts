@@ -1,0 +1,161 @@
+import { inspectConfig } from '../../../../../../runtime/app/config/load.ts';
+import { systemClock } from '../../../../../../runtime/events/shared/seams.ts';
+import { type Finding, lintPipelines } from '../../../../../../runtime/pipelines/base/config/lint.ts';
+import { testPlugin } from '../../../../../support/pipelines.ts';
+import { assert, suite } from '../../../../../support/suite.ts';
+
+const t = suite('runtime/pipeline/lint');
+
+const SEAMS = { clock: systemClock, random: () => 0, log: { info: () => {}, warn: () => {} } };
+
+async function lint(inline: unknown): Promise<readonly Finding[]> {
+  const { loaded, problems } = await inspectConfig({ inline, env: {}, cwd: process.cwd() });
+  const { config, directory } = loaded;
+  return await lintPipelines({ config, problems, origin: 'rc', directory, seams: SEAMS });
+}
+
+async function told(inline: unknown): Promise<readonly string[]> {
+  return (await lint(inline)).map(({ level, code, key, message }) => `${level} ${code} ${key}: ${message}`);
+}
+
+const INTERVAL = { use: 'interval', options: { everyMs: 1000 } };
+
+t('a configuration that can start has no findings', async () => {
+  assert.equal(
+    await told({
+      pipelines: [{ name: 'p', topic: 't', generator: INTERVAL, handler: { use: 'log', options: { text: 'x' } } }],
+    }),
+    [],
+  );
+});
+
+t('a handler with state gets a warning over memory, and none over log', async () => {
+  const over = (use: string) => {
+    const handler = { use: testPlugin('counting-handler') };
+    return told({ pipelines: [{ name: 'p', topic: 't', generator: INTERVAL, propagator: { use }, handler }] });
+  };
+  assert.match(
+    (await over('memory')).join(),
+    /^warning state-in-memory pipelines\[0\].propagator: topic t is in memory/,
+  );
+  assert.equal(await over('log'), []);
+});
+
+t('errors of all plugins are reported, of those that load and those that do not', async () => {
+  const findings = await told({
+    plugins: [testPlugin('no-plugin'), [testPlugin('configured'), { greetin: 'x' }]],
+    pipelines: [
+      { name: 'p', topic: 't', generator: { use: 'intervall' }, handler: { use: testPlugin('throws-on-apply') } },
+      { name: 'q', topic: 't', handler: { use: 'znode-aggregate', options: {} } },
+    ],
+    schemas: { t: { schema: './no-such.json' } },
+  });
+  const errors = findings.filter((text) => text.startsWith('error'));
+  const expected = [
+    /^error plugin null: plugin .*no-plugin.* failed in load/,
+    /^error plugin null: plugin .* failed in apply/,
+    /^error config plugins\[1\]\.options\.greetin: expected a known key/,
+    /^error config plugins\[1\]\.options\.greeting: expected .*, found nothing/,
+    /^error config pipelines\[0\]\.generator\.use: .*did you mean interval/,
+    /^error config pipelines\[1\]\.handler\.options\./,
+    /^error config schemas\.t\.schema: .*ENOENT/,
+  ];
+  for (const pattern of expected)
+    assert.ok(
+      errors.some((text) => pattern.test(text)),
+      `${pattern}\n${errors.join('\n')}`,
+    );
+});
+
+t(
+  'errors while loading hide no others: invalid plugins, options and warnings are reported at their places',
+  async () => {
+    const http = { use: 'http', options: { port: 2182 } };
+    const findings = await told({
+      ensemble: { replicas: 'three' },
+      plugins: [7, [testPlugin('configured'), { greetin: 'x' }], testPlugin('no-plugin')],
+      pipelines: [
+        { name: 'topicless', generator: { use: 'interval', options: { everyMs: 0 } } },
+        'no pipeline',
+        { name: 'p', topic: 't', generator: http, handler: { use: 'log' }, overflow: 'sometimes' },
+        { name: 'q', topic: 't', operators: [{}, { use: 'sample', options: { rate: 2 } }] },
+      ],
+    });
+    assert.equal(
+      findings.map((text) => text.replace(/: .*/s, '')),
+      [
+        'error config ensemble.replicas',
+        'error config plugins[0]',
+        'error config pipelines[0].topic',
+        'error config pipelines[1]',
+        'error config pipelines[2].overflow',
+        'error config pipelines[3].operators[0].use',
+        'error plugin null',
+        'error config plugins[1].options.greetin',
+        'error config plugins[1].options.greeting',
+        'error config pipelines[0].generator.options.everyMs',
+        'error config pipelines[3].operators[1].options.rate',
+        'warning no-output pipelines[3].operators',
+        'warning taken-port pipelines[2].generator.options.port',
+      ],
+      findings.join('\n'),
+    );
+  },
+);
+
+t('valid options that make no sense are found without starting anything', async () => {
+  const step = (use: string, options: unknown) => ({ use, options });
+  const findings = await told({
+    pipelines: [
+      {
+        name: 'p',
+        topic: 't',
+        generator: step('cron', { schedule: 'every tuesday' }),
+        operators: [step('window', { tumbling: { sizeMs: 10 }, session: { gapMs: 10 } })],
+        handler: step('znode-aggregate', { root: 'no-slash' }),
+      },
+      { name: 'q', topic: 'u', generator: step('file-tail', { path: '.', match: '(' }), handler: { use: 'log' } },
+    ],
+  });
+  assert.equal(
+    findings.map((text) => text.replace(/: expected .*/, '')),
+    [
+      'error config pipelines[0].generator.options.schedule',
+      'error config pipelines[0].operators[0].options',
+      'error config pipelines[0].handler.options.root',
+      'error config pipelines[1].generator.options.match',
+    ],
+  );
+});
+
+t('a plugin that needs another version, or a missing plugin, is reported', async () => {
+  const [finding] = await told({ plugins: [testPlugin('dependent')] });
+  assert.match(finding ?? '', /^error plugin null: plugin .* failed in load: it requires plugin/);
+});
+
+t('warnings name their place, and secrets are reported without being shown', async () => {
+  const findings = await told({
+    pipelines: [
+      {
+        name: 'p',
+        topic: 't',
+        handler: { use: 'webhook', options: { url: 'https://me:hunter2@x.y/', headers: { Authorization: 'hunter2' } } },
+      },
+    ],
+  });
+  const wrong = { url: 'ftp://me:hunter2@x.y/', headers: 'hunter2', mode: { password: 'hunter2' } };
+  const errors = await told({ pipelines: [{ name: 'p', topic: 't', handler: { use: 'webhook', options: wrong } }] });
+  assert.match(errors.join('\n'), /options\.url: expected an http or https address, found "\(hidden\)"/);
+  assert.match(errors.join('\n'), /options\.mode: .*found \{"password":"\(hidden\)"\}/);
+  assert.not.match(findings.join('\n'), /hunter2/);
+  assert.equal(
+    findings.map((text) => text.split(':')[0]),
+    [
+      'warning unfed-topic pipelines[0].topic',
+      'warning left-out pipelines[0].handler.options.url',
+      'warning left-out pipelines[0].handler.options.headers.Authorization',
+    ],
+  );
+});
+
+t.run();
