@@ -173,6 +173,10 @@ repository('imports run one way: core <- runtime <- cli; plugins and examples co
   );
 });
 
+repository('no source file is more than four folders deep', () => {
+  assertNone([...sources.keys()].filter((path) => /^(core|runtime|plugins)(\/[^/]+){5}/.test(path)));
+});
+
 repository('relative imports name a source that exists, with its extension', () => {
   assertNone(
     [...sources.values()].flatMap(({ path, imports }) =>

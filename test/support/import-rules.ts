@@ -8,8 +8,6 @@ export interface ImportRule {
   /** Prefix of the importing file's path, or the whole path. */
   readonly from: string;
   readonly areas: readonly string[];
-  /** What of the areas is closed nevertheless. */
-  readonly except?: readonly string[];
   readonly packages: readonly string[] | 'dependencies';
   readonly typesOf?: readonly string[];
   /** False closes the package's entry points, which are open to other tests and examples. */
@@ -17,8 +15,8 @@ export interface ImportRule {
   readonly node: boolean;
 }
 
-/** From the ground up: a room uses itself and the rooms before it, never those after it. core and runtime have the same. */
-const ROOMS = ['kit', 'ensemble', 'client', 'events', 'app'] as const;
+/** From the ground up: a room uses itself and the rooms before it, never those after it. core has the first four. */
+const ROOMS = ['kit', 'ensemble', 'client', 'events', 'pipelines', 'app'] as const;
 type Room = (typeof ROOMS)[number];
 const DOORS = [
   'threadkeeper',
@@ -43,9 +41,9 @@ function ensemble(part: string, ...parts: string[]): ImportRule {
 
 /** The plugin API is for those that run plugins. */
 function runtime(room: Room): ImportRule {
-  const api = room === 'events' || room === 'app' ? ['core/hooks/'] : [];
+  const api = ROOMS.indexOf(room) >= ROOMS.indexOf('events') ? ['core/hooks/'] : [];
   const areas = [...upTo(room, 'core'), ...api, ...upTo(room, 'runtime')];
-  return { from: `runtime/${room}/`, areas, except: ['runtime/cli/'], packages: 'dependencies', node: true };
+  return { from: `runtime/${room}/`, areas, packages: 'dependencies', node: true };
 }
 
 /** The folders of runtime/events, cut by thread and layer: each imports only those before it. */
@@ -62,7 +60,7 @@ const CORE_EVENT_FOLDERS = `batch-bytes envelope contracts.ts records topics dis
   store labels tenants tasks state entries streams results task-requests operators scheduling timeline plan erase`.split(
   /\s+/,
 );
-const PIPELINE_FOLDERS = Object.entries({
+const PIPELINE_FOLDERS = grouped({
   base: 'plugins schemas pipeline-status.ts memory effects topics handler config state',
   'event-path':
     'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts operators',
@@ -70,13 +68,48 @@ const PIPELINE_FOLDERS = Object.entries({
     'cancels.ts key-entries.ts count-states.ts unhandled streams tasks decisions tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts keep-times.ts',
   running: 'sink requests.ts lifecycle',
   operations: 'reload maintenance keys',
-}).flatMap(([group, names]) => names.split(' ').map((name) => `${group}/${name}`));
+});
+/** `*` stands for the files that lie directly in the group's folder. */
+const APP_FOLDERS = grouped({
+  config: 'access zoo-cfg * live',
+  data: 'directory backup continuous-backup',
+  services: 'signals ensemble taps observers health processes catalog move',
+  calls: 'operations link coordination remote',
+  assembly: 'parts *',
+  api: 'requests http page-server sockets',
+  start: '* join define-app',
+});
+const CLI_FOLDERS = ['base', 'shell', 'config', 'events', 'steps'];
+
+function grouped(groups: Readonly<Record<string, string>>): string[] {
+  return Object.entries(groups).flatMap(([group, names]) => names.split(' ').map((name) => `${group}/${name}`));
+}
 
 /** Narrows a folder's rule: each of its parts imports only itself and the parts before it. */
 function inOrder(whole: ImportRule, names: readonly string[]): ImportRule[] {
-  const parts = names.map((name) => whole.from + name + (name.endsWith('.ts') ? '' : '/'));
+  const parts = names.map((name) => whole.from + name + (/(\.ts|\*)$/.test(name) ? '' : '/'));
   const outside = whole.areas.filter((area) => area !== whole.from);
   return [...parts.map((from, at) => ({ ...whole, from, areas: [...outside, ...parts.slice(0, at + 1)] })), whole];
+}
+
+/** A tool uses the app and all below it, but no other tool. */
+function tool(name: string): ImportRule {
+  const from = `runtime/${name}/`;
+  return { ...runtime('app'), from, areas: [...runtime('app').areas, from] };
+}
+
+/** Pipelines run over any propagator, so they know nothing of the log. */
+const PIPELINES: ImportRule = {
+  ...runtime('pipelines'),
+  areas: [...events('store', ['shared', 'registry']).areas, 'runtime/pipelines/'],
+};
+const APP_RULES = inOrder(runtime('app'), APP_FOLDERS);
+
+/** Lets one file of the app import more than its folder may. */
+function appFile(name: string, ...more: string[]): ImportRule {
+  const from = `runtime/app/${name}`;
+  const rule = APP_RULES.find((candidate) => isWithin(from, candidate.from)) ?? runtime('app');
+  return { ...rule, from, areas: [...rule.areas, ...more] };
 }
 
 /** What jobs and workflows share. */
@@ -100,7 +133,12 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     node: false,
   },
   { from: 'runtime/build/', areas: ['core/', 'runtime/'], packages: ['acorn', 'esbuild'], node: true },
-  { from: 'runtime/cli/', areas: ['core/', 'runtime/'], packages: 'dependencies', node: true },
+  ...inOrder(tool('cli'), CLI_FOLDERS),
+  tool('testing'),
+  tool('page'),
+  // These entry points keep the paths that users' scripts name.
+  appFile('cli/main.ts', 'runtime/cli/'),
+  appFile('testing.ts', 'runtime/testing/'),
   // `events move` creates its Kafka clients as the propagator does.
   {
     ...events('move', EVENT_FOLDERS.slice(0, -1)),
@@ -108,23 +146,15 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     areas: [...events('move', EVENT_FOLDERS.slice(0, -1)).areas, 'plugins/propagators/kafka/client.ts'],
   },
   ...EVENT_FOLDERS.map((folder, index) => events(folder, EVENT_FOLDERS.slice(0, index))),
-  // Pipelines run over any propagator, so they know nothing of the log.
-  ...inOrder(events('pipeline', ['shared', 'registry', 'store']), PIPELINE_FOLDERS),
+  ...inOrder(PIPELINES, PIPELINE_FOLDERS),
   events('registry', ['shared']),
   events('store', []),
   // They ask a run's view, and know nothing of how it is stored.
-  ...['listed-runs', 'run-requests', 'run-search', 'run-start', 'run-wake'].map((name) => ({
-    ...runtime('app'),
-    from: `runtime/app/api/requests/${name}.ts`,
-    areas: [...runtime('app').areas, 'plugins/runs/'],
-  })),
+  ...['listed-runs', 'run-requests', 'run-search', 'run-start', 'run-wake'].map((name) => appFile(`api/requests/${name}.ts`, 'plugins/runs/')),
   // No definition brings the view of a queue that the code lacks.
-  {
-    ...runtime('app'),
-    from: 'runtime/app/services/catalog/absent-runs.ts',
-    areas: [...runtime('app').areas, 'plugins/runs/', 'plugins/job/reader.ts', 'plugins/workflow/reader.ts'],
-  },
-  ...ROOMS.filter((room) => room !== 'events').map(runtime),
+  appFile('services/catalog/absent-runs.ts', 'plugins/runs/', 'plugins/job/reader.ts', 'plugins/workflow/reader.ts'),
+  ...APP_RULES,
+  ...(['kit', 'ensemble', 'client'] as const).map(runtime),
   { from: 'plugins/runs/retry-run.ts', areas: [...RUNS, 'plugins/job/phases.ts'], packages: [], node: false },
   { from: 'plugins/runs/', areas: RUNS, packages: ['rxjs'], node: true },
   { from: 'plugins/job/', areas: [...RUNS, 'plugins/job/'], packages: [], node: true },
@@ -168,12 +198,11 @@ export function importProblem(
   { specifier, typeOnly, target }: ImportStatement & { readonly target: string | undefined },
   dependencies: readonly string[],
 ): string | undefined {
-  const rule = IMPORT_RULES.find((candidate) => from.startsWith(candidate.from));
+  const rule = IMPORT_RULES.find((candidate) => isWithin(from, candidate.from));
   if (rule === undefined) return `${from} has no rule`;
   const problem = `${from} may not import ${specifier}`;
   if (target !== undefined) {
-    const isIn = (areas: readonly string[]) => areas.some((area) => isWithin(target, area));
-    return (isIn(rule.areas) && !isIn(rule.except ?? [])) || isSamePlugin(from, target) ? undefined : problem;
+    return rule.areas.some((area) => isWithin(target, area)) || isSamePlugin(from, target) ? undefined : problem;
   }
   if (specifier.startsWith('node:')) return rule.node ? undefined : problem;
   if (typeOnly && rule.typesOf?.includes(specifier)) return undefined;
@@ -190,8 +219,9 @@ function packageOf(specifier: string): string {
   return specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/');
 }
 
-/** `core/` is everything below it, anything else one file. */
+/** `core/` is everything below it, `core/*` the files directly in it, and anything else one file. */
 function isWithin(target: string, area: string): boolean {
+  if (area.endsWith('/*')) return target.replace(/[^/]+$/, '*') === area;
   return area.endsWith('/') ? target.startsWith(area) : target === area;
 }
 

@@ -11,7 +11,7 @@ import {
   ENSEMBLE_DEFAULTS,
   ENSEMBLE_SETTINGS,
   type EnsembleConfig,
-  type SERVER_SETTINGS,
+  type ServerValues,
   type ServerConfig,
   UI_SETTINGS,
   type UiSettings,
@@ -22,7 +22,6 @@ import { variableOf } from './environment.ts';
 
 /** The checked settings of one source. */
 export type EnsembleValues = Written<typeof ENSEMBLE_SETTINGS>;
-export type ServerValues = Written<typeof SERVER_SETTINGS>;
 
 export interface Layers {
   readonly file: EnsembleValues;

@@ -21,6 +21,7 @@ import {
   textLike,
   type ValuesOf,
   written,
+  type Written,
 } from '../../../core/kit/fields.ts';
 import { readNumber, zoo } from '../../../core/kit/zoo-key.ts';
 import { LOG_FORMATS } from '../../kit/logger.ts';
@@ -359,3 +360,6 @@ function numberUnlessNegative(text: string): unknown {
   const value = readNumber(text);
   return typeof value === 'number' && value < 0 ? undefined : value;
 }
+
+/** The checked settings of one server, as a source has written them. */
+export type ServerValues = Written<typeof SERVER_SETTINGS>;
