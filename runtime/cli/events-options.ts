@@ -7,8 +7,8 @@ import { parseKafkaAddress } from '../events/move/kafka-address.ts';
 import { wallMs } from '../kit/clock.ts';
 import type { ReleaseMode } from '../pipelines/event-path/executor.ts';
 import { askingCommand, type RunCommand, withProcessOptions } from './base/client-port.ts';
+import { wholeNumber } from './base/start-options.ts';
 import { addFilter, FILTER_HELP, PLACE_HELP, parsePlace } from './events/arguments.ts';
-import { wholeNumber } from './start-options.ts';
 
 const PARTITION_MAX = 65_535;
 const TAIL_MAX = 1_000_000_000;

@@ -8,9 +8,9 @@ import type { StandbyThreads } from '../ensemble/replica/standby-threads.ts';
 import { SERVER_ID_MAX } from '../ensemble/storage/my-id.ts';
 import { askingCommand, completeClientPort, type RunCommand, withProcessOptions } from './base/client-port.ts';
 import { ExitCode } from './base/exit-code.ts';
+import { wholeNumberIn } from './base/start-arguments.ts';
+import { declareStart, wholeNumber } from './base/start-options.ts';
 import { declareEvents } from './events-options.ts';
-import { wholeNumberIn } from './start-arguments.ts';
-import { declareStart, wholeNumber } from './start-options.ts';
 
 /** @param argv  as process.argv @param threads  for `start` @returns the exit code */
 export async function runProgram(argv: readonly string[], threads: StandbyThreads | null): Promise<number> {

@@ -7,7 +7,7 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { quorumSize } from '../../core/ensemble/zab/quorum.ts';
 import { StandbyThreads } from '../ensemble/replica/standby-threads.ts';
-import { readStartArguments } from './start-arguments.ts';
+import { readStartArguments } from './base/start-arguments.ts';
 
 const REPLICAS_BY_DEFAULT = 3;
 /** Further threads start when the configuration is known. */

@@ -23,8 +23,8 @@ import { monotonicMs } from '../kit/clock.ts';
 import { createLog, describeError, LOG_FORMATS, logFormat, setLogFormat, writeLog } from '../kit/logger.ts';
 import type { Config } from '../pipelines/base/config/pipeline-config.ts';
 import { ExitCode } from './base/exit-code.ts';
+import type { StartOptions } from './base/start-arguments.ts';
 import type { Ready } from './ready-summary.ts';
-import type { StartOptions } from './start-arguments.ts';
 
 const log = createLog('runtime');
 

@@ -150,7 +150,9 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   events('registry', ['shared']),
   events('store', []),
   // They ask a run's view, and know nothing of how it is stored.
-  ...['listed-runs', 'run-requests', 'run-search', 'run-start', 'run-wake'].map((name) => appFile(`api/requests/${name}.ts`, 'plugins/runs/')),
+  ...['listed-runs', 'run-requests', 'run-search', 'run-start', 'run-wake'].map((name) =>
+    appFile(`api/requests/${name}.ts`, 'plugins/runs/'),
+  ),
   // No definition brings the view of a queue that the code lacks.
   appFile('services/catalog/absent-runs.ts', 'plugins/runs/', 'plugins/job/reader.ts', 'plugins/workflow/reader.ts'),
   ...APP_RULES,

@@ -11,8 +11,8 @@ import {
   ENSEMBLE_DEFAULTS,
   ENSEMBLE_SETTINGS,
   type EnsembleConfig,
-  type ServerValues,
   type ServerConfig,
+  type ServerValues,
   UI_SETTINGS,
   type UiSettings,
 } from '../../ensemble/replica/ensemble-config.ts';

@@ -4,7 +4,7 @@
  */
 
 import { type Command, Option } from 'commander';
-import { wholeNumber } from '../start-options.ts';
+import { wholeNumber } from './start-options.ts';
 
 const PID_MAX = 2 ** 31 - 1;
 

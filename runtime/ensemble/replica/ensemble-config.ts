@@ -20,8 +20,8 @@ import {
   text,
   textLike,
   type ValuesOf,
-  written,
   type Written,
+  written,
 } from '../../../core/kit/fields.ts';
 import { readNumber, zoo } from '../../../core/kit/zoo-key.ts';
 import { LOG_FORMATS } from '../../kit/logger.ts';

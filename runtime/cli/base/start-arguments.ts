@@ -3,7 +3,7 @@
  * to read. All other arguments go to commander (start-options.ts), which reports mistakes.
  */
 
-import { LOG_FORMATS, type LogFormat } from '../kit/logger.ts';
+import { LOG_FORMATS, type LogFormat } from '../../kit/logger.ts';
 
 /** undefined: not given; then the environment, the file and the defaults decide. */
 export interface StartOptions {

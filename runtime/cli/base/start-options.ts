@@ -1,7 +1,7 @@
 /** The options and help of `threadkeeper start`, for commander. */
 
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { LOG_FORMATS } from '../kit/logger.ts';
+import { LOG_FORMATS } from '../../kit/logger.ts';
 import { NOT_GIVEN, NUMBER_FLAGS, type StartOptions, wholeNumberIn } from './start-arguments.ts';
 
 /** Adds the subcommand to a program. */

@@ -1,7 +1,7 @@
 import { Command } from 'commander';
-import { readStartArguments, type StartOptions } from '../../../../runtime/cli/start-arguments.ts';
-import { declareStart } from '../../../../runtime/cli/start-options.ts';
-import { assert, suite } from '../../../support/suite.ts';
+import { readStartArguments, type StartOptions } from '../../../../../runtime/cli/base/start-arguments.ts';
+import { declareStart } from '../../../../../runtime/cli/base/start-options.ts';
+import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('cli/start-arguments');
 
