@@ -1,6 +1,6 @@
 /**
  * Writes a znode unconditionally, or only if it has a certain version. A write with an expected version is applied
- * exactly once (client/exactly-once.ts). Its trace is a receipt: an ephemeral child with a GUID as its name, which is
+ * exactly once (requests/exactly-once.ts). Its trace is a receipt: an ephemeral child with a GUID as its name, which is
  * created in the same transaction and removed afterwards. Version and data alone do not show who wrote them, because
  * another client may have written the same data, or a later version.
  */

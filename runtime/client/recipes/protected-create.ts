@@ -1,5 +1,5 @@
 /**
- * Creates a sequential znode exactly once (client/exactly-once.ts): a GUID in its name shows that it is ours. Without it,
+ * Creates a sequential znode exactly once (requests/exactly-once.ts): a GUID in its name shows that it is ours. Without it,
  * a znode whose creation was never answered would stay in a lock's line until the session ends, and block everyone behind
  * it. Names and method are the same as in Curator (`_c_<guid>-`), so that its tools work too.
  */

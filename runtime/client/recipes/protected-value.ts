@@ -1,5 +1,5 @@
 /**
- * The data of a znode, changed by compare-and-set, each change exactly once (client/exactly-once.ts). The znode itself
+ * The data of a znode, changed by compare-and-set, each change exactly once (requests/exactly-once.ts). The znode itself
  * does not show who changed it, because another client may have written the same bytes, or later ones. So each
  * transaction also writes a receipt: an ephemeral child that holds the number of our last change.
  *

@@ -135,7 +135,7 @@ interface MemberAddresses {
 
 /**
  * The members as /zookeeper/config lists them, so that all answers agree. Nobody listens on the quorum and election
- * ports in it (core/ensemble/server/membership/ensemble-config.ts). Empty for a single server, and until the addresses
+ * ports in it (core/ensemble/server/ensemble-config.ts). Empty for a single server, and until the addresses
  * are known.
  */
 export function membershipOf({ replica: { tree } }: ReplicaView): Membership {

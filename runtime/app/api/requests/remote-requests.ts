@@ -128,7 +128,7 @@ const REQUESTS = {
 
 export const REMOTE_REQUESTS = onceStarted(REQUESTS);
 
-/** Only on the socket for the guests of `joinRuntime`. See remote/request-batches.ts. */
+/** Only on the socket for the guests of `joinRuntime`. See link/request-batches.ts. */
 export const GUEST_REQUESTS = {
   'runtime.requests': streamed('traffic', { requests: list(json()) }, async function* ({ requests }, context) {
     const answer = async (body: unknown): Promise<unknown> => {

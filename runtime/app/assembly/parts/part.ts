@@ -39,7 +39,7 @@ export interface StartContext {
   readonly cwd: string;
   /** Called once all pipelines are created and all ports are open, right before the first event. */
   readonly onRunning?: (config: RunningConfig, ports: RunningPorts) => void | Promise<void>;
-  /** Makes it a stand-in (join/stand-in.ts). Called when a guest with pipelines wants the data directory. */
+  /** Makes it a stand-in (stand-in.ts). Called when a guest with pipelines wants the data directory. */
   readonly onClaim?: (() => void) | undefined;
   /** Waits until the ensemble can be used. Default: no wait. */
   readonly whenReached?: (signal: AbortSignal) => Promise<void>;

@@ -1,4 +1,4 @@
-/** Decides whether a runtime runs the configured pipelines, or leaves them to another process, as a stand-in does (join/stand-in.ts). */
+/** Decides whether a runtime runs the configured pipelines, or leaves them to another process, as a stand-in does (stand-in.ts). */
 
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import type { Config } from '../../../pipelines/base/config/pipeline-config.ts';

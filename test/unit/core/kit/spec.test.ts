@@ -31,7 +31,7 @@ spec('gives each rule on events one number and a name, and has every such rule t
   const unnamed = rules.filter(([, , name]) => name === undefined).map(([, number]) => number);
   assert.equal([unnamed, numbers], [[], [...new Set(numbers)]]);
   const unknown = listProjectFiles(root)
-    .filter((path) => /^((core|runtime|plugins)\/.*\.ts|core\/SPEC\.md|ARCHITECTURE\.md)$/.test(path))
+    .filter((path) => /^((core|runtime|plugins)\/.*\.(ts|md)|ARCHITECTURE\.md)$/.test(path))
     .flatMap((path) =>
       [...readFileSync(`${root}/${path}`, 'utf8').matchAll(/\bE\d{1,3}\b/g)]
         .filter(([number]) => !numbers.includes(number))
