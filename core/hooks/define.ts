@@ -6,6 +6,7 @@
  * effects.
  */
 
+import type { Subscribable } from 'rxjs';
 import { nearestName } from '../kit/nearest-name.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
 import { checkConcurrency } from './concurrency.ts';
@@ -121,7 +122,7 @@ export function definePlugin<Options>(definition: Plugin | PluginDefinition<Opti
   return { ...definition, apply: (host: FullHost, options?: unknown) => definition.apply(host, options as Options) };
 }
 
-interface StepDefinition<Options> {
+interface StepDefinition<Options> extends Pick<Plugin, 'engine' | 'requires'> {
   /** The name of the plugin and its step. The configuration refers to it with `use`. */
   readonly name: string;
   /** Validates the options and fills in defaults. Without a schema, the step accepts no options. */
@@ -139,10 +140,28 @@ export interface GeneratorDefinition<Options> extends StepDefinition<Options> {
    */
   readonly readAhead?: boolean;
   /**
+   * Starts the generator again after any error except a `NonRetryableError`. The wait is 1 s, and doubles up to 30 s. By default, only an
+   * `UnavailableError` does that, and only if the generator has a checkpoint, acknowledges, or has yielded no event.
+   */
+  readonly restart?: boolean;
+  /**
+   * Set it if you acknowledge events to their source after `yield`. That then returns only once each event or its whole dead letter is
+   * stored, and backed up under `backup.acknowledge`. A start refuses a topic in memory, `readAhead`, an observable, and an `overflow`
+   * other than `wait`. Default false.
+   */
+  readonly acknowledges?: boolean;
+  /**
    * Produces the events, usually as `async *generate`. If it returns a promise, the runtime awaits it before any event
    * flows.
    */
   generate(options: Options, context: StepContext): Generator | Promise<Generator>;
+}
+
+/** A generator, or an observable of what one could yield. */
+type GeneratorOrObservable = Generator | Subscribable<Generator extends AsyncIterable<infer Value> ? Value : never>;
+
+interface ObservableDefinition<Options> extends Omit<GeneratorDefinition<Options>, 'generate'> {
+  generate(options: Options, context: StepContext): GeneratorOrObservable | Promise<GeneratorOrObservable>;
 }
 
 /** The argument of `definePropagator`. */
@@ -218,15 +237,24 @@ export interface OperatorDefinition<Options> extends StepDefinition<Options> {
   create(options: Options, context: StepContext): Operator;
 }
 
+/**
+ * Defines a generator whose `generate` may return an RxJS observable of what it could yield. The runtime buffers the values, and stores
+ * them in batches, so don't modify an event after you emit it. A stop unsubscribes.
+ */
+export function defineGenerator<Options = undefined>(definition: ObservableDefinition<Options>): Plugin;
 /** Defines a plugin that provides one generator under the plugin's name. */
-export function defineGenerator<Options = undefined>(definition: GeneratorDefinition<Options>): Plugin {
-  const { instances = 'one', readAhead = false } = definition;
+export function defineGenerator<Options = undefined>(definition: GeneratorDefinition<Options>): Plugin;
+export function defineGenerator<Options>(definition: ObservableDefinition<Options>): Plugin {
+  const { instances = 'one', readAhead = false, restart, acknowledges } = definition;
   const create = (options: Options, context: StepContext) => {
-    const made = definition.generate(options, context);
+    // The recipe's public type has no observables. Whatever runs it asks `isObservable`.
+    const made = definition.generate(options, context) as Generator | Promise<Generator>;
     return readAhead ? Promise.resolve(made).then((generator) => Object.assign(generator, { readAhead })) : made;
   };
-  const recipe = { ...recipeOf<Options, Generator>(definition, create), instances };
-  return pluginOf(definition, ['generate', 'instances', 'readAhead'], (hooks) =>
+  const declared = { instances, readAhead, restart, acknowledges };
+  const isPlainFunction = definition.generate?.constructor.name === 'Function';
+  const recipe = { ...recipeOf<Options, Generator>(definition, create), ...declared, isPlainFunction };
+  return pluginOf(definition, ['generate', ...Object.keys(declared)], (hooks) =>
     hooks.generator.for(definition.name).tap(() => recipe),
   );
 }
@@ -335,8 +363,14 @@ function pluginOf(
   known: readonly string[],
   tap: (hooks: PluginHooks) => void,
 ): Plugin {
-  const plugin: Plugin = { name: definition.name, apply: ({ hooks }) => tap(hooks) };
-  return warnOfUnknownOptions(plugin, definition, ['name', 'options', ...known]);
+  const { name, engine, requires } = definition;
+  const plugin: Plugin = {
+    name,
+    ...(engine && { engine }),
+    ...(requires && { requires }),
+    apply: ({ hooks }) => tap(hooks),
+  };
+  return warnOfUnknownOptions(plugin, definition, ['name', 'options', ...known, 'engine', 'requires']);
 }
 
 /**

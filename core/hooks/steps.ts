@@ -80,7 +80,7 @@ export interface StepContext {
   readonly directory: string;
   readonly log: PluginLog;
   readonly clock: Clock;
-  /** Aborted when the pipeline drains or closes. */
+  /** Aborted when the pipeline drains or closes. For generators, also before a restart. */
   readonly signal: AbortSignal;
   /** For propagators: the durable event log. Absent on handler threads and when pipelines run without an ensemble. */
   readonly eventLog?: EventLogAccess;
@@ -118,14 +118,14 @@ export interface StepContext {
     send: (event: EventInit) => Promise<void>,
   ) => Promise<unknown>;
   /**
-   * For generators that acknowledge events to their sender. Resolves once the backup has everything that is stored now, and rejects
+   * For generators that respond to senders without `acknowledges`. Resolves once the backup has everything that is stored now, and rejects
    * with the code `NOT_BACKED_UP` after `timeoutMs`, by default 30,000. Present only with `ensemble.backup.acknowledge`.
    */
   readonly untilBackedUp?: ((timeoutMs?: number) => Promise<void>) | undefined;
   /**
    * For generators: call it whenever the generator's health changes. `status` shows the health and its `detail`, the
-   * start of each problem is logged, and `/readyz` returns 503 while a generator is `failing`. A generator that throws
-   * is not restarted, so report temporary problems here and retry. Absent when nothing monitors health: throw in that case.
+   * start of each problem is logged, and `/readyz` returns 503 while a generator is `failing`. Use it for a problem that
+   * you retry yourself, in place of an `UnavailableError`. Absent when nothing monitors health: throw in that case.
    *
    * For propagators: `status` lists a problem under `plugins`, until you report `ok`. Absent for other steps.
    */
@@ -738,6 +738,14 @@ export interface StepRecipe<Step> extends KeyDeclarations {
   readonly tasks?: boolean | undefined;
   /** For generators. Default `one`. */
   readonly instances?: GeneratorInstances;
+  /** For generators: see `GeneratorDefinition.restart`. */
+  readonly restart?: boolean | undefined;
+  /** For generators: see `GeneratorDefinition.acknowledges`. */
+  readonly acknowledges?: boolean | undefined;
+  /** @internal For generators, so that a check can see it before `create`. */
+  readonly readAhead?: boolean;
+  /** @internal For generators: `generate` is not async, so it may return an observable at once. */
+  readonly isPlainFunction?: boolean;
   create(options: unknown, context: StepContext): Step | Promise<Step>;
   /**
    * For propagators: applies new options to a running topic. If absent, changing the options requires a restart. The

@@ -7,9 +7,14 @@ const VALUES_MAX = 100_000;
 
 /** About what a value takes in memory; 0 below 4 KiB. */
 export function largeBytesOf(value: unknown): number {
+  const bytes = estimatedBytesOf(value);
+  return bytes < COUNTED_BYTES_MIN ? 0 : bytes;
+}
+
+/** About what a value takes in memory, for a queue that has no other limit. */
+export function estimatedBytesOf(value: unknown): number {
   try {
-    const bytes = bytesOf(value, { values: VALUES_MAX }, 0);
-    return bytes < COUNTED_BYTES_MIN ? 0 : bytes;
+    return bytesOf(value, { values: VALUES_MAX }, 0);
   } catch {
     // Getters and proxies can throw. Measuring a value must not fail a publish.
     return 0;

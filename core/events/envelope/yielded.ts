@@ -26,3 +26,8 @@ export function readYielded(yielded: unknown): Yielded {
   }
   return { values: [yielded], ...plain };
 }
+
+/** A generator may keep changing the object that it yielded, and a checkpoint ahead of its events would skip some after a crash. */
+export function copyOfCheckpoint(checkpoint: unknown): unknown {
+  return typeof checkpoint === 'object' && checkpoint !== null ? JSON.parse(JSON.stringify(checkpoint)) : checkpoint;
+}

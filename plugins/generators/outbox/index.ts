@@ -63,8 +63,6 @@ import { OutboxTable, type Receipt, receiptsIn } from './rows.ts';
 const TABLE_NAME = /^(?:(["`]?)[A-Za-z_]\w*\1\.)?(["`]?)[A-Za-z_]\w*\2$/;
 const COLUMN_NAME = /^(["`]?)[A-Za-z_]\w*\1$/;
 const RETRY_MS = 1000;
-/** A stop waits for the generator this long. */
-const BACKUP_WAIT_MS = 5000;
 /** A connection that a firewall has dropped never responds. */
 const TIMEOUT_MS = 30_000;
 
@@ -92,6 +90,7 @@ const options = fields({
 
 export default defineGenerator({
   name: 'outbox',
+  acknowledges: true,
   options,
   async *generate({ driver, connection: settings, table, sentColumn, everyMs }, context) {
     const open = await loadDriver(driver, context.directory);
@@ -107,7 +106,6 @@ export default defineGenerator({
     let stored: readonly Receipt[] = receiptsIn(context.checkpoint);
     try {
       for (;;) {
-        if (stored.length > 0) await untilBackedUp(context);
         const next = (database: SqlDatabase) => outbox.next(database, stored);
         const { events, receipts } = await persistently(connection, next, context, hint);
         const { problem } = outbox;
@@ -124,19 +122,7 @@ export default defineGenerator({
   },
 });
 
-/** Until the backup has an event, its row is the only copy that outlives this machine. */
-async function untilBackedUp(context: StepContext): Promise<void> {
-  for (;;) {
-    try {
-      return await context.untilBackedUp?.(BACKUP_WAIT_MS);
-    } catch {
-      context.report?.({ state: 'degraded', detail: 'rows wait in the outbox until the backup has their events' });
-      await context.clock.wait(RETRY_MS, context.signal);
-    }
-  }
-}
-
-/** Retries every failure: a migration may still create the table, and a generator that throws is not restarted. */
+/** Retries every failure: a migration may still create the table. A restart would fail `/readyz`, although the rows are safe. */
 async function persistently<Result>(
   connection: Connection,
   work: (database: SqlDatabase) => Promise<Result>,

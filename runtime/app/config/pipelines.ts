@@ -63,7 +63,7 @@ export function completePipelines(
     names.add(name);
     const propagator = (given.topic === undefined ? stepOf(given.propagator) : null) ?? topicOf(topic).propagator;
     const pipeline = completePipeline({ ...given, name, topic }, propagator);
-    report(...handlerProblems(pipeline), ...operatorProblems(given), ...outboxProblems(pipeline));
+    report(...handlerProblems(pipeline), ...operatorProblems(given));
     report(...limiterProblems(pipeline, [...limiters.keys()]));
     return pipeline;
   });
@@ -85,15 +85,6 @@ function limiterProblems({ handling: { limiter } }: PipelineConfig, names: reado
   if (limiter === undefined || names.includes(limiter)) return [];
   const expected = `a name from the section "limiters", which has ${names.join(', ') || 'none'}`;
   return [{ key: 'handler.limiter', expected, found: JSON.stringify(limiter) }];
-}
-
-function outboxProblems({ generator, propagator, overflow }: PipelineConfig): Problem[] {
-  if (generator?.use !== 'outbox') return [];
-  const why = 'because the outbox generator deletes each row that it has passed on';
-  return [
-    ...(propagator.use === 'memory' ? [{ key: 'propagator', expected: `log or kafka, ${why}`, found: 'memory' }] : []),
-    ...(overflow === 'wait' ? [] : [{ key: 'overflow', expected: `wait, ${why}`, found: overflow }]),
-  ];
 }
 
 function formerlyProblems(pipelines: readonly PipelineConfig[]): Problem[] {

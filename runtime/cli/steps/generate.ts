@@ -3,14 +3,20 @@
  * Invalid events are reported on stderr, and the generator continues.
  */
 
+import type { Subscribable } from 'rxjs';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
-import { readYielded } from '../../../core/events/envelope/yielded.ts';
+import { readYielded, type Yielded } from '../../../core/events/envelope/yielded.ts';
+import { OverflowBuffer } from '../../../core/events/scheduling/overflow.ts';
 import type { Generator } from '../../../core/hooks/steps.ts';
 import { PluginError } from '../../../core/kit/errors.ts';
+import { isObservable } from '../../pipelines/base/plugins/generator-forms.ts';
+import { observe, roomInBytes } from '../../pipelines/event-path/source/observe.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { EventCompleter } from '../base/input-events.ts';
 import { printLine } from '../base/printing.ts';
 import { type StandaloneStep, withStep } from './standalone-step.ts';
+
+const BUFFER_BYTES = 64 << 20;
 
 interface GenerateFlags {
   readonly options?: unknown;
@@ -47,12 +53,37 @@ export async function generateEvents(use: string, { options, topic, count }: Gen
 }
 
 /** @throws PluginError */
-async function* batchesOf({ step, plugin }: StandaloneStep<Generator>): AsyncGenerator<readonly unknown[]> {
+async function* batchesOf({ step, plugin, context }: StandaloneStep<Generator>): AsyncGenerator<readonly unknown[]> {
   try {
-    for await (const yielded of step) yield readYielded(yielded).values;
+    if (isObservable(step)) yield* buffered(step, context.signal);
+    else for await (const yielded of step) yield readYielded(yielded).values;
   } catch (cause) {
     throw new PluginError(plugin, 'generate', cause);
   }
+}
+
+/** An observable cannot wait for the reader of stdout. Its error comes after its values. */
+async function* buffered(observable: Subscribable<unknown>, signal: AbortSignal): AsyncGenerator<readonly unknown[]> {
+  const buffer = new OverflowBuffer<unknown>({ ...roomInBytes(BUFFER_BYTES), batchMax: 1024 });
+  let wake = (): void => {};
+  let hasEnded = false;
+  const take = ({ values }: Yielded): void => {
+    if (!buffer.offer({ events: values, checkpoint: undefined }))
+      throw new Error(`${buffer.size} events are waiting to be printed, and no more fit`);
+    wake();
+  };
+  const onEnd = (): void => {
+    hasEnded = true;
+    wake();
+  };
+  const ended = observe(observable, take, signal);
+  ended.then(onEnd, onEnd);
+  while (!hasEnded || !buffer.isEmpty) {
+    const batch = buffer.take();
+    if (batch === null) await new Promise<void>((resolve) => (wake = resolve));
+    else yield batch.events;
+  }
+  await ended;
 }
 
 /** Applies the hook `generated`, which the plugin itself may have tapped. */

@@ -29,6 +29,7 @@ import { builtInNames } from '../plugins/built-in.ts';
 import { checkOptions } from '../plugins/check-options.ts';
 import { threadSourceOf } from '../plugins/handler-file.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
+import { acknowledgeProblems } from './generator-problems.ts';
 import { withDefaults } from './handler-defaults.ts';
 import { heapFlagWarning } from './heap-flag.ts';
 import { type Config, type HandlerConfig, NO_STEP, type PipelineConfig, type StepConfig } from './pipeline-config.ts';
@@ -162,8 +163,11 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
     const source = own?.config ?? from;
     const applied =
       settings === null && source === pipeline.generator ? pipeline : { ...pipeline, ...settings, generator: source };
-    if (propagator !== null)
-      checked.push({ config: applied, generator: own?.step ?? generator, propagator, operators, handler });
+    if (propagator === null) continue;
+    const whole = { config: applied, generator: own?.step ?? generator, propagator, operators, handler };
+    checked.push(whole);
+    for (const problem of acknowledgeProblems(whole))
+      problems.push({ ...problem, origin: options.origin, key: `${key}.${problem.key}` });
   }
   loader.hooks.seal();
   // Many topics can have one propagator, and so one problem.

@@ -3,7 +3,7 @@
  * warns of settings that are valid but probably unintended.
  *
  * In: a configuration, with the problems found while loading it. Out: all findings, errors first. Plugins are loaded and
- * their `apply` is called, with separate hooks; no step is created and no znode is read. Only a running ensemble knows
+ * their `apply` is called, with separate hooks; no step runs and no znode is read. Only a running ensemble knows
  * whether a schema is compatible with its earlier versions.
  */
 
@@ -16,6 +16,7 @@ import type { Seams } from '../../../events/shared/seams.ts';
 import { mainThreadLoader } from '../plugins/plugin-loader.ts';
 import { schemasOf } from '../schemas/schemas.ts';
 import { type CheckedPipeline, checkPipelines, lostStateWarning, perKeyWarning } from './check-pipelines.ts';
+import { observableProblems } from './generator-problems.ts';
 import type { Config, TopicConfig } from './pipeline-config.ts';
 
 export interface Finding {
@@ -64,6 +65,7 @@ export async function lintPipelines(options: LintOptions): Promise<readonly Find
   };
   await gather(async () => {
     const checked = await checkPipelines({ config, loader, origin, directory, seams, failed: fail });
+    findings.push(...generatorErrors(checked.pipelines, options));
     findings.push(...handlerWarnings(checked.pipelines, config, origin));
   });
   await gather(() => schemasOf({ schemas: config.schemas, directory, origin, services: null }));
@@ -77,6 +79,15 @@ export async function lintPipelines(options: LintOptions): Promise<readonly Find
 export function problemFinding({ origin, key, expected, found }: ConfigProblem): Finding {
   const message = `expected ${expected}${found === null ? '' : `, found ${found}`}`;
   return { level: 'error', code: 'config', origin, key, message };
+}
+
+function generatorErrors(checked: readonly CheckedPipeline[], options: LintOptions): readonly Finding[] {
+  const { config, origin, directory, seams } = options;
+  return checked.flatMap((pipeline) => {
+    const index = config.pipelines.findIndex(({ name }) => name === pipeline.config.name);
+    const problems = observableProblems(pipeline, { directory, log: seams.log, clock: seams.clock });
+    return problems.map((problem) => problemFinding({ ...problem, origin, key: `pipelines[${index}].${problem.key}` }));
+  });
 }
 
 function handlerWarnings(

@@ -7,8 +7,7 @@
  * Bound: `batchMax` events gather, or what the memory budget allows, plus one yield that did not fit.
  */
 
-import { readYielded, type Yielded } from '../../../../core/events/envelope/yielded.ts';
-import type { Generator } from '../../../../core/hooks/steps.ts';
+import { copyOfCheckpoint, type Yielded } from '../../../../core/events/envelope/yielded.ts';
 import { largeBytesOf } from '../../../../core/kit/large-bytes.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
 
@@ -38,9 +37,9 @@ export class ReadAhead {
     return (this.#gathered?.values.length ?? 0) + this.#heldBack;
   }
 
-  /** @param signal  aborted to stop reading @throws what the generator throws, after the events before it */
-  async *batchesOf(generator: Generator, signal: AbortSignal): AsyncIterable<Yielded> {
-    this.#read(generator, signal).then(
+  /** @param read  passes each yield to `add`, and awaits that @throws what `read` throws, after the events before it */
+  async *batchesOf(read: (add: (next: Yielded) => Promise<void>) => Promise<void>): AsyncIterable<Yielded> {
+    read((next) => this.#gather(next)).then(
       () => this.#finish(null),
       (cause: unknown) => this.#finish({ cause }),
     );
@@ -62,22 +61,17 @@ export class ReadAhead {
     }
   }
 
-  async #read(generator: Generator, signal: AbortSignal): Promise<void> {
-    for await (const yielded of generator) {
-      if (signal.aborted) return;
-      const next = readYielded(yielded);
-      const checkpoint = copyOf(next.checkpoint);
-      this.#heldBack = next.values.length;
-      while (!this.#isClosed && !this.#fits(next)) await this.#change();
-      if (this.#isClosed) return;
-      this.#heldBack = 0;
-      this.#add(next, checkpoint);
-      // The generator responds to its sender when it is asked for more.
-      while (next.refused !== null && !this.#isClosed && (this.#gathered !== null || this.#isStoring)) {
-        await this.#change();
-      }
-      if (this.#isClosed) return;
+  async #gather(next: Yielded): Promise<void> {
+    const checkpoint = copyOfCheckpoint(next.checkpoint);
+    this.#heldBack = next.values.length;
+    while (!this.#isClosed && !this.#fits(next)) await this.#change();
+    this.#heldBack = 0;
+    if (!this.#isClosed) this.#add(next, checkpoint);
+    // The generator responds to its sender when it is asked for more.
+    while (next.refused !== null && !this.#isClosed && (this.#gathered !== null || this.#isStoring)) {
+      await this.#change();
     }
+    if (this.#isClosed) throw new Error('an earlier batch was not stored');
   }
 
   #fits({ values, refused }: Yielded): boolean {
@@ -111,12 +105,4 @@ export class ReadAhead {
     this.#wake?.();
     this.#wake = null;
   }
-}
-
-/**
- * A generator may keep changing the object that it yielded, and a checkpoint ahead of its events would skip some after
- * a crash.
- */
-function copyOf(checkpoint: unknown): unknown {
-  return typeof checkpoint === 'object' && checkpoint !== null ? JSON.parse(JSON.stringify(checkpoint)) : checkpoint;
 }

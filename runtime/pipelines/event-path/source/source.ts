@@ -1,45 +1,29 @@
 /**
- * The first stage of a pipeline: runs a generator, completes and checks its events, and publishes them.
+ * The first stage of a pipeline: completes and checks a generator's events, and publishes them. supervisor.ts runs the generator.
  *
- * With the overflow policy `wait` the generator continues only after its last batch was accepted, so a full topic stops it;
- * one that allows it is read ahead by a batch.
- * With the other policies it continues, and a bounded buffer holds the events that wait. Events whose sender waits for an
- * answer bypass the buffer, which might drop them. Invalid events, data that violates the topic's schema, and events that the
- * topic can never accept become dead letters; if a `generated` hook throws, the whole batch does. Dead letters are written
- * before the checkpoint moves on: after a crash they may exist twice, but are never lost. A generator that throws has failed;
- * the log names it.
+ * Invalid events, data that violates the topic's schema, and events that the topic can never accept become dead letters; if a
+ * `generated` hook throws, the whole batch does. Dead letters are written before the checkpoint moves on: after a crash they may exist
+ * twice, but are never lost.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, completeEvent, UndecodedEvent } from '../../../../core/events/envelope/envelope.ts';
-import { readYielded, type Yielded } from '../../../../core/events/envelope/yielded.ts';
+import type { Yielded } from '../../../../core/events/envelope/yielded.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
-import {
-  type GeneratedBatch,
-  OverflowBuffer,
-  type OverflowPolicy,
-} from '../../../../core/events/scheduling/overflow.ts';
+import type { GeneratedBatch } from '../../../../core/events/scheduling/overflow.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
-import type { Generator, HealthReport, PluginLog } from '../../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../../core/kit/counted-ids.ts';
 import { messageOf, PluginError } from '../../../../core/kit/errors.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { isRetryable } from '../../../kit/retry.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
-import type { PipelineStatus } from '../../base/pipeline-status.ts';
 import type { RemoveUnacceptable, Topic } from '../../base/topics/topic.ts';
 import type { Checkpoint } from './checkpoint.ts';
-import { ReadAhead } from './read-ahead.ts';
+import type { Pump } from './pump.ts';
 
 /** After this many batches the event loop gets a turn, in case the generator never waits. */
 const BATCHES_PER_TURN = 32;
-/**
- * The maximum number of events read ahead. A durable topic syncs each batch, which costs as much as a thousand events.
- */
-const READ_AHEAD_MAX = 1024;
-
-type SourceState = 'running' | 'ended' | 'failed';
 
 interface SourceOptions {
   readonly pipeline: string;
@@ -47,19 +31,11 @@ interface SourceOptions {
   readonly storedName: string;
   readonly topic: Topic;
   readonly plugin: string;
-  readonly generator: Generator;
-  /** The health that the generator reports. */
-  readonly health: GeneratorHealth;
   readonly checkpoint: Checkpoint;
-  readonly overflow: OverflowPolicy;
-  readonly overflowMax: number;
-  readonly overflowBytesMax: number;
   readonly hooks: HookTable;
   readonly seams: Seams;
   /** Part of generated event ids; unique for each start of the process. */
   readonly run: string;
-  /** Aborted to stop the generator. Events that it has already yielded are still published. */
-  readonly signal: AbortSignal;
   /** Aborted to stop waiting for room. */
   readonly closing: AbortSignal;
   /** Writes dead letters. Resolves once that is done. */
@@ -72,53 +48,25 @@ export class Source {
   /** Aborted during a pause. */
   #pause = new AbortController();
   #hasRefusedInPause = false;
-  readonly #buffer: OverflowBuffer | null;
-  readonly #readAhead: ReadAhead | null;
-  #state: SourceState = 'running';
-  /** The generator's error. */
-  #fault: string | null = null;
   #generated = 0;
   #batches = 0;
   readonly #ids: CountedIds;
-  /** Publishes the buffer while it holds events. Never rejects. */
-  #pumping: Promise<void> | null = null;
-  #failure: { readonly cause: unknown } | null = null;
   /** Dead letters that are not written yet. */
   #unwrittenLetters: DeadLetter[] = [];
 
   constructor(options: SourceOptions) {
     this.#options = options;
     this.#ids = new CountedIds(`${options.run}-`);
-    const { overflow, overflowMax, overflowBytesMax, generator, topic } = options;
-    const aheadMax = Math.min(READ_AHEAD_MAX, topic.batchMax, overflow === 'wait' ? READ_AHEAD_MAX : overflowMax);
-    this.#readAhead = 'readAhead' in generator && generator.readAhead === true ? new ReadAhead(aheadMax) : null;
-    const room = { capacity: overflowMax, capacityBytes: overflowBytesMax };
-    this.#buffer = overflow === 'wait' ? null : new OverflowBuffer({ ...room, policy: overflow });
   }
 
-  get state(): SourceState {
-    return this.#state;
-  }
-
-  /** The state, for `status`. */
-  get condition(): Pick<PipelineStatus, 'generator' | 'generatorProblem'> {
-    if (this.#state === 'running') return this.#options.health.condition;
-    return { generator: this.#state, generatorProblem: this.#fault };
+  /** The most events that fit into one transaction with their checkpoint. */
+  get batchMax(): number {
+    return this.#options.topic.batchMax;
   }
 
   /** Events published to the topic. */
   get generated(): number {
     return this.#generated;
-  }
-
-  /** Events dropped by the overflow policy. */
-  get dropped(): number {
-    return this.#buffer?.dropped ?? 0;
-  }
-
-  /** Events that wait for room in the topic. */
-  get waiting(): number {
-    return (this.#buffer?.size ?? 0) + (this.#readAhead?.size ?? 0);
   }
 
   /**
@@ -136,94 +84,50 @@ export class Source {
     this.#hasRefusedInPause = false;
   }
 
-  /** Resolves when the generator has ended, for any reason, and its events are published. Never rejects. */
-  async run(): Promise<void> {
-    const failure = await this.#generate().then(
-      () => null,
-      (cause: unknown) => ({ cause }),
-    );
-    // Reported at once, because the remaining events may wait for long.
-    if (failure !== null) this.#end(failure);
-    while (this.#pumping !== null) await this.#pumping;
-    if (failure === null) this.#end(this.#failure);
-    await this.#options.checkpoint.flush();
+  /** For a stop in a pause: stores the events that would be lost. Senders are still refused, because they can send again. */
+  letLastEventsPass(): void {
+    this.#gate.open();
   }
 
-  #end(failure: { readonly cause: unknown } | null): void {
-    const { signal, plugin, seams } = this.#options;
-    this.#state = failure === null || signal.aborted ? 'ended' : 'failed';
-    if (failure === null || this.#state === 'ended') return;
-    const { message } = new PluginError(plugin, 'generate', failure.cause);
-    this.#fault = message;
-    const { stack } = failureOf(failure.cause);
-    seams.log.warn(`${message}; its pipeline continues without it`, stack);
+  /** Waits for the end of a pause. Rejects with the signal's reason. */
+  untilResumed(signal: AbortSignal): Promise<void> {
+    return this.#gate.pass(signal);
   }
 
-  async #generate(): Promise<void> {
-    const { generator, signal } = this.#options;
-    if (this.#readAhead !== null) return await this.#generateAhead(this.#readAhead);
-    for await (const yielded of generator) {
-      if (signal.aborted) break;
-      await this.#take(readYielded(yielded));
-    }
-  }
-
-  /** A stop still stores what was read: the generator has moved past it. */
-  async #generateAhead(readAhead: ReadAhead): Promise<void> {
-    const { generator, signal, seams } = this.#options;
-    for await (const batch of readAhead.batchesOf(generator, signal)) {
-      try {
-        await this.#take(batch);
-      } catch (error) {
-        seams.log.warn(`up to ${batch.values.length + readAhead.size} events that were read ahead are not stored`);
-        throw error;
-      }
-    }
-  }
-
-  async #take({ values, checkpoint, refused }: Yielded): Promise<void> {
+  /**
+   * Resolves once the events are in the topic, or refused to their sender.
+   * @param pump  takes the checked events instead. Those whose sender waits bypass it, because it might drop them.
+   */
+  async store({ values, checkpoint, refused }: Yielded, pump: Pump<CloudEvent> | null = null): Promise<void> {
     if (refused !== null && this.#pause.signal.aborted) this.#refuseInPause(refused);
     else {
       await this.#gate.pass(this.#options.closing);
       const events = await this.#validate(this.#complete(values));
       await this.#writeDeadLetters();
-      if (refused === null) await this.#send({ events, checkpoint });
-      else await this.#publishForSender(events, refused);
+      if (refused !== null) {
+        // Earlier events go first.
+        await pump?.flush();
+        await this.#publishForSender(events, refused);
+      } else if (pump === null) await this.#publish({ events, checkpoint });
+      else pump.offer({ events, checkpoint });
     }
     this.#batches += 1;
     if (this.#batches % BATCHES_PER_TURN === 0) await nextTurn();
   }
 
-  async #send(batch: GeneratedBatch): Promise<void> {
-    if (this.#buffer === null) return await this.#publish(batch);
-    if (this.#failure !== null) throw this.#failure.cause;
-    // Only what has to wait can overflow.
-    if (this.#pumping === null) this.#pumping = this.#pump(batch, this.#buffer);
-    else if (!this.#buffer.offer(batch))
-      throw new Error(
-        `its topic is full, and ${this.#buffer.size} events are waiting: ${batch.events.length} more would exceed overflowMax or overflowBytesMax`,
-      );
+  /** Publishes what `store` has given to a pump. */
+  async publishBuffered(batch: GeneratedBatch): Promise<void> {
+    await this.#gate.pass(this.#options.closing);
+    await this.#publish(batch);
   }
 
-  async #pump(first: GeneratedBatch, buffer: OverflowBuffer): Promise<void> {
-    const { closing } = this.#options;
-    try {
-      for (let batch: GeneratedBatch | null = first; batch !== null; batch = buffer.take()) {
-        await this.#gate.pass(closing);
-        await this.#publish(batch);
-      }
-    } catch (cause) {
-      this.#failure = { cause };
-    }
-    this.#pumping = null;
+  flushCheckpoint(): Promise<void> {
+    return this.#options.checkpoint.flush();
   }
 
   /** Publishes events whose sender waits for an answer. */
   async #publishForSender(events: readonly CloudEvent[], refused: (reason: string) => void): Promise<void> {
     const { topic, closing, seams } = this.#options;
-    // Earlier events go first.
-    while (this.#pumping !== null) await this.#pumping;
-    if (this.#failure !== null) throw this.#failure.cause;
     const pause = this.#pause.signal;
     try {
       // A paused pipeline makes no room in its topic.
@@ -366,40 +270,4 @@ class PauseGate {
       signal.addEventListener('abort', onAbort, { once: true });
     });
   }
-}
-
-interface GeneratorHealthOptions {
-  readonly pipeline: string;
-  /** Its name in the configuration (`use`). */
-  readonly generator: string;
-  readonly log: PluginLog;
-}
-
-/** The health that a generator reports (`StepContext.report`): shown by `status`, and logged when a problem begins. */
-export class GeneratorHealth {
-  readonly #options: GeneratorHealthOptions;
-  #last: HealthReport = { state: 'ok' };
-
-  constructor(options: GeneratorHealthOptions) {
-    this.#options = options;
-  }
-
-  /** An arrow function, so that plugins can destructure their context. */
-  readonly report = (health: HealthReport): void => {
-    const isNews = health.state !== this.#last.state && health.state !== 'ok';
-    this.#last = health;
-    if (!isNews) return;
-    const { pipeline, generator, log } = this.#options;
-    log.warn(`${pipeline}: generator ${generator} is ${health.state}: ${detailOf(health)}`);
-  };
-
-  get condition(): Pick<PipelineStatus, 'generator' | 'generatorProblem'> {
-    const { state } = this.#last;
-    if (state === 'ok') return { generator: 'running', generatorProblem: null };
-    return { generator: state, generatorProblem: detailOf(this.#last) };
-  }
-}
-
-function detailOf({ detail = 'no details given' }: HealthReport): string {
-  return detail;
 }

@@ -23,7 +23,7 @@ import type { Seams } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import { threadBudget, workerLimitOf } from '../../../kit/thread-memory.ts';
-import { type CheckedPipeline, lostStateWarning, makeStep, perKeyWarning } from '../../base/config/check-pipelines.ts';
+import { type CheckedPipeline, lostStateWarning, perKeyWarning } from '../../base/config/check-pipelines.ts';
 import { fenceOf, type GeneratorLease, placeOf, runsHere, type Sharing } from '../../base/config/sharing.ts';
 import { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import type { HandlerRunner } from '../../base/handler/handler-runner.ts';
@@ -47,7 +47,9 @@ import { Intake } from '../../event-path/intake/intake.ts';
 import type { Limiters } from '../../event-path/limiters.ts';
 import { makeOperatorRunner } from '../../event-path/operators/operator-runner.ts';
 import { Checkpoint, checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
-import { GeneratorHealth, Source } from '../../event-path/source/source.ts';
+import { GeneratorHealth } from '../../event-path/source/generator-health.ts';
+import { Source } from '../../event-path/source/source.ts';
+import { GeneratorSupervisor } from '../../event-path/source/supervisor.ts';
 import { type TimelineClock, TimelineWriter } from '../../event-path/timeline-writer.ts';
 import type { RequestPeers } from '../../key-features/task-requests/request-peers.ts';
 import { isFair } from '../../key-features/tenants/fairness.ts';
@@ -290,8 +292,8 @@ async function makeSource(
   { checked, generator, topic, letters }: SourceParts,
   services: PipelineServices,
 ): Promise<SourceStage> {
-  const { name: pipeline, storedName, overflow, overflowMax, overflowBytesMax } = checked.config;
-  const { znodes, seams, hooks, run, topics, sharing } = services;
+  const { name: pipeline, storedName } = checked.config;
+  const { znodes, seams, hooks, run, sharing, untilBackedUp } = services;
   const lease = sharing?.leases.get(storedName) ?? null;
   const place = placeOf(checked, sharing);
   const path = checkpointPath(storedName, place);
@@ -304,53 +306,65 @@ async function makeSource(
   // With `loop`, rows are meant to repeat.
   if (generator.name === 'replay' && topic.canPrepare && !propertiesOf(generator.options).loop)
     seams.log.warn(REPLAY_REPEATS);
-  const health = new GeneratorHealth({ pipeline, generator: generator.name, log: seams.log });
-  const context = {
-    ...contextOf(storedName, topic.name, { ...services, draining: signal }),
-    report: health.report,
-    checkpoint: reached,
-    batchSize: batchSizeFor(topic, checked.config),
-    ...(lease === null ? {} : { standbySince: lease.standbySince }),
-    faultsOf: (events: readonly EventInit[]) => topics.faultsFor(topic, events),
-    request: async (event: EventInit, options: RequestOptions, send: (event: EventInit) => Promise<void>) => {
-      const { name } = services.requests.replierOf(topic.name, options.pipeline, pipeline).config;
-      const reply = services.requests.ask(event, merged(options, { pipeline: name, topic: topic.name, send }));
-      return await backedUpReply(reply, options, services.untilBackedUp);
-    },
-    untilBackedUp: services.untilBackedUp,
-  };
   const writer = writerOf(storedName, services, { part: `generator${place}`, lease });
   const gone = sharedAbort();
   closing.addEventListener('abort', () => writer.close(), { once: true, signal: gone.signal });
   const report = (error: unknown): void => {
     if (!closing.aborted) seams.log.warn(`the generator's checkpoint was not written: ${String(error)}`);
   };
+  const { restart = false, acknowledges = false } = generator.recipe;
   const source = new Source({
     pipeline,
     storedName,
     topic,
     plugin: generator.plugin,
-    generator: await makeStep(generator, 'generator', context),
-    health,
     checkpoint: new Checkpoint({ path, topic, seams, writer, lease, report }),
-    overflow,
-    overflowMax,
-    overflowBytesMax,
     hooks,
     seams,
     run,
-    signal,
     closing,
-    // The outbox deletes each row that it has passed on.
-    writeDeadLetters: (lost) => letters.write(lost, closing, { wholeOrFail: generator.name === 'outbox' }),
+    writeDeadLetters: (lost) => letters.write(lost, closing, { wholeOrFail: acknowledges }),
   });
+  const supervisor = new GeneratorSupervisor({
+    step: generator,
+    traits: { restart, acknowledges },
+    config: checked.config,
+    context: { ...generatorContextOf(checked, { topic, lease }, services), signal, checkpoint: reached },
+    readCheckpoint: () => readCheckpoint({ znodes, path, seams, signal }),
+    health: new GeneratorHealth({ pipeline, generator: generator.name, seams }),
+    source,
+    untilBackedUp,
+    seams,
+  });
+  await supervisor.ready();
   return {
     source,
+    supervisor,
     end: () => ending.abort(new Error(`the generator of ${pipeline} is being replaced`)),
     release: () => {
       writer.close();
       gone.abort();
     },
+  };
+}
+
+function generatorContextOf(
+  { config }: CheckedPipeline,
+  { topic, lease }: { readonly topic: Topic; readonly lease: GeneratorLease | null },
+  services: PipelineServices,
+): StepContext {
+  const { topics, requests, untilBackedUp } = services;
+  return {
+    ...contextOf(config.storedName, topic.name, services),
+    batchSize: batchSizeFor(topic, config),
+    ...(lease === null ? {} : { standbySince: lease.standbySince }),
+    faultsOf: (events: readonly EventInit[]) => topics.faultsFor(topic, events),
+    request: async (event: EventInit, options: RequestOptions, send: (event: EventInit) => Promise<void>) => {
+      const { name } = requests.replierOf(topic.name, options.pipeline, config.name).config;
+      const reply = requests.ask(event, merged(options, { pipeline: name, topic: topic.name, send }));
+      return await backedUpReply(reply, options, untilBackedUp);
+    },
+    untilBackedUp,
   };
 }
 

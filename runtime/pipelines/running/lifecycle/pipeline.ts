@@ -19,12 +19,14 @@ import type { DeadLetters } from '../../event-path/dead-letters/dead-letters.ts'
 import type { ReleaseMode } from '../../event-path/executor.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import type { Source } from '../../event-path/source/source.ts';
+import type { GeneratorSupervisor } from '../../event-path/source/supervisor.ts';
 import type { Sink } from '../sink/sink.ts';
 import type { SinkLimits } from './sink-limits.ts';
 
 /** A source, and how to end its generator. */
 export interface SourceStage {
   readonly source: Source;
+  readonly supervisor: GeneratorSupervisor;
   end(): void;
   /** Frees its resources, once it has ended or if it never started. */
   release(): void;
@@ -127,6 +129,10 @@ export class Pipeline {
     return this.#stages.source?.source ?? null;
   }
 
+  get #supervisor(): GeneratorSupervisor | null {
+    return this.#stages.source?.supervisor ?? null;
+  }
+
   get #sink(): Sink | null {
     return this.#stages.sink?.sink ?? null;
   }
@@ -149,16 +155,18 @@ export class Pipeline {
 
   /** Starts the stages that do not run yet; in a paused pipeline they start paused. */
   start(): void {
-    const [source, sink] = [this.#source, this.#sink];
+    const sink = this.#sink;
     if (sink !== null && !this.#started.has(sink)) {
       this.#started.add(sink);
       if (this.#state === 'paused') sink.pause();
       sink.run();
     }
-    if (source === null || this.#started.has(source)) return;
+    if (this.#stages.source === null) return;
+    const { source, supervisor } = this.#stages.source;
+    if (this.#started.has(source)) return;
     this.#started.add(source);
     if (this.#state !== 'running') source.pause();
-    this.#generating = source.run();
+    this.#generating = supervisor.run();
   }
 
   /**
@@ -173,7 +181,7 @@ export class Pipeline {
     stage.source.resume();
     if (this.#started.has(stage.source) && !(await isBefore(late, this.#generating))) return false;
     stage.release();
-    this.#past = sum(this.#past, sourceCounts(stage.source));
+    this.#past = sum(this.#past, sourceCounts(stage));
     this.#started.delete(stage.source);
     this.#stages = { ...this.#stages, source: null };
     return true;
@@ -262,7 +270,7 @@ export class Pipeline {
    * @returns whether that took no longer than `late` allows
    */
   async drainForGood(late: AbortSignal, boundMs: number): Promise<boolean> {
-    if (this.#state === 'paused') return true;
+    if (this.#state === 'paused') return await this.#stopInPause(late, boundMs);
     this.resume();
     this.#state = 'draining';
     const handledBefore = this.handled;
@@ -274,12 +282,12 @@ export class Pipeline {
     )
       return true;
     const sink = this.#sink;
-    if (sink?.tasks && this.#source?.state !== 'running') {
+    if (sink?.tasks && this.#supervisor?.state !== 'running') {
       // Tasks alone don't make a stop unclean.
       await endTasks(sink, late, 'stop');
       if (await isBefore(AbortSignal.timeout(ABORTED_MS), sink.untilIdle())) return true;
     }
-    const what = this.#source?.state === 'running' ? 'generator' : 'handler';
+    const what = this.#supervisor?.state === 'running' ? 'generator' : 'handler';
     const handled = this.handled - handledBefore;
     if (what === 'handler' && handled > 0)
       this.#log.warn(`it handled ${handled} events in ${boundMs} ms, but more are left`);
@@ -307,10 +315,22 @@ export class Pipeline {
 
   /** Starts nothing new, and waits for the generator's last events. @returns whether that took no longer than `late` allows */
   async stopStarting(late: AbortSignal, boundMs: number): Promise<boolean> {
-    if (this.#state === 'paused') return true;
+    if (this.#state === 'paused') return await this.#stopInPause(late, boundMs);
     this.#state = 'draining';
     this.#source?.resume();
     this.#sink?.pause();
+    return await this.#untilGeneratorEnds(late, boundMs);
+  }
+
+  async #stopInPause(late: AbortSignal, boundMs: number): Promise<boolean> {
+    if (this.#source === null) return true;
+    // A topic in memory would lose the last events too, and its paused reader makes no room for them. The log counts them.
+    if (!this.keepsBacklog && this.#sink !== null) return true;
+    this.#source.letLastEventsPass();
+    return await this.#untilGeneratorEnds(late, boundMs);
+  }
+
+  async #untilGeneratorEnds(late: AbortSignal, boundMs: number): Promise<boolean> {
     if (await isBefore(late, this.#generating)) return true;
     this.#log.warn(`its generator did not finish within ${boundMs} ms`);
     return false;
@@ -393,7 +413,7 @@ export class Pipeline {
   }
 
   status(): PipelineStatus {
-    const condition = this.#source?.condition ?? { generator: 'no generator', generatorProblem: null };
+    const condition = this.#supervisor?.condition ?? { generator: 'no generator', generatorProblem: null };
     const sink = this.#sink?.status() ?? NO_SINK;
     const failed = generatorStall(condition.generatorProblem);
     const problem = this.#source === null || this.#state !== 'running' ? null : this.topic.writeProblem;
@@ -404,7 +424,7 @@ export class Pipeline {
       topic: this.topic.name,
       state: this.#state,
       ...condition,
-      waiting: this.#source?.waiting ?? 0,
+      waiting: this.#supervisor?.waiting ?? 0,
       deadLetters: this.letters.count,
       ...sink,
       work: sumWork([
@@ -427,7 +447,7 @@ export class Pipeline {
 
   /** The counts of the current stages plus all earlier ones. */
   #counts(): Counts {
-    const source = this.#source === null ? NO_COUNTS : sourceCounts(this.#source);
+    const source = this.#stages.source === null ? NO_COUNTS : sourceCounts(this.#stages.source);
     return sum(sum(this.#past, source), this.#sink === null ? NO_COUNTS : sinkCounts(this.#sink));
   }
 
@@ -455,7 +475,7 @@ async function endTasks(sink: Sink, late: AbortSignal, why: 'stop' | 'reload' | 
   if (why !== 'move') tasks.abandon(why);
 }
 
-function sourceCounts({ generated, dropped }: Source): Counts {
+function sourceCounts({ source: { generated }, supervisor: { dropped } }: SourceStage): Counts {
   return { ...NO_COUNTS, generated, dropped };
 }
 

@@ -1,6 +1,7 @@
-/** Generators that are read ahead: batches, their bound, checkpoints, senders, failures and stops. */
+/** Generators that are read ahead: batches, their bound, checkpoints, senders and failures. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { readYielded, type Yielded } from '../../../../../../core/events/envelope/yielded.ts';
 import { defineGenerator } from '../../../../../../core/hooks/define.ts';
 import type { Generator } from '../../../../../../core/hooks/steps.ts';
 import { ReadAhead } from '../../../../../../runtime/pipelines/event-path/source/read-ahead.ts';
@@ -16,9 +17,12 @@ const event = (id: number) => ({ type: 't', id: String(id) });
 const numbers = (count: number) => Array.from({ length: count }, (_, index) => String(index + 1));
 
 /** Reads like a source whose topic takes a turn of the event loop for each batch. */
-async function store(generator: Generator, stored: string[], signal = new AbortController().signal) {
+async function store(generator: Generator, stored: string[]) {
+  const read = async (add: (next: Yielded) => Promise<void>): Promise<void> => {
+    for await (const yielded of generator) await add(readYielded(yielded));
+  };
   const batches: (readonly [size: number, checkpoint: unknown])[] = [];
-  for await (const { values, checkpoint } of new ReadAhead(10).batchesOf(generator, signal)) {
+  for await (const { values, checkpoint } of new ReadAhead(10).batchesOf(read)) {
     await nextTurn();
     stored.push(...values.map((value) => unchecked<{ id: string }>(value).id));
     batches.push([values.length, checkpoint]);
@@ -58,24 +62,14 @@ t('the generator continues after events with a sender only once these are stored
   assert.equal(stored, numbers(4));
 });
 
-t('what was read is stored after the generator throws, and after a stop', async () => {
-  const stop = new AbortController();
-  async function* generate(end: () => void) {
+t('what was read is stored after the generator throws', async () => {
+  async function* generate() {
     yield* [1, 2, 3, 4].map(event);
-    end();
-    yield event(5);
-  }
-  const [beforeFailure, beforeStop]: [string[], string[]] = [[], []];
-  const failing = generate(() => {
     throw new Error('the file is gone');
-  });
-  await assert.rejects(store(failing, beforeFailure), /the file is gone/);
-  await store(
-    generate(() => stop.abort()),
-    beforeStop,
-    stop.signal,
-  );
-  assert.equal([beforeFailure, beforeStop], [numbers(4), numbers(4)]);
+  }
+  const stored: string[] = [];
+  await assert.rejects(store(generate(), stored), /the file is gone/);
+  assert.equal(stored, numbers(4));
 });
 
 t('a pipeline needs few transactions with readAhead; without it, being asked for more means stored', async () => {
