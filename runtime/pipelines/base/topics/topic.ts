@@ -87,6 +87,11 @@ export class Topic {
     return this.propagator.canPrepare;
   }
 
+  /** Whether its events survive a restart. */
+  get isDurable(): boolean {
+    return this.canPrepare || this.propagator.guarantee === 'at-least-once';
+  }
+
   /** For each event, how its data violates the topic's schema, or null. Null if all are valid, or there is no schema. */
   async faultsOf(events: readonly CloudEvent[]): Promise<readonly (string | null)[] | null> {
     if (this.#schema === null) return null;
@@ -229,7 +234,7 @@ interface PublishContext {
 export type RemoveUnacceptable = (events: readonly CloudEvent[]) => Promise<readonly CloudEvent[]>;
 
 /**
- * Publishes events, and retries while the topic refuses them temporarily, for instance because its disk is full. Pauses grow;
+ * Publishes events, and retries while the topic refuses them temporarily, as with a full disk or an `UnavailableError`. Pauses grow;
  * events already accepted are not sent twice. Events that the topic will never accept are removed if the caller handles them;
  * other permanent errors are thrown.
  * @returns once all events are in the topic. Rejects with the signal's reason, or with a permanent error
@@ -248,7 +253,7 @@ export async function publishWithRetries(
       );
       if (failure === null) break;
       const { error } = failure;
-      if (!isRetryable(error)) {
+      if (!isRetryable(error) && propertiesOf(error).unavailable !== true) {
         const acceptable = await removeUnacceptable(left);
         if (acceptable.length === left.length) throw error;
         left = acceptable;

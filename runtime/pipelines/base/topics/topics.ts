@@ -1,8 +1,8 @@
 /**
  * All topics of this process, by name.
  *
- * Also publishes what handlers emit: checks events before anything is applied, and separates those that can join the handler's
- * transaction from those that follow it (`emissionOf`).
+ * Also publishes what handlers emit: checks events before anything is applied, and separates those for durable topics, which are
+ * stored by the time of the handler's commit, from those that follow it (`emissionOf`).
  */
 
 import type { EmittedEvent } from '../../../../core/events/contracts.ts';
@@ -16,15 +16,20 @@ import type { Clock } from '../../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../../core/kit/counted-ids.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
-import type { TopicEvents } from '../effects/transaction.ts';
 import type { Topic } from './topic.ts';
 
 /** How long an emitted event waits for room in its topic. Without a limit, a cycle of full topics would never move again. */
 const ROOM_TIMEOUT_MS = 10_000;
 
+/** What a commit has to store in one durable topic. */
+export interface DurableEvents {
+  readonly topic: Topic;
+  readonly events: readonly CloudEvent[];
+}
+
 export interface Emission {
   /** One for each topic. */
-  readonly publishes: readonly TopicEvents[];
+  readonly publishes: readonly DurableEvents[];
   readonly later: readonly TopicEvent[];
 }
 
@@ -148,16 +153,16 @@ export class Topics {
         const others = byTopic.get(topic);
         if (others === undefined) byTopic.set(topic, [event]);
         else others.push(event);
-        if (!topic.canPrepare) later.push({ topic, event });
+        if (!topic.isDurable) later.push({ topic, event });
       }
     } catch (error) {
       return messageOf(error);
     }
-    const publishes: TopicEvents[] = [];
+    const publishes: DurableEvents[] = [];
     for (const [topic, events] of byTopic) {
       const refusal = await refusalOf(topic, events);
       if (refusal !== null) return refusal;
-      if (topic.canPrepare) publishes.push({ topic, events });
+      if (topic.isDurable) publishes.push({ topic, events });
       this.#emittedTo.set(pipeline, (this.#emittedTo.get(pipeline) ?? new Set<string>()).add(topic.name));
     }
     return { publishes, later };

@@ -3,13 +3,14 @@
  * during the one before.
  *
  * A transaction holds znodes, events for topics that can prepare, state, timers, dead letters, replies, and the offsets if the
- * subscription has `progress`. What cannot join it follows: first events to other topics, then the offsets. So this is what a
- * crash can do, by propagator:
+ * subscription has `progress`. Events for other durable topics are published before it. Events for topics in memory follow it, and then
+ * the offsets that could not join it. So this is what a crash can do, by propagator:
  *
- *   events come from, and go to   | a handler's znodes | what it emits            | its dead letters
- *   with progress, with prepare   | exactly once       | exactly once             | exactly once
- *   with progress, without        | exactly once       | at most once             | at most once
- *   without progress              | at least once where the propagator repeats, else at most once: as its guarantee says
+ *   events come from | and go to       | a handler's znodes | what it emits, and its dead letters
+ *   with progress    | with prepare    | exactly once       | exactly once
+ *   with progress    | `at-least-once` | exactly once       | at least once
+ *   with progress    | `at-most-once`  | exactly once       | at most once
+ *   without progress |                 | at least once where both propagators promise that, else at most once
  *
  * A group that is refused is halved until the commit at fault is alone. Later results of its keys are then stale (E83).
  */
@@ -35,8 +36,8 @@ import type { TopicEvents } from '../../base/effects/transaction.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import type { StepName } from '../../base/handler/outcome.ts';
 import { whyNoStore } from '../../base/plugins/propagator-features.ts';
-import type { Topic } from '../../base/topics/topic.ts';
-import { NO_EMISSION, type TopicEvent, type Topics } from '../../base/topics/topics.ts';
+import { publishWithRetries, type Topic } from '../../base/topics/topic.ts';
+import { type DurableEvents, NO_EMISSION, type TopicEvent, type Topics } from '../../base/topics/topics.ts';
 import type { DeadLetters } from '../dead-letters/dead-letters.ts';
 import type { Intake } from '../intake/intake.ts';
 import {
@@ -98,7 +99,9 @@ interface CommitterOptions {
 
 interface Composed {
   readonly znodes: ZnodeEffect[];
-  readonly publishes: TopicEvents[];
+  /** For topics that can prepare, and for the other durable ones. */
+  readonly publishes: readonly DurableEvents[];
+  readonly earlier: readonly DurableEvents[];
   readonly draft: Draft;
 }
 
@@ -121,6 +124,8 @@ export class Committer implements Commits, HeldCommits {
   readonly #checksOrder = runsExpensiveChecks();
   /** What the current transaction publishes. */
   #publishes: readonly TopicEvents[] = [];
+  /** The topic without `prepare` that the current transaction waits for. */
+  #awaited: Topic | null = null;
   /** Elapsed times at which the current transaction began, and since which no commit of offsets has finished. */
   #busySinceMs: number | null = null;
   #settlingSinceMs: number | null = null;
@@ -147,6 +152,8 @@ export class Committer implements Commits, HeldCommits {
   /** Why a topic holds up the current transaction; null: none does. */
   get problem(): string | null {
     if (this.#busySinceMs === null) return null;
+    if (this.#awaited !== null)
+      return `topic ${this.#awaited.name} cannot be written: ${this.#awaited.writeProblem ?? 'it is full, or its broker is unavailable'}`;
     const { topics, intake } = this.#options;
     const written = [...this.#publishes.map(({ topic }) => topics.get(topic.name)), intake.store.topic.own.current];
     const topic = written.find((one) => one?.writeProblem);
@@ -316,7 +323,7 @@ export class Committer implements Commits, HeldCommits {
     const { kind, mirror } = intake.store;
     for (const commit of group) requireResults(commit);
     if (this.#checksOrder) checkOrder(group);
-    const { znodes, publishes, draft } = await this.#compose(group);
+    const { znodes, publishes, earlier, draft } = await this.#compose(group);
     const records = draft.records();
     const isStored = records.length > 0 && (await this.#canStore(records));
     // If there is nothing else to commit, the propagator may commit offsets in its own, cheaper way.
@@ -334,6 +341,7 @@ export class Committer implements Commits, HeldCommits {
     const release = room.claim(group, records);
     this.#publishes = publishes;
     try {
+      if (earlier.length > 0) await this.#publishEarlier(earlier, isCurrent);
       await (isStored ? mirror.commit(records, write) : write([]));
     } finally {
       release();
@@ -342,6 +350,20 @@ export class Committer implements Commits, HeldCommits {
     if (!isStored && records.length > 0) mirror.apply(records);
     if (!hasOffsets) this.settle(draft.settles);
     this.#conclude(group, draft.emission.later, hasOffsets);
+  }
+
+  /** Waits for as long as a topic is unavailable. If the transaction then fails, these events are published again. */
+  async #publishEarlier(earlier: readonly DurableEvents[], isCurrent: () => boolean): Promise<void> {
+    const { seams, signal } = this.#options;
+    try {
+      for (const { topic, events } of earlier) {
+        this.#awaited = topic;
+        await publishWithRetries(events, { topic, seams }, signal);
+      }
+    } finally {
+      this.#awaited = null;
+    }
+    if (!isCurrent()) throw new FencedError('a partition has moved');
   }
 
   /** @throws Error if something can never be committed */
@@ -360,7 +382,8 @@ export class Committer implements Commits, HeldCommits {
     if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost)));
     const draft = await intake.store.mirror.whenReady(() => this.#draftOf(group, emission));
     if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
-    return { znodes, publishes, draft };
+    const earlier = publishes.filter(({ topic }) => !topic.canPrepare);
+    return { znodes, publishes: publishes.filter(({ topic }) => topic.canPrepare), earlier, draft };
   }
 
   #draftOf(group: readonly Commit[], emission: Draft['emission']): Draft {
@@ -393,7 +416,7 @@ export class Committer implements Commits, HeldCommits {
     }
   }
 
-  async #repliesOf(group: readonly Commit[]): Promise<readonly TopicEvents[]> {
+  async #repliesOf(group: readonly Commit[]): Promise<readonly DurableEvents[]> {
     const { replies, topics, pipeline } = this.#options;
     const events = group.flatMap((commit) => replyEventsOf(commit, replies));
     const topic = events.length === 0 ? null : await replies.open();
@@ -421,7 +444,7 @@ export class Committer implements Commits, HeldCommits {
   /** The transaction is committed. Commits that have nothing to follow it end now. */
   #conclude(group: readonly Commit[], later: readonly TopicEvent[], hasOffsets: boolean): void {
     const { intake, letters, topics } = this.#options;
-    const areLettersIn = letters.topic?.canPrepare === true;
+    const areLettersIn = letters.topic?.isDurable === true;
     const done: Commit[] = [];
     let at = 0;
     for (const commit of group) {
@@ -429,7 +452,7 @@ export class Committer implements Commits, HeldCommits {
       batchOf(commit)?.staged?.committed();
       this.#parts.onCommitted(commit);
       if (areLettersIn) for (const letter of lettersOf(commit)) letters.add(letter);
-      const outside = later.length === 0 ? [] : result.events?.filter(({ topic }) => !topics.get(topic)?.canPrepare);
+      const outside = later.length === 0 ? [] : result.events?.filter(({ topic }) => !topics.get(topic)?.isDurable);
       const own = later.slice(at, at + (outside?.length ?? 0));
       const lost = areLettersIn ? [] : lettersOf(commit);
       at += own.length;

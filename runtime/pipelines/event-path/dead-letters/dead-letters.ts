@@ -2,7 +2,7 @@
  * The dead letters of one pipeline. The last `DEAD_LETTERS_MAX` are kept in memory. All of them go to the pipeline's topic for
  * dead letters: the configured one, or on a durable topic `<pipeline>.dead-letters`, which the first dead letter creates.
  *
- * If that topic has transactions, the committer adds a handler's dead letters to the transaction of their offsets (`forTransaction`).
+ * If that topic is durable, the committer stores a handler's dead letters with their offsets, or before them (`forTransaction`).
  * `write` is for all others.
  */
 
@@ -20,11 +20,10 @@ import { PluginError } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { CauseLog } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
-import type { TopicEvents } from '../../base/effects/transaction.ts';
 import type { StepName } from '../../base/handler/outcome.ts';
 import type { OwnTopic } from '../../base/topics/own-topic.ts';
 import { publishWithRetries, type Topic } from '../../base/topics/topic.ts';
-import type { Topics } from '../../base/topics/topics.ts';
+import type { DurableEvents, Topics } from '../../base/topics/topics.ts';
 
 export const DEAD_LETTERS_MAX = 1000;
 
@@ -75,10 +74,10 @@ export class DeadLetters {
     this.#creationFault = null;
   }
 
-  /** What a transaction has to publish for these letters; nothing if the topic has no transactions. Call `add` after the commit. */
-  async forTransaction(lost: readonly DeadLetter[]): Promise<readonly TopicEvents[]> {
+  /** What a transaction has to publish for these letters; nothing if the topic is in memory. Call `add` after the commit. */
+  async forTransaction(lost: readonly DeadLetter[]): Promise<readonly DurableEvents[]> {
     const topic = await this.#open();
-    return topic?.canPrepare === true ? [{ topic, events: lost.map((letter) => this.eventOf(letter)) }] : [];
+    return topic?.isDurable === true ? [{ topic, events: lost.map((letter) => this.eventOf(letter)) }] : [];
   }
 
   /**
@@ -99,7 +98,7 @@ export class DeadLetters {
       const cut = events.findIndex(({ data }) => propertiesOf(data).event === null);
       if (cut >= 0) throw notStored(lost[cut], `it is too large for topic ${topic?.name}`);
     }
-    if (topic?.canPrepare === true) {
+    if (topic?.isDurable === true) {
       await publishWithRetries(events, { topic, seams }, signal).catch((error: unknown) => {
         signal.throwIfAborted();
         warn(String(error));

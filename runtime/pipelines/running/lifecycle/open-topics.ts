@@ -43,6 +43,7 @@ export async function openTopics(
   // Before anything is written: the topics may be those of another app.
   const readers = checked.pipelines.filter(({ config }) => isReader(config) && opened.includes(config.topic));
   await Promise.all(readers.map((reader) => checkOnBroker(reader, services)));
+  for (const pipeline of checked.pipelines) warnOfLostLetters(pipeline, services);
   const stateful = checked.pipelines.filter((one) => needsChangeLog(one, services));
   await openAll(stateful.map((one) => needed(one, stateTopicOf(one.config.storedName), 'state')));
   return opened;
@@ -53,11 +54,31 @@ export async function openTopics(
  * syncs of its own. If a topic fails to open, its pipeline tries again, and reports the error under its handler's name.
  */
 export async function openStateTopics({ pipelines }: CheckedConfig, services: PipelineServices): Promise<void> {
-  const stateful = pipelines.filter(({ config, handler }) => handler?.hasState && config.propagator.use === 'log');
+  const isLocal = ({ canPrepare, propagator }: Topic): boolean => canPrepare && propagator.external === undefined;
+  const stateful = pipelines.filter(
+    ({ config, handler }) => handler?.hasState && isLocal(services.topics.named(config.topic)),
+  );
   for (let at = 0; at < stateful.length; at += OPENED_AT_ONCE) {
     const some = stateful.slice(at, at + OPENED_AT_ONCE);
     await Promise.allSettled(some.map((one) => services.openTopic(one, stateTopicOf(one.config.storedName), 'state')));
   }
+}
+
+/** A durable topic has settled the event by then, so its dead letter is all that is left of it. */
+function warnOfLostLetters({ config }: CheckedPipeline, services: PipelineServices): void {
+  const topic = services.topics.named(config.topic);
+  const { deadLetter, onPoison } = config.handling;
+  if (!isReader(config) || !topic.isDurable || onPoison === 'skip') return;
+  const areKept = deadLetter === null ? topic.canPrepare : services.topics.named(deadLetter.topic).isDurable;
+  if (areKept) return;
+  const why =
+    deadLetter === null
+      ? `the propagator of topic ${topic.name} has no prepare`
+      : `topic ${deadLetter.topic} is in memory`;
+  const setting = `${config.handler === null ? 'handling' : 'handler'}.deadLetter.topic`;
+  logsFor(config.name, services).seams.log.warn(
+    `a restart loses its dead letters, because ${why}: set ${setting} to a topic with the propagator log or kafka`,
+  );
 }
 
 /** A pipeline opens its own topics on demand, which is too late to refuse one. */
