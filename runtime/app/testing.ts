@@ -15,6 +15,7 @@
  */
 
 export type { LocalClient } from '../client/local/local-client.ts';
+export type { BrokerControl } from '../testing/broker-control.ts';
 export type { HandlerFault, InjectedFault, LostTransaction, TopologyFault } from '../testing/injected-faults.ts';
 export { isolateApps } from '../testing/isolate-apps.ts';
 export { type CommitFault, type FaultOfCommit, MapZnodes } from '../testing/map-znodes.ts';

@@ -7,6 +7,10 @@
 
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
+import { publishWithRetries, Topic } from '../pipelines/base/topics/topic.ts';
+import { settlesWithin } from '../events/topics/consume/open-consumers.ts';
+import { retry } from '../kit/retry.ts';
+import { type BrokerControl, duringOutage } from './broker-control.ts';
 import type { Delivery } from '../../core/events/contracts.ts';
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { FencedError } from '../../core/events/results/failure.ts';
@@ -35,6 +39,8 @@ export interface CheckedPropagator {
   readonly use: string | Plugin;
   /** As in the configuration. Default: none. */
   readonly options?: unknown;
+  /** Adds the checks of an outage. Default: they are left out. */
+  readonly broker?: BrokerControl | undefined;
 }
 
 /**
@@ -47,7 +53,8 @@ export interface CheckedPropagator {
  * await first?.run();
  */
 export function propagatorChecks(propagator: CheckedPropagator): readonly PropagatorCheck[] {
-  const checks = { ...CHECKS, 'prints the features that it lacks': printMissingFeatures };
+  const outages = propagator.broker && outageChecks(propagator.broker);
+  const checks = { ...CHECKS, ...outages, 'prints the features that it lacks': printMissingFeatures };
   return Object.entries(checks).map(([name, check]) => ({ name, run: () => withBench(propagator, check) }));
 }
 
@@ -62,6 +69,10 @@ async function printMissingFeatures({ open }: Bench): Promise<void> {
 const NEVER = new AbortController().signal;
 const PULL_MAX = 100;
 const PAUSE_MS = 50;
+const OUTAGE_MS = 1000;
+/** How long a propagator may take to reconnect, or to close without its broker. */
+const PATIENCE_MS = 60_000;
+const SILENT = { info: () => undefined, warn: () => undefined };
 const DATA: readonly unknown[] = [{ a: [1, null] }, 'text', '', 0, false, null];
 
 type Check = (bench: Bench) => Promise<void>;
@@ -233,6 +244,96 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   },
 };
 
+function outageChecks(broker: BrokerControl): Readonly<Record<string, Check>> {
+  const [before, during] = [eventsOf(10), eventsOf(20).slice(10)];
+  return {
+    'outage: publishing and pulling resume, and no event is missing': async ({ open }) => {
+      const topic = await open();
+      const group = topic.subscribe('checks', 'start');
+      await publish(topic, before);
+      await assertArrived(topic, group, async (signal) => {
+        const { publishing } = await duringOutage(broker, async () => {
+          const publishing = publishPatiently(topic, during, signal);
+          publishing.catch(() => {}); // awaited below
+          await SYSTEM_SEAMS.clock.wait(OUTAGE_MS, signal);
+          return { publishing };
+        });
+        await inTime(publishing, 'publish has not resumed');
+        return [...before, ...during];
+      });
+    },
+
+    'outage: what publish has accepted arrives, also if the process stops before the broker is back': async ({
+      open,
+    }) => {
+      const topic = await open();
+      await publish(topic, before);
+      const accepted = await duringOutage(broker, async () => {
+        const publishing = topic.publish(during, AbortSignal.timeout(OUTAGE_MS)).then(
+          () => during,
+          () => [],
+        );
+        await inTime(publishing, 'publish has not ended on its aborted signal');
+        await inTime(topic.close(), 'close has not ended without the broker');
+        return await publishing;
+      });
+      const again = await open();
+      await assertArrived(again, again.subscribe('checks', 'start'), async () => [...before, ...accepted]);
+    },
+  };
+}
+
+/**
+ * Pulls while `act` runs, and until all that was published has come. Events may repeat.
+ * @param act  returns the events that `publish` has accepted
+ */
+async function assertArrived(
+  topic: Propagator,
+  group: Subscription,
+  act: (signal: AbortSignal) => Promise<readonly CloudEvent[]>,
+): Promise<void> {
+  const ending = new AbortController();
+  const { signal } = ending;
+  const pulling = pullPatiently(group, signal);
+  pulling.catch(() => {}); // awaited below, unless `act` fails first
+  try {
+    const accepted = await act(signal);
+    await inTime(publishPatiently(topic, [LAST], signal), 'publish has not resumed');
+    const arrived = await inTime(pulling, 'pull has not resumed');
+    const { length } = accepted.filter(({ id }) => !arrived.includes(id));
+    if (topic.guarantee === 'at-least-once')
+      assert.ok(
+        length === 0,
+        `publish has accepted ${accepted.length} events, and the outage has lost ${length} of them`,
+      );
+  } finally {
+    ending.abort(new Error('the check has ended'));
+  }
+}
+
+/** The ids of the events up to `LAST`. Like a pipeline, it pulls again after any error. */
+async function pullPatiently(group: Subscription, signal: AbortSignal): Promise<readonly string[]> {
+  const ids: string[] = [];
+  while (!ids.includes(LAST.id)) {
+    const pulled = await retry(() => group.pull(PULL_MAX), { time: SYSTEM_SEAMS, signal, passes: () => true });
+    ids.push(...idsOf(pulled ?? assert.fail('the subscription closed')));
+  }
+  return ids;
+}
+
+/** Repeats a publish after the same errors as a pipeline. */
+async function publishPatiently(topic: Propagator, events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
+  const context = { topic: new Topic('checks', topic), seams: { ...SYSTEM_SEAMS, log: SILENT } };
+  await publishWithRetries(events, context, signal).catch((cause: unknown) => {
+    throw new Error(`in an outage, publish must wait or throw an UnavailableError, but it threw ${cause}`, { cause });
+  });
+}
+
+async function inTime<Result>(work: Promise<Result>, otherwise: string): Promise<Result> {
+  assert.ok(await settlesWithin(work, PATIENCE_MS), `${otherwise} after ${PATIENCE_MS} ms`);
+  return await work;
+}
+
 /** Checks that a reopened topic redelivers exactly these deliveries. */
 async function assertReturned(topic: Propagator, deliveries: readonly Delivery[]): Promise<void> {
   const returned = await takeUntilLast(topic, topic.subscribe('checks', 'start'));
@@ -367,7 +468,7 @@ function contextIn(runtime: Runtime, signal: AbortSignal): StepContext {
     pipeline: 'checks',
     topic: `checks-${randomUUID()}`,
     directory: process.cwd(),
-    log: { info: () => undefined, warn: () => undefined },
+    log: SILENT,
     clock: SYSTEM_SEAMS.clock,
     signal,
     checkpoint: null,
