@@ -1,5 +1,7 @@
 /** The znodes of a test topology as generators see them. See core/hooks/tree-access.ts for its promises. */
 
+import { baseName } from '../../core/kit/path.ts';
+import type { ZnodesWithChildren } from '../events/shared/event-znodes.ts';
 import type { FollowedPlace, ListedPlace, ListedZnode, TreeAccess, TreeCommit } from '../../core/hooks/tree-access.ts';
 import { checkTreePath } from '../events/shared/tree-access/tree-sessions.ts';
 import { historyOf, isOwnPath, type MapHistory, parentOf } from './map-history.ts';
@@ -59,4 +61,14 @@ async function* list(znodes: MapZnodes, { path: top, recursive }: ListedPlace): 
     return znode === null ? [] : [{ path, ...znode, ...zxids, children: names.get(path) ?? [] }];
   });
   for (const listed of await Promise.all(reads)) if (listed.length > 0) yield listed;
+}
+
+/** The znodes as the groups of an external broker use them. */
+export function withChildren(znodes: MapZnodes): ZnodesWithChildren {
+  return {
+    read: (path) => znodes.read(path),
+    commit: (ops) => znodes.commit(ops),
+    readMany: (paths) => Promise.all(paths.map((path) => znodes.read(path))),
+    children: async (parent) => znodes.paths.filter((path) => parentOf(path) === parent).map(baseName),
+  };
 }

@@ -25,6 +25,7 @@ import {
   writeEvent,
   writeEvents,
 } from '../../core/hooks/topic-definition.ts';
+import { openBrokerGroups } from '../events/topics/groups/broker-member.ts';
 import { CoordinatedOperations } from '../app/calls/coordination/coordinated-operations.ts';
 import { Coordinator } from '../app/calls/coordination/coordinator.ts';
 import { LocalCalls } from '../app/calls/operations/local-calls.ts';
@@ -60,7 +61,7 @@ import { type Pipelines, startPipelines } from '../pipelines/pipelines.ts';
 import { type InjectedFault, InjectedFaults, type TopologyFault } from './injected-faults.ts';
 import { mapRecipes, mapStore } from './map-coordination.ts';
 import { historyOf } from './map-history.ts';
-import { mapTree } from './map-tree.ts';
+import { mapTree, withChildren } from './map-tree.ts';
 import { MapZnodes } from './map-znodes.ts';
 import { MemoryEventLog } from './memory-event-log.ts';
 import { RunningCalls } from './running-calls.ts';
@@ -164,6 +165,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
       znodeSource: znodeHost,
       tree: mapTree(znodes),
       eventLog,
+      brokerGroups: async (own, signal) => openBrokerGroups(withChildren(znodes), own, signal),
       localTopics: eventLog.localTopics(),
       seams,
       onPublished: (topic, events) => {

@@ -214,7 +214,8 @@ async function* eventsOf(
     pieces = followTopic({ open, from: resumed ?? (await endOf(await open())), signal });
   } else {
     const from = resumed ?? (await external.end());
-    if (from === null) yield { events: [], gaps: [LATE_START], place: null };
+    // The subscriber's later calls wait for the first piece, and `follow` may have none until there is an event.
+    yield { events: [], gaps: from === null ? [LATE_START] : [], place: from };
     pieces = external.follow(from, signal);
   }
   for await (const { deliveries, gaps, place: reached } of pieces) {

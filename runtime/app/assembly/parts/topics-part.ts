@@ -94,7 +94,10 @@ export class TopicsPart implements Part {
 
   async joinGroup(topic: string, options: ConsumerOptions): Promise<DeliverySource> {
     this.#checkGroup(topic, options.group);
-    const member = await this.#joinAsMember(topic, options);
+    const member = await this.#joinAsMember(topic, options).catch((error: unknown) => {
+      this.#requireGroups(topic);
+      throw error;
+    });
     this.#places?.addConsumer(`consumer ${options.group} of topic ${topic}`, member);
     this.#stuck ??= new StuckGroups(monotonicMs);
     member.notes = this.#stuck.add(member, { topic, group: options.group });
@@ -131,6 +134,16 @@ export class TopicsPart implements Part {
       topic,
       options,
       (pulled) => this.#context.pipelines()?.decode(topic, pulled) ?? pulled,
+    );
+  }
+
+  /** Of a topic that another propagator carries, the event log says only that it does not exist. */
+  #requireGroups(topic: string): void {
+    const pipelines = this.#context.pipelines();
+    if (pipelines?.hasTopic(topic) !== true || this.isInEventLog(topic) || pipelines.externalTopic(topic)) return;
+    const why = pipelines.isInMemory(topic) ? 'it is in memory' : 'its propagator has no external.join';
+    throw new RangeError(
+      `a consumer cannot read topic ${topic}, because ${why}: read it with a handler, or use the propagator log or kafka`,
     );
   }
 

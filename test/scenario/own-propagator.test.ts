@@ -1,0 +1,151 @@
+/** What the runtime does for a propagator that has only the required methods. */
+
+import { start } from 'threadkeeper';
+import { defineHandler, definePropagator, NonRetryableError } from 'threadkeeper/plugin';
+import { MapZnodes, testTopology } from 'threadkeeper/testing';
+import { SmallBroker } from '../support/small-broker.ts';
+import { assert, suite } from '../support/suite.ts';
+
+const t = suite('scenario/own propagator');
+
+const SALES = [1, 2, 3].map((data) => ({ type: 'sale', partitionkey: 'ada', data }));
+const ensemble = { inMemory: true, clientPort: 0, replicas: 1 };
+
+const totals = defineHandler({
+  name: 'totals',
+  state: true,
+  create: () => ({
+    handle({ type, data }, { state = 0 }) {
+      if (type === 'bad') throw new NonRetryableError('it is bad');
+      return { state: Number(state) + 1, events: [{ topic: 'out', event: { type: 'receipt', data } }] };
+    },
+  }),
+});
+
+function shopOn(broker: SmallBroker) {
+  const handler = { use: totals, deadLetter: { topic: 'out' } };
+  return {
+    znodes: new MapZnodes(),
+    topics: { out: { propagator: broker.plugin() } },
+    pipelines: [{ name: 'totals', topic: 'sales', propagator: 'log', handler }],
+  };
+}
+
+for (const [what, type] of [
+  ['emitted events', 'sale'],
+  ['dead letters', 'bad'],
+] as const) {
+  t(`${what} survive a restart during an outage of their broker`, async () => {
+    const broker = new SmallBroker();
+    const shop = shopOn(broker);
+    const first = await testTopology(shop);
+    broker.stop();
+    await first.publish(
+      'sales',
+      SALES.map((sale) => ({ ...sale, type })),
+    );
+    await first.close();
+    broker.start();
+    const second = await testTopology(shop);
+    await second.close();
+    assert.is(broker.eventsOf('out').length, SALES.length);
+  });
+}
+
+t('a long outage holds the commit, names the topic, and keeps the order', async () => {
+  const broker = new SmallBroker();
+  const topology = await testTopology(shopOn(broker));
+  broker.stop();
+  await topology.publish('sales', SALES);
+  await topology.advance(60_000);
+  const { stall, handled } = topology.status().pipelines[0] ?? {};
+  assert.match(String(stall?.detail), /topic out cannot be written/);
+  assert.is(handled, 0);
+  broker.start();
+  await topology.advance(60_000);
+  assert.equal(
+    broker.eventsOf('out').map(({ data }) => data),
+    [1, 2, 3],
+  );
+  await topology.close();
+});
+
+t('the start warns of dead letters that are less durable than their events', async () => {
+  const propagator = new SmallBroker().plugin();
+  const pipelines = [null, 'memory', 'log', 'small'].map((topic) => ({
+    name: `to-${topic}`,
+    topic: 'sales',
+    handler: { use: () => {}, deadLetter: topic === null ? null : { topic } },
+  }));
+  const lines: string[] = [];
+  const topics = { memory: { propagator: 'memory' }, log: { propagator: 'log' } };
+  const runtime = await start({
+    config: { ensemble, propagator, topics, pipelines },
+    log: (_, text) => lines.push(text),
+  });
+  await runtime.close();
+  const warned = lines.filter((line) => line.includes('a restart loses its dead letters'));
+  assert.equal(
+    warned.map((line) => /to-\w+/.exec(line)?.[0]),
+    ['to-null', 'to-memory'],
+  );
+});
+
+t('a consumer is told why it cannot read a topic that exists', async () => {
+  const topics = { sales: { propagator: new SmallBroker().plugin() }, clicks: {} };
+  const runtime = await start({ config: { ensemble, topics }, log: () => {} });
+  try {
+    await assert.rejects(runtime.consumer('sales', { group: 'g' }), /its propagator has no external.join/);
+    await assert.rejects(runtime.consumer('clicks', { group: 'g' }), /it is in memory/);
+  } finally {
+    await runtime.close();
+  }
+});
+
+t('a test topology keeps the offsets of brokerGroups through a restart', async () => {
+  const handled: unknown[] = [];
+  const stored = [0, 1, 2].map((offset) => ({
+    offset,
+    event: { specversion: '1.0', id: String(offset), source: '/test', type: 'sale' } as const,
+  }));
+  let end = 0;
+  const propagator = definePropagator({
+    name: 'grouped',
+    async create(_, { topic, brokerGroups }) {
+      assert.ok(brokerGroups);
+      const groups = await brokerGroups();
+      const nothing = async () => {};
+      const subscribe = (group: string) => {
+        const member = groups.join({
+          topic,
+          group,
+          broker: () => 'test',
+          setElsewhere: async () => new Map(),
+          begin: async () => new Map([[0, 0]]),
+          ends: async () => new Map([[0, end]]),
+          confirm: nothing,
+          onCommitted: nothing,
+          onClose: nothing,
+        });
+        void member.assign([0]).then(() => {
+          const from = member.wanted().get(0) ?? 0;
+          member.offer({ partition: 0, from, events: stored.slice(from, end), next: end });
+        });
+        return member;
+      };
+      return { guarantee: 'at-least-once', batchMax: 10, publish: nothing, subscribe, close: nothing };
+    },
+  });
+  const pipelines = [
+    { name: 'p', topic: 'sales', propagator, handler: ({ id }: { id: string }) => void handled.push(id) },
+  ];
+  const znodes = new MapZnodes();
+  for (end of [2, 3]) {
+    const topology = await testTopology({ znodes, pipelines });
+    await topology.advance(5000);
+    await topology.close();
+  }
+  assert.equal(handled, ['0', '1', '2']);
+});
+
+t.run();
