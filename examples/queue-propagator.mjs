@@ -7,6 +7,7 @@ const WAITING_MAX = 1000;
 
 export default definePropagator({
   name: 'queue',
+  inMemory: true,
   create(_options, { topic }) {
     const groups = new Map();
     const changes = new EventEmitter();
@@ -43,6 +44,7 @@ export default definePropagator({
     return {
       guarantee: 'at-most-once',
       batchMax: WAITING_MAX,
+      unsettledMax: WAITING_MAX,
       async publish(events, signal) {
         signal.throwIfAborted();
         const isFull = ({ waiting, out }) => waiting.length + out + events.length > WAITING_MAX;

@@ -7,6 +7,7 @@
  */
 
 import type { Subscribable } from 'rxjs';
+import type { StepFlow } from '../events/plan/step-flow.ts';
 import { nearestName } from '../kit/nearest-name.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
 import { checkConcurrency } from './concurrency.ts';
@@ -166,6 +167,8 @@ interface ObservableDefinition<Options> extends Omit<GeneratorDefinition<Options
 
 /** The argument of `definePropagator`. */
 export interface PropagatorDefinition<Options> extends StepDefinition<Options> {
+  /** A restart loses its events. `config lint` and `strict` need to know that before a topic is open. Default false. */
+  readonly inMemory?: boolean | undefined;
   create(options: Options, context: StepContext): Propagator | Promise<Propagator>;
   /** Applies new options to a running topic. If absent, changing the options requires a restart. */
   change?(options: Options, context: StepContext): void | Promise<void>;
@@ -218,6 +221,8 @@ export interface HandlerDefinition<
   readonly failures?: boolean;
   /** Enables tasks, and state too. Default false. */
   readonly tasks?: HasTasks;
+  /** Declares the topics that it emits to. Default: they are unknown. */
+  flow?(options: Options): StepFlow;
   create(
     options: Options,
     context: HandlerContext & ZnodeReader,
@@ -234,6 +239,8 @@ export interface OperatorDefinition<Options> extends StepDefinition<Options> {
    * change log. Default false.
    */
   readonly stateless?: boolean;
+  /** Declares where it sends events. Default: that is unknown. */
+  flow?(options: Options): StepFlow;
   create(options: Options, context: StepContext): Operator;
 }
 
@@ -264,16 +271,31 @@ export function definePropagator<Options = undefined>(definition: PropagatorDefi
   const { change } = definition;
   const recipe = {
     ...recipeOf<Options, Propagator>(definition, (options, context) => definition.create(options, context)),
+    inMemory: definition.inMemory,
     // As in `recipeOf`.
     ...(change === undefined
       ? {}
       : { change: (options: unknown, context: StepContext) => change.call(definition, options as Options, context) }),
   };
-  return pluginOf(definition, ['create', 'change'], (hooks) => hooks.propagator.for(definition.name).tap(() => recipe));
+  return pluginOf(definition, ['create', 'change', 'inMemory'], (hooks) =>
+    hooks.propagator.for(definition.name).tap(() => recipe),
+  );
 }
 
 const HANDLER_OPTIONS = [
-  ...['create', 'topic', 'concurrency', 'timeoutMs', 'retry', 'limits', 'limiter', 'priorities'],
+  ...[
+    'create',
+    'topic',
+    'concurrency',
+    'timeoutMs',
+    'retry',
+    'limits',
+    'limiter',
+    'priorities',
+    'batchMax',
+    'batchWaitMs',
+    'flow',
+  ],
   ...['state', 'failures', 'tasks', 'entries', 'labels', 'view', 'keepHandledMs', 'schedules', 'file', 'threads'],
 ];
 
@@ -314,7 +336,8 @@ export function defineHandler<
     NoInfer<TasksMatch<HasTasks, OfEvent | OfTimer | OfFailure | OfTask, TaskData>>,
 ): Plugin {
   const { name, concurrency, state, failures, tasks, entries, labels, view, topic } = definition;
-  const { timeoutMs, retry, limits, limiter, priorities, keepHandledMs, file, threads } = definition;
+  const { timeoutMs, retry, limits, limiter, priorities, keepHandledMs, file, threads, batchMax, batchWaitMs } =
+    definition;
   if (topic !== undefined && typeof topic !== 'string' && !isTopicDefinition(topic))
     throw new TypeError(`handler ${name}: expected a topic from defineTopic`);
   if (view !== undefined && (typeof view?.show !== 'function' || typeof view.store !== 'function'))
@@ -338,7 +361,7 @@ export function defineHandler<
     labels,
     view,
     schedules: definition.schedules,
-    defaults: { timeoutMs, retry, limits, limiter, priorities, threads },
+    defaults: { timeoutMs, retry, limits, limiter, priorities, threads, batchMax, batchWaitMs },
   };
   const reads = topic === undefined ? {} : { readsTopic: typeof topic === 'string' ? topic : topic.name };
   const place = file === undefined ? {} : { handlerFile: String(file) };
@@ -353,7 +376,7 @@ export function defineOperator<Options = undefined>(definition: OperatorDefiniti
     ...recipeOf<Options, Operator>(definition, (options, context) => definition.create(options, context)),
     stateless,
   };
-  return pluginOf(definition, ['create', 'stateless'], (hooks) =>
+  return pluginOf(definition, ['create', 'stateless', 'flow'], (hooks) =>
     hooks.operator.for(definition.name).tap(() => recipe),
   );
 }
@@ -405,12 +428,13 @@ const NO_ZNODES: ZnodeReader = {
 };
 
 function recipeOf<Options, Step>(
-  { options: schema }: StepDefinition<Options>,
+  { options: schema, flow }: StepDefinition<Options> & Pick<OperatorDefinition<Options>, 'flow'>,
   create: (options: Options, context: StepContext) => Step | Promise<Step>,
 ): StepRecipe<Step> {
   return {
     options: schema,
     // The runtime passes the output of this definition's schema, so the cast is safe.
     create: (options, context) => create(options as Options, context),
+    ...(typeof flow === 'function' && { flow: (options) => flow(options as Options) }),
   };
 }

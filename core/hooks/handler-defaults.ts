@@ -15,6 +15,10 @@ export interface HandlerDefaults {
   readonly threads?: number | undefined;
   /** Time limit per event, or per batch with `handleBatch`. Default 30 seconds. */
   readonly timeoutMs?: number | undefined;
+  /** Maximum events per `handleBatch` call. Default 100. */
+  readonly batchMax?: number | undefined;
+  /** With `handleBatch`: how long a batch may wait to fill. Default 0. */
+  readonly batchWaitMs?: number | undefined;
   /** How failed events are retried. Default: 5 attempts. */
   readonly retry?:
     | { readonly [Name in 'attempts' | 'delayMs' | 'maxDelayMs' | 'jitter' | 'unavailableMs']?: number | undefined }

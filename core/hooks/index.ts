@@ -65,6 +65,7 @@ export {
   watermark,
 } from '../events/operators/event-clock.ts';
 export type { StateStore } from '../events/operators/state-table.ts';
+export type { StepFlow } from '../events/plan/step-flow.ts';
 export { FencedError, NonRetryableError, RetryLaterError, UnavailableError } from '../events/results/failure.ts';
 export {
   faultInReply,

@@ -10,6 +10,7 @@ import type { Delivery, HandlerResult, StatefulResult } from '../events/contract
 import type { DiskGate } from '../events/disk/disk-level.ts';
 import type { CloudEvent, EventInit, UndecodedEvent } from '../events/envelope/envelope.ts';
 import type { DeliveredRecord } from '../events/envelope/plain-record.ts';
+import type { StepFlow } from '../events/plan/step-flow.ts';
 import type { GeneratorRequestOptions } from '../events/results/reply.ts';
 import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { NamedSettings } from '../events/topics/topic-settings.ts';
@@ -249,11 +250,13 @@ export interface Propagator {
   readonly guarantee: 'at-most-once' | 'at-least-once';
   /** The maximum number of events per `publish` call. */
   readonly batchMax: number;
+  /** With so many unsettled events in a group, `publish` waits. So no batch of a handler is larger. Default: no limit. */
+  readonly unsettledMax?: number | undefined;
   /**
    * Publishes events in order. Resolves once they are stored as safely as `guarantee` promises, which may mean waiting
-   * for space. If the signal aborts first, rejects with its reason and publishes none of them. After an error with
-   * `retryable: true`, the runtime waits and republishes the events in the error's `refused` list, or all of them if it
-   * lists none.
+   * for space. If the signal aborts first, rejects with its reason and publishes none of them. After an `UnavailableError`,
+   * or an error with `retryable: true`, the runtime waits and republishes the events in the error's `refused` list, or all of
+   * them if it lists none.
    * @param onDuplicates  if you drop duplicates, call this with them before you resolve
    */
   publish(events: readonly CloudEvent[], signal: AbortSignal, onDuplicates?: OnDuplicates): Promise<void>;
@@ -266,7 +269,8 @@ export interface Propagator {
   problem?(): string | null;
   /**
    * The first phase of a two-phase `publish`. Resolves once the events are durable but still invisible; the ops of the
-   * returned part make them visible. If absent, the events that a handler emits are published after its transaction.
+   * returned part make them visible. If absent, the events that a handler emits are published before its transaction
+   * with `at-least-once`, so that they may repeat, and after it with `at-most-once`.
    * The runtime puts at most one part per topic into a transaction and prepares topics in name order, so `prepare` can
    * safely wait for the pending parts of other transactions. The runtime retries after an error with `retryable: true`.
    */
@@ -720,6 +724,10 @@ export interface StepRecipe<Step> extends KeyDeclarations {
    * false.
    */
   readonly stateless?: boolean;
+  /** For propagators: see `PropagatorDefinition.inMemory`. */
+  readonly inMemory?: boolean | undefined;
+  /** For operators and handlers: see `StepFlow`. */
+  readonly flow?: ((options: unknown) => StepFlow) | undefined;
   /** For handlers: the default `concurrency`. Default 1. */
   readonly concurrency?: number | undefined;
   /** @internal For handlers: the znode whose value replaces `concurrency`. */

@@ -41,6 +41,7 @@ const options = fields({
 export default definePropagator({
   name: 'memory',
   options,
+  inMemory: true,
   create: (settings, context) => new MemoryTopic(settings, context),
 });
 
@@ -49,6 +50,7 @@ type MemoryOptions = NonNullable<(typeof options)['~standard']['types']>['output
 class MemoryTopic implements Propagator {
   readonly guarantee = 'at-most-once';
   readonly batchMax: number;
+  readonly unsettledMax: number;
   readonly #topic: string;
   readonly #topicId = `memory-${randomUUID()}`;
   readonly #capacity: number;
@@ -69,6 +71,7 @@ class MemoryTopic implements Propagator {
     this.#topic = topic;
     this.#capacity = capacity;
     this.batchMax = Math.max(1, capacity >>> 1);
+    this.unsettledMax = capacity;
     this.#partitioner = new Partitioner(partitions);
     this.#nextOffsets = new Array<number>(partitions).fill(0);
   }

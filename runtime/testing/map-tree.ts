@@ -1,8 +1,8 @@
 /** The znodes of a test topology as generators see them. See core/hooks/tree-access.ts for its promises. */
 
+import type { FollowedPlace, ListedPlace, ListedZnode, TreeAccess, TreeCommit } from '../../core/hooks/tree-access.ts';
 import { baseName } from '../../core/kit/path.ts';
 import type { ZnodesWithChildren } from '../events/shared/event-znodes.ts';
-import type { FollowedPlace, ListedPlace, ListedZnode, TreeAccess, TreeCommit } from '../../core/hooks/tree-access.ts';
 import { checkTreePath } from '../events/shared/tree-access/tree-sessions.ts';
 import { historyOf, isOwnPath, type MapHistory, parentOf } from './map-history.ts';
 import type { MapZnodes } from './map-znodes.ts';

@@ -7,10 +7,6 @@
 
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
-import { publishWithRetries, Topic } from '../pipelines/base/topics/topic.ts';
-import { settlesWithin } from '../events/topics/consume/open-consumers.ts';
-import { retry } from '../kit/retry.ts';
-import { type BrokerControl, duringOutage } from './broker-control.ts';
 import type { Delivery } from '../../core/events/contracts.ts';
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { FencedError } from '../../core/events/results/failure.ts';
@@ -20,10 +16,14 @@ import { type Runtime, start } from '../app/index.ts';
 import { clientZnodes } from '../events/shared/client-znodes.ts';
 import { SYSTEM_SEAMS } from '../events/shared/seams.ts';
 import { commitOnce } from '../events/shared/znodes.ts';
+import { settlesWithin } from '../events/topics/consume/open-consumers.ts';
+import { retry } from '../kit/retry.ts';
 import { checkOptions } from '../pipelines/base/plugins/check-options.ts';
 import { completePropagator } from '../pipelines/base/plugins/complete-propagator.ts';
 import { PluginLoader } from '../pipelines/base/plugins/plugin-loader.ts';
 import { missingFeatures } from '../pipelines/base/plugins/propagator-features.ts';
+import { publishWithRetries, Topic } from '../pipelines/base/topics/topic.ts';
+import { type BrokerControl, duringOutage } from './broker-control.ts';
 
 /** One check of a propagator. `run` rejects if it fails. */
 export interface PropagatorCheck {

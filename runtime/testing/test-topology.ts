@@ -25,7 +25,6 @@ import {
   writeEvent,
   writeEvents,
 } from '../../core/hooks/topic-definition.ts';
-import { openBrokerGroups } from '../events/topics/groups/broker-member.ts';
 import { CoordinatedOperations } from '../app/calls/coordination/coordinated-operations.ts';
 import { Coordinator } from '../app/calls/coordination/coordinator.ts';
 import { LocalCalls } from '../app/calls/operations/local-calls.ts';
@@ -55,6 +54,7 @@ import type {
 } from '../events/topics/consume/consumer-options.ts';
 import { checkConsume } from '../events/topics/consume/consumer-options.ts';
 import { OpenConsumers } from '../events/topics/consume/open-consumers.ts';
+import { openBrokerGroups } from '../events/topics/groups/broker-member.ts';
 import type { Config } from '../pipelines/base/config/pipeline-config.ts';
 import type { PipelinesStatus } from '../pipelines/base/pipeline-status.ts';
 import { type Pipelines, startPipelines } from '../pipelines/pipelines.ts';

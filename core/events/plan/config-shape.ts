@@ -2,14 +2,20 @@
  * The part of a configuration that planning needs: what can change while events flow, in the shape that loading gives it.
  *
  * Loading has checked that pipelines have unique names, and that pipelines of the same topic have the same propagator. Also
- * follows events from pipeline to pipeline, as far as the configuration tells: what custom handlers emit is unknown here.
+ * follows events from pipeline to pipeline, as far as the steps declare their `flow`.
  */
+
+import { propertiesOf } from '../../kit/properties.ts';
+import { BUILT_IN_FLOWS } from './built-in-flows.ts';
+import type { StepFlow, StepOutput } from './step-flow.ts';
 
 export interface StepShape {
   readonly use: string;
   readonly options: unknown;
   /** The plugin itself, if a program passed it in its configuration. */
   readonly inline?: unknown;
+  /** What its plugin declares, once that is loaded. */
+  readonly flow?: StepFlow;
 }
 
 export interface PipelineShape {
@@ -30,6 +36,8 @@ export interface PipelineShape {
 }
 
 export interface FlowShape {
+  /** The top-level propagator. */
+  readonly propagator?: StepShape | null;
   /** Topics that have a propagator even if no pipeline names one. */
   readonly topics?: Readonly<Record<string, { readonly propagator: StepShape }>>;
   readonly pipelines: readonly PipelineShape[];
@@ -59,7 +67,7 @@ export interface NeededTopic {
  * Each topic once: those of the pipelines, then those that they only send to, then those for dead letters, then those that are only
  * declared. Where several pipelines name a topic, the first one by name opens it.
  */
-export function neededTopics({ pipelines, topics = {} }: FlowShape): readonly NeededTopic[] {
+export function neededTopics({ pipelines, topics = {}, propagator: common }: FlowShape): readonly NeededTopic[] {
   const sorted = [...pipelines].sort((a, b) => (a.name < b.name ? -1 : 1));
   const declared = new Map(Object.entries(topics));
   const needed = new Map<string, NeededTopic>();
@@ -69,13 +77,13 @@ export function neededTopics({ pipelines, topics = {} }: FlowShape): readonly Ne
     purpose: 'events' | 'letters' = 'events',
   ): void => {
     if (typeof name !== 'string' || needed.has(name)) return;
-    const { propagator } = name === pipeline.topic ? pipeline : (declared.get(name) ?? pipeline);
+    const configured = name === pipeline.topic ? null : (declared.get(name)?.propagator ?? common);
+    const propagator = configured ?? pipeline.propagator;
     needed.set(name, { name, pipeline, propagator, purpose });
   };
   for (const pipeline of sorted) add(pipeline, pipeline.topic);
   for (const pipeline of sorted) add(pipeline, pipeline.to);
-  for (const pipeline of sorted)
-    for (const { topic } of pipeline.operators.flatMap(discardOutputs)) add(pipeline, topic);
+  for (const pipeline of sorted) for (const { topic } of declaredOutputs(pipeline, ['discarded'])) add(pipeline, topic);
   for (const pipeline of sorted) add(pipeline, pipeline.handling.deadLetter?.topic, 'letters');
   for (const [name, { propagator }] of declared)
     if (!needed.has(name)) needed.set(name, { name, pipeline: null, propagator, purpose: 'events' });
@@ -95,17 +103,36 @@ interface Output {
   readonly key: string;
 }
 
-/** Operators that pass on at least one event for each that they get. */
-const PASSES_ALL: ReadonlySet<string> = new Set(['map', 'tee', 'lookup']);
+export function flowOf({ use, options, flow }: StepShape): StepFlow {
+  return flow ?? BUILT_IN_FLOWS.get(use)?.(propertiesOf(options)) ?? {};
+}
 
 /** Without dead letters and side outputs. */
-export function outputsOf({ operators, to, handler }: PipelineShape): readonly Output[] {
-  const passesAll = operators.every(({ use, options }) => PASSES_ALL.has(use) && fieldOf(options, 'pass') !== false);
-  return [
-    ...operators.flatMap((step, index) => operatorOutputs(step, `operators[${index}]`)),
-    ...(to === null ? [] : [{ topic: to, must: passesAll, key: 'to' }]),
-    ...(handler?.use === 'forward' ? texts(fieldOf(handler.options, 'topic'), 'handler.options.topic', passesAll) : []),
-  ];
+export function outputsOf(pipeline: PipelineShape): readonly Output[] {
+  const { to } = pipeline;
+  const last = to === null ? [] : [{ topic: to, must: passesAll(pipeline), key: 'to' }];
+  return [...declaredOutputs(pipeline, ['all', 'some']), ...last];
+}
+
+/** Where steps send the events that they do not pass on. */
+export function sideOutputsOf(pipeline: PipelineShape): readonly Output[] {
+  return declaredOutputs(pipeline, ['filtered', 'discarded']);
+}
+
+function declaredOutputs(pipeline: PipelineShape, kinds: readonly StepOutput['gets'][]): readonly Output[] {
+  const { operators, handler } = pipeline;
+  const steps = operators.map((step, index) => ({ step, key: `operators[${index}]`, getsAll: true }));
+  if (handler !== null) steps.push({ step: handler, key: 'handler', getsAll: passesAll(pipeline) });
+  return steps.flatMap(({ step, key, getsAll }) =>
+    (flowOf(step).outputs ?? []).flatMap(({ topic, option, gets }) => {
+      if (typeof topic !== 'string' || !kinds.includes(gets)) return [];
+      return { topic, must: getsAll && gets === 'all', key: `${key}.options.${option}` };
+    }),
+  );
+}
+
+function passesAll({ operators }: PipelineShape): boolean {
+  return operators.every((step) => flowOf(step).passesAll);
 }
 
 /** The pipeline, and the topic, of a handler that follows operators in the order of its keys. */
@@ -134,42 +161,6 @@ function feeds(from: PipelineShape, to: PipelineShape): boolean {
     from.handling.deadLetter?.topic === to.topic ||
     [...outputsOf(from), ...sideOutputsOf(from)].some(({ topic }) => topic === to.topic)
   );
-}
-
-const DISCARDING: ReadonlySet<string> = new Set(['window', 'join', 'lookup']);
-
-/** The topics for what a built-in operator discards. */
-function discardOutputs({ use, options }: StepShape, index: number): readonly Output[] {
-  if (!DISCARDING.has(use)) return [];
-  return ['discarded', 'late'].flatMap((name) =>
-    texts(fieldOf(options, name), `operators[${index}].options.${name}`, false),
-  );
-}
-
-/** Where operators send the events that they do not pass on: discarded ones, and those that fail a filter. */
-export function sideOutputsOf({ operators }: PipelineShape): readonly Output[] {
-  return operators.flatMap((step, index) =>
-    step.use === 'filter'
-      ? texts(fieldOf(step.options, 'otherwise'), `operators[${index}].options.otherwise`, false)
-      : discardOutputs(step, index),
-  );
-}
-
-function operatorOutputs({ use, options }: StepShape, key: string): readonly Output[] {
-  if (use === 'tee') return texts(fieldOf(options, 'to'), `${key}.options.to`, fieldOf(options, 'where') === undefined);
-  if (use !== 'route') return [];
-  const rules = fieldOf(options, 'rules');
-  return [
-    ...(Array.isArray(rules) ? rules : []).flatMap((rule: unknown, index) =>
-      texts(fieldOf(rule, 'to'), `${key}.options.rules[${index}].to`, false),
-    ),
-    ...texts(fieldOf(options, 'otherwise'), `${key}.options.otherwise`, false),
-  ];
-}
-
-function texts(value: unknown, key: string, must: boolean): readonly Output[] {
-  const all: readonly unknown[] = Array.isArray(value) ? value : [value];
-  return all.flatMap((topic) => (typeof topic === 'string' ? { topic, must, key } : []));
 }
 
 export function fieldOf(value: unknown, name: string): unknown {

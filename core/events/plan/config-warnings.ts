@@ -10,6 +10,7 @@
 import {
   type FlowShape,
   fieldOf,
+  flowOf,
   isReader,
   outputsOf,
   type PipelineShape,
@@ -53,7 +54,6 @@ export function flowWarnings(
 
 /** Built-in generators that set no key unless their option `key` names one. */
 const KEYED_BY_OPTION: ReadonlySet<string> = new Set(['http', 'replay', 'file-tail', 'stdin']);
-const KEEPS_STATE_BY: ReadonlySet<string> = new Set(['window', 'join', 'lookup', 'dedupe']);
 
 /**
  * Each partition has its own state, so events that must meet need the same key. Warns only where the configuration shows that they
@@ -68,16 +68,16 @@ function notPartitioned(pipeline: PipelineShape, pipelines: readonly PipelineSha
       ? [fieldOf(generator.options, 'key')]
       : [],
   );
-  return operators.flatMap(({ use, options }, index): ConfigWarning[] => {
-    const by: readonly unknown[] = [fieldOf(options, 'by') ?? []].flat();
-    if (!KEEPS_STATE_BY.has(use) || by.length === 0 || by.includes('partitionkey')) return [];
+  return operators.flatMap((operator, index): ConfigWarning[] => {
+    const by: readonly unknown[] = flowOf(operator).stateBy ?? [];
+    if (by.length === 0 || by.includes('partitionkey')) return [];
     // After these, a part may have another name than it has in the topic.
-    if (operators.slice(0, index).some((before) => before.use === 'map' || before.use === 'split')) return [];
+    if (operators.slice(0, index).some((before) => flowOf(before).reshapes)) return [];
     // `replay` names its key as a column of the data.
     if (keys.every((key) => by.includes(key) || by.includes(`data.${key}`))) return [];
     const message =
       `topic ${topic} has ${partitions} partitions, and its generator does not key events by ${by.join(' or ')}: ` +
-      `${use} sees only a share of them in each partition. Set the generator's key to that part, or use one partition`;
+      `${operator.use} sees only a share of them in each partition. Set the generator's key to that part, or use one partition`;
     return [{ code: 'not-partitioned', key: `${keyOf(pipelines, pipeline)}.operators[${index}].options.by`, message }];
   });
 }

@@ -157,10 +157,10 @@ function changeOf(old: PipelineShape, wanted: PipelineShape, edited: ReadonlySet
   return { pipeline: wanted.name, ...(isRenamed ? { formerly: old.name } : {}), stages, ...inPlace, moves, keys };
 }
 
-/** Leaves out plugins written inline: `edited` reports their changes, as it does for modules. */
+/** Leaves out plugins written inline, and what plugins declare: `edited` reports their changes, as it does for modules. */
 export function withoutCode(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutCode);
-  return isPlain(value) ? { ...value, inline: undefined } : value;
+  return isPlain(value) ? { ...value, inline: undefined, flow: undefined } : value;
 }
 
 interface TopicSteps {

@@ -124,6 +124,8 @@ export class Scheduler {
   readonly cancelled = new Set<PendingEvent>();
   /** Nothing starts, except the timers of `letTimerPass`. */
   isHeld = false;
+  /** How many requests have joined their key's queue since the start. */
+  requestsJoined = 0;
   /** Called at the end of `finish`. */
   onFinished: ((event: PendingEvent) => void) | null = null;
   /** Called before `offer` takes a delivery, so that a command can go first. */
@@ -182,6 +184,12 @@ export class Scheduler {
     const counts = (event: PendingEvent): boolean =>
       event.hasCredit && event.status !== 'parked' && event.status !== 'blocked' && matches(event.delivery);
     return this.#queues.all().reduce((sum, queue) => sum + queue.events().filter(counts).length, 0);
+  }
+
+  /** Whether a request waits for its start. It looks at every queue. */
+  hasQueuedRequest(): boolean {
+    const matches = (event: PendingEvent): boolean => event.status === 'queued' && event.delivery.replyId !== undefined;
+    return this.#queues.all().some((queue) => queue.events().some(matches));
   }
 
   /** Events that the runner or the committer has. */
@@ -960,6 +968,7 @@ export class Scheduler {
     const queue = this.#queues.open(this.#keyOf(event), now.elapsedMs);
     this.#counts.move(event, 'join');
     this.#append(queue, event, now);
+    if (event.delivery.replyId !== undefined) this.requestsJoined += 1;
     if (this.#fair !== null) this.#rank(event, now.wallMs);
     if (this.#settings.hasTimers) this.#fair?.ranks.lend(queue, event);
     if (event.stored?.rank !== undefined) event.joinedMs -= now.wallMs - event.stored.rank.stamp / STAMPS_PER_MS;

@@ -19,6 +19,7 @@ import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { Instant } from '../../../core/events/envelope/event-times.ts';
 import { type Failure, FencedError, failureOf } from '../../../core/events/results/failure.ts';
 import { type RefusalReason, refusal } from '../../../core/events/results/reply.ts';
+import type { BatchWait } from '../../../core/events/scheduling/batch-wait.ts';
 import { LONG_WAIT_MS } from '../../../core/events/scheduling/index-plan.ts';
 import type { PendingEvent } from '../../../core/events/scheduling/pending-event.ts';
 import { decideAfterFailure, type GivenUp, type Retry } from '../../../core/events/scheduling/poison.ts';
@@ -101,6 +102,8 @@ interface ExecutorOptions {
   readonly guard: EventSuspects | null;
   /** Absent after operators, whose pipeline has its own. */
   readonly gate?: StartGate;
+  /** Absent or null if batches start at once. */
+  readonly batchWait?: BatchWait | null;
   /** Null after operators, whose pipeline has dropped the duplicates. */
   readonly duplicates: Pick<Duplicates, 'isDuplicate'> | null;
   readonly timeline?: Pick<TimelineWriter, 'isOn' | 'onFailed'>;
@@ -169,6 +172,12 @@ export class Executor implements RunSource, CommitListener {
   }
 
   peek(): PendingEvent | null {
+    const { runner, batchWait } = this.#options;
+    const next = this.#peekAny();
+    return next !== null && runner.unit === 'batch' && batchWait?.holds(next, this.#now) ? null : next;
+  }
+
+  #peekAny(): PendingEvent | null {
     return this.#options.store.attempt(() => this.#findNext()) ?? null;
   }
 
@@ -225,7 +234,7 @@ export class Executor implements RunSource, CommitListener {
   takeBatch(max: number): readonly PendingEvent[] {
     const batch: PendingEvent[] = [];
     while (batch.length < max) {
-      const next = this.peek();
+      const next = this.#peekAny();
       if (next === null || (next.isSolitary && batch.length > 0)) break;
       this.#takeRun(max - batch.length, batch);
       if (next.isSolitary) break;

@@ -7,6 +7,7 @@
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, neededTopics, type StepShape } from '../../../../core/events/plan/config-shape.ts';
+import type { StepFlow } from '../../../../core/events/plan/step-flow.ts';
 import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
 import type { AttemptInfo } from '../../../../core/hooks/attempts.ts';
 import type { KeyDeclarations } from '../../../../core/hooks/key-access.ts';
@@ -46,6 +47,7 @@ export interface CheckedStep<Step> {
   readonly plugin: string;
   readonly recipe: StepRecipe<Step>;
   readonly options: unknown;
+  readonly flow?: StepFlow | undefined;
 }
 
 export interface CheckedPipeline {
@@ -92,6 +94,7 @@ interface HandlerFactory {
   readonly keepHandledMs?: number | undefined;
   readonly view: KeyDeclarations['view'];
   readonly startOn: string | undefined;
+  readonly flow: StepFlow | undefined;
   readonly schedules: StepRecipe<Handler>['schedules'];
   open(context: StepContext): Promise<HandlerRunner>;
 }
@@ -153,9 +156,9 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
       const expected = '"key": after operators, a handler with state needs the order of its keys';
       problems.push({ origin: options.origin, key: `${key}.handler.order`, expected, found: '"partition"' });
     }
-    if (config.strict && !config.ensemble.inMemory && handler?.hasState === true && propagator?.name === 'memory') {
+    if (config.strict && !config.ensemble.inMemory && handler?.hasState === true && propagator?.recipe.inMemory) {
       const expected = 'log or kafka, because the handler has state, which a restart would lose (strict)';
-      problems.push({ origin: options.origin, key: `${key}.propagator`, expected, found: 'memory' });
+      problems.push({ origin: options.origin, key: `${key}.propagator`, expected, found: by.use });
     }
     const own = await checkSchedules(options, handler, { key, isTaken: from !== null }, problems);
     const settings =
@@ -173,8 +176,18 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
   // Many topics can have one propagator, and so one problem.
   const distinct = new Map(problems.map((problem) => [JSON.stringify(problem), problem]));
   if (distinct.size > 0) throw new ConfigError([...distinct.values()]);
-  const pipelines = checked.map((one) => withSiblings(one, checked));
-  return { pipelines, topics: checkedTopics(config, checked, propagators) };
+  const pipelines = checked.map((one) => withSiblings(withFlows(one), checked));
+  return { pipelines, topics: checkedTopics(appliedConfig(config, { pipelines }), checked, propagators) };
+}
+
+/** Adds to the pipeline's configuration what its operators and its handler declare. */
+function withFlows(pipeline: CheckedPipeline): CheckedPipeline {
+  const { config } = pipeline;
+  const add = <Step>(step: Step, flow: StepFlow | undefined): Step => (flow === undefined ? step : { ...step, flow });
+  // `config lint` continues after an operator has failed to load.
+  if (pipeline.operators.length < config.operators.length) return pipeline;
+  const operators = config.operators.map((step, index) => add(step, pipeline.operators[index]?.flow));
+  return { ...pipeline, config: { ...config, operators, handler: add(config.handler, pipeline.handler?.flow) } };
 }
 
 /** The generator for the `schedules` of a handler's definition. @param isTaken  the pipeline has a generator already */
@@ -249,7 +262,7 @@ function checkedTopics(
 }
 
 /** The configuration with the defaults of the handlers' definitions. A reload compares these. */
-export function appliedConfig(config: Config, { pipelines }: CheckedConfig): Config {
+export function appliedConfig(config: Config, { pipelines }: Pick<CheckedConfig, 'pipelines'>): Config {
   return { ...config, pipelines: pipelines.map((checked) => checked.config) };
 }
 
@@ -316,8 +329,18 @@ async function checkStep<Step>(
     return null;
   }
   const plugin = table.pluginOf(name) ?? name;
+  const known = problems.length;
   const options = await gather(problems, () => checkOptions(recipe, config.options, { origin, key: `${key}.options` }));
-  return { name, plugin, recipe, options };
+  const step = { name, plugin, recipe, options };
+  return problems.length > known ? step : { ...step, flow: declaredFlow(step) };
+}
+
+function declaredFlow({ plugin, recipe, options }: CheckedStep<unknown>): StepFlow | undefined {
+  try {
+    return recipe.flow?.(options);
+  } catch (cause) {
+    throw new PluginError(plugin, 'flow', cause);
+  }
 }
 
 const NOT_PLAIN = {
@@ -430,6 +453,7 @@ async function checkHandler(
     keepHandledMs,
     startOn,
     schedules,
+    flow: step.flow,
     concurrencyZnode,
     open,
   };

@@ -28,8 +28,8 @@ export function acknowledgeProblems({ generator, propagator, config: { overflow 
   if (generator?.recipe.acknowledges !== true) return [];
   const why = `because the generator ${generator.name} acknowledges its events, and its source then forgets them`;
   const problems: Problem[] = [];
-  if (propagator.name === 'memory')
-    problems.push({ key: 'propagator', expected: `log or kafka, ${why}`, found: 'memory' });
+  if (propagator.recipe.inMemory)
+    problems.push({ key: 'propagator', expected: `log or kafka, ${why}`, found: propagator.name });
   if (overflow !== 'wait') problems.push({ key: 'overflow', expected: `wait, ${why}`, found: overflow });
   if (generator.recipe.readAhead) problems.push({ key: 'generator', expected: CANNOT_ACKNOWLEDGE, found: 'readAhead' });
   return problems;

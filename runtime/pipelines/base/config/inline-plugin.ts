@@ -3,6 +3,7 @@
  * object that one of the `define…` functions made or, for a handler, the function that handles an event.
  */
 
+import type { StepFlow } from '../../../../core/events/plan/step-flow.ts';
 import type { Plugin } from '../../../../core/hooks/define.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import { type Field, type Fields, textLike, type Written, written } from '../../../../core/kit/fields.ts';
@@ -15,6 +16,8 @@ export interface StepConfig {
   readonly options: unknown;
   /** The generator stands for the `schedules` of the handler's definition, and its `options` are their list. */
   readonly isOfHandler?: true;
+  /** @internal What its plugin declares, once that is loaded. */
+  readonly flow?: StepFlow;
 }
 
 /** A handler as one function: it is called for each event. */

@@ -63,14 +63,16 @@ export async function lintPipelines(options: LintOptions): Promise<readonly Find
       else throw error;
     }
   };
+  let { pipelines } = config;
   await gather(async () => {
     const checked = await checkPipelines({ config, loader, origin, directory, seams, failed: fail });
     findings.push(...generatorErrors(checked.pipelines, options));
     findings.push(...handlerWarnings(checked.pipelines, config, origin));
+    if (checked.pipelines.length === pipelines.length) pipelines = checked.pipelines.map((one) => one.config);
   });
   await gather(() => schemasOf({ schemas: config.schemas, directory, origin, services: null }));
   const nameless = problems.flatMap(({ key }) => NAMELESS.exec(key)?.[1] ?? []);
-  const warnings = warningsOf(config, options.written ?? config, origin).filter(
+  const warnings = warningsOf({ ...config, pipelines }, options.written ?? config, origin).filter(
     ({ key }) => !nameless.some((place) => key?.startsWith(place)),
   );
   return [...findings, ...warnings];
@@ -100,7 +102,7 @@ function handlerWarnings(
     const index = pipelines.findIndex(({ name }) => name === config.name || handlerPipelineOf(name) === config.name);
     const warn = (code: string, key: string, message: string | null): Finding[] =>
       message === null ? [] : [{ level: 'warning', code, origin, key: `pipelines[${index}].${key}`, message }];
-    const losesState = handler.hasState && propagator.name === 'memory';
+    const losesState = handler.hasState && propagator.recipe.inMemory === true;
     return [
       ...warn('state-in-memory', 'propagator', losesState ? lostStateWarning(config.topic) : null),
       ...handler.warnings.flatMap((message) => warn('ignored-option', 'handler', message)),

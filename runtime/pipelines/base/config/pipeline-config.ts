@@ -108,6 +108,8 @@ export const HANDLER_SETTINGS = {
   order: oneOf(['partition', 'key'], 'partition'),
   /** Time limit per event, or per batch with `handleBatch`. When it passes, the signal is aborted and the attempt fails. */
   timeoutMs: whole(1, 2 ** 31 - 1, 30_000),
+  /** With `handleBatch`: how long a batch may wait to fill up to `batchMax`. A stop, a drain and a request end the wait. */
+  batchWaitMs: whole(0, 2 ** 31 - 1, 0),
   /** JavaScript heap limit per thread. `--max-old-space-size` overrides it, and the log then says so. */
   memoryMiB: whole(16, 65_536, 256),
   /** After this long without work, the handler is closed and its threads end. The next event starts them again. `null`: they stay. */
@@ -150,8 +152,8 @@ export const PIPELINE_SETTINGS = {
   /** Batching and failure settings, for operators without a handler. */
   handling: derived(written(HANDLING_SETTINGS)),
   /**
-   * Maximum events that are delivered but not yet committed. `null`: 4 per concurrent call, at least 1024 and at most 25000, or 4096 for
-   * operators without a handler.
+   * Maximum events that are delivered but not yet committed. `null`: 4 per concurrent call or twice `batchMax`, at least 1024 and at most
+   * 25000, or 4096 for operators without a handler.
    */
   inFlightMax: optional(number({ min: 1, max: 1_000_000, whole: true })),
   /** What the generator does when the topic is full. Dropped events are counted. */
@@ -234,6 +236,8 @@ export interface HandlingConfig extends Omit<ValuesOf<typeof HANDLING_SETTINGS>,
   readonly limits: HandlingLimits;
   readonly priorities: boolean;
   readonly limiter?: string;
+  /** Absent for 0. */
+  readonly batchWaitMs?: number;
 }
 
 type PoolKeys = 'threads' | 'concurrency' | 'order' | 'timeoutMs' | 'memoryMiB' | 'idleMs';
@@ -276,7 +280,7 @@ export function inPlace<Value>(inner: Field<Value>, otherwise: Value): Field<Val
 }
 
 export type DefinableValues = Pick<Written<typeof HANDLER_SETTINGS>, keyof HandlerDefaults>;
-type Settings = Pick<HandlerConfig, Exclude<keyof HandlerDefaults, 'threads'>>;
+type Settings = Pick<HandlerConfig, Exclude<keyof HandlerDefaults, 'threads' | 'batchMax'>>;
 
 /**
  * What the configuration has written. Definitions are loaded after it is completed, and must tell its values from its defaults.
@@ -292,6 +296,8 @@ export function definableSettings(given: DefinableValues): Settings {
     limits: limitsOf(given.limits),
     priorities: given.priorities === true,
     ...(typeof given.limiter === 'string' && { limiter: given.limiter }),
+    ...(given.batchMax !== undefined && { batchMax: given.batchMax }),
+    ...(given.batchWaitMs ? { batchWaitMs: given.batchWaitMs } : {}),
     [WRITTEN]: given,
   };
   return settings;

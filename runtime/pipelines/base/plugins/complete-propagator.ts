@@ -17,6 +17,7 @@ const NO_ASSIGNMENTS: ReadonlyMap<number, number> = new Map();
 export function completePropagator(given: AppendingPropagator) {
   return {
     guarantee: given.guarantee,
+    unsettledMax: given.unsettledMax ?? Infinity,
     external: given.external,
     diskGate: given.diskGate,
     canPrepare: given.prepare !== undefined,

@@ -224,7 +224,9 @@ export class Maintenance {
   async hold(reason: string, { drainMs, signal }: HoldOptions): Promise<void> {
     const within = (ms: number): AbortSignal => sharedSignal(AbortSignal.timeout(ms), this.#running.services.closing);
     await this.#running.lock.run('a move', async () => {
-      const all = inFlowOrder(this.#running.config.pipelines).map(({ name }) => this.#running.named(name));
+      const all = inFlowOrder(this.#running.checked.pipelines.map(({ config }) => config)).map(({ name }) =>
+        this.#running.named(name),
+      );
       // A paused generator would keep events that it has read, and publish them when the process stops.
       const ended = await Promise.all(all.map((one) => one.removeSource(within(DRAIN_TIMEOUT_MS))));
       const late = within(drainMs);

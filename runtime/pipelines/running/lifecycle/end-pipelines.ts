@@ -2,8 +2,9 @@
  * Stops all pipelines after their generators have been signalled to stop. Everything that a handler has finished is
  * committed.
  *
- * A pipeline that keeps its backlog starts events only while callers wait for its replies. The others handle their backlog, and
- * then what handlers have sent to them meanwhile. Each of these steps takes at most the pipeline's bound.
+ * A pipeline that keeps its backlog starts events only while callers wait for its replies, or for a batch that was waiting to fill.
+ * The others handle their backlog, and then what handlers have sent to them meanwhile. Each of these steps takes at most
+ * the pipeline's bound.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
@@ -96,7 +97,7 @@ async function drainAll(all: readonly Ending[], stopped: Promise<unknown>, optio
   return !finished.includes(false);
 }
 
-/** Lets a stopping pipeline start events while that can still bring a caller its reply. */
+/** Lets a stopping pipeline start events while that can still bring a caller its reply, or finish a batch that has waited. */
 class LastRequests {
   readonly #pipeline: Pipeline;
   readonly #boundMs: number;
@@ -115,6 +116,7 @@ class LastRequests {
     this.#options = options;
     const { calls, running } = pipeline.status();
     this.#started = calls + running;
+    pipeline.stages.sink?.sink.batchWait?.suspend();
   }
 
   get leftMs(): number {
@@ -134,7 +136,8 @@ class LastRequests {
     if (hasStarted && this.#isServing) this.#startedMs = monotonicMs();
     // Behind a long backlog, the stop would use up its time and still not reach the requests.
     const neededMs = (handlerMs ?? 0) * (1 + backlog / Math.max(1, slots));
-    this.#setServing(requests > 0 && state !== 'paused' && neededMs < this.leftMs);
+    const isAwaited = requests > 0 || this.#pipeline.stages.sink?.sink.batchWait?.isUnfinished === true;
+    this.#setServing(isAwaited && state !== 'paused' && neededMs < this.leftMs);
     this.#quietPolls = this.#isServing && !hasStarted && this.#mayBeStuck(status) ? this.#quietPolls + 1 : 0;
     return hasCalls(status) || (this.#isServing && this.#quietPolls * POLL_MS < QUIET_MS);
   }

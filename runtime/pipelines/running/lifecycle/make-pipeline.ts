@@ -54,6 +54,7 @@ import { type TimelineClock, TimelineWriter } from '../../event-path/timeline-wr
 import type { RequestPeers } from '../../key-features/task-requests/request-peers.ts';
 import { isFair } from '../../key-features/tenants/fairness.ts';
 import { type Requests, replyTopicFor } from '../requests.ts';
+import { batchWarnings } from '../sink/batch-settings.ts';
 import type { BlockWatch } from '../sink/block-watch.ts';
 import { Sink } from '../sink/sink.ts';
 import type { Pauses } from './pauses.ts';
@@ -433,6 +434,8 @@ async function makeSink(
     await runner.ready().catch((cause: unknown) => {
       throw new PluginError(plugin, hook, cause);
     });
+    for (const text of batchWarnings({ handler: handling, inFlightMax: inFlightMaxOf(checked), intake, runner }))
+      seams.log.warn(text);
   };
   return { sink, limits, states: known, ready };
 }

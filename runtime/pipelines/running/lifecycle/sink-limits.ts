@@ -64,5 +64,7 @@ export function inFlightMaxOf(
 ): number {
   const slots = concurrency * Math.max(1, handler?.config.threads ?? 0);
   const least = operators.length > 0 && handler === null ? OPERATORS_IN_FLIGHT : IN_FLIGHT.min;
-  return config.inFlightMax ?? Math.max(least, Math.min(IN_FLIGHT.max, CREDITS_PER_SLOT * slots));
+  // One batch fills while the one before it is handled and committed.
+  const wanted = Math.max(CREDITS_PER_SLOT * slots, 2 * (handler?.config.batchMax ?? 0));
+  return config.inFlightMax ?? Math.max(least, Math.min(IN_FLIGHT.max, wanted));
 }

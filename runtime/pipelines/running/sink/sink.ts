@@ -17,6 +17,7 @@ import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelop
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import { type Reply, refusal } from '../../../../core/events/results/reply.ts';
+import type { BatchWait } from '../../../../core/events/scheduling/batch-wait.ts';
 import type { CancelSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
 import { DECISION_NOTES } from '../../../../core/events/scheduling/decision.ts';
 import { withGap } from '../../../../core/events/scheduling/fair/gap.ts';
@@ -68,6 +69,7 @@ import { Tasks } from '../../key-features/tasks/tasks.ts';
 import { fairnessOf } from '../../key-features/tenants/fairness.ts';
 import { waitingTenants } from '../../key-features/tenants/tenant-status.ts';
 import { TaskBars } from '../../key-features/unhandled/task-bars.ts';
+import { batchWaitOf } from './batch-settings.ts';
 import type { BlockWatch } from './block-watch.ts';
 import { DiskHold } from './disk-hold.ts';
 import { FlowMonitor } from './flow-monitor.ts';
@@ -133,7 +135,7 @@ interface Pass {
 
 /** What a part does after every change. */
 interface SinkStep {
-  step(now: Instant, pass: Pass): void;
+  step?(now: Instant, pass: Pass): void;
   /** Milliseconds until it has something to do; null if it waits for no time. Called after all steps. */
   waitMs?(now: Instant, pass: Pass): number | null;
 }
@@ -147,6 +149,7 @@ export class Sink implements IntakeReader {
   readonly work: WorkMeter;
   readonly erasedUnread: ErasedUnread;
   readonly lingering: LingeringEvents;
+  readonly batchWait: BatchWait | null;
   readonly bars: TaskBars;
   /** Null until the pipeline has one. */
   decisions: Decisions | null = null;
@@ -209,6 +212,7 @@ export class Sink implements IntakeReader {
     this.#cancels = new Cancels({ intake, runner, commits: this.#committer, seams, isRunning, onChange });
     this.erasedUnread = new ErasedUnread({ intake, commits: this.#committer, seams, isRunning, onChange });
     this.lingering = new LingeringEvents(common);
+    this.batchWait = batchWaitOf(options);
     this.#executor = this.#newExecutor(onChange);
 
     const limits = () => this.#options.handler.limits;
@@ -310,6 +314,7 @@ export class Sink implements IntakeReader {
       timeline,
       tasks: this.tasks ?? undefined,
       lingering: this.lingering,
+      batchWait: this.batchWait,
       isWithdrawn: withdrawalCheck(peers, this.tasks === null ? 'all' : 'redriven', onChange),
       hooks,
       view: this.#options.view,
@@ -731,7 +736,14 @@ export class Sink implements IntakeReader {
    * Resolves once nothing is in progress here and nothing waits in the propagator, or on closing. Ignores parked and delayed
    * events.
    */
-  async untilIdle(): Promise<void> {
+  untilIdle(): Promise<void> {
+    if (this.batchWait === null) return this.#untilIdle();
+    const waitAgain = this.batchWait.suspend();
+    this.onChange();
+    return this.#untilIdle().finally(waitAgain);
+  }
+
+  async #untilIdle(): Promise<void> {
     const { seams, hasState } = this.#options;
     const { intake } = this;
     const { signal } = this.#closing;
@@ -851,7 +863,7 @@ export class Sink implements IntakeReader {
     const now = instantOf(this.#options.seams.clock);
     const pass: Pass = { waitsForDisk: false, mayStart: false, isBlocked: false, indexMs: null };
     let waitMs = Infinity;
-    for (const one of this.#steps) one.step(now, pass);
+    for (const one of this.#steps) one.step?.(now, pass);
     for (const one of this.#steps) waitMs = Math.min(waitMs, one.waitMs?.(now, pass) ?? Infinity);
     this.#setAlarm(waitMs, now);
     const isWaiting = intake.loadingSinceMs !== null || this.#monitor.hasLogged || this.#scheduler.counts.overdue > 0;
@@ -874,6 +886,7 @@ export class Sink implements IntakeReader {
       this.lingering,
       { step: () => this.#gate.step(), waitMs: (now) => this.#gate.nextMs - now.elapsedMs },
       { step: (now, pass) => this.#start(now, pass), waitMs: (_, pass) => (pass.waitsForDisk ? DISK_HOLD_MS : null) },
+      this.batchWait,
       intake.guard,
       tasks && { step: (now) => tasks.order.step(this.isPaused || tasks.isPaused, now.elapsedMs) },
       tasks,

@@ -1,0 +1,24 @@
+/** What an operator or a handler declares about the way of its events. Planning and `config lint` know a step only by this. */
+
+/** Where a step sends events, given its options. `config lint` checks the topics by it, and a reload orders the pipelines by it. */
+export interface StepFlow {
+  readonly outputs?: readonly {
+    /** Null if the option is not set. */
+    readonly topic: string | null;
+    /** The option that names the topic, for messages. */
+    readonly option: string;
+    /**
+     * What the topic gets: `all` events or `some` of them as the step's result, or those that it has `filtered` out or `discarded`.
+     * A topic for discarded events is created if the configuration does not declare it.
+     */
+    readonly gets: 'all' | 'some' | 'filtered' | 'discarded';
+  }[];
+  /** For operators: it passes on at least one event for each that it gets. Default false. */
+  readonly passesAll?: boolean;
+  /** For operators: the parts of an event by which it keeps state, such as `data.user`. Such events must share a partition. */
+  readonly stateBy?: readonly string[];
+  /** For operators: the parts of its output may have other names than those of its input. Default false. */
+  readonly reshapes?: boolean;
+}
+
+export type StepOutput = NonNullable<StepFlow['outputs']>[number];
