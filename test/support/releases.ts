@@ -13,12 +13,11 @@ export const LAST_RELEASE = process.env.LAST_RELEASE ?? '167dc9f3';
 const BUILDS = join(THIS_CHECKOUT, 'dist/releases');
 const run = promisify(execFile);
 
-export type ExportTarget = string | { readonly [condition: string]: ExportTarget };
+type ExportTarget = string | { readonly [condition: string]: ExportTarget };
 
-export interface Manifest {
+interface Manifest {
   readonly bin: Readonly<Record<string, string>>;
   readonly exports: Readonly<Record<string, ExportTarget>>;
-  readonly files: readonly string[];
   readonly dependencies?: Readonly<Record<string, string>>;
   readonly devDependencies?: Readonly<Record<string, string>>;
 }
@@ -27,10 +26,17 @@ export function manifestOf(root: string): Manifest {
   return JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 }
 
-/** The file that an `import` of an entry point loads. `entry` is a key of `exports`, such as `./workflow`. */
-export function entryFile(root: string, entry: string): string {
+/** The entry points, as keys of `exports` such as `./workflow`. */
+export function entriesOf(root: string): string[] {
+  return Object.keys(manifestOf(root).exports).filter((entry) => entry !== './package.json');
+}
+
+/** The file of an entry point: by default, the one that `import` loads. */
+export function entryFile(root: string, entry: string, conditions: readonly string[] = []): string {
   let target = manifestOf(root).exports[entry];
-  while (typeof target === 'object') target = target.default;
+  while (typeof target === 'object') {
+    target = Object.entries(target).find(([name]) => name === 'default' || conditions.includes(name))?.[1];
+  }
   if (target === undefined) throw new Error(`the package in ${root} does not export ${entry}`);
   return join(root, target);
 }

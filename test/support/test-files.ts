@@ -15,7 +15,7 @@ export const ON_REQUEST = ['faults/', 'install/', 'interop/', 'page/', 'programs
 export const SLOW_FILES = SLOW.map((name) => `${name}.test.ts`);
 /** Long tests that `npm run soak -- interop` runs, and CI does not. */
 export const SOAK = 'soak/';
-/** Tests that need the git history. `npm run test:release` runs them. */
+/** Tests that need the git history. release/main.ts runs them. */
 export const RELEASE = 'release/';
 /** A test that hangs is ended by its suite; this is for a file whose event loop does. */
 const DEFAULT_TIMEOUT_MS = 600_000;
