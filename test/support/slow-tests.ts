@@ -90,6 +90,7 @@ export const SLOW: readonly string[] = [
   'simulation/shared-pipeline',
   'world/more-seeds',
   'world/admin-page',
+  'world/job-cost',
   'world/seams',
   'world/splits',
 ];

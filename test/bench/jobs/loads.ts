@@ -50,7 +50,11 @@ interface Load extends Worker {
   readonly isLatency?: true;
   /** The most records in the state topic that a job may take, and their bytes. */
   readonly floor?: { readonly records: number; readonly bytes?: number };
-  run(queue: JobQueue, callers: Callers, lap: () => void): Promise<void>;
+  run(
+    queue: Pick<JobQueue, 'add' | 'addAndAwait' | 'pause' | 'resume'>,
+    callers: Callers,
+    lap: () => void,
+  ): Promise<void>;
 }
 
 const INSTANT = { concurrency: 10, waitMs: 0 };

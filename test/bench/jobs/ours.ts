@@ -44,17 +44,20 @@ export async function openOurs(checkout: string, worker: Worker, directory: stri
       while (calls < count || (await jobs.counts()).done < count) await pause(POLL_MS);
       if (calls > count) throw new Error(`${count} jobs ran ${calls} times`);
     },
-    stored: () => writtenTo(directory, 'mail.state'),
+    stored: () => countWritten(readSegments(directory, 'mail.state')),
     close: () => app.close(),
   };
 }
 
-/** Reads the heads of the topic's batches. Nothing is compacted yet, because no load fills a segment. */
-function writtenTo(directory: string, topic: string): { readonly records: number; readonly bytes: number } {
+function* readSegments(directory: string, topic: string): Iterable<Buffer> {
+  for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }))
+    if (name.includes(topic) && name.endsWith('.log')) yield readFileSync(join(directory, name));
+}
+
+/** Reads the heads of a topic's batches. Nothing is compacted yet, because no load fills a segment. */
+export function countWritten(segments: Iterable<Buffer>): { readonly records: number; readonly bytes: number } {
   const written = { records: 0, bytes: 0 };
-  for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
-    if (!name.includes(topic) || !name.endsWith('.log')) continue;
-    const segment = readFileSync(join(directory, name));
+  for (const segment of segments) {
     for (let at = 0; at + BATCH_HEADER_SIZE <= segment.length; ) {
       const { bytes, recordCount } = readBatchHeader(segment, at);
       // The file is filled with zeros in advance.
