@@ -159,7 +159,7 @@ export type News =
   | { readonly type: 'starting' | 'ready' | 'stopping'; readonly running: Running }
   | { readonly type: 'ended'; readonly running: Running; readonly how: 'stopped' | 'killed' }
   | { readonly type: 'log'; readonly running: Running; readonly level: string; readonly text: string }
-  | ({ readonly type: 'failed'; readonly running: Running } & Pick<Failure, 'of' | 'began' | 'error'>)
+  | ({ readonly type: 'failed'; readonly running: Running } & Pick<Failure, 'of' | 'began' | 'error' | 'code'>)
   | { readonly type: 'clock'; readonly byMs: number }
   /** A backup has all that was acknowledged before it began, and nothing that was called after it ended. */
   | { readonly type: 'backup-begins' | 'backup-ends'; readonly backup: number }

@@ -1,5 +1,6 @@
 /** Runs the app in one process after another, as a service manager does. */
 
+import { describeThrown } from './auditor/history.ts';
 import {
   type Auditor,
   type Host,
@@ -127,7 +128,7 @@ export class AppService implements Service {
     this.startFailure = outcome.type === 'threw' ? outcome.error : null;
     if (outcome.type === 'returned') return this.#enter(life, 'ready');
     life.host.log('error', `the start has failed: ${outcome.error}`);
-    this.#noteFailure(life, 'start', began, String(outcome.error));
+    this.#noteFailure(life, 'start', began, outcome.error);
     life.host.thread.kill();
   }
 
@@ -144,15 +145,15 @@ export class AppService implements Service {
     const outcome = await life.call(({ app }) => app.stop());
     if (outcome.type === 'threw') {
       log('error', `the stop has failed: ${outcome.error}`);
-      this.#noteFailure(life, 'stop', began, String(outcome.error));
+      this.#noteFailure(life, 'stop', began, outcome.error);
     }
     // A stop that has given up on a call is orderly too, so it excuses no repeat of other work.
     if (outcome.type === 'returned') life.state = 'stopped';
     thread.kill();
   }
 
-  #noteFailure(running: Life, of: 'start' | 'stop', began: number, error: string): void {
-    this.#parts.auditor().hear({ type: 'failed', running, of, began, error });
+  #noteFailure(running: Life, of: 'start' | 'stop', began: number, error: unknown): void {
+    this.#parts.auditor().hear({ type: 'failed', running, of, began, ...describeThrown(error) });
   }
 
   #enter(life: Life, state: 'starting' | 'ready' | 'stopping'): void {

@@ -83,7 +83,7 @@ export class AdminClient {
   /** @throws RefusedError; Error when the runtime ends before it answers */
   async ask(request: string, params: RequestParameters = {}): Promise<unknown> {
     for await (const reply of this.#replies(request, params)) if ('ok' in reply) return reply.result;
-    throw new Error('the runtime ended before it answered');
+    throw Object.assign(new Error('the runtime ended before it answered'), { code: 'CONNECTION_LOST' });
   }
 
   /** The pieces of a streamed answer. @throws as `ask` */
@@ -92,7 +92,7 @@ export class AdminClient {
       if ('ok' in reply) return;
       yield reply.piece;
     }
-    throw new Error('the runtime ended before its answer did');
+    throw Object.assign(new Error('the runtime ended before its answer did'), { code: 'CONNECTION_LOST' });
   }
 
   /** Idempotent. */

@@ -839,6 +839,12 @@ const CASES: Record<string, Record<string, Case>> = {
       s.strike(isBroken ? 'broker-outage' : 'full-disk');
       s.reject('the disk is full');
     },
+    'an error with another code than that of a lost connection'(s, isBroken) {
+      const span = s.next();
+      s.strike('death', span, 2);
+      const rejection = { error: 'any wording', code: isBroken ? 'LOG_CORRUPT' : 'CONNECTION_LOST', at: span.ended };
+      s.call('redrive', {}, { ...span, outcome: 'unknown', rejection });
+    },
     'a refusal without its cause'(s, isBroken) {
       if (!isBroken) s.erase();
       s.call('redrive', {}, { outcome: 'unknown', rejection: { error: 'an erase is in progress', at: 9 } });

@@ -175,7 +175,7 @@ export function defineShop(host: Host, mix: Mix, connect: (host: Host) => Perfor
       const body = [Buffer.from(JSON.stringify(params))];
       const response = await page({ ...request, body } as unknown as Request);
       const text = await response.text();
-      if (!response.ok) throw new Error(`${name}: ${text}`);
+      if (!response.ok) throw Object.assign(new Error(`${name}: ${text}`), { code: JSON.parse(text).code });
       return JSON.parse(text);
     },
   };

@@ -100,8 +100,8 @@ export const CALM_RULES: Rules = {
         of.includes(name) && says.test(rejection.error) && (when?.(history, call) ?? true);
       if (REJECTIONS.some(fits)) continue;
       yield {
-        detail: `${name} ${timeOf(call)}: ${rejection.error}`,
-        excuse: excuseForFailure(history, { ...call, of: name, ended: rejection.at, error: rejection.error }),
+        detail: `${name} ${timeOf(call)}: ${rejection.error} (code ${rejection.code})`,
+        excuse: excuseForFailure(history, { ...call, ...rejection, of: name, ended: rejection.at }),
       };
     }
   },
@@ -109,7 +109,7 @@ export const CALM_RULES: Rules = {
   *'a start, a stop or a command fails only as the manual says'(history) {
     for (const failure of history.failures)
       yield {
-        detail: `${failure.of} ${timeOf(failure)}: ${failure.error}`,
+        detail: `${failure.of} ${timeOf(failure)}: ${failure.error} (code ${failure.code})`,
         excuse: excuseForFailure(history, failure),
       };
   },

@@ -3,6 +3,7 @@
  * there. Each has a name, so that a run can count it. Before you widen one, find the sentence in the manual that allows it.
  */
 
+import { type ExpectedError, isExpected, NOT_SERVING } from './expected-errors.ts';
 import {
   type Attempt,
   at,
@@ -127,10 +128,8 @@ export function meetsDeathOfPeer({ troubles, lives, onKafkaSince }: History, wor
   );
 }
 
-interface FailureExcuse {
+interface FailureExcuse extends ExpectedError {
   readonly name: string;
-  /** The error has to name this cause. Default: any error. */
-  readonly says?: RegExp;
   when(history: History, failure: Failure): boolean;
 }
 
@@ -138,12 +137,13 @@ function outagesMetBy(history: History, failure: Failure): Trouble[] {
   return outagesOf(history, failure.process).filter((outage) => overlap(outage, failure));
 }
 
-const NO_RESPONSE = /does not respond|RuntimeConnectionError|socket hang up|ECONN|EPIPE|connect ENOENT/;
+const NO_CONNECTION = ['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'UNREACHABLE', 'CONNECTION_LOST', 'CLOSED'];
+const NO_RESPONSE: ExpectedError = { codes: [...NO_CONNECTION, 'REFUSED'], says: /does not respond/ };
 
 const FAILURE_EXCUSES: readonly FailureExcuse[] = [
   {
     name: 'a failure at the end of its process',
-    says: /the connection to the runtime is closed|stopped during (its start|the call)|this process is stopping|the runtime (closes|ended before)|no threadkeeper running|connect ENOENT|socket hang up/,
+    codes: [...NOT_SERVING, ...NO_CONNECTION, 'ERASE_UNFINISHED'],
     when: (history, failure) => overlap(stopsOf(history)[failure.process - 1] ?? at(Infinity), failure),
   },
   {
@@ -174,7 +174,7 @@ const FAILURE_EXCUSES: readonly FailureExcuse[] = [
   },
   {
     name: 'no response from a process in an outage',
-    says: NO_RESPONSE,
+    ...NO_RESPONSE,
     when: (history, failure) => !history.isAlone && outagesOf(history).some((outage) => overlap(outage, failure)),
   },
   {
@@ -183,14 +183,14 @@ const FAILURE_EXCUSES: readonly FailureExcuse[] = [
     when: ({ troubles }, failure) =>
       troubles.some((one) => one.kind === 'death' && overlap(one, { ...failure, began: failure.began - SESSION_MS })),
   },
-  { name: 'no response from a dead process', says: NO_RESPONSE, when: meetsDeathOfPeer },
+  { name: 'no response from a dead process', ...NO_RESPONSE, when: meetsDeathOfPeer },
 ];
 
 /** Why a call, a command, a start or a stop may fail with this error. */
 export function excuseForFailure(history: History, failure: Failure): string | undefined {
   // Only the product has written to the old topics, so no fault makes it right to ask for their deletion.
   if (failure.error.includes('the copy differs')) return undefined;
-  return FAILURE_EXCUSES.find(({ says, when }) => (says?.test(failure.error) ?? true) && when(history, failure))?.name;
+  return FAILURE_EXCUSES.find((excuse) => isExpected(failure, excuse) && excuse.when(history, failure))?.name;
 }
 
 /** Whether any process has an outage, or may wait for the session of one that had a fault. */

@@ -4,6 +4,8 @@
  * Times are milliseconds of the world's clock, which never jumps. No two are equal, so they also give the order.
  */
 
+import { propertiesOf } from '../../../core/kit/properties.ts';
+
 export interface Span {
   readonly began: number;
   readonly ended: number;
@@ -181,7 +183,7 @@ export interface Call<Name extends keyof Calls = keyof Calls> extends Span, Targ
   readonly process: number;
   readonly outcome: 'acknowledged' | 'refused' | 'unknown';
   readonly value?: Calls[Name][1] | undefined;
-  readonly rejection?: { readonly error: string; readonly at: number };
+  readonly rejection?: Thrown & { readonly at: number };
 }
 
 export type Acknowledged<Name extends keyof Calls> = Call<Name> & { readonly value: Calls[Name][1] };
@@ -261,11 +263,20 @@ export interface Trouble extends Span {
 }
 
 /** A start or a stop of a process that has failed, or a command that has failed with no refusal of the manual. */
-export interface Failure extends Span {
+export interface Thrown {
+  readonly error: string;
+  readonly code?: string | undefined;
+}
+
+export function describeThrown(error: unknown): Thrown {
+  const { code } = propertiesOf(error);
+  return { error: String(error), code: typeof code === 'string' ? code : undefined };
+}
+
+export interface Failure extends Span, Thrown {
   /** `start`, `stop`, or the command's words. */
   readonly of: string;
   readonly process: number;
-  readonly error: string;
 }
 
 export interface History {

@@ -1,12 +1,14 @@
 /** Runs `threadkeeper …` as an operator would: in a process of its own, on the computer of a running one. */
 
 import { pipelinesOf } from '../app/program.ts';
+import { describeThrown } from '../auditor/history.ts';
 import { type Running, Violation, type World } from '../contracts.ts';
 import type { Thread } from '../machine/contracts.ts';
 import { operatorOf } from './operator.ts';
 import { isRightRefusal } from './refusals.ts';
 
 type Sockets = typeof import('../../../runtime/ensemble/admin/admin-sockets.ts');
+type Client = typeof import('../../../runtime/ensemble/admin/admin-client.ts');
 type Program = typeof import('../../../runtime/cli/program.ts');
 
 const LOOK_MS = 200;
@@ -23,7 +25,7 @@ export async function runCommand(world: World, words: readonly string[]): Promis
   const [command, began, wasMoving] = [words.join(' '), clock.nowMs, operatorOf(world).isMoving];
   const wasGuest = !takesCommands(running);
   world.note(`threadkeeper ${command}`);
-  const { exitCode, output } = await execute(world, running.host.thread, words);
+  const { exitCode, output, code } = await execute(world, running.host.thread, words);
   // What it prints may excuse as much as a warning.
   for (const text of output.split('\n')) auditor.hear({ type: 'log', running, level: 'warn', text });
   if (exitCode === 0 || exitCode === null) return exitCode === 0;
@@ -34,8 +36,8 @@ export async function runCommand(world: World, words: readonly string[]): Promis
     hasGrown: operatorOf(world).hasGrown,
     isMoving: wasMoving || operatorOf(world).isMoving,
   };
-  if (!isRightRefusal(command, output, situation))
-    auditor.hear({ type: 'failed', running, of: command, began, error: output });
+  if (!isRightRefusal(command, { error: output, code }, situation))
+    auditor.hear({ type: 'failed', running, of: command, began, error: output, code });
   return false;
 }
 
@@ -47,6 +49,8 @@ async function execute(world: World, { computer, pid }: Thread, words: readonly 
     output += text;
   };
   const thread = computer.spawn({ print });
+  let code: string | undefined;
+  watchErrors(thread, (error) => (code = describeThrown(error).code));
   const argv = ['node', 'threadkeeper', ...words, '--pid', String(pid)];
   const exitCode = await new Promise<number | null>((resolve, reject) => {
     thread.onEnd(() => resolve(null));
@@ -54,7 +58,29 @@ async function execute(world: World, { computer, pid }: Thread, words: readonly 
     thread.load<Program>('runtime/cli/program.js').runProgram(argv, null).then(resolve, reject);
   });
   thread.kill();
-  return { exitCode, output };
+  return { exitCode, output, code };
+}
+
+/** A command prints only its error's message. The code is taken from the client that asks the running process. */
+function watchErrors(thread: Thread, onError: (error: unknown) => void): void {
+  const { AdminClient } = thread.load<Client>('runtime/ensemble/admin/admin-client.js');
+  const { connect } = AdminClient;
+  const { ask, stream } = AdminClient.prototype;
+  const report = (error: unknown): never => {
+    onError(error);
+    throw error;
+  };
+  AdminClient.connect = (...args) => connect(...args).catch(report);
+  AdminClient.prototype.ask = function (...args) {
+    return ask.apply(this, args).catch(report);
+  };
+  AdminClient.prototype.stream = async function* (...args) {
+    try {
+      yield* stream.apply(this, args);
+    } catch (error) {
+      report(error);
+    }
+  };
 }
 
 /** A guest in a data directory does not. */

@@ -1,6 +1,7 @@
 /** When a command may fail. Each row has a refusal that the manual names, and the situation in which it is right. */
 
-import { type History, possible } from '../auditor/history.ts';
+import { type ExpectedError, isExpected, NOT_SERVING } from '../auditor/expected-errors.ts';
+import { type History, possible, type Thrown } from '../auditor/history.ts';
 
 export interface Situation {
   readonly history: History;
@@ -12,10 +13,9 @@ export interface Situation {
   readonly pipelines: readonly string[];
 }
 
-interface Refusal {
+interface Refusal extends ExpectedError {
   /** Matches the command's words. */
   readonly of: RegExp;
-  readonly says: RegExp;
   when(situation: Situation, command: string): boolean;
 }
 
@@ -32,7 +32,7 @@ function lacksTopic({ pipelines }: Situation, command: string): boolean {
 
 const REFUSALS: readonly Refusal[] = [
   // docs/apps.md: only the owner takes commands.
-  { of: ANY, says: /no threadkeeper running|the runtime (closes|ended before)/, when: ({ isGuest }) => isGuest },
+  { of: ANY, codes: NOT_SERVING, when: ({ isGuest }) => isGuest },
 
   // docs/pipelines.md
   { of: /^events grow/, says: /can only grow, not to|at least that many partitions/, when: always },
@@ -64,6 +64,6 @@ const REFUSALS: readonly Refusal[] = [
   },
 ];
 
-export function isRightRefusal(command: string, output: string, situation: Situation): boolean {
-  return REFUSALS.some(({ of, says, when }) => of.test(command) && says.test(output) && when(situation, command));
+export function isRightRefusal(command: string, thrown: Thrown, situation: Situation): boolean {
+  return REFUSALS.some((row) => row.of.test(command) && isExpected(thrown, row) && row.when(situation, command));
 }

@@ -5,6 +5,7 @@ import { defineShop, parksIn, type Shop, settingsOf } from '../app/program.ts';
 import {
   type Call,
   type Calls,
+  describeThrown,
   type Failure,
   type History,
   jumpedIn,
@@ -158,7 +159,14 @@ export class Recorder {
         if (news.how === 'killed') this.#troubles.push({ kind: 'death', processes: [process], began: now, ended: now });
         return;
       case 'failed':
-        return void this.#failures.push({ of: news.of, error: news.error, process, began: news.began, ended: now });
+        return void this.#failures.push({
+          of: news.of,
+          error: news.error,
+          code: news.code,
+          process,
+          began: news.began,
+          ended: now,
+        });
       case 'log':
         return void (news.level === 'warn' && this.#warnings.push({ at: now, process, text: news.text }));
       case 'clock':
@@ -240,7 +248,7 @@ export class Recorder {
     else if (outcome.type === 'unknown' && this.#isAlone && !OUTLIVE_A_CRASH.includes(name))
       Object.assign(call, { ended: now });
     else if (!EVENTS.includes(name)) Object.assign(call, { ended: now + IN_FLIGHT_MS });
-    if (outcome?.type === 'threw') Object.assign(call, { rejection: { error: String(outcome.error), at: now } });
+    if (outcome?.type === 'threw') Object.assign(call, { rejection: { ...describeThrown(outcome.error), at: now } });
     const detail = call.rejection?.error ?? JSON.stringify(call.value) ?? '';
     this.world.note(`${call.outcome}: ${text} ${'id' in given ? given.id : ''} ${detail}`);
     return call;

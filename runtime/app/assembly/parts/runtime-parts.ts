@@ -9,6 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { OpenConsumers } from '../../../events/topics/consume/open-consumers.ts';
 import { longestOfEachGroup } from '../../../events/topics/consume/stuck-groups.ts';
 import type { Log } from '../../../kit/logger.ts';
+import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { LazyCoordinator } from '../../calls/coordination/coordinated-operations.ts';
 import type { ContinuousBackup } from '../../data/continuous-backup/continuous-backup.ts';
@@ -160,7 +161,7 @@ export class RuntimeParts {
   }
 
   async #endPipelines(mode: StopMode): Promise<boolean> {
-    this.#ending.abort(new Error('the runtime closes'));
+    this.#ending.abort(runtimeClosedError());
     const stopping = mode === 'stop' ? this.pipelines.running?.stop() : undefined;
     // Its producers could keep a drain from ever reaching the end of a topic.
     if (mode !== 'stop') this.ports.kafka?.close();

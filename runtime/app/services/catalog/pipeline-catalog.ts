@@ -37,6 +37,7 @@ import { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import { type Seams, seamsWith } from '../../../events/shared/seams.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
+import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import { type Config, withStoredNames } from '../../../pipelines/base/config/pipeline-config.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
@@ -168,7 +169,7 @@ export class PipelineCatalog implements CatalogAccess {
   }
 
   close(): Promise<void> {
-    this.#closing.abort(new Error('the runtime closes'));
+    this.#closing.abort(runtimeClosedError());
     return this.#awaited.close();
   }
 

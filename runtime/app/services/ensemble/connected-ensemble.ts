@@ -14,6 +14,7 @@ import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.t
 import { seedZnodes } from '../../../events/shared/client-znodes.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
+import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { clientOptionsOf } from '../../config/client-options.ts';
 import { sessionTimeoutOf } from '../../config/session-timeout.ts';
@@ -121,7 +122,7 @@ export class ConnectedEnsemble {
 
   /** Idempotent. */
   async close(): Promise<void> {
-    this.#closing.abort(new Error('the runtime closes'));
+    this.#closing.abort(runtimeClosedError());
     clearTimeout(this.#logTimer);
     clearTimeout(this.#retryTimer);
     await Promise.all([this.#client.close(), ...this.#pages.map((server) => server.close())]);

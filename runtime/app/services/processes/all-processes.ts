@@ -11,6 +11,7 @@ import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/eve
 import { seamsWith } from '../../../events/shared/seams.ts';
 import type { StuckGroup } from '../../../events/topics/consume/stuck-groups.ts';
 import type { Log } from '../../../kit/logger.ts';
+import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
 import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
@@ -92,7 +93,7 @@ export class AllProcesses {
   }
 
   async close(): Promise<void> {
-    this.#closing.abort(new Error('the runtime closes'));
+    this.#closing.abort(runtimeClosedError());
   }
 
   /** See `Respond`. */

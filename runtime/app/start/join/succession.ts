@@ -61,7 +61,7 @@ const POLL_MS = { first: 5, later: 100, firstFor: 3000 };
 const HEAD_START_MS = 2000;
 const ASK_EVERY_MS = 500;
 const NEWS_AFTER_MS = 5000;
-/** How a check fails once the owner's stop has begun. That error has no code, in earlier releases either. */
+/** How a check fails once the owner's stop has begun. Earlier releases send no code with it. */
 const OWNER_STOPS = 'the runtime closes';
 
 /** The options of `start`, and one of `connectRuntime`. */
