@@ -33,8 +33,7 @@ function configOf(more: object = {}) {
   return { ensemble: { clientPort: 0, replicas: 1, backup } };
 }
 const options = () => ({ config: configOf(), cwd, env: MOCK_ENV, log: (_: string, text: string) => logged.push(text) });
-const firstMoment = () =>
-  eventually(() => store.objects.get('shop/head')?.body.includes('moments/'), { withinMs: 60_000 });
+const firstMoment = () => eventually(() => store.objects.get('shop/head')?.body.includes('moments/'));
 
 t('a stop sends its last moment after more failures than one request is retried for', async () => {
   const first = await start(options());
@@ -63,13 +62,10 @@ t('credentials stay out of the status and the log, also if the store repeats the
     store.intercept = () => ({ status: 403, body });
     await runtime.client().create('/more', '');
     let status = '';
-    await eventually(
-      async () => {
-        status = JSON.stringify(await runtime.status());
-        return status.includes('Denied') && logged.join().includes('Denied');
-      },
-      { withinMs: 60_000 },
-    );
+    await eventually(async () => {
+      status = JSON.stringify(await runtime.status());
+      return status.includes('Denied') && logged.join().includes('Denied');
+    });
     for (const secret of Object.values(env)) assert.not.match(status + logged.join(), secret);
   } finally {
     store.intercept = (_, serve) => serve();

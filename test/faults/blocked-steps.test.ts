@@ -24,7 +24,7 @@ function open() {
   const calls = () => readFileSync(file, { encoding: 'utf8', flag: 'a+' }).trim().split(' ');
   const begin = async (key: string, order: Omit<Order, 'file'>) => {
     await runs.start({ ...order, file }, { key });
-    await eventually(() => calls().includes(key), { withinMs: 60_000 });
+    await eventually(() => calls().includes(key));
   };
   return { runs, calls, begin, go: join(directory.path, 'go') };
 }

@@ -32,7 +32,7 @@ t('after a kill right after the decision, and a rename, only the spared job and 
     assert.is((await jobs.get('z'))?.phase, 'cancelled');
     await jobs.start('new', { key: 'z', ifOpen: 'ignore' });
     await Promise.all([jobs.result('y'), jobs.result('z')]);
-    await eventually(async () => (await jobs.counts()).cancelled === JOBS - 1, { withinMs: 60_000 });
+    await eventually(async () => (await jobs.counts()).cancelled === JOBS - 1);
     assert.equal([calls.sort(), (await jobs.counts()).waiting], [['new', 'running'], 0]);
   } finally {
     await app.stop();

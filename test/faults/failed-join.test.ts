@@ -65,7 +65,7 @@ async function workersOf({ runs }: ReturnType<typeof processOf>): Promise<string
 t('a process whose join fails after the end of another one still takes its partitions', async () => {
   const [a, b] = [processOf('a'), processOf('b')];
   await Promise.all([a.app.start(), b.app.start()]);
-  await eventually(async () => (await workersOf(a)) === 'a,b', { withinMs: 60_000 });
+  await eventually(async () => (await workersOf(a)) === 'a,b');
   const removal = servers.holdKafkaRequest('leaveGroup');
   for (const listener of a.own.listeners) listener(b.own.id);
   await removal.arrived;

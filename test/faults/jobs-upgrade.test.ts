@@ -21,7 +21,6 @@ import { unpackFixture } from '../support/unpack-fixture.ts';
 import { handlersOf } from './upgraded-jobs.ts';
 
 const t = suite('faults/jobs upgrade');
-const PATIENCE = { withinMs: 60_000 };
 const FORMATS = [10, 11, 12];
 const { now } = Date;
 
@@ -74,7 +73,7 @@ for (const format of FORMATS)
     await assertUnchanged();
     assert.is(await isConverted('done'), format === 12);
     for (const key of Object.keys(before.runs)) await app.setState('job', key, { timers: { look: { afterMs: 0 } } });
-    for (const key of Object.keys(before.runs)) await eventually(() => isConverted(key), PATIENCE);
+    for (const key of Object.keys(before.runs)) await eventually(() => isConverted(key));
     await assertUnchanged();
     const entries = async (key: string) =>
       (await collect(app.entries('job', key))).map(({ name }) => name.split('/')[0]);

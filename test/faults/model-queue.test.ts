@@ -57,7 +57,7 @@ async function playSeed(seed: number): Promise<void> {
     },
     async rest(check) {
       await web.catchUp('job');
-      await eventually(() => check().then(() => true), { withinMs: 60_000, everyMs: 50 }).catch(check);
+      await eventually(() => check().then(() => true), { everyMs: 50 }).catch(check);
     },
     kill: () => worker.kill9().then(replace),
     async stop(whenStopping) {

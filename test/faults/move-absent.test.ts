@@ -50,13 +50,10 @@ async function moveAll(side: Side): Promise<void> {
 }
 
 async function untilReported(wanted: RegExp): Promise<void> {
-  await eventually(
-    async () => {
-      assert.match(((await app.status()).leftBehind ?? []).map(({ problem }) => problem).join('\n'), wanted);
-      return true;
-    },
-    { withinMs: 60_000 },
-  );
+  await eventually(async () => {
+    assert.match(((await app.status()).leftBehind ?? []).map(({ problem }) => problem).join('\n'), wanted);
+    return true;
+  });
 }
 
 for (const [from, to] of [['log', 'kafka'] as const, ['kafka', 'log'] as const]) {

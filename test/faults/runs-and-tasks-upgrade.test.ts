@@ -24,7 +24,6 @@ import { chatOf, jobsOf, ordersOf } from './upgraded-handlers.ts';
 
 const t = suite('faults/runs and tasks upgrade');
 const WRITTEN_MS = { '6-runs': 1798464288847, 7: 1798464360293, 8: 1798484552312, '9-runs': 1798544793550 };
-const PATIENCE = { withinMs: 30_000 };
 const FAIR = { limits: { perTenant: {} }, priorities: true };
 const { now } = Date;
 let directory: ReturnType<typeof makeTemporaryDirectory>;
@@ -67,7 +66,7 @@ async function finishRuns(moreCalls: readonly string[] = []): Promise<void> {
   for (const key of ['done', 'failed', 'waiting']) assert.equal(await runOf(key), before[key]);
   await app.publish('orders', { type: 'approved', partitionkey: 'waiting' });
   for (const key of Object.keys(before)) {
-    await eventually(async () => (await runOf(key))?.status !== 'running', PATIENCE);
+    await eventually(async () => (await runOf(key))?.status !== 'running');
     assert.is((await runOf(key))?.status, ['failed', 'undoing'].includes(key) ? 'failed' : 'done');
   }
   const expected = [...moreCalls, 'retrying: ship 2', 'sleeping: ship 1', 'undoing: release 2', 'waiting: ship 1'];
@@ -125,7 +124,7 @@ for (const store of ['kept', 'lost']) {
 }
 
 async function checkTasks(): Promise<void> {
-  await eventually(async () => (await countsOf('chat')).idle === 6, PATIENCE);
+  await eventually(async () => (await countsOf('chat')).idle === 6);
   assert.equal(await countsOf('chat'), { idle: 6 });
   assert.is((await collect(app.states('chat', { where: { status: 'idle' } }))).length, 6);
   assert.equal(
@@ -145,7 +144,7 @@ async function checkStream(): Promise<void> {
   // The id that a reader had before the key's first chunk.
   const after = `1-0-0-${WRITTEN_MS[7].toString(36)}`;
   app.stream('chat', 'running', { after }).subscribe(({ type, data }) => seen.push(type === 'data' ? data : type));
-  await eventually(() => seen.includes('end'), PATIENCE);
+  await eventually(() => seen.includes('end'));
   assert.equal(seen, ['old', 'void', 'reset', 'new', 'end']);
 }
 

@@ -49,7 +49,7 @@ t('stops under load end with 0, and no event is started twice', async () => {
     [EVENTS, EVENTS],
   ] as const) {
     const run = await start(allowed, 40);
-    await eventually(() => new Set(idsIn('paid')).size >= paid, { withinMs: 60_000 });
+    await eventually(() => new Set(idsIn('paid')).size >= paid);
     assert.is(await run.signal('SIGTERM'), 0, run.stderr);
     assert.equal(idsIn('started').toSorted(), idsIn('paid').toSorted());
   }
@@ -60,12 +60,12 @@ t(
   'a call that outlasts stopTimeoutMs ends the process with 1 and the reason, and runs again after the start',
   async () => {
     const run = await start(1, 600_000, 200);
-    await eventually(() => idsIn('started').length === 1, { withinMs: 60_000 });
+    await eventually(() => idsIn('started').length === 1);
     assert.is(await run.signal('SIGTERM'), 1, run.stderr);
     assert.match(run.stderr, /did not finish within 200 ms \(stopTimeoutMs\): they run again after the next start/);
 
     const again = await start(1, 0);
-    await eventually(() => idsIn('paid').length === 1, { withinMs: 60_000 });
+    await eventually(() => idsIn('paid').length === 1);
     assert.is(await again.signal('SIGTERM'), 0, again.stderr);
     assert.equal(idsIn('started'), ['n1', 'n1']);
   },

@@ -39,9 +39,7 @@ t(
     write('rc.json', JSON.stringify({ ensemble: ENSEMBLE, pipelines: [pipeline] }));
     const run = await startThreadkeeper(['rc.json'], { cwd: directory.path });
     try {
-      await eventually(() => ['no stack', 'chat is away'].every((text) => run.stderr.includes(text)), {
-        withinMs: 30_000,
-      });
+      await eventually(() => ['no stack', 'chat is away'].every((text) => run.stderr.includes(text)));
       assert.match(run.stderr, 'plugin job: a promise was rejected, and nothing awaited it: the chat is away');
       assert.match(run.stderr, /a plugin: a promise was rejected, and nothing awaited it: .*no stack/);
       assert.is(await run.signal('SIGTERM'), 0, run.stderr);

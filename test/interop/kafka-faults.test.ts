@@ -169,7 +169,7 @@ faults('a writer that closes at any point of a prepare, and reports no outcome, 
       closing.abort();
       let isPrepared = false;
       const next = topic.prepare?.([event('next', 0)], NEVER).finally(() => (isPrepared = true));
-      await eventually(() => isPrepared, { withinMs: 60_000 });
+      await eventually(() => isPrepared);
       (await next)?.aborted();
     }
   });

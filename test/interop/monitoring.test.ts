@@ -19,7 +19,6 @@ const t = suite('interop/monitoring');
 const TOOLS = resolve(import.meta.dirname, '../../monitoring');
 const SDKS = ['@opentelemetry/api', '@opentelemetry/sdk-node', '@sentry/node', 'pino'];
 const PASSWORD = 'a long one';
-const PATIENT = { withinMs: 60_000 };
 const ROLES = ['worker', 'remote', 'guest'];
 const RED = 2;
 
@@ -154,7 +153,6 @@ for (const [at, role] of ROLES.entries()) {
         spans('POST /signup').length === signups &&
         spans('job mail').length === 3 * signups &&
         logged().length === 2 * signups,
-      PATIENT,
     );
 
     for (const { traceId } of spans('POST /signup').slice(-addresses.length)) {
@@ -176,7 +174,7 @@ for (const [at, role] of ROLES.entries()) {
 
   t(`a consumer in the ${role} continues its event's trace, and reports its error`, async () => {
     const name = `clicks-${role}`;
-    await eventually(() => reports(name).length > 0, PATIENT);
+    await eventually(() => reports(name).length > 0);
     assert.equal(reports(name).map(summaryOf), [['TypeError', 'no counter', 'countClick']]);
     const found = spans(`consume ${name}`).map(({ status, traceId, spanId }) => [status, traceId, spanId]);
     assert.equal(found, [[RED, spans(name)[0]?.traceId, lines.find(({ msg }) => msg === name)?.active]]);
@@ -185,7 +183,7 @@ for (const [at, role] of ROLES.entries()) {
 
 t("Sentry gets a job's last failure, with the name and stack from its worker thread", async () => {
   assert.match(await signUp(webPorts[1], 'nobody'), /invalid address/);
-  await eventually(() => reports('mail').length > 0, PATIENT);
+  await eventually(() => reports('mail').length > 0);
   assert.equal(reports('mail').map(summaryOf), [['NonRetryableError', 'invalid address', 'deliver']]);
 });
 
@@ -195,7 +193,7 @@ t('the counters equal what this test has sent, and promtool accepts them', async
   await eventually(async () => {
     text = await (await fetch(`http://127.0.0.1:${adminPort}/metrics`)).text();
     return text.includes('threadkeeper_attempts_total');
-  }, PATIENT);
+  });
   const counted = (name: string) =>
     Object.fromEntries(
       [...(parsePrometheusText(text).get(name)?.samples ?? [])]

@@ -126,7 +126,7 @@ t('a backup waits for a stopped partition, and fails on damage that the process 
   truncateSync(at(`hurt/events/orders/1/${'0'.repeat(20)}.log`), 100);
   const [port] = (await startOn('hurt')).clientPorts;
   const run = new ThreadkeeperProcess(['backup', at('of-hurt'), '--client-port', String(port)], {});
-  await eventually(() => run.stderr.includes('waiting: partition orders/0 is stopped: '), { withinMs: 60_000 });
+  await eventually(() => run.stderr.includes('waiting: partition orders/0 is stopped: '));
   writeFileSync(metadata, sound);
   assert.is(await run.ended, 1, run.stderr);
   assert.match(run.stderr, /orders\/1\/0+\.log\n.* are lost\n.*events losses orders/);

@@ -85,7 +85,7 @@ t('a partition that does not open stops only itself, is named everywhere, and co
   const run = await startThreadkeeper(['config.json'], { cwd });
   const ask = (...args: string[]) => runThreadkeeper([...args, '--client-port', String(run.clientPorts[0])], { cwd });
   try {
-    await eventually(() => handled() === 5, { withinMs: 30_000 });
+    await eventually(() => handled() === 5);
     assert.is(await readByKafka(Number(/ kafkaPorts=(\d+)/.exec(run.stdout)?.[1]), 10), 9);
     const { stdout } = await ask('status');
     assert.match(stdout, /^orders\/0 is stopped: .*remove its partition\.metadata/m);
@@ -99,7 +99,7 @@ t('a partition that does not open stops only itself, is named everywhere, and co
     assert.match(tail.stderr, 'orders/0 is stopped');
     assert.match((await runThreadkeeper(['verify', 'data'], { cwd })).stderr, 'verify a backup');
     rmSync(at('data/events/orders/0/partition.metadata'));
-    await eventually(() => handled() === 10, { withinMs: 30_000 });
+    await eventually(() => handled() === 10);
     const log = `${run.stdout}${run.stderr}`;
     assert.is(log.match(/orders\/0 cannot be opened/g)?.length, 1);
     assert.is(log.match(/offsets 9 to 9 are lost/g)?.length, 1);
@@ -125,7 +125,7 @@ t('a removed folder of a partition or a topic is damage: verify names it, and th
     cpSync(at('whole/events/orders/1'), at('data/back'), { recursive: true });
     renameSync(at('data/back'), at('data/events/orders/1'));
     rmSync(at('data/events/@partitions/audit/0'));
-    await eventually(async () => (await damaged()).length === 0, { withinMs: 60_000 });
+    await eventually(async () => (await damaged()).length === 0);
     const log = await runtime.eventLog();
     const endOf = async (topic: string, partition: number) =>
       await (await log.reader(topic)).offsetAt(partition, 'end');
@@ -150,7 +150,7 @@ async function readByKafka(port: number, end: number): Promise<number> {
         count += 1;
       },
     });
-    await eventually(() => position === end, { withinMs: 60_000 });
+    await eventually(() => position === end);
     return count;
   } finally {
     await consumer.disconnect();

@@ -20,7 +20,6 @@ import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('scenario/all processes');
 
-const PATIENCE = { withinMs: 90_000 };
 const directory = makeTemporaryDirectory('all-processes');
 const log = (): void => {};
 const running = new Set<string>();
@@ -72,7 +71,7 @@ const keysOf = (tenant: string) => range(12, (n) => `${tenant}/${n}`);
 const eventsOf = (tenant: string, type: string) => keysOf(tenant).map((partitionkey) => ({ type, partitionkey }));
 const send = (tenant: string, type = 'said') =>
   Promise.all(eventsOf(tenant, type).map((event) => a.request('chat', event, { timeoutMs: 90_000 })));
-const untilShared = () => eventually(async () => new Set(await send('who')).size === 2, PATIENCE);
+const untilShared = () => eventually(async () => new Set(await send('who')).size === 2);
 const statesOf = (app: App, tenant: string) => collect(app.states('chat', { prefix: `${tenant}/` }));
 
 async function api<Answer>(app: App, name: string, params = {}): Promise<Answer> {
@@ -116,8 +115,8 @@ t('a process without a partition warns, in its log and on the page', async () =>
   const [first, second] = [appIn('first'), appIn('second')];
   try {
     await Promise.all([first.start(), second.start()]);
-    await eventually(() => lines.some((line) => /^warn .*has no partition of topic narrow/.test(line)), PATIENCE);
-    await eventually(async () => JSON.stringify(await api(first, 'dashboard')).includes('has no partition'), PATIENCE);
+    await eventually(() => lines.some((line) => /^warn .*has no partition of topic narrow/.test(line)));
+    await eventually(async () => JSON.stringify(await api(first, 'dashboard')).includes('has no partition'));
   } finally {
     await Promise.all([first.stop(), second.stop()]);
   }
@@ -125,9 +124,9 @@ t('a process without a partition warns, in its log and on the page', async () =>
 
 t('each shows the running tasks of both, and an erase ends them and leaves the keys in no store or znode', async () => {
   await send('secret-tenant', 'ask');
-  await eventually(() => running.size === 12, PATIENCE);
+  await eventually(() => running.size === 12);
   for (const key of keysOf('secret-tenant'))
-    await eventually(async () => (await collect(a.tasks('chat', key)))[0]?.status === 'running', PATIENCE);
+    await eventually(async () => (await collect(a.tasks('chat', key)))[0]?.status === 'running');
   const { found, left } = await a.erase({ prefix: 'secret-tenant/' });
   assert.equal([found?.count, left.filter(({ kind }) => kind === 'process')], [12, []]);
   assert.equal([await statesOf(a, 'secret-tenant'), await statesOf(b, 'secret-tenant')], [[], []]);
@@ -136,7 +135,7 @@ t('each shows the running tasks of both, and an erase ends them and leaves the k
     [],
   );
   assert.is((await statesOf(b, 'who')).length, 12);
-  await eventually(() => running.size === 0, PATIENCE);
+  await eventually(() => running.size === 0);
 });
 
 t('keys that keep creating each other across the processes do not outlast an erase', async () => {
@@ -144,7 +143,7 @@ t('keys that keep creating each other across the processes do not outlast an era
     'chat',
     [0, 1, 2].map((n) => ({ type: 'hop', partitionkey: 'hop/first', data: 1e6 * n })),
   );
-  await eventually(async () => (await statesOf(a, 'hop')).length > 10, PATIENCE);
+  await eventually(async () => (await statesOf(a, 'hop')).length > 10);
   await b.erase({ prefix: 'hop/' });
   // These come after the unread events of every partition.
   await send('who');
@@ -165,7 +164,7 @@ t('a process that does not respond is named, and an erase waits until it has gon
   const mute = await addSilent(new Sealer().publicKey);
   const erasing = a.erase({ prefix: 'three/' });
   const { findings } = await api<Dashboard>(b, 'dashboard');
-  await eventually(async () => (await statesOf(b, 'three')).length === 0, PATIENCE);
+  await eventually(async () => (await statesOf(b, 'three')).length === 0);
   await mute.close();
   assert.ok(findings.some(({ detail }) => detail === 'process mute does not respond'));
   assert.match((await erasing).left[0]?.detail ?? '', /^process mute has left during the erase/);
@@ -173,7 +172,7 @@ t('a process that does not respond is named, and an erase waits until it has gon
 
 t('an erase and a waiting task name a process of an older release', async () => {
   await a.pause('chat', { only: 'tasks' });
-  await eventually(async () => (await b.statusOf('chat')).tasks?.isPaused, PATIENCE);
+  await eventually(async () => (await b.statusOf('chat')).tasks?.isPaused);
   await a.request('chat', { type: 'ask', partitionkey: 'ada' });
   const mute = await addSilent();
   const [task] = await collect(a.tasks('chat', 'ada'));
@@ -191,7 +190,7 @@ t('each page shows and releases the parked events of both', async () => {
     return (
       card?.parked === 12 && card.findings.some(({ detail }) => detail.startsWith('in process b, failed events block'))
     );
-  }, PATIENCE);
+  });
   assert.equal(await api(b, 'pipelines.release', { pipeline: 'parks', by: 'dead-letter', everywhere: true }), {
     released: 12,
   });
@@ -200,8 +199,8 @@ t('each page shows and releases the parked events of both', async () => {
 t('each lists the retries of both, also in a timeline', async () => {
   await a.publish('chat', eventsOf('busy', 'busy'));
   const list = () => api<unknown[]>(b, 'pipelines.unfinished', { pipeline: 'chat', kind: 'retrying' });
-  await eventually(async () => (await list()).length === 12, PATIENCE);
-  for (const key of keysOf('busy')) await eventually(async () => (await a.timeline(key)).length === 1, PATIENCE);
+  await eventually(async () => (await list()).length === 12);
+  for (const key of keysOf('busy')) await eventually(async () => (await a.timeline(key)).length === 1);
 });
 
 t("a timeline's event is found on Kafka, also if its offset has changed", async () => {
@@ -214,7 +213,7 @@ t("a timeline's event is found on Kafka, also if its offset has changed", async 
 
 t('each lists the dead letters of both, without those that the other has redriven or erased', async () => {
   await a.publish('chat', eventsOf('dead', 'bad'));
-  await eventually(async () => (await a.deadLetters('chat')).length === 12, PATIENCE);
+  await eventually(async () => (await a.deadLetters('chat')).length === 12);
   await b.redrive('chat', { filter: { key: 'dead/5' } });
   await b.erase('dead/6');
   assert.equal([(await a.deadLetters('chat')).length, (await b.deadLetters('chat')).length], [10, 10]);
@@ -225,9 +224,9 @@ t('each counts the work of both, and a pause of tasks holds those of both', asyn
     eventually(async () => {
       const works = [(await a.statusOf('chat')).work, (await api<Dashboard>(b, 'dashboard')).pipelines[0]?.work];
       return works.every((work) => [work?.waiting, work?.delayed, work?.running, work?.failed].join() === expected);
-    }, PATIENCE);
+    });
   await a.pause('chat', { only: 'tasks' });
-  await eventually(async () => (await b.statusOf('chat')).tasks?.isPaused, PATIENCE);
+  await eventually(async () => (await b.statusOf('chat')).tasks?.isPaused);
   await send('counted', 'ask');
   await untilWork('12,12,0,10');
   await b.resume('chat');
@@ -242,9 +241,9 @@ t('dead letters count beyond the thousand that are listed', async () => {
     'chat',
     range(1100, String).map((n) => ({ type: 'bad', partitionkey: `many/${n}` })),
   );
-  await eventually(async () => (await b.statusOf('chat')).work.failed === failed + 1100, PATIENCE);
+  await eventually(async () => (await b.statusOf('chat')).work.failed === failed + 1100);
   await b.erase({ prefix: 'many/' });
-  await eventually(async () => (await a.statusOf('chat')).work.failed === failed, PATIENCE);
+  await eventually(async () => (await a.statusOf('chat')).work.failed === failed);
 });
 
 t(
@@ -253,7 +252,7 @@ t(
     await send('four');
     await Promise.all([b.stop(), a.erase({ prefix: 'four/' })]);
     assert.equal(await statesOf(a, 'four'), []);
-    await eventually(async () => (await api<Dashboard>(a, 'dashboard')).pipelines[0]?.letters === 10, PATIENCE);
+    await eventually(async () => (await api<Dashboard>(a, 'dashboard')).pipelines[0]?.letters === 10);
   },
 );
 
@@ -269,8 +268,8 @@ t('erased unread events stay skipped in the next process, which then removes the
   a = appOf('c');
   await a.resume('chat');
   await send('who');
-  await eventually(async () => (await statesOf(a, 'kept')).length === 12, PATIENCE);
-  await eventually(async () => (await a.stateOf('chat', 'by-prefix/later')) === 1, PATIENCE);
+  await eventually(async () => (await statesOf(a, 'kept')).length === 12);
+  await eventually(async () => (await a.stateOf('chat', 'by-prefix/later')) === 1);
   const left = [...(await statesOf(a, 'by-prefix')), ...(await statesOf(a, 'by-list'))];
   assert.equal(
     left.map(({ key }) => key),
@@ -284,7 +283,7 @@ t('erased unread events stay skipped in the next process, which then removes the
     for (const { event } of events)
       if (event.partitionkey?.includes('/erased/')) notes.set(event.partitionkey, event.data);
     return notes.size > 0 && [...notes.values()].every((text) => text === undefined);
-  }, PATIENCE);
+  });
   const { events } = await reader.read(0, 0, 1 << 26);
   const marks = events.filter(({ event }) => notes.has(event.partitionkey ?? ''));
   assert.ok(marks.every(({ event }) => !/by-(list|prefix)/.test(`${event.partitionkey} ${event.data}`)));

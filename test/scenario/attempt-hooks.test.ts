@@ -10,8 +10,6 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { callGateway, GatewayError, mail, meter, order } from './attempt-hooks-work.ts';
 
-const PATIENT = { withinMs: 30_000 };
-
 for (const threads of [0, 1]) {
   const t = suite(`scenario/attempt hooks, with ${threads} threads`);
   const begun: AttemptInfo[] = [];
@@ -44,7 +42,7 @@ for (const threads of [0, 1]) {
   /** @returns the errors of the key's attempts */
   async function expectAttempts(key: string, expected: readonly string[]): Promise<unknown[]> {
     const ofKey = () => ended.filter((one) => one.key === key);
-    await eventually(() => ofKey().length >= expected.length, PATIENT);
+    await eventually(() => ofKey().length >= expected.length);
     assert.equal(
       ofKey().map(({ kind, name, attempt, outcome }) => `${kind} ${name} ${attempt} ${outcome}`),
       expected,
@@ -65,7 +63,7 @@ for (const threads of [0, 1]) {
   }
 
   async function expectProblem(key: string): Promise<void> {
-    await eventually(() => problems.some((one) => one.key === key), PATIENT);
+    await eventually(() => problems.some((one) => one.key === key));
     expectCopy(problems.find((one) => one.key === key)?.error);
   }
 
@@ -83,7 +81,7 @@ for (const threads of [0, 1]) {
     await mails.start('wait', { key: 'wait' });
     assert.equal(await expectAttempts('wait', ['job mail 1 wait', 'job mail 1 done']), [undefined, undefined]);
     await mails.start('hang', { key: 'hang' });
-    await eventually(() => begun.some(({ key }) => key === 'hang'), PATIENT);
+    await eventually(() => begun.some(({ key }) => key === 'hang'));
     await mails.cancel('hang');
     assert.equal(await expectAttempts('hang', ['job mail 1 aborted']), [undefined]);
     await assert.rejects(() => mails.result('hang'), /cancelled/);
@@ -157,7 +155,7 @@ for (const threads of [0, 1]) {
     await eventually(async () => {
       text = await (await fetch(url)).text();
       return text.includes('threadkeeper_attempts_total');
-    }, PATIENT);
+    });
     const counted = (name: string) =>
       Object.fromEntries(
         [...(parsePrometheusText(text).get(name)?.samples ?? [])]

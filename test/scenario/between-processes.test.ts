@@ -21,7 +21,6 @@ import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('scenario/between processes');
 
-const PATIENCE = { withinMs: 60_000 };
 const stores = makeTemporaryDirectory('between-processes');
 const lines: string[] = [];
 const jobOf = (worker: string) => defineJob({ name: 'job', run: () => worker });
@@ -86,7 +85,7 @@ async function sendToPartition1(...keys: string[]): Promise<void> {
 /** Waits until all that was sent to partition 1 is handled, also what it has forwarded. */
 async function untilForwarded(prefix: string): Promise<void> {
   await sendToPartition1(keyIn(0, prefix));
-  await eventually(() => a.stateOf('counter', keyIn(0, prefix)), PATIENCE);
+  await eventually(() => a.stateOf('counter', keyIn(0, prefix)));
   await ownersOf('counter');
 }
 
@@ -96,8 +95,7 @@ t.before(async () => {
   brokers = `127.0.0.1:${kafkaPort}`;
   [a, b] = [appOf('a'), appOf('b')];
   await Promise.all([a.start(), b.start()]);
-  for (const topic of ['counter', 'plain'])
-    await eventually(async () => new Set(await ownersOf(topic)).size === 2, PATIENCE);
+  for (const topic of ['counter', 'plain']) await eventually(async () => new Set(await ownersOf(topic)).size === 2);
 });
 
 t.after(async () => {
@@ -132,7 +130,7 @@ t('an erase covers a forwarded event that is committed after its home has forgot
   HomeWriter.prototype.notes = async function () {
     HomeWriter.prototype.notes = notes;
     erasing = a.erase(key);
-    await eventually(async () => (await a.stateOf('counter', key)) === undefined, PATIENCE);
+    await eventually(async () => (await a.stateOf('counter', key)) === undefined);
     return await this.notes();
   };
   await sendToPartition1(key);
@@ -144,7 +142,7 @@ t('an erase covers a forwarded event that is committed after its home has forgot
 t('an event is forwarded although the broker fails at first, and the log has the cause', async () => {
   beforeLayout.push(() => Promise.reject(new Error('no metadata')));
   await sendToPartition1(keyIn(0, 'fails'));
-  await eventually(() => beforeLayout.length === 0, PATIENCE);
+  await eventually(() => beforeLayout.length === 0);
   await untilForwarded('after fails');
   assert.is(await a.stateOf('counter', keyIn(0, 'fails')), 1);
   assert.match(lines.join('\n'), /cannot forward events yet: .*no metadata/);
@@ -154,21 +152,31 @@ t('forwarding waits while the home is far behind, says so, and then brings each 
   const sender = (await ownersOf('counter'))[1] === 'a' ? a : b;
   const keys = range(1300, (n) => keyIn(0, `flood/${n}`));
   let open = (): void => {};
+  const problem = 'it cannot forward events until partition 0 has caught up';
+  const { splitKeys: before = 0 } = await sender.statusOf('counter');
+  let rounds = 0;
+  const fateOfLastRound = async () => {
+    const { partitionProblem, splitKeys = 0 } = await sender.statusOf('counter');
+    if (splitKeys - before >= rounds * keys.length) return 'forwarded';
+    return partitionProblem === problem ? 'waits' : null;
+  };
   gate = new Promise((resolve) => (open = resolve));
   try {
-    for (let round = 0; round < 10; round += 1) await sendToPartition1(...keys);
-    const problem = 'it cannot forward events until partition 0 has caught up';
-    await eventually(async () => (await sender.statusOf('counter')).partitionProblem === problem, PATIENCE);
+    // One round at a time: the sender looks for room once for all events that it reads together.
+    do {
+      rounds += 1;
+      assert.ok(rounds <= 20, 'forwarding never waits');
+      await sendToPartition1(...keys);
+    } while ((await eventually(fateOfLastRound)) === 'forwarded');
     assert.match(lines.join('\n'), problem);
-    assert.ok(Number((await sender.statusOf('counter')).splitKeys) < 10 * keys.length);
   } finally {
     open();
   }
   await untilForwarded('after flood');
   await eventually(async () => {
     const states = await collect(a.states('counter', { prefix: 'flood/' }));
-    return states.filter(({ state }) => state === 10).length === keys.length;
-  }, PATIENCE);
+    return states.filter(({ state }) => state === rounds).length === keys.length;
+  });
   assert.is((await sender.statusOf('counter')).partitionProblem, undefined);
 });
 
@@ -177,7 +185,7 @@ t('either gets the results of all runs, and cancels them', async () => {
   let runs = 0;
   const runIn = async (partition: number) =>
     there.result((await here.start(0, { key: keyIn(partition, `run ${++runs}`) })).key);
-  await eventually(async () => (await runIn(0)) !== (await runIn(1)), PATIENCE);
+  await eventually(async () => (await runIn(0)) !== (await runIn(1)));
   for (const partition of [0, 1]) {
     await here.start(0, { key: keyIn(partition, 'one'), delayMs: 3_600_000 });
     await there.cancel(keyIn(partition, 'one'));
@@ -197,12 +205,12 @@ t('a topic does not grow while the other process has unread events whose keys wo
   const grow = () => page(new Request('http://localhost/api/events.grow', init));
   const partitionkey = keyIn((await ownersOf('plain')).indexOf('b'), 'unread');
   const reading = b.consume('plain', { group: 'books' }, () => lines.push('books has begun')).subscribe();
-  await eventually(() => lines.includes('books has begun'), PATIENCE);
+  await eventually(() => lines.includes('books has begun'));
   reading.unsubscribe();
   await b.pause('plain');
   // It ends the pull that began before the pause.
   await a.publish('plain', { type: 'visit', partitionkey });
-  await eventually(async () => (await b.statusOf('plain')).inFlight === 1, PATIENCE);
+  await eventually(async () => (await b.statusOf('plain')).inFlight === 1);
   await a.publish(
     'plain',
     range(5, String).map(() => ({ type: 'visit', partitionkey })),
@@ -210,7 +218,7 @@ t('a topic does not grow while the other process has unread events whose keys wo
   assert.match(await (await grow()).text(), /pipeline plain has unread events/);
   await b.resume('plain');
   await visit('plain', partitionkey);
-  await eventually(async () => (await grow()).ok, PATIENCE);
+  await eventually(async () => (await grow()).ok);
   const warned = lines.flatMap((line) => /group (\S+) had unread events when topic plain grew/.exec(line)?.[1] ?? []);
   assert.equal(warned, ['books']);
 });

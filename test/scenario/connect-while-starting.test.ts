@@ -29,9 +29,7 @@ t('while the pipelines start, the process counts as away, so no call bypasses th
   const isStarting = (error: unknown) =>
     error instanceof RuntimeConnectionError && /have not started/.test(error.message);
   try {
-    await eventually(() => connect(0).then((remote) => remote.close().then(() => false), isStarting), {
-      withinMs: 60_000,
-    });
+    await eventually(() => connect(0).then((remote) => remote.close().then(() => false), isStarting));
     release();
     await publishing;
     assert.is((await starting).pipelines.status().topics[0]?.published, 1);

@@ -61,7 +61,7 @@ async function open(backup: object = {}, dataDir = 'data'): Promise<Runtime> {
 async function safe(runtime: Runtime) {
   const nowMs = Date.now();
   const isSafe = async (): Promise<boolean> => ((await runtime.status()).backup?.safeAtMs ?? 0) > nowMs;
-  await eventually(isSafe, { withinMs: 60_000 }).catch(() => undefined);
+  await eventually(isSafe).catch(() => undefined);
   const { backup } = await runtime.status();
   if (backup === undefined || !(await isSafe())) throw new Error(`no safe moment: ${backup?.problem}`);
   return backup;
@@ -328,7 +328,7 @@ async function idle(runtime: Runtime): Promise<void> {
     const { sentBytes } = await safe(runtime);
     return (await safe(runtime)).sentBytes === sentBytes;
   };
-  await eventually(isIdle, { withinMs: 60_000 });
+  await eventually(isIdle);
 }
 
 t('a backup that is emptied under a running process is sent again', async () => {
@@ -351,7 +351,7 @@ t('nothing counts as safe while the head is missing, and the moments stay until 
   const moments = fs.readdirSync(at('backup/moments'));
   fs.renameSync(at('backup/head'), at('head'));
   await order(runtime, 'after');
-  await eventually(async () => (await runtime.status()).backup?.safeAtMs === null, { withinMs: 60_000 });
+  await eventually(async () => (await runtime.status()).backup?.safeAtMs === null);
   const { stdout, stderr } = await runThreadkeeper(['verify', at('backup')]);
   assert.match(stdout + stderr, 'its head is missing');
   fs.renameSync(at('head'), at('backup/head'));

@@ -9,7 +9,6 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 const t = suite('scenario/erase, and a recreated topic');
 
-const PATIENCE = { withinMs: 90_000 };
 const directory = makeTemporaryDirectory('erase-recreated');
 
 t.after(() => directory.remove());
@@ -43,7 +42,7 @@ t("the key's new events run, although they have the offsets of the erased ones",
     await log.openTopic('chat', { partitions: 1 });
     await log.publish('chat', eventsOf('new', 3));
     await worker.resume('chat');
-    await eventually(() => seen.length >= 3, PATIENCE);
+    await eventually(() => seen.length >= 3);
     assert.equal(seen, ['new', 'new', 'new']);
   } finally {
     await worker.close();

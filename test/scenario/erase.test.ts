@@ -556,7 +556,7 @@ t('an erase keeps the events that share records with its own in a backlog, also 
     data: n,
   }));
   const untilStored = (runtime: Runtime, count: number) =>
-    eventually(() => runtime.pipelines.status().pipelines[0]?.stored === count, { withinMs: 60_000 });
+    eventually(() => runtime.pipelines.status().pipelines[0]?.stored === count);
   await during('packs', held, async (runtime) => {
     await runtime.publish('jobs', events);
     await untilStored(runtime, 199);

@@ -26,7 +26,7 @@ async function deploy(jobs: readonly (typeof old)[], more: object = {}): Promise
   });
 }
 
-const untilLogged = () => eventually(() => lines.length > 0, { withinMs: 60_000 });
+const untilLogged = () => eventually(() => lines.length > 0);
 const assertQuiet = async () => assert.equal([(await app.status()).leftBehind, lines], [undefined, []]);
 
 t.after(async () => {

@@ -13,7 +13,6 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 const JOBS = Number(process.env.JOBS ?? 3000);
 const t = suite('scenario/jobs', { timeoutMs: 120_000 + 10 * JOBS });
-const PATIENCE = { withinMs: 60_000 };
 
 let isDown = false;
 const job = defineJob({ name: 'job', run: ({ data }, { write }) => write(data) ?? data });
@@ -65,12 +64,12 @@ for (const use of ['log', 'kafka'] as const)
     await jobs.start('second', { key: 'later' });
     const text = await jobs.streamResponse('later', new Request('http://localhost/')).text();
     assert.equal(text.match(/"(first|second|ended)"/g), ['"second"', '"ended"', '"ended"']);
-    await eventually(async () => (await jobs.counts()).cancelled === 150, PATIENCE);
+    await eventually(async () => (await jobs.counts()).cancelled === 150);
 
     const orders = runsOf(app, order);
     isDown = true;
     const { key } = await orders.start();
-    await eventually(async () => (await orders.counts()).held === 1, PATIENCE);
+    await eventually(async () => (await orders.counts()).held === 1);
     isDown = false;
     await orders.retry(key);
     assert.equal([await orders.result(key), await app.deadLetters('bank')], ['paid', []]);

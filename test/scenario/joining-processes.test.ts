@@ -19,7 +19,7 @@ import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('scenario/joining processes');
 
-const PATIENT = { withinMs: 90_000, everyMs: 50 };
+const PATIENT = { everyMs: 50 };
 const directory = makeTemporaryDirectory('joining-processes');
 const apps: App[] = [];
 /** It takes several records. */

@@ -7,7 +7,7 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('scenario/kafka with a new ensemble');
-const PATIENT = { withinMs: 60_000, everyMs: 50 };
+const PATIENT = { everyMs: 50 };
 const OWN = { clientPort: 0, replicas: 1, inMemory: true };
 const failing = defineHandler({
   name: 'failing',

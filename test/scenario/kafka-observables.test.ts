@@ -9,7 +9,6 @@ import { assert, suite } from '../support/suite.ts';
 
 const t = suite('scenario/kafka observables');
 
-const PATIENCE = { withinMs: 60_000 };
 const log = (): void => {};
 let broker: Runtime;
 let worker: Runtime;
@@ -80,7 +79,7 @@ t('a remote subscriber resumes after a restart, and is told what was removed mea
   await (await broker.eventLog()).deleteTopic(shipped);
   await startWorker();
   await remote.publish(shipped, order(0));
-  await eventually(() => whole.seen.length >= 100 && cut.seen.length >= 1, PATIENCE);
+  await eventually(() => whole.seen.length >= 100 && cut.seen.length >= 1);
   await remote.close();
   assert.equal([sorted(whole.seen), whole.gaps], [range(0, 100), []]);
   assert.equal([cut.seen, cut.gaps], [[0], ['the topic was created again']]);
@@ -132,7 +131,6 @@ t('members share a topic, whatever else their group reads, and a seek moves them
         .map(({ partitions }) => partitions.length)
         .sort()
         .join() === '1,2,3',
-    PATIENCE,
   );
   const counts = range(0, 30).map(() => 0);
   for (const member of members)
@@ -140,9 +138,9 @@ t('members share a topic, whatever else their group reads, and a seek moves them
       counts.splice(Number(event.data), 1, Number(counts[Number(event.data)]) + 1),
     );
   await broker.publish(orders, range(0, 30).map(order));
-  await eventually(() => counts.every((count) => count === 1), PATIENCE);
+  await eventually(() => counts.every((count) => count === 1));
   await members[0]?.seek('start');
-  await eventually(() => counts.every((count) => count >= 2), PATIENCE);
+  await eventually(() => counts.every((count) => count >= 2));
 });
 
 t.run();

@@ -35,19 +35,18 @@ function configOf(name: string, concurrency: number) {
 }
 
 const three = (type: string) => ['a', 'b', 'c'].map((partitionkey) => ({ type, partitionkey }));
-const PATIENT = { withinMs: 30_000 };
 
 t('a busy pool thread gets a new concurrency, and so does the thread that replaces it', async () => {
   const runtime = await start({ config: configOf('pool', 1), log: () => {} });
   try {
     await runtime.publish('in', three('meet'));
-    await eventually(async () => (await runtime.statusOf('p')).work.running === 1, PATIENT);
+    await eventually(async () => (await runtime.statusOf('p')).work.running === 1);
     await runtime.liveConfig.apply({ content: configOf('pool', 3) });
-    await eventually(async () => (await runtime.statusOf('p')).handled === 3, PATIENT);
+    await eventually(async () => (await runtime.statusOf('p')).handled === 3);
     await runtime.publish('in', { type: 'exit', partitionkey: 'x' });
-    await eventually(async () => (await runtime.statusOf('p')).work.failed === 1, PATIENT);
+    await eventually(async () => (await runtime.statusOf('p')).work.failed === 1);
     await runtime.publish('in', three('meet'));
-    await eventually(async () => (await runtime.statusOf('p')).handled === 6, PATIENT);
+    await eventually(async () => (await runtime.statusOf('p')).handled === 6);
   } finally {
     await runtime.close();
   }
@@ -58,7 +57,7 @@ t('the first status after a restart has the stored tasks, the unread events and 
   try {
     await runtime.pause('p', { only: 'tasks' });
     await runtime.publish('in', [...three('job'), ...three('fail')]);
-    await eventually(async () => (await runtime.statusOf('p')).work.failed === 3, PATIENT);
+    await eventually(async () => (await runtime.statusOf('p')).work.failed === 3);
     await runtime.pause('p');
     await runtime.publish('in', three('job'));
     await runtime.stop();

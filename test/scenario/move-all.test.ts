@@ -195,10 +195,8 @@ t('a backlog that was read ahead moves there and back, and runs once, in the ord
       numbers.slice(20 * round, 20 * (round + 1)).map((n) => event(`acme/${n % 4}`, n)),
     );
     // Each start allows one call.
-    await eventually(
-      () =>
-        app.pipelines.status().pipelines.every(({ stored, inFlight }) => stored === 19 * (round + 1) && inFlight === 0),
-      { withinMs: 60_000 },
+    await eventually(() =>
+      app.pipelines.status().pipelines.every(({ stored, inFlight }) => stored === 19 * (round + 1) && inFlight === 0),
     );
     // Otherwise the move would first try to drain it.
     await app.pipelines.pause('counter');
@@ -785,7 +783,7 @@ t('a cancel after a move covers a long backlog that was read before it', async (
   await restart('log');
   await count('acme/1', 1);
   await app.publish('orders', new Array(1500).fill(event('acme/1', 'dropped')));
-  await eventually(() => app.pipelines.status().pipelines[0]?.stored === 1500, { withinMs: 60_000 });
+  await eventually(() => app.pipelines.status().pipelines[0]?.stored === 1500);
   await app.pause('counter');
   await moveAll('kafka');
   limit({});
@@ -793,7 +791,7 @@ t('a cancel after a move covers a long backlog that was read before it', async (
   await app.cancel('counter', { key: 'acme/1' });
   await app.resume('counter');
   await app.publish('orders', event('acme/1', 'last'));
-  await eventually(() => calls.includes('last'), { withinMs: 60_000 });
+  await eventually(() => calls.includes('last'));
   assert.equal(calls, ['acme/1', 'last']);
 });
 

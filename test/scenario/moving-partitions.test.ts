@@ -12,7 +12,6 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 const t = suite('scenario/moving partitions');
 
-const PATIENCE = { withinMs: 60_000 };
 const stores = makeTemporaryDirectory('moving-partitions');
 const workers: Runtime[] = [];
 const lines: string[] = [];
@@ -74,10 +73,10 @@ t.after(() => stores.remove());
 
 t('a process that winds down hands its partitions over, and takes them back if the other one ends', async () => {
   const [a, b] = [await startWorker('a'), await startWorker('b')];
-  await eventually(async () => (await ownersFor(b)) === 'a,b', PATIENCE);
+  await eventually(async () => (await ownersFor(b)) === 'a,b');
   lines.length = 0;
   a.windDown(() => false);
-  await eventually(async () => (await ownersFor(b)) === 'b,b', PATIENCE);
+  await eventually(async () => (await ownersFor(b)) === 'b,b');
   assert.is(await ownersFor(a), 'b,b');
   assert.match(lines.join('\n'), /^a: .*shutting down/m);
   assert.not.match(lines.join('\n'), /events grow/);
@@ -89,10 +88,10 @@ t('the only process holds its backlog while it winds down, and serves requests',
   const a = await startWorker('a');
   await ownersFor(a);
   await a.publish('in', [...eventsOf('slow'), ...eventsOf('slow')]);
-  await eventually(() => slowCalls.length === 2 && statusOf(a)?.inFlight === 4, PATIENCE);
+  await eventually(() => slowCalls.length === 2 && statusOf(a)?.inFlight === 4);
   a.windDown(() => false);
   open();
-  await eventually(() => Number(statusOf(a)?.handled) >= 4, PATIENCE);
+  await eventually(() => Number(statusOf(a)?.handled) >= 4);
   assert.is(slowCalls.length, 2);
   assert.is(await ownersFor(a), 'a,a');
 });
@@ -100,14 +99,14 @@ t('the only process holds its backlog while it winds down, and serves requests',
 t('a call that ignores its signal holds up only its own key at the new owner, which says so', async () => {
   const a = await startWorker('a');
   await a.publish('in', eventsOf('slow'));
-  await eventually(() => slowCalls.length === 2, PATIENCE);
+  await eventually(() => slowCalls.length === 2);
   const b = await startWorker('b');
-  await eventually(async () => (await ownersFor(b)) === 'a,b', PATIENCE);
+  await eventually(async () => (await ownersFor(b)) === 'a,b');
   assert.equal(slowCalls, ['a', 'a'], `b has not waited. The log:\n${lines.join('\n')}`);
   assert.match(String(statusOf(b)?.partitionProblem), /wait for 1 aborted call/);
   assert.match(lines.join('\n'), /^b: .*wait for 1 aborted call/m);
   open();
-  await eventually(() => slowCalls.length === 3, PATIENCE);
+  await eventually(() => slowCalls.length === 3);
   assert.equal([slowCalls, statusOf(b)?.partitionProblem], [['a', 'a', 'b'], undefined]);
 });
 

@@ -66,7 +66,7 @@ async function command(...words: string[]): Promise<void> {
 async function chunksUntil(last: unknown, after?: StreamChunk): Promise<StreamChunk[]> {
   const chunks: StreamChunk[] = [];
   const reading = app.stream('caller', 'running', { after: after?.id }).subscribe((chunk) => chunks.push(chunk));
-  await eventually(() => chunks.at(-1)?.data === last, { withinMs: 60_000 }).finally(() => reading.unsubscribe());
+  await eventually(() => chunks.at(-1)?.data === last).finally(() => reading.unsubscribe());
   return chunks;
 }
 
@@ -75,7 +75,7 @@ async function openTasks(folder: string): Promise<StreamChunk[]> {
   mayFinish = false;
   await restart(folder);
   for (const partitionkey of KEYS) await app.request('in', { type: 'start', partitionkey });
-  await eventually(async () => (await app.stateOf('child', 'c')) !== undefined, { withinMs: 60_000 });
+  await eventually(async () => (await app.stateOf('child', 'c')) !== undefined);
   const chunks = await chunksUntil('void');
   const { tasks } = await app.statusOf('caller');
   assert.equal([tasks?.running, tasks?.waiting, tasks?.requests], [1, 1, 1]);
@@ -84,8 +84,7 @@ async function openTasks(folder: string): Promise<StreamChunk[]> {
 }
 
 async function outcomes(): Promise<unknown[]> {
-  for (const key of KEYS)
-    await eventually(async () => (await collect(app.tasks('caller', key))).length === 0, { withinMs: 60_000 });
+  for (const key of KEYS) await eventually(async () => (await collect(app.tasks('caller', key))).length === 0);
   return (await Promise.all(KEYS.map((key) => app.stateOf('caller', key)))).flat();
 }
 
@@ -133,8 +132,7 @@ t('they continue on Kafka after a move', async () => {
 t('a seek repeats a request with the same id, and that one gets the reply', async () => {
   await openTasks('sought');
   await command('events', 'seek', 'caller', 'in', '--to', 'start');
-  const untilState = (text: string) =>
-    eventually(async () => String(await app.stateOf('caller', 'asking')) === text, { withinMs: 30_000 });
+  const untilState = (text: string) => eventually(async () => String(await app.stateOf('caller', 'asking')) === text);
   await untilState('cancelled 1');
   await app.publish('asked', { type: 'answer', partitionkey: 'c' });
   await untilState('cancelled 1,replied 1');

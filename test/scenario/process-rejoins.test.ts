@@ -12,8 +12,6 @@ import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('scenario/a process joins again');
 
-const PATIENCE = { withinMs: 60_000 };
-
 t('it has ended only once its last znode is gone', async () => {
   const server = await start({ config: { ensemble: { inMemory: true, clientPort: 0, replicas: 1 } }, log: () => {} });
   const client = server.client();
@@ -35,10 +33,10 @@ t('it has ended only once its last znode is gone', async () => {
   try {
     membership.share(unchecked({ followed: {} }));
     for (const [deleted, name] of ['a', 'b', 'b-2'].entries()) {
-      await eventually(() => membership.processes.length === 4 - deleted, PATIENCE);
+      await eventually(() => membership.processes.length === 4 - deleted);
       await client.delete(`${PROCESSES_PATH}/${name}`);
     }
-    await eventually(() => gone.includes('b-2'), PATIENCE);
+    await eventually(() => gone.includes('b-2'));
     assert.equal(gone, ['b-2']);
   } finally {
     closing.abort();

@@ -10,7 +10,6 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 const t = suite('scenario/starts that a schema refuses');
 const directory = makeTemporaryDirectory('refused-by-schema');
-const PATIENT = { withinMs: 60_000 };
 const seen: unknown[] = [];
 const job = defineJob({ name: 'job', run: ({ data }) => seen.push(data) && data });
 const audit = defineHandler({
@@ -43,10 +42,10 @@ t('a key whose latest start is refused shows as failed, and no code of yours get
   jobs = await deploy({ pipelines, schemas: { job: { schema: { type: 'string' }, types: ['start'] } } });
   for (const key of ['used', 'fresh', 'behind']) {
     await assert.rejects(jobs.result(key), /dead letter.*schema of topic job/);
-    await eventually(async () => (await jobs.get(key))?.status === 'failed', PATIENT);
+    await eventually(async () => (await jobs.get(key))?.status === 'failed');
   }
   assert.is(await jobs.result('fixed'), 'good');
-  for (const { name } of pipelines) await eventually(async () => (await app.statusOf(name)).work.failed === 4, PATIENT);
+  for (const { name } of pipelines) await eventually(async () => (await app.statusOf(name)).work.failed === 4);
   assert.not(seen.includes(7));
 });
 

@@ -15,7 +15,6 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 
 const t = suite('scenario/requests-and-streams');
-const PATIENCE = { withinMs: 60_000 };
 const LOCAL = { clientPort: 0, replicas: 1 };
 const INLINE = { use: testPlugin('asking-handler'), stopTimeoutMs: 300, timeoutMs: 180_000, threads: 0 };
 const PARENT = { name: 'parent', topic: 'in', handler: INLINE };
@@ -52,12 +51,12 @@ async function ask(runtime: RuntimeOperations, from: string, to: string): Promis
   const seen: unknown[] = [];
   runtime.stream('child', to).subscribe(({ data }) => seen.push(data));
   await runtime.publish('in', { type: 'ask', partitionkey: from, data: to });
-  await eventually(() => seen.length > 0, PATIENCE);
+  await eventually(() => seen.length > 0);
   return seen;
 }
 
 async function outcomeOf(runtime: RuntimeOperations, key: string): Promise<unknown> {
-  await eventually(async () => (await runtime.stateOf('parent', key)) !== undefined, PATIENCE);
+  await eventually(async () => (await runtime.stateOf('parent', key)) !== undefined);
   return await runtime.stateOf('parent', key);
 }
 
@@ -75,7 +74,7 @@ t('on the pool, a request and a remote reader continue after a stop, a lost stor
     onPool.map((one) => ({ ...one, name: `new-${one.name}`, formerly: one.name })),
   );
   await go(second, 'x');
-  await eventually(() => seen.includes('done'), PATIENCE);
+  await eventually(() => seen.includes('done'));
   assert.equal([seen, await outcomeOf(second, 'ada')], [WITH_RETRY, 'for ada']);
 });
 
@@ -136,11 +135,11 @@ t('an import gives readers the chunks before the checkpoint, without those that 
     await open({ ...LOCAL, inMemory: true }, pipelines),
   ];
   await go(first, 'x');
-  await eventually(() => isWritten, PATIENCE);
+  await eventually(() => isWritten);
   await events(other, ['import-state', 'child'], (await events(first, ['export-state', 'child'])).stdout);
   const seen: { id: string; data: unknown }[] = [];
   other.stream('child', 'x').subscribe((chunk) => seen.push(chunk));
-  await eventually(() => seen.at(-1)?.data === 'new', PATIENCE);
+  await eventually(() => seen.at(-1)?.data === 'new');
   assert.equal(
     seen.map(({ data }) => data),
     ['line\n1', 'line\n2', seen[1]?.id, 'new'],
@@ -185,10 +184,10 @@ t('over kafka, replies and chunks reach the other process', async () => {
   const pairs = ['aa', 'bd', 'db', 'ee', 'cf', 'gg'];
   const streams = await Promise.all(pairs.map(([from = '', to = '']) => ask(first, from, to)));
   for (const one of [first, second])
-    await eventually(async () => Boolean((await one.statusOf('child')).tasks?.running), PATIENCE);
+    await eventually(async () => Boolean((await one.statusOf('child')).tasks?.running));
   await Promise.all(pairs.map(([, to = '']) => go(second, to)));
   for (const [from = ''] of pairs) assert.is(await outcomeOf(first, from), `for ${from}`);
-  await eventually(() => streams.every((seen) => seen.includes('done')), PATIENCE);
+  await eventually(() => streams.every((seen) => seen.includes('done')));
   for (const seen of streams) assert.equal(seen.slice(seen.lastIndexOf(null) + 1), [1, 2, 'done']);
 });
 

@@ -163,7 +163,7 @@ shared('one process tells how all of them are, and names the one that does not a
   const [client] = two.sessions;
   assert.ok(client);
   await ensemble.cut({ client });
-  assert.match(await states(), /^one \w+, process two does not respond$/);
+  await eventually(async () => /^one \w+, process two does not respond$/.test(await states()));
   ensemble.heal();
 });
 

@@ -19,7 +19,6 @@ import { unchecked } from '../support/unchecked.ts';
 const t = suite('scenario/shared keys');
 
 const KEYS = range(12, (n) => `k${n}`);
-const PATIENCE = { withinMs: 60_000 };
 const log = (): void => {};
 const fired: string[] = [];
 const firedBy = new Map<string, string>();
@@ -69,14 +68,14 @@ const total = (count: 'handled' | 'delayed' | 'cancelled' | 'splitKeys' | 'probl
 async function visitAll(): Promise<void> {
   const before = handled(first) + handled(second);
   await first.publish('in', KEYS.map(visit));
-  await eventually(() => handled(first) + handled(second) === before + KEYS.length, PATIENCE);
+  await eventually(() => handled(first) + handled(second) === before + KEYS.length);
 }
 
 async function untilShared(): Promise<void> {
   await eventually(async () => {
     await visitAll();
     return handled(first) > 0 && handled(second) > 0;
-  }, PATIENCE);
+  });
 }
 
 /** Like a producer with another partitioner. */
@@ -127,9 +126,9 @@ t('both read the same committed state of every key, and observe its changes', as
   const seen = KEYS.map((): number[] => []);
   for (const [at, key] of KEYS.entries())
     first.stateOf$('visits', key).subscribe((state) => seen[at]?.push(Number(propertiesOf(state).count)));
-  await eventually(() => seen.every(({ length }) => length === 1), PATIENCE);
+  await eventually(() => seen.every(({ length }) => length === 1));
   await visitAll();
-  await eventually(() => seen.every(({ length }) => length === 2), PATIENCE);
+  await eventually(() => seen.every(({ length }) => length === 2));
   assert.equal(
     seen,
     KEYS.map(() => [count, count + 1]),
@@ -151,11 +150,11 @@ t('what one redrives is handled once by the owner of its partition, and does not
     'in',
     KEYS.map((partitionkey) => ({ type: 'bad', partitionkey })),
   );
-  await eventually(() => letters() === KEYS.length, PATIENCE);
+  await eventually(() => letters() === KEYS.length);
   const published = first.pipelines.status().topics.find(({ name }) => name === 'in')?.published;
   const handledBefore = handled(first) + handled(second);
   assert.is((await first.pipelines.redrive({ pipeline: 'visits' })).redriven, KEYS.length);
-  await eventually(() => handled(first) + handled(second) === handledBefore + KEYS.length, PATIENCE);
+  await eventually(() => handled(first) + handled(second) === handledBefore + KEYS.length);
   assert.is(first.pipelines.status().topics.find(({ name }) => name === 'in')?.published, published);
   await visitAll();
   assert.equal(
@@ -210,17 +209,17 @@ t('a cancel lasts until the partition of its event is read, also if another part
     return false;
   };
   await first.pipelines.pause('visits');
-  await eventually(() => second.pipelines.status().pipelines[0]?.state === 'paused', PATIENCE);
+  await eventually(() => second.pipelines.status().pipelines[0]?.state === 'paused');
   // It ends the pull that began before the pause.
   await first.publish('in', [visit(other)]);
-  await eventually(() => second.pipelines.status().pipelines[0]?.inFlight === 1, PATIENCE);
+  await eventually(() => second.pipelines.status().pipelines[0]?.inFlight === 1);
   await sendTo(partitionOfKey(other, 4), key);
   await first.cancel('visits', { key });
-  await eventually(isMarkRemoved, PATIENCE);
+  await eventually(isMarkRemoved);
   await second.close();
   await first.pipelines.resume('visits');
   await first.request('in', visit(other), { timeoutMs: 60_000 });
-  await eventually(async () => (await first.pipelines.lag('visits')) === 0, PATIENCE);
+  await eventually(async () => (await first.pipelines.lag('visits')) === 0);
   const after = await first.stateOf('visits', key);
   second = await startWorker('second');
   await untilShared();
@@ -234,9 +233,9 @@ t('either cancels the events of any key', async () => {
     'in',
     KEYS.map((key) => ({ ...visit(key), notbefore })),
   );
-  await eventually(() => total('delayed') === KEYS.length, PATIENCE);
+  await eventually(() => total('delayed') === KEYS.length);
   for (const key of KEYS) await first.cancel('visits', { key });
-  await eventually(() => total('cancelled') === before + KEYS.length && total('delayed') === 0, PATIENCE);
+  await eventually(() => total('cancelled') === before + KEYS.length && total('delayed') === 0);
 });
 
 t('either cancels redriven events, whichever of them holds these', async () => {
@@ -245,14 +244,11 @@ t('either cancels redriven events, whichever of them holds these', async () => {
   // The second event of a key waits behind the first one's retry.
   const events = [...KEYS, ...KEYS].map((partitionkey) => ({ type: 'busy', partitionkey }));
   await first.publish('in', events);
-  await eventually(
-    () => letters().filter(({ event }) => propertiesOf(event).type === 'busy').length === events.length,
-    PATIENCE,
-  );
+  await eventually(() => letters().filter(({ event }) => propertiesOf(event).type === 'busy').length === events.length);
   await first.pipelines.redrive({ pipeline: 'visits', filter: { type: 'busy' } });
-  await eventually(() => total('retried') === retried + KEYS.length, PATIENCE);
+  await eventually(() => total('retried') === retried + KEYS.length);
   for (const key of KEYS) await first.cancel('visits', { key });
-  await eventually(() => total('cancelled') === cancelled + events.length, PATIENCE);
+  await eventually(() => total('cancelled') === cancelled + events.length);
 });
 
 t(
@@ -263,15 +259,15 @@ t(
     assert.is(total('splitKeys'), 0);
     for (const partition of [0, 1, 2, 3]) {
       await sendTo(partition, 'nomad');
-      await eventually(async () => (await counts()).every((count) => count === partition + 1), PATIENCE);
+      await eventually(async () => (await counts()).every((count) => count === partition + 1));
     }
-    await eventually(() => total('splitKeys') === 3, PATIENCE);
+    await eventually(() => total('splitKeys') === 3);
   },
 );
 
 t('a timer waits for the backlog of its partition, which has the event that cancels it', async () => {
   await first.pipelines.pause('visits');
-  await eventually(() => second.pipelines.status().pipelines[0]?.state === 'paused', PATIENCE);
+  await eventually(() => second.pipelines.status().pipelines[0]?.state === 'paused');
   const [kept, ...cancelled] = KEYS;
   await first.publish(
     'in',
@@ -286,7 +282,7 @@ t('a timer waits for the backlog of its partition, which has the event that canc
   await eventually(async () => {
     const lags = await Promise.all([first, second].map((one) => one.pipelines.lag('visits')));
     return fired.length > 0 && lags.every((lag) => lag === 0);
-  }, PATIENCE);
+  });
   assert.equal(fired, [kept]);
 });
 
@@ -306,14 +302,14 @@ t(
         { ...visit(key), notbefore },
       ]),
     );
-    await eventually(() => letters() === lettersBefore + KEYS.length && total('delayed') === KEYS.length, PATIENCE);
+    await eventually(() => letters() === lettersBefore + KEYS.length && total('delayed') === KEYS.length);
     areTimersBroken = false;
     firedBy.clear();
 
     await first.pipelines.growExternalTopic('in', 7);
     await visitAll();
     await second.pipelines.redrive({ pipeline: 'visits' });
-    await eventually(() => firedBy.size === KEYS.length, PATIENCE);
+    await eventually(() => firedBy.size === KEYS.length);
     assert.equal(
       KEYS.map((key) => firedBy.get(key)),
       (await statesOf(first)).map((state) => propertiesOf(state).worker),
@@ -322,7 +318,7 @@ t(
       assert.equal(await collect(second.entries('visits', key)), [{ name: 'large', value }]);
       await first.cancel('visits', { key });
     }
-    await eventually(() => total('cancelled') === cancelled + KEYS.length && total('delayed') === 0, PATIENCE);
+    await eventually(() => total('cancelled') === cancelled + KEYS.length && total('delayed') === 0);
     assert.is(total('splitKeys'), split);
   },
 );

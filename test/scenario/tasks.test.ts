@@ -17,7 +17,6 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
 
 const t = suite('scenario/tasks');
-const PATIENCE = { withinMs: 60_000 };
 const LOCAL = { clientPort: 0, replicas: 1 };
 const runtimes: Runtime[] = [];
 const directory = makeTemporaryDirectory('tasks');
@@ -43,7 +42,7 @@ const send = (runtime: Runtime, key: string, type: string, data?: unknown) =>
 const events = (runtime: Runtime, command: string, input = '') =>
   runThreadkeeper(['events', command, 'jobs', '--client-port', runtime.connectString.replace(/.*:/, '')], { input });
 const untilState = (runtime: Runtime, key: string, state: unknown, pipeline = 'jobs') =>
-  eventually(async () => isDeepStrictEqual(await runtime.stateOf(pipeline, key), state), PATIENCE);
+  eventually(async () => isDeepStrictEqual(await runtime.stateOf(pipeline, key), state));
 
 /** Starts the task `wait`, and resolves once it has its checkpoint. */
 async function startWaiting(runtime: Runtime, key: string): Promise<void> {
@@ -51,7 +50,7 @@ async function startWaiting(runtime: Runtime, key: string): Promise<void> {
   await eventually(async () => {
     const { entries } = await runtime.pipelines.keys.tasks('jobs', { key, after: null, limit: 1, raw: true });
     return JSON.stringify(entries).includes('"value"');
-  }, PATIENCE);
+  });
 }
 
 t(
@@ -86,7 +85,7 @@ t('a task or an event that ends its thread fails, and costs other tasks no attem
   await startWaiting(runtime, 'ada');
   await assert.rejects(send(runtime, 'eve', 'exit'), /ended its own thread/);
   await send(runtime, 'bob', 'start', { exit: {} });
-  await eventually(async () => /one at a time/.test((await runtime.statusOf('jobs')).tasks?.reason ?? ''), PATIENCE);
+  await eventually(async () => /one at a time/.test((await runtime.statusOf('jobs')).tasks?.reason ?? ''));
   await send(runtime, 'ada', 'go');
   await untilState(runtime, 'ada', { wait: 'attempt 1, resumed' });
   await untilState(runtime, 'bob', { exit: 'crashed' });
@@ -136,7 +135,7 @@ t('the largest checkpoint is exported and imported, also with three bytes for ea
   const openOne = () => open({ ...LOCAL, inMemory: true }, { handler: { use } });
   const [source, target] = [await openOne(), await openOne()];
   await send(source, 'ada', 'start');
-  await eventually(() => isSaved, PATIENCE);
+  await eventually(() => isSaved);
   await importInto(target, source);
   await untilState(target, 'ada', true);
 });
@@ -156,7 +155,7 @@ t('an imported timer keeps its trace and priority', async () => {
   const [source, target] = [await openOne(), await openOne()];
   await source.request('in', { type: 'start', partitionkey: 'ada', traceparent, priority: 1 });
   await importInto(target, source, (text) => text.replace(`${at}`, '0'));
-  await eventually(async () => (await target.stateOf('jobs', 'ada')) !== undefined, PATIENCE);
+  await eventually(async () => (await target.stateOf('jobs', 'ada')) !== undefined);
   assert.is(await target.stateOf('jobs', 'ada'), `${traceparent} 1`);
 });
 
@@ -178,7 +177,7 @@ t('over kafka, tasks move only when their process stops, and the largest results
       const found = await Promise.all(all.map((one) => one.statusOf('jobs')));
       const isShared = found.every(({ partitions }) => partitions?.own === 2 / all.length);
       return isShared && found.every(({ tasks }, at) => tasks?.running === (at === 0 ? keys.length : 0));
-    }, PATIENCE);
+    });
   // Their partition goes and comes back, while all tasks keep running in the first process.
   for (let round = 0; round < 3; round += 1) {
     const other = await join();

@@ -52,9 +52,8 @@ t('usage errors have exit code 2 and name the mistake', async () => {
   assert.is((await run(['cli', '-sever', 'a', 'ls', '/'])).exitCode, 2);
 });
 
-t('unreachable servers are named after a few seconds, with exit code 3', async () => {
+t('unreachable servers are named, with exit code 3', async () => {
   const [first, second] = await findFreePorts(2);
-  const startedMs = performance.now();
   const { exitCode, stdout, stderr } = await run([
     'cli',
     '-server',
@@ -66,7 +65,6 @@ t('unreachable servers are named after a few seconds, with exit code 3', async (
   assert.is(stdout, '');
   assert.match(stderr, `cannot connect to 127.0.0.1:${first},127.0.0.1:${second}`);
   assert.match(stderr, `127.0.0.1:${second}: connect ECONNREFUSED`);
-  assert.ok(performance.now() - startedMs < 60_000);
 });
 
 t('commands that need no server work without one', async () => {

@@ -20,7 +20,7 @@ signals('a timeout aborts what is made of it, although nothing else holds it', a
     await pause(20);
     collectGarbage();
   }
-  await eventually(() => aborted === 40, { withinMs: 20_000 });
+  await eventually(() => aborted === 40);
   assert.not(closing.aborted);
 });
 

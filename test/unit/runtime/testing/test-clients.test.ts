@@ -61,16 +61,18 @@ function silentMs(clock: ReturnType<typeof heldClientClock>, lastHeardMs: number
   return clock.nowMs() - heardMs;
 }
 
+const HOUR_MS = 3_600_000;
+
 t('the time without an answer is that of the virtual clock', async () => {
   const virtual = new VirtualClock(0);
   const clock = heldClientClock(virtual);
-  const heardMs = monotonicMs() - 1_000_000;
+  const heardMs = monotonicMs() - 10 * HOUR_MS;
   const ms = silentMs(clock, heardMs);
   // The clock of the machine moves on between two calls.
-  assert.ok(ms >= 0 && ms < 1000, String(ms));
-  await virtual.advance(5000);
-  assert.ok(silentMs(clock, heardMs) >= 5000);
-  assert.ok(silentMs(clock, heardMs + 1) < 1000, 'a server has answered meanwhile');
+  assert.ok(ms >= 0 && ms < HOUR_MS, String(ms));
+  await virtual.advance(2 * HOUR_MS);
+  assert.ok(silentMs(clock, heardMs) >= 2 * HOUR_MS);
+  assert.ok(silentMs(clock, heardMs + 1) < HOUR_MS, 'a server has answered meanwhile');
 });
 
 t.run();

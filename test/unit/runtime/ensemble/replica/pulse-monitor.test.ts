@@ -49,21 +49,19 @@ pulses('only effective time counts towards the timeout', async () => {
 });
 
 pulses('a hanging thread is reported only once mayEnd allows it', async () => {
-  const hanging: number[] = [];
+  const askedAtReports: number[] = [];
   let asked = 0;
   const monitor = new PulseMonitor({
     count: 1,
     timeoutMs: 40,
     measure: () => (passedMs) => passedMs,
     mayEnd: () => ++asked > 5,
-    onHanging: (index) => hanging.push(index),
+    onHanging: () => askedAtReports.push(asked),
   });
   monitor.watch(0);
-  await eventually(() => asked === 5, { everyMs: 1 });
-  assert.equal(hanging, []);
-  await eventually(() => hanging.length > 0);
+  await eventually(() => askedAtReports.length > 0);
   monitor.close();
-  assert.equal([hanging, asked], [[0], 6]);
+  assert.equal([askedAtReports, asked], [[6], 6]);
 });
 
 pulses('a thread that has announced a long task needs no pulse until it is done', async () => {

@@ -90,7 +90,7 @@ t('what is published to several partitions at once is seen, whichever answer com
   }
   await Promise.all(publishing);
   const seen = () => topic.partitions.reduce((sum, { highWater }) => sum + highWater, 0);
-  await eventually(() => seen() === count, { withinMs: 10_000 });
+  await eventually(() => seen() === count);
   directory.remove();
 });
 
