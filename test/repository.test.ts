@@ -309,10 +309,11 @@ repository('a unit test lies where its subject does', () => {
 // Before the last door stands, nothing can be said about what leads where.
 if (doorsAreComplete) {
   repository('every file of the product is reached from a door', () => {
-    const ofBuild = packageJson.scripts.bundle?.match(/dist\/\S+\.js/g) ?? [];
+    const ofBuild = read('runtime/build/main.mjs').match(/dist\/\S+\.js/g) ?? [];
     const reached = reachableFrom(sources, [
       ...doorSources,
       ...ofBuild.map(sourceOfCompiled),
+      'runtime/cli/dispatch.ts',
       'runtime/app/bundled.ts',
     ]);
     assertNone(product.filter(({ path }) => !reached.has(path)).map(({ path }) => `nothing leads to ${path}`));

@@ -11,12 +11,14 @@ import { fileURLToPath } from 'node:url';
 
 const ROOT = new URL('..', import.meta.url).href;
 const DIST = `${ROOT}dist/`;
-const { exports } = JSON.parse(readFileSync(new URL('package.json', ROOT), 'utf8'));
+const { exports, imports } = JSON.parse(readFileSync(new URL('package.json', ROOT), 'utf8'));
 
 const resolve: nodeModule.ResolveHook = (specifier, context, next) => {
-  const entryPoint = exports[specifier.replace(/^threadkeeper/, '.')]?.default;
+  const entryPoint = (imports[specifier] ?? exports[specifier.replace(/^threadkeeper/, '.')])?.[
+    'threadkeeper-unpacked'
+  ];
   const url = entryPoint === undefined ? specifier : new URL(entryPoint, ROOT).href;
-  const source = url.replace(DIST, ROOT).replace(/\.(js|bundled\.cjs)(?=\?|$)/, '.ts');
+  const source = url.replace(DIST, ROOT).replace(/\.js(?=\?|$)/, '.ts');
   const hasSource = url.startsWith(DIST) && existsSync(new URL(source));
   return hasSource ? { url: source, shortCircuit: true } : next(specifier, context);
 };

@@ -1,6 +1,6 @@
 /**
  * What a bundler gets for `#packaging`, from which the entry points load their code. Only bundlers use the condition `module` of package.json.
- * For `/client`, `/plugin` and `/workflow`, it gives them the original modules instead, which they may bundle.
+ * For `/client`, `/plugin` and `/workflow`, it gives them the plain modules instead, which they may bundle.
  *
  * A bundle may import the main entry for its topics and errors. Only a start fails.
  */

@@ -1,36 +1,30 @@
 /**
- * Run by the build: packs the library, and joins the code of a replica's thread into one function. That thread needs nearly all of its
+ * Joins the code of a replica's thread into one function. That thread needs nearly all of its
  * modules and shares none with a plugin, and V8 runs them fastest in one scope.
  */
 
 import { readFileSync } from 'node:fs';
 import { join, relative, resolve, sep } from 'node:path';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
-import { writeCommonJsTypes } from './commonjs-types.ts';
 import { compact } from './compact.ts';
 import { toModuleFunction } from './module-function.ts';
-import { DIST, ORIGINALS, packLibrary, replace } from './pack-library.ts';
-import { writeTracedFiles } from './traced-files.ts';
+import { DIST, PACKED, replace } from './pack-library.ts';
 
 const HERE = import.meta.dirname;
-const REPLICA = join(DIST, 'runtime/ensemble/replica');
+const REPLICA = 'runtime/ensemble/replica';
 
 /** With forward slashes on every system, as in imports and in esbuild's reports. */
 function relativePath(from: string, to: string): string {
   return relative(from, to).replaceAll(sep, '/');
 }
 
-function originalOf(path: string): string {
-  return readFileSync(path.startsWith(HERE) ? path : join(ORIGINALS, relative(DIST, path)), 'utf8');
-}
-
-/** Reads the originals instead of their stubs. Each still sees its own place. */
-const originals: Plugin = {
-  name: 'originals',
+/** Each module keeps its own `import.meta.url`. */
+const ownUrls: Plugin = {
+  name: 'ownUrls',
   setup({ onLoad }) {
     onLoad({ filter: /\.js$/ }, ({ path }) => {
-      const place = `urlOf(${JSON.stringify(relativePath(REPLICA, path))})`;
-      return { contents: originalOf(path).replaceAll('import.meta.url', place), loader: 'js' };
+      const place = `urlOf(${JSON.stringify(relativePath(join(DIST, REPLICA), path))})`;
+      return { contents: readFileSync(path, 'utf8').replaceAll('import.meta.url', place), loader: 'js' };
     });
   },
 };
@@ -61,10 +55,10 @@ async function startFirst(options: BuildOptions, entry: string): Promise<BuildOp
       });
       onLoad({ filter: /./, namespace: 'table' }, ({ path: index }) => {
         const file = shared[Number(index)] ?? '';
-        if (/^export let /m.test(originalOf(file))) {
+        if (/^export let /m.test(readFileSync(file, 'utf8'))) {
           throw new Error(`${file}: a copy of an \`export let\` would miss its later values: export a function`);
         }
-        const names = toModuleFunction(file, originalOf(file)).exports;
+        const names = toModuleFunction(file, readFileSync(file, 'utf8')).exports;
         return { contents: `export const { ${names.join(', ')} } = exportsOfStart[${index}];` };
       });
     },
@@ -82,31 +76,29 @@ async function textOf(options: BuildOptions): Promise<string> {
   return (await build(options)).outputFiles?.[0]?.text ?? '';
 }
 
-const library = packLibrary();
-
-const options: BuildOptions = {
-  absWorkingDir: DIST,
-  bundle: true,
-  format: 'cjs',
-  platform: 'node',
-  target: 'node20',
-  packages: 'external',
-  // No `keepNames`: it would define a property on every closure that a write makes.
-  plugins: [originals],
-  logLevel: 'warning',
-  write: false,
-};
-const replica = await textOf(await startFirst(options, resolve(HERE, './replica-entry.js')));
-// A script has no `import()` of its own.
-replace(
-  join(REPLICA, 'replica-thread.bundle'),
-  compact(`(function (require, __dirname, importModule) { 'use strict';
+export async function bundleReplica(): Promise<void> {
+  const options: BuildOptions = {
+    absWorkingDir: DIST,
+    bundle: true,
+    format: 'cjs',
+    platform: 'node',
+    target: 'node20',
+    packages: 'external',
+    // No `keepNames`: it would define a property on every closure that a write makes.
+    plugins: [ownUrls],
+    logLevel: 'warning',
+    write: false,
+  };
+  const replica = await textOf(await startFirst(options, resolve(HERE, './replica-entry.js')));
+  // A script has no `import()` of its own.
+  replace(
+    join(PACKED, REPLICA, 'replica-thread.bundle'),
+    compact(`(function (require, __dirname, importModule) { 'use strict';
 const exportsOfStart = [], urlOf = (path) => require('node:url').pathToFileURL(__dirname + '/' + path).href;
 ${replica.replaceAll(/\bimport\(/g, 'importModule(')}})`),
-);
-replace(
-  join(REPLICA, 'replica-thread.bundled.cjs'),
-  compact(await textOf({ ...options, entryPoints: [resolve(HERE, './replica-starter.js')] })),
-);
-writeTracedFiles(library);
-writeCommonJsTypes();
+  );
+  replace(
+    join(PACKED, REPLICA, 'replica-thread.bundled.cjs'),
+    compact(await textOf({ ...options, entryPoints: [resolve(HERE, './replica-starter.js')] })),
+  );
+}

@@ -32,6 +32,10 @@ export function toModuleFunction(path: string, source: string): ModuleFunction {
   return new Rewrite(path, source).result();
 }
 
+export function withoutMap(source: string): string {
+  return source.replace(/\n\/\/# sourceMappingURL=\S+\s*$/, '');
+}
+
 /** Most apps never use these, and Node.js has not loaded them yet. */
 const RARE_BUILTINS = /^node:(child_process|https|stream\/consumers|tls|zlib)$/;
 
@@ -57,7 +61,7 @@ class Rewrite {
 
   constructor(path: string, source: string) {
     this.#path = path;
-    this.#source = source.replace(/\n\/\/# sourceMappingURL=\S+\s*$/, '');
+    this.#source = withoutMap(source);
     this.#isPossible = !source.startsWith('#!');
     this.#walk(parse(this.#source, { ecmaVersion: 'latest', sourceType: 'module' }), 0);
     this.#rewriteUses();
@@ -137,7 +141,7 @@ class Rewrite {
       if (node.options) this.#isPossible = false;
       this.#edits.push([node.start, node.start, '$']);
     } else if (node.type === 'MetaProperty' && node.meta.name === 'import') {
-      if (!/^\.(url|resolve|runImports)\b/.test(this.#source.slice(node.end))) this.#isPossible = false;
+      if (!/^\.(url|resolve|runImports|packDigest)\b/.test(this.#source.slice(node.end))) this.#isPossible = false;
       this.#edits.push([node.start, node.end, '$meta']);
     }
   }

@@ -1,21 +1,23 @@
 /**
- * Packs the compiled modules into the file that kit/library.ts reads, and leaves stubs in their places. The originals move to
- * `dist/modules`, for bundlers and for people. A module that cannot be packed stays as it is, and so do those that import it.
+ * Writes `dist/packed`: the pack that kit/library.ts reads, and the few files that Node.js itself has to load. Each of those has the same
+ * path there as in `dist`, so relative imports and new threads stay in the pack. It is a stub that reads the pack, or a copy of a module
+ * that cannot be packed.
  */
 
+import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix, resolve, sep } from 'node:path';
 import type { LibraryIndex } from '../kit/library.ts';
-import { type ModuleFunction, toModuleFunction } from './module-function.ts';
+import { type ModuleFunction, toModuleFunction, withoutMap } from './module-function.ts';
 
 export const DIST = resolve(import.meta.dirname, '../..');
-export const ORIGINALS = join(DIST, 'modules');
+export const PACKED = join(DIST, 'packed');
+export const LOADER = 'runtime/kit/library.js';
 
 const ENTRY_POINTS = JSON.stringify(JSON.parse(readFileSync(join(DIST, '../package.json'), 'utf8')).exports);
-const STUB = '// A stub';
-const LOADER = 'runtime/kit/library.js';
+const STARTS_THREAD = /(-thread|\/module-hooks)\.js$/;
 const PARTS_OF_LOADER = [LOADER, 'runtime/kit/code-cache.js'];
-const NOT_FOR_THREADS = /^runtime\/(build|page)\//;
+const OUTSIDE_LIBRARY = /^runtime\/(build|page|app\/cli)\//;
 /** The packages that a start needs. `require` loads them as `import` would. */
 const REQUIRABLE = /^(node:|(rxjs|tapable|comlink|croner)(\/|$))/;
 /** Parsing takes seconds, so the next build reuses the results. */
@@ -25,32 +27,28 @@ const PARTS_OF_PARSER = ['module-function.js', 'variables.js', 'compact.js'];
 type Modules = ReadonlyMap<string, ModuleFunction>;
 
 export interface Library {
-  /** Of all modules. */
-  readonly paths: readonly string[];
+  readonly modules: Modules;
   readonly packed: Modules;
+  /** The paths of the stubs and copies. */
+  readonly files: readonly string[];
 }
 
 export function packLibrary(): Library {
   const modules = readModules();
   const packed = packable(modules);
-  const index: LibraryIndex = {};
-  const numbers = new Map([...packed.keys()].map((path, number) => [path, number]));
-  let end = 0;
-  const functions = [...packed].map(([path, { text, imports }]) => {
-    const bytes = Buffer.from(text ?? '');
-    const files = imports.filter((name) => !name.startsWith('node:'));
-    index[path] = [end, bytes.length, ...files.map((name) => numbers.get(name) ?? name)];
-    end += bytes.length;
-    return bytes;
-  });
-  const head = Buffer.from(`0000${JSON.stringify(index)}`);
-  head.writeUInt32BE(head.length - 4);
-  replace(join(DIST, 'runtime/kit/library.pack'), Buffer.concat([head, ...functions]));
-  for (const path of modules.keys()) {
-    const text = packed.has(path) ? stubOf(path, modules) : readFileSync(join(ORIGINALS, path), 'utf8');
-    if (readFileSync(join(DIST, path), 'utf8') !== text) replace(join(DIST, path), text);
+  replace(join(PACKED, 'runtime/kit/library.pack'), packOf(packed));
+  replace(join(DIST, '.packed.tsbuildinfo'), readFileSync(join(DIST, '.tsbuildinfo')));
+  const copies = [...modules].filter(([path]) => !packed.has(path));
+  const needed = new Set(copies.flatMap(([path, { imports, laterImports }]) => [path, ...imports, ...laterImports]));
+  const files = [...modules.keys()].filter(
+    (path) => needed.has(path) || isEntryPoint(path) || STARTS_THREAD.test(path),
+  );
+  for (const path of files) {
+    const loader = isEntryPoint(path) ? '#packaging' : `./${posix.relative(posix.dirname(path), LOADER)}`;
+    const text = packed.has(path) ? stubOf(path, modules, loader) : withoutMap(readFileSync(join(DIST, path), 'utf8'));
+    replace(join(PACKED, path), text);
   }
-  return { paths: [...modules.keys()], packed };
+  return { modules, packed, files };
 }
 
 /** A process that runs meanwhile reads the old file or the new one. */
@@ -60,31 +58,35 @@ export function replace(file: string, content: string | Buffer): void {
   renameSync(`${file}.${process.pid}`, file);
 }
 
-export function isEntryPoint(path: string): boolean {
+/** The paths start with `folder`, and have forward slashes on every system. */
+export function filesIn(root: string, folder: string): readonly string[] {
+  const names = readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' });
+  return names.map((name) => `${folder}/${name.replaceAll(sep, '/')}`).sort();
+}
+
+/** The paths in `dist` of a folder's sources. The compiler never removes the output of a deleted source. */
+export function compiledFrom(folder: string): readonly string[] {
+  const sources = filesIn(join(DIST, '..'), folder).filter((path) => /(?<!\.d)\.ts$/.test(path));
+  return sources.map((path) => path.replace(/ts$/, 'js'));
+}
+
+function isEntryPoint(path: string): boolean {
   return ENTRY_POINTS.includes(`"./dist/${path}"`);
 }
 
 function readModules(): Modules {
   const parsedAtMs = existsSync(PARSED) ? statSync(PARSED).mtimeMs : 0;
-  const isUsable = PARTS_OF_PARSER.every((name) => statSync(join(import.meta.dirname, name)).mtimeMs < parsedAtMs);
+  const isUnchanged = (file: string): boolean => statSync(file).mtimeMs < parsedAtMs;
+  const isUsable = PARTS_OF_PARSER.every((name) => isUnchanged(join(import.meta.dirname, name)));
   const parsed = new Map<string, ModuleFunction>(isUsable ? JSON.parse(readFileSync(PARSED, 'utf8')) : []);
   const modules = new Map<string, ModuleFunction>();
-  for (const path of ['core', 'runtime', 'plugins'].flatMap(modulesIn)) {
-    const text = readFileSync(join(DIST, path), 'utf8');
-    const isStub = text.startsWith(STUB);
-    if (!isStub) replace(join(ORIGINALS, path), text);
-    const known = isStub ? parsed.get(path) : undefined;
-    modules.set(path, known ?? toModuleFunction(path, readFileSync(join(ORIGINALS, path), 'utf8')));
+  for (const path of ['core', 'runtime', 'plugins'].flatMap(compiledFrom)) {
+    if (OUTSIDE_LIBRARY.test(path)) continue;
+    const known = isUnchanged(join(DIST, path)) ? parsed.get(path) : undefined;
+    modules.set(path, known ?? toModuleFunction(path, readFileSync(join(DIST, path), 'utf8')));
   }
   replace(PARSED, JSON.stringify([...modules]));
   return modules;
-}
-
-function modulesIn(folder: string): readonly string[] {
-  return readdirSync(join(DIST, folder), { recursive: true, encoding: 'utf8' })
-    .map((name) => `${folder}/${name.replaceAll(sep, '/')}`)
-    .filter((path) => path.endsWith('.js') && !NOT_FOR_THREADS.test(path))
-    .sort();
 }
 
 /** A module follows its imports, so none of a cycle is packed. */
@@ -100,16 +102,30 @@ function packable(modules: Modules): Modules {
   return packed;
 }
 
-function stubOf(path: string, modules: Modules): string {
+function packOf(packed: Modules): Buffer {
+  const index: LibraryIndex = {};
+  const numbers = new Map([...packed.keys()].map((path, number) => [path, number]));
+  let functions = '';
+  for (const [path, { text, imports }] of packed) {
+    const files = imports.filter((name) => !name.startsWith('node:'));
+    index[path] = [functions.length, text?.length ?? 0, ...files.map((name) => numbers.get(name) ?? name)];
+    functions += text;
+  }
+  const head = Buffer.from(`0000${JSON.stringify(index)}`);
+  head.writeUInt32BE(head.length - 4);
+  return Buffer.concat([head, Buffer.from(functions + createHash('sha1').update(functions).digest('hex'))]);
+}
+
+/** @param loader  how the stub imports kit/library.ts */
+export function stubOf(path: string, modules: Modules, loader: string): string {
   const exportsOf = (name: string): readonly string[] => {
     const { exports = [], exportsAllOf = [] } = modules.get(name) ?? {};
     return [...exports, ...exportsAllOf.flatMap(exportsOf)];
   };
   const names = new Set(exportsOf(path));
-  const loader = isEntryPoint(path) ? '#packaging' : `./${posix.relative(posix.dirname(path), LOADER)}`;
   const hasDefault = names.delete('default');
   return [
-    `${STUB}. The code is in dist/modules/${path}.`,
+    `// A stub that reads the pack. To run dist/${path} instead, use --conditions=threadkeeper-unpacked.`,
     `import { load as $load } from '${loader}';`,
     `export const { ${[...names].join(', ')} } = $load('${path}');`,
     hasDefault ? `export default $load('${path}').default;\n` : '',

@@ -3,9 +3,8 @@
  * their tracers find, and those cannot look into the library's pack.
  */
 
-import { readdirSync } from 'node:fs';
-import { join, sep } from 'node:path';
-import { DIST, isEntryPoint, type Library, replace } from './pack-library.ts';
+import { join } from 'node:path';
+import { DIST, filesIn, type Library, PACKED, replace } from './pack-library.ts';
 
 /** What is loaded with `createRequire`, or read by a computed name. */
 const REQUIRED = ['piscina', 'semver', 'libsql'];
@@ -25,29 +24,24 @@ const BINARIES = [
   'linux-x64-musl',
   'win32-x64-msvc',
 ];
-const OWN_FILES = /\.(pack|bundle|bundled\.cjs|proto|css)$|^page\/.*\.js$/;
-/** Stubs that Node.js itself imports, or that are read. */
-const NAMED_STUBS = /(-thread|\/module-hooks|\/server-version)\.js$/;
+const OWN_FILES = /\.(pack|bundle|bundled\.cjs|proto|css)$|^runtime\/page\/.*\.js$/;
 
 export function writeTracedFiles(library: Library): void {
-  replace(join(DIST, 'runtime/kit/traced-files.cjs'), listOf(library));
+  replace(join(PACKED, 'runtime/kit/traced-files.cjs'), listOf(library));
   // The entry points import it as `#packaging`. Bundlers get ../bundled.ts instead, so they never meet an optional package.
   replace(
-    join(DIST, 'runtime/kit/packaging.mjs'),
+    join(PACKED, 'runtime/kit/packaging.mjs'),
     "export { load } from './library.js';\nexport const forTracers = () => import('./traced-files.cjs');\n",
   );
 }
 
-function listOf({ paths, packed }: Library): string {
-  const isLoaded = (path: string): boolean => !packed.has(path) || NAMED_STUBS.test(path) || isEntryPoint(path);
-  const modules = paths.filter((path) => isLoaded(path) && !path.includes('/cli/'));
+function listOf({ files, packed }: Library): string {
+  const modules = files.filter((path) => !path.includes('/cli/'));
   const packagesOf = (kind: 'imports' | 'laterImports'): readonly string[] =>
     [...new Set([...packed.values()].flatMap((module) => module[kind]))].filter(
       (name) => !/^(node:|(core|runtime|plugins)\/)/.test(name),
     );
-  const files = readdirSync(join(DIST, 'runtime'), { recursive: true, encoding: 'utf8' })
-    .map((name) => name.replaceAll(sep, '/'))
-    .filter((name) => OWN_FILES.test(name));
+  const assets = [...filesIn(DIST, 'runtime'), ...filesIn(DIST, 'packed')].filter((name) => OWN_FILES.test(name));
   const calls = (name: string, targets: readonly string[]) =>
     targets.map((target) => `try { ${name}('${target}'); } catch {}`);
   return [
@@ -56,7 +50,7 @@ function listOf({ paths, packed }: Library): string {
     ...calls('require', [...packagesOf('imports'), ...REQUIRED, ...BINARIES.map((name) => `@libsql/${name}`)]),
     ...calls('require.resolve', READ),
     `const fs = require("fs"), path = require("path");`,
-    ...[...files, '../../package.json'].map((name) => `fs.readFileSync(path.join(__dirname, '../${name}'));`),
+    ...[...assets, '../package.json'].map((name) => `fs.readFileSync(path.join(__dirname, '../../../${name}'));`),
     '',
   ].join('\n');
 }

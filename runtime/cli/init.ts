@@ -9,6 +9,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { messageOf } from '../../core/kit/errors.ts';
 import { stripsTypes } from '../kit/typescript-modules.ts';
+import { unpacked } from '../kit/unpacked.ts';
 import { ExitCode } from './base/exit-code.ts';
 
 const WEEK_MS = 7 * 24 * 3_600_000;
@@ -220,7 +221,7 @@ function isInstalledIn(root: string, name: string): boolean {
 
 /** The argument for `npm install`: the package's name, or the folder if this is a clone of the repository. */
 function packageFrom(root: string): string {
-  const here = fileURLToPath(new URL('../../..', import.meta.url));
+  const here = fileURLToPath(new URL('../../..', unpacked(import.meta.url)));
   return /[\\/]node_modules[\\/]/.test(here) ? 'threadkeeper' : relative(root, here);
 }
 

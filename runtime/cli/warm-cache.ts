@@ -11,6 +11,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { messageOf } from '../../core/kit/errors.ts';
 import { CodeCache } from '../kit/code-cache.ts';
+import { unpacked } from '../kit/unpacked.ts';
 import { ExitCode } from './base/exit-code.ts';
 import type { CacheFact } from './doctor-findings.ts';
 
@@ -20,21 +21,21 @@ const WITHIN_MS = 120_000;
 /** Your own modules in NODE_OPTIONS, such as an agent for tracing. The temporary folder would not find them. */
 const PRELOADS = /(?<!\S)(?:-r|--require|--import|--(?:experimental-)?loader)[= ]+(?:"[^"]*"|\S+)/g;
 
-const urlOf = (path: string): string => new URL(`../../${path}`, import.meta.url).href;
-const PACK = fileURLToPath(urlOf('runtime/kit/library.pack'));
-const BUNDLE = fileURLToPath(urlOf('runtime/ensemble/replica/replica-thread.bundle'));
+const urlOf = (path: string): string => new URL(`../../${path}`, unpacked(import.meta.url)).href;
+const PACK = fileURLToPath(urlOf('packed/runtime/kit/library.pack'));
+const BUNDLE = fileURLToPath(urlOf('packed/runtime/ensemble/replica/replica-thread.bundle'));
 const START = ['start', '--no-pipelines', '--client-port', '0', '--ui-port', '0', '--data-dir', 'ensemble'];
 
 const HANDLERS = `
-import { defineJob, defineWorkflow } from "${urlOf('plugins/workflow/index.js')}";
+import { defineJob, defineWorkflow } from "${urlOf('packed/plugins/workflow/index.js')}";
 export const job = defineJob({ name: 'job', run: ({ data }) => data });
 export const workflow = defineWorkflow({ name: 'workflow', version: 1, run: (_, { step }) => step('one', () => 1) });
 export const threaded = defineJob({ name: 'threaded', file: import.meta.url, threads: 1, run: ({ data }) => data });`;
 
 /** It starts twice, because most starts find data, which takes other code. */
 const APP = `
-import { defineApp } from "${urlOf('runtime/app/index.js')}";
-import { runsOf } from "${urlOf('plugins/workflow/index.js')}";
+import { defineApp } from "${urlOf('packed/runtime/app/index.js')}";
+import { runsOf } from "${urlOf('packed/plugins/workflow/index.js')}";
 import * as defined from './handlers.mjs';
 const handlers = Object.values(defined);
 for (const round of [1, 2]) {
@@ -62,7 +63,7 @@ export async function runWarmCache(): Promise<ExitCode> {
 /** For this version of Node.js, with its flags. */
 export function lookAtCache(): CacheFact {
   const isFilled =
-    CodeCache.has(BUNDLE, BUNDLE) && CodeCache.has(`${PACK}.main`, urlOf('modules/runtime/app/assembly/runtime.js'));
+    CodeCache.has(BUNDLE, BUNDLE) && CodeCache.has(`${PACK}.main`, urlOf('runtime/app/assembly/runtime.js'));
   try {
     accessSync(dirname(PACK), constants.W_OK);
     return { isFilled, isWritable: true };
@@ -79,7 +80,7 @@ async function runSamples(): Promise<void> {
     writeFileSync(join(folder, 'handlers.mjs'), HANDLERS);
     writeFileSync(join(folder, 'app.mjs'), APP);
     await runNode(folder, ['app.mjs']);
-    await runNode(folder, [fileURLToPath(urlOf('runtime/app/cli/main.js')), ...START]);
+    await runNode(folder, [fileURLToPath(urlOf('packed/runtime/cli/dispatch.js')), ...START]);
   } finally {
     rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
   }

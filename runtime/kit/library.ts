@@ -2,8 +2,8 @@
  * Loads the package's modules from one file, `library.pack`, with V8's cached code. Node.js would find, read, compile and link each of
  * several hundred files, on every thread, and that was most of a start.
  *
- * The build (app/build/pack-library.ts) turns each module into a function, and leaves a stub in its place that calls `load`. So a
- * module exists once, however it is reached. Stack traces name the original in `dist/modules`, which has the same lines.
+ * The build (build/pack-library.ts) turns each module into a function, and copies this file to `dist/packed`, where it runs. The entry
+ * points are stubs there that call `load`, so a module exists once. Stack traces name the plain module in `dist`, which has the same lines.
  *
  * A module is compiled and run when one of its exports is first read. That may be days later, during a stop, after a deploy has
  * replaced our files. So `load` fetches the text of all that a module imports, and loads its packages: a static import needs no file later.
@@ -19,8 +19,8 @@ import { isMainThread } from 'node:worker_threads';
 import { CodeCache } from './code-cache.ts';
 
 /**
- * The file has the length of its index in 4 bytes, the index as JSON, and the functions. Paths start in `dist`. An import is the
- * position of a module in the index, or the name of a package.
+ * The file has the length of its index in 4 bytes, the index as JSON, the functions, and their digest in 40 bytes. Paths start in `dist`.
+ * An import is the position of a module in the index, or the name of a package.
  */
 export type LibraryIndex = Record<string, readonly [offset: number, length: number, ...imports: (number | string)[]]>;
 
@@ -28,18 +28,21 @@ declare global {
   interface ImportMeta {
     /** Runs every module that has been imported but not used yet. Only in the pack: Node.js itself defers none. */
     readonly runImports?: () => void;
+    /** Identifies the code of this thread. Only in the pack. */
+    readonly packDigest?: string;
   }
 }
 
 type ModuleFunction = (
   load: (name: string) => unknown,
   importLater: (specifier: string) => Promise<unknown>,
-  meta: Pick<ImportMeta, 'url' | 'resolve' | 'runImports'>,
+  meta: Pick<ImportMeta, 'url' | 'resolve' | 'runImports' | 'packDigest'>,
   defer: (path: string) => object,
 ) => unknown;
 
 const PACK = new URL('./library.pack', import.meta.url);
-const DIST = import.meta.url.replace(/runtime\/kit\/library\.js(\?.*)?$/, '');
+const PACKED = import.meta.url.replace(/runtime\/kit\/library\.js(\?.*)?$/, '');
+const DIST = new URL('..', PACKED).href;
 
 const loadPackage = createRequire(import.meta.url);
 /** It stays open, so a process keeps its version while a deploy replaces the files. */
@@ -48,9 +51,12 @@ const scratch = Buffer.allocUnsafe(32 * 1024);
 const indexBytes = read(0, 4).readUInt32BE();
 const index: LibraryIndex = JSON.parse(read(4, indexBytes).toString());
 const paths = Object.keys(index);
-/** False if the compiler alone has run since. A package has no such file. */
-const isCurrent =
-  fs.fstatSync(pack).mtimeMs >= (fs.statSync(new URL(`${DIST}.tsbuildinfo`), { throwIfNoEntry: false })?.mtimeMs ?? 0);
+const { size, mtimeMs: packedAtMs } = fs.fstatSync(pack);
+const packDigest = read(size - 40, 40).toString();
+/** Whether the compiler alone has run since. A package lacks these files, and a copied checkout may have any times. */
+const isOutdated =
+  isNewerThanPack('.tsbuildinfo') &&
+  !fs.readFileSync(new URL('.tsbuildinfo', DIST)).equals(fs.readFileSync(new URL('.packed.tsbuildinfo', DIST)));
 /** A worker may be terminated at any time, so it saves early. */
 const cache = new CodeCache(`${fileURLToPath(PACK)}.${isMainThread ? 'main' : 'worker'}`, isMainThread ? 2000 : 50);
 const loaded = new Map<string, unknown>([
@@ -102,24 +108,30 @@ function sourceOf(path: string): string {
     if (typeof imported === 'string') load(imported);
     else sourceOf(paths[imported] ?? '');
   }
-  if (!isCurrent && !fs.readFileSync(new URL(DIST + path), 'utf8').startsWith('// A stub')) {
-    throw new Error(`${path} was compiled after the last full build: run npm run build`);
+  if (isOutdated && isNewerThanPack(path)) {
+    throw new Error(
+      `${path} was compiled after the last full build: run npm run build, or use --conditions=threadkeeper-unpacked`,
+    );
   }
   const source = read(4 + indexBytes + offset, length).toString('latin1');
   sources.set(path, source);
   return source;
 }
 
+function isNewerThanPack(path: string): boolean {
+  return (fs.statSync(new URL(path, DIST), { throwIfNoEntry: false })?.mtimeMs ?? 0) > packedAtMs;
+}
+
 function run(path: string): unknown {
-  const url = DIST + path;
-  const module = cache.run<ModuleFunction>(`${DIST}modules/${path}`, sourceOf(path));
-  const meta = { url, resolve: (name: string) => import.meta.resolve(name), runImports };
+  const url = PACKED + path;
+  const module = cache.run<ModuleFunction>(DIST + path, sourceOf(path));
+  const meta = { url, resolve: (name: string) => import.meta.resolve(name), runImports, packDigest };
   return module(load, (specifier) => importFrom(url, specifier), meta, defer);
 }
 
 async function importFrom(parent: string, specifier: string): Promise<unknown> {
   const url = specifier.startsWith('.') ? new URL(specifier, parent).href : specifier;
-  const path = url.startsWith(DIST) ? url.slice(DIST.length) : '';
+  const path = url.startsWith(PACKED) ? url.slice(PACKED.length) : '';
   // As with `import()`, the caller finishes first.
   return await (Object.hasOwn(index, path) ? Promise.resolve(path).then(load) : import(url));
 }

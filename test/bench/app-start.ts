@@ -30,12 +30,6 @@ type Sample = Partial<Record<string, number>>;
 /** By then, `defineApp` has ended idle threads. */
 const IDLE_AFTER_MS = 12_000;
 
-const OPEN = {
-  defineApp: 'threadkeeper.defineApp({ handlers: names.map(fileOf) })',
-  start: `await threadkeeper.start({ config: { ensemble: { clientPort: 0 }, propagator: 'log',
-    pipelines: names.map((name) => ({ name, topic: name, handler: { use: fileOf(name) } })) } })`,
-};
-
 export async function appStartTable(options: BenchOptions, pipelines: number): Promise<string> {
   const folder = mkdtempSync(join(options.directory, 'tk-bench-start-'));
   try {
@@ -60,14 +54,14 @@ export async function appStartTable(options: BenchOptions, pipelines: number): P
 }
 
 function sidesFor({ sides, baseline, directory }: BenchOptions, folder: string, pipelines: number): readonly Side[] {
-  const program = (name: string, checkout: string, call: keyof typeof OPEN): Side => {
-    const cwd = join(folder, call);
-    writeProject(cwd, { checkout, call, pipelines });
+  const program = (name: string, checkout: string): Side => {
+    const cwd = mkdtempSync(join(folder, 'app-'));
+    writeProject(cwd, { checkout, pipelines });
     return { name, start: () => startProgram(cwd) };
   };
   const all: Side[] = [];
-  if (sides !== 'theirs') all.push(program('`defineApp`', resolve(import.meta.dirname, '../../..'), 'defineApp'));
-  if (baseline !== undefined) all.push(program("the baseline's `start`", resolve(baseline), 'start'));
+  if (sides !== 'theirs') all.push(program('`defineApp`', resolve(import.meta.dirname, '../../..')));
+  if (baseline !== undefined) all.push(program('the baseline', resolve(baseline)));
   // Restate has no pipelines: all its handlers are functions of one process.
   if (sides === 'ours' || pipelines > 1 || !hasOnlyLoopback()) return all;
   const dataDir = mkdtempSync(join(folder, 'restate-'));
@@ -77,7 +71,7 @@ function sidesFor({ sides, baseline, directory }: BenchOptions, folder: string, 
   ];
 }
 
-function writeProject(cwd: string, project: { checkout: string; call: keyof typeof OPEN; pipelines: number }): void {
+function writeProject(cwd: string, project: { checkout: string; pipelines: number }): void {
   mkdirSync(join(cwd, 'node_modules'), { recursive: true });
   symlinkSync(project.checkout, join(cwd, 'node_modules/threadkeeper'));
   const names = Array.from({ length: project.pipelines }, (_, index) => `counter-${index}`);
@@ -89,7 +83,7 @@ function writeProject(cwd: string, project: { checkout: string; call: keyof type
   }
   const main = `import * as threadkeeper from 'threadkeeper';
     const names = ${JSON.stringify(names)}, fileOf = (name) => './' + name + '.mjs';
-    const app = ${OPEN[project.call]};
+    const app = threadkeeper.defineApp({ handlers: names.map(fileOf) });
     process.once('SIGTERM', () => app.stop().then(() => process.exit()));
     console.log(await app.request(names[0], { type: 'add', partitionkey: 'a' }, { timeoutMs: 600000 }));`;
   writeFileSync(join(cwd, 'main.mjs'), main);

@@ -11,6 +11,7 @@ import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { endedJobs, type Job, latenciesSince, nowMs, work } from '../support/plugins/timed-handler.ts';
+import { entryFile } from '../support/releases.ts';
 import { conditions, showConditions } from './conditions.ts';
 import { end, own } from './keys/sides.ts';
 import type { BenchOptions } from './options.ts';
@@ -143,7 +144,7 @@ async function ratesInTurns(checkouts: readonly string[], row: string, { directo
 }
 
 export async function openOurs({ concurrency, keys }: Row, parent: string, checkout = CHECKOUT): Promise<JobSide> {
-  const entry = pathToFileURL(join(checkout, 'dist/runtime/app/index.js')).href;
+  const entry = pathToFileURL(entryFile(checkout, '.')).href;
   const { start }: typeof import('../../runtime/app/index.ts') = await import(entry);
   const plugin = keys === undefined ? 'timed-handler.js' : 'timed-counter.js';
   const dataDir = await mkdtemp(join(parent, 'tk-bench-handlers-'));

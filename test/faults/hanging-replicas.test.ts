@@ -9,7 +9,7 @@ import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('faults/hanging-replicas');
-const REPLICA_THREAD = new URL('../../runtime/ensemble/replica/replica-thread.js', import.meta.url).href;
+const REPLICA_THREAD = new URL('../ensemble/replica/replica-thread.js', import.meta.resolve('threadkeeper')).href;
 let ensemble: TestEnsemble | null = null;
 let runtime: Runtime | null = null;
 

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 
-const ENTRY = new URL('../../runtime/app/index.js', import.meta.url).href;
+const ENTRY = import.meta.resolve('threadkeeper');
 const CONFIG = JSON.stringify({ ensemble: { clientPort: 0, inMemory: true, replicas: 1 } });
 
 const linked = suite('faults/linked packages');

@@ -7,7 +7,7 @@ import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('faults/no thread');
-const REPLICA_THREAD = new URL('../../runtime/ensemble/replica/replica-thread.js', import.meta.url);
+const REPLICA_THREAD = new URL('../ensemble/replica/replica-thread.js', import.meta.resolve('threadkeeper'));
 
 t('the others serve, and the replica comes back once there is a thread for it', async () => {
   let count = 0;

@@ -16,7 +16,7 @@ const t = suite('interop/outbox with PostgreSQL');
 const directory = makeTemporaryDirectory('outbox-postgresql');
 const source = readFileSync(new URL('../../../plugins/generators/outbox/index.ts', import.meta.url), 'utf8');
 const [CREATE = ''] = /CREATE TABLE outbox .*/.exec(source) ?? [];
-const HANDLER = `import { defineHandler } from '${new URL('../../core/hooks/index.js', import.meta.url)}';
+const HANDLER = `import { defineHandler } from '${import.meta.resolve('threadkeeper/plugin')}';
 export default defineHandler({ name: 'list', state: true, create: () => ({ handle: ({ data }, { state = [] }) => ({ state: [...state, data] }) }) });`;
 const POLLING = { everyMs: 100 };
 

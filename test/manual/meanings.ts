@@ -3,8 +3,9 @@
  * field itself, whatever object it is spread into.
  */
 import { readFileSync } from 'node:fs';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 import type { Fields } from '../../core/kit/fields.ts';
+import { importAll } from '../../runtime/kit/default-export.ts';
 import { listProjectFiles } from '../support/source-graph.ts';
 import type { BuiltIn } from './plugins-page.ts';
 
@@ -21,8 +22,11 @@ export async function readFieldMeanings(plugins: readonly BuiltIn[]): Promise<Me
     if (!/ from '.*\/fields\.ts'/.test(source)) continue;
     const objects = [...readComments(source)].filter(([name]) => source.includes(`export const ${name} = {`));
     if (objects.length === 0) continue;
-    const module = await import(pathToFileURL(`${ROOT}/dist/${path.replace(/\.ts$/, '.js')}`).href);
-    for (const [name, comments] of objects) addMeanings(meanings, module[name], comments);
+    // Only the product's own `import()` finds a packed module by its URL.
+    const module = await importAll(
+      new URL(`../../${path.replace(/\.ts$/, '.js')}`, import.meta.resolve('threadkeeper')).href,
+    );
+    for (const [name, comments] of objects) addMeanings(meanings, module[name] as Fields, comments);
   }
   return meanings;
 }

@@ -6,9 +6,12 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import type { Plugin } from '../../core/hooks/define.ts';
 import { HookTable, type StepKind } from '../../core/hooks/plugin-hooks.ts';
 import type { Field, Fields } from '../../core/kit/fields.ts';
 import type { StandardSchema } from '../../core/kit/standard-schema.ts';
+import { importDefault } from '../../runtime/kit/default-export.ts';
+import { unpacked } from '../../runtime/kit/unpacked.ts';
 import { builtInNames, builtInUrl } from '../../runtime/pipelines/base/plugins/built-in.ts';
 import { withValues } from './values.ts';
 
@@ -77,12 +80,12 @@ export function pluginsPage(plugins: readonly BuiltIn[]): string {
 
 async function readPlugin({ kind, name }: Pick<BuiltIn, 'kind' | 'name'>): Promise<BuiltIn> {
   const url = builtInUrl(kind, name) ?? '';
-  const { default: plugin } = await import(url);
+  const plugin = (await importDefault(url)) as Plugin;
   const hooks = new HookTable((error) => {
     throw error;
   });
   plugin.apply({ hooks: hooks.tapsFor(name), thread: 'main', log: { info: () => {}, warn: () => {} } });
-  const source = fileURLToPath(url.replace('/dist/', '/').replace(/\.js$/, '.ts'));
+  const source = fileURLToPath(unpacked(url).replace('/dist/', '/').replace(/\.js$/, '.ts'));
   const code = readFileSync(source, 'utf8');
   const [, header = ''] = /^\/\*\*\n([\s\S]*?)\n \*\/$/m.exec(code) ?? [];
   const [first = '', ...rest] = header.replace(/^ \* ?/gm, '').split('\n\n');

@@ -33,7 +33,7 @@ const COUNT_CACHED = `import vm from 'node:vm';
 
 const DESTROY = `import fs from 'node:fs';
   ${APP}
-  fs.writeFileSync('dist/runtime/kit/library.pack', 'another release');
+  fs.writeFileSync('dist/packed/runtime/kit/library.pack', 'another release');
   fs.renameSync('dist', 'old');
   fs.unlinkSync('node_modules');
   console.log(await send({}).catch(({ message }) => message), (await jobs.counts()).failed);
@@ -42,7 +42,7 @@ const DESTROY = `import fs from 'node:fs';
 
 t.before(() => {
   const filter = (path: string): boolean => !/\.(code|map|ts)$/.test(path);
-  for (const part of ['package.json', 'dist/core', 'dist/runtime', 'dist/plugins'])
+  for (const part of ['package.json', 'dist/core', 'dist/runtime', 'dist/plugins', 'dist/packed'])
     cpSync(join(ROOT, part), join(place.path, part), { recursive: true, filter });
   symlinkSync(join(ROOT, 'node_modules'), join(place.path, 'node_modules'));
   writeFileSync(join(place.path, 'count.js'), COUNT_CACHED);

@@ -1,7 +1,7 @@
 /** What Node.js, bundlers and file tracers get from the built package. */
 
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { buildSync } from 'esbuild';
 import { modulesUntilFirstJob } from '../support/loaded-modules.ts';
@@ -36,7 +36,8 @@ const FILES = {
     console.log(typeof connectRuntime, defineWorkflow({ name: 'order', startOn: 'placed', async run() {} }).name);`,
   'late.js': `import 'threadkeeper';
     Math.random = () => 7;
-    const { SYSTEM_SEAMS } = await import(new URL('../events/shared/seams.js', import.meta.resolve('threadkeeper')));
+    const { load } = await import(new URL('../kit/library.js', import.meta.resolve('threadkeeper')));
+    const { SYSTEM_SEAMS } = load('runtime/events/shared/seams.js');
     console.log(SYSTEM_SEAMS.random() < 1);`,
   'aliased.js': "import '@/lib/db';",
   'probe.js': `import { defineHandler } from 'threadkeeper/plugin';
@@ -113,15 +114,10 @@ t('under the permission model, an app runs or its error says what to do', () => 
   assert.match(run(flag, ...allowed, 'main.js', './probe.js'), /^false false|Start Node.js without --permission/);
 });
 
-t('the entry points and the pipelines are in the pack', () => {
-  for (const path of [
-    'app/index',
-    'app/assembly/runtime',
-    'pipelines/pipelines',
-    'pipelines/base/handler/handler-thread',
-  ]) {
-    assert.match(readFileSync(join(ROOT, `dist/runtime/${path}.js`), 'utf8').slice(0, 20), '// A stub', path);
-  }
+t('the entry points are stubs, and the pipelines are only in the pack', () => {
+  assert.match(readFileSync(new URL(import.meta.resolve('threadkeeper')), 'utf8'), /^\/\/ A stub/);
+  assert.ok(existsSync(join(ROOT, 'dist/runtime/pipelines/pipelines.js')));
+  assert.not(existsSync(join(ROOT, 'dist/packed/runtime/pipelines/pipelines.js')));
 });
 
 t('the pack and the bundles have only ASCII, and no comments', () => {
@@ -131,7 +127,7 @@ t('the pack and the bundles have only ASCII, and no comments', () => {
     'ensemble/replica/replica-thread.bundled.cjs',
   ]) {
     // The pack begins with a binary number.
-    const text = readFileSync(join(ROOT, 'dist/runtime', path), 'latin1').slice(4);
+    const text = readFileSync(join(ROOT, 'dist/packed/runtime', path), 'latin1').slice(4);
     assert.is(/[\x80-\xff].*|^ *\* @(param|throws).*|^\/\/ \S+\.js$/m.exec(text)?.[0], undefined, path);
   }
 });
@@ -147,10 +143,10 @@ t('the main thread loads at most 600 modules until its first job has ended, and 
 });
 
 t('the list for tracers leads to every dependency but that of the command line', () => {
-  const read = (path: string): string => readFileSync(join(ROOT, 'dist/runtime/kit', path), 'utf8');
+  const read = (path: string): string => readFileSync(join(ROOT, 'dist/packed/runtime/kit', path), 'utf8');
   const list = read('traced-files.cjs');
   const code = list + [...list.matchAll(/import\('(\..*?)'/g)].map(([, path = '']) => read(path)).join();
-  const names = Object.keys(JSON.parse(read('../../../package.json')).dependencies);
+  const names = Object.keys(JSON.parse(read('../../../../package.json')).dependencies);
   assert.equal(
     names.filter((name) => !new RegExp(`(from |\\()['"]${name}['"/]`).test(code)),
     ['commander'],

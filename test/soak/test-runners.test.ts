@@ -32,7 +32,7 @@ t.after(() => project.remove());
 /** Where npm would put this package: the runners rewrite every module outside of node_modules, which takes them long. */
 function installUs(): void {
   const place = resolve(project.path, 'node_modules/threadkeeper');
-  for (const part of ['package.json', 'dist/core', 'dist/runtime', 'dist/plugins']) {
+  for (const part of ['package.json', 'dist/core', 'dist/runtime', 'dist/plugins', 'dist/packed']) {
     cpSync(resolve(ROOT, part), resolve(place, part), { recursive: true });
   }
   symlinkSync(resolve(ROOT, 'node_modules'), resolve(place, 'node_modules'));

@@ -33,7 +33,7 @@ export function makeShop(example = 'shop') {
     cpSync(join(ROOT, 'examples', example), project, { recursive: true });
     // `npm pack` would rebuild while the other tests run.
     const filter = (path: string): boolean => !/\.(code|map)$/.test(path);
-    for (const part of ['package.json', 'dist/core', 'dist/runtime', 'dist/plugins', 'dist/modules']) {
+    for (const part of ['package.json', 'dist/core', 'dist/runtime', 'dist/plugins', 'dist/packed']) {
       cpSync(join(ROOT, part), join(place.path, 'package', part), { recursive: true, filter });
     }
     await run('tar', '-czf', '../threadkeeper.tgz', '-C', '..', 'package');

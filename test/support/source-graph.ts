@@ -103,7 +103,7 @@ export function findCycles(
 
 /** The source of a compiled file below dist/: `dist/runtime/app/index.d.ts` comes from `runtime/app/index.ts`. */
 export function sourceOfCompiled(compiled: string): string {
-  return compiled.replace(/^(\.\/)?dist\/(modules\/)?/, '').replace(/(\.d\.ts|\.js)$/, '.ts');
+  return compiled.replace(/^(\.\/)?dist\/(packed\/)?/, '').replace(/(\.d\.ts|\.js)$/, '.ts');
 }
 
 export function fileExists(root: string, path: string): boolean {

@@ -13,7 +13,10 @@ export function toSourcePlaces(text: string): string {
   const maps = new Map<string, SourceMap | null>();
   return text.replace(COMPILED, (place: string, path: string, line: string, column: string) => {
     if (!maps.has(path)) maps.set(path, readMap(path));
-    const entry = maps.get(path)?.findEntry(Number(line) - 1, Number(column) - 1);
+    // A frame of the pack has the right line, but its column may lie in the plain module's indentation.
+    const entry = [Number(column) - 1, Number.POSITIVE_INFINITY]
+      .map((at) => maps.get(path)?.findEntry(Number(line) - 1, at))
+      .find((found) => found !== undefined && 'generatedLine' in found && found.generatedLine === Number(line) - 1);
     if (entry === undefined || !('originalSource' in entry)) return place;
     const source = resolve(dirname(path), entry.originalSource);
     return `${source}:${entry.originalLine + 1}:${entry.originalColumn + 1}`;

@@ -6,6 +6,7 @@
  */
 
 import { readFileSync, statSync } from 'node:fs';
+import { unpacked } from '../../kit/unpacked.ts';
 
 /** The release of Apache ZooKeeper. */
 const COMPATIBLE_WITH = '3.9.0';
@@ -13,14 +14,13 @@ const COMPATIBLE_WITH = '3.9.0';
 let cached: string | null = null;
 
 export function serverVersion(): string {
-  cached ??= `${COMPATIBLE_WITH}-threadkeeper-${readVersion()}, built on ${formatBuildDate(builtAtMs())}`;
+  cached ??= `${COMPATIBLE_WITH}-threadkeeper-${readVersion()}, built on ${formatBuildDate(statSync(manifestFile()).mtimeMs)}`;
   return cached;
 }
 
 /** The version of this package, from its package.json. */
 export function readVersion(): string {
-  // From dist/runtime/ensemble/admin, where this runs.
-  const text = readFileSync(new URL('../../../../package.json', import.meta.url), 'utf8');
+  const text = readFileSync(manifestFile(), 'utf8');
   const manifest: unknown = JSON.parse(text);
   const isManifest = typeof manifest === 'object' && manifest !== null && 'version' in manifest;
   return isManifest ? String(manifest.version) : 'unknown';
@@ -33,7 +33,6 @@ export function formatBuildDate(wallMs: number): string {
   return `${month}/${day}/${year} ${time.slice(0, 5)} UTC`;
 }
 
-/** When this file was compiled, or unpacked from the package. */
-function builtAtMs(): number {
-  return Math.floor(statSync(new URL(import.meta.url)).mtimeMs);
+function manifestFile(): URL {
+  return new URL('../../../../package.json', unpacked(import.meta.url));
 }

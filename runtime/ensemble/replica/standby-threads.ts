@@ -105,7 +105,7 @@ const BUNDLED = new URL('./replica-thread.bundled.cjs', import.meta.url);
 const YOUNG_MIB = 12;
 let chosen: URL | null = null;
 
-/** The thread's code in one file, unless only the compiler has run. */
+/** The thread's code in one file, which only the pack's folder has. */
 function threadFile(): URL {
   chosen ??= existsSync(BUNDLED) ? BUNDLED : MODULE;
   return chosen;

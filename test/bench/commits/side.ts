@@ -2,6 +2,7 @@
 
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { entryFile } from '../../support/releases.ts';
 import { openWorkflowCall } from '../rivals/openworkflow.ts';
 import { counted } from './counters.ts';
 import { type Call, type Cost, resultBytesOf, type Side, type Work } from './works.ts';
@@ -10,7 +11,7 @@ const { work, side, dataDir }: { work: Work; side: Side; dataDir: string } = JSO
 
 async function checkoutCall({ steps, emits, isInline }: Work): Promise<Call> {
   const urlOf = (path: string): string => pathToFileURL(join(side.path, 'dist', path)).href;
-  const { defineApp }: typeof import('threadkeeper') = await import(urlOf('runtime/app/index.js'));
+  const { defineApp }: typeof import('threadkeeper') = await import(pathToFileURL(entryFile(side.path, '.')).href);
   // Each checkout has these files, and they import its own plugins.
   const name = steps === undefined ? 'counter' : 'long-run';
   const file = urlOf(`test/bench/keys/${name}.js`);

@@ -5,12 +5,15 @@
 
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { entryFile } from '../../support/releases.ts';
 import { type Load, runCallers } from './callers.ts';
 
 const [checkout = '', dataDir = '', port = '', handler = ''] = process.argv.slice(2);
-const entry = pathToFileURL(join(checkout, 'dist/runtime/app/index.js')).href;
+const entry = pathToFileURL(entryFile(checkout, '.')).href;
 const { start }: typeof import('../../../runtime/app/index.ts') = await import(entry);
-process.env.BENCH_WORKFLOW_URL = pathToFileURL(join(checkout, 'dist/plugins/workflow/index.js')).href;
+process.env.BENCH_WORKFLOW_URL = pathToFileURL(
+  join(entryFile(checkout, '.'), '../../../plugins/workflow/index.js'),
+).href;
 
 const pipeline = {
   name: 'counters',

@@ -157,7 +157,7 @@ const LOADS = {
 
   /** A handler on a thread of its own caches so many items of 1 MiB. */
   async cached(size: number): Promise<Figures> {
-    const hooks = new URL('../../../core/hooks/index.js', import.meta.url);
+    const hooks = import.meta.resolve('threadkeeper/plugin');
     const create = '(_, { cache }) => ({ handle: ({ partitionkey }) => cache.hold(partitionkey, 1 << 20, () => {}) })';
     writeFileSync(
       'work.mjs',

@@ -21,7 +21,7 @@ const OWN_PACKAGES: Readonly<Record<string, () => string>> = {
 };
 
 const loadReal = createRequire(import.meta.url);
-const pack = readFileSync(new URL(`${DIST}runtime/kit/library.pack`));
+const pack = readFileSync(new URL(`${DIST}packed/runtime/kit/library.pack`));
 const indexEnd = 4 + pack.readUInt32BE();
 const index: LibraryIndex = JSON.parse(pack.toString('utf8', 4, indexEnd));
 
@@ -70,7 +70,8 @@ function compile(name: string, globals: object): (globals: object) => ModuleFunc
   if (known !== undefined) return known;
   const text = textOf(name).replaceAll('Math.random', '$$random');
   const used = Object.keys(globals).filter((global) => text.includes(global));
-  const made = runInThisContext(`(({ ${used.join(', ')} }) => ${text})`, { filename: `${DIST}modules/${name}` });
+  // With a URL, coverage would count this text's offsets for the plain module.
+  const made = runInThisContext(`(({ ${used.join(', ')} }) => ${text})`, { filename: `dist/${name}` });
   compiled.set(name, made);
   return made;
 }
@@ -81,7 +82,7 @@ function textOf(name: string): string {
   const commonJs = OWN_PACKAGES[name]?.();
   if (commonJs !== undefined)
     return `(function (require) { const module = { exports: {} }, { exports } = module; { ${commonJs}\n} return module.exports; })`;
-  const { text } = toModuleFunction(name, readFileSync(new URL(`${DIST}modules/${name}`), 'utf8'));
+  const { text } = toModuleFunction(name, readFileSync(new URL(DIST + name), 'utf8'));
   if (text === null) throw new Error(`${name} can run only as an ES module, so no simulated thread can load it`);
   return text;
 }

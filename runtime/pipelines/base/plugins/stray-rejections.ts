@@ -12,6 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { CauseLog } from '../../../events/shared/pipeline-log.ts';
+import { unpacked } from '../../../kit/unpacked.ts';
 import type { PluginLoader } from './plugin-loader.ts';
 
 interface RejectionScope {
@@ -19,7 +20,7 @@ interface RejectionScope {
   readonly log: CauseLog;
 }
 
-const DIST = new URL('../../../../', import.meta.url).href;
+const DIST = new URL('../../../../', unpacked(import.meta.url)).href;
 const OUR_FOLDERS = [`${DIST}core/`, `${DIST}runtime/`];
 
 const watched = new Set<RejectionScope>();
@@ -54,12 +55,11 @@ function wrapEmit(): void {
 function isTaken(reason: unknown): boolean {
   if (watched.size === 0) return false;
   const { message, stack = '' } = failureOf(reason);
-  // The message may name files too. Our own modules appear under the names of their originals.
-  const frames = stack
-    .replaceAll(`${DIST}modules/`, DIST)
+  // The message may name files too.
+  const frames = unpacked(stack)
     .split('\n')
     .filter((line) => /^\s+at /.test(line));
-  const passes = (url: string, end = '?:'): boolean => frames.some((frame) => names(frame, url, end));
+  const passes = (url: string, end = '?:'): boolean => frames.some((frame) => names(frame, unpacked(url), end));
   const report = ({ log }: RejectionScope, who: string): true => {
     log.warn(`${who}: a promise was rejected, and nothing awaited it`, { plugin: who, hook: '', message, stack });
     return true;

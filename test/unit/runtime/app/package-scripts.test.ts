@@ -10,7 +10,7 @@ const { scripts }: { scripts: Record<string, string> } = JSON.parse(
 );
 
 t('the scripts of an installation run only node, npm and tsc, without redirections or single quotes', () => {
-  for (const name of ['prepare', 'prepack', 'setup', 'prebuild', 'build', 'postbuild', 'bundle']) {
+  for (const name of ['prepare', 'prepack', 'setup', 'build']) {
     for (const command of String(scripts[name])
       .replaceAll(/"[^"$%`]*"/g, 'x')
       .split(/ (?:&&|\|\|) /)) {

@@ -47,7 +47,7 @@ t('a replica loads no packages, and no code of the configuration, clients, pipel
 });
 
 t('the main thread loads at most 109 modules and no package before it starts the replicas', () => {
-  const entries = ['app/cli/main', 'cli/start-command', 'cli/start'].map((name) => `runtime/${name}.js`);
+  const entries = ['dispatch', 'start-command', 'start'].map((name) => `runtime/cli/${name}.js`);
   const { files, packages } = staticModulesOf(...entries, 'runtime/app/start/start-runtime.js');
   assert.ok(files.length <= 109, `${files.length}`);
   assert.equal(

@@ -8,8 +8,9 @@ import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('replica/thread-files');
 const FOLDER = new URL('../../../../../runtime/ensemble/replica/', import.meta.url);
+const PACKED = '../../../packed/runtime/ensemble/replica/';
 
-for (const file of ['replica-thread.js', 'replica-thread.bundled.cjs']) {
+for (const file of ['replica-thread.js', `${PACKED}replica-thread.bundled.cjs`]) {
   for (const storage of ['memory', 'files']) {
     t(`${file} loads, with its storage in ${storage}`, async () => {
       const thread = new Worker(new URL(file, FOLDER), { workerData: { storage } });
@@ -21,7 +22,7 @@ for (const file of ['replica-thread.js', 'replica-thread.bundled.cjs']) {
 }
 
 t('the bundle renames no storage error, which takes its name from its class', () => {
-  const file = 'replica-thread.bundle';
+  const file = `${PACKED}replica-thread.bundle`;
   const classes = readFileSync(new URL(file, FOLDER), 'utf8').match(/\w+=class .*extends StorageError/g) ?? [];
   assert.ok(classes.length > 0, file);
   for (const text of classes) assert.match(text, /^[A-Za-z]+=class extends/);
