@@ -17,7 +17,6 @@ const EXAMPLES = [
 const BEHAVIOUR = [
   'programs/app-process',
   'programs/cli-dead-letters',
-  'programs/cli-state',
   'scenario/app-page',
   'scenario/app-plugins',
   'scenario/app-subscriptions',
@@ -25,7 +24,6 @@ const BEHAVIOUR = [
   'scenario/between-features',
   'scenario/client-own-ensemble',
   'scenario/connect-runtime',
-  'scenario/consume',
   'scenario/define-app',
   'scenario/first-mistakes',
   'scenario/graceful-stop',
@@ -38,7 +36,6 @@ const BEHAVIOUR = [
   'scenario/renamed-readers',
   'scenario/runtime-operations',
   'scenario/task-threads',
-  'scenario/true-reads',
   'scenario/typed-topics',
   'unit/plugins/job/schedule',
   'unit/plugins/job/selections',
