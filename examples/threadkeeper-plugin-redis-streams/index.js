@@ -1,0 +1,91 @@
+/** A propagator that keeps each topic in a Redis stream. Entries have the ids `0-1`, `0-2` and so on, which give the offsets. */
+
+import { once } from 'node:events';
+import { Redis } from 'ioredis';
+import { definePropagator, fields, keyOf, secret, text, UnavailableError } from 'threadkeeper/plugin';
+
+export default definePropagator({
+  name: 'redis-streams',
+  options: fields({ url: secret(text()), prefix: text('threadkeeper:') }),
+  create({ url, prefix }, { topic }) {
+    const stream = { url, topic, key: prefix + topic, writer: connect(url), members: new Map() };
+    return {
+      guarantee: 'at-least-once',
+      batchMax: 1000,
+      async publish(events, signal) {
+        const commands = events.map((event) => ['xadd', stream.key, '0-*', 'event', JSON.stringify(event)]);
+        await call(stream.writer, signal, async (redis) => {
+          for (const [error] of await redis.multi(commands).exec()) if (error) throw error;
+        });
+      },
+      subscribe: (group) => subscribe(stream, group),
+      async close() {
+        for (const member of stream.members.values()) await member.close();
+        stream.writer.disconnect();
+      },
+    };
+  },
+});
+
+function subscribe({ url, topic, key, writer, members }, group) {
+  if (members.has(group)) throw new Error(`group ${group} can have only one member, to keep the order of its events`);
+  const reader = connect(url); // a read that waits blocks its connection
+  const closing = new AbortController();
+  const { signal } = closing;
+  let lastId = '0';
+
+  async function read(max, after) {
+    const found = await reader.xreadgroup('GROUP', group, 'only', 'COUNT', max, 'BLOCK', 5000, 'STREAMS', key, after);
+    return found?.[0][1] ?? [];
+  }
+
+  async function next(max) {
+    // First what Redis has sent before, to an earlier process or into a broken connection.
+    let entries = await read(max, lastId).catch(createGroup);
+    while (entries.length === 0) entries = await read(max, '>');
+    const deliveries = entries.map(([id, [, json]]) => {
+      const event = JSON.parse(json);
+      return { topic, partition: 0, offset: Number(id.slice(2)), key: keyOf(event), event };
+    });
+    lastId = entries.at(-1)[0];
+    return deliveries;
+  }
+
+  async function createGroup(error) {
+    if (!error.message.startsWith('NOGROUP')) throw error;
+    await reader.xgroup('CREATE', key, group, '0', 'MKSTREAM');
+    return [];
+  }
+
+  members.set(group, {
+    pull: (max) =>
+      call(reader, signal, () => next(max)).catch((error) => (signal.aborted ? null : Promise.reject(error))),
+    async settle(deliveries) {
+      const ids = deliveries.map(({ offset }) => `0-${offset}`);
+      if (ids.length > 0) await call(writer, signal, (redis) => redis.xack(key, group, ids));
+    },
+    async close() {
+      if (!signal.aborted) members.delete(group);
+      closing.abort();
+      reader.disconnect();
+    },
+  });
+  return members.get(group);
+}
+
+/** The client reconnects by itself, but keeps no commands meanwhile: the runtime repeats them. */
+function connect(url) {
+  const redis = new Redis(url, { enableOfflineQueue: false, maxRetriesPerRequest: 0, commandTimeout: 15_000 });
+  return redis.setMaxListeners(0).on('error', () => {}); // `call` reports it
+}
+
+async function call(redis, signal, command) {
+  try {
+    signal.throwIfAborted();
+    if (redis.status !== 'ready') await once(redis, 'ready', { signal });
+    return await command(redis);
+  } catch (cause) {
+    signal.throwIfAborted();
+    throw new UnavailableError(`Redis: ${cause.message || cause.code}`, { cause });
+  }
+}
