@@ -1,6 +1,7 @@
 /** `threadkeeper start`: runs the ensemble and its pipelines until SIGTERM or Ctrl-C, then drains them and exits with 0. */
 
 // It has to see the terminal before that is closed.
+import { defaultMemoryNote } from '../app/config/topics.ts';
 import '../app/services/signals/terminal.ts';
 import { failureOf } from '../../core/events/results/failure.ts';
 import { ConfigError, PluginError } from '../../core/kit/errors.ts';
@@ -52,6 +53,8 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
       else unreported = ready;
     },
     onRunning: async (config, ports) => {
+      const note = defaultMemoryNote(config);
+      if (note !== null) log('info', note);
       if (unreported === null) return;
       // Once the process is ready, its clients may use up the file descriptors.
       await loadForCommands();

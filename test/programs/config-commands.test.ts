@@ -189,8 +189,9 @@ t('lint tells everything at once, with the exit codes of start, and starts nothi
   const busy = write({ pipelines, plugins: ['./busy.mjs'] }, join(directory.path, 'busy.json'));
   const ended = await runThreadkeeper(['config', 'lint', busy], { cwd: directory.path });
   assert.match(ended.stdout, /busy\.mjs/);
+  assert.is((await runThreadkeeper(['config', 'print', busy], { cwd: directory.path })).exitCode, 0);
   const [pipeline] = pipelines;
-  const warned = await lint({ pipelines: [{ ...pipeline, handler: null }] });
+  const warned = await lint({ propagator: 'memory', pipelines: [{ ...pipeline, handler: null }] });
   assert.is(warned.exitCode, 0);
   assert.match(
     warned.stdout,
@@ -198,6 +199,19 @@ t('lint tells everything at once, with the exit codes of start, and starts nothi
   );
   const unreadable = await lint('{');
   assert.equal([unreadable.exitCode, /\n1 error, 0 warnings\n$/.test(unreadable.stdout)], [2, true]);
+});
+
+t('start and lint name the topics that are in memory only by default', async () => {
+  const config = {
+    ensemble: { replicas: 1, clientPort: 0, dataDir: 'of-topics' },
+    topics: { split: { partitions: 2 }, chosen: { propagator: 'memory' }, stored: { propagator: 'log' } },
+    pipelines: [{ name: 'p', topic: 'plain' }],
+  };
+  const file = write(config, join(directory.path, 'topics.json'));
+  const note = /in memory by default.*: plain, split\. Set/;
+  assert.match((await typeCommand(['config', 'lint', file], { cwd: directory.path })).stdout, note);
+  const started = await startThreadkeeper([file], { cwd: directory.path });
+  await eventually(() => note.test(started.stderr)).finally(() => started.kill9());
 });
 
 t('after a restart the file wins over what was applied last, and is recorded as a new one', async () => {

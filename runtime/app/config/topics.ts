@@ -6,18 +6,20 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { fieldOf } from '../../../core/events/plan/config-shape.ts';
+import { fieldOf, neededTopics } from '../../../core/events/plan/config-shape.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
 import { deadLetterTopicOf } from '../../../core/events/topics/names.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import { stepOf } from '../../pipelines/base/config/inline-plugin.ts';
-import type { StepConfig, TopicConfig } from '../../pipelines/base/config/pipeline-config.ts';
+import type { Config, StepConfig, TopicConfig } from '../../pipelines/base/config/pipeline-config.ts';
 import type { Sections } from './configuration.ts';
 
 /** The caller adds the file. */
 export type Problem = Omit<ConfigProblem, 'origin'>;
 
-const MEMORY: StepConfig = Object.freeze({ use: 'memory', options: undefined });
+/** Marks the propagator that nobody has chosen. A symbol survives copies, and is not printed. */
+const BY_DEFAULT = Symbol('by default');
+const MEMORY: StepConfig = Object.freeze({ use: 'memory', options: undefined, [BY_DEFAULT]: true });
 const KAFKA_POLICIES: Readonly<Record<string, string>> = { both: 'compact,delete' };
 
 export function completeTopic(name: string, sections: Sections, problems: Problem[]): TopicConfig {
@@ -54,6 +56,14 @@ export function completeTopic(name: string, sections: Sections, problems: Proble
     } else propagator = { ...propagator, options: withValue(propagator.options, path, wanted) };
   }
   return { key: chosen.key, propagator };
+}
+
+/** One line about the topics that are in memory only because nothing names their propagator; null if there are none. */
+export function defaultMemoryNote(config: Config): string | null {
+  const names = neededTopics(config).flatMap(({ name, propagator }) => (BY_DEFAULT in propagator ? name : []));
+  if (names.length === 0 || config.ensemble.inMemory) return null;
+  const durable = config.ensemble.connect === null ? 'log' : 'kafka';
+  return `these topics are in memory by default, so a crash loses their events: ${names.join(', ')}. Set "propagator" to "${durable}" to store them, or to "memory" if you mean it`;
 }
 
 /** Dead letters wait for a person, also after a pipeline that only reports them has "handled" them. */

@@ -11,6 +11,7 @@ import { exposuresOf } from '../../app/config/access/exposure.ts';
 import { clientOptionsOf } from '../../app/config/client-options.ts';
 import { kindOfFile } from '../../app/config/kind-of-file.ts';
 import { inspectConfig, type LoadedConfig, usablePart } from '../../app/config/load.ts';
+import { defaultMemoryNote } from '../../app/config/topics.ts';
 import { withPlaceholders } from '../../app/config/variables.ts';
 import { partitionProblems } from '../../app/services/catalog/partition-counts.ts';
 import { adjustFor, type CommandOptions, commandOptions } from '../../app/start/define-app/app-config.ts';
@@ -37,14 +38,15 @@ interface LintFlags extends ProcessFlags {
 /** @param files  empty: search for the configuration, as `start` does */
 export async function lintConfig(files: readonly string[], flags: LintFlags): Promise<ExitCode> {
   const { json } = flags;
-  const { file, findings } = await lint(files, flags);
+  const { file, findings, note } = await lint(files, flags);
   const errors = findings.filter(({ level }) => level === 'error');
   const warnings = findings.filter(({ level }) => level === 'warning');
-  if (json) console.log(JSON.stringify({ file, errors, warnings }, null, 2));
+  if (json) console.log(JSON.stringify({ file, errors, warnings, ...(note && { note }) }, null, 2));
   else
     console.log(
       [...errors, ...warnings]
         .map(format)
+        .concat(note ? `note     ${note}` : [])
         .concat(summary(file, errors.length, warnings.length))
         .join('\n'),
     );
@@ -55,7 +57,7 @@ export async function lintConfig(files: readonly string[], flags: LintFlags): Pr
 async function lint(
   files: readonly string[],
   flags: ProcessFlags,
-): Promise<{ readonly file: string | null; readonly findings: readonly Finding[] }> {
+): Promise<{ readonly file: string | null; readonly findings: readonly Finding[]; readonly note?: string | null }> {
   let inspected: Awaited<ReturnType<typeof inspectConfig>>;
   let options: CommandOptions;
   try {
@@ -93,7 +95,11 @@ async function lint(
   const hints = (await appHints(options, inspected, linted)).map((message): Finding => {
     return { level: 'warning', code: 'unknown-app', origin, key: null, message };
   });
-  return { file, findings: [...security, ...pipelines, ...stored, ...exposures, ...fileWarnings, ...hints] };
+  return {
+    file,
+    findings: [...security, ...pipelines, ...stored, ...exposures, ...fileWarnings, ...hints],
+    note: defaultMemoryNote(config),
+  };
 }
 
 /**
