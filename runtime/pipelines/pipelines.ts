@@ -17,6 +17,7 @@ import type { Observable } from 'rxjs';
 import type { DeadLetter, Delivery } from '../../core/events/contracts.ts';
 import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
 import type { EraseOptions, EraseResult, KeysToErase } from '../../core/events/erase/erase-plan.ts';
+import type { DeclaredSecrets } from '../../core/events/plan/declared-secrets.ts';
 import type { Plan } from '../../core/events/plan/plan.ts';
 import type { RequestOptions } from '../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
@@ -114,6 +115,11 @@ export class Pipelines {
   /** @internal Where the relative paths of the configuration begin. */
   get directory(): string {
     return this.#running.services.directory;
+  }
+
+  /** @internal */
+  get secrets(): DeclaredSecrets {
+    return this.#running.loader.secrets;
   }
 
   /** The running configuration of the pipelines. */

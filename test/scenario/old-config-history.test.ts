@@ -54,7 +54,7 @@ t('no request shows them, the first start names their entries, and a rollback st
     }
     assert.match(shown[0] ?? '', 'http://127.0.0.1:1/(hidden)');
     assert.not.match([...shown, ...lines].join('\n'), 's3cret');
-    assert.match(lines.join('\n'), 'has stored URLs or headers in configurations 1;');
+    assert.match(lines.join('\n'), 'has stored secret options, URLs or headers in configurations 1;');
     assert.equal(host.pipelines.config.pipelines[0]?.handler?.options, options);
   } finally {
     await host.close();

@@ -1,5 +1,6 @@
 /**
- * Removes secrets from a configuration, so that it can be stored as JSON, or shown. secrets.ts decides what they are.
+ * Removes secrets from a configuration, so that it can be stored as JSON, or shown. secrets.ts guesses what they are, and
+ * `declared` has the patterns of those that are known (declared-secrets.ts).
  *
  * Secrets, and values that JSON cannot express, are replaced by a placeholder, and their paths listed. `fillIn` restores such values from
  * a configuration that has them. Any password will do for that, since passwords are replaced over time. But another URL or header would
@@ -8,8 +9,9 @@
  */
 
 import { crc32 } from '../../kit/crc32.ts';
+import { touches } from './declared-secrets.ts';
 import { isPlain } from './differences.ts';
-import { isHarmless, originOf, type Path, type SecretKind, secretKindOf } from './secrets.ts';
+import { isHarmless, isOnlyVariables, originOf, type Path, type SecretKind, secretKindOf } from './secrets.ts';
 
 export { isSecret, type Path } from './secrets.ts';
 
@@ -27,7 +29,7 @@ export interface Redacted {
 }
 
 /** For storing. */
-export function redact(value: unknown): Required<Redacted> {
+export function redact(value: unknown, declared: readonly Path[] = []): Required<Redacted> {
   const hidden: Path[] = [];
   const checksums: Record<string, number> = {};
   const hide: Hide = (path, secret) => {
@@ -35,16 +37,16 @@ export function redact(value: unknown): Required<Redacted> {
     if (secret !== undefined && secret.kind !== 'secret') checksums[textOf(path)] = checksumOf(secret.text);
     return HIDDEN;
   };
-  return { value: copy(value, [], { hide, left: VALUES_MAX }), hidden, checksums };
+  return { value: copy(value, [], { hide, declared, left: VALUES_MAX }), hidden, checksums };
 }
 
 /** For showing: like `redact`, but URLs keep their host. @param path  where the value is in a configuration */
-export function shown(value: unknown, path: Path = []): unknown {
-  const hide: Hide = (_, secret) => {
-    const origin = secret?.kind === 'url' ? originOf(secret.text) : null;
+export function shown(value: unknown, path: Path = [], declared: readonly Path[] = []): unknown {
+  const hide: Hide = (place, secret) => {
+    const origin = secret?.kind === 'url' && !touches(declared, place) ? originOf(secret.text) : null;
     return origin === null ? HIDDEN : `${origin}/${HIDDEN}`;
   };
-  return copy(value, path, { hide, left: VALUES_MAX });
+  return copy(value, path, { hide, declared, left: VALUES_MAX });
 }
 
 /** The wrong value in an error message, without secrets. @param key  dotted @param found  JSON, which may be cut off, or words */
@@ -83,19 +85,26 @@ export function textOf(path: Path): string {
   return path.join('.');
 }
 
-/** @returns the placeholder. Without `secret`, the value is not JSON, or beyond the bounds */
+/** @returns the placeholder. Without `secret`, the value is no string, or beyond the bounds */
 type Hide = (path: Path, secret?: { readonly kind: SecretKind; readonly text: string }) => string;
 
-function copy(value: unknown, path: Path, copying: { readonly hide: Hide; left: number }): unknown {
-  const { hide } = copying;
+interface Copying {
+  readonly hide: Hide;
+  readonly declared: readonly Path[];
+  left: number;
+}
+
+function copy(value: unknown, path: Path, copying: Copying): unknown {
+  const { hide, declared } = copying;
   copying.left -= 1;
   if (copying.left < 0 || path.length > DEPTH_MAX) return hide(path);
   if (typeof value === 'string') {
     const kind = secretKindOf(path, value);
-    return kind === null || isHarmless(kind, path, value) ? value : hide(path, { kind, text: value });
+    const isOpen = touches(declared, path) ? isOnlyVariables(value) : kind === null || isHarmless(kind, path, value);
+    return isOpen ? value : hide(path, { kind: kind ?? 'secret', text: value });
   }
-  if (value === null || typeof value === 'boolean') return value;
-  if (typeof value === 'number') return Number.isFinite(value) ? value : hide(path);
+  if (value === null) return value;
+  if (typeof value === 'boolean' || Number.isFinite(value)) return touches(declared, path) ? hide(path) : value;
   if (Array.isArray(value)) return value.map((item, index) => copy(item, [...path, String(index)], copying));
   if (!isPlain(value)) return hide(path);
   const entries = Object.entries(value).filter(([, inner]) => inner !== undefined);

@@ -48,14 +48,19 @@ export function secretKindOf(path: Path, text: string): SecretKind | null {
 
 /** Whether a string of this kind is known to reveal nothing. */
 export function isHarmless(kind: SecretKind, path: Path, text: string): boolean {
+  if (isOnlyVariables(text)) return true;
   const rest = text.replace(VARIABLE, SLOT);
-  if (ONLY_VARIABLES.test(rest)) return true;
   const name = nameOf(path);
   if (kind === 'header') return HARMLESS_HEADER.test(name.toLowerCase());
   if (SECRET_NAME.test(wordsOf(name))) return false;
   const [, scheme, login = SLOT, , tail = ''] = URL_PARTS.exec(rest) ?? [];
   if (scheme === undefined) return !/[/?@=]/.test(rest) || NO_LITERAL_PATH.test(rest);
   return /^(?:[^:]*:)?\uffff$/.test(login) && NO_LITERAL_PATH.test(tail);
+}
+
+/** Whether the string has nothing but variables, as in `Bearer ${TOKEN}`. */
+export function isOnlyVariables(text: string): boolean {
+  return ONLY_VARIABLES.test(text.replace(VARIABLE, SLOT));
 }
 
 /** `https://host:port` of a URL; null for any other string. */

@@ -13,7 +13,7 @@ import { type Report, readSetting } from '../../../core/kit/config-problems.ts';
 import { ConfigError, type ConfigProblem } from '../../../core/kit/errors.ts';
 import { written } from '../../../core/kit/fields.ts';
 import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
-import type { Config } from '../../pipelines/base/config/pipeline-config.ts';
+import { type Config, FILL_SECRETS } from '../../pipelines/base/config/pipeline-config.ts';
 import { checkDataPath, type DataPath } from './build-output.ts';
 import { ensembleProblems } from './check-ensemble.ts';
 import { completeEnsemble, type EnsembleValues, type Layers } from './complete-ensemble.ts';
@@ -22,7 +22,7 @@ import { CONFIG_FILE_VARIABLE, commentWarnings, readEnvironment, variableOf } fr
 import { type ConfigFile, fileError, findConfigFile, ignoredConfigFiles, readConfigFile } from './find.ts';
 import { kindOfFile } from './kind-of-file.ts';
 import { completePipelines, completeSchemas, eventLogProblems } from './pipelines.ts';
-import { fillVariables, type Placeholders } from './variables.ts';
+import { fillVariables, type Placeholders, secretFiller } from './variables.ts';
 
 /** Changes the content of an rc file before it is checked. */
 export type Adjust = (content: unknown) => unknown;
@@ -114,6 +114,7 @@ export async function inspectConfig(options: LoadOptions): Promise<{
     znodes: sections.znodes ?? {},
     plugins: sections.plugins ?? [],
     ...flow,
+    [FILL_SECRETS]: secretFiller(env, source.placeholders),
     schemas,
     ...(sections.timeline === undefined ? {} : { timeline: { keepMs: sections.timeline.keepMs ?? 0 } }),
   });

@@ -1,21 +1,23 @@
 /** The configuration without its secrets, and without the values of variables. */
 
+import { type DeclaredSecrets, secretsIn } from '../../../core/events/plan/declared-secrets.ts';
 import { shown } from '../../../core/events/plan/redaction.ts';
 import { type Fields, HIDDEN } from '../../../core/kit/fields.ts';
 import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
 import type { Config } from '../../pipelines/base/config/pipeline-config.ts';
 import { type Placeholders, withPlaceholders } from './variables.ts';
 
-export function shownConfig(filled: Config, placeholders: Placeholders) {
+export function shownConfig(filled: Config, placeholders: Placeholders, declared: DeclaredSecrets = new Map()) {
+  const secrets = secretsIn(filled, declared);
   const config = withPlaceholders(filled, placeholders);
   return {
     ...config,
     ensemble: withoutSecrets(config.ensemble),
     znodes: shown(config.znodes),
-    plugins: shown(config.plugins),
-    propagator: shown(config.propagator),
-    topics: shown(config.topics),
-    pipelines: shown(config.pipelines),
+    plugins: shown(config.plugins, ['plugins'], secrets),
+    propagator: shown(config.propagator, ['propagator'], secrets),
+    topics: shown(config.topics, ['topics'], secrets),
+    pipelines: shown(config.pipelines, ['pipelines'], secrets),
   };
 }
 

@@ -5,12 +5,14 @@
  * A placeholder that cannot be filled is a problem: taken literally, it would be a password that everyone knows.
  */
 
+import { touches } from '../../../core/events/plan/declared-secrets.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
 import { keyOf } from '../../../core/events/plan/redaction.ts';
 import { type Path, secretKindOf } from '../../../core/events/plan/secrets.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import type { Fields } from '../../../core/kit/fields.ts';
 import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
+import type { FillSecrets } from '../../pipelines/base/plugins/check-options.ts';
 
 /** Maps each expanded string to its original form. */
 export type Placeholders = ReadonlyMap<string, string>;
@@ -24,12 +26,15 @@ interface Filled {
 
 const ANY_PLACEHOLDER = /(\$?)\$\{([^{}]*)\}/g;
 const ENV_PLACEHOLDER = /(\$?)\$\{(env:[^{}]*)\}/g;
+const SHORT_PLACEHOLDER = /\$\{[A-Za-z_]\w*\}/;
 /** The variable syntax of a shell or cmd.exe. It could also be a real password, so it only causes a warning. */
 const OTHER_SYNTAX = /^(?:Bearer )?(?:\$[A-Z_][A-Z\d_]*|%[A-Z_][A-Z\d_]*%)$/;
 /** Lists of hosts, which are URLs in all but form. */
 const ADDRESS_KEYS = ['connect', 'brokers'];
 
-export function fillVariables(written: unknown, env: Readonly<Record<string, string | undefined>>): Filled {
+type Environment = Readonly<Record<string, string | undefined>>;
+
+export function fillVariables(written: unknown, env: Environment): Filled {
   const placeholders = new Map<string, string>();
   const problems: Omit<ConfigProblem, 'origin'>[] = [];
   const warnings: string[] = [];
@@ -39,18 +44,44 @@ export function fillVariables(written: unknown, env: Readonly<Record<string, str
     }
     if (!text.includes('${')) return text;
     const isSensitive = takesShortForm(path, text);
-    const filled = text.replace(isSensitive ? ANY_PLACEHOLDER : ENV_PLACEHOLDER, (whole, escaped, inside: string) => {
-      if (escaped !== '') return whole.slice(1);
-      const name = /^(?:env:)?([A-Za-z_]\w*)$/.exec(inside)?.[1];
-      const value: unknown = name === undefined ? undefined : env[name];
-      if (typeof value === 'string' && (value !== '' || !isSensitive)) return value;
-      problems.push({ key: keyOf(path), ...problemOf(name, value) });
-      return whole;
-    });
+    const filled = fillText(text, { env, isSensitive, key: keyOf(path), problems });
     if (filled !== text && filled !== '') placeholders.set(filled, text);
     return filled;
   });
   return { content, placeholders, problems, warnings };
+}
+
+/** Fills `${NAME}` into the options that turn out to be secrets once their plugin is loaded. */
+export function secretFiller(env: Environment, placeholders: Placeholders): FillSecrets {
+  return (options, secrets, key) => {
+    const problems: Omit<ConfigProblem, 'origin'>[] = [];
+    const filled = mapStrings(options, (text, path) => {
+      // `fillVariables` has seen the string too, and the value of a variable must not be filled in turn.
+      const written = placeholders.get(text) ?? text;
+      const isOpen = SHORT_PLACEHOLDER.test(written) && !takesShortForm(['options', ...path], written);
+      if (!isOpen || !touches(secrets, path)) return text;
+      return fillText(written, { env, isSensitive: true, key: keyOf([key, ...path]), problems });
+    });
+    return { filled, problems };
+  };
+}
+
+interface Filling {
+  readonly env: Environment;
+  readonly isSensitive: boolean;
+  readonly key: string;
+  readonly problems: Omit<ConfigProblem, 'origin'>[];
+}
+
+function fillText(text: string, { env, isSensitive, key, problems }: Filling): string {
+  return text.replace(isSensitive ? ANY_PLACEHOLDER : ENV_PLACEHOLDER, (whole, escaped, inside: string) => {
+    if (escaped !== '') return whole.slice(1);
+    const name = /^(?:env:)?([A-Za-z_]\w*)$/.exec(inside)?.[1];
+    const value: unknown = name === undefined ? undefined : env[name];
+    if (typeof value === 'string' && (value !== '' || !isSensitive)) return value;
+    problems.push({ key, ...problemOf(name, value) });
+    return whole;
+  });
 }
 
 /** Puts the placeholders back, so that the values of variables are not shown. */

@@ -5,6 +5,7 @@
 
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { DeclaredSecrets } from '../../../core/events/plan/declared-secrets.ts';
 import { type Field, list, object, optional, text } from '../../../core/kit/fields.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import { isPlugin } from '../../pipelines/base/plugins/is-plugin.ts';
@@ -12,6 +13,8 @@ import { JOIN_FOLDER } from '../data/directory/join-folder.ts';
 
 const LIST_FILE = join(JOIN_FOLDER, 'handlers.json');
 const PLUGINS_FILE = join(JOIN_FOLDER, 'plugins.json');
+const SECRETS_FILE = join(JOIN_FOLDER, 'secret-options.json');
+const SECRETS = list(object({ use: text(), paths: list(list(text())) }));
 const LIST = list(object({ name: text(), topic: text(), file: optional(text()), handlerFile: optional(text()) }));
 
 /** With `connect`, only `storeDir` needs to be writable. */
@@ -55,6 +58,25 @@ export function listedHandlers(dataDir: string) {
 export function listedPlugins(dataDir: string): readonly string[] {
   const path = join(dataDir, PLUGINS_FILE);
   return existsSync(path) ? readList(path, list(text())) : [];
+}
+
+/** Lists which options are secrets, without their values. */
+export function listSecrets(ensemble: EnsembleConfig, declared: DeclaredSecrets): void {
+  const listed = Array.from(declared, ([use, paths]) => ({ use, paths }));
+  try {
+    writeFileSync(join(listFolderOf(ensemble), SECRETS_FILE), JSON.stringify(listed));
+  } catch {
+    // A full disk must not fail the start. Without the list, `config print` hides all options of the app's plugins, and says so.
+  }
+}
+
+/** Empty if there is no readable list. */
+export function listedSecrets(ensemble: EnsembleConfig): DeclaredSecrets {
+  try {
+    return new Map(readList(join(listFolderOf(ensemble), SECRETS_FILE), SECRETS).map(({ use, paths }) => [use, paths]));
+  } catch {
+    return new Map();
+  }
 }
 
 function readList<Item>(path: string, field: Field<readonly Item[]>): readonly Item[] {

@@ -1,10 +1,15 @@
 /** `threadkeeper config print [FILE] [--origins]`: prints the effective configuration, and where each value comes from. */
 
+import { type DeclaredSecrets, stepsIn } from '../../../core/events/plan/declared-secrets.ts';
 import { ConfigError } from '../../../core/kit/errors.ts';
 import { LIVE_SECTIONS } from '../../app/config/configuration.ts';
-import { loadConfig } from '../../app/config/load.ts';
+import { type LoadedConfig, loadConfig } from '../../app/config/load.ts';
 import { shownConfig } from '../../app/config/shown.ts';
 import { commandOptions } from '../../app/start/define-app/app-config.ts';
+import { listedSecrets } from '../../app/start/handler-list.ts';
+import { seamsWith } from '../../events/shared/seams.ts';
+import { checkPipelines } from '../../pipelines/base/config/check-pipelines.ts';
+import { mainThreadLoader } from '../../pipelines/base/plugins/plugin-loader.ts';
 import { ExitCode } from '../base/exit-code.ts';
 
 /**
@@ -16,9 +21,11 @@ export async function printConfig(
   { origins: withOrigins }: { readonly origins: boolean },
 ): Promise<number> {
   try {
-    const { config: loaded, placeholders, origins, warnings, file } = await loadConfig(await commandOptions(files));
+    const options = await commandOptions(files);
+    const loaded = await loadConfig(options);
+    const { placeholders, origins, warnings, file } = loaded;
     for (const warning of warnings) console.error(`warning: ${warning}`);
-    const config = shownConfig(loaded, placeholders);
+    const config = shownConfig(loaded.config, placeholders, await findSecrets(loaded, options.standIns));
     if (!withOrigins) {
       console.log(JSON.stringify(config, null, 2));
       return ExitCode.ok;
@@ -36,4 +43,25 @@ export async function printConfig(
     console.error(error.message);
     return ExitCode.usage;
   }
+}
+
+/** Asks the plugins which of their options are secrets. Where one cannot be asked, all its options count as secrets. */
+async function findSecrets({ config, directory }: LoadedConfig, standIns: readonly string[]): Promise<DeclaredSecrets> {
+  const uses = new Set(stepsIn(config).map(({ use }) => use));
+  if (uses.size === 0) return new Map();
+  const seams = seamsWith(() => {});
+  const loader = mainThreadLoader(directory, seams);
+  // What a plugin prints while it loads must not get into the JSON.
+  const { write } = process.stdout;
+  process.stdout.write = process.stderr.write.bind(process.stderr);
+  await checkPipelines({ config, loader, origin: '', directory, seams, failed: () => {} }).catch(() => {}); // for `config lint`
+  process.stdout.write = write;
+  const loaded = [...loader.secrets].filter(([use]) => !standIns.includes(use));
+  const known = new Map([...listedSecrets(config.ensemble), ...loaded]);
+  for (const use of uses) {
+    if (known.has(use)) continue;
+    console.error(`warning: the options of ${use} are hidden, because it cannot be loaded to tell which are secrets`);
+    known.set(use, [[]]);
+  }
+  return known;
 }

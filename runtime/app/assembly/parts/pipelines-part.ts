@@ -13,6 +13,7 @@ import type { PipelineCatalog } from '../../services/catalog/pipeline-catalog.ts
 import { AttemptCounts } from '../../services/taps/attempt-counts.ts';
 import { withCallersTrace } from '../../services/taps/callers-trace.ts';
 import { jsonWarnings, storesJson } from '../../services/taps/json-warnings.ts';
+import { listSecrets } from '../../start/handler-list.ts';
 import type { EnsemblePart } from './ensemble-part.ts';
 import type { EventLogPart } from './event-log-part.ts';
 import type { Part, PartContext, PartStart } from './part.ts';
@@ -59,6 +60,7 @@ export class PipelinesPart implements Part {
     const live = role.runsPipelines ? await import('../../config/live/live-config.ts') : null;
     const pipelines = await this.#startPipelines(start);
     if (live === null) return;
+    tellCommands(start.loaded, pipelines);
     const { flags = {}, env, cwd } = start.options;
     this.liveConfig = await live.openLiveConfig({
       pipelines,
@@ -70,6 +72,7 @@ export class PipelinesPart implements Part {
       log: this.#context.log,
       isShared: processes.membership !== null,
       onReload: async () => {
+        tellCommands(start.loaded, pipelines);
         processes.membership?.update();
         await topics.places.follow(pipelines);
       },
@@ -205,4 +208,9 @@ export class PipelinesPart implements Part {
       ...(backup && { backup: backup.status }),
     }));
   }
+}
+
+/** A command cannot load the plugins that an app passes as objects. */
+function tellCommands({ adjust, config: { ensemble } }: LoadedConfig, { secrets }: Pipelines): void {
+  if (adjust !== undefined && !ensemble.inMemory) listSecrets(ensemble, secrets);
 }

@@ -5,6 +5,7 @@
  */
 
 import { createHash } from 'node:crypto';
+import { type DeclaredSecrets, secretsIn } from '../../../../core/events/plan/declared-secrets.ts';
 import { fillIn, type Path, redact, textOf } from '../../../../core/events/plan/redaction.ts';
 import { canonicalJson } from '../../../../core/kit/json-text.ts';
 import type { LoadedConfig } from '../load.ts';
@@ -42,9 +43,20 @@ export function isDeploy({ comment }: EntryHead): boolean {
   return comment === DEPLOY_COMMENTS.start || comment === DEPLOY_COMMENTS.reload;
 }
 
+type StoredPart = Pick<ConfigEntry, 'config' | 'hidden' | 'checksums' | 'digest'>;
+
 /** The stored part of a configuration. */
-export function entryOf(sections: ConfigSections): Pick<ConfigEntry, 'config' | 'hidden' | 'checksums' | 'digest'> {
-  const { value: config, hidden, checksums } = redact(recordable(sections));
+export function entryOf(sections: ConfigSections, declared: DeclaredSecrets = new Map()): StoredPart {
+  return storedPart(sections, secretsIn(recordable(sections), declared));
+}
+
+/** Whether the entry was made from these sections. It says itself what it has left out, so no plugin has to be loaded. */
+export function isEntryOf(entry: ConfigEntry, sections: ConfigSections): boolean {
+  return storedPart(sections, entry.hidden).digest === entry.digest;
+}
+
+function storedPart(sections: ConfigSections, secrets: readonly Path[]): StoredPart {
+  const { value: config, hidden, checksums } = redact(recordable(sections), secrets);
   const hash = createHash('sha256').update(canonicalJson(config));
   if (Object.keys(checksums).length === 0) return { config, hidden, digest: hash.digest('hex') };
   return { config, hidden, checksums, digest: hash.update(canonicalJson(checksums)).digest('hex') };
@@ -82,9 +94,9 @@ export function sectionsOf(
   };
 }
 
-/** Whether an earlier release has stored URLs or headers in it that are hidden now. */
-export function hasSecrets({ config }: ConfigEntry): boolean {
-  return canonicalJson(redact(config).value) !== canonicalJson(config);
+/** Whether an earlier release has stored values in it that are hidden now. */
+export function hasSecrets({ config }: ConfigEntry, declared: DeclaredSecrets): boolean {
+  return canonicalJson(redact(config, secretsIn(config, declared)).value) !== canonicalJson(config);
 }
 
 /** @throws RangeError for one that is too large */

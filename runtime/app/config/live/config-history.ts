@@ -6,6 +6,7 @@
  * ConfigConflictError. Numbers have no gaps.
  */
 
+import type { DeclaredSecrets } from '../../../../core/events/plan/declared-secrets.ts';
 import { shown } from '../../../../core/events/plan/redaction.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
@@ -66,20 +67,24 @@ export class ConfigHistory {
 
   /** Newest first. */
   async list(): Promise<readonly EntryHead[]> {
+    return (await this.entries()).map(({ config: _, hidden: __, checksums: ___, ...head }) => head);
+  }
+
+  /** Newest first. */
+  async entries(): Promise<readonly ConfigEntry[]> {
     const numbers = [...(await this.#numbers())].reverse();
     const read = await Promise.all(numbers.map((number) => this.#znodes.read(pathOf(number))));
     return read.flatMap((found, index) => {
       // A newer entry may have replaced it meanwhile.
       if (found === null) return [];
-      const { config: _, hidden: __, checksums: ___, ...head } = parseEntry(pathOf(numbers[index] ?? 0), found.data);
-      return head;
+      return parseEntry(pathOf(numbers[index] ?? 0), found.data);
     });
   }
 
   /** The numbers of the entries in which an earlier release has stored what is hidden now. */
-  async withSecrets(): Promise<readonly number[]> {
+  async withSecrets(declared: DeclaredSecrets): Promise<readonly number[]> {
     const entries = await Promise.all((await this.#numbers()).map((number) => this.entry(number).catch(() => null)));
-    return entries.flatMap((entry) => (entry !== null && hasSecrets(entry) ? entry.number : []));
+    return entries.flatMap((entry) => (entry !== null && hasSecrets(entry, declared) ? entry.number : []));
   }
 
   /**

@@ -15,6 +15,7 @@
  */
 
 import { resolve } from 'node:path';
+import { type DeclaredSecrets, secretsIn } from '../../../../core/events/plan/declared-secrets.ts';
 import type { Plan } from '../../../../core/events/plan/plan.ts';
 import { redact, shown } from '../../../../core/events/plan/redaction.ts';
 import { asError, ConfigError } from '../../../../core/kit/errors.ts';
@@ -39,6 +40,7 @@ import {
   type EntryHead,
   entryOf,
   isDeploy,
+  isEntryOf,
   parseEntry,
   sectionsOf,
 } from './config-entry.ts';
@@ -155,16 +157,23 @@ export class LiveConfig {
   /** The running configuration without secrets, and the origin of each setting. */
   get inForce() {
     const { loaded, pipelines } = this.#options;
-    const config = shownConfig(pipelines.config, this.#placeholders);
-    const { hidden } = redact(this.#sections);
-    return { file: loaded.file, config, origins: loaded.origins, said: shown(this.#sections), hidden };
+    const config = shownConfig(pipelines.config, this.#placeholders, pipelines.secrets);
+    const secrets = secretsIn(this.#sections, this.#secrets);
+    const { hidden } = redact(this.#sections, secrets);
+    return { file: loaded.file, config, origins: loaded.origins, said: shown(this.#sections, [], secrets), hidden };
   }
 
   /** Returns an applied configuration, without its secrets. @throws RangeError if the number is not in the history */
   async entry(number: number): Promise<ConfigEntry> {
     const entry = await this.#history.entry(number);
-    // Earlier releases stored URLs and headers.
-    return { ...entry, config: shown(entry.config) };
+    // Earlier releases stored URLs, headers and declared secrets.
+    return { ...entry, config: shown(entry.config, [], secretsIn(entry.config, this.#secrets)) };
+  }
+
+  /** Also by `use` as it is written, which may have variables. */
+  get #secrets(): DeclaredSecrets {
+    const all = [...this.#options.pipelines.secrets];
+    return new Map([...all, ...all.map(([use, paths]) => [this.#placeholders.get(use) ?? use, paths] as const)]);
   }
 
   /** @internal */
@@ -244,7 +253,7 @@ export class LiveConfig {
     try {
       const last = await this.#history.applied();
       this.#next = last.next;
-      const { digest } = entryOf(this.#sections);
+      const { digest } = entryOf(this.#sections, this.#secrets);
       if (last.entry !== null && last.entry.digest !== digest) await this.#warnOfSecrets();
       if (last.entry !== null && (await own.readTrusted(APPLIED_PATH)) === null) {
         await own.claim();
@@ -284,9 +293,9 @@ export class LiveConfig {
 
   /** They are not rewritten: a rollback needs them, and a znode that is written again would count as trusted. */
   async #warnOfSecrets(): Promise<void> {
-    const numbers = await this.#history.withSecrets();
+    const numbers = await this.#history.withSecrets(this.#secrets);
     if (numbers.length === 0) return;
-    const found = `an earlier release has stored URLs or headers in configurations ${numbers.join(', ')}`;
+    const found = `an earlier release has stored secret options, URLs or headers in configurations ${numbers.join(', ')}`;
     const advice = `replace their tokens, or delete these znodes below ${HISTORY_PATH}`;
     this.#options.log('warn', `${found}; clients that may read the znodes can see them: ${advice}`);
   }
@@ -300,11 +309,7 @@ export class LiveConfig {
       this.#applying = number;
       const entry = await this.#trusted(APPLIED_PATH, number);
       number = entry.number;
-      if (
-        this.#adjust !== undefined &&
-        isDeploy(entry) &&
-        entry.digest !== entryOf(this.#options.loaded.sections).digest
-      )
+      if (this.#adjust !== undefined && isDeploy(entry) && !isEntryOf(entry, this.#options.loaded.sections))
         return log(
           'info',
           `another version of the app has started with configuration ${number}; this process keeps its own`,
@@ -328,7 +333,7 @@ export class LiveConfig {
   /** Taken from the file of this process if both are the same, because the file also has the secrets. */
   async #followed(entry: ConfigEntry): Promise<CandidateConfig> {
     const own = this.file === null ? null : await this.#load({}).catch(() => null);
-    if (own !== null && entryOf(own.sections).digest === entry.digest) return own;
+    if (own !== null && isEntryOf(entry, own.sections)) return own;
     return await this.#wantedBy(entry, own === null ? [] : [own.sections]);
   }
 
@@ -371,7 +376,7 @@ export class LiveConfig {
     const { author = this.#options.author, comment = '' } = applying;
     const time = new Date(this.#options.nowMs()).toISOString();
     const told = { author: author.slice(0, AUTHOR_CHARACTERS_MAX), comment: comment.slice(0, COMMENT_CHARACTERS_MAX) };
-    await this.#history.append({ number: last.next, time, ...told, ...entryOf(sections) }, last);
+    await this.#history.append({ number: last.next, time, ...told, ...entryOf(sections, this.#secrets) }, last);
     this.#next = last.next + 1;
     this.#condition = { number: last.next, problem: null };
   }

@@ -43,7 +43,7 @@ import { type Config, withStoredNames } from '../../../pipelines/base/config/pip
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import { ADMITTED, type Admission, type CatalogAccess } from '../../../pipelines/running/lifecycle/catalog-access.ts';
 import { Pauses } from '../../../pipelines/running/lifecycle/pauses.ts';
-import { type ConfigSections, entryOf } from '../../config/live/config-entry.ts';
+import { type ConfigSections, isEntryOf } from '../../config/live/config-entry.ts';
 import { APPLIED_PATH, ConfigHistory } from '../../config/live/config-history.ts';
 import { storeDirectoryOf } from '../../data/directory/data-directories.ts';
 import { PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';
@@ -350,11 +350,10 @@ export class PipelineCatalog implements CatalogAccess {
   async #hasRunBefore(): Promise<boolean> {
     const { isShared, isApp, sections } = this.#options;
     if (!isShared) return false;
-    const { digest } = entryOf(sections);
-    const history = await new ConfigHistory(this.#znodes).list().catch(() => []);
-    const digests = history.map((entry) => entry.digest);
+    const history = await new ConfigHistory(this.#znodes).entries().catch(() => []);
+    const matches = history.map((entry) => isEntryOf(entry, sections));
     // The first process of a rollback has recorded it again.
-    return (isApp ? digests.lastIndexOf(digest) : digests.indexOf(digest)) > 0;
+    return (isApp ? matches.lastIndexOf(true) : matches.indexOf(true)) > 0;
   }
 
   async #compare(wanted: readonly WantedPipeline[], config: Config): Promise<CatalogComparison> {

@@ -146,11 +146,13 @@ function withIdleThreads(entry: unknown): unknown {
 export interface CommandOptions extends LoadOptions {
   /** The handlers that only the file names, because the app has not started here. It may have others. */
   readonly assumed: readonly string[];
+  /** The names of the handlers and plugins whose code only the app has. */
+  readonly standIns: readonly string[];
 }
 
 /** How a command loads its configuration: as the app does, if it belongs to one. @throws ConfigError for an unreadable file */
 export async function commandOptions(file: LoadOptions['file']): Promise<CommandOptions> {
-  const options = { file, env: process.env, cwd: process.cwd(), assumed: [] };
+  const options = { file, env: process.env, cwd: process.cwd(), assumed: [], standIns: [] };
   let content: unknown;
   const { loaded } = await inspectConfig({ ...options, adjust: (found) => (content = found) });
   const folder = listFolderOf(loaded.config.ensemble);
@@ -163,11 +165,14 @@ export async function commandOptions(file: LoadOptions['file']): Promise<Command
     const plugins = listedPlugins(folder).map(
       (name) => [standIn(name, null, ['generator', 'operator', 'handler'])] as const,
     );
-    return { ...options, adjust: adjustFor({ handlers, plugins }, loaded) };
+    const standIns = [...handlers.map(({ use }) => use), ...plugins.flat()].filter(isPlugin).map(({ name }) => name);
+    return { ...options, standIns, adjust: adjustFor({ handlers, plugins }, loaded) };
   }
   const handlers = handlersNamedIn(content);
   const assumed = handlers.map(({ name }) => name);
-  return assumed.length === 0 ? options : { ...options, assumed, adjust: adjustFor({ handlers, plugins: [] }, loaded) };
+  return assumed.length === 0
+    ? options
+    : { ...options, assumed, standIns: assumed, adjust: adjustFor({ handlers, plugins: [] }, loaded) };
 }
 
 /** The entries that have settings or a schedule, and no handler. Only an app can complete one that has no topic either. */

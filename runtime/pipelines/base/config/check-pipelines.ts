@@ -7,6 +7,7 @@
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, neededTopics, type StepShape } from '../../../../core/events/plan/config-shape.ts';
+import { secretsOf } from '../../../../core/events/plan/declared-secrets.ts';
 import type { StepFlow } from '../../../../core/events/plan/step-flow.ts';
 import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
 import type { AttemptInfo } from '../../../../core/hooks/attempts.ts';
@@ -27,13 +28,20 @@ import { InlineHost } from '../handler/inline-host.ts';
 import { type HandlerHost, SlotRunner } from '../handler/slot-runner.ts';
 import { HandlerWatches } from '../handler/watches.ts';
 import { builtInNames } from '../plugins/built-in.ts';
-import { checkOptions } from '../plugins/check-options.ts';
+import { checkOptions, filledOptions } from '../plugins/check-options.ts';
 import { threadSourceOf } from '../plugins/handler-file.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { acknowledgeProblems } from './generator-problems.ts';
 import { withDefaults } from './handler-defaults.ts';
 import { heapFlagWarning } from './heap-flag.ts';
-import { type Config, type HandlerConfig, NO_STEP, type PipelineConfig, type StepConfig } from './pipeline-config.ts';
+import {
+  type Config,
+  FILL_SECRETS,
+  type HandlerConfig,
+  NO_STEP,
+  type PipelineConfig,
+  type StepConfig,
+} from './pipeline-config.ts';
 import { scheduleWarnings } from './schedule-warnings.ts';
 import { schedulesRecipe } from './schedules.ts';
 
@@ -47,6 +55,8 @@ export interface CheckedStep<Step> {
   readonly plugin: string;
   readonly recipe: StepRecipe<Step>;
   readonly options: unknown;
+  /** Its options before the schema has read them, for a thread that checks them itself. */
+  readonly givenOptions?: unknown;
   readonly flow?: StepFlow | undefined;
 }
 
@@ -122,7 +132,7 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
   const problems: ConfigProblem[] = [];
   for (const [index, { use, inline, options: pluginOptions }] of config.plugins.entries()) {
     if (use === NO_STEP.use || loaded?.has(use)) continue;
-    const place = { origin: options.origin, key: `plugins[${index}].options` };
+    const place = { origin: options.origin, key: `plugins[${index}].options`, fill: config[FILL_SECRETS] };
     await tolerated(options, () => gather(problems, () => loader.load(inline ?? use, pluginOptions, place)));
   }
   const propagators = new Map<StepShape, CheckedStep<Propagator> | null>();
@@ -329,10 +339,15 @@ async function checkStep<Step>(
     return null;
   }
   const plugin = table.pluginOf(name) ?? name;
-  const known = problems.length;
-  const options = await gather(problems, () => checkOptions(recipe, config.options, { origin, key: `${key}.options` }));
-  const step = { name, plugin, recipe, options };
-  return problems.length > known ? step : { ...step, flow: declaredFlow(step) };
+  const secrets = secretsOf(recipe.options);
+  loader.declareSecrets(config.use, secrets);
+  const place = { origin, key: `${key}.options`, fill: assemble.config[FILL_SECRETS] };
+  const valid = await gather(problems, async () => {
+    const givenOptions = filledOptions(config.options, secrets, place);
+    const step = { name, plugin, recipe, givenOptions, options: await checkOptions(recipe, givenOptions, place) };
+    return { ...step, flow: declaredFlow(step) };
+  });
+  return valid ?? { name, plugin, recipe, options: undefined };
 }
 
 function declaredFlow({ plugin, recipe, options }: CheckedStep<unknown>): StepFlow | undefined {
@@ -393,7 +408,7 @@ async function checkHandler(
         contextModules,
       };
       const services = { log: namedLog(log, `handler ${name}`), znodes: { watch, znodeSource } };
-      return poolHost(pool, { source: threadSourceOf(source), name, options: config.options, ...place }, services);
+      return poolHost(pool, { source: threadSourceOf(source), name, options: step.givenOptions, ...place }, services);
     }
     const watches = new HandlerWatches(watch, { log: namedLog(log, `handler ${name}`), clock, znodeSource });
     const { get } = watches;
@@ -467,7 +482,7 @@ export function perKeyWarning({ config, hasTasks }: HandlerFactory): string | nu
 }
 
 /** Collects the problems of a ConfigError instead of throwing it. */
-async function gather(problems: ConfigProblem[], check: () => Promise<unknown>): Promise<unknown> {
+async function gather<Result>(problems: ConfigProblem[], check: () => Promise<Result>): Promise<Result | undefined> {
   try {
     return await check();
   } catch (error) {

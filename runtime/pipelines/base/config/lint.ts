@@ -9,6 +9,7 @@
 
 import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
 import { flowWarnings, portWarnings } from '../../../../core/events/plan/config-warnings.ts';
+import { type DeclaredSecrets, secretsIn } from '../../../../core/events/plan/declared-secrets.ts';
 import { keyOf, redact } from '../../../../core/events/plan/redaction.ts';
 import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/kit/errors.ts';
 import { allPorts } from '../../../ensemble/replica/ensemble-ports.ts';
@@ -72,7 +73,7 @@ export async function lintPipelines(options: LintOptions): Promise<readonly Find
   });
   await gather(() => schemasOf({ schemas: config.schemas, directory, origin, services: null }));
   const nameless = problems.flatMap(({ key }) => NAMELESS.exec(key)?.[1] ?? []);
-  const warnings = warningsOf({ ...config, pipelines }, options.written ?? config, origin).filter(
+  const warnings = warningsOf({ ...config, pipelines }, options.written ?? config, origin, loader.secrets).filter(
     ({ key }) => !nameless.some((place) => key?.startsWith(place)),
   );
   return [...findings, ...warnings];
@@ -111,11 +112,16 @@ function handlerWarnings(
   });
 }
 
-function warningsOf({ ensemble, topics, pipelines }: Config, written: Config, origin: string): readonly Finding[] {
+function warningsOf(
+  { ensemble, topics, pipelines }: Config,
+  written: Config,
+  origin: string,
+  declared: DeclaredSecrets,
+): readonly Finding[] {
   const warn = (code: string, key: string, message: string): Finding => {
     return { level: 'warning', code, origin, key, message };
   };
-  const secrets = redact({
+  const steps = {
     plugins: written.plugins,
     propagator: { options: written.propagator?.options },
     topics: Object.fromEntries(
@@ -128,7 +134,8 @@ function warningsOf({ ensemble, topics, pipelines }: Config, written: Config, or
         ...propagatorAt(`pipelines[${index}]`, { key, propagator: pipeline.propagator }),
       };
     }),
-  }).hidden;
+  };
+  const secrets = redact(steps, secretsIn(written, declared)).hidden;
   return [
     ...[...flowWarnings(pipelines, topics), ...portWarnings(pipelines, allPorts(ensemble))].map(
       ({ code, key, message }) => warn(code, key, message),

@@ -33,6 +33,7 @@ import {
   written,
 } from '../../../../core/kit/fields.ts';
 import type { EnsembleConfig, ServerConfig } from '../../../ensemble/replica/ensemble-config.ts';
+import type { FillSecrets } from '../plugins/check-options.ts';
 import type { TopicSchemaConfig } from '../schemas/schema-settings.ts';
 import { handlerUse, type StepConfig, step, stepUse } from './inline-plugin.ts';
 
@@ -186,7 +187,12 @@ export const TIMELINE_SETTINGS = {
   keepMs: whole(0, 3650 * 86_400_000, 0),
 };
 
+/** A symbol survives copies, and is neither printed nor compared. */
+export const FILL_SECRETS = Symbol('fill secrets');
+
 export interface Config {
+  /** @internal It has the environment that the configuration was loaded with. */
+  readonly [FILL_SECRETS]?: FillSecrets;
   readonly strict: boolean;
   /** @internal Set for an app that is strict only by default: a pipeline that its code lacks does not stop the start. */
   readonly mayLackPipelines?: true;

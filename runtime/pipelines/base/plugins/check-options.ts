@@ -5,15 +5,37 @@
  * full key, so that they look like those of the file's other settings.
  */
 
-import { shown, shownInProblem } from '../../../../core/events/plan/redaction.ts';
+import { secretsOf, touches } from '../../../../core/events/plan/declared-secrets.ts';
+import { HIDDEN, type Path, shown, shownInProblem } from '../../../../core/events/plan/redaction.ts';
 import type { StepRecipe } from '../../../../core/hooks/steps.ts';
 import { problemOf } from '../../../../core/kit/config-problems.ts';
-import { ConfigError } from '../../../../core/kit/errors.ts';
+import { ConfigError, type ConfigProblem } from '../../../../core/kit/errors.ts';
 
 /** Where the options are set: the file (or program) and the dotted key. */
 export interface OptionsLocation {
   readonly origin: string;
   readonly key: string;
+  /** Absent where options have no variables. */
+  readonly fill?: FillSecrets | undefined;
+}
+
+/** Fills environment variables into the options that match these patterns. */
+export type FillSecrets = (
+  options: unknown,
+  secrets: readonly Path[],
+  key: string,
+) => { readonly filled: unknown; readonly problems: readonly Omit<ConfigProblem, 'origin'>[] };
+
+/** The options with the variables of their declared secrets. @throws ConfigError for a variable that is not set */
+export function filledOptions(
+  options: unknown,
+  secrets: readonly Path[],
+  { origin, key, fill }: OptionsLocation,
+): unknown {
+  if (fill === undefined || secrets.length === 0) return options;
+  const { filled, problems } = fill(options, secrets, key);
+  if (problems.length > 0) throw new ConfigError(problems.map((problem) => ({ origin, ...problem })));
+  return filled;
 }
 
 /** @throws ConfigError with every problem */
@@ -40,9 +62,13 @@ export async function checkOptions<Step>(
   }
   const result = await recipe.options['~standard'].validate(options);
   if (result.issues === undefined) return result.value;
+  const secrets = secretsOf(recipe.options);
   throw new ConfigError(
     result.issues.map((issue) => {
       const { found, ...problem } = problemOf(issue, key);
+      // A field around a secret quotes its value too.
+      const isValue = /^["[{\d-]/.test(found ?? '');
+      if (isValue && touches(secrets, issue.path?.map(String) ?? [])) return { origin, ...problem, found: HIDDEN };
       return { origin, ...problem, found: found === null ? null : shownInProblem(problem.key, found) };
     }),
   );

@@ -14,6 +14,8 @@
 import { createRequire, isBuiltin } from 'node:module';
 import { isAbsolute, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { secretsOf } from '../../../../core/events/plan/declared-secrets.ts';
+import type { Path } from '../../../../core/events/plan/secrets.ts';
 import type { ConfiguredPlugin, Plugin } from '../../../../core/hooks/define.ts';
 import { type Deadline, HookTable, type StepKind, type StepTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { Clock, PluginLog } from '../../../../core/hooks/steps.ts';
@@ -24,7 +26,7 @@ import type { Seams } from '../../../events/shared/seams.ts';
 import { importDefault } from '../../../kit/default-export.ts';
 import { awaitPluginHook, importingHandler } from '../../../kit/plugin-phases.ts';
 import { builtInUrl } from './built-in.ts';
-import { checkOptions, type OptionsLocation } from './check-options.ts';
+import { checkOptions, filledOptions, type OptionsLocation } from './check-options.ts';
 import { importByName } from './handler-file.ts';
 import { isPlugin } from './is-plugin.ts';
 import { holdCode, importCode, type PluginSource, readCode } from './plugin-code.ts';
@@ -55,6 +57,8 @@ const UNKNOWN_PLACE: OptionsLocation = { origin: 'configuration', key: 'plugins'
 
 export class PluginLoader {
   readonly hooks: HookTable;
+  /** By `use`. It only grows, because earlier configurations are shown too, and steps of two kinds may have one name. */
+  readonly secrets = new Map<string, readonly Path[]>();
   readonly #options: LoaderOptions;
   /** By name, in load order. */
   #plugins = new Map<string, LoadedPlugin>();
@@ -106,6 +110,11 @@ export class PluginLoader {
     return this.#plugins;
   }
 
+  declareSecrets(use: string, secrets: readonly Path[]): void {
+    const all = [...(this.secrets.get(use) ?? []), ...secrets];
+    this.secrets.set(use, [...new Map(all.map((path) => [JSON.stringify(path), path])).values()]);
+  }
+
   /** Whether the plugin runs until the process ends, even if its code is edited. */
   isLasting(plugin: string): boolean {
     return this.#lasting.has(plugin);
@@ -146,7 +155,12 @@ export class PluginLoader {
     place: OptionsLocation = UNKNOWN_PLACE,
     as?: string,
   ): Promise<string> {
-    const imported = await importPlugin(specifier, source, { place, thread: this.#options.thread });
+    const onSecrets = (secrets: readonly Path[]): void => this.declareSecrets(specifier, secrets);
+    const { imported, options } = await importPlugin(specifier, source, {
+      place,
+      thread: this.#options.thread,
+      onSecrets,
+    });
     const plugin = as === undefined ? imported : { ...imported, name: as };
     const { name, version = null } = plugin;
     const other = this.#plugins.get(name);
@@ -164,7 +178,7 @@ export class PluginLoader {
     } catch (cause) {
       throw new PluginError(name, 'load', cause);
     }
-    this.#plugins.set(name, { specifier, source, version, startOn: plugin.startOn });
+    this.#plugins.set(name, { specifier, source: { ...source, options }, version, startOn: plugin.startOn });
     const { thread, log } = this.#options;
     try {
       this.hooks.watchResult(name, 'apply', plugin.apply({ hooks: this.hooks.tapsFor(name), thread, log }));
@@ -260,16 +274,25 @@ function inlineSource(inline: Plugin, options: unknown): PluginSource {
 interface Importing {
   readonly place: OptionsLocation;
   readonly thread: LoaderOptions['thread'];
+  readonly onSecrets: (secrets: readonly Path[]) => void;
 }
 
-async function importPlugin(specifier: string, source: PluginSource, { place, thread }: Importing): Promise<Plugin> {
+/** @returns the plugin, and its options as handler threads need them */
+async function importPlugin(
+  specifier: string,
+  source: PluginSource,
+  { place, thread, onSecrets }: Importing,
+): Promise<{ readonly imported: Plugin; readonly options: unknown }> {
   const { options, inline } = source;
   try {
     const exported = inline ?? (await importModule(source, thread));
     const plugin = parsePlugin(typeof exported === 'function' ? exported(options) : exported);
-    if (!isConfigured(plugin)) return plugin;
-    const checked = await checkOptions({ options: plugin.options, create: () => null }, options, place);
-    return { ...plugin, apply: (host) => plugin.apply(host, checked) };
+    const secrets = isConfigured(plugin) ? secretsOf(plugin.options) : [];
+    if (options !== undefined) onSecrets(secrets);
+    if (!isConfigured(plugin)) return { imported: plugin, options };
+    const filled = filledOptions(options, secrets, place);
+    const checked = await checkOptions({ options: plugin.options, create: () => null }, filled, place);
+    return { imported: { ...plugin, apply: (host) => plugin.apply(host, checked) }, options: filled };
   } catch (cause) {
     if (cause instanceof ConfigError) throw cause;
     throw new PluginError(specifier, 'load', cause);
