@@ -1,8 +1,11 @@
 /** What the runtime does for a propagator that has only the required methods. */
 
+import { once } from 'node:events';
 import { start } from 'threadkeeper';
-import { defineHandler, definePropagator, NonRetryableError } from 'threadkeeper/plugin';
+import { connectRuntime } from 'threadkeeper/client';
+import { defineHandler, definePropagator, type ExternalTopic, NonRetryableError } from 'threadkeeper/plugin';
 import { MapZnodes, testTopology } from 'threadkeeper/testing';
+import { findFreePortRun } from '../support/free-ports.ts';
 import { SmallBroker } from '../support/small-broker.ts';
 import { assert, suite } from '../support/suite.ts';
 
@@ -98,6 +101,32 @@ t('a consumer is told why it cannot read a topic that exists', async () => {
     await assert.rejects(runtime.consumer('sales', { group: 'g' }), /its propagator has no external.join/);
     await assert.rejects(runtime.consumer('clicks', { group: 'g' }), /it is in memory/);
   } finally {
+    await runtime.close();
+  }
+});
+
+t('another process can publish while it observes an external topic that has yielded nothing', async () => {
+  const place = { topicId: 'test', offsets: [0] };
+  const external: ExternalTopic = {
+    end: async () => place,
+    async *follow(_, signal) {
+      if (!signal.aborted) await once(signal, 'abort');
+      yield { deliveries: [], gaps: [], place };
+    },
+    join() {
+      throw new Error('it has no groups');
+    },
+  };
+  const [broker, ui] = [new SmallBroker(), { port: await findFreePortRun(1), password: 'a password' }];
+  const topics = { sales: { propagator: broker.plugin('unavailable', { external }) } };
+  const runtime = await start({ config: { ensemble: { ...ensemble, ui }, topics }, log: () => {} });
+  const remote = await connectRuntime(`http://127.0.0.1:${ui.port}`, { password: ui.password, log: () => {} });
+  try {
+    remote.events('sales').subscribe();
+    await remote.publish('sales', SALES);
+    assert.is(broker.eventsOf('sales').length, SALES.length);
+  } finally {
+    await remote.close();
     await runtime.close();
   }
 });

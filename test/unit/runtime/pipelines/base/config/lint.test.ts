@@ -1,3 +1,5 @@
+import { defineOperator, definePropagator, fields, text } from 'threadkeeper/plugin';
+import { testTopology } from 'threadkeeper/testing';
 import { inspectConfig } from '../../../../../../runtime/app/config/load.ts';
 import { systemClock } from '../../../../../../runtime/events/shared/seams.ts';
 import { type Finding, lintPipelines } from '../../../../../../runtime/pipelines/base/config/lint.ts';
@@ -156,6 +158,42 @@ t('warnings name their place, and secrets are reported without being shown', asy
       'warning left-out pipelines[0].handler.options.headers.Authorization',
     ],
   );
+});
+
+function sendingTo(topic: string, gets: 'all' | 'discarded') {
+  const use = defineOperator({
+    name: 'send',
+    options: fields({ target: text() }),
+    flow: ({ target }) => ({ outputs: [{ topic: target, option: 'target', gets }] }),
+    create: () => ({ apply: () => [] }),
+  });
+  return [{ name: 'p', topic: 't', generator: INTERVAL, operators: [{ use, options: { target: topic } }] }];
+}
+
+t(
+  'an operator that declares its flow is checked like a built-in one, and gets its topic for discarded events',
+  async () => {
+    assert.match(
+      (await told({ pipelines: sendingTo('typo', 'all') })).join(),
+      /^warning unknown-topic .*options\.target/,
+    );
+    assert.match((await told({ pipelines: sendingTo('t', 'all') })).join(), /^warning endless-circle/);
+    const topology = await testTopology({ propagator: 'log', pipelines: sendingTo('bin', 'discarded') });
+    assert.ok(topology.status().topics.find(({ name }) => name === 'bin')?.transactional);
+    await topology.close();
+  },
+);
+
+t('a handler with state gets that warning over any propagator that declares inMemory', async () => {
+  const propagator = definePropagator({
+    name: 'own',
+    inMemory: true,
+    create: () => Promise.reject(new Error('not here')),
+  });
+  const pipelines = [
+    { name: 'p', topic: 't', generator: INTERVAL, propagator, handler: testPlugin('counting-handler') },
+  ];
+  assert.match((await told({ pipelines })).join(), /^warning state-in-memory/);
 });
 
 t.run();
