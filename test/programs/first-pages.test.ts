@@ -3,8 +3,8 @@
  * install/shop.test.ts those of getting-started.md, which need Zod and tsx.
  */
 
-import { appendFileSync, existsSync, rmSync, symlinkSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { appendFileSync, existsSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { eventually } from '../support/eventually.ts';
 import { makePageProject, type Page, readPage } from '../support/page-files.ts';
 import { whileRunning } from '../support/page-program.ts';
@@ -46,7 +46,6 @@ testPage('README.md', 'its first program charges once, and ships after a restart
 });
 
 testPage('llms.txt', 'its plugins, service and tests do what it says', async (cwd) => {
-  symlinkSync(resolve(import.meta.dirname, '../../../node_modules/rxjs'), join(cwd, 'node_modules/rxjs'));
   const apart = (folder: string) => ({ cwd, env: { THREADKEEPER_DATA_DIR: folder, PORT: '0' } });
   assert.is(await outputOf({ ...apart('shop'), main: 'main.mjs' }), '20 GBP\n30 GBP\n');
   assert.match(await outputOf({ cwd, main: 'shop.test.mjs', nodeArgs: ['--test-reporter=tap'] }), /^# pass 2$/m);

@@ -1,9 +1,14 @@
 /** The files that the guides to threads, plugins and deploys have their reader save. pages.test.ts runs the other programs. */
 
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
 import { copyFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join, resolve } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
+import { testTopology } from 'threadkeeper/testing';
 import { eventually } from '../support/eventually.ts';
 import { makePageProject, type Page, readPage } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -68,6 +73,32 @@ t('docs/writing-plugins.md: the tests of its plugins pass', async () => {
     assert.match(stdout, /^# pass [1-9]/m);
     assert.match(stdout, /^# fail 0$/m);
   });
+});
+
+t('docs/writing-plugins.md: its inbox outlasts an error of the queue, and acknowledges what is stored', async () => {
+  const responses = ['bad gateway', '[{"id":"m1","body":5}]'];
+  let acknowledged = '';
+  const queue = createServer(async (request, response) => {
+    if (request.method === 'POST') {
+      acknowledged = await text(request);
+      response.end();
+    } else if (responses.length > 0) response.end(responses.shift());
+  });
+  await once(queue.listen(0, '127.0.0.1'), 'listening');
+  const options = { url: `http://127.0.0.1:${(queue.address() as AddressInfo).port}` };
+  await inProject(readPage('docs/writing-plugins.md'), async (cwd) => {
+    const generator = { use: join(cwd, 'inbox.mjs'), options };
+    const topology = await testTopology({ pipelines: [{ name: 'p', topic: 't', propagator: 'log', generator }] });
+    const status = () => topology.status().pipelines[0];
+    try {
+      await eventually(() => status()?.generator === 'failing');
+      await topology.advance(1000);
+      await eventually(() => acknowledged === '["m1"]');
+      assert.is(status()?.generated, 1);
+    } finally {
+      await topology.close();
+    }
+  }).finally(() => queue.close().closeAllConnections());
 });
 
 t('docs/deploying.md: the second server is a guest, and takes over when the first one stops', async () => {

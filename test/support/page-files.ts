@@ -39,6 +39,7 @@ export function makePageProject({ files }: Page): TemporaryDirectory {
   const project = makeTemporaryDirectory('page');
   mkdirSync(join(project.path, 'node_modules'));
   symlinkSync(ROOT, join(project.path, 'node_modules/threadkeeper'));
+  symlinkSync(join(ROOT, 'node_modules/rxjs'), join(project.path, 'node_modules/rxjs'));
   writeFileSync(join(project.path, 'package.json'), '{ "private": true, "type": "module" }');
   for (const [name, content] of files) {
     mkdirSync(dirname(join(project.path, name)), { recursive: true });

@@ -161,7 +161,7 @@ export const PIPELINE_SETTINGS = {
   overflow: oneOf(OVERFLOW_POLICIES, 'wait'),
   /** Number of events to buffer before `overflow` applies. It has no effect with `wait`. */
   overflowMax: whole(1, 1_000_000, 1024),
-  /** Size of the events to buffer before `overflow` applies. Events below 4 KiB count only against `overflowMax`. */
+  /** Size of the events to buffer before `overflow` applies. Events below 4 KiB count only against `overflowMax`, except those of an observable under `wait`. */
   overflowBytesMax: whole(1, 2 ** 40, 64 << 20),
 };
 
