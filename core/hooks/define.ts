@@ -151,6 +151,8 @@ export interface GeneratorDefinition<Options> extends StepDefinition<Options> {
    * other than `wait`. Default false.
    */
   readonly acknowledges?: boolean;
+  /** Declares its key, its port and what it needs, for the checks of a configuration. Default: those are unknown. */
+  flow?(options: Options): StepFlow;
   /**
    * Produces the events, usually as `async *generate`. If it returns a promise, the runtime awaits it before any event
    * flows.
@@ -261,7 +263,7 @@ export function defineGenerator<Options>(definition: ObservableDefinition<Option
   const declared = { instances, readAhead, restart, acknowledges };
   const isPlainFunction = definition.generate?.constructor.name === 'Function';
   const recipe = { ...recipeOf<Options, Generator>(definition, create), ...declared, isPlainFunction };
-  return pluginOf(definition, ['generate', ...Object.keys(declared)], (hooks) =>
+  return pluginOf(definition, ['generate', 'flow', ...Object.keys(declared)], (hooks) =>
     hooks.generator.for(definition.name).tap(() => recipe),
   );
 }

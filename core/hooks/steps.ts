@@ -726,7 +726,7 @@ export interface StepRecipe<Step> extends KeyDeclarations {
   readonly stateless?: boolean;
   /** For propagators: see `PropagatorDefinition.inMemory`. */
   readonly inMemory?: boolean | undefined;
-  /** For operators and handlers: see `StepFlow`. */
+  /** For generators, operators and handlers: see `StepFlow`. */
   readonly flow?: ((options: unknown) => StepFlow) | undefined;
   /** For handlers: the default `concurrency`. Default 1. */
   readonly concurrency?: number | undefined;

@@ -1,6 +1,6 @@
 /** The summary that `start` prints at a terminal once everything runs: addresses, directories, pipelines, and commands to try. */
 
-import { httpAddressOf } from '../../core/events/plan/config-warnings.ts';
+import { flowOf } from '../../core/events/plan/config-shape.ts';
 import type { RunningPorts } from '../app/assembly/parts/part.ts';
 import type { ReadyReport } from '../app/start/start-runtime.ts';
 import type { Config, PipelineConfig, StepConfig } from '../pipelines/base/config/pipeline-config.ts';
@@ -34,7 +34,7 @@ export function readySummary(ready: Ready, { config, hasColors }: SummaryOptions
     ...(ensemble.adminPort === null || ensemble.adminPort === 0
       ? []
       : [['admin', `http://${ensemble.adminHost ?? ensemble.host}:${ensemble.adminPort}/${page}`] as const]),
-    ...pipelines.map((pipeline, index) => [index === 0 ? 'pipelines' : '', flowOf(pipeline)] as const),
+    ...pipelines.map((pipeline, index) => [index === 0 ? 'pipelines' : '', stepsOf(pipeline)] as const),
   ];
   const server = port === null ? connectString : `localhost:${port}`;
   const option = port === null || port === 2181 ? '' : ` --client-port ${port}`;
@@ -73,7 +73,7 @@ function replicaRows(
 }
 
 /** `earthquakes: replay → znode-aggregate`, with the address of a generator that receives HTTP requests. */
-function flowOf({ name, topic, generator, operators, handler, to }: PipelineConfig): string {
+function stepsOf({ name, topic, generator, operators, handler, to }: PipelineConfig): string {
   const steps = [
     generator === null ? `topic ${topic}` : `${generator.use}${addressOf(generator)}`,
     ...operators.map(({ use }) => use),
@@ -84,6 +84,6 @@ function flowOf({ name, topic, generator, operators, handler, to }: PipelineConf
 }
 
 function addressOf(generator: StepConfig): string {
-  const place = httpAddressOf(generator);
-  return place === null || place.port === 0 ? '' : ` (POST http://${place.host}:${place.port}${place.path})`;
+  const place = flowOf(generator).listens;
+  return place?.path === undefined || place.port === 0 ? '' : ` (POST http://${place.host}:${place.port}${place.path})`;
 }

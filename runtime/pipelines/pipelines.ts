@@ -122,6 +122,11 @@ export class Pipelines {
     return this.#running.loader.secrets;
   }
 
+  /** @internal The running pipelines, with what their plugins declare. */
+  get declared(): Config['pipelines'] {
+    return this.#running.checked.pipelines.map(({ config }) => config);
+  }
+
   /** The running configuration of the pipelines. */
   get config(): RunningConfig {
     return this.#running.config as RunningConfig;

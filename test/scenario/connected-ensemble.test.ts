@@ -2,6 +2,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { defineGenerator } from 'threadkeeper/plugin';
 import { ConfigError, type Configuration, type Runtime, start } from '../../runtime/app/index.ts';
 import { startTestEnsemble, type TestEnsemble, VirtualClock } from '../../runtime/app/testing.ts';
 import { parseSessionId } from '../../runtime/client/index.ts';
@@ -190,6 +191,15 @@ t('what needs replicas in the process is refused by name, all at once', async ()
   assert.equal(
     error.problems.map(({ key }) => key),
     ['ensemble.replicas', 'ensemble.dataDir', 'pipelines[0].propagator', 'pipelines[1].generator'],
+  );
+});
+
+t('any generator that declares that it needs the event log is refused', async () => {
+  const use = defineGenerator({ name: 'reader', flow: () => ({ needs: 'eventLog' }), async *generate() {} });
+  const pipelines = [{ name: 'a', topic: 'a', generator: { use } }];
+  await assert.rejects(
+    begin({ ensemble: { connect: elsewhere.connectString }, pipelines }),
+    /reader, for topics of the event log/,
   );
 });
 

@@ -1,6 +1,6 @@
 /**
- * The `flow` of the built-in operators and handlers. It is here, and not in their definitions, because `events move` and a process
- * without pipelines need a configuration's topics, and load no operator. So these functions take options that nobody has checked.
+ * The `flow` of the built-in steps. It is here, and not in their definitions, because loading a configuration, `events move` and a process
+ * without pipelines need it, and load no step. So these functions take options that nobody has checked.
  */
 
 import { propertiesOf } from '../../kit/properties.ts';
@@ -19,7 +19,43 @@ export const BUILT_IN_FLOWS = new Map<string, (options: Options) => StepFlow>([
   ['split', () => ({ reshapes: true })],
   ['tee', copying],
   ['window', discarding],
+
+  ['cron', scheduled],
+  ['file-tail', keyed],
+  ['http', (options) => ({ ...keyed(options), ...listening(options) })],
+  ['interval', (options) => ticking(options, 'tick')],
+  ['replay', replaying],
+  ['stdin', keyed],
+  ['topic-replay', () => ({ needs: 'eventLog' })],
+  ['znode-watch', () => ({ needs: 'tree' })],
 ]);
+
+function keyed({ key }: Options): StepFlow {
+  return { keyedBy: textsIn(key)[0] ?? null };
+}
+
+function listening({ host = '127.0.0.1', port, path = '/' }: Options): StepFlow {
+  const isValid = typeof host === 'string' && typeof port === 'number' && typeof path === 'string';
+  return isValid ? { listens: { host, port, path } } : {};
+}
+
+function ticking({ type, key, keyPerTick }: Options, defaultType: string): StepFlow {
+  return {
+    ticks: { type: textsIn(type)[0] ?? defaultType, key: textsIn(key)[0] ?? null, keyPerTick: Boolean(keyPerTick) },
+  };
+}
+
+function scheduled(options: Options): StepFlow {
+  const cron = { schedule: String(options.schedule), timezone: String(options.timezone ?? 'UTC') };
+  return { ...ticking(options, 'cron'), cron };
+}
+
+function replaying(options: Options): StepFlow {
+  const repeats =
+    'replay emits its whole file at every start, so rows repeat unless it has the option id and the topic has dedupeMs. Remove the generator once it is done';
+  // With `loop`, rows are meant to repeat.
+  return options.loop ? keyed(options) : { ...keyed(options), repeats };
+}
 
 function discarding({ by, discarded, late }: Options): StepFlow {
   return {

@@ -103,7 +103,9 @@ interface Output {
   readonly key: string;
 }
 
-export function flowOf({ use, options, flow }: StepShape): StepFlow {
+export function flowOf(step: StepShape | null): StepFlow {
+  if (step === null) return {};
+  const { use, options, flow } = step;
   return flow ?? BUILT_IN_FLOWS.get(use)?.(propertiesOf(options)) ?? {};
 }
 

@@ -52,9 +52,6 @@ export function flowWarnings(
   ];
 }
 
-/** Built-in generators that set no key unless their option `key` names one. */
-const KEYED_BY_OPTION: ReadonlySet<string> = new Set(['http', 'replay', 'file-tail', 'stdin']);
-
 /**
  * Each partition has its own state, so events that must meet need the same key. Warns only where the configuration shows that they
  * may not have it; the operators themselves warn when they see it happen.
@@ -63,11 +60,8 @@ function notPartitioned(pipeline: PipelineShape, pipelines: readonly PipelineSha
   const { topic, operators, propagator } = pipeline;
   const partitions = fieldOf(propagator.options, 'partitions');
   if (typeof partitions !== 'number' || partitions < 2) return [];
-  const keys = pipelines.flatMap(({ topic: fed, generator }) =>
-    fed === topic && generator !== null && KEYED_BY_OPTION.has(generator.use)
-      ? [fieldOf(generator.options, 'key')]
-      : [],
-  );
+  const feeders = pipelines.filter((one) => one.topic === topic);
+  const keys = feeders.map(({ generator }) => flowOf(generator).keyedBy).filter((key) => key !== undefined);
   return operators.flatMap((operator, index): ConfigWarning[] => {
     const by: readonly unknown[] = flowOf(operator).stateBy ?? [];
     if (by.length === 0 || by.includes('partitionkey')) return [];
@@ -211,7 +205,7 @@ export interface UsedPort {
 const EVERY_INTERFACE: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
 
 /**
- * Warns of ports that are used twice: by `http` generators of two pipelines, or by a generator and the ensemble. The process
+ * Warns of ports that are used twice: by the generators of two pipelines, or by a generator and the ensemble. The process
  * would start, but the generator would wait for its port for ever.
  * @param ensemble  ports of the replicas
  */
@@ -221,24 +215,14 @@ export function portWarnings(
 ): readonly ConfigWarning[] {
   const taken = [...ensemble];
   return pipelines.flatMap(({ name, generator }, index): ConfigWarning[] => {
-    const wanted = generator === null ? null : httpAddressOf(generator);
-    if (wanted === null || wanted.port === 0) return [];
+    const wanted = flowOf(generator).listens;
+    if (wanted === undefined || wanted.port === 0) return [];
     const other = taken.find((one) => one.port === wanted.port && isSameHost(one.host, wanted.host));
     taken.push({ use: `generator of pipeline ${name}`, ...wanted });
     if (other === undefined) return [];
     const message = `port ${wanted.port} of ${wanted.host} is already used by the ${other.use}: choose another port, or this generator will never start`;
     return [{ code: 'taken-port', key: `pipelines[${index}].generator.options.port`, message }];
   });
-}
-
-/** Where an `http` generator listens; null for other steps, and for invalid options. */
-export function httpAddressOf({
-  use,
-  options,
-}: StepShape): { readonly host: string; readonly port: number; readonly path: string } | null {
-  if (use !== 'http' || typeof options !== 'object' || options === null) return null;
-  const { host = '127.0.0.1', port, path = '/' }: Readonly<Record<string, unknown>> = { ...options };
-  return typeof host === 'string' && typeof port === 'number' && typeof path === 'string' ? { host, port, path } : null;
 }
 
 function isSameHost(one: string, other: string): boolean {

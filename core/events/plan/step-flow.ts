@@ -1,4 +1,4 @@
-/** What an operator or a handler declares about the way of its events. Planning and `config lint` know a step only by this. */
+/** What a step declares about the way of its events. Planning and `config lint` know a step only by this. */
 
 /** Where a step sends events, given its options. `config lint` checks the topics by it, and a reload orders the pipelines by it. */
 export interface StepFlow {
@@ -19,6 +19,18 @@ export interface StepFlow {
   readonly stateBy?: readonly string[];
   /** For operators: the parts of its output may have other names than those of its input. Default false. */
   readonly reshapes?: boolean;
+  /** For generators: the part of an event that becomes its key, such as `data.user`. Null: its events have no key. */
+  readonly keyedBy?: string | null;
+  /** For generators: where it takes requests. `config lint` warns of a port that is used twice. */
+  readonly listens?: { readonly host: string; readonly port: number; readonly path?: string };
+  /** For generators that tick like `interval`, with these options. A start warns if the ticks cannot start its handler's runs. */
+  readonly ticks?: { readonly type: string; readonly key: string | null; readonly keyPerTick: boolean };
+  /** For generators: a cron expression and its time zone, whose next times the web page shows. */
+  readonly cron?: { readonly schedule: string; readonly timezone: string };
+  /** For generators that emit the same events at every start: the warning that a durable topic gets. */
+  readonly repeats?: string;
+  /** For generators that read the context's `eventLog`, or follow its `tree`. A start refuses an ensemble that lacks it. */
+  readonly needs?: 'eventLog' | 'tree';
 }
 
 export type StepOutput = NonNullable<StepFlow['outputs']>[number];

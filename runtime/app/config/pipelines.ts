@@ -6,7 +6,7 @@
  */
 
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
-import { handlerPipelineOf, topicsOf } from '../../../core/events/plan/config-shape.ts';
+import { flowOf, handlerPipelineOf, topicsOf } from '../../../core/events/plan/config-shape.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
 import { NO_LIMITS } from '../../../core/events/scheduling/handling-limits.ts';
 import { EVENT_RETRY_SETTINGS } from '../../../core/events/scheduling/poison.ts';
@@ -176,8 +176,14 @@ export function eventLogProblems(
       const isFirst = !Object.hasOwn(topics, topic) && pipelines.findIndex((one) => one.topic === topic) === index;
       return [
         ...(isFirst ? inLog(topic, `pipelines[${index}].propagator`, propagator) : []),
-        ...(generator?.use === 'topic-replay'
-          ? [problem(`pipelines[${index}].generator`, 'another generator', 'topic-replay, for topics of the event log')]
+        ...(flowOf(generator).needs === 'eventLog'
+          ? [
+              problem(
+                `pipelines[${index}].generator`,
+                'another generator',
+                `${generator?.use}, for topics of the event log`,
+              ),
+            ]
           : []),
       ];
     }),
@@ -187,9 +193,11 @@ export function eventLogProblems(
 /** What cannot work with servers that do not report every commit. */
 export function followProblems(pipelines: readonly PipelineConfig[], origin = 'default'): readonly ConfigProblem[] {
   const expected = 'another generator, or an ensemble of Threadkeeper';
-  const found = 'znode-watch, and servers of Apache ZooKeeper, which do not report every commit';
   return pipelines.flatMap(({ generator }, index) => {
-    return generator?.use === 'znode-watch' ? [{ origin, key: `pipelines[${index}].generator`, expected, found }] : [];
+    const found = `${generator?.use}, and servers of Apache ZooKeeper, which do not report every commit`;
+    return flowOf(generator).needs === 'tree'
+      ? [{ origin, key: `pipelines[${index}].generator`, expected, found }]
+      : [];
   });
 }
 

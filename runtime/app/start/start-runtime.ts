@@ -12,7 +12,7 @@ import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../../kit/logger.ts';
-import type { RunningConfig } from '../../pipelines/base/config/pipeline-config.ts';
+import type { Config, RunningConfig } from '../../pipelines/base/config/pipeline-config.ts';
 import { openControlSocket } from '../api/sockets/control-socket.ts';
 import type { Connect } from '../assembly/parts/ensemble-part.ts';
 import type { RunningPorts, StartContext } from '../assembly/parts/part.ts';
@@ -22,7 +22,7 @@ import { projectOf } from '../config/build-output.ts';
 import type { Configuration } from '../config/configuration.ts';
 import { withoutSettings } from '../config/environment.ts';
 import { type Adjust, type LoadedConfig, type LoadOptions, loadUsable } from '../config/load.ts';
-import { followProblems } from '../config/pipelines.ts';
+import { eventLogProblems, followProblems } from '../config/pipelines.ts';
 import type { ContinuousBackup } from '../data/continuous-backup/continuous-backup.ts';
 import type { PrepareOptions } from '../data/continuous-backup/prepare.ts';
 import { startEnsemble } from '../services/ensemble/ensemble.ts';
@@ -223,19 +223,25 @@ async function openElsewhere({ loaded, start, log }: RuntimeOpenOptions): Promis
   const connect: Connect = (clientOptions) => ensemble.connect(clientOptions);
   const trusted = trustedClientsOf(loaded.config.ensemble);
   const runtime = new Runtime(new RuntimeParts({ ensemble, connect, log, page, trusted, onClaim: start.onClaim }));
-  const whenReached = async (signal: AbortSignal): Promise<void> => {
-    const { reportsCommits } = await ensemble.reached(signal);
-    const { config, origins } = loaded;
-    const problems =
-      reportsCommits || start.pipelines === false ? [] : followProblems(config.pipelines, origins.pipelines);
+  const { config, origins } = loaded;
+  let reportsCommits = true;
+  const checkNeeds = (pipelines: Config['pipelines']): void => {
+    const origin = origins.pipelines ?? 'default';
+    const ofTree = reportsCommits ? [] : followProblems(pipelines, origin);
+    const problems = [...eventLogProblems({ ...config, pipelines }, origin), ...ofTree];
     if (problems.length > 0) throw new ConfigError(problems);
+  };
+  const whenReached = async (signal: AbortSignal): Promise<void> => {
+    ({ reportsCommits } = await ensemble.reached(signal));
+    // What is known without loading a plugin is refused before the process reports that it is ready.
+    if (start.pipelines !== false) checkNeeds(config.pipelines);
     const { listFolderOf, unlistHandlers } = await import('./handler-list.ts');
     if (loaded.adjust === undefined) unlistHandlers(listFolderOf(config.ensemble));
     const startMs = monotonicMs() - startedAtMs;
     const addresses = { clientPorts: [], secureClientPorts: [], connectString, page: page.address };
     await start.onReady?.({ ...addresses, startMs, file: loaded.file, isWhole: false });
   };
-  return page.serve({ runtime, begun: runtime.begin(loaded, { ...start, whenReached }) });
+  return page.serve({ runtime, begun: runtime.begin(loaded, { ...start, whenReached, checkNeeds }) });
 }
 
 /** How long requests wait for pipelines that are starting. A full disk can delay those for hours. */

@@ -5,6 +5,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { Cron } from 'croner';
+import { flowOf } from '../../../../core/events/plan/config-shape.ts';
 import { type Field, number } from '../../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../../ensemble/admin/admin-requests.ts';
 import { wallMs } from '../../../kit/clock.ts';
@@ -71,7 +72,7 @@ export const PROCESS_REQUESTS = {
     {},
     (_, { host }): Promise<readonly ReplicaConnections[]> => host.connections(CONNECTIONS_MAX),
   ),
-  schedules: answered('read', {}, (_, { host }) => host.pipelines.config.pipelines.flatMap(schedulesOf)),
+  schedules: answered('read', {}, (_, { host }) => host.pipelines.declared.flatMap(schedulesOf)),
 } satisfies AdminRequestGroup<Runtime>;
 
 async function overviewOf(host: Runtime): Promise<Overview> {
@@ -88,15 +89,15 @@ async function overviewOf(host: Runtime): Promise<Overview> {
   };
 }
 
-/** Of a pipeline with a `cron` generator, whose options were checked at its start. A job's definition gives it a list of them. */
+/** A job's definition gives its generator a list of options, one for each schedule. */
 function schedulesOf({ name, generator }: PipelineConfig): readonly Schedule[] {
-  return generator?.use === 'cron' ? [generator.options].flat().map((options) => scheduleOf(name, options)) : [];
+  const steps = generator?.isOfHandler
+    ? [generator.options].flat().map((options) => ({ ...generator, options }))
+    : [generator];
+  return steps.flatMap((step) => flowOf(step).cron ?? []).map((cron) => scheduleOf(name, cron));
 }
 
-function scheduleOf(name: string, given: unknown): Schedule {
-  const options: Partial<Record<string, unknown>> = { ...(given as object) };
-  const schedule = String(options.schedule);
-  const timezone = String(options.timezone ?? 'UTC');
+function scheduleOf(name: string, { schedule, timezone }: Pick<Schedule, 'schedule' | 'timezone'>): Schedule {
   const due = new Cron(schedule, { timezone, paused: true, fixedTimeRule: 'no-wildcard' }).nextRuns(
     DUE_MAX,
     new Date(wallMs()),

@@ -1,7 +1,7 @@
 /** What the parts of a runtime have in common. runtime-parts.ts lists them. */
 
 import type { Log } from '../../../kit/logger.ts';
-import type { RunningConfig } from '../../../pipelines/base/config/pipeline-config.ts';
+import type { Config, RunningConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { LoadedConfig } from '../../config/load.ts';
 import type { PipelinesHost } from '../../services/health/pipelines-host.ts';
@@ -43,6 +43,8 @@ export interface StartContext {
   readonly onClaim?: (() => void) | undefined;
   /** Waits until the ensemble can be used. Default: no wait. */
   readonly whenReached?: (signal: AbortSignal) => Promise<void>;
+  /** Called with what the plugins declare, before events flow. It may refuse the start. */
+  readonly checkNeeds?: (pipelines: Config['pipelines']) => void;
 }
 
 /** Ports that open after the ensemble is ready. */

@@ -139,6 +139,7 @@ export class PipelinesPart implements Part {
       restoredBackup: this.#uses.backup?.restored,
       beforeReload: (wanted) => topics.places.check(wanted, 'reload'),
       beforeStart: async (pipelines) => {
+        options.checkNeeds?.(pipelines.declared);
         // Before `ready` is reported, because `status` and `/readyz` may be requested immediately after it.
         this.#show(pipelines);
         await topics.places.follow(pipelines);

@@ -179,25 +179,35 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
     if (propagator === null) continue;
     const whole = { config: applied, generator: own?.step ?? generator, propagator, operators, handler };
     checked.push(whole);
-    for (const problem of acknowledgeProblems(whole))
+    for (const problem of generator === null ? [] : acknowledgeProblems(whole))
       problems.push({ ...problem, origin: options.origin, key: `${key}.${problem.key}` });
   }
   loader.hooks.seal();
   // Many topics can have one propagator, and so one problem.
   const distinct = new Map(problems.map((problem) => [JSON.stringify(problem), problem]));
   if (distinct.size > 0) throw new ConfigError([...distinct.values()]);
-  const pipelines = checked.map((one) => withSiblings(withFlows(one), checked));
+  const pipelines = checked.map(withFlows).map((one, _, all) => withScheduleWarnings(withSiblings(one, all), all));
   return { pipelines, topics: checkedTopics(appliedConfig(config, { pipelines }), checked, propagators) };
 }
 
-/** Adds to the pipeline's configuration what its operators and its handler declare. */
+/** Adds to the pipeline's configuration what its steps declare. */
 function withFlows(pipeline: CheckedPipeline): CheckedPipeline {
   const { config } = pipeline;
   const add = <Step>(step: Step, flow: StepFlow | undefined): Step => (flow === undefined ? step : { ...step, flow });
   // `config lint` continues after an operator has failed to load.
   if (pipeline.operators.length < config.operators.length) return pipeline;
   const operators = config.operators.map((step, index) => add(step, pipeline.operators[index]?.flow));
-  return { ...pipeline, config: { ...config, operators, handler: add(config.handler, pipeline.handler?.flow) } };
+  const generator = add(config.generator, pipeline.generator?.flow);
+  const handler = add(config.handler, pipeline.handler?.flow);
+  return { ...pipeline, config: { ...config, generator, operators, handler } };
+}
+
+function withScheduleWarnings(pipeline: CheckedPipeline, all: readonly CheckedPipeline[]): CheckedPipeline {
+  const { handler, config } = pipeline;
+  if (handler === null || all.every(({ generator }) => generator === null)) return pipeline;
+  const configs = all.map((one) => one.config);
+  const warnings = [...handler.warnings, ...scheduleWarnings(configs, config, handler.startOn)];
+  return { ...pipeline, handler: { ...handler, warnings } };
 }
 
 /** The generator for the `schedules` of a handler's definition. @param isTaken  the pipeline has a generator already */
@@ -376,13 +386,11 @@ async function checkHandler(
   if (step === null || source === undefined) return null;
   const { name, plugin, recipe } = step;
   const limiters = Object.keys(assemble.config.limiters ?? {});
-  const { config, warnings: ignored } = withDefaults(given, recipe.defaults, {
+  const { config, warnings } = withDefaults(given, recipe.defaults, {
     limiters,
     isAfterOperators: operators.length > 0,
   });
   const startOn = loader.plugins.get(plugin)?.startOn;
-  const hasGenerators = assemble.config.pipelines.some(({ generator }) => generator);
-  const warnings = [...ignored, ...(hasGenerators ? scheduleWarnings(assemble.config, whole, startOn) : [])];
   const { threads, timeoutMs, memoryMiB } = config;
   // A guest starts its threads early, from `given`, before it has loaded the definition. Keep that object if those threads still fit.
   const pool = threads === given.threads ? given : config;

@@ -1,25 +1,21 @@
-/** Finds the generators `cron` and `interval` whose ticks cannot start the runs of a pipeline's workflow. */
+/** Finds the generators whose ticks cannot start the runs of a pipeline's workflow. */
 
-import { propertiesOf } from '../../../../core/kit/properties.ts';
-import type { Config, PipelineConfig } from './pipeline-config.ts';
-
-const DEFAULT_TYPES = new Map<unknown, string>([
-  ['cron', 'cron'],
-  ['interval', 'tick'],
-]);
+import { flowOf } from '../../../../core/events/plan/config-shape.ts';
+import type { PipelineConfig } from './pipeline-config.ts';
 
 /** @param startOn  of the pipeline's handler */
 export function scheduleWarnings(
-  { pipelines }: Config,
+  pipelines: readonly PipelineConfig[],
   { topic, operators }: PipelineConfig,
   startOn: string | undefined,
 ): string[] {
   if (startOn === undefined || operators.length > 0) return [];
   return pipelines.flatMap(({ name, generator, topic: target }) => {
-    if (target !== topic || generator?.isOfHandler || !DEFAULT_TYPES.has(generator?.use)) return [];
-    const { type = DEFAULT_TYPES.get(generator?.use), key, keyPerTick } = propertiesOf(generator?.options);
+    const { ticks } = flowOf(generator);
+    if (target !== topic || generator?.isOfHandler || ticks === undefined) return [];
+    const { type, key, keyPerTick } = ticks;
     // Such ticks may be for a run that waits for them.
-    if (key != null && !keyPerTick && type !== startOn) return [];
+    if (key !== null && !keyPerTick && type !== startOn) return [];
     const fixes = [!keyPerTick && 'keyPerTick: true', type !== startOn && `type: ${JSON.stringify(startOn)}`].filter(
       Boolean,
     );

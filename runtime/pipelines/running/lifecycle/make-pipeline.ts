@@ -7,7 +7,7 @@
 
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
-import { isReader } from '../../../../core/events/plan/config-shape.ts';
+import { flowOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
@@ -16,7 +16,6 @@ import type { TreeAccess, WatchZnode } from '../../../../core/hooks/tree-access.
 import type { ZnodeSource } from '../../../../core/hooks/znode-definition.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { merged } from '../../../../core/kit/merged.ts';
-import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { backedUpReply } from '../../../events/shared/backed-up-reply.ts';
 import { namedLog } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
@@ -281,9 +280,6 @@ interface WriterParts {
   readonly lease?: GeneratorLease | null;
 }
 
-const REPLAY_REPEATS =
-  'replay emits its whole file at every start, so rows repeat unless it has the option id and the topic has dedupeMs. Remove the generator once it is done';
-
 interface SourceParts extends Pick<StageParts, 'topic' | 'letters'> {
   readonly checked: CheckedPipeline;
   readonly generator: NonNullable<CheckedPipeline['generator']>;
@@ -304,9 +300,8 @@ async function makeSource(
   const ending = sharedAbort();
   const signal = sharedSignal(services.draining, ending.signal, ...lost);
   const reached = await readCheckpoint({ znodes, path, seams, signal: closing });
-  // With `loop`, rows are meant to repeat.
-  if (generator.name === 'replay' && topic.canPrepare && !propertiesOf(generator.options).loop)
-    seams.log.warn(REPLAY_REPEATS);
+  const { repeats } = flowOf(checked.config.generator);
+  if (repeats !== undefined && topic.isDurable) seams.log.warn(repeats);
   const writer = writerOf(storedName, services, { part: `generator${place}`, lease });
   const gone = sharedAbort();
   closing.addEventListener('abort', () => writer.close(), { once: true, signal: gone.signal });
@@ -314,6 +309,10 @@ async function makeSource(
     if (!closing.aborted) seams.log.warn(`the generator's checkpoint was not written: ${String(error)}`);
   };
   const { restart = false, acknowledges = false } = generator.recipe;
+  if (acknowledges && !topic.isDurable)
+    seams.log.warn(
+      `its generator acknowledges events that topic ${topic.name} may lose: use the propagator log or kafka`,
+    );
   const source = new Source({
     pipeline,
     storedName,

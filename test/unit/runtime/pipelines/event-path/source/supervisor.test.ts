@@ -194,6 +194,23 @@ for (const [title, definition, settings, message] of [
   });
 }
 
+t('a generator gets the warnings of the built-in ones by declaring its flow', async () => {
+  const flow = () => ({ listens: { host: '127.0.0.1', port: 2181 }, keyedBy: null, repeats: 'it sends all again' });
+  const generator = defineGenerator({ name, flow, generate: one });
+  assert.match((await runGenerator(generator)).warnings.join(), 'it sends all again');
+  const { config, directory } = await configWith(generator, {
+    propagator: { use: 'log', options: { partitions: 2 } },
+    operators: [{ use: 'dedupe', options: { by: ['data.user'] } }],
+    handler: 'log',
+  });
+  const findings = await lintPipelines({ config, directory, origin: 'test', seams: SYSTEM_SEAMS });
+  assert.equal(
+    findings.map(({ code }) => code),
+    ['not-partitioned', 'taken-port'],
+    JSON.stringify(findings),
+  );
+});
+
 t('the engine of a definition is checked', async () => {
   assert.equal((await runGenerator(defineGenerator({ name, engine: '*', generate: one }))).warnings, []);
   await assert.rejects(
