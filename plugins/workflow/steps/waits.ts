@@ -20,7 +20,7 @@ import type { Run } from '../stored/run.ts';
 import { WaitCounts } from './wait-counts.ts';
 
 const OPTIONS = ['timeoutMs', 'schema', 'match'];
-/** A stored `match` is only for readers, so it must not crowd out the run's steps. */
+/** A stored `match` is only for readers and for a warning, so it must not crowd out the run's steps. */
 const SHOWN_MATCH_BYTES_MAX = 2000;
 
 export function sleep(replay: Replay, name: string, ms: number): Promise<never> {
@@ -117,12 +117,20 @@ export class Wait extends Request {
     return sizeOf(match) <= SHOWN_MATCH_BYTES_MAX ? match : undefined;
   }
 
-  /** A deploy may have changed the `match` of an open wait, and earlier releases stored none. */
+  /** An open wait follows the code's `match`, so that a deploy can repair a typo. It may then miss the event that it began to wait for. */
   #updateShownMatch(): void {
     const { record, replay } = this;
-    if (record?.status !== 'pending' || replay.run.isFull) return;
+    if (record?.status !== 'pending') return;
     const match = this.#shownMatch();
-    if (!isDeepStrictEqual(record.match, match)) replay.run.save(record, { match });
+    if (isDeepStrictEqual(record.match, match)) return;
+    const deployed = JSON.stringify(match) ?? (this.match.length === 0 ? 'none' : 'a large one');
+    const stored = JSON.stringify(record.match) ?? 'none';
+    replay.services.warn(
+      `match ${this.name}`,
+      `the match of ${labelOf(this)} is ${deployed} in the code, and ${stored} in the stored run. ` +
+        'The open wait now follows the code. If open runs need their old match, choose it by their version',
+    );
+    if (!replay.run.isFull) replay.run.save(record, { match });
   }
 
   override listen(): void {
