@@ -4,7 +4,7 @@
  */
 
 import { RequestError } from '../../core/hooks/index.ts';
-import { type Conditions, isLater } from '../runs/commands.ts';
+import { type Conditions, isLater, withDecision } from '../runs/commands.ts';
 import { isSameChild } from '../runs/owner.ts';
 import { CANCEL_ACTIONS, discardTask, OUTCOME_ACTIONS, queue, retry } from './actions.ts';
 import type { CancelInput, Input, OutcomeInput, StartInput } from './inputs.ts';
@@ -33,6 +33,7 @@ function applyToJob(turn: Turn, job: Job, input: Exclude<Input, { type: 'start' 
     case 'outcome':
       return onOutcome(turn, job, input);
     case 'retry':
+      turn.record.retriedBy = withDecision(turn.record.retriedBy, input.conditions);
       if (hasStatus(job, input.conditions)) retry(turn, job);
       return;
     case 'timer':

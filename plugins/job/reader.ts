@@ -29,6 +29,7 @@ export function readerOf(rules: Rules): RunReader {
     outcomeOf: (key, wanted) => committedOutcome(committedRecord(rules, key), wanted),
     startsOf: (key) => startsOf(loadViewed(key).record ?? {}),
     startPlaceOf: (key) => loadViewed(key).record?.job?.start,
+    retriedBy: (key) => loadViewed(key).record?.retriedBy,
     idleStageOf(key) {
       const stage = key.stageOf(TASKS.run);
       const hasFailed = stage === 'begun' && key.task(TASKS.run)?.lastFailure !== undefined;

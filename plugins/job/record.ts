@@ -6,7 +6,7 @@
 
 import type { CloudEvent, LabelSettings, TimerSetting } from '../../core/hooks/index.ts';
 import type { Askers } from '../runs/callers.ts';
-import type { StartPlace } from '../runs/commands.ts';
+import type { RetriedBy, StartPlace } from '../runs/commands.ts';
 import type { StoredFailure } from '../runs/errors.ts';
 import type { KnownStarts } from '../runs/known-starts.ts';
 import type { KeptOutcomes } from '../runs/outcomes.ts';
@@ -32,6 +32,7 @@ export interface JobRecord {
   starts?: KnownStarts | undefined;
   /** Why the key's latest start is a dead letter. */
   refusal?: { readonly error: string; readonly atMs: number } | undefined;
+  retriedBy?: RetriedBy;
   kept?: KeptOutcomes | undefined;
   asked?: Askers | undefined;
 }

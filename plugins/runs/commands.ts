@@ -30,6 +30,8 @@ export interface Conditions {
   readonly idleStage?: 'waiting' | 'begun' | undefined;
   /** From a decision: the job was running when that was made, and has been interrupted since. */
   readonly wasRunning?: true | undefined;
+  /** The id of the decision that has sent a retry. */
+  readonly decision?: string | undefined;
   /** A retry also ends the backoff after a failed attempt. */
   readonly endsBackoff?: boolean | undefined;
 }
@@ -125,6 +127,18 @@ export function isLater(start: StartPlace | undefined, { at, conditions }: Cance
   const { partition = at.partition, offset = -1 } = start;
   if (partition !== at.partition) return false;
   return offset >= (conditions.ends?.[partition] ?? Infinity) && offset < (conditions.readTo ?? at.offset);
+}
+
+/**
+ * The ids of the last decisions that have retried a key. A decision that is interrupted starts over, and has to skip the runs that it
+ * has retried and that have failed again (E470). Several can be unfinished at once.
+ */
+export type RetriedBy = readonly string[] | undefined;
+
+const DECISIONS_MAX = 10;
+
+export function withDecision(retriedBy: RetriedBy, { decision }: Conditions): RetriedBy {
+  return decision === undefined ? retriedBy : [...(retriedBy ?? []), decision].slice(-DECISIONS_MAX);
 }
 
 export function cancelText(type?: string): string {

@@ -11,6 +11,7 @@ import {
   isCommand,
   isCommandFor,
   isLater,
+  type RetriedBy,
   type RunOutcome,
   type StartPlace,
 } from './commands.ts';
@@ -52,6 +53,7 @@ export interface RunReader {
   startsOf(key: CurrentKey): KeyStarts;
   /** Where the start of the key's committed run was. */
   startPlaceOf(key: CurrentKey): StartPlace | undefined;
+  retriedBy(key: CurrentKey): RetriedBy;
   idleStageOf?(key: CurrentKey): Conditions['idleStage'];
   /** The version that the hold of the key's run advises for a retry. */
   retryVersionOf?(key: CurrentKey): number | undefined;
@@ -134,7 +136,7 @@ function read(reader: RunReader, key: CurrentKey, query: RunQuery): Reading {
 
 /** Returns the data of the run's command, or undefined if the run is not selected. Most selections need only its labels. */
 function selectedBy(decision: DecidedSelection, reader: RunReader, key: CurrentKey): Conditions | undefined {
-  const { command, filter, atMs, hasMoved } = decision;
+  const { id, command, filter, atMs, hasMoved } = decision;
   const { labels } = key;
   const events = eventsOf(key);
   const run = events.length > 0 || needsPosition(filter) ? reader.current(key, events) : undefined;
@@ -146,8 +148,11 @@ function selectedBy(decision: DecidedSelection, reader: RunReader, key: CurrentK
     const position = positionOf(run && withPhaseAt(atMs, run), reader.retryVersionOf?.(key));
     if (position === undefined || !hasPosition(filter, key.key, position)) return undefined;
   }
-  const idleStage = command === 'cancel' && events.length === 0 ? reader.idleStageOf?.(key) : undefined;
-  return Object.assign(conditionsOf(filter, status), { idleStage });
+  const conditions = conditionsOf(filter, status);
+  if (command === 'retry')
+    return reader.retriedBy(key)?.includes(id) ? undefined : Object.assign(conditions, { decision: id });
+  const idleStage = events.length === 0 ? reader.idleStageOf?.(key) : undefined;
+  return Object.assign(conditions, { idleStage });
 }
 
 /** By its offset the run began after this cancel, and by the clock before it. Either can be wrong, and sparing it loses nothing. */

@@ -37,6 +37,7 @@ export interface RunFilter extends Pick<Conditions, 'keepRunning' | 'undo' | 've
 }
 
 export interface DecidedSelection extends Selection {
+  readonly id: string;
   readonly command: 'cancel' | 'retry';
   readonly atMs: number;
   /** Its offsets no longer tell earlier runs from later ones. */

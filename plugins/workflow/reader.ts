@@ -38,6 +38,7 @@ export function readerOf(workflow: Definition): RunReader {
     endDependsOn,
     startsOf: (key) => startsOf(withHead(key)),
     startPlaceOf: (key) => key.entries.get<StoredStart>('start'),
+    retriedBy: ({ state }) => (isHead(state) ? state.retriedBy : undefined),
     retryVersionOf,
     listed,
   };

@@ -9,7 +9,7 @@ import { hasEnded } from '../../runs/run-state.ts';
 import type { Warn } from '../../runs/scope.ts';
 import { askForResult } from '../earlier-releases/result-requests.ts';
 import { type HandlerCall, inputOf } from '../inputs.ts';
-import { noteRefusal } from '../stored/transitions.ts';
+import { noteDecision, noteRefusal } from '../stored/transitions.ts';
 import { endBackoffs, obey } from './commands.ts';
 import { addEarlyEvent, expireEarlyEvents, keepEvent } from './early-events.ts';
 import { forgetAfter } from './expiry.ts';
@@ -66,6 +66,7 @@ async function recordEvent(turn: Turn, event: CloudEvent, call: HandlerCall): Pr
     case 'command': {
       const wasInBackoff = await endBackoffs(run, input.command, call);
       const hasActed = await obey(turn, input.command);
+      if (hasActed || wasInBackoff) noteDecision(run.head, input.command.conditions);
       turn.replies.push({ to: call.replyLater(), reply: hasActed || wasInBackoff });
       return true;
     }

@@ -1,6 +1,7 @@
 /** The state of a workflow's key: the run's status, and what else is small. Only transitions.ts changes it. */
 
 import type { Askers } from '../../runs/callers.ts';
+import type { RetriedBy } from '../../runs/commands.ts';
 import type { KeptOutcomes } from '../../runs/outcomes.ts';
 import type { Refusal } from '../../runs/refused-start.ts';
 import type { ErrorRecord, WorkflowRun } from '../../runs/run-state.ts';
@@ -26,6 +27,7 @@ export interface RunHead extends Refusal, Readonly<ShownFields> {
     | undefined;
   /** How often it was retried. */
   readonly retries?: number;
+  readonly retriedBy?: RetriedBy;
   /** See fit.ts. */
   readonly consumed?: { readonly upTo: number; readonly putOffAfter?: number | undefined } | undefined;
   /** A hold has reported a swallowed event. Waits that had ended by this `order` don't hold the run again. */

@@ -10,6 +10,7 @@
 
 import { brokenInvariant } from '../../runs/broken-invariant.ts';
 import type { Askers } from '../../runs/callers.ts';
+import { type Conditions, withDecision } from '../../runs/commands.ts';
 import { messageOf } from '../../runs/errors.ts';
 import { hasEnded, type WorkflowRun } from '../../runs/run-state.ts';
 import { emptyHead, type RunHead, type Stuck } from './head.ts';
@@ -167,6 +168,10 @@ export function countRetry(head: RunHead): void {
   const { retries = 0 } = head;
   set(head, { retries: retries + 1 });
   clear(head, 'stuck', 'held');
+}
+
+export function noteDecision(head: RunHead, conditions: Conditions): void {
+  set(head, { retriedBy: withDecision(head.retriedBy, conditions) });
 }
 
 export function changeVersion(head: RunHead, version: number): void {

@@ -5,7 +5,8 @@
  * It waits until the events before the decision are handled, and then visits the keys in order, a page at a time. A key that is about
  * to change is visited early. So its command has the same place among its events, however long the sweep takes.
  *
- * Its position is not stored. The next sweep starts over, and no longer finds the runs that have taken their commands.
+ * Its position is not stored. The next sweep starts over, and no longer selects the runs that have taken their commands: a cancelled
+ * run has ended, and a retried one remembers the decision.
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';

@@ -1,8 +1,9 @@
 /** The cancel and the retry of a selection as one decision (E470), and a retry in a backoff (E471). */
 
+import { firstValueFrom } from 'rxjs';
 import { RetryLaterError, UnavailableError } from '../../../../core/hooks/index.ts';
 import { defineJob, defineWorkflow, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
-import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
+import { MapZnodes, type TestTopology, testTopology, VirtualClock } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const t = suite('plugins/job, selections');
@@ -159,6 +160,46 @@ t('a retry of all runs each failed job once, although it fails again during the 
   await topology.advance(HOUR);
   assert.is(calls.length, 2 * MANY);
 });
+
+function fail({ data }: { readonly data?: unknown }): never {
+  calls.push(data);
+  throw new Error('down');
+}
+
+const failingJob = (retry: object) => defineJob({ name: 'down', retry, run: fail });
+const failingFlow = defineWorkflow({
+  name: 'down',
+  version: 1,
+  run: (event, { step }) => step('work', () => fail(event), { attempts: 1 }),
+});
+
+for (const [kind, handler, status, filter] of [
+  ['failed job', failingJob({ attempts: 1 }), 'failed', {}],
+  [
+    'job in a backoff',
+    failingJob({ attempts: 9, delayMs: 100 * HOUR, maxDelayMs: 100 * HOUR }),
+    'running',
+    { phase: 'delayed', endsBackoff: true },
+  ],
+  ['held run', failingFlow, 'held', {}],
+] as const)
+  t(`an interrupted retry of all reaches each ${kind} once, and the next retry reaches it again`, async () => {
+    const place = { propagator: 'log', clock: new VirtualClock(), znodes: new MapZnodes(), handlers: [handler] };
+    topology = await testTopology(place);
+    const retryAll = (id: string) =>
+      topology.commandRuns('down', { id, command: 'retry', prefix: '', where: [{ status }], filter });
+    const first = runsOf(topology, handler);
+    await fill(first, 'a/');
+    const closed = firstValueFrom(first.changes$).then(() => topology.close());
+    await assert.rejects(retryAll('first'));
+    await closed;
+    assert.ok(calls.length > MANY && calls.length < 2 * MANY, `it was interrupted after ${calls.length} calls`);
+    topology = await testTopology(place);
+    // A close loses the outcomes that are not stored yet, so we count the committed retries, and not the calls.
+    assert.is(await retryAll('first'), MANY);
+    await topology.advance(60_000);
+    assert.is(await retryAll('next'), MANY);
+  });
 
 const retry = { attempts: 5, delayMs: HOUR };
 const WAITS = {
