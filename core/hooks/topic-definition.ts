@@ -7,6 +7,7 @@
 
 import { type CloudEvent, EventFormatError, type EventInit, isRecord } from '../events/envelope/envelope.ts';
 import { jsonChangeIn } from '../events/envelope/json-change.ts';
+import { markPublished } from '../events/envelope/shared-ids.ts';
 import { propertiesOf } from '../kit/properties.ts';
 import type { StandardIssue, StandardSchema } from '../kit/standard-schema.ts';
 
@@ -155,7 +156,8 @@ export function writeEvent<Event extends { readonly data?: unknown }>(topic: Top
 /** One event or several, as the topic stores them. @throws EventDataError */
 export function writeEvents(topic: TopicRef, given: EventInit | readonly EventInit[]): Maybe<readonly EventInit[]> {
   const events: readonly EventInit[] = Array.isArray(given) ? given : [given];
-  return typeof topic === 'string' ? events : mapInOrder(events, (event) => writeEvent(topic, event));
+  const marked = markPublished(topicName(topic), events);
+  return typeof topic === 'string' ? marked : mapInOrder(marked, (event) => writeEvent(topic, event));
 }
 
 /** A handler's reply as it is stored. @throws EventDataError */

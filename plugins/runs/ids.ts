@@ -13,7 +13,7 @@ import type { WorkflowRun } from './run-state.ts';
 export const IDS_MAX = 100;
 /** The `source` that every runtime gives an event without one, and so that of a handle's events. */
 export const HANDLE_SOURCE = '/api';
-/** A digest of data only decides about a warning, so a short one is enough. */
+/** A digest of data is compared only with those of the same id, so a short one is enough. */
 export const DATA_DIGEST_CHARS = 8;
 
 export function runIdOf(pipeline: string, { topic, key, event }: Delivery): string {

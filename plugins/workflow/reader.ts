@@ -56,7 +56,7 @@ function withoutRepeatedCancels({ cancelOn }: Definition, key: CurrentKey, event
   if (!events.some(({ event }) => event.type === cancelOn)) return events;
   const known = new KnownEvents();
   for (const { name, value } of key.entries.list<KnownEvent>({ prefix: KNOWN_EVENT_PREFIX })) known.load(name, value);
-  return events.filter(({ event }) => event.type !== cancelOn || known.compare(event) === 'new');
+  return events.filter(({ event, topic }) => event.type !== cancelOn || known.compare(event, topic) === 'new');
 }
 
 function retryVersionOf({ state }: CurrentKey): number | undefined {

@@ -25,7 +25,7 @@ export async function takeEvent(turn: Turn, event: CloudEvent, call: HandlerCall
   const isRecorded = await recordEvent(turn, event, call);
   if (isRecorded) await continueAfter(turn, event);
   else await addEarlyEvent(turn, event, storedAtMsOf(call, run.nowMs));
-  rememberEvent(turn, event);
+  rememberEvent(turn, event, call.topic);
 }
 
 /** Commits the event without what follows from it. A timer then continues the run. */
@@ -33,7 +33,7 @@ export async function takeEventAlone(turn: Turn, event: CloudEvent, call: Handle
   const { run, timers } = turn;
   const isRecorded = await recordEvent(turn, event, call);
   if (!isRecorded) keepEvent(run, event, storedAtMsOf(call, run.nowMs));
-  rememberEvent(turn, event);
+  rememberEvent(turn, event, call.topic);
   if (run.isStopped) return;
   timers.forget = null;
   timers.continue = { at: run.nowMs };
@@ -55,7 +55,7 @@ export function reportIgnored({ type }: CloudEvent, warn: Warn): void {
 
 /** @returns false for an event that the run has to keep for a wait */
 async function recordEvent(turn: Turn, event: CloudEvent, call: HandlerCall): Promise<boolean> {
-  if (skipRepeat(turn, event)) return true;
+  if (skipRepeat(turn, event, call.topic)) return true;
   if (isOwned(event) && (await answerForReplaced(turn, call))) return true;
   const { run, workflow, warn } = turn;
   const input = inputOf(call, workflow, run.phase);

@@ -5,15 +5,15 @@ import { reusedIdWarning } from '../../runs/ids.ts';
 import type { Turn } from './turn.ts';
 
 /** @returns whether the key has had this event before */
-export function skipRepeat({ run, cached }: Turn, event: CloudEvent): boolean {
-  const found = run.knownEvents.compare(event);
+export function skipRepeat({ run, cached }: Turn, event: CloudEvent, topic: string): boolean {
+  const found = run.knownEvents.compare(event, topic);
   if (found === 'other data') cached.services.warn(...reusedIdWarning(event));
   return found !== 'new';
 }
 
 /** Call it once the turn has accepted the event. */
-export function rememberEvent({ run, cached }: Turn, event: CloudEvent): void {
+export function rememberEvent({ run, cached }: Turn, event: CloudEvent, topic: string): void {
   if (event.type === cached.services.workflow.startOn) return;
-  const entry = run.knownEvents.add(event);
+  const entry = run.knownEvents.add(event, topic);
   if (entry !== undefined) run.setEntry(...entry);
 }

@@ -5,14 +5,14 @@
  * The entries belong to the key, and outlast a run that a later start replaces.
  */
 
-import type { CloudEvent } from '../../../core/hooks/index.ts';
+import { type CloudEvent, emitIdOf } from '../../../core/hooks/index.ts';
 import { isCommand } from '../../runs/commands.ts';
 import { dataDigestOf, digestOf, IDS_MAX } from '../../runs/ids.ts';
 
 export const KNOWN_EVENT_PREFIX = 'id/';
 const REDRIVE_SUFFIX = /~r\d+$/;
 
-export type KnownEvent = readonly [number: number, identity: string, digest: string];
+export type KnownEvent = readonly [number: number, identity: string, digest: string, ofBytes?: string];
 
 export class KnownEvents {
   /** By the name of the entry. */
@@ -25,20 +25,21 @@ export class KnownEvents {
     this.#nextNumber = Math.max(this.#nextNumber, number + 1);
   }
 
-  compare(event: CloudEvent): 'new' | 'repeat' | 'other data' {
+  compare(event: CloudEvent, topic: string): 'new' | 'repeat' | 'other data' {
     if (this.#entries.size === 0 || !countsOnce(event)) return 'new';
     const identity = identityOf(event);
-    for (const [, known, digest] of this.#entries.values()) {
-      if (known === identity) return digest === dataDigestOf(event.data) ? 'repeat' : 'other data';
-    }
-    return 'new';
+    const earlier = [...this.#entries.values()].filter((known) => known[1] === identity);
+    if (earlier.length === 0) return 'new';
+    const digests = digestsOf(event);
+    if (earlier.some(([, , ...stored]) => stored.every((digest, at) => digest === digests[at]))) return 'repeat';
+    return isEmitted(event, topic) ? 'new' : 'other data';
   }
 
   /** @returns the entry to store, if there is anything new to remember */
-  add(event: CloudEvent): readonly [name: string, KnownEvent] | undefined {
-    if (!countsOnce(event) || this.compare(event) !== 'new') return undefined;
+  add(event: CloudEvent, topic: string): readonly [name: string, KnownEvent] | undefined {
+    if (!countsOnce(event) || this.compare(event, topic) !== 'new') return undefined;
     const name = KNOWN_EVENT_PREFIX + (this.#nextNumber % IDS_MAX);
-    const known: KnownEvent = [this.#nextNumber, identityOf(event), dataDigestOf(event.data)];
+    const known: KnownEvent = [this.#nextNumber, identityOf(event), ...digestsOf(event)];
     this.load(name, known);
     return [name, known];
   }
@@ -49,8 +50,18 @@ function countsOnce(event: CloudEvent): boolean {
   return !isCommand(event) && event.workflowcall === undefined && event.withdraws === undefined;
 }
 
-function identityOf({ type, source, id, redriveof }: CloudEvent): string {
+/** Earlier releases stored only the first. */
+function digestsOf({ data, data_base64: bytes }: CloudEvent): readonly [ofData: string, ofBytes?: string] {
+  return bytes === undefined ? [dataDigestOf(data)] : [dataDigestOf(data), dataDigestOf(bytes)];
+}
+
+/** A handler that copies an event keeps its id without meaning to. core/events/envelope/shared-ids.ts explains the attributes. */
+function isEmitted(event: CloudEvent, topic: string): boolean {
+  return (event.emittedby ?? event.emitid ?? emitIdOf(event, topic)) !== null;
+}
+
+function identityOf({ type, source, id, redriveof, eventpart }: CloudEvent): string {
   // A dead letter is not remembered. So its redrive counts, unless a repeat has taken effect meanwhile.
   const firstId = redriveof === undefined ? id : id.replace(REDRIVE_SUFFIX, '');
-  return digestOf(type, source, firstId);
+  return eventpart === undefined ? digestOf(type, source, firstId) : digestOf(type, source, firstId, eventpart);
 }

@@ -47,7 +47,9 @@ async function collect(partition: Partition, sinceMs: number, stored: Set<string
   if (partition.isClosed) throw new Error(`topic ${partition.topic} was closed`);
 }
 
-/** With the time, because a program may use one id for several publishes. */
-function identityOf({ source = '/api', id, time }: EventInit): string {
-  return JSON.stringify([source, id, time]);
+/** A program may use one id for several publishes, and for several events of one. */
+function identityOf({ source = '/api', id, time, type, partitionkey, eventpart }: EventInit): string {
+  // A topic stores its keys as UTF-8, which replaces half of a surrogate pair.
+  const key = Buffer.from(String(partitionkey)).toString();
+  return JSON.stringify([source, id, time, type, key, eventpart]);
 }

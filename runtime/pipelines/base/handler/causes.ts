@@ -17,6 +17,7 @@ import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.t
 import { RECORD } from '../../../../core/events/envelope/carried-record.ts';
 import { emitIdOf, HASH_DIGITS, isEmitId, makeEmitId } from '../../../../core/events/envelope/emit-id.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { type NumberedEvent, PartCounter } from '../../../../core/events/envelope/shared-ids.ts';
 import { isFiring, parseKeyRecord, timerIn } from '../../../../core/events/state/key-record.ts';
 import { isOutcome } from '../../../../core/events/tasks/task-record.ts';
 import { merged } from '../../../../core/kit/merged.ts';
@@ -57,12 +58,14 @@ interface Emitter {
 export function withDerivedIds(
   emitted: readonly EmittedEvent[],
   { pipeline, cause }: Emitter,
-): readonly EmittedEvent[] {
+): readonly NumberedEvent[] {
   const counts = new Map<string, number>();
+  const parts = emitted.length > 1 ? new PartCounter() : null;
   let ofCall: string | undefined;
   return emitted.map(({ topic, event, idFrom }) => {
     const attribute = attributeFor(event);
-    if (attribute === null) return { topic, event };
+    const part = attribute === 'id' ? undefined : (parts?.next(topic, event) ?? 1);
+    if (attribute === null) return { topic, event, part };
     ofCall ??= cause();
     const kind = JSON.stringify([idFrom ?? [ofCall], topic, event.type, String(event.partitionkey)]);
     const count = (counts.get(kind) ?? 0) + 1;
@@ -74,7 +77,7 @@ export function withDerivedIds(
     });
     // A copy of an emitted event must not keep the identity of its original.
     const { emitid: _, ...copy } = event;
-    return { topic, event: merged(isEmitId(event.emitid) ? copy : event, { [attribute]: id }) };
+    return { topic, event: merged(isEmitId(event.emitid) ? copy : event, { [attribute]: id }), part };
   });
 }
 

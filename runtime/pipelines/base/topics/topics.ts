@@ -5,13 +5,13 @@
  * stored by the time of the handler's commit, from those that follow it (`emissionOf`).
  */
 
-import type { EmittedEvent } from '../../../../core/events/contracts.ts';
 import {
   type CloudEvent,
   completeEvent,
   EventFormatError,
   type EventInit,
 } from '../../../../core/events/envelope/envelope.ts';
+import { type IsForRun, markEmitted, type NumberedEvent } from '../../../../core/events/envelope/shared-ids.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../../core/kit/counted-ids.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
@@ -45,7 +45,15 @@ interface LostEvent {
   readonly message: string;
 }
 
+interface TopicsOptions {
+  /** Part of generated event ids, unique for each start of the process. */
+  readonly run: string;
+  readonly clock: Clock;
+  readonly isForRun?: IsForRun;
+}
+
 export class Topics {
+  readonly #isForRun: IsForRun | undefined;
   readonly #ids: CountedIds;
   readonly #clock: Clock;
   /** By pipeline. Handlers do not declare their outputs, so the page's graph learns them here. */
@@ -54,8 +62,8 @@ export class Topics {
   #timeMs = Number.NaN;
   #timeText = '';
 
-  /** @param run  part of generated event ids, unique for each start of the process */
-  constructor({ run, clock }: { readonly run: string; readonly clock: Clock }) {
+  constructor({ run, clock, isForRun }: TopicsOptions) {
+    this.#isForRun = isForRun;
     this.#ids = new CountedIds(`${run}-e`);
     this.#clock = clock;
   }
@@ -142,14 +150,14 @@ export class Topics {
   }
 
   /** Completes and checks the events that a pipeline emits. @returns the reason, as a string, if they cannot be published */
-  async emissionOf(emitted: readonly EmittedEvent[], pipeline: string): Promise<Emission | string> {
+  async emissionOf(emitted: readonly NumberedEvent[], pipeline: string): Promise<Emission | string> {
     const byTopic = new Map<Topic, CloudEvent[]>();
     const later: TopicEvent[] = [];
     const [source, time] = [`/pipelines/${pipeline}`, this.#now()];
     try {
-      for (const { topic: name, event: init } of emitted) {
-        const topic = this.named(name);
-        const event = this.#complete(init, source, time);
+      for (const one of emitted) {
+        const topic = this.named(one.topic);
+        const event = this.#complete(markEmitted(one, pipeline, this.#isForRun), source, time);
         const others = byTopic.get(topic);
         if (others === undefined) byTopic.set(topic, [event]);
         else others.push(event);

@@ -4,6 +4,7 @@
  */
 
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { type IsForRun, markPublished } from '../../../../core/events/envelope/shared-ids.ts';
 import { RequestError, type RequestOptions } from '../../../../core/events/results/reply.ts';
 import { noSuchPipeline } from '../../../../core/events/results/unknown-pipeline.ts';
 import type { BrokerGroups, EventLogAccess } from '../../../../core/hooks/steps.ts';
@@ -111,7 +112,7 @@ export class RunningPipelines {
     this.config = options.config;
     const run = Math.floor(seams.random() * 2 ** 48).toString(36);
     const { directory, znodes, eventLog = null, brokerGroups = null, tree = null, config, sharing = null } = options;
-    const topics = new Topics({ run, clock: seams.clock });
+    const topics = new Topics({ run, clock: seams.clock, isForRun: this.#isForRun });
     const limiters = new Limiters(seams, this.closing.signal);
     limiters.configure(config.limiters);
     const hint = attributeHints(() => this.checked.pipelines, seams.log);
@@ -193,7 +194,7 @@ export class RunningPipelines {
     const { topics } = this.services;
     const target = topics.named(topic);
     if (!this.admits(topic, 'publish')) this.draining.signal.throwIfAborted();
-    await this.#publish(target, this.#complete(topic, events));
+    await this.#publish(target, this.#complete(topic, markPublished(topic, events, this.#isForRun)));
   }
 
   async request(topic: string, event: EventInit, options: RequestOptions = {}): Promise<unknown> {
@@ -223,6 +224,11 @@ export class RunningPipelines {
       return this.#runningSince(pipeline.name, this.#endingMs).events.length > 0;
     });
   }
+
+  readonly #isForRun: IsForRun = (topic, { type }) =>
+    this.checked.pipelines.some(
+      ({ config, handler }) => config.topic === topic && handler?.startOn !== undefined && handler.startOn !== type,
+    );
 
   #complete(topic: string, given: readonly EventInit[]): readonly CloudEvent[] {
     periodicChecks.noteWork();

@@ -1,6 +1,13 @@
 /** Calls that you can repeat: `id` in `start`, `send` and `result`, for jobs and workflows, on virtual time. */
 
-import { type EventInit, fields, number, type TopicRef } from '../../../../core/hooks/index.ts';
+import {
+  type CloudEvent,
+  type EventInit,
+  fields,
+  number,
+  plainRecord,
+  type TopicRef,
+} from '../../../../core/hooks/index.ts';
 import { defineJob, defineWorkflow, type RunPlugin, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
 import { MapZnodes, type TestTopology, testTopology, VirtualClock } from '../../../../runtime/app/testing.ts';
 import { collect } from '../../../support/collect.ts';
@@ -171,6 +178,63 @@ t('an event with another key, type or source is no repeat, and nor is one withou
     await runs.send(key, 'paid', 4);
   }
   assert.equal(calls, [1, 2, 3, 4, 4]);
+});
+
+const paid = (data: unknown) => ({ type: 'paid', partitionkey: key, id: 'a', data });
+const splitTo = (topic: string) => (event: CloudEvent) => ({
+  events: [event.data].flat().map((data) => ({ topic, event: { ...event, type: 'paid', data } })),
+});
+
+/** Each of these pipelines reads the topic of its name, and leads to a ledger. */
+async function openWithSenders(): Promise<void> {
+  const pipelines = Object.entries({
+    split: { handler: splitTo('work') },
+    twice: { handler: splitTo('split') },
+    filtered: { operators: [{ use: 'tee', options: { to: ['audit'] } }], handler: splitTo('work') },
+    audit: { handler: () => {} },
+    operators: { operators: [{ use: 'tee', options: { to: ['work'] } }], handler: () => {} },
+  }).map(([name, steps]) => ({ name, topic: name, ...steps }));
+  calls = [];
+  topology = await testTopology({ handlers: [ledger()], pipelines });
+  await runsOf(topology, ledger()).start(null, { key });
+}
+
+const record = plainRecord({ key, value: '[1,2,1]' });
+for (const [what, topic, events] of [
+  ['one publish', 'work', [1, 2, 1].map(paid)],
+  ['one publish that a handler passes on', 'split', [1, 2, 1].map(paid)],
+  ['a split', 'split', paid([1, 2, 1])],
+  ['a split after operators', 'filtered', paid([1, 2, 1])],
+  ['a split of a split', 'twice', paid([[1, 2], [1]])],
+] as const)
+  t(`a run takes each event of ${what}, and none of its repeat`, async () => {
+    await openWithSenders();
+    for (const _ of [1, 2]) await topology.publish(topic, events);
+    assert.equal(calls, [1, 2, 1]);
+    assert.not.match(logged(), REUSED);
+  });
+
+t('a run takes each part of a plain Kafka record, whose parts stay plain in other topics', async () => {
+  await openWithSenders();
+  await topology.publish('split', record);
+  assert.equal(calls, [1, 2, 1]);
+  await topology.publish('twice', record);
+  assert.not(topology.events('split').some(({ event }) => 'eventpart' in event || 'emittedby' in event));
+});
+
+t("a handler's event with a known id is a repeat only if its data is known too", async () => {
+  await openWithSenders();
+  await topology.publish('work', paid(1));
+  for (const data of [1, 2, 3, 2]) await topology.publish('split', paid(data));
+  assert.equal(calls, [1, 2, 3]);
+});
+
+t('a repeat stays a repeat if operators pass it on in one batch with its original', async () => {
+  await openWithSenders();
+  await topology.pause('operators');
+  for (const _ of [1, 2]) await topology.publish('operators', paid(1));
+  await topology.resume('operators');
+  assert.equal(calls, [1]);
 });
 
 t('a key remembers its last 100 events, and no more', async () => {
