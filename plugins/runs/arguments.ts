@@ -1,7 +1,7 @@
 /** The arguments of a handle's methods, and their checks. A mistake is refused before anything is stored. */
 
 import { faultInOptions } from './options.ts';
-import { plainSizeOf, promiseIn } from './plain-json.ts';
+import { promiseIn } from './plain-json.ts';
 import { checkKey } from './run-queries.ts';
 import { PHASES, type RunPhase } from './run-state.ts';
 
@@ -115,11 +115,8 @@ export function checkedId(method: string, id: unknown): string | undefined {
   return Buffer.from(id).toString();
 }
 
-/** @param hasInput  whether the start has a schema, which refuses all that JSON cannot hold */
-export function checkStartData(data: unknown, hasInput: boolean): void {
-  if (plainSizeOf(data) <= START_MAX.dataBytes) return;
-  if (!hasInput) refusePromise('start', data);
-  const bytes = bytesOf(data);
+export function checkStartSize(json: string | undefined): void {
+  const bytes = Buffer.byteLength(json ?? '');
   if (bytes > START_MAX.dataBytes)
     throw new RangeError(
       `start needs data of up to ${START_MAX.dataBytes} bytes as JSON, found ${bytes}: store it elsewhere, and pass its address`,
@@ -132,11 +129,11 @@ export function refusePromise(method: string, data: unknown): void {
     throw new TypeError(`${method} has a promise as ${path}, and cannot store its value: await it first`);
 }
 
-function bytesOf(data: unknown): number {
+export function jsonOf(data: unknown): string | undefined {
   try {
-    return Buffer.byteLength(JSON.stringify(data) ?? '');
+    return JSON.stringify(data);
   } catch {
     // `publish` says what is wrong with it, unless the schema of `input` turns it into JSON.
-    return 0;
+    return undefined;
   }
 }

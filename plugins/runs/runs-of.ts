@@ -16,8 +16,9 @@ import {
   checkedId,
   checkPrefix,
   checkSelection,
-  checkStartData,
   checkStartOptions,
+  checkStartSize,
+  jsonOf,
   type RetryRunOptions,
   type RunSelection,
   type RunStreamOptions,
@@ -107,11 +108,14 @@ export class Runs<Data = unknown, Result = unknown> {
   ): Promise<{ readonly key: string }> {
     const { startOn: type = 'start', runs } = this.#definition;
     checkStartOptions(options, runs?.isJob);
-    checkStartData(data, runs?.input !== undefined);
+    // A schema refuses all that JSON cannot hold.
+    if (runs?.input === undefined) refusePromise('start', data);
+    const json = jsonOf(data);
+    checkStartSize(json);
     const givenId = checkedId('start', options.id);
     const { key = keyFor(givenId) } = options;
     const id = givenId ?? this.#newId();
-    const stored = this.#store(this.#startTopic, { ...eventOf(key, type, data), id, ...attributesOf(options) });
+    const stored = this.#store(this.#startTopic, { ...eventOf(key, type, data), id, ...attributesOf(options) }, json);
     const onSettled = options.key === undefined ? undefined : this.#noteStoring(key);
     try {
       await stored;
@@ -127,15 +131,18 @@ export class Runs<Data = unknown, Result = unknown> {
     return this.#runtime.newEventId?.() ?? newId();
   }
 
-  /** @param mayAwait  whether the event may wait for a worker that nobody has seen yet */
-  async #store(topic: TopicRef, event: EventInit, mayAwait?: () => Promise<boolean>): Promise<void> {
+  /**
+   * @param json  the data as it was in the call. By the second publish, the caller may have changed its object
+   * @param mayAwait  whether the event may wait for a worker that nobody has seen yet
+   */
+  async #store(topic: TopicRef, event: EventInit, json?: string, mayAwait?: () => Promise<boolean>): Promise<void> {
     try {
       await this.#runtime.publish(topic, event);
     } catch (error) {
       if (propertiesOf(error).name !== 'RangeError' || (await mayAwait?.()) === false) throw error;
       // No worker knows it yet. These attributes ask the runtime to create its topic.
       const awaited = { awaitedby: this.#pipeline, ...(this.#definition.runs?.isJob && { awaitedkeepms: WEEK_MS }) };
-      await this.#runtime.publish(topic, { ...event, ...awaited });
+      await this.#runtime.publish(topic, { ...event, ...(json && { data: JSON.parse(json) }), ...awaited });
     }
   }
 
@@ -219,7 +226,7 @@ export class Runs<Data = unknown, Result = unknown> {
 
   /** Unlike a start, it waits only for a worker that other work already waits for. */
   #storeForRun(event: EventInit): Promise<void> {
-    return this.#store(this.#topic, event, () => this.#queries.isAwaited());
+    return this.#store(this.#topic, event, jsonOf(event.data), () => this.#queries.isAwaited());
   }
 
   /** Cancels the key's earlier starts: a job that has not begun never does. It is stored also while no worker runs, and does not wait for the undo. */
@@ -238,8 +245,9 @@ export class Runs<Data = unknown, Result = unknown> {
       );
     }
     const to = { pipeline: this.#pipeline };
+    const fallback = { ...options, unless: to };
     await this.#storeForRun(eventOf(which, COMMANDS.cancel, { ...options, to }));
-    const notify = (signal?: AbortSignal) => this.#queries.afterCancel(which, { ...options, unless: to }, signal);
+    const notify = (signal?: AbortSignal) => this.#queries.afterCancel(which, fallback, signal);
     await within(WORKER_WAIT_MS, undefined, notify).catch(async (error: unknown) => {
       // The name is wrong. After any other error, the stored cancel still counts.
       if (propertiesOf(error).name === 'RangeError' && !(await this.#queries.isAwaited())) throw error;

@@ -15,6 +15,7 @@
 
 import type { Observable } from 'rxjs';
 import type { DeadLetter, Delivery } from '../../core/events/contracts.ts';
+import { copyGiven } from '../../core/events/envelope/data-copy.ts';
 import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
 import type { EraseOptions, EraseResult, KeysToErase } from '../../core/events/erase/erase-plan.ts';
 import type { DeclaredSecrets } from '../../core/events/plan/declared-secrets.ts';
@@ -146,8 +147,18 @@ export class Pipelines {
    * @throws EventFormatError for an invalid event, or data that violates the topic's schema, before anything is published;
    *   RangeError for an unknown topic; Error during a stop, once no handler is running
    */
-  publish(topic: string, events: readonly EventInit[]): Promise<void> {
+  async publish(topic: string, events: readonly EventInit[]): Promise<void> {
+    await this.store(topic, this.copyFor(topic, events));
+  }
+
+  /** @internal Like `publish`, for events that are copies already. */
+  store(topic: string, events: readonly EventInit[]): Promise<void> {
     return this.#running.publish(topic, events);
+  }
+
+  /** @internal Copies the events of a call (E376). A schema may encode instances in its own way. */
+  copyFor<Events>(topic: string, events: Events): Events {
+    return copyGiven(events, this.isInMemory(topic) || this.schemaOf(topic)?.encodes ? 'shared' : 'as JSON');
   }
 
   /** @internal The id that `publish` would give the next event. */
@@ -159,7 +170,12 @@ export class Pipelines {
    * Publishes one event, and resolves with the handler's reply once it is committed.
    * @throws RequestError, or the errors of `publish`
    */
-  request(topic: string, event: EventInit, options: RequestOptions = {}): Promise<unknown> {
+  async request(topic: string, event: EventInit, options: RequestOptions = {}): Promise<unknown> {
+    return await this.ask(topic, this.copyFor(topic, event), options);
+  }
+
+  /** @internal Like `request`, for an event that is a copy already. */
+  ask(topic: string, event: EventInit, options: RequestOptions): Promise<unknown> {
     return this.#running.request(topic, event, options);
   }
 

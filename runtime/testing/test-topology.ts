@@ -284,7 +284,9 @@ export class TestTopology extends CoordinatedOperations {
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
   ): Promise<void> {
     this.#onNewWork();
-    await this.#parts.pipelines.publish(topicName(topic), await writeEvents(topic, events));
+    const { pipelines } = this.#parts;
+    const name = topicName(topic);
+    await pipelines.store(name, await writeEvents(topic, pipelines.copyFor(name, events)));
     await this.#runDueWork();
   }
 
@@ -485,7 +487,9 @@ export class TestTopology extends CoordinatedOperations {
     options: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
     this.#onNewWork();
-    const reply = this.#parts.pipelines.request(topicName(topic), await writeEvent(topic, event), options);
+    const { pipelines } = this.#parts;
+    const name = topicName(topic);
+    const reply = pipelines.ask(name, await writeEvent(topic, pipelines.copyFor(name, event)), options);
     return await readReply(topic, await this.#advanceUntilSettled(reply));
   }
 

@@ -11,7 +11,6 @@
 
 import { merged } from '../../kit/merged.ts';
 import { murmur2OfText } from '../../kit/murmur2.ts';
-import type { EmittedEvent } from '../contracts.ts';
 import { RECORD } from './carried-record.ts';
 import { isEmitId } from './emit-id.ts';
 import type { EventInit } from './envelope.ts';
@@ -19,7 +18,9 @@ import type { EventInit } from './envelope.ts';
 /** Whether a run of this process gets the event, other than as its start. */
 export type IsForRun = (topic: string, event: EventInit) => boolean;
 
-export interface NumberedEvent extends EmittedEvent {
+export interface NumberedEvent {
+  readonly topic: string;
+  readonly event: EventInit;
   /** From `PartCounter`. Only a handler's events with ids of their own have it. */
   readonly part?: number | undefined;
 }

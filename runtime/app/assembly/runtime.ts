@@ -5,6 +5,7 @@
  */
 
 import type { DeadLetter } from '../../../core/events/contracts.ts';
+import { copyGiven } from '../../../core/events/envelope/data-copy.ts';
 import type { EventInit } from '../../../core/events/envelope/envelope.ts';
 import type { WantedPipeline } from '../../../core/events/plan/catalog.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
@@ -222,11 +223,15 @@ export class Runtime extends CoordinatedOperations {
    * @throws PublishRefusedError if a durable topic's disk is full. The error lists the events to resend.
    * @throws EventDataError if data does not match the topic's definition. Nothing is published.
    */
-  publish<Topic extends TopicRef>(
+  async publish<Topic extends TopicRef>(
     topic: Topic,
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
   ): Promise<void> {
-    return this.publishes.publish(topic, events);
+    await this.publishes.publish(topic, this.#copyFor(topic, events));
+  }
+
+  #copyFor<Events>(topic: TopicRef, events: Events): Events {
+    return this.#parts.pipelines.running?.copyFor(topicName(topic), events) ?? copyGiven(events);
   }
 
   /** @internal For a publish that has passed a queue. */
@@ -253,10 +258,10 @@ export class Runtime extends CoordinatedOperations {
     options: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
     this.#deleted?.throwIfAborted();
-    const writing = writeEvent(topic, event);
+    const writing = writeEvent(topic, this.#copyFor(topic, event));
     const written = writing instanceof Promise ? await writing : writing;
     const name = topicName(topic);
-    const ask = () => backedUpReply(this.pipelines.request(name, written, options), options, this.untilBackedUp);
+    const ask = () => backedUpReply(this.pipelines.ask(name, written, options), options, this.untilBackedUp);
     return await readReply(topic, await this.publishes.after(ask, name));
   }
 

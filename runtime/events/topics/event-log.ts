@@ -10,7 +10,9 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import { copyGiven } from '../../../core/events/envelope/data-copy.ts';
 import { type CloudEvent, completeEvent, type EventInit } from '../../../core/events/envelope/envelope.ts';
+import { markPublished } from '../../../core/events/envelope/shared-ids.ts';
 import type { GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import { isLogClosed, isLogStale, type TopicMoves } from '../../../core/events/move/topic-moves.ts';
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
@@ -331,6 +333,11 @@ export class EventLog implements EventLogAccess {
    * @throws PublishRefusedError while a disk is full. The error lists the events to resend.
    */
   async publish(topic: string, events: readonly EventInit[]): Promise<void> {
+    await this.store(topic, markPublished(topic, copyGiven(events)));
+  }
+
+  /** @internal Like `publish`, for events that are copied and marked already. */
+  async store(topic: string, events: readonly EventInit[]): Promise<void> {
     const opened = await this.openTopic(topic);
     const time = new Date(this.#options.seams.clock.now()).toISOString();
     const complete = events.map((event) => completeEvent(event, { id: this.#ids.next(), source: '/api', time }));

@@ -71,7 +71,7 @@ export class EventLogPart implements Part {
     if (this.opener === null) throw new RangeError(`there is no topic ${name}: declare it in "topics"`);
     const eventLog = await this.open();
     try {
-      await eventLog.publish(name, events);
+      await eventLog.store(name, events);
     } catch (error) {
       const mayBeWorkers = error instanceof RangeError && this.#uses.role.awaitsWorker;
       if (!mayBeWorkers || (await eventLog.findTopic(name)) !== null) throw error;

@@ -97,7 +97,7 @@ export class PipelinesPart implements Part {
   }
 
   publish(topic: string, events: readonly EventInit[]): Promise<void> {
-    if (this.running?.hasTopic(topic) === true) return this.running.publish(topic, events);
+    if (this.running?.hasTopic(topic) === true) return this.running.store(topic, events);
     return this.#publishWithoutPipeline(topic, withCallersTrace(events));
   }
 

@@ -74,11 +74,8 @@ export class AppZnodes {
     const path = pathOf(znode);
     if (typeof given === 'function')
       return this.#inOrder(path, (onStored) => this.#update(znode, (now) => given(now), onStored));
-    // Encode the value at once, because the caller may change the object while the write waits.
-    const encoding = encode(znode, given);
-    encoding.catch(() => {});
     return this.#inOrder(path, async (onStored) => {
-      const { text, value } = await encoding;
+      const { text, value } = await encode(znode, given);
       await this.#write(znode, { path, text }, onStored);
       return value;
     });

@@ -3,6 +3,7 @@
  * with the first call (coordinator.ts).
  */
 
+import { copyData } from '../../../../core/events/envelope/data-copy.ts';
 import { checkPath, jsonOf, pathOf, type ZnodeDefinition } from '../../../../core/hooks/znode-definition.ts';
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import type { ZnodeState } from '../../../client/watches/observe.ts';
@@ -118,7 +119,8 @@ export abstract class CoordinatedOperations extends Operations {
   set(path: string, value: string | ((current: string | null) => string | Promise<string>)): Promise<string>;
   async set(znode: string | ZnodeDefinition, value: unknown): Promise<unknown> {
     checkOwnPath(pathOf(znode));
-    return await this.#withZnodes((znodes) => znodes.set(znode, value));
+    const copy = typeof znode === 'string' ? value : copyData(value);
+    return await this.#withZnodes((znodes) => znodes.set(znode, copy));
   }
 
   /**

@@ -49,9 +49,12 @@ interface Line {
 export class PublishQueue {
   readonly #lines = new Map<string, Line>();
   readonly #store: Store;
+  readonly #copy: (events: Events) => Events;
 
-  constructor(store: Store) {
+  /** @param copy  for a call that has to wait, unless its events are copies already */
+  constructor(store: Store, copy: (events: Events) => Events = (events) => events) {
     this.#store = store;
+    this.#copy = copy;
   }
 
   publish(topic: TopicRef, events: Events): Promise<void> {
@@ -68,13 +71,12 @@ export class PublishQueue {
     const isLong = line.waitingBytes > threadBudget.workBytesMax;
     if (line.refusal === null && isLong && memoryUse().share > HIGH_USE) line.refusal = refusalOf(line);
     if (line.refusal !== null) return line.refusal;
-    // The caller may reuse its objects.
-    const copy = Array.isArray(events) ? events.map(copyOf) : copyOf(events);
-    const bytes = BYTES.call + bytesOf(events);
-    line.waitingBytes += bytes;
-    return new Promise((resolve) =>
-      line.waiting.push({ topic: ref, events: copy, bytes, resolve, context: new AsyncResource('publish') }),
-    );
+    return new Promise((resolve) => {
+      const copy = this.#copy(events);
+      const bytes = BYTES.call + bytesOf(copy);
+      line.waitingBytes += bytes;
+      line.waiting.push({ topic: ref, events: copy, bytes, resolve, context: new AsyncResource('publish') });
+    });
   }
 
   /** Keeps another call in order: it is made once the publishes that wait now are on their way. @param topic  default: all */
@@ -137,10 +139,6 @@ function bytesOf(events: unknown): number {
   if (Array.isArray(events)) return events.reduce((sum: number, event) => sum + bytesOf(event), 0);
   const { data } = propertiesOf(events);
   return BYTES.event + (typeof data === 'string' || data instanceof Uint8Array ? 3 * data.length : 0);
-}
-
-function copyOf<Event>(event: Event): Event {
-  return propertiesOf(event).constructor === Object ? { ...event } : event;
 }
 
 function refusalOf({ topic, waiting }: Line): Promise<never> {

@@ -6,6 +6,7 @@
 import type { Observable } from 'rxjs';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { EntriesOptions, Entry } from '../../../../core/events/entries/entries.ts';
+import { copyData } from '../../../../core/events/envelope/data-copy.ts';
 import {
   checkKeys,
   type EraseOptions,
@@ -138,7 +139,7 @@ export abstract class Operations {
     pipeline: string,
     options: Pick<RedriveOptions, 'filter' | 'limit' | 'perSecond' | 'to' | 'edited'> = {},
   ): Promise<number> {
-    return (await this.perform('redrive', { ...options, pipeline })).redriven;
+    return (await this.perform('redrive', { ...copyData(options, 'shared'), pipeline })).redriven;
   }
 
   /**
@@ -225,7 +226,7 @@ export abstract class Operations {
    * await idle.close();
    */
   async peek(pipeline: string, key: string, query: unknown): Promise<unknown> {
-    return await this.perform('peek', { pipeline, key, query });
+    return await this.perform('peek', { pipeline, key, query: copyData(query, 'shared') });
   }
 
   /** @internal For `runsOf`: reads the runs of a job or a workflow that the worker lacks. */
@@ -256,7 +257,7 @@ export abstract class Operations {
     query: unknown,
     { waitMs, signal }: { readonly waitMs: number; readonly signal?: AbortSignal | undefined },
   ): Promise<{ readonly value: unknown; readonly waitedMs: number }> {
-    return await this.perform('peekUntil', { pipeline, key, query, waitMs }, signal);
+    return await this.perform('peekUntil', { pipeline, key, query: copyData(query, 'shared'), waitMs }, signal);
   }
 
   /**
@@ -271,7 +272,7 @@ export abstract class Operations {
    * await idle.close();
    */
   peek$(pipeline: string, key: string, query: unknown): Observable<unknown> {
-    return this.observe('peeks', { pipeline, key, query });
+    return this.observe('peeks', { pipeline, key, query: copyData(query, 'shared') });
   }
 
   /**
@@ -292,7 +293,7 @@ export abstract class Operations {
    * await idle.close();
    */
   peekChanges$(pipeline: string, query: unknown): Observable<unknown> {
-    return this.observe('peekChanges', { pipeline, query });
+    return this.observe('peekChanges', { pipeline, query: copyData(query, 'shared') });
   }
 
   /**
@@ -370,7 +371,7 @@ export abstract class Operations {
    * await idle.close();
    */
   states<State = unknown>(pipeline: string, options: StatesOptions = {}): AsyncIterable<KeyEntry<State>> {
-    return listStates((request) => this.perform('states', { pipeline, ...request }), options);
+    return listStates((request) => this.perform('states', { pipeline, ...request }), copyData(options, 'shared'));
   }
 
   /**
@@ -519,6 +520,6 @@ export abstract class Operations {
    * topology.deadLetters('ship'); // → []
    */
   async erase(keys: KeysToErase, options: EraseOptions = {}): Promise<EraseResult> {
-    return await this.perform('erase', { ...options, ...checkKeys(keys) });
+    return await this.perform('erase', { ...copyData(options, 'shared'), ...checkKeys(keys) });
   }
 }

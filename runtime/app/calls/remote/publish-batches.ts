@@ -14,6 +14,21 @@ import type { PublishCall, Transport } from '../operations/transport.ts';
 const CALL_BYTES_MAX = 7 << 20;
 const BATCH_BYTES_MAX = 1 << 20;
 
+type Encoded = Pick<PublishCall, 'json' | 'records' | 'count' | 'bytes'>;
+
+/** @throws TypeError or RangeError for events that no call can carry */
+export function encodeEvents(events: readonly EventInit[]): Encoded {
+  const json = stringifyData(events);
+  const carried = recordsJsonOf(events);
+  const records = carried && JSON.stringify(carried);
+  const bytes = Buffer.byteLength(json) + Buffer.byteLength(records ?? '');
+  if (bytes > CALL_BYTES_MAX)
+    throw new RangeError(
+      `these events take ${bytes} bytes, and a remote publish takes ${CALL_BYTES_MAX} at most: send fewer at once`,
+    );
+  return { json, records, count: events.length, bytes };
+}
+
 export class PublishBatches {
   readonly #transport: () => Transport;
   /** By topic. The caller's `PublishQueue` bounds them. */
@@ -23,18 +38,10 @@ export class PublishBatches {
     this.#transport = transport;
   }
 
-  publish(topic: string, events: readonly EventInit[]): Promise<Stored> {
+  publish(topic: string, { json, records, count, bytes }: Encoded): Promise<Stored> {
     return new Promise((resolve, reject) => {
-      const json = stringifyData(events);
-      const carried = recordsJsonOf(events);
-      const records = carried && JSON.stringify(carried);
-      const bytes = Buffer.byteLength(json) + Buffer.byteLength(records ?? '');
-      if (bytes > CALL_BYTES_MAX)
-        throw new RangeError(
-          `these events take ${bytes} bytes, and a remote publish takes ${CALL_BYTES_MAX} at most: send fewer at once`,
-        );
       const context = new AsyncResource('publish');
-      this.#add(topic, { json, records, count: events.length, bytes, context, resolve, reject });
+      this.#add(topic, { json, records, count, bytes, context, resolve, reject });
     });
   }
 

@@ -4,6 +4,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
+import { copyGiven } from '../../../../core/events/envelope/data-copy.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { recordJsonOf, withRecordsJson } from '../../../../core/events/envelope/record-json.ts';
 import {
@@ -63,7 +64,7 @@ import {
 } from '../operations/table.ts';
 import type { Transport } from '../operations/transport.ts';
 import { HttpTransport } from './http-transport.ts';
-import { PublishBatches } from './publish-batches.ts';
+import { encodeEvents, PublishBatches } from './publish-batches.ts';
 import { RemoteMember } from './remote-member.ts';
 
 /** The options of `connectRuntime`. */
@@ -135,7 +136,7 @@ export class RemoteRuntime extends CoordinatedOperations {
   readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
   /** Resolves once the process knows all subscriptions, so that a subscriber sees what its program publishes next. Null if it does. */
   #subscribed: Promise<void> | null = null;
-  readonly #publishes = new PublishQueue((topic, events) => this.store(topic, events));
+  readonly #publishes = new PublishQueue((topic, events) => this.store(topic, events), copyGiven);
   /** The publishes that have left their queue, and have no response yet. */
   readonly #publishing = new TransientSet<Promise<Stored>>();
   readonly #members = new Set<RemoteMember>();
@@ -173,12 +174,14 @@ export class RemoteRuntime extends CoordinatedOperations {
   }
 
   async #store(topic: TopicRef, events: EventInit | readonly EventInit[]): Promise<Stored> {
-    const writing = writeEvents(topic, events);
+    // The text is the call's copy (E376), unless a schema comes first, which may be asynchronous.
+    const writing = writeEvents(topic, typeof topic === 'string' ? events : copyGiven(events));
     const written = this.#traced(writing instanceof Promise ? await writing : writing);
-    await this.#subscribed;
     const name = topicName(topic);
     this.#warnOfJson(name, written);
-    return await this.#batches.publish(name, this.#link.isJoined ? identified(written) : written);
+    const encoded = encodeEvents(this.#link.isJoined ? identified(written) : written);
+    await this.#subscribed;
+    return await this.#batches.publish(name, encoded);
   }
 
   /** In the process that runs the pipelines, the hook `publishing` does this. */
@@ -198,7 +201,7 @@ export class RemoteRuntime extends CoordinatedOperations {
     const { timeoutMs = Math.min(TIMEOUT_MAX_MS, Math.max(REQUEST_TIMEOUT_MS, this.#link.connectTimeoutMs)) } = options;
     checkTimeout(timeoutMs);
     const limits = { calledMs: monotonicMs(), timeoutMs, signal, after: this.#subscribed };
-    const checked = await writeEvent(topic, event);
+    const checked = await writeEvent(topic, copyGiven(event));
     const [written = checked] = this.#traced([checked]);
     // Such a request is repeated for the next process, which must not handle it again.
     const repeats = this.#link.isJoined || options.onDuplicate === 'reply';

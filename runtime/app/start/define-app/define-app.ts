@@ -4,6 +4,8 @@
  */
 
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
+import { copyGiven } from '../../../../core/events/envelope/data-copy.ts';
+import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import {
   type EventInitOf,
@@ -96,7 +98,10 @@ export function defineApp(
 /** What `defineApp` returns. Each call starts the app if necessary, and then behaves as with `joinRuntime`. */
 export class App extends CoordinatedOperations {
   readonly #definition: Definition;
-  readonly #publishes = new PublishQueue((topic, events) => this.#with((runtime) => runtime.store(topic, events)));
+  readonly #publishes = new PublishQueue(
+    (topic, events) => this.#with((runtime) => runtime.store(topic, events)),
+    copyGiven,
+  );
   readonly #subscriptions: AppSubscriptions;
   #hookCalls: StartHookCalls | null = null;
   #host: Promise<AppHost> | null = null;
@@ -169,18 +174,22 @@ export class App extends CoordinatedOperations {
     topic: Topic,
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
   ): Promise<void> {
-    if (!mayHoldUpStart()) return this.#publishes.publish(topic, events);
-    // A closure here would cost every publish an allocation.
-    return this.guardCall(this.#publishes.publish.bind(this.#publishes, topic, events));
+    return this.#mayWait ? this.#publishCopy(topic, events) : this.#publishes.publish(topic, events);
   }
 
-  request<Topic extends TopicRef>(
+  async #publishCopy(topic: TopicRef, events: EventInit | readonly EventInit[]): Promise<void> {
+    const copy = copyGiven(events);
+    await this.guardCall(() => this.#publishes.publish(topic, copy));
+  }
+
+  async request<Topic extends TopicRef>(
     topic: Topic,
     event: EventInitOf<Topic>,
     options: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
-    return this.guardCall(() =>
-      requestAfterStart(options, (started) => this.#with((runtime) => runtime.request(topic, event, started()))),
+    const kept = this.#mayWait ? copyGiven(event) : event;
+    return await this.guardCall(() =>
+      requestAfterStart({ ...options }, (started) => this.#with((runtime) => runtime.request(topic, kept, started()))),
     );
   }
 
@@ -295,12 +304,22 @@ export class App extends CoordinatedOperations {
     });
   }
 
-  #with<Result>(act: (runtime: RemoteRuntime) => Result | Promise<Result>): Promise<Result> {
+  /** Whether a call may wait before it reaches the runtime, which would then copy its data too late (E376). */
+  get #mayWait(): boolean {
+    return mayHoldUpStart() || this.#running === undefined;
+  }
+
+  /** The runtime, if a call can go to it at once. */
+  get #running(): RemoteRuntime | undefined {
+    const isCurrent = this.#waitingCalls === 0 && apps().testFolder === this.#testFolder;
+    return isCurrent ? this.#foundHost?.runningFor?.(this.#definition) : undefined;
+  }
+
+  async #with<Result>(act: (runtime: RemoteRuntime) => Result | Promise<Result>): Promise<Result> {
     this.#checkTimers();
     if (phases.starting.size > 0) this.#startHookCalls().warnIfHeldUp();
-    const isCurrent = this.#waitingCalls === 0 && apps().testFolder === this.#testFolder;
-    const runtime = isCurrent ? this.#foundHost?.runningFor?.(this.#definition) : undefined;
-    return runtime === undefined ? this.#afterStart(act) : Promise.resolve(runtime).then(act);
+    const runtime = this.#running;
+    return await (runtime === undefined ? this.#afterStart(act) : act(runtime));
   }
 
   /** These calls wait for the same promises, so they keep their order. */

@@ -4,6 +4,7 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
+import { copyGiven } from '../../../../core/events/envelope/data-copy.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import type { EventInitOf, EventOf, ReplyOf, TopicRef } from '../../../../core/hooks/topic-definition.ts';
@@ -107,12 +108,14 @@ export class JoinedRuntime extends RemoteRuntime {
   }
 
   /** Like `RemoteRuntime.request`, but always sent with `onDuplicate: 'reply'`. */
-  override request<Topic extends TopicRef>(
+  override async request<Topic extends TopicRef>(
     topic: Topic,
     event: EventInitOf<Topic>,
     options: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
-    return this.#byEitherName(options, (named) => super.request(topic, event, named));
+    // A request that names its pipeline may be sent again.
+    const kept = options.pipeline === undefined ? event : copyGiven(event);
+    return await this.#byEitherName({ ...options }, (named) => super.request(topic, kept, named));
   }
 
   /** Like `RemoteRuntime.events`. */

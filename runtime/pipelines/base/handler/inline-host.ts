@@ -3,7 +3,7 @@
  * Only one that waits can time out, and its work then continues unobserved.
  */
 
-import { copyForHandler } from '../../../../core/events/envelope/handler-copy.ts';
+import { copyForHandler } from '../../../../core/events/envelope/data-copy.ts';
 import type { EnterContexts } from '../../../events/shared/attempt.ts';
 import type { StartTimer } from '../../../events/shared/seams.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';

@@ -1,8 +1,8 @@
 import { runInNewContext } from 'node:vm';
-import { copyForHandler } from '../../../../../core/events/envelope/handler-copy.ts';
+import { copyForHandler } from '../../../../../core/events/envelope/data-copy.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
-const t = suite('core/events/envelope/handler-copy');
+const t = suite('core/events/envelope/data-copy');
 
 function copyOf<Data>(data: Data): Data {
   const event = { specversion: '1.0', id: '1', source: '/t', type: 't', data } as const;
