@@ -14,8 +14,7 @@ export interface Yielded {
 }
 
 export function readYielded(yielded: unknown): Yielded {
-  const plain = { checkpoint: undefined, refused: null };
-  if (Array.isArray(yielded)) return { values: yielded, ...plain };
+  if (Array.isArray(yielded)) return { values: yielded, checkpoint: undefined, refused: null };
   if (typeof yielded === 'object' && yielded !== null && !('type' in yielded)) {
     const batch: { readonly events?: unknown; readonly checkpoint?: unknown; readonly refused?: unknown } = yielded;
     const { events, checkpoint, refused } = batch;
@@ -24,7 +23,7 @@ export function readYielded(yielded: unknown): Yielded {
       return { values: events, checkpoint: undefined, refused: (reason) => void refused(reason) };
     }
   }
-  return { values: [yielded], ...plain };
+  return { values: [yielded], checkpoint: undefined, refused: null };
 }
 
 /** A generator may keep changing the object that it yielded, and a checkpoint ahead of its events would skip some after a crash. */

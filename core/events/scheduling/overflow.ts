@@ -76,6 +76,8 @@ export class OverflowBuffer<Event = CloudEvent> {
 
   /** @returns false if the policy is `fail` and the batch does not fit: none of it was added */
   offer({ events, checkpoint, refused = null }: GeneratedBatch<Event>): boolean {
+    if (events.length === 1 && checkpoint === undefined && refused === null && this.#joinOne(events[0] as Event))
+      return true;
     const sizes = events.map(this.#bytesOf);
     const count = this.#policy === 'drop-oldest' ? events.length : this.#countFitting(sizes);
     if (count < events.length && this.#policy === 'fail') return false;
@@ -94,6 +96,19 @@ export class OverflowBuffer<Event = CloudEvent> {
     for (const bytes of first.sizes) this.#bytes -= bytes;
     if (this.isEmpty) this.#last = undefined;
     return { events: first.events, checkpoint: first.checkpoint, refused: first.refused };
+  }
+
+  /** Most values of an observable are single events that fit into the last batch. This adds one without allocating. */
+  #joinOne(event: Event): boolean {
+    const last = this.#last;
+    if (last === undefined || last.refused !== null || last.events.length >= this.#batchMax) return false;
+    const bytes = this.#bytesOf(event);
+    if (!this.#holds(this.#size + 1, this.#bytes + bytes)) return false;
+    last.events.push(event);
+    last.sizes.push(bytes);
+    this.#size += 1;
+    this.#bytes += bytes;
+    return true;
   }
 
   #holds(count: number, bytes: number): boolean {

@@ -7,6 +7,7 @@ import { NonRetryableError } from '../../../../core/events/results/failure.ts';
 import type { OverflowOptions } from '../../../../core/events/scheduling/overflow.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { estimatedBytesOf } from '../../../../core/kit/large-bytes.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 
 /** The buffer under `overflow: 'wait'`. Only bytes bound it, so small events count too. */
 export function roomInBytes(capacityBytes: number): OverflowOptions {
@@ -40,12 +41,22 @@ export async function observe(
     subscriber = own;
     return values.subscribe(own);
   });
-  const ended = new Promise<void>((complete, error) => stoppable.subscribe({ next, error, complete }));
+  const ended = new Promise<void>((complete, reject) =>
+    stoppable.subscribe({ next, error: (error) => reject(readable(error)), complete }),
+  );
   isSubscribing = false;
   // After the observable's own listeners, so that it can emit what it has collected.
   signal.addEventListener('abort', stop);
   if (signal.aborted) stop();
   await ended.finally(() => signal.removeEventListener('abort', stop));
+}
+
+/** A WebSocket fails with a DOM event, which often has no message. Its URL may be a secret. */
+function readable(error: unknown): unknown {
+  if (!(error instanceof Event)) return error;
+  const { message, reason, code } = propertiesOf(error);
+  const what = `its ${error.target?.constructor.name ?? 'source'} has ended with the event "${error.type}"`;
+  return [what, code, message || reason].filter(Boolean).join(': ');
 }
 
 /** Each restart would store the same first values, and fail again. */

@@ -71,6 +71,13 @@ for (const [overflow, kept, dropped, warning] of [
   });
 }
 
+t('an error that is a DOM event, as of a WebSocket, is shown with its type and reason', async () => {
+  const { values, resume, status } = await runPaused();
+  values.error(Object.assign(new Event('close'), { code: 1013, reason: 'try later' }));
+  await resume();
+  assert.match(String(status().generatorProblem), 'the event "close": 1013: try later');
+});
+
 t('a sender hears that its events were dropped', async () => {
   const { values } = await runPaused({ overflow: 'drop-oldest', overflowMax: 1 });
   const reasons: string[] = [];
