@@ -51,9 +51,9 @@ function subscribe({ url, topic, key, writer, members }, group) {
     return deliveries;
   }
 
-  async function createGroup(error) {
-    if (!error.message.startsWith('NOGROUP')) throw error;
-    await reader.xgroup('CREATE', key, group, '0', 'MKSTREAM');
+  /** The first read fails for lack of the group. If that exists, the read had another fault. */
+  async function createGroup(readError) {
+    await reader.xgroup('CREATE', key, group, '0', 'MKSTREAM').catch(() => Promise.reject(readError));
     return [];
   }
 

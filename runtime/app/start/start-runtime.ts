@@ -171,7 +171,7 @@ async function openHere({
   const page = await startRequests(address, loaded.config.ensemble, log);
   try {
     if (loaded.adjust === undefined && start.onClaim === undefined && !loaded.config.ensemble.inMemory)
-      (await import('./handler-list.ts')).unlistHandlers(dataDir);
+      (await import('../data/directory/handler-list.ts')).unlistHandlers(dataDir);
     const { znodes, plugins, topics, pipelines } = loaded.config;
     const flow = start.pipelines === false ? [] : [...pipelines, ...Object.keys(topics)];
     const toMake = [Object.keys(znodes), plugins, flow].flat();
@@ -235,7 +235,7 @@ async function openElsewhere({ loaded, start, log }: RuntimeOpenOptions): Promis
     ({ reportsCommits } = await ensemble.reached(signal));
     // What is known without loading a plugin is refused before the process reports that it is ready.
     if (start.pipelines !== false) checkNeeds(config.pipelines);
-    const { listFolderOf, unlistHandlers } = await import('./handler-list.ts');
+    const { listFolderOf, unlistHandlers } = await import('../data/directory/handler-list.ts');
     if (loaded.adjust === undefined) unlistHandlers(listFolderOf(config.ensemble));
     const startMs = monotonicMs() - startedAtMs;
     const addresses = { clientPorts: [], secureClientPorts: [], connectString, page: page.address };

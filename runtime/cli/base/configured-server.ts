@@ -6,7 +6,7 @@ import { projectOf } from '../../app/config/build-output.ts';
 import { clientOptionsOf } from '../../app/config/client-options.ts';
 import { inspectConfig, type LoadedConfig } from '../../app/config/load.ts';
 import { useOfDirectories } from '../../app/data/directory/data-directories.ts';
-import { isOfApp } from '../../app/start/handler-list.ts';
+import { isOfApp } from '../../app/data/directory/handler-list.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import type { ProcessName } from '../../ensemble/admin/admin-protocol.ts';
 import { isRunning, listSockets, mayMean } from '../../ensemble/admin/admin-sockets.ts';

@@ -13,7 +13,7 @@ import { replicasIn } from '../../../ensemble/storage/data-directory.ts';
 import { hasHandlerFile, isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';
 import { importCode, readCode } from '../../../pipelines/base/plugins/plugin-code.ts';
 import { type Adjust, inspectConfig, type LoadedConfig, type LoadOptions } from '../../config/load.ts';
-import { isOfApp, listedHandlers, listedPlugins, listFolderOf } from '../handler-list.ts';
+import { isOfApp, listedHandlers, listedPlugins, listFolderOf } from '../../data/directory/handler-list.ts';
 
 const IDLE_MS = 10_000;
 /** Fewer wake-ups in an idle process. */

@@ -41,6 +41,7 @@ import {
   NO_STEP,
   type PipelineConfig,
   type StepConfig,
+  type WithFiller,
 } from './pipeline-config.ts';
 import { scheduleWarnings } from './schedule-warnings.ts';
 import { schedulesRecipe } from './schedules.ts';
@@ -110,7 +111,7 @@ interface HandlerFactory {
 }
 
 interface AssembleOptions {
-  readonly config: Config;
+  readonly config: Config & WithFiller;
   readonly loader: PluginLoader;
   /** What configuration errors call the place: the file, or `the program`. */
   readonly origin: string;

@@ -187,12 +187,11 @@ export const TIMELINE_SETTINGS = {
   keepMs: whole(0, 3650 * 86_400_000, 0),
 };
 
-/** A symbol survives copies, and is neither printed nor compared. */
+/** Fills in the environment that a configuration was loaded with. A symbol survives copies, and is neither printed nor compared. */
 export const FILL_SECRETS = Symbol('fill secrets');
+export type WithFiller = { readonly [FILL_SECRETS]?: FillSecrets };
 
 export interface Config {
-  /** @internal It has the environment that the configuration was loaded with. */
-  readonly [FILL_SECRETS]?: FillSecrets;
   readonly strict: boolean;
   /** @internal Set for an app that is strict only by default: a pipeline that its code lacks does not stop the start. */
   readonly mayLackPipelines?: true;

@@ -5,11 +5,11 @@
 
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { DeclaredSecrets } from '../../../core/events/plan/declared-secrets.ts';
-import { type Field, list, object, optional, text } from '../../../core/kit/fields.ts';
-import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
-import { isPlugin } from '../../pipelines/base/plugins/is-plugin.ts';
-import { JOIN_FOLDER } from '../data/directory/join-folder.ts';
+import type { DeclaredSecrets } from '../../../../core/events/plan/declared-secrets.ts';
+import { type Field, list, object, optional, text } from '../../../../core/kit/fields.ts';
+import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
+import { isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';
+import { JOIN_FOLDER } from './join-folder.ts';
 
 const LIST_FILE = join(JOIN_FOLDER, 'handlers.json');
 const PLUGINS_FILE = join(JOIN_FOLDER, 'plugins.json');
