@@ -34,7 +34,7 @@ const echo = defineHandler({
 const handlers = [job, flow, echo];
 const typed = defineTopic('echo', slowSchema);
 
-type Caller = RuntimeOperations & Pick<App, 'set'>;
+type Caller = RuntimeOperations & Pick<App, 'set' | 'peek'>;
 /** Makes its call at once. @returns the data as it has arrived */
 type Call = (caller: Caller, key: string, data: object) => Promise<unknown>;
 
@@ -124,7 +124,7 @@ t('an app copies the data of each call in each role, before its start and after 
     );
     for (const account of otherWork) account.bytes = 8192;
     const crowded = assertCopies(`crowded-${role}`, app, APP_CALLS);
-    for (const account of otherWork) account.close();
+    for (const account of otherWork) account.bytes = 0;
     await crowded;
   }
   const guest = await joinRuntime({ config: { ensemble }, env: {}, pipelines: false, log() {} });
