@@ -125,6 +125,65 @@ for (const [kind, startWork] of [
   });
 }
 
+/** At Ctrl-C, it only clears its timer. Its schedule, its delayed job and its subscriptions could go on forever. */
+const clearing = (atSignal = '', config = ''): string => `
+import { defineJob, runsOf } from '${import.meta.resolve('threadkeeper/workflow')}';
+import { threaded } from './threaded.mjs';
+const timer = setInterval(() => {}, 1000);
+const clear = defineJob({ name: 'clear', schedule: '0 0 29 2 *', run: () => (clearInterval(timer), console.log('cleared')) });
+const closing = defineHandler({ name: 'closing', create: () => ({ handle() {}, close: () => console.log('closed') }) });
+const app = defineApp({ handlers: [clear, threaded, closing], config: { topics: { orders: {} }, ${config} } });
+app.consume('orders', { group: 'g' }, () => {}).subscribe();
+app.watch('/flag').subscribe();
+await runsOf(app, clear).start(null, { delayMs: 3_600_000 });
+await app.request('threaded', job);
+await app.lock('/lock', () => {});
+process.on('SIGINT', async () => { ${atSignal || 'clearInterval(timer)'} });
+console.log('listening');`;
+
+async function runWorker(code: string): Promise<ThreadkeeperProcess> {
+  writeFileSync(
+    join(cwd, 'threaded.mjs'),
+    `import { defineHandler } from '${import.meta.resolve('threadkeeper/plugin')}';
+    export const threaded = defineHandler({ name: 'threaded', file: import.meta.url, create: (_, { watch }) => {
+      watch('/flag').subscribe();
+      return { handle() {} };
+    } });`,
+  );
+  const worker = run(code);
+  await Promise.race([worker.ended, eventually(() => worker.stdout.includes('listening'), { withinMs: 120_000 })]);
+  return worker;
+}
+
+const DELAYED = "await runsOf(app, clear).start(null, { key: 'k', delayMs: 3000 });";
+for (const [situation, code, output] of [
+  ['only clears its timer', clearing(), ''],
+  ['has a backup and a web page', clearing('', "ensemble: { backup: { to: './backup' }, ui: { port: 0 } }"), ''],
+  ['keeps its timer until a delayed job runs', clearing(DELAYED), 'cleared\n'],
+  [
+    'awaits a delayed job',
+    clearing(`clearInterval(timer); ${DELAYED} await runsOf(app, clear).result('k');`),
+    'cleared\n',
+  ],
+] as const) {
+  t(`after Ctrl-C, the app stops in order once its host is done, if that ${situation}`, async () => {
+    const worker = await runWorker(code);
+    assert.equal([await worker.signal('SIGINT'), worker.stdout], [0, `listening\n${output}closed\n`], worker.stderr);
+  });
+}
+
+t('after Ctrl-C, a guest ends too, and an app that its host keeps alive says with what', async () => {
+  const owner = await runWorker(clearing(';'));
+  try {
+    void owner.signal('SIGINT');
+    const guest = await runWorker(clearing());
+    assert.is(await guest.signal('SIGINT'), 0, guest.stderr);
+    await eventually(() => /your program or a plugin still has a timer/.test(owner.stderr));
+  } finally {
+    await owner.kill9();
+  }
+});
+
 for (const poll of ['jobs.counts()', 'jobs.list().next()', 'app.status()']) {
   t(`a host that listens to both signals winds down at SIGINT, but work continues while it polls ${poll}`, async () => {
     const host = run(`process.on('SIGTERM', () => {});${finishing(`await ${poll}, ran === 5`)}`);

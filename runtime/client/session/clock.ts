@@ -3,6 +3,7 @@
  */
 
 import { monotonicMs } from '../../kit/clock.ts';
+import { startOwnTimer } from '../../kit/own-handles.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { chance } from '../../kit/random.ts';
 import type { RetryTime } from '../../kit/retry.ts';
@@ -23,10 +24,7 @@ export interface SessionClock {
 
 export const SYSTEM_CLOCK: SessionClock = {
   nowMs: monotonicMs,
-  startTimer: (delayMs, onTime) => {
-    const timer = setTimeout(onTime, delayMs);
-    return () => clearTimeout(timer);
-  },
+  startTimer: startOwnTimer,
   random: chance,
 };
 

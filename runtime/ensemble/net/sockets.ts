@@ -1,6 +1,7 @@
 /** Small helpers for servers and sockets. */
 
 import type { ListenOptions, Server, Socket } from 'node:net';
+import { ownHandle } from '../../kit/own-handles.ts';
 
 /** @throws the system's error (EADDRINUSE, EACCES …) when the port is not available */
 export function listen(server: Server, options: ListenOptions): Promise<void> {
@@ -8,7 +9,7 @@ export function listen(server: Server, options: ListenOptions): Promise<void> {
     // The listener stays: a failed accept, for example without free descriptors, is also an 'error' of the server, and
     // without a listener it would end the thread.
     server.on('error', reject);
-    server.listen(options, resolve);
+    ownHandle(server).listen(options, resolve);
   });
 }
 

@@ -7,6 +7,7 @@ import { makeControlPorts } from '../../kit/bus/control-ports.ts';
 import { marked, onlyMarked } from '../../kit/bus/own-messages.ts';
 import { fromPlainError } from '../../kit/bus/plain-error.ts';
 import { monotonicMs } from '../../kit/clock.ts';
+import { ownThread } from '../../kit/own-handles.ts';
 import type { FromReplicaThread, ReplicaControl, ReplicaThreadData, ToReplicaThread } from './thread-messages.ts';
 
 /** `failed` is kept as the worker's `failure`. */
@@ -44,7 +45,9 @@ export class ReplicaWorker {
       listener.onExit();
     };
     worker.on('message', onMessage).on('error', onError).once('exit', onExit);
+    const disown = ownThread(worker);
     this.#detach = () => {
+      disown();
       worker.off('message', onMessage).off('error', onError).off('exit', onExit);
       this.#controlPort.close();
     };

@@ -4,6 +4,7 @@ import type { Instant } from '../../../core/events/envelope/event-times.ts';
 import type { Clock, PluginLog } from '../../../core/hooks/steps.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { isHostLog, type Log } from '../../kit/logger.ts';
+import { startOwnTimer } from '../../kit/own-handles.ts';
 import { consoleLog, hostLog } from './pipeline-log.ts';
 
 export interface Seams {
@@ -15,12 +16,10 @@ export interface Seams {
   readonly startTimer?: StartTimer;
 }
 
-export type StartTimer = (ms: number, onTime: () => void) => () => void;
+/** @param attempt  given if the timer is that attempt's timeout. A test's clock then waits no longer for it */
+export type StartTimer = (ms: number, onTime: () => void, attempt?: { readonly signal: AbortSignal }) => () => void;
 
-export const systemTimer: StartTimer = (ms, onTime) => {
-  const timer = setTimeout(onTime, ms);
-  return () => clearTimeout(timer);
-};
+export const systemTimer: StartTimer = startOwnTimer;
 
 /** The machine's clock. A wait keeps the process alive, as a socket does. */
 export const systemClock: Clock = Object.freeze({
@@ -33,13 +32,13 @@ export const systemClock: Clock = Object.freeze({
         return;
       }
       const onAbort = (): void => {
-        clearTimeout(timer);
+        cancel();
         reject(signal.reason);
       };
-      const timer = setTimeout(() => {
+      const cancel = startOwnTimer(ms, () => {
         signal.removeEventListener('abort', onAbort);
         resolve();
-      }, ms);
+      });
       signal.addEventListener('abort', onAbort, { once: true });
     }),
 });

@@ -1,6 +1,7 @@
 /** Two ends for a link, apart from the link itself: the thread that starts others connects them, but does not use their links. */
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
+import { ownHandle } from '../own-handles.ts';
 
 /** What every batch begins with: see port-link.ts. */
 export const HEAD_SIZE = 4;
@@ -14,5 +15,5 @@ export function makeLinkPorts(): { readonly port1: MessagePort; readonly port2: 
   const { port1, port2 } = new MessageChannel();
   port1.postMessage(Buffer.alloc(HEAD_SIZE));
   port2.postMessage(Buffer.alloc(HEAD_SIZE));
-  return { port1, port2 };
+  return { port1: ownHandle(port1), port2: ownHandle(port2) };
 }

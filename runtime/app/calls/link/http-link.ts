@@ -19,6 +19,7 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
+import { ownHandle } from '../../../kit/own-handles.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
 import { OPERATIONS, routeOf } from '../operations/table.ts';
@@ -487,6 +488,7 @@ export class HttpLink {
         ...(expects ? { expect: '100-continue' } : {}),
       },
     });
+    request.once('socket', ownHandle);
     request.on('error', () => {}); // later errors also end the response
     if (options.timeout !== undefined) request.on('timeout', () => request.destroy(new Error('no heartbeat')));
     const send = (): void => {

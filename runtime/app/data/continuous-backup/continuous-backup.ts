@@ -12,10 +12,12 @@ import type { BackupStatus } from '../../../ensemble/admin/metrics/runtime-repor
 import type { BackupCredentials, BackupSettings } from '../../../ensemble/replica/ensemble-config.ts';
 import { hasLockFile, refuseIfInUse } from '../../../ensemble/storage/directory-lock.ts';
 import { DirectoryInUseError } from '../../../ensemble/storage/errors.ts';
+import { systemClock } from '../../../events/shared/seams.ts';
 import { type ControlLink, exposeControl, openControl } from '../../../kit/bus/control.ts';
 import { makeControlPorts } from '../../../kit/bus/control-ports.ts';
 import { machineMs, monotonicMs, wallMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
+import { ownThread } from '../../../kit/own-handles.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { RestoredBackup } from '../../../pipelines/event-path/crashes/backup-wait.ts';
@@ -235,16 +237,16 @@ export class ContinuousBackup {
   async #rest({ ms, ifWantedMs }: { readonly ms: number; readonly ifWantedMs: number }): Promise<void> {
     const { signal } = this.#stopping;
     const leastMs = Math.max(0, Math.ceil(Math.min(ms, ifWantedMs)));
-    await pause(leastMs, undefined, { signal });
+    await systemClock.wait(leastMs, signal);
     if (ms > leastMs) {
-      const rest = (until: AbortSignal) => pause(ms - leastMs, undefined, { signal: until });
+      const rest = (until: AbortSignal) => systemClock.wait(ms - leastMs, until);
       await withAnySignal([signal, this.#waiting.wanted], rest).catch(() => signal.throwIfAborted());
     }
   }
 
   async #keepLease(): Promise<void> {
     for (let waitMs = FIRST_AFTER_MS; ; waitMs = maintainEveryMs(this.#plan.settings)) {
-      await pause(waitMs, undefined, { signal: this.#stopping.signal });
+      await systemClock.wait(waitMs, this.#stopping.signal);
       this.#note('lease', await this.#call((writer) => writer.call('maintain')));
       if (this.#problems.lease === null && !this.#isVersioningChecked) void this.#warnOfVersioning();
     }
@@ -321,6 +323,7 @@ export class ContinuousBackup {
       // Other flags of the process may be invalid for a thread, or load the application's own modules into it.
       execArgv: process.execArgv.filter((flag) => /^--(no-)?use[-_]env[-_]proxy\b/.test(flag)),
     });
+    ownThread(worker);
     worker.on('message', (stall: string) => this.#log('warn', `the backup is held up: ${stall}`));
     worker.on('error', (error) => this.#log('error', `the thread of the backup has failed: ${messageOf(error)}`));
     worker.on('exit', () => {

@@ -25,6 +25,7 @@ import { makePrivateDirectory } from '../../../ensemble/storage/data-directory.t
 import { DataDirectoryError, systemCodeOf } from '../../../ensemble/storage/errors.ts';
 import { sharedNs } from '../../../kit/clock.ts';
 import { lacksSockets } from '../../../kit/disk-traits.ts';
+import { ownHandle } from '../../../kit/own-handles.ts';
 
 export const JOIN_FOLDER = '.join';
 const GUEST = 'guest-';
@@ -136,7 +137,7 @@ function shortPathTo(folder: string): string {
 /** `busy`: any other failure, such as the full backlog of a frozen process. */
 export function connectTo(path: string): Promise<net.Socket | 'nobody' | 'busy'> {
   return new Promise((resolve) => {
-    const socket = net.connect(path, () => resolve(socket));
+    const socket = net.connect(path, () => resolve(ownHandle(socket)));
     socket.on('error', (error) =>
       resolve(['ENOENT', 'ECONNREFUSED'].includes(systemCodeOf(error)) ? 'nobody' : 'busy'),
     );

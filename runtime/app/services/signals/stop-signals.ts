@@ -7,24 +7,18 @@
  *     SIGHUP from a closed terminal   nothing                as SIGTERM
  *     any other SIGHUP                nothing                it ends at once, as without us
  *
- * A host that listens to SIGINT and not to SIGTERM is a script with its own plan for Ctrl-C, such as finishing its queue. Its work continues.
- * If it closes its server, it expects the process to end. So the apps then wind down as soon as no work is left.
+ * For a host that listens to SIGINT and not to SIGTERM, see after-ctrl-c.ts.
  */
 
 import { constants } from 'node:os';
-import { setTimeout as pause } from 'node:timers/promises';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
-import type { Log } from '../../../kit/logger.ts';
-import { watchPorts } from './host-servers.ts';
+import { type InterruptedApp, untilHostIsDone } from './after-ctrl-c.ts';
 import { ECHO_MS, hasTerminal, ignoreOutputErrors, isTerminalClosed, leaveClosedTerminal } from './terminal.ts';
 
 type StopSignal = 'SIGTERM' | 'SIGINT' | 'SIGHUP';
 
-interface Listener {
-  readonly log: Log;
-  /** Never rejects. */
-  hasWork(): Promise<boolean>;
+interface Listener extends InterruptedApp {
   windDown(signal: StopSignal, options: { readonly finishesWork: boolean }): void;
   /** Never rejects, and stops listening before it resolves. */
   stop(): Promise<void>;
@@ -36,12 +30,9 @@ const SIGNALS: readonly StopSignal[] =
 /** `process.emit('SIGTERM')` passes no name. */
 const HANDLERS = SIGNALS.map((signal) => [signal, () => onSignal(signal)] as const);
 
-const POLL_MS = 50;
-/** Work that moves from one step to the next is not counted for a moment. So an app is idle only after this many polls. */
-const IDLE_POLLS = 10;
-
 const listeners = new Set<Listener>();
 let isWindingDown = false;
+let waitsForHost = false;
 /** When a signal began the stop that is under way. */
 let stoppingSinceMs: number | null = null;
 
@@ -67,13 +58,13 @@ async function onSignal(signal: StopSignal): Promise<void> {
     // Servers use SIGHUP for reloads.
     if (signal === 'SIGHUP') return;
     if (hostListensTo('SIGTERM')) windDown(signal);
-    else await Promise.all(Array.from(listeners, windDownAfterWork));
+    else await endWithHost();
     return;
   }
   if (signal === 'SIGHUP') ignoreOutputErrors();
   if (!endsAtOnce(signal)) {
     stoppingSinceMs ??= monotonicMs();
-    await Promise.all(Array.from(listeners, (listener) => listener.stop()));
+    await stopAll();
   }
   raise(signal);
 }
@@ -82,23 +73,22 @@ function hostListensTo(signal: StopSignal): boolean {
   return process.listenerCount(signal) - passiveListeners() > 1;
 }
 
-function windDown(signal: StopSignal): void {
-  isWindingDown = true;
-  for (const listener of listeners) listener.windDown(signal, { finishesWork: false });
+function windDown(signal: StopSignal, finishesWork = false): void {
+  isWindingDown = listeners.size > 0;
+  for (const listener of listeners) listener.windDown(signal, { finishesWork });
 }
 
-async function windDownAfterWork(listener: Listener): Promise<void> {
-  const hasClosedPort = watchPorts();
-  const end = 'until you call app.stop(), or until you have closed your server and no work is left';
-  listener.log('info', `SIGINT: your program handles it, so the app keeps running ${end}`);
-  let idlePolls = 0;
-  while (idlePolls < IDLE_POLLS) {
-    await pause(POLL_MS, undefined, { ref: false });
-    idlePolls = hasClosedPort() && !(await listener.hasWork()) ? idlePolls + 1 : 0;
-    if (!listeners.has(listener)) return;
-  }
-  isWindingDown = true;
-  listener.windDown('SIGINT', { finishesWork: true });
+async function stopAll(): Promise<void> {
+  await Promise.all(Array.from(listeners, (listener) => listener.stop()));
+}
+
+async function endWithHost(): Promise<void> {
+  if (waitsForHost) return;
+  waitsForHost = true;
+  const ending = await untilHostIsDone(listeners);
+  waitsForHost = false;
+  if (ending === 'wind down') windDown('SIGINT', true);
+  if (ending === 'stop') await stopAll();
 }
 
 function endsAtOnce(signal: StopSignal): boolean {

@@ -110,6 +110,7 @@ class RemoteApp implements AppHost {
         this.#offSignals = onStopSignal({
           log,
           hasWork: async () => this.#client?.consumers.areBusy() === true,
+          isAwaited: () => (this.#client?.link.pending ?? 0) > 0,
           windDown: () => this.#windDown(),
           stop: async () => void (await this.stop()),
         });

@@ -41,7 +41,7 @@ import { type AppHost, type AppStartOptions, apps, type Definition } from './def
 import { guestHooks } from './guest-hooks.ts';
 import { isolatedContent, isolatedOptions, warnIfTest } from './in-tests.ts';
 import { compareApps, missingIn, outlineOf } from './second-app.ts';
-import { hasWork, Shutdown } from './shutdown.ts';
+import { hasWork, isAwaited, Shutdown } from './shutdown.ts';
 import { lastEditMs } from './source-edits.ts';
 
 const ONE_APP = 'pass all handlers to one defineApp, or give each app its own ensemble.dataDir';
@@ -269,6 +269,7 @@ class SharedApp implements AppHost {
         const membership = await this.#membership?.catch(() => null); // its callers have the error
         return membership != null && hasWork(membership.joined);
       },
+      isAwaited: (sinceMs) => this.#joined !== null && isAwaited(this.#joined, sinceMs),
       windDown: (signal, { finishesWork }) => {
         stayStopped();
         if (this.#shutdown !== null || !this.isRunning) return;

@@ -8,8 +8,8 @@
 import { ServerResponse } from 'node:http';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
+import { activeHandles } from '../../../kit/own-handles.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
-import { activeHandles } from '../../services/signals/host-servers.ts';
 import type { JoinedRuntime } from '../join/joined-runtime.ts';
 
 /** What might go on forever counts for this long after the signal: a new subscription, and the requests of a port that is still open. */
@@ -20,6 +20,10 @@ const POLLING_MS = 1000;
 /** Whether work runs, is due or waits for a retry. Delays, timers and pauses may last for days, so they don't count. */
 export function hasWork({ owned, consumers }: JoinedRuntime): boolean {
   return consumers.areBusy() || owned?.pipelines.status().pipelines.some(isAtWork) === true;
+}
+
+export function isAwaited({ link, feeds }: JoinedRuntime, sinceMs: number): boolean {
+  return link.pending > 0 || [...feeds].some(({ openedMs }) => openedMs >= sinceMs);
 }
 
 function isAtWork({ state, work, retrying, tasks }: PipelineStatus): boolean {

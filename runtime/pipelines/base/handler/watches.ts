@@ -22,6 +22,7 @@ import { isOutcome, messageOf } from '../../../../core/kit/errors.ts';
 import { validatePath } from '../../../../core/kit/path.ts';
 import { pauseIn, withSafeSubscribers } from '../../../events/shared/safe-subscribers.ts';
 import { ZnodeValues } from '../../../events/shared/znode-values.ts';
+import { ownHandle } from '../../../kit/own-handles.ts';
 
 interface WatchesOptions {
   readonly log: PluginLog;
@@ -216,7 +217,7 @@ function withBuffer(znode: WatchedZnode): WatchedZnode {
 export function serveWatches(port: MessagePort, served: ServedZnodes): void {
   const subscriptions = new Map<number, Unsubscribable>();
   const send = (news: WatchNews): void => port.postMessage(news);
-  port.on('message', ({ id, order }: WatchOrder) => {
+  ownHandle(port).on('message', ({ id, order }: WatchOrder) => {
     subscriptions.get(id)?.unsubscribe();
     subscriptions.delete(id);
     if (order === null) return;

@@ -15,10 +15,10 @@ const MEMORY = 'runtime/ensemble/storage/memory-storage.js';
 const NOT_IN_A_REPLICA =
   /^runtime\/(app|client|events\/pipeline|ensemble\/(security\/(?!auth-policy)|admin\/(commands|http|metrics)|net\/tls))|^core\/(hooks|client|events)|^plugins/;
 
-t('a replica on disk loads at most 154 modules before it serves, one in memory 137', () => {
-  assert.ok(staticModulesOf(...THREAD, FILES).files.length <= 154, `${staticModulesOf(...THREAD, FILES).files.length}`);
+t('a replica on disk loads at most 156 modules before it serves, one in memory 139', () => {
+  assert.ok(staticModulesOf(...THREAD, FILES).files.length <= 156, `${staticModulesOf(...THREAD, FILES).files.length}`);
   assert.ok(
-    staticModulesOf(...THREAD, MEMORY).files.length <= 137,
+    staticModulesOf(...THREAD, MEMORY).files.length <= 139,
     `${staticModulesOf(...THREAD, MEMORY).files.length}`,
   );
 });
@@ -46,10 +46,10 @@ t('a replica loads no packages, and no code of the configuration, clients, pipel
   );
 });
 
-t('the main thread loads at most 109 modules and no package before it starts the replicas', () => {
+t('the main thread loads at most 114 modules and no package before it starts the replicas', () => {
   const entries = ['dispatch', 'start-command', 'start'].map((name) => `runtime/cli/${name}.js`);
   const { files, packages } = staticModulesOf(...entries, 'runtime/app/start/start-runtime.js');
-  assert.ok(files.length <= 109, `${files.length}`);
+  assert.ok(files.length <= 114, `${files.length}`);
   assert.equal(
     packages.filter((name) => !name.startsWith('node:')),
     [],
