@@ -122,7 +122,6 @@ const MESSAGE_READERS: Readonly<Record<string, string>> = {
   'plugins/runs/values.ts': 'errors of V8',
   'runtime/app/data/backup/copy.ts': 'replaces a temporary path, whatever the wording',
   'runtime/pipelines/base/handler/handler-pool.ts': 'errors of Node.js and Piscina',
-  'runtime/pipelines/base/handler/handler-thread.ts': 'errors of Node.js',
   'runtime/events/registry/parse-schema.ts': 'errors of V8',
   'runtime/events/shared/owner-errors.ts': "Kafka's protocol has no other field for our code",
   'runtime/events/shared/pipeline-log.ts': 'groups similar lines, whatever the wording',

@@ -6,7 +6,7 @@ import type { OverdueTimers } from './timers.ts';
  * - `source-failed`: the generator has failed, or the topic cannot be read.
  * - `loading`: the pipeline is loading its state and waiting events.
  * - `commit-waits`: a write is stuck, because the ensemble or a broker is unavailable, a broker refuses it, or a disk is full.
- * - `target-away`: the handler throws `UnavailableError`.
+ * - `target-away`: the handler throws `UnavailableError`, or no thread can load it.
  * - `suspects`: after a crash, leftover work runs one at a time, or waits for the backup.
  * - `no-room`: waiting events have used up `inFlightMax`, and cannot move to the index.
  * - `slots-busy`: all slots are occupied by calls that don't finish.
@@ -38,6 +38,8 @@ export interface StallFacts {
   /** How long the current load and the current transaction have taken, or 0 if not running. */
   readonly loadingMs: number;
   readonly loadProblem: string | null;
+  /** Says that no thread can load the handler. */
+  readonly threadProblem?: string | null | undefined;
   /** While the store of keys is loaded: why it is rebuilt, if it is, and how much of its topic it has. */
   readonly rebuild?: { readonly reason: string | null; readonly share: number } | null;
   readonly committingMs: number;
@@ -83,6 +85,7 @@ export function stallOf(facts: StallFacts): Stall | null {
       facts.commitProblem ?? facts.blockProblem ?? 'the ensemble or a broker is unavailable, or a disk is full';
     return { cause: 'commit-waits', detail: `a commit has waited for ${seconds(committingMs)}: ${why}` };
   }
+  if (facts.threadProblem != null) return { cause: 'target-away', detail: facts.threadProblem };
   if (outage !== null) {
     const unread = hasRoom || facts.unmovedMs < STALL_MS ? '' : '; so many wait that it reads no more';
     return { cause: 'target-away', detail: `its target is unavailable, and events wait for it: ${outage}${unread}` };

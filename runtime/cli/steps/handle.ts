@@ -132,6 +132,8 @@ async function call(
   pending: readonly PendingEvent[],
   record: string | null,
 ): Promise<readonly Outcome[]> {
+  const { threadProblem: message } = runner.load;
+  if (message) return [{ status: 'failed', events: pending, failure: { message, retryable: true } }];
   let next = pending[0] ?? null;
   const outcomes = await new Promise<readonly Outcome[]>((resolve) => {
     runner.listen(resolve);
@@ -142,7 +144,8 @@ async function call(
     runner.feed({ peek: () => next, take: () => ({ events: takeBatch(), record }), takeBatch });
   });
   for (const outcome of outcomes) if (outcome.status === 'failed') await outcome.lingering;
-  return outcomes;
+  const hasRun = outcomes.some(({ status }) => status !== 'returned');
+  return hasRun ? outcomes : await call(runner, pending, record);
 }
 
 /** Events without a position are in partition 0, in the order of the input. */

@@ -46,7 +46,7 @@ const ADVICE: Readonly<Record<Stall['cause'], string>> = {
   'source-failed': 'Fix the cause. A generator starts again after a restart or a change of its configuration.',
   loading: 'Wait until the state is loaded, or fix the error.',
   'commit-waits': 'Check the ensemble, the brokers and the disk.',
-  'target-away': 'Bring the target back. The events wait, and lose no attempts.',
+  'target-away': 'Bring the target back, or fix the error. The events wait, and lose no attempts.',
   suspects: 'Wait. If an event or a task ends the process, it fails at the seventh crash.',
   'no-room': 'Raise stateMiB or inFlightMax, or release parked events.',
   'slots-busy': 'Raise concurrency, or lower timeoutMs.',

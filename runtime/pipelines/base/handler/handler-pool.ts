@@ -24,17 +24,12 @@ import { isError } from '../../../../core/kit/errors.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { writerOf } from '../../../events/shared/pipeline-log.ts';
 import { keepOutputFlowing } from '../../../kit/logger.ts';
+import { ownHandle } from '../../../kit/own-handles.ts';
 import { periodicChecks } from '../../../kit/periodic-checks.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
 import { faultIn } from '../plugins/handler-file.ts';
 import { flatten } from './flat-deliveries.ts';
-import {
-  EXIT_OUT_OF_DESCRIPTORS,
-  type HandlerOrigin,
-  type HandlerTask,
-  isOutOfDescriptors,
-  type ThreadMessage,
-} from './handler-thread.ts';
+import { type HandlerOrigin, type HandlerTask, RELEASE, type ThreadMessage } from './handler-thread.ts';
 import { PulseWatch } from './pulse-watch.ts';
 import type { ThreadEnd } from './sent-runs.ts';
 import { emittedIn, type SharedTable, type SlotMessage } from './shared-table.ts';
@@ -61,8 +56,6 @@ interface PoolParts {
   readonly znodes: ServedZnodes;
   /** The modules at which threads have entered an import cycle (handler-file.ts). A new thread takes the last one. */
   readonly importers: string[];
-  /** Threads that failed for lack of file descriptors. */
-  shortages: number;
   isClosed: boolean;
 }
 
@@ -117,9 +110,20 @@ function startPool({ threads, memoryMiB }: Omit<PoolSettings, 'idleMs'>): Thread
     resourceLimits: { maxOldGenerationSizeMb: memoryMiB, maxYoungGenerationSizeMb: 48 },
     recordTiming: false,
   });
-  pool.on('workerCreate', () => pool.threads.forEach(keepOutputFlowing));
+  pool.on('workerCreate', (worker: object) => {
+    pool.threads.forEach(keepOutputFlowing);
+    ownPortOf(worker);
+  });
   // If a thread ends before its task, the task starts another, and reports its failure.
   return pool.on('error', () => undefined);
+}
+
+/** Piscina keeps the process alive through a port for each busy thread, which it shows only under a symbol. */
+function ownPortOf(worker: object): void {
+  for (const symbol of Object.getOwnPropertySymbols(worker)) {
+    const port: MessagePort | undefined = Reflect.get(worker, symbol)?.port;
+    if (port !== undefined) ownHandle(port);
+  }
 }
 
 type HandlerServices = Pick<PoolParts, 'log' | 'znodes'>;
@@ -128,9 +132,12 @@ type HandlerServices = Pick<PoolParts, 'log' | 'znodes'>;
 export function poolHost(config: PoolSettings, origin: HandlerOrigin, services: HandlerServices): HandlerHost {
   const importers: string[] = [];
   const open = (): PoolParts => {
-    const opened: PoolParts = { pool: takePool(config), origin, importers, ...services, shortages: 0, isClosed: false };
+    const opened: PoolParts = { pool: takePool(config), origin, importers, ...services, isClosed: false };
     opened.pool.on('error', (error: unknown) => {
-      if (!opened.isClosed) services.log.warn(`an idle handler thread ended: ${describe(error, origin)}`);
+      // A thread that cannot load our own code ends before it takes its task, and Piscina leaves that task in its queue.
+      const waiting = opened.pool.queueSize > 0 ? [...loading].findLast((thread) => thread.isOf(opened)) : undefined;
+      if (waiting !== undefined) waiting.onStartFailure(error);
+      else if (!opened.isClosed) services.log.warn(`an idle handler thread ended: ${describe(error, origin)}`);
     });
     return opened;
   };
@@ -183,7 +190,7 @@ class TrialThread {
       if (message.type === 'lines') message.lines.forEach(writerOf(log));
     });
     const signal = AbortSignal.timeout(LOAD_TIMEOUT_MS);
-    return await this.#pool.run({ origin, port }, { name: 'tryLoad', transferList: [port], signal });
+    return await this.#pool.run({ origin, port, release: RELEASE }, { name: 'tryLoad', transferList: [port], signal });
   }
 }
 
@@ -211,14 +218,14 @@ class PoolThread implements HandlerThread {
     this.#table = table;
     this.#events = events;
     const { port1, port2: port } = new MessageChannel();
-    this.#port = port1;
+    this.#port = ownHandle(port1);
     port1.on('message', (message: ThreadMessage) => this.#onMessage(message));
     port1.on('messageerror', ({ message }: Error) =>
       this.end({ message: `its result cannot be read: ${message}`, blames: 'all' }),
     );
     const late = {
       message: `took longer than ${LOAD_TIMEOUT_MS} ms to load; its thread was ended`,
-      blames: 'all',
+      blames: 'nobody',
     } as const;
     let used = 0;
     loading.add(this);
@@ -230,7 +237,10 @@ class PoolThread implements HandlerThread {
     this.#tried = [source.url, ...parts.importers];
     const origin = { ...parts.origin, source: { ...source, importer: parts.importers.at(-1) } };
     parts.pool
-      .run({ origin, port, memory: table.memory }, { transferList: [port], signal: this.#task.signal })
+      .run(
+        { origin, port, release: RELEASE, memory: table.memory },
+        { transferList: [port], signal: this.#task.signal },
+      )
       .catch((error: unknown) => this.#onEnd(error));
   }
 
@@ -260,6 +270,14 @@ class PoolThread implements HandlerThread {
   end(why: ThreadEnd): void {
     this.#why ??= why;
     this.#task.abort();
+  }
+
+  isOf(parts: PoolParts): boolean {
+    return this.#parts === parts;
+  }
+
+  onStartFailure(error: unknown): void {
+    this.end(this.#crashOf(error));
   }
 
   #onMessage(message: ThreadMessage): void {
@@ -300,12 +318,12 @@ class PoolThread implements HandlerThread {
   }
 
   #onNotLoaded(message: string, importer: string | undefined): void {
-    if (importer === undefined || this.#tried.includes(importer)) return this.end({ message, blames: 'all' });
+    if (importer === undefined || this.#tried.includes(importer)) return this.end({ message, blames: 'nobody' });
     const path = fileURLToPath(importer);
     const fault = faultIn(path);
     if (fault !== null) {
       const fix = 'call defineApp in a module of its own, and import that';
-      return this.end({ message: `${message}. Its file imports ${path}, which ${fault}: ${fix}`, blames: 'all' });
+      return this.end({ message: `${message}. Its file imports ${path}, which ${fault}: ${fix}`, blames: 'nobody' });
     }
     const { importers } = this.#parts;
     if (!importers.includes(importer)) importers.push(importer);
@@ -338,21 +356,18 @@ class PoolThread implements HandlerThread {
     if (this.#onClosed !== null) return this.#onClosed(null);
     if (parts.isClosed) return;
     const why = this.#why ?? this.#crashOf(error);
-    if (!isOutOfDescriptors(why.message) || this.#isLoaded) {
-      if (this.#isLoaded) parts.log.warn(`a handler thread ended and is replaced: ${why.message}`);
-      return this.#events.onEnd(why);
-    }
-    parts.shortages += 1;
-    // Logged at 1, 2, 4, 8 …, because starting a thread is retried until it succeeds.
-    if (Number.isInteger(Math.log2(parts.shortages)))
-      parts.log.warn(`a handler thread could not start: ${why.message}`);
-    this.#events.onEnd({ ...why, blames: 'nobody' });
+    if (!this.#isLoaded) return this.#events.onEnd({ ...why, isUnloaded: true });
+    parts.log.warn(`a handler thread ended and is replaced: ${why.message}`);
+    this.#events.onEnd(why);
   }
 
   #crashOf(error: unknown): ThreadEnd {
     const message = describe(error, this.#parts.origin);
     if (this.#isLoaded) return { message, blames: 'running' };
-    return { message: `a thread ended before it loaded its handler: ${message}`, blames: 'all' };
+    const hint = /Cannot find/.test(message)
+      ? '. If you have installed another release of Threadkeeper, restart the process'
+      : '';
+    return { message: `a thread ended before it loaded its handler: ${message}${hint}`, blames: 'nobody' };
   }
 
   #receive(): ThreadMessage | null {
@@ -375,6 +390,5 @@ function describe(error: unknown, { memoryMiB }: HandlerOrigin): string {
   if ('code' in error && error.code === 'ERR_WORKER_OUT_OF_MEMORY')
     return `used more than ${memoryMiB} MiB; its thread was ended`;
   const [, exitCode] = /^worker exited with code: (-?\d+)$/.exec(error.message) ?? [];
-  if (exitCode === String(EXIT_OUT_OF_DESCRIPTORS)) return 'no file descriptor was left to load the handler (EMFILE)';
   return exitCode === undefined ? error.message : `ended its own thread with exit code ${exitCode}`;
 }

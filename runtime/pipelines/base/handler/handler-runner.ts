@@ -80,6 +80,8 @@ export interface RunnerLoad {
   readonly waitedMs: number;
   /** Threads that exited and were replaced. */
   readonly restarts: number;
+  /** Says that no thread can load the handler, and why. */
+  readonly threadProblem?: string | null;
   /**
    * For a runner that retries internally: failed attempts since the start, events waiting for a retry, and why their
    * target is unavailable.

@@ -60,6 +60,8 @@ export interface HandlerOrigin {
 export interface HandlerTask {
   readonly origin: HandlerOrigin;
   readonly port: MessagePort;
+  /** The main thread's. Every release must keep this field, `port`, and the message `not loaded`. */
+  readonly release: string;
   /** The memory of its `SharedTable`. */
   readonly memory: Int32Array;
 }
@@ -80,20 +82,15 @@ export type ThreadMessage =
   /** The handler's `close` has ended. */
   | { readonly type: 'closed'; readonly failure: Failure | null };
 
-/** The exit code of a thread that could not read its modules. */
-export const EXIT_OUT_OF_DESCRIPTORS = 79;
+/** Tells one build of our code from another. Unpacked modules are for debugging, and have no digest. */
+export const RELEASE = import.meta.packDigest ?? 'unpacked';
 
 /** Lines that are kept between two reports; the rest is counted. */
 const LOG_LINES_MAX = 1000;
 const TRIM_MS = 1000;
 const MIB = 1024 * 1024;
 
-/** Whether a message reports the limit of open files, of the system or of the process. The shortage is temporary. */
-export function isOutOfDescriptors(message: string): boolean {
-  return /\bE[MN]FILE\b/.test(message);
-}
-
-export default async function run({ origin, port, memory }: HandlerTask): Promise<never> {
+export default async function run({ origin, port, release, memory }: HandlerTask): Promise<never> {
   const outbox = new Outbox(port);
   // Ending the thread would interrupt every other event for one forgotten `await`.
   const strays = new CauseLog(outbox.log);
@@ -102,14 +99,13 @@ export default async function run({ origin, port, memory }: HandlerTask): Promis
     strays.warn('a promise was rejected, and nothing awaited it', { plugin: '', hook: '', message, stack });
   });
   try {
+    checkRelease(release);
     const loaded = await loadHandler(origin, outbox.log, port);
     // After the handler, which may set up what these modules look for.
     const enter = await loadCallContexts(origin.contextModules ?? [], outbox.log);
     serve(loaded, { origin, enter, port, outbox, table: new SharedTable(memory) });
   } catch (error) {
     const message = messageOf(error);
-    // Node.js never retries a module that it could not read. A new thread can.
-    if (isOutOfDescriptors(message)) process.exit(EXIT_OUT_OF_DESCRIPTORS);
     const importer = origin.source.pluginName === undefined ? undefined : importerIn(propertiesOf(error).cause);
     outbox.send({ type: 'not loaded', error: message, importer });
   }
@@ -117,7 +113,8 @@ export default async function run({ origin, port, memory }: HandlerTask): Promis
 }
 
 /** A task that creates a handler and closes it again. Rejects if either fails. */
-export async function tryLoad({ origin, port }: Omit<HandlerTask, 'memory'>): Promise<'event' | 'batch'> {
+export async function tryLoad({ origin, port, release }: Omit<HandlerTask, 'memory'>): Promise<'event' | 'batch'> {
+  checkRelease(release);
   const outbox = new Outbox(port);
   const loaded = await loadHandler(origin, outbox.log, port);
   await loaded.handler.close?.();
@@ -127,6 +124,12 @@ export async function tryLoad({ origin, port }: Omit<HandlerTask, 'memory'>): Pr
 
 /** A task that ends as soon as the thread has loaded this module. */
 export function ping(): void {}
+
+/** A new thread reads our files as they are now. Another release would misread the main thread's messages. */
+function checkRelease(ofMainThread: string): void {
+  if (ofMainThread !== RELEASE)
+    throw new Error('another release of Threadkeeper was installed while this process ran: restart the process');
+}
 
 interface HandlerThreadParts {
   readonly enter: EnterContexts | null;

@@ -30,6 +30,7 @@ interface KeyWorker {
   /** A new one for each thread. */
   readonly sent: SentRuns;
   readonly overMemoryLimit: unknown;
+  readonly loadProblem: string | null;
 }
 
 interface KeyThreadsOptions<Worker> {
@@ -59,7 +60,8 @@ export class KeyThreads<Worker extends KeyWorker> {
     this.#options = options;
   }
 
-  isBlocked({ sent }: Worker): boolean {
+  isBlocked({ sent, loadProblem }: Worker): boolean {
+    if (loadProblem !== null) return true;
     const still = this.#still.get(sent);
     return still?.isBlocked === true && still.pulse === sent.table.pulse;
   }

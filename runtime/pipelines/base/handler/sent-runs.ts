@@ -18,6 +18,8 @@ export interface ThreadEnd {
   readonly isBlocked?: true;
   /** It could not import the handler, and the next thread tries another order of imports. */
   readonly isImportRetry?: true;
+  /** It ended before it had its handler, so none of its work has begun. */
+  readonly isUnloaded?: true;
 }
 
 interface OpenRun extends Run {
@@ -159,7 +161,7 @@ export class SentRuns {
 
   /** What, other than a task, may have ended the thread. */
   causeOf({ blames, isBlocked }: ThreadEnd): OtherCause {
-    if (blames === 'all') return 'load';
+    if (blames === 'all') return 'report';
     if (blames === 'nobody' || this.table.calling >= 0) return 'known';
     const mayBeEvent = isBlocked ? this.mayBlock : this.runs > 0;
     if (!mayBeEvent) return 'none';

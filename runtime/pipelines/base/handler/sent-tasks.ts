@@ -33,6 +33,8 @@ interface SentTasksOptions {
   readonly isInline: boolean;
   /** The thread for a task of the key; null if none takes it now. */
   readonly placeOf: (key: string, record: string | null) => TaskPlace | null;
+  /** Why no thread can take any task; null if one can. */
+  readonly threadProblem: () => string | null;
   readonly contextsOf: ((event: CloudEvent) => readonly unknown[]) | undefined;
   readonly attemptContextsOf?: ((attempt: AttemptInfo) => readonly unknown[]) | undefined;
   /** Ends a call that has not reached its thread. */
@@ -43,9 +45,9 @@ interface SentTasksOptions {
  * What else may have ended a thread.
  * - `events`, `suspect`: events were running, or one that has been there before.
  * - `known`: the cause was no task.
- * - `load`: the handler did not load, which fails each task.
+ * - `report`: a report of the thread cannot be read, which fails each task.
  */
-export type OtherCause = 'none' | 'events' | 'suspect' | 'known' | 'load';
+export type OtherCause = 'none' | 'events' | 'suspect' | 'known' | 'report';
 
 type Start = StartTask & { readonly task: StoredTask };
 
@@ -240,10 +242,10 @@ export class SentTasks {
     const calls = [...this.#calls.entries()].filter(([, call]) => call.place?.thread === thread);
     for (const [callId, call] of calls) {
       const isOnly = calls.length === 1 && (other === 'none' || (other === 'events' && call.isSuspect));
-      const isCause = isOnly || other === 'load';
+      const isCause = isOnly || other === 'report';
       this.end(callId, other === 'known' ? { type: 'interrupted' } : { type: 'crashed', message, isCause });
     }
-    return calls.length > 0 && other !== 'known' && other !== 'load';
+    return calls.length > 0 && other !== 'known' && other !== 'report';
   }
 }
 

@@ -4,6 +4,7 @@
  * A message to a thread and back takes longer than many handlers. So a thread gets the work of the next few milliseconds in
  * advance, by the handler's recent duration: hundreds of instant events, or none that wait. If the guess was wrong and another
  * thread is idle, the events that have not started are taken back. A thread that ends is replaced when there is work for it.
+ * If the new thread cannot load the handler, as during `npm ci`, the work waits without losing an attempt, and we keep trying.
  * With `idleMs`, the threads also end when they have had no work for that long. With tasks, key-threads.ts chooses the threads.
  *
  * A table in shared memory lets this thread take work back, and see what a dead thread was doing. A message costs about 10 µs.
@@ -16,6 +17,7 @@ import type { PendingEvent } from '../../../../core/events/scheduling/pending-ev
 import type { AttemptInfo } from '../../../../core/hooks/attempts.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { asError } from '../../../../core/kit/errors.ts';
+import { backoffMs } from '../../../../core/kit/retry.ts';
 import { type StartTimer, systemTimer } from '../../../events/shared/seams.ts';
 import { callAt, type WatchedCalls } from './call-watch.ts';
 import type { CallWatcher, HandlerRunner, RunnerLimits, RunnerLoad, RunSource } from './handler-runner.ts';
@@ -39,6 +41,7 @@ const MEAN_CALLS = 16;
 /** How long a handler's `close` may take; and on a thread that still has events, which may be blocked. */
 const CLOSE_MS = 5000;
 const BUSY_CLOSE_MS = 250;
+const LOAD_BACKOFF = { delayMs: 250, maxDelayMs: 10_000 };
 
 /** The same contract on a pool thread and on the main thread. */
 export interface HandlerThread {
@@ -96,6 +99,10 @@ interface Worker {
   /** Null: not started, or ended. */
   thread: HandlerThread | null;
   overMemoryLimit: ThreadEnd | null;
+  /** Why its last thread could not load the handler. It gets no work until one has. */
+  loadProblem: string | null;
+  failedLoads: number;
+  stopLoadTimer: (() => void) | null;
 }
 
 export class SlotRunner implements HandlerRunner {
@@ -119,6 +126,9 @@ export class SlotRunner implements HandlerRunner {
   /** Set while idle threads end. New work waits, because the handler may hold something that only one may have. */
   #ending: Promise<void> | null = null;
   #hasTaskEnds = false;
+  /** Until then, a thread that cannot load fails the start or the reload. */
+  #isReady = false;
+  #threadProblem: string | null = null;
   #isClosed = false;
 
   constructor(options: SlotRunnerOptions) {
@@ -128,6 +138,9 @@ export class SlotRunner implements HandlerRunner {
       sent: this.#newSentRuns(),
       thread: null,
       overMemoryLimit: null,
+      loadProblem: null,
+      failedLoads: 0,
+      stopLoadTimer: null,
     }));
     if (options.hasTasks !== true) return;
     const { limits, contextsOf, threads, concurrency, host, startTimer } = options;
@@ -140,6 +153,7 @@ export class SlotRunner implements HandlerRunner {
       limits,
       isInline: host.isInline === true,
       placeOf: (key, record) => this.#placeOf(key, record),
+      threadProblem: () => this.#threadProblem,
       contextsOf,
       attemptContextsOf: options.attemptContextsOf,
       onUnsent: onEnd,
@@ -172,11 +186,14 @@ export class SlotRunner implements HandlerRunner {
     const slots = this.#slots;
     let running = 0;
     for (const { sent } of this.#workers) running += Math.min(Math.max(slots, sent.started), sent.runs);
-    return { slots: slots * this.#workers.length, running, meanMs: this.#meanMs, ...this.#totals };
+    const threadProblem = this.#threadProblem;
+    return { slots: slots * this.#workers.length, running, meanMs: this.#meanMs, threadProblem, ...this.#totals };
   }
 
   ready(): Promise<void> {
-    this.#ready ??= this.#load();
+    this.#ready ??= this.#load().then(() => {
+      this.#isReady = true;
+    });
     return this.#ready;
   }
 
@@ -234,6 +251,7 @@ export class SlotRunner implements HandlerRunner {
     this.#isClosed = true;
     this.#stopStealing?.();
     this.#keyThreads?.close();
+    for (const { stopLoadTimer } of this.#workers) stopLoadTimer?.();
     this.#stopIdleTimer();
     await (this.#ending ?? this.#endThreads());
   }
@@ -272,7 +290,10 @@ export class SlotRunner implements HandlerRunner {
   }
 
   get #isBusy(): boolean {
-    return this.#workers.some(({ sent }) => sent.runs > 0) || (this.tasks?.size ?? 0) > 0;
+    return (
+      this.#workers.some(({ sent, loadProblem }) => sent.runs > 0 || loadProblem !== null) ||
+      (this.tasks?.size ?? 0) > 0
+    );
   }
 
   async #endIdleThreads(): Promise<void> {
@@ -332,7 +353,7 @@ export class SlotRunner implements HandlerRunner {
 
   #placeOf(key: string, record: string | null): TaskPlace | null {
     const worker = this.#keyThreads ? this.#keyThreads.forTask(key, record, this.#slots) : this.#workers[0];
-    if (worker?.overMemoryLimit !== null || worker.sent.isExclusive || this.#ending !== null) return null;
+    if (!takesWork(worker) || worker.sent.isExclusive || this.#ending !== null) return null;
     if (worker.thread === null) void this.#start(worker);
     this.#keyThreads?.watch();
     return worker.thread && { thread: worker.thread, sent: worker.sent };
@@ -360,6 +381,7 @@ export class SlotRunner implements HandlerRunner {
         onLoaded: (unit) => {
           this.unit = unit;
           resolve(null);
+          if (worker.loadProblem !== null) this.#onLoadedAgain(worker);
         },
         onReport: (report) => this.#onReport(worker, report),
         onOverMemoryLimit: (why) => {
@@ -387,12 +409,35 @@ export class SlotRunner implements HandlerRunner {
   }
 
   #onThreadEnd(worker: Worker, sent: SentRuns, why: ThreadEnd): void {
+    if (why.isUnloaded) this.tasks?.recall(sent);
+    if (why.isUnloaded && !why.isImportRetry) this.#loadLater(worker, why.message);
     if (why.isBlocked) this.tasks?.excuseBystanders(sent);
     const other = why === worker.overMemoryLimit ? 'events' : sent.causeOf(why);
     const mayBeTask = this.tasks?.onThreadEnd(worker.thread, why.message, other) === true;
     this.#forgetThread(worker);
     if (!why.isImportRetry) this.#totals.restarts += 1;
     this.#tell(sent.end({ ...why, mayBeTask }, this.unit));
+  }
+
+  #loadLater(worker: Worker, cause: string): void {
+    if (this.#isClosed) return;
+    const { log, startTimer } = this.#options;
+    const isNews = this.#isReady && this.#workers.every(({ loadProblem }) => loadProblem !== cause);
+    if (isNews) log.warn(`a new thread cannot load the handler, so its work waits: ${cause}`);
+    worker.loadProblem = cause;
+    worker.failedLoads += 1;
+    worker.stopLoadTimer = startTimer(backoffMs(LOAD_BACKOFF, worker.failedLoads), () => void this.#loadOn(worker));
+    if (this.#workers.every(({ loadProblem }) => loadProblem !== null))
+      this.#threadProblem = `no thread can load its handler: ${cause}`;
+  }
+
+  #onLoadedAgain(worker: Worker): void {
+    worker.loadProblem = null;
+    worker.failedLoads = 0;
+    this.#threadProblem = null;
+    if (this.#workers.every(({ loadProblem }) => loadProblem === null))
+      this.#options.log.info('its threads have loaded the handler again');
+    this.#tell([]);
   }
 
   #send(worker: Worker): void {
@@ -495,8 +540,12 @@ export class SlotRunner implements HandlerRunner {
   }
 }
 
+function takesWork(worker: Worker | undefined): worker is Worker {
+  return worker?.overMemoryLimit === null && worker.loadProblem === null;
+}
+
 function roomOf(worker: Worker | undefined): SentRuns | null {
-  return worker?.overMemoryLimit === null && !worker.sent.isFull ? worker.sent : null;
+  return takesWork(worker) && !worker.sent.isFull ? worker.sent : null;
 }
 
 /** With several events, it is unknown which one cannot be cloned. They are sent one by one, so only that one fails. */

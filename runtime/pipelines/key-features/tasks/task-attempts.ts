@@ -193,7 +193,8 @@ export class TaskAttempts {
   start(now: Instant): void {
     const { queue, records, outcomes, eager } = this.#options;
     this.suspects.reason = null;
-    this.gateProblem = null;
+    this.gateProblem = this.#options.sent.options.threadProblem();
+    if (this.gateProblem !== null) this.recall(() => true);
     const { isBehind } = outcomes;
     while (this.suspects.reason === null && !outcomes.isFull && !isBehind) {
       const next = queue.peek(now.elapsedMs);
@@ -217,10 +218,10 @@ export class TaskAttempts {
     return eager.isAlone(task) && !this.isBusy(task.ref) && !bars.has(task.key) ? 'begin' : 'store';
   }
 
-  /** Whether it is its turn, and the disk and the memory have room for it. */
+  /** Whether it is its turn, a thread can take it, and the disk and the memory have room for it. */
   #admits(task: StoredTask, isHeld: boolean, elapsedMs: number): boolean {
     const { queue, gate, order } = this.#options;
-    if (!order.admits(task, elapsedMs)) return false;
+    if (this.gateProblem !== null || !order.admits(task, elapsedMs)) return false;
     if (this.diskProblem !== null) {
       queue.nextMs = Math.min(queue.nextMs, elapsedMs + DISK_HOLD_MS);
       return false;

@@ -482,7 +482,7 @@ export class Sink implements IntakeReader {
     const { runner, seams } = this.#options;
     const { intake } = this;
     const { mirror, topic } = intake.store;
-    const { slots, running, inner } = runner.load;
+    const { slots, running, inner, threadProblem } = runner.load;
     const { counts, ready } = this.#scheduler;
     const { waitingSinceMs, problem: commitProblem, index } = this.#committer;
     const nowMs = seams.clock.elapsedMs();
@@ -492,6 +492,7 @@ export class Sink implements IntakeReader {
       readProblem: intake.problem,
       loadingMs: nowMs - (intake.loadingSinceMs ?? nowMs),
       loadProblem: topic.problem ?? (mirror.isReady ? null : mirror.problem),
+      threadProblem,
       rebuild: mirror.loading,
       blockProblem: this.#options.blocks?.look(),
       loadCause: intake.homesHoldUp,

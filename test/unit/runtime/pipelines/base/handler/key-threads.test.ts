@@ -6,7 +6,7 @@ import { unchecked } from '../../../../../support/unchecked.ts';
 const t = suite('runtime/pipelines/key threads');
 
 t("while no thread is busy, keys spread over the threads, and a task goes where its key's events go", () => {
-  const workers = [0, 1].map((id) => ({ id, sent: unchecked<SentRuns>({}), overMemoryLimit: null }));
+  const workers = [0, 1].map((id) => ({ id, sent: unchecked<SentRuns>({}), overMemoryLimit: null, loadProblem: null }));
   const threads = new KeyThreads({
     workers,
     tasks: unchecked({ keysOn: () => new Map(), isLatest: () => true }),
