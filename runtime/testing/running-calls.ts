@@ -2,17 +2,30 @@
  * The attempts of a test topology that wait for something real, such as a mock server. The topology lets them finish before it moves
  * the virtual clock, which would otherwise run past their timeouts at once.
  *
- * A call that waits for the virtual clock needs the opposite, so the clock reports which call begins a wait. A call that outlasts
- * `realWaitMs` hangs. Its pipeline then gets no more real time, until the test gives it new work or that call ends after all.
+ *     the call                                   the clock
+ *     waits for the virtual clock                moves. It reports which call begins a wait
+ *     has outlasted its timeout in real time     moves, so that the call times out as it would in an app
+ *     is held back by the test (real-work.ts)    moves in `advance`
+ *     has outlasted `realWaitMs`: it hangs       moves. Its pipeline gets no more real time, until the test gives it new work or that
+ *                                                call ends after all
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { setTimeout as pause } from 'node:timers/promises';
+import type { StartTimer } from '../events/shared/seams.ts';
 import { monotonicMs } from '../kit/clock.ts';
+import { untilAborted } from '../kit/race-abort.ts';
+import { sharedAbort } from '../kit/shared-abort.ts';
+import { RealWork } from './real-work.ts';
 import { type VirtualClock, waitObserversOf } from './virtual-clock.ts';
 
 /** If a pause of 1 ms takes longer, the machine held up the process, and that is not the handler's time. */
 const PAUSE_MAX_MS = 50;
+const REAL_WAIT_MS = 1000;
+/** A test that has not awaited its `advance` has this many pauses to let a call go. */
+const HELD_PAUSES = 10;
+/** A pipeline hangs too once timeouts in a row have taken this many times `realWaitMs`. A virtual day may have thousands. */
+const TIMEOUTS_FACTOR = 3;
 
 interface Call {
   /** Names its pipeline or its consumer. */
@@ -21,6 +34,18 @@ interface Call {
   /** How many of its waits on the virtual clock are pending. */
   waits: number;
   waitedMs: number;
+  /** The pauses in a row after which nothing real was under way. */
+  quietPauses: number;
+  /** The virtual time at which it has outlasted its timeout, and the move that was waiting for it. */
+  overrun: { readonly atMs: number; readonly move: Move } | null;
+}
+
+/** One call of `advance`. */
+interface Move {
+  readonly isDone: () => boolean;
+  /** A move to a result has no end. It would time out a held call that the test is about to let go. */
+  readonly skipsHeldCalls: boolean;
+  readonly ended: AbortSignal;
 }
 
 /** Topologies that share a clock wait for each other's calls. */
@@ -29,16 +54,22 @@ const byClock = new WeakMap<VirtualClock, Set<RunningCalls>>();
 export class RunningCalls {
   readonly #clock: VirtualClock;
   readonly #realWaitMs: number;
-  readonly #onHang: (owner: string) => void;
+  readonly #onHang: (owner: string, what: string) => void;
+  /** Null if the test has said how long to wait. */
+  readonly #realWork: RealWork | null;
   readonly #onSameClock: Set<RunningCalls>;
   readonly #calls = new Set<Call>();
   /** By owner: the call that has used up its time. */
   readonly #hanging = new Map<string, Call>();
+  /** By owner: the real time that its last timeouts in a row have taken. */
+  readonly #timedOutMs = new Map<string, number>();
+  readonly #timeouts = new WeakMap<AbortSignal, number>();
   readonly #current = new AsyncLocalStorage<Call>();
 
-  constructor(clock: VirtualClock, realWaitMs: number, onHang: (owner: string) => void) {
+  constructor(clock: VirtualClock, realWaitMs: number | undefined, onHang: (owner: string, what: string) => void) {
     this.#clock = clock;
-    this.#realWaitMs = realWaitMs;
+    this.#realWaitMs = realWaitMs ?? REAL_WAIT_MS;
+    this.#realWork = realWaitMs === undefined ? new RealWork(() => this.isInside) : null;
     this.#onHang = onHang;
     this.#onSameClock = (byClock.get(clock) ?? new Set()).add(this);
     byClock.set(clock, this.#onSameClock);
@@ -50,38 +81,54 @@ export class RunningCalls {
     return this.#current.getStore() !== undefined;
   }
 
+  readonly startTimer: StartTimer = (ms, onTime, attempt) => {
+    if (attempt !== undefined) this.#timeouts.set(attempt.signal, ms);
+    return this.#clock.startTimer(ms, onTime);
+  };
+
   async track<Result>(owner: string, signal: AbortSignal | undefined, act: () => Result): Promise<Awaited<Result>> {
-    const call = { owner, signal, waits: 0, waitedMs: 0 };
+    const call: Call = { owner, signal, waits: 0, waitedMs: 0, quietPauses: 0, overrun: null };
     this.#calls.add(call);
     try {
       return await this.#current.run(call, act);
     } finally {
       this.#calls.delete(call);
       if (this.#hanging.get(owner) === call && !signal?.aborted) this.#hanging.delete(owner);
+      if (call.waitedMs > 0 && call.overrun === null) this.#timedOutMs.delete(owner);
+      // The clock has stood still for a slower call, which must not save this one from its timeout.
+      if (signal && call.overrun?.atMs === this.#clock.elapsedMs())
+        await Promise.race([untilAborted(signal), untilAborted(call.overrun.move.ended)]);
     }
   }
 
   /** The test may have fixed what was hanging, so later calls get their time again. */
   forgetHangs(): void {
-    if (this.isInside || this.#hanging.size === 0) return;
+    if (this.isInside) return;
+    this.#timedOutMs.clear();
+    if (this.#hanging.size === 0) return;
     for (const call of this.#calls) if (this.#hanging.has(call.owner) && call.signal?.aborted) this.#calls.delete(call);
     this.#hanging.clear();
   }
 
   /** Advances the clock by `ms` or until `isDone`, but not while a call waits for something real. */
-  async advance(ms: number, isDone: () => boolean = () => false): Promise<void> {
+  async advance(ms: number, isDone?: () => boolean): Promise<void> {
+    const ending = sharedAbort();
+    const move = { isDone: isDone ?? (() => false), skipsHeldCalls: isDone === undefined, ended: ending.signal };
     // The caller may itself be a handler.
     const endWait = this.#onWait();
     try {
-      let leftMs = await this.#advanceToNextCall(ms, isDone);
-      while (leftMs !== null && !isDone()) {
-        await Promise.all(Array.from(this.#onSameClock, (calls) => calls.#giveTime()));
+      let leftMs = await this.#advanceToNextCall(ms, move);
+      let sinceMs = monotonicMs();
+      while (leftMs !== null && !move.isDone()) {
+        await Promise.all(Array.from(this.#onSameClock, (calls) => calls.#giveTime(move, sinceMs)));
+        sinceMs = monotonicMs();
         // What is due now needs no time to pass, and a call may be waiting for it.
         await this.#clock.advance(0);
-        leftMs = await this.#advanceToNextCall(leftMs, isDone);
+        leftMs = await this.#advanceToNextCall(leftMs, move);
       }
     } finally {
       endWait();
+      ending.abort();
     }
   }
 
@@ -90,38 +137,71 @@ export class RunningCalls {
     waitObserversOf(this.#clock).delete(this.#onWait);
     // While it is enabled, every promise of the process is slower.
     this.#current.disable();
+    this.#realWork?.close();
   }
 
   /** @returns how much of `ms` is left, or null if no call has stopped the clock */
-  async #advanceToNextCall(ms: number, isDone: () => boolean): Promise<number | null> {
+  async #advanceToNextCall(ms: number, move: Move): Promise<number | null> {
     let endMs: number | undefined;
     let leftMs: number | null = null;
     await this.#clock.advance(ms, () => {
       // Other moves may be queued ahead of this one, so only now do we know where it begins.
       endMs ??= this.#clock.elapsedMs() + ms;
-      const isAwaiting = [...this.#onSameClock].some((calls) => calls.#awaited().length > 0);
+      const isAwaiting = [...this.#onSameClock].some((calls) => calls.#awaited(move).length > 0);
       if (isAwaiting) leftMs = endMs - this.#clock.elapsedMs();
-      return isAwaiting || isDone();
+      return isAwaiting || move.isDone();
     });
     return leftMs;
   }
 
-  #awaited(): Call[] {
-    return [...this.#calls].filter(
-      (call) => call.waits === 0 && call.waitedMs < this.#realWaitMs && !this.#hanging.has(call.owner),
-    );
+  #awaited({ skipsHeldCalls }: Move): Call[] {
+    const awaited = [...this.#calls]
+      .filter(({ waits, owner }) => waits === 0 && !this.#hanging.has(owner))
+      .filter(({ waitedMs, overrun }) => waitedMs < this.#realWaitMs && overrun === null);
+    const seemHeld = awaited.length > 0 && awaited.every(({ quietPauses }) => quietPauses >= HELD_PAUSES);
+    return skipsHeldCalls && seemHeld && this.#isQuiet ? [] : awaited;
   }
 
-  async #giveTime(): Promise<void> {
-    const before = this.#awaited().map((call) => ({ call, waitedMs: call.waitedMs }));
-    const passedMs = await timedPause();
-    for (const { call, waitedMs } of before) {
+  get #isQuiet(): boolean {
+    return this.#realWork?.mayBePending === false;
+  }
+
+  /** @param lastPauseMs  when the move's last pause has ended. Calls that are older have had the time since then too */
+  async #giveTime(move: Move, lastPauseMs: number): Promise<void> {
+    const before = this.#awaited(move).map((call) => ({ call, waitedMs: call.waitedMs }));
+    const startedMs = monotonicMs();
+    await pause(1);
+    const isQuiet = this.#isQuiet;
+    /** By owner, because calls that time out together have taken the same time. */
+    const timedOut = new Map<string, Call>();
+    for (const { call, waitedMs } of before.filter(({ call }) => this.#calls.has(call) && call.overrun === null)) {
       // Concurrent requests wait during the same time.
-      call.waitedMs = Math.max(call.waitedMs, waitedMs + passedMs);
-      if (call.waitedMs < this.#realWaitMs || !this.#calls.has(call)) continue;
-      this.#hanging.set(call.owner, call);
-      this.#onHang(call.owner);
+      call.waitedMs = Math.max(call.waitedMs, waitedMs + countedSince(waitedMs === 0 ? startedMs : lastPauseMs));
+      call.quietPauses = isQuiet ? call.quietPauses + 1 : 0;
+      if (call.waitedMs >= this.#timeoutMsOf(call)) {
+        call.overrun = { atMs: this.#clock.elapsedMs(), move };
+        timedOut.set(call.owner, call);
+      }
+      if (call.waitedMs >= this.#realWaitMs) this.#noteHang(call, `has not ended within ${this.#realWaitMs} real ms`);
     }
+    for (const call of timedOut.values()) this.#noteTimeout(call);
+  }
+
+  #timeoutMsOf({ signal }: Call): number {
+    return (signal && this.#timeouts.get(signal)) ?? Infinity;
+  }
+
+  #noteTimeout(call: Call): void {
+    const totalMs = (this.#timedOutMs.get(call.owner) ?? 0) + call.waitedMs;
+    this.#timedOutMs.set(call.owner, totalMs);
+    if (totalMs >= TIMEOUTS_FACTOR * this.#realWaitMs)
+      this.#noteHang(call, `has kept timing out for ${totalMs} real ms`);
+  }
+
+  #noteHang(call: Call, what: string): void {
+    this.#hanging.set(call.owner, call);
+    this.#realWork?.onHang();
+    this.#onHang(call.owner, what);
   }
 
   readonly #onWait = (signal?: AbortSignal): (() => void) => {
@@ -141,9 +221,7 @@ export class RunningCalls {
   }
 }
 
-async function timedPause(): Promise<number> {
-  const startedMs = monotonicMs();
-  await pause(1);
+function countedSince(startedMs: number): number {
   // Fake timers may have stopped the machine's clock.
   return Math.min(PAUSE_MAX_MS, Math.max(1, monotonicMs() - startedMs));
 }

@@ -109,8 +109,9 @@ export interface TestTopologyOptions {
    */
   readonly eventsMax?: number;
   /**
-   * For how many real milliseconds the clock waits for an attempt that does real I/O. After that, the attempt counts as hanging, and
-   * can time out. With 0, the clock never waits. Default 1,000.
+   * For how many real milliseconds the clock waits for an attempt that does real I/O, unless the attempt's timeout is shorter. After that,
+   * the attempt counts as hanging, and can time out. With 0, the clock never waits. Default 1,000, which `advance` skips if nothing real
+   * is under way.
    */
   readonly realWaitMs?: number | undefined;
 }
@@ -129,7 +130,7 @@ export interface TestTopologyOptions {
  * await topology.close();
  */
 export async function testTopology(options: TestTopologyOptions): Promise<TestTopology> {
-  const { clock = new VirtualClock(), seed = 1, frameMs = 10, realWaitMs = 1000, directory } = options;
+  const { clock = new VirtualClock(), seed = 1, frameMs = 10, realWaitMs, directory } = options;
   checkTimes(frameMs, realWaitMs);
   const record = new TopologyRecord(options.eventsMax);
   const reports = new WaitReports(record);
@@ -141,7 +142,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
   const config = await readConfig(options, directory ?? process.cwd(), record.log);
   historyOf(znodes).now = () => Math.floor(clock.now());
   putZnodes(znodes, config.config.znodes);
-  const calls = new RunningCalls(clock, realWaitMs, (owner) => reports.onHang(owner, realWaitMs));
+  const calls = new RunningCalls(clock, realWaitMs, (owner, what) => reports.onHang(owner, what));
   const stopFaults = znodes.interfere((ops) => faults.ofCommit(ops));
   const stop = (): void => {
     stopFaults();
@@ -149,8 +150,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
   };
   const eventLog = new MemoryEventLog(znodes, clock, record.log);
   const znodeHost = new ZnodeHost(mapStore(znodes), record.log);
-  const startTimer = (ms: number, onTime: () => void) => clock.startTimer(ms, onTime);
-  const seams: Required<Seams> = { clock, random, log: record.log, startTimer };
+  const seams: Required<Seams> = { clock, random, log: record.log, startTimer: calls.startTimer };
   let pipelines: Pipelines | null = null;
   const warnOfJson = jsonWarnings(
     (_, text) => record.log.warn(text),
@@ -198,7 +198,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
   }
 }
 
-function checkTimes(frameMs: number, realWaitMs: number): void {
+function checkTimes(frameMs: number, realWaitMs = 0): void {
   if (!Number.isSafeInteger(frameMs) || frameMs < 1)
     throw new RangeError(`expected a whole number from 1 as frameMs, found ${frameMs}`);
   if (!(typeof realWaitMs === 'number' && realWaitMs >= 0))

@@ -36,11 +36,11 @@ export class WaitReports {
     log('warn', FAKE_TIMERS);
   }
 
-  onHang(owner: string, realWaitMs: number): void {
+  onHang(owner: string, what: string): void {
     if (this.#hung.has(owner)) return;
     this.#hung.add(owner);
     const fix = 'If it is only slow, raise realWaitMs. If it should hang, set realWaitMs to 0';
-    log('warn', `a call of ${owner} has not ended within ${realWaitMs} real ms, so the clock moves on. ${fix}`);
+    log('warn', `a call of ${owner} ${what}, so the clock moves on. ${fix}`);
   }
 
   /** Other errors have their cause in their message. */

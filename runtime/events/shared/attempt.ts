@@ -90,7 +90,8 @@ export class Attempt<Work, Value> {
     }
     if (!(called instanceof Promise)) return this.#end({ type: 'returned', value: called });
 
-    this.#setTimer(this.#timeoutMs, () => this.#timeOut(this.#timeoutMs));
+    const limited = ATTEMPT_KINDS[this.#caller.kind].onTimeout === 'abort' ? this : undefined;
+    this.#setTimer(this.#timeoutMs, () => this.#timeOut(this.#timeoutMs), limited);
     called.then(
       (value) => this.#end({ type: 'returned', value }),
       (error: unknown) => this.#end({ type: 'threw', error }),
@@ -164,8 +165,8 @@ export class Attempt<Work, Value> {
     this.#isOpenWork = false;
   }
 
-  #setTimer(ms: number, onTime: () => void): void {
+  #setTimer(ms: number, onTime: () => void, limited?: this): void {
     this.#stopTimer?.();
-    this.#stopTimer = this.#caller.startTimer(ms, onTime);
+    this.#stopTimer = this.#caller.startTimer(ms, onTime, limited);
   }
 }

@@ -106,6 +106,45 @@ t('a step that hangs times out, and its pipeline gets real time again after a re
   assert.is((await runs.get('k'))?.result, 'fixed');
 });
 
+const SLOW: Record<string, (work: () => Promise<void>) => Plugin> = {
+  job: (run) => defineJob({ name: 'slow', timeoutMs: 20, run }),
+  step: (work) =>
+    defineWorkflow({ name: 'slow', version: 1, run: (_, { step }) => step('work', work, { timeoutMs: 20 }) }),
+  handler: (handle) => defineHandler({ name: 'slow', timeoutMs: 20, create: () => ({ handle }) }),
+};
+for (const [kind, define] of Object.entries(SLOW)) {
+  t(`the clock waits for a ${kind} no longer than its timeout`, async () => {
+    let calls = 0;
+    await open(define(async () => void (++calls < 3 && (await forever()))));
+    await topology.publish('slow', { type: 'start', partitionkey: 'k' });
+    await topology.advance(DAY_MS);
+    assert.equal([calls, printed], [3, '']);
+  });
+}
+
+t('a call that outlasts its timeout fails, although it ends while the clock waits for another', async () => {
+  const service = async () => {
+    // Each of these lets the clock count at least a millisecond.
+    for (let count = 0; count < 100; count += 1) await pause(2).then(() => topology.clock.advance(0));
+  };
+  let response: Promise<void> | undefined;
+  const hasty = defineJob({ name: 'hasty', timeoutMs: 5, retry: { attempts: 1 }, run: () => response });
+  const patient = defineJob({ name: 'patient', run: () => response?.then(() => pause(20)) });
+  topology = await testTopology({ handlers: [hasty, patient], realWaitMs: Infinity });
+  response = service();
+  const handles = [runsOf(topology, hasty), runsOf(topology, patient)];
+  for (const jobs of handles) await jobs.start(null, { key: 'k' });
+  await topology.advance(1000);
+  assert.equal(await Promise.all(handles.map(async (jobs) => (await jobs.get('k'))?.phase)), ['failed', 'done']);
+});
+
+t('a pipeline that keeps timing out gets no more real time', async () => {
+  await open(defineJob({ name: 'slow', timeoutMs: 5, retry: { attempts: 100 }, run: forever }), 110);
+  await topology.publish('slow', { type: 'start', partitionkey: 'k' });
+  await topology.advance(100 * DAY_MS);
+  assert.match(printed, 'has kept timing out');
+});
+
 t('the result of a held run prints why, with the stack, and still comes after a retry', async () => {
   let isBroken = true;
   const runs = await startStep(function charge() {

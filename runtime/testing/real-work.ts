@@ -1,0 +1,45 @@
+/**
+ * Tells a call that waits for something real from one that the test holds back with a promise of its own. Real time is wasted on the
+ * latter. We cannot see what a promise waits for, so any real work in the process counts for every call.
+ */
+
+import { type AsyncHook, createHook } from 'node:async_hooks';
+import { Socket } from 'node:net';
+import { countTimers, openHandles } from '../kit/open-handles.ts';
+
+/** Async resources that take no real time. */
+const INSTANT = new Set(['PROMISE', 'TickObject', 'Microtask', 'Immediate', 'threadkeeper']);
+/** These may be the test runner's: its timeout, its output, and its channel to this process. */
+const AMBIGUOUS = new Set(['Timeout', 'PipeWrap', 'TTYWrap']);
+
+export class RealWork {
+  readonly #hook: AsyncHook;
+  readonly #timersAtStart = countTimers();
+  #runnersTimers = 0;
+  /** Node.js does not list all that is pending: a hash, for example, or a native driver's query. */
+  #hasCallBegunAny = false;
+
+  constructor(isInsideCall: () => boolean) {
+    const init = (_id: number, type: string): void => {
+      if (INSTANT.has(type) || !isInsideCall()) return;
+      this.#hasCallBegunAny = true;
+      this.close();
+    };
+    this.#hook = createHook({ init }).enable();
+  }
+
+  get mayBePending(): boolean {
+    if (this.#hasCallBegunAny || countTimers() > this.#runnersTimers) return true;
+    if (process.getActiveResourcesInfo().some((type) => !AMBIGUOUS.has(type))) return true;
+    return openHandles().some((handle) => handle instanceof Socket);
+  }
+
+  /** The timers that are older than the topology have not ended that call. */
+  onHang(): void {
+    this.#runnersTimers = Math.min(this.#timersAtStart, countTimers());
+  }
+
+  close(): void {
+    this.#hook.disable();
+  }
+}
