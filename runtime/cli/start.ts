@@ -3,6 +3,7 @@
 // It has to see the terminal before that is closed.
 import { defaultMemoryNote } from '../app/config/topics.ts';
 import '../app/services/signals/terminal.ts';
+import { setTimeout as pause } from 'node:timers/promises';
 import { failureOf } from '../../core/events/results/failure.ts';
 import { ConfigError, PluginError } from '../../core/kit/errors.ts';
 import {
@@ -22,6 +23,7 @@ import { StandbyThreads } from '../ensemble/replica/standby-threads.ts';
 import { isStorageError } from '../ensemble/storage/errors.ts';
 import { monotonicMs } from '../kit/clock.ts';
 import { createLog, describeError, LOG_FORMATS, logFormat, setLogFormat, writeLog } from '../kit/logger.ts';
+import { describeOpenHandles } from '../kit/open-handles.ts';
 import type { Config } from '../pipelines/base/config/pipeline-config.ts';
 import { ExitCode } from './base/exit-code.ts';
 import type { StartOptions } from './base/start-arguments.ts';
@@ -30,6 +32,8 @@ import type { Ready } from './ready-summary.ts';
 const log = createLog('runtime');
 
 const STOP_SIGNALS = ['SIGTERM', 'SIGINT'] as const;
+/** After the stop, a plugin has this long for what it has not awaited, such as sending its last metrics. */
+const LEFTOVERS_MS = 2000;
 
 /** Runs until a signal. @returns the exit code */
 export async function runStart(options: StartOptions, threads: StandbyThreads | null): Promise<number> {
@@ -86,7 +90,26 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
     if (waiting.signal.aborted && error === waiting.signal.reason) return ExitCode.ok;
     printFailure(error);
     return exitCodeOf(error);
+  } finally {
+    // Node.js may abort if the process exits while a thread loads.
+    await standby.close();
+    setTimeout(exitDespiteLeftovers, LEFTOVERS_MS).unref();
   }
+}
+
+/** The process has not ended by itself. Its exit code is set already. */
+async function exitDespiteLeftovers(): Promise<void> {
+  // A slow reader of our output keeps it alive too, and must get all of it.
+  await flushOutput();
+  await pause(1, undefined, { ref: false });
+  const fix = 'Release it in close(), or when the signal aborts';
+  log('warn', `exiting, although a plugin has left ${describeOpenHandles()}. ${fix}`);
+  await flushOutput();
+  process.exit();
+}
+
+function flushOutput(): Promise<unknown> {
+  return Promise.all([process.stdout, process.stderr].map((output) => new Promise((done) => output.write('', done))));
 }
 
 /** Without pipelines, it also takes the file of an app, whose entries lack their handlers. */
