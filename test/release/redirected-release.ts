@@ -10,7 +10,7 @@ import { commandFile, entriesOf, entryFile, manifestOf } from '../support/releas
 import { BORROWED, SHORTCUTS } from './old-tests.ts';
 
 const COPIED = /^(tsconfig\.json|.*\.md|llms\.txt|docs|examples|test)$/;
-const PRODUCT_IMPORT = /^import (.+) from ['"]((?:\.\.\/)+(?:core|runtime|plugins)\/.+)['"];$/gm;
+const PRODUCT_IMPORT = /^import (.+) from ['"]((?:\.\.\/|#tested\/)+(?:core|runtime|plugins)\/.+)['"];$/gm;
 
 interface Folders {
   readonly release: string;
@@ -75,12 +75,14 @@ async function redirectInternalImports({ release, change, copy }: Folders): Prom
 /** For each file of the product, the names that the compiled tests import from it. */
 function productImportsOf(root: string): Map<string, Set<string>> {
   const tests = join(root, 'dist/test');
+  const stubs = join(tests, 'stubs');
   const imports = new Map<string, Set<string>>();
   for (const name of readdirSync(tests, { recursive: true, encoding: 'utf8' })) {
     if (!name.endsWith('.js')) continue;
     for (const [, clause = '', specifier = ''] of readFileSync(join(tests, name), 'utf8').matchAll(PRODUCT_IMPORT)) {
-      const file = resolve(tests, dirname(name), specifier);
-      if (file.startsWith(tests)) continue;
+      // See test/link-tests.ts.
+      const file = resolve(tests, dirname(name), specifier.replace('#tested', stubs));
+      if (file.startsWith(tests) && !file.startsWith(stubs)) continue;
       const names =
         clause
           .replace(/^\w+/, 'default')
