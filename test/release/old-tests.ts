@@ -63,6 +63,8 @@ export const OLD_TESTS = [...MANUAL, ...EXAMPLES, ...BEHAVIOUR];
 export const TOO_SLOW = [
   'install/agent: in a browser, the screen ends with the stored answer after a reload, a stop, a deploy and a retry',
   'install/agent: 200 turns outlast deploys, a rename, kills, a lost disk, a 429 and an erase (seed 1)',
+  'install/service: it runs as a remote web process and a worker, which outlives the web process',
+  'install/service: a version that adds a topic waits beside the old one, and then has the lead and all work',
 ];
 
 /** Internal utilities that the tests use for themselves. They stay those of the release. */
