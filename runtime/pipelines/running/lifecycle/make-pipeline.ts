@@ -309,9 +309,10 @@ async function makeSource(
     if (!closing.aborted) seams.log.warn(`the generator's checkpoint was not written: ${String(error)}`);
   };
   const { restart = false, acknowledges = false } = generator.recipe;
-  if (acknowledges && !topic.isDurable)
+  const lossy = acknowledges && [topic, letters.topic].find((one) => one?.isDurable === false);
+  if (lossy)
     seams.log.warn(
-      `its generator acknowledges events that topic ${topic.name} may lose: use the propagator log or kafka`,
+      `its generator acknowledges events that topic ${lossy.name} may lose: use the propagator log or kafka`,
     );
   const source = new Source({
     pipeline,

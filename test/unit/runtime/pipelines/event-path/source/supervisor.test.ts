@@ -6,6 +6,7 @@ import { defineGenerator, NonRetryableError, UnavailableError } from 'threadkeep
 import { SYSTEM_SEAMS } from '../../../../../../runtime/events/shared/seams.ts';
 import { lintPipelines } from '../../../../../../runtime/pipelines/base/config/lint.ts';
 import { closeGenerators, configWith, event, runGenerator, stored } from '../../../../../support/generator-rig.ts';
+import { SmallBroker } from '../../../../../support/small-broker.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
 const t = suite('pipelines/generator supervisor');
@@ -173,6 +174,19 @@ t('with acknowledges, a yield returns only once the backup has its events', asyn
   isBackedUp = true;
   await clock.advance(1000);
   assert.ok(isAcknowledged);
+});
+
+t('an invalid event is acknowledged only if its dead letter has a topic', async () => {
+  async function* generate() {
+    yield { type: '' };
+  }
+  const generator = defineGenerator({ name, acknowledges: true, generate });
+  const durable = await runGenerator(generator);
+  assert.equal([durable.status().generator, durable.status().deadLetters], ['ended', 1]);
+  const use = new SmallBroker().plugin('unavailable', { guarantee: 'at-most-once' });
+  const { status, warnings } = await runGenerator(generator, { propagator: { use } });
+  assert.match(String(status().generatorProblem), 'cannot be stored: its pipeline has no deadLetter.topic');
+  assert.match(warnings.join(), 'acknowledges events that topic t may lose');
 });
 
 async function* one() {

@@ -13,8 +13,8 @@ import {
   secret,
   text,
 } from 'threadkeeper/plugin';
-import { ModelTopic } from '../../../runtime/testing/model-topic.ts';
-import { world } from './model-propagator.ts';
+import { ModelTopic } from '../../runtime/testing/model-topic.ts';
+import { world } from './plugins/model-propagator.ts';
 
 /** Also the source of the generators, which numbers its messages from 1. */
 export class Bench extends EventEmitter {
