@@ -120,29 +120,7 @@ const COMPANIONS: Readonly<Record<string, readonly string[]>> = {
   contains: ['minContains', 'maxContains'],
 };
 
-/**
- * Why a change is not compatible; empty if it is.
- * @param before  the current schema
- * @param after   the new schema
- * @throws RangeError for a schema of an unsupported draft
- */
-export function compatibilityProblems(
-  compatibility: Compatibility,
-  { before, after }: { readonly before: JsonSchema; readonly after: JsonSchema },
-): readonly string[] {
-  const backward = compatibility === 'backward' || compatibility === 'full';
-  const forward = compatibility === 'forward' || compatibility === 'full';
-  return [
-    ...(backward
-      ? refusals({ reader: after, writer: before }).map((why) => `the new schema refuses old data: ${why}`)
-      : []),
-    ...(forward
-      ? refusals({ reader: before, writer: after }).map((why) => `the old schema refuses new data: ${why}`)
-      : []),
-  ];
-}
-
-/** What the reader may refuse of the data that the writer accepts. */
+/** What the reader may refuse of the data that the writer accepts. @throws RangeError for an unsupported draft */
 export function refusals({
   reader,
   writer,

@@ -9,9 +9,6 @@ import type { MessagePort } from 'node:worker_threads';
 import * as comlink from 'comlink';
 import { fromPlainError, type PlainError, toPlainError } from './plain-error.ts';
 
-/** What one thread lets another call; arguments and results must survive structured clone. */
-export type ControlApi = Readonly<Record<string, (...parameters: never[]) => unknown>>;
-
 /** The thread at the other end is gone, or the link was closed: the call may or may not have happened. */
 export class ControlDownError extends Error {
   readonly code = 'CONTROL_DOWN';

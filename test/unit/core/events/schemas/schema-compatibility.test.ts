@@ -1,8 +1,4 @@
-import {
-  compatibilityProblems,
-  type JsonSchema,
-  refusals,
-} from '../../../../../core/events/schemas/schema-compatibility.ts';
+import { type JsonSchema, refusals } from '../../../../../core/events/schemas/schema-compatibility.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const compatibility = suite('events/schema-compatibility');
@@ -27,43 +23,37 @@ compatibility(
   'a new optional field is backward compatible, and forward compatible only if unknown fields were accepted',
   () => {
     const after = withProperty('mail', { type: 'string' });
-    assert.equal(compatibilityProblems('backward', { before: USER, after }), []);
-    assert.equal(compatibilityProblems('forward', { before: USER, after }), [
-      'the old schema refuses new data: data.mail: nothing is accepted any more',
-    ]);
+    assert.equal(refusals({ writer: USER, reader: after }), []);
+    assert.equal(refusals({ reader: USER, writer: after }), ['data.mail: nothing is accepted any more']);
     const open = changed({ additionalProperties: true });
     const openAfter = { ...(after as object), additionalProperties: true };
-    assert.equal(compatibilityProblems('forward', { before: open, after: openAfter }), []);
+    assert.equal(refusals({ reader: open, writer: openAfter }), []);
     // An unknown field may have had any value before.
-    assert.is(compatibilityProblems('backward', { before: open, after: openAfter }).length, 1);
+    assert.is(refusals({ writer: open, reader: openAfter }).length, 1);
   },
 );
 
 compatibility('a schema can list 150,000 examples', () => {
   const after = changed({ examples: Array.from({ length: 150_000 }, (_, index) => index) });
-  assert.equal(compatibilityProblems('backward', { before: USER, after }), []);
+  assert.equal(refusals({ writer: USER, reader: after }), []);
 });
 
 compatibility('a schema with 150,000 parts in allOf can be compared', () => {
   const large = changed({ allOf: Array.from({ length: 150_000 }, (_, index) => ({ maxProperties: 9 + index })) });
-  assert.equal(compatibilityProblems('backward', { before: large, after: USER }), []);
+  assert.equal(refusals({ writer: large, reader: USER }), []);
 });
 
 compatibility('a new required field is not backward compatible; making a field optional is', () => {
   const after = withProperty('mail', { type: 'string' }, ['name', 'mail']);
-  assert.match(
-    compatibilityProblems('backward', { before: USER, after }).join(),
-    /data\.mail is required now, and may be missing/,
-  );
-  assert.equal(compatibilityProblems('backward', { before: USER, after: changed({ required: [] }) }), []);
-  assert.is(compatibilityProblems('forward', { before: USER, after: changed({ required: [] }) }).length, 1);
+  assert.match(refusals({ writer: USER, reader: after }).join(), /data\.mail is required now, and may be missing/);
+  assert.equal(refusals({ writer: USER, reader: changed({ required: [] }) }), []);
+  assert.is(refusals({ reader: USER, writer: changed({ required: [] }) }).length, 1);
 });
 
-compatibility('full means both directions, and none means no check', () => {
+compatibility('a lower maxLength refuses old data, and a new title does not', () => {
   const after = withProperty('name', { type: 'string', maxLength: 10 });
-  assert.is(compatibilityProblems('full', { before: USER, after }).length, 1);
-  assert.equal(compatibilityProblems('none', { before: USER, after: { type: 'null' } }), []);
-  assert.equal(compatibilityProblems('full', { before: USER, after: { ...(USER as object), title: 'User' } }), []);
+  assert.is(refusals({ writer: USER, reader: after }).length, 1);
+  assert.equal(refusals({ writer: USER, reader: { ...(USER as object), title: 'User' } }), []);
 });
 
 /** Reader, writer, whether the reader accepts everything. */
