@@ -6,7 +6,7 @@
 // It lists the page's files, which a deploy may have removed by the first visit.
 import './page-files.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import type { HttpLink } from '../../calls/link/http-link.ts';
+import { type HttpLink, RuntimeConnectionError } from '../../calls/link/http-link.ts';
 import { type Refusal, refusalOfOtherSites } from '../http/admission.ts';
 import { BODY_BYTES_MAX } from '../http/api-server.ts';
 import { PAGE_HEADERS, pageAt, pageFile } from './page-files.ts';
@@ -54,7 +54,7 @@ export async function servePage(
   try {
     return await forward(request, path + search, await link());
   } catch (error) {
-    return refuse({ status: 503, text: messageOf(error) });
+    return refuse({ status: 503, text: messageOf(error) }, error instanceof RuntimeConnectionError ? error.code : null);
   }
 }
 
@@ -104,6 +104,6 @@ async function forward(request: Request, path: string, link: HttpLink): Promise<
   });
 }
 
-function refuse({ status, text }: Refusal): Response {
-  return Response.json({ error: text, code: null }, { status, headers: HEADERS });
+function refuse({ status, text }: Refusal, code: string | null = null): Response {
+  return Response.json({ error: text, code }, { status, headers: HEADERS });
 }
