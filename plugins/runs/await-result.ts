@@ -16,6 +16,8 @@ const WAIT_MS = { first: 250, later: 3_600_000 };
 const PAUSE_MS = 250;
 /** The worker's response to a timeout gets this long to arrive. */
 const GRACE_MS = 100;
+/** How long the caller waits for the next worker, if the present one lacks the pipeline. */
+const HANDOVER_MS = 30_000;
 const TIMER_MAX_MS = 2 ** 31 - 1;
 
 interface AwaitedKey {
@@ -26,6 +28,12 @@ interface AwaitedKey {
   readonly startOn: string;
   /** Its last start that the caller has not awaited. Never rejects. */
   readonly storing: Promise<void> | undefined;
+}
+
+/** A worker's response that it lacks the pipeline, and the time from which such a response is final. */
+interface MissingPipeline {
+  readonly error: unknown;
+  readonly untilMs: number;
 }
 
 export async function awaitResult(
@@ -51,6 +59,13 @@ async function awaitOutcome(
   signal: AbortSignal | undefined,
 ): Promise<AwaitedOutcome | undefined> {
   let last: AwaitedOutcome | undefined;
+  let missing: MissingPipeline | undefined;
+  const onError = async (error: unknown): Promise<undefined> => {
+    if (propertiesOf(error).code !== 'UNKNOWN_PIPELINE') return await unlessAway(queries, error);
+    if (missing !== undefined && performance.now() >= missing.untilMs) throw error;
+    missing ??= { error, untilMs: performance.now() + (await handoverMsOf(queries, signal)) };
+    return undefined;
+  };
   let leftMs = Math.max(0, timeoutMs);
   do {
     const sinceMs = performance.now();
@@ -62,7 +77,8 @@ async function awaitOutcome(
       if (storing !== undefined) await storing;
       return await queries.outcome(key, last?.wanted ?? namedStart(id), { waitMs, signal: until });
     };
-    const response = await within(limitMs, signal, ask).catch((error: unknown) => unlessAway(queries, error));
+    const response = await within(limitMs, signal, ask).catch(onError);
+    if (response !== undefined) missing = undefined;
     const { value: outcome, waitedMs = 0 } = response ?? {};
     if (outcome !== undefined && outcome.status !== 'open') return outcome;
 
@@ -73,7 +89,18 @@ async function awaitOutcome(
     last = outcome ?? last;
     leftMs -= Math.max(waitedMs, performance.now() - sinceMs);
   } while (leftMs > 0);
+  if (missing !== undefined) throw missing.error;
   return last;
+}
+
+/**
+ * How long to keep asking for a pipeline that the worker lacks. If no work waits for it, the name is wrong, or the next worker has just
+ * arrived. One more call tells which.
+ */
+async function handoverMsOf(queries: RunQueries, signal: AbortSignal | undefined): Promise<number> {
+  // A worker that gives no status may be leaving.
+  const isAwaited = await within(WORKER_WAIT_MS, signal, () => queries.isAwaited().catch(() => undefined));
+  return isAwaited === false ? 0 : HANDOVER_MS;
 }
 
 function namedStart(id: string | undefined): WantedRun | undefined {

@@ -244,6 +244,25 @@ for (const first of ['no worker', 'an older worker', 'an older worker on Kafka']
     await untilWaiting(worker);
   });
 
+t('result waits for the next worker if the present one lacks the job, but not for a wrong name', async () => {
+  const old = await deploy([mail]);
+  const ensemble = { dataDir: folder.path, replicas: 1, clientPort: 0 };
+  const pipelines = [mail, extra].map((handler) => ({ name: handler.name, topic: handler.name, handler }));
+  const next = await joinRuntime({ config: { ensemble, propagator: 'log', pipelines }, log });
+  others.push(next);
+  const jobs = runsOf(next, extra);
+  await jobs.start('ok', { key: 'k' });
+  await untilWaiting(old, /extra/);
+  const result = jobs.result('k').catch(String);
+  await assert.rejects(
+    jobs.result('k', { timeoutMs: 600 }),
+    /no pipeline extra.*starts are stored|No worker has responded/,
+  );
+  await assert.rejects(runsOf(next, mail, { pipeline: 'typo' }).result('k'), /there is no pipeline typo/);
+  await old.stop();
+  assert.is(await result, 'ok');
+});
+
 t("such a job's topic gives its space back, and a publish to an unknown topic still fails", async () => {
   const worker = await start({
     config: { ensemble: { inMemory: true, clientPort: 0, replicas: 1 }, propagator: 'log' },
