@@ -394,6 +394,11 @@ export class Pipelines {
     return this.#running.services.topics.get(topic) !== undefined;
   }
 
+  /** Where events for this topic go, after any rename. @internal */
+  currentTopic(topic: string): string {
+    return this.#running.catalog.currentTopic(topic);
+  }
+
   /** Whether the topic loses its events on a restart. @internal */
   isInMemory(topic: string): boolean {
     return this.#running.services.topics.get(topic)?.propagator.guarantee === 'at-most-once';

@@ -113,6 +113,22 @@ export function unreadTopic(found: { pipeline: string; topic: string; count: num
   };
 }
 
+/** For events in a topic that their pipeline does not read. `hasRun`: it has read that topic before. */
+export function strayEvents(
+  entry: CatalogEntry,
+  found: { topic: string; unhandled: number; hasRun: boolean },
+): Mismatch {
+  const { topic, unhandled, hasRun } = found;
+  const discard = hasRun ? `run "threadkeeper events forget ${entry.name}"` : 'delete that topic';
+  return {
+    code: 'left-behind',
+    pipeline: entry.name,
+    key: 'pipelines',
+    problem: `pipeline ${entry.name} ${hasRun ? 'no longer reads' : 'does not read'} topic ${topic}, which has ${listOf({ unhandled })}`,
+    fix: `Send new events to topic ${entry.topic}. To handle the stored ones, set the pipeline's topic to ${topic}. To discard them, ${discard}`,
+  };
+}
+
 function renamed({ before, wanted }: CatalogChange, missing: readonly CatalogEntry[]): readonly Mismatch[] {
   if (before !== null || wanted === null || !wanted.isReader) return [];
   const { name, topic, key } = wanted;
@@ -161,7 +177,11 @@ function leftBehind({ after, wanted }: CatalogChange): readonly Mismatch[] {
       : wanted === null
         ? `Add it again, set "formerly": "${name}" if you renamed it`
         : 'Change it back until it has finished';
-    const fix = `${back}, or ${forget}`;
+    const isRenamed = wanted?.topic === name && after.formerNames.includes(topic);
+    const keep = isRenamed
+      ? `. To rename it without a wait, keep the topic: write topic: '${topic}' in its definition`
+      : '';
+    const fix = `${back}, or ${forget}${keep}`;
     if (left === null)
       return [{ ...found, problem: `${subject}, and what it has left on ${propagator} cannot be read`, fix }];
     // Once a pipeline is removed, nobody expects it to handle its topic.

@@ -163,7 +163,7 @@ export class Requests {
     if (event == null) throw new TypeError(`expected an event with a type, found ${event}`);
     if (this.#options.signal.aborted) throw new RequestError('closed', 'the pipelines are closed');
     signal?.throwIfAborted();
-    const replier = this.replierOf(topic, wanted);
+    const replier = this.replierOf(this.#options.topics.currentName(topic), wanted);
     const pipeline = replier.config.name;
     const fingerprint = onDuplicate === undefined ? null : fingerprintOf(topic, event);
     const id = fingerprint === null ? this.#ids.next() : repeatableReplyId(fingerprint, replier.config.storedName);
@@ -187,7 +187,7 @@ export class Requests {
     const stopTimer = this.#startTimeout(replier, { timeoutMs, sent, fail });
     this.#count(pipeline, 1);
     signal?.addEventListener('abort', onAbort, { once: true });
-    this.#options.topics.named(topic).onDuplicates = this.#onDuplicates;
+    this.#options.topics.addressed(topic).onDuplicates = this.#onDuplicates;
     const replyTopic = replyTopicOf(replier.config.storedName);
     this.#send(replier, id, () => send(asRequest(request, replyTopic, withDigest(id, digest)))).catch(fail);
     try {

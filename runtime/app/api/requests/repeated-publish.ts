@@ -23,10 +23,14 @@ export async function missingSince(
   topic: string,
   sinceMs: number,
 ): Promise<((events: readonly EventInit[]) => readonly EventInit[]) | null> {
-  if (!host.isInEventLog(topic)) return null;
+  // The first attempt may have come before a rename, or after it.
+  const names = [...new Set([topic, host.pipelines.currentTopic(topic)])];
+  if (!names.every((name) => host.isInEventLog(name))) return null;
   const stored = new Set<string>();
   try {
-    const { partitions } = await (await host.eventLog()).openTopic(topic);
+    const log = await host.eventLog();
+    const topics = await Promise.all(names.map((name) => log.openTopic(name)));
+    const partitions = topics.flatMap((one) => one.partitions);
     await Promise.all(partitions.map((partition) => collect(partition, sinceMs - CLOCK_MARGIN_MS, stored)));
   } catch {
     // The topic is missing, damaged or closing, so the outcome stays unknown.

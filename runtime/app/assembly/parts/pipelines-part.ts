@@ -96,7 +96,8 @@ export class PipelinesPart implements Part {
     this.running?.windDown(hasReaders);
   }
 
-  publish(topic: string, events: readonly EventInit[]): Promise<void> {
+  publish(address: string, events: readonly EventInit[]): Promise<void> {
+    const topic = this.catalog?.currentTopic(address) ?? address;
     if (this.running?.hasTopic(topic) === true) return this.running.store(topic, events);
     return this.#publishWithoutPipeline(topic, withCallersTrace(events));
   }

@@ -1,7 +1,12 @@
-/** The pipelines that the configuration lacks, and where their work waits: removed ones, and those that only a web process knows. */
+/**
+ * Where work waits without a reader: for removed pipelines, for those that only a web process knows, and in topics that their pipeline
+ * has left.
+ */
 
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
-import type { Place, TopicPlace } from '../../../../core/events/plan/catalog.ts';
+import { type CatalogEntry, hasName, type Place, type TopicPlace } from '../../../../core/events/plan/catalog.ts';
+import { abandonedTopics, type FormerTopic } from '../../../../core/events/plan/former-topics.ts';
+import { FORGOTTEN_PATH, forgottenIn } from '../../../../core/events/task-requests/forgotten.ts';
 import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
 import { readMoves } from '../../../events/move/stored-moves.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
@@ -12,13 +17,21 @@ export interface AbsentPipeline {
   readonly name: string;
   readonly storedName: string;
   readonly place: Place;
+  /** Whether it has ever read in this place. */
   readonly hasRun: boolean;
+  /** Its entry, if it runs and reads another topic. */
+  readonly elsewhere?: CatalogEntry | undefined;
 }
 
-/** @returns also the awaited topics that a pipeline has read since */
-export async function findAbsent(
-  znodes: EventZnodes,
-): Promise<{ readonly absent: readonly AbsentPipeline[]; readonly arrived: readonly string[] }> {
+interface Absences {
+  readonly absent: readonly AbsentPipeline[];
+  /** The pipelines that run, once for each topic that they have left. */
+  readonly departed: readonly AbsentPipeline[];
+  /** The awaited topics that a pipeline has read since. */
+  readonly arrived: readonly string[];
+}
+
+export async function findAbsent(znodes: EventZnodes): Promise<Absences> {
   const [{ entries }, awaited, moves] = await Promise.all([
     readCatalog(znodes),
     listAwaited(znodes),
@@ -39,10 +52,24 @@ export async function findAbsent(
   for (const one of awaited) {
     const { pipeline: name, topic } = one;
     const propagator = sideOf(one);
+    const elsewhere = entries.find((entry) => hasName(entry, name) && entry.place !== null && entry.topic !== topic);
     if (places.some((place) => place.topic === topic && sideOf(place) === propagator)) arrived.push(topic);
-    else absent.push({ name, storedName: name, place: { topic, propagator, letters: null }, hasRun: false });
+    else absent.push({ name, storedName: name, place: { topic, propagator, letters: null }, hasRun: false, elsewhere });
   }
-  return { absent, arrived };
+  const departed = (await findAbandoned(znodes, entries)).map(({ entry, place }) => ({
+    name: entry.name,
+    storedName: entry.storedName,
+    place: { ...place, propagator: sideOf(place) },
+    hasRun: true,
+    elsewhere: entry,
+  }));
+  return { absent, departed, arrived };
+}
+
+async function findAbandoned(znodes: EventZnodes, entries: readonly CatalogEntry[]): Promise<readonly FormerTopic[]> {
+  if (entries.every(({ earlier }) => earlier.length === 0)) return [];
+  const stored = await znodes.read(FORGOTTEN_PATH);
+  return abandonedTopics(entries, forgottenIn(Buffer.from(stored?.data ?? []).toString()));
 }
 
 /** The event log can list its topics, but Kafka also has those of other programs. Some of these may not exist. */

@@ -94,7 +94,7 @@ export class AbsentRuns {
     const { storedName = pipeline, name = pipeline, formerNames = [] } = entry ?? {};
     // An entry has a place while another process runs its pipeline, as during a deploy.
     const place = entry?.place ?? absent.find((one) => one.storedName === storedName)?.place ?? this.#newPlace(topic);
-    if (place?.topic !== topic || !this.#topics.canReach(place)) return null;
+    if (place?.topic !== this.#pipelines.currentTopic(topic) || !this.#topics.canReach(place)) return null;
     return { storedName, names: [name, ...formerNames], place };
   }
 

@@ -16,6 +16,7 @@ import {
   type WantedPipeline,
 } from '../../../../core/events/plan/catalog.ts';
 import { handlerPipelineOf, isReader, topicsOf } from '../../../../core/events/plan/config-shape.ts';
+import { renamedTopics } from '../../../../core/events/plan/former-topics.ts';
 import {
   inUseRemoved,
   judge,
@@ -53,6 +54,7 @@ import { AwaitedTopics } from './awaited-topics.ts';
 import { CATALOG_PATH, pipelinesIn, readCatalog, writeCatalog } from './catalog-znodes.ts';
 import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
 import { readPartitionCounts } from './partition-counts.ts';
+import { RenamedTopics } from './renamed-topics.ts';
 import type { StoredTopics, StoredTopicsOptions } from './stored-topics.ts';
 import { UnreadOnKafka } from './unread-on-kafka.ts';
 import { UnreadTopics } from './unread-topics.ts';
@@ -98,6 +100,8 @@ export class PipelineCatalog implements CatalogAccess {
   readonly #closing = sharedAbort();
   readonly #waiting: WaitingWork;
   #config: Config;
+  /** Null unless a topic was renamed. */
+  #renamed: RenamedTopics | null = null;
 
   constructor(options: CatalogOptions) {
     const seams = seamsWith(options.log);
@@ -159,6 +163,10 @@ export class PipelineCatalog implements CatalogAccess {
     this.#waiting.onPublished(topic, { isAwaited });
   }
 
+  currentTopic(topic: string): string {
+    return this.#renamed?.currentName(topic) ?? topic;
+  }
+
   async absentRuns(pipelines: Pipelines): Promise<AbsentRuns> {
     const { AbsentRuns } = await import('./absent-runs.ts');
     return new AbsentRuns(pipelines, await this.#topics(this.#config, this.#closing.signal), this.#options.seams);
@@ -181,7 +189,8 @@ export class PipelineCatalog implements CatalogAccess {
   }
 
   async check(config: Config, occasion: 'start' | 'reload'): Promise<Admission> {
-    if (occasion === 'start' && (await this.#isExempt())) return ADMITTED;
+    if (occasion === 'start' && (await this.#isExempt()))
+      return { ...ADMITTED, record: () => this.#followStoredRenames() };
     const wanted = wantedBy(config);
     const compare = () => this.#compare(wanted, config);
     const isEarlier = occasion === 'start' && (await this.#hasRunBefore());
@@ -193,11 +202,26 @@ export class PipelineCatalog implements CatalogAccess {
       let compared = first;
       while (!(await this.#write(compared))) compared = await compare();
       this.#config = config;
+      await this.#followRenames(compared.changes.map(({ after }) => after));
       this.#report(compared.mismatches);
       await this.#watchUnread();
     };
     const { refused, warned } = judge(mismatches, isEarlier ? { strict: false } : config);
     return { refusals: [...problems, ...refused.map(refusalOf)], warnings: warned.map(textOfMismatch), record };
+  }
+
+  async #followRenames(entries: readonly CatalogEntry[]): Promise<void> {
+    const { seams, signal } = this.#options;
+    const hasRenames = entries.some(({ formerNames }) => formerNames.length > 0);
+    const found = hasRenames ? renamedTopics(entries, this.#config) : [];
+    if (found.length === 0) this.#renamed = null;
+    else this.#renamed = await RenamedTopics.open(found, await this.#topics(this.#config, signal), seams.log);
+  }
+
+  /** A process without pipelines still stores events for them. It must start even if our znodes are closed to it. */
+  async #followStoredRenames(): Promise<void> {
+    const catalog = await readCatalog(this.#znodes).catch(() => null);
+    await this.#followRenames(catalog?.entries ?? []);
   }
 
   /** A warning is no reason to fail a start. */
@@ -320,22 +344,26 @@ export class PipelineCatalog implements CatalogAccess {
     const added: ForgottenReplier[] = [];
     for (const { after, wanted } of chosen) {
       const { storedName: pipeline, topic: own, earlier } = after;
-      if (wanted === null) {
-        const ends = earlier.map(
-          ({ topic, propagator }) => (propagator === 'log' && this.#unread?.endsOf(topic)) || [],
-        );
-        const read = (await Promise.all(ends)).flat();
-        const onKafka = earlier.filter(({ propagator }) => propagator === 'kafka');
-        const ranges = await Promise.all(onKafka.map(({ topic }) => topics.rangeOnKafka(topic)));
-        const readOnKafka = ranges.flatMap((range) => range ?? []).map(({ starts: _, ...rest }) => rest);
-        added.push({ pipeline, atMs, read, ...(readOnKafka.length > 0 && { readOnKafka }) });
-      } else added.push(...earlier.flatMap(({ topic }) => (topic === own ? [] : { pipeline, topic, atMs })));
+      if (wanted === null) added.push({ pipeline, atMs, ...(await this.#endsOf(earlier, topics)) });
+      else {
+        for (const place of earlier.filter(({ topic }) => topic !== own))
+          added.push({ pipeline, topic: place.topic, atMs, ...(await this.#endsOf([place], topics)) });
+      }
     }
     for (let isDone = added.length === 0; !isDone; ) {
       const { data: before, version } = await this.#znodes.ensure(FORGOTTEN_PATH);
       const data = Buffer.from(withForgotten(Buffer.from(before ?? []).toString(), added));
       isDone = (await this.#znodes.commit([{ type: 'set', path: FORGOTTEN_PATH, data, version }])) === 'committed';
     }
+  }
+
+  async #endsOf(places: readonly EarlierPlace[], topics: StoredTopics) {
+    const ends = places.map(({ topic, propagator }) => (propagator === 'log' && this.#unread?.endsOf(topic)) || []);
+    const read = (await Promise.all(ends)).flat();
+    const onKafka = places.filter(({ propagator }) => propagator === 'kafka');
+    const ranges = await Promise.all(onKafka.map(({ topic }) => topics.rangeOnKafka(topic)));
+    const readOnKafka = ranges.flatMap((range) => range ?? []).map(({ starts: _, ...rest }) => rest);
+    return { read, ...(readOnKafka.length > 0 && { readOnKafka }) };
   }
 
   /** Whether the configuration of the start says nothing about which pipelines exist. */

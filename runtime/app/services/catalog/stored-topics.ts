@@ -9,7 +9,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { TopicPlace } from '../../../../core/events/plan/catalog.ts';
 import type { TopicEnds } from '../../../../core/events/task-requests/forgotten.ts';
-import { groupPath, groupRootPath } from '../../../../core/events/topics/names.ts';
+import { GROUPS_PATH, groupPath, groupRootPath } from '../../../../core/events/topics/names.ts';
 import type { FollowedPiece } from '../../../../core/hooks/followed-topic.ts';
 import type { Propagator } from '../../../../core/hooks/steps.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
@@ -114,10 +114,19 @@ export class StoredTopics {
     });
   }
 
+  async hasOtherGroup({ topic, propagator }: TopicPlace, own: string): Promise<boolean> {
+    if (propagator === 'kafka') return await this.hasGroupOnKafka(topic, own);
+    const paths = (await this.znodes.children(GROUPS_PATH)).map((group) => `${GROUPS_PATH}/${group}/${topic}`);
+    const others = await this.znodes.readMany(paths.filter((path) => path !== groupPath(own, topic)));
+    return others.some((found) => found !== null);
+  }
+
   /** Whether a group that the user may see has offsets in this topic. */
-  async hasGroupOnKafka(topic: string): Promise<boolean> {
+  async hasGroupOnKafka(topic: string, except?: string): Promise<boolean> {
     const topics = await this.#askKafka(topic, async (admin, name) => {
-      const groups = [...(await admin.listGroups()).keys()];
+      const prefix = name.slice(0, -topic.length);
+      const all = [...(await admin.listGroups()).keys()];
+      const groups = except === undefined ? all : all.filter((group) => group !== prefix + except);
       const found = groups.length === 0 ? [] : await admin.listConsumerGroupOffsets({ groups });
       return found.flatMap((group) => group.topics).filter((one) => one.name === name);
     });

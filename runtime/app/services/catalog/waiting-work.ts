@@ -1,10 +1,12 @@
 /**
  * Reports how much work waits for pipelines that no process runs: those that are missing from an app's code, and those that only a web
- * process knows so far (awaited-topics.ts). It counts after a start, for the status, and once per minute while there are any.
+ * process knows so far (awaited-topics.ts). It also reports events in a topic that their pipeline does not read (E121). It counts after
+ * a start, for the status, and once per minute while there are such pipelines or topics.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Mismatch, textOfMismatch } from '../../../../core/events/plan/mismatches.ts';
+import { isOldAddress } from '../../../../core/events/plan/former-topics.ts';
+import { type Mismatch, strayEvents, textOfMismatch } from '../../../../core/events/plan/mismatches.ts';
 import { hasWork, type OpenWork, waitingFor } from '../../../../core/events/plan/open-work.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
@@ -33,8 +35,10 @@ interface WaitingWorkOptions {
 
 interface Count {
   readonly topic: string;
-  /** It does not change while the pipeline is absent. */
-  readonly stored: OpenWork;
+  /** It does not change while the pipeline is absent. Null if the pipeline runs. */
+  readonly stored: OpenWork | null;
+  /** Whether consumers read the topic, so that its events are no news. */
+  readonly isConsumed: boolean;
   readonly finding: Mismatch | null;
   readonly validUntilMs: number;
 }
@@ -42,7 +46,7 @@ interface Count {
 export class WaitingWork {
   readonly #options: WaitingWorkOptions;
   readonly #looks = new SerialQueue();
-  /** By the name of each absent pipeline. */
+  /** By pipeline and topic. */
   #counts = new Map<string, Count>();
   #isWatching = false;
   #timer: NodeJS.Timeout | undefined;
@@ -63,7 +67,7 @@ export class WaitingWork {
   /** The log gets a line for the first event that waits. */
   onPublished(topic: string, { isAwaited }: { readonly isAwaited: boolean }): void {
     const count = [...this.#counts.values()].find((one) => one.topic === topic);
-    if (count === undefined ? isAwaited : count.finding === null) this.look();
+    if (count === undefined ? isAwaited : count.finding === null && !count.isConsumed) this.look();
   }
 
   async findings(): Promise<readonly Mismatch[]> {
@@ -82,8 +86,9 @@ export class WaitingWork {
       const { absent, isNeeded } = await this.#findAbsent();
       const counts = new Map<string, Count>();
       for (const one of absent) {
-        const count = await this.#count(one);
-        if (count !== null) counts.set(one.name, count);
+        const key = `${one.name} ${one.place.topic}`;
+        const count = await this.#count(one, this.#counts.get(key));
+        if (count !== null) counts.set(key, count);
       }
       [this.#counts, this.#isWatching, this.#problem] = [counts, isNeeded || this.#looks.size > 1, null];
     } catch (error) {
@@ -97,37 +102,53 @@ export class WaitingWork {
   /** @returns also whether later looks are needed: a pipeline that another process runs is absent once that has ended */
   async #findAbsent(): Promise<{ readonly absent: readonly AbsentPipeline[]; readonly isNeeded: boolean }> {
     const { znodes, awaited, isApp } = this.#options;
-    const { absent, arrived } = await findAbsent(znodes);
+    const { absent, departed, arrived } = await findAbsent(znodes);
     for (const topic of arrived) await awaited.forget(topic);
-    const found = absent.filter(({ hasRun }) => isApp || !hasRun);
+    const found = absent.filter(({ hasRun }) => isApp || !hasRun).concat(departed);
     if (found.length === 0) return { absent: [], isNeeded: false };
     const paths = (await znodes.children(PROCESSES_PATH)).map((name) => `${PROCESSES_PATH}/${name}`);
     const running = (await znodes.readMany(paths)).flatMap((one) => (one && parseFacts('', one.data)?.pipelines) ?? []);
-    return { absent: found.filter(({ name }) => !running.includes(name)), isNeeded: true };
+    return {
+      absent: found.filter(({ name, elsewhere }) => elsewhere !== undefined || !running.includes(name)),
+      isNeeded: true,
+    };
   }
 
   /** @returns null if its topic is out of reach, or gone */
-  async #count({ name, storedName, place, hasRun }: AbsentPipeline): Promise<Count | null> {
+  async #count(absent: AbsentPipeline, last: Count | undefined): Promise<Count | null> {
+    const { storedName, place, hasRun, elsewhere } = absent;
     const { seams, awaited } = this.#options;
-    const last = this.#counts.get(name);
     if (last !== undefined && seams.clock.elapsedMs() < last.validUntilMs) return last;
     const [topics, { countStoredWork, countUnhandled }] = await Promise.all([
       this.#options.topics(),
       import('./leftovers.ts'),
     ]);
     if (!topics.canReach(place)) return null;
-    const unhandled = await countUnhandled(topics, storedName, place);
+    const isConsumed = await isLeftToConsumers(absent, topics);
+    const unhandled = isConsumed ? 0 : await countUnhandled(topics, storedName, place);
     if (unhandled === null && !hasRun) return await awaited.forget(place.topic).then(() => null);
-    const stored = last?.stored ?? (await countStoredWork(topics, storedName, place));
+    const stored =
+      elsewhere === undefined ? (last?.stored ?? (await countStoredWork(topics, storedName, place))) : null;
     const work = { ...stored, unhandled: unhandled ?? 0 };
-    const finding = hasWork(work) ? waitingFor(name, work, { hasRun }) : null;
+    const finding = hasWork(work) ? findingOf(absent, work) : null;
     if (finding !== null && last?.finding == null) seams.log.warn(textOfMismatch(finding));
     const isCostly = place.propagator === 'kafka' || work.unhandled > COSTLY.events;
     return {
       topic: place.topic,
       stored,
+      isConsumed,
       finding,
       validUntilMs: isCostly ? seams.clock.elapsedMs() + COSTLY.keepMs : 0,
     };
   }
+}
+
+async function isLeftToConsumers({ place, hasRun, elsewhere }: AbsentPipeline, topics: StoredTopics): Promise<boolean> {
+  if (elsewhere === undefined || !hasRun || isOldAddress(elsewhere, place.topic)) return false;
+  return await topics.hasOtherGroup(place, elsewhere.storedName);
+}
+
+function findingOf({ name, place, hasRun, elsewhere }: AbsentPipeline, work: OpenWork): Mismatch {
+  if (elsewhere === undefined) return waitingFor(name, work, { hasRun });
+  return strayEvents(elsewhere, { topic: place.topic, unhandled: work.unhandled ?? 0, hasRun });
 }

@@ -50,9 +50,12 @@ interface TopicsOptions {
   readonly run: string;
   readonly clock: Clock;
   readonly isForRun?: IsForRun;
+  readonly currentName?: (name: string) => string;
 }
 
 export class Topics {
+  /** Where events for this name go. It differs if the topic was renamed with its pipeline. */
+  readonly currentName: (name: string) => string;
   readonly #isForRun: IsForRun | undefined;
   readonly #ids: CountedIds;
   readonly #clock: Clock;
@@ -62,7 +65,8 @@ export class Topics {
   #timeMs = Number.NaN;
   #timeText = '';
 
-  constructor({ run, clock, isForRun }: TopicsOptions) {
+  constructor({ run, clock, isForRun, currentName = (name) => name }: TopicsOptions) {
+    this.currentName = currentName;
     this.#isForRun = isForRun;
     this.#ids = new CountedIds(`${run}-e`);
     this.#clock = clock;
@@ -93,6 +97,11 @@ export class Topics {
     throw new RangeError(
       `no pipeline has the topic ${name} (topics: ${[...this.#byName.keys()].join(', ') || 'none'}): add it to topics in the configuration`,
     );
+  }
+
+  /** The topic that takes a sender's events for this name. @throws RangeError for an unknown topic */
+  addressed(name: string): Topic {
+    return this.named(this.currentName(name));
   }
 
   /** The topics that a pipeline has emitted events to since the start, if they still exist. */
@@ -156,7 +165,7 @@ export class Topics {
     const [source, time] = [`/pipelines/${pipeline}`, this.#now()];
     try {
       for (const one of emitted) {
-        const topic = this.named(one.topic);
+        const topic = this.addressed(one.topic);
         const event = this.#complete(markEmitted(one, pipeline, this.#isForRun), source, time);
         const others = byTopic.get(topic);
         if (others === undefined) byTopic.set(topic, [event]);

@@ -81,8 +81,7 @@ export class Resender {
   }
 
   canSend(letter: DeadLetter): boolean {
-    const hasTarget =
-      this.#intakeFor(letter) !== null || this.#parts.topics.get(this.#to ?? letter.topic) !== undefined;
+    const hasTarget = this.#intakeFor(letter) !== null || this.#targetOf(letter) !== undefined;
     const event = this.#eventOf(letter);
     return hasTarget && event !== null && !this.#isOrphaned(event, letter);
   }
@@ -142,14 +141,19 @@ export class Resender {
       const encoded = intake === null ? null : await this.#encode({ event, outputIndex }, letter, intake);
       if (encoded !== null) waiting.push(encoded);
       if (encoded !== null || this.#discards) continue;
-      const topic = topics.named(this.#to ?? letter.topic);
-      const isOwn = topic.name === letter.topic && hasFailedHere(letter);
+      const topic = topics.addressed(this.#to ?? letter.topic);
+      const isOwn = topic.name === topics.currentName(letter.topic) && hasFailedHere(letter);
       published.push({
         topic,
         event: isOwn ? addressedTo(storedName, topic.name, this.#asRequest(event, letter)) : event,
       });
     }
     return { waiting, published };
+  }
+
+  #targetOf(letter: DeadLetter): Topic | undefined {
+    const { topics } = this.#parts;
+    return topics.get(topics.currentName(this.#to ?? letter.topic));
   }
 
   #asRequest(event: CloudEvent, { replyId }: DeadLetter): CloudEvent {
@@ -170,7 +174,7 @@ export class Resender {
   }
 
   async #checkEdited(event: CloudEvent, letter: DeadLetter): Promise<void> {
-    const topic = this.#parts.topics.get(this.#to ?? letter.topic);
+    const topic = this.#targetOf(letter);
     const [fault = null] = (await topic?.faultsOf([event])) ?? [];
     if (fault !== null) throw new EventFormatError([`it does not match the schema of topic ${topic?.name}: ${fault}`]);
   }

@@ -111,7 +111,8 @@ export class TaskRequests {
     const { unsent, ...task } = change.task;
     const emitted = unsent && events[unsent.eventIndex];
     if (unsent === undefined || emitted === undefined) return change;
-    const [{ topic, event }, caller] = [emitted, intake.pipeline];
+    const [{ event }, caller] = [emitted, intake.pipeline];
+    const topic = topics.currentName(emitted.topic);
     const pipeline = peers.replierOf(topic, unsent.pipeline);
     if (task.timeoutMs === undefined && !topics.named(topic).canPrepare)
       throw new RangeError(

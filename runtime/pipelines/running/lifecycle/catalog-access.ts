@@ -9,6 +9,8 @@ export interface CatalogAccess {
   withStoredNames(config: Config, origin: string): Promise<Config>;
   /** Compares the configuration with what is stored. Changes nothing. */
   check(config: Config, occasion: 'start' | 'reload'): Promise<Admission>;
+  /** Where events for this topic go. That is another topic if this one was renamed with its pipeline. */
+  currentTopic(topic: string): string;
   /** The topics on Kafka that pipelines have which the configuration lacks. */
   absentTopicsOnKafka(): Promise<readonly string[]>;
 }
@@ -26,6 +28,7 @@ export const ADMITTED: Admission = { refusals: [], warnings: [], record: async (
 export const NO_CATALOG: CatalogAccess = {
   withStoredNames: async (config) => config,
   check: async () => ADMITTED,
+  currentTopic: (topic) => topic,
   absentTopicsOnKafka: async () => [],
 };
 

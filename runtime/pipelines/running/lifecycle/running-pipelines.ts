@@ -112,7 +112,8 @@ export class RunningPipelines {
     this.config = options.config;
     const run = Math.floor(seams.random() * 2 ** 48).toString(36);
     const { directory, znodes, eventLog = null, brokerGroups = null, tree = null, config, sharing = null } = options;
-    const topics = new Topics({ run, clock: seams.clock, isForRun: this.#isForRun });
+    const currentName = (topic: string): string => this.catalog.currentTopic(topic);
+    const topics = new Topics({ run, clock: seams.clock, isForRun: this.#isForRun, currentName });
     const limiters = new Limiters(seams, this.closing.signal);
     limiters.configure(config.limiters);
     const hint = attributeHints(() => this.checked.pipelines, seams.log);
@@ -192,9 +193,9 @@ export class RunningPipelines {
 
   async publish(topic: string, events: readonly EventInit[]): Promise<void> {
     const { topics } = this.services;
-    const target = topics.named(topic);
+    const target = topics.addressed(topic);
     if (!this.admits(topic, 'publish')) this.draining.signal.throwIfAborted();
-    await this.#publish(target, this.#complete(topic, markPublished(topic, events, this.#isForRun)));
+    await this.#publish(target, this.#complete(target.name, markPublished(topic, events, this.#isForRun)));
   }
 
   async request(topic: string, event: EventInit, options: RequestOptions = {}): Promise<unknown> {
@@ -203,8 +204,9 @@ export class RunningPipelines {
     const { topics, requests } = this.services;
     let sent: readonly CloudEvent[] = [];
     const send = async (request: EventInit): Promise<void> => {
-      sent = this.#complete(topic, [request]);
-      await this.#publish(topics.named(topic), sent);
+      const target = topics.addressed(topic);
+      sent = this.#complete(target.name, [request]);
+      await this.#publish(target, sent);
     };
     return await requests.ask(event, merged(options, { topic, send, sent: () => sent[0] }));
   }
@@ -216,19 +218,22 @@ export class RunningPipelines {
   admits(topic: string, by: 'publish' | 'request'): boolean {
     if (!this.draining.signal.aborted) return true;
     if (this.ended.signal.aborted) return false;
+    const target = this.catalog.currentTopic(topic);
     return this.all().some((pipeline) => {
       const status = pipeline.status();
       if (!hasCalls(status)) return false;
       const isKept = by === 'publish' && this.#backlog === 'keep' && pipeline.keepsBacklog;
-      if (isKept || pipeline.topic.name !== topic || (status.tasks?.running ?? 0) > 0) return true;
+      if (isKept || pipeline.topic.name !== target || (status.tasks?.running ?? 0) > 0) return true;
       return this.#runningSince(pipeline.name, this.#endingMs).events.length > 0;
     });
   }
 
-  readonly #isForRun: IsForRun = (topic, { type }) =>
-    this.checked.pipelines.some(
+  readonly #isForRun: IsForRun = (address, { type }) => {
+    const topic = this.catalog.currentTopic(address);
+    return this.checked.pipelines.some(
       ({ config, handler }) => config.topic === topic && handler?.startOn !== undefined && handler.startOn !== type,
     );
+  };
 
   #complete(topic: string, given: readonly EventInit[]): readonly CloudEvent[] {
     periodicChecks.noteWork();
