@@ -81,10 +81,9 @@ for (const [webAge, workerAge] of [
 
     await guest.flows.start(null, { key: 'waiting' });
     await worker.kill9();
-    // Only the new release can store a start in the other's data while the worker is down.
-    if (webAge === 'new') for (const data of [1, 2]) await guest.jobs.start(data, { key: 'meanwhile', id: 'once' });
+    for (const data of [1, 2]) await guest.jobs.start(data, { key: 'meanwhile', id: 'once' });
     await launch();
-    if (webAge === 'new') assert.is(await guest.jobs.result('meanwhile', { id: 'once' }), 1);
+    assert.is(await guest.jobs.result('meanwhile', { id: 'once' }), 1);
     await guest.flows.send('waiting', 'approved', 'later');
     assert.is(await remote.flows.result('waiting'), 'later');
     await useEveryCall(guest, 'later/');

@@ -6,6 +6,9 @@
  *
  * Format 11 stores a job as one record, which format 10 cannot read. Format 12 shortens that record, and lets runs remember ids.
  * Format 13 adds the rounds of a run, and decisions about many runs, which format 12 would ignore.
+ *
+ * A start never writes a later format than 13, so that an upgrade can be rolled back (E122). A later one is for the feature that needs it
+ * to write, just before its first record: see "Change what is stored" in docs/contributing.md.
  */
 
 import { jsonBytes, parseJsonZnode, wholeNumber } from '../../../../core/events/topics/json-znode.ts';
@@ -14,7 +17,10 @@ import type { EventZnodes } from '../../shared/event-znodes.ts';
 
 /** A writer needs a new number after each refusal, handlers' transactions after 32,767 of them. */
 const BLOCK = 1_000_000;
-const DATA_FORMAT = 13;
+/** The latest format that this release can open. */
+const READABLE_FORMAT = 13;
+/** What a worker's start writes. It does not rise with `READABLE_FORMAT`. */
+const START_FORMAT = 13;
 /** A stand-in runs no pipeline, and writes nothing that this format lacks. So an upgraded web process does not lock its worker out. */
 const STAND_IN_FORMAT = 11;
 
@@ -28,7 +34,7 @@ export class ProducerIds {
 
   /** @param first  after a restore, producers may still have numbers that the znode has forgotten */
   constructor(znodes: EventZnodes, first = 0, { isStandIn = false } = {}) {
-    this.#format = isStandIn ? STAND_IN_FORMAT : DATA_FORMAT;
+    this.#format = isStandIn ? STAND_IN_FORMAT : START_FORMAT;
     this.#first = first;
     this.#znodes = znodes;
   }
@@ -54,7 +60,7 @@ export class ProducerIds {
     for (;;) {
       const { data, version } = await this.#znodes.ensure(PRODUCER_IDS_PATH, jsonBytes({ next: 0 }));
       const fields = parseJsonZnode(PRODUCER_IDS_PATH, data);
-      if (Number(fields.format) > DATA_FORMAT)
+      if (Number(fields.format) > READABLE_FORMAT)
         throw new Error(`the data has format ${fields.format}, which needs a newer Threadkeeper`);
       const stored = wholeNumber(PRODUCER_IDS_PATH, fields, fields.format === undefined ? 'next' : 'free');
       const next = Math.max(stored, this.#first);
