@@ -6,13 +6,13 @@ import { type CloudEvent, UnavailableError } from 'threadkeeper/plugin';
 import { VirtualClock } from 'threadkeeper/testing';
 import { loadConfig } from '../../runtime/app/config/load.ts';
 import { type Pipelines, startPipelines } from '../../runtime/pipelines/pipelines.ts';
-import * as everyKind from '../support/every-plugin-kind.ts';
-import { bench, resetBench } from '../support/every-plugin-kind.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { newWorld } from '../support/plugins/model-propagator.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { typeCommand } from '../support/typed-commands.ts';
+import * as everyKind from './plugin-life-kinds.ts';
+import { bench, resetBench } from './plugin-life-kinds.ts';
 
 const t = suite('scenario/plugin life');
 
@@ -217,7 +217,7 @@ async function printing(kind: Kind): Promise<string> {
   const cwd = directory.path;
   writeFileSync(
     join(cwd, `${kind}.mjs`),
-    `export { ${kind} as default } from '${new URL('../support/every-plugin-kind.js', import.meta.url)}';`,
+    `export { ${kind} as default } from '${new URL('./plugin-life-kinds.js', import.meta.url)}';`,
   );
   const step = { use: `./${kind}.mjs`, options: { place: 'open sesame', release: 4711 } };
   writeFileSync(join(cwd, `${kind}.json`), JSON.stringify(placed(kind, step, { propagator: 'log', handler: 'log' })));

@@ -14,7 +14,7 @@ import {
   text,
 } from 'threadkeeper/plugin';
 import { ModelTopic } from '../../runtime/testing/model-topic.ts';
-import { world } from './plugins/model-propagator.ts';
+import { world } from '../support/plugins/model-propagator.ts';
 
 /** Also the source of the generators, which numbers its messages from 1. */
 export class Bench extends EventEmitter {
