@@ -11,6 +11,13 @@
  *     executor.ts           starts it, and decides what follows from the outcome: a commit, a retry, or a dead letter
  *     slot-runner.ts        sends it to a thread, where slots.ts calls the handler
  *     committer.ts          commits effects, emitted events (topics.ts), state and offsets in one marked-transaction.ts
+ *
+ * The files of this folder use four words of our own:
+ *
+ *     note        a named record in `<pipeline>.state` that can expire, such as a task, an entry or a stored reply
+ *     home        the partition under which a key's records are stored. Only its owner may change them
+ *     credit      room for one unfinished event, as in credit-based flow control. The commit of its offset gives it back
+ *     one pass    a short job's start, call and outcome share one commit (eager-starts.ts)
  */
 
 import type { Observable } from 'rxjs';

@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import { join } from 'node:path';
-import { isHeld, readClaim } from '../../runtime/app/data/continuous-backup/claim.ts';
+import { isInForce, readClaim } from '../../runtime/app/data/continuous-backup/claim.ts';
 import { FolderLocation } from '../../runtime/app/data/continuous-backup/folder-location.ts';
 import { Lease, readHead } from '../../runtime/app/data/continuous-backup/lease.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
@@ -361,7 +361,7 @@ t('nothing counts as safe while the head is missing, and the moments stay until 
 
 async function stopUntilLeaseEnds(): Promise<void> {
   await (await open()).stop();
-  await eventually(() => !isHeld(readClaim(at('data'), at('backup'))));
+  await eventually(() => !isInForce(readClaim(at('data'), at('backup'))));
 }
 
 t('a directory continues its backup after a standby has taken the lease and died in its restore', async () => {

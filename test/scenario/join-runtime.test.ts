@@ -31,7 +31,7 @@ import {
 } from 'threadkeeper';
 import { definePlugin, fields } from 'threadkeeper/plugin';
 import { propertiesOf } from '../../core/kit/properties.ts';
-import { isHeld, readClaim } from '../../runtime/app/data/continuous-backup/claim.ts';
+import { isInForce, readClaim } from '../../runtime/app/data/continuous-backup/claim.ts';
 import { AdminRequests } from '../../runtime/ensemble/admin/admin-requests.ts';
 import { openAdminServer } from '../../runtime/ensemble/admin/admin-server.ts';
 import { shortPathOf } from '../../runtime/ensemble/admin/admin-sockets.ts';
@@ -444,7 +444,7 @@ t('a guest takes over during an outage of the backup, also if the signal of its 
   joining.abort();
   await eventually(() => readClaim(dataDir, backup.to).safeAtMs !== null);
   renameSync(join(cwd, 'share'), join(cwd, 'unmounted'));
-  await eventually(() => !isHeld(readClaim(dataDir, backup.to)));
+  await eventually(() => !isInForce(readClaim(dataDir, backup.to)));
   await owner.stop();
   await eventually(async () => (await roleOf(guest)) === 'owner' || lines.join().includes('cannot take over'));
   assert.is(await roleOf(guest), 'owner', lines.join('\n'));

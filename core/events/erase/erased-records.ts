@@ -113,7 +113,7 @@ function keyOfNote({ name, text }: Pick<NoteChange, 'name' | 'text'>): string | 
   return keyInNoteName(name) ?? (text === null ? null : keyOfReplyNote({ name, text }));
 }
 
-/** One pass over the key records and the notes that a store has of these keys. The store may change between its rounds. */
+/** One scan of the key records and the notes that a store has of these keys. The store may change between its rounds. */
 export class TombstoneScan {
   readonly records: KeyStore;
   isDone = false;

@@ -9,6 +9,8 @@
  * Whatever waits for a time in memory is in one due queue: delayed events, timers, retries and throttled keys.
  * Ready queues start first come, first served, unless tenants or priorities decide: see fair/fair-queues.ts.
  * The rules are E1, E23 to E27 and E80 to E86 in core/SPEC.md.
+ *
+ * A *credit* is room for one event whose offset is not committed. The intake pulls no more events than there are free credits.
  */
 
 import { type InvariantViolation, invariant } from '../../kit/assert.ts';
@@ -123,7 +125,7 @@ export class Scheduler {
   /** Cancelled events that are not finished. */
   readonly cancelled = new Set<PendingEvent>();
   /** Nothing starts, except the timers of `letTimerPass`. */
-  isHeld = false;
+  areStartsBlocked = false;
   /** How many requests have joined their key's queue since the start. */
   requestsJoined = 0;
   /** Called at the end of `finish`. */
@@ -422,7 +424,7 @@ export class Scheduler {
     for (;;) {
       if (this.counts.committing - this.#counts.withCredit.committing >= COMMITTING_MAX) return null;
       const timer = this.#passing.size > 0 ? this.#peekPassing(now) : null;
-      if (timer !== null || this.isHeld) return timer;
+      if (timer !== null || this.areStartsBlocked) return timer;
       while (this.timers.hasReleased && this.#hasRoomForTimer && this.#admitTimer(now));
       const queue = this.#fair === null ? this.#ready.peek() : this.#fair.peek(now);
       if (queue === 'again') continue;

@@ -16,6 +16,8 @@
  *
  * Applying the topic's records again, from any earlier offset to its end, gives the same content.
  * Every method throws the store's `StoreDamageError`.
+ *
+ * A *note* is a named record that can expire, such as a task or an entry. A key's *home* is the partition that has its records.
  */
 
 import { invariant } from '../../kit/assert.ts';

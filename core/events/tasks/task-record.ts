@@ -9,6 +9,8 @@
  *
  * Tasks of one name have consecutive numbers, and each is blocked until the one before has ended. A task is also `ready` while it runs,
  * because a start needs no commit.
+ *
+ * A *note* is a named record in the pipeline's state topic. A task's *home* is the partition of its notes.
  */
 
 import { isoTime } from '../../kit/iso-time.ts';

@@ -6,6 +6,8 @@
  * It does not decide about ownership: the event log on the main thread opens and closes partitions here, with epochs that it has
  * committed. After a failed sync, it is unknown what is on the disk: the log refuses batches, clients get KAFKA_STORAGE_ERROR, and
  * the partition has to be opened again, with the next epoch.
+ *
+ * In this folder, a *home* is one open partition on its owner's thread: its log, and the requests that wait for it.
  */
 
 import { type EraseRule, recordSelector } from '../../../core/events/erase/erased-records.ts';

@@ -1,6 +1,6 @@
 /**
  * One pipeline's part of an erase: drops the keys' events from the scheduler, and commits their offsets with tombstones for all that the
- * keys have stored. A pass over the store takes many short rounds. It repeats passes until one finds nothing, because a commit that was on
+ * keys have stored. A search of the store takes many short rounds. It repeats searches until one finds nothing, because a commit that was on
  * its way may add more.
  */
 
@@ -39,7 +39,7 @@ interface Withdrawal {
   readonly emitted: EmittedEvent;
 }
 
-interface Pass {
+interface Search {
   /** Null before its first round. */
   scan: TombstoneScan | null;
   hasFound: boolean;
@@ -68,14 +68,14 @@ export async function eraseInSink(keys: KeySelection, parts: SinkParts): Promise
     pending -= 1;
     if (!isCommitted) refusals += 1;
   };
-  let pass: Pass = { scan: null, hasFound: false };
+  let search: Search = { scan: null, hasFound: false };
   while (!signal.aborted) {
     if (refusals > REFUSALS_MAX) throw new Error(`topic ${intake.store.topic.name} refuses the erase: see the log`);
     await intake.loaded();
     await mirror.whenReady(() => {});
-    const round = mirror.attempt(() => drop(keys, pass, parts));
+    const round = mirror.attempt(() => drop(keys, search, parts));
     if (round === undefined) {
-      pass.scan = null;
+      search.scan = null;
       continue;
     }
     const { erased, withdrawals, isBusy } = round;
@@ -90,9 +90,9 @@ export async function eraseInSink(keys: KeySelection, parts: SinkParts): Promise
         }),
       );
     }
-    pass.hasFound ||= isBusy || pending > 0;
-    const isClean = pass.scan?.isDone === true && !pass.hasFound;
-    if (pass.scan?.isDone) pass = { scan: null, hasFound: false };
+    search.hasFound ||= isBusy || pending > 0;
+    const isClean = search.scan?.isDone === true && !search.hasFound;
+    if (search.scan?.isDone) search = { scan: null, hasFound: false };
     const outcome = isClean ? await runner.erase?.(keys) : null;
     if (outcome != null) {
       pending += 1;
@@ -105,17 +105,17 @@ export async function eraseInSink(keys: KeySelection, parts: SinkParts): Promise
 }
 
 /** @returns what to commit, by partition, because one that moves fails its whole commit */
-function drop(keys: KeySelection, pass: Pass, { intake, runner, view, onDropped }: SinkParts) {
+function drop(keys: KeySelection, search: Search, { intake, runner, view, onDropped }: SinkParts) {
   const { scheduler, store, feed } = intake;
   const { prefix, listed } = keys;
   const isOwn = (home: number): boolean => intake.partitionOf(home) !== null;
   // It starts over once the store is rebuilt, or partitions have arrived.
   const scan = store.mirror.read((records) =>
-    pass.scan?.records === records && pass.loads === intake.loads ? pass.scan : new TombstoneScan(records, keys),
+    search.scan?.records === records && search.loads === intake.loads ? search.scan : new TombstoneScan(records, keys),
   );
-  const isFirst = scan !== pass.scan;
-  pass.scan = scan;
-  pass.loads = intake.loads;
+  const isFirst = scan !== search.scan;
+  search.scan = scan;
+  search.loads = intake.loads;
   const keysWith = (kind: 'delayed' | 'ranked'): Iterable<string> =>
     prefix === null ? listed : store.mirror.read((records) => records.waitingKeys(kind, prefix, isOwn, ROUND_KEYS_MAX));
   for (const key of isFirst ? keysWith('delayed') : []) feed.loadDelayedOf(key, () => true);

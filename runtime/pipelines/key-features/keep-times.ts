@@ -5,9 +5,9 @@
  * set, so a start sees without a scan whether any may be too late. A missing note stands for no limit.
  *
  *     a time is raised or removed   the note follows in the partition's next commit, and needs no sync of its own
- *     a time is lowered             a pass moves the timers forward, a page at a time. It writes the note last, so a crash repeats it
+ *     a time is lowered             a scan moves the timers forward, a page at a time. It writes the note last, so a crash repeats it
  *
- * The pass does not use the keys' queues, because a full disk may hold those. It only moves timers, which pass such a backlog.
+ * The scan does not use the keys' queues, because a full disk may hold those. It only moves timers, which overtake such a backlog.
  */
 
 import { type RunExpiry, viewedKey } from '../../../core/events/entries/state-view.ts';
@@ -44,7 +44,7 @@ interface KeepTimesOptions {
   readonly seams: Seams;
 }
 
-interface Pass {
+interface Scan {
   readonly homes: readonly number[];
   /** The statuses that are left. It has read the first of them up to the key `after`. */
   readonly statuses: string[];
@@ -61,7 +61,7 @@ export class KeepTimes implements CommitPart {
   readonly #noted = new Set<number>();
   /** `intake.loads` when it last compared the notes. */
   #loads = 0;
-  #pass: Pass | null = null;
+  #scan: Scan | null = null;
   /** The elapsed time of the next page. Infinity during a commit. */
   #nextMs = 0;
   /** Since the last line in the log. */
@@ -110,7 +110,7 @@ export class KeepTimes implements CommitPart {
 
   get #mayContinue(): boolean {
     const { intake, isPaused } = this.#options;
-    return this.#pass !== null && intake.isUpToDate && intake.store.mirror.isReady && !isPaused();
+    return this.#scan !== null && intake.isUpToDate && intake.store.mirror.isReady && !isPaused();
   }
 
   readonly #compareNotes = (): void => {
@@ -122,57 +122,57 @@ export class KeepTimes implements CommitPart {
       return expiry.keepMs.done < done || expiry.keepMs.failed < failed;
     };
     const homes = Object.keys(partitions).map(Number).filter(isLowered);
-    this.#pass = homes.length === 0 ? null : { homes, statuses: [...ENDED], after: null, hasGaps: false };
+    this.#scan = homes.length === 0 ? null : { homes, statuses: [...ENDED], after: null, hasGaps: false };
     this.#loads = intake.loads;
     // Another process may have had these partitions, with other times.
     this.#noted.clear();
   };
 
   readonly #continuePass = (): void => {
-    const pass = this.#pass;
-    if (pass === null) return;
-    const [status] = pass.statuses;
-    if (status === undefined) return this.#finish(pass);
-    if (this.#isDeleting(pass)) {
+    const scan = this.#scan;
+    if (scan === null) return;
+    const [status] = scan.statuses;
+    if (status === undefined) return this.#finish(scan);
+    if (this.#isDeleting(scan)) {
       this.#nextMs += DELETION.lookMs;
       return;
     }
     const { intake, seams } = this.#options;
-    const keys = intake.store.mirror.read((records) => this.#takePage(records, pass, status));
-    pass.moved = { keys, untilMs: seams.clock.elapsedMs() + DELETION.waitMs };
-    if (keys.length > 0) this.#commit(pass, keys.length, (draft) => this.#moveTimers(pass, keys, draft));
+    const keys = intake.store.mirror.read((records) => this.#takePage(records, scan, status));
+    scan.moved = { keys, untilMs: seams.clock.elapsedMs() + DELETION.waitMs };
+    if (keys.length > 0) this.#commit(scan, keys.length, (draft) => this.#moveTimers(scan, keys, draft));
   };
 
-  #isDeleting({ moved }: Pass): boolean {
+  #isDeleting({ moved }: Scan): boolean {
     const { intake, seams } = this.#options;
     if (moved === undefined || seams.clock.elapsedMs() >= moved.untilMs) return false;
     return moved.keys.some((key) => (dueMsOf(intake.store.keys.committed(key)) ?? Infinity) <= seams.clock.now());
   }
 
   /** @returns the keys whose timers are too late */
-  #takePage(records: KeyStore, pass: Pass, status: string): string[] {
+  #takePage(records: KeyStore, scan: Scan, status: string): string[] {
     const keys: string[] = [];
     let [after, chars]: [string | null, number] = [null, 0];
-    for (const key of records.labels.candidates({ status }, pageRange({ after: pass.after, limit: PAGE.keys }))) {
+    for (const key of records.labels.candidates({ status }, pageRange({ after: scan.after, limit: PAGE.keys }))) {
       const stored = records.key(key);
-      if (stored !== null && pass.homes.includes(stored.partition) && this.#shortened(records, stored)) keys.push(key);
+      if (stored !== null && scan.homes.includes(stored.partition) && this.#shortened(records, stored)) keys.push(key);
       after = key;
       chars += stored?.text.length ?? 0;
       if (chars >= PAGE.chars) break;
     }
-    pass.after = after;
-    if (after === null) pass.statuses.shift();
+    scan.after = after;
+    if (after === null) scan.statuses.shift();
     return keys;
   }
 
   /** It reads each key again, because earlier commits may have changed or erased it. */
-  #moveTimers(pass: Pass, keys: readonly string[], draft: Draft): StoreRecord[] {
+  #moveTimers(scan: Scan, keys: readonly string[], draft: Draft): StoreRecord[] {
     const { store } = this.#options.intake;
     return keys.flatMap((key): StoreRecord[] => {
       const stored = store.mirror.read((records) => records.key(key));
       if (stored === null) return [];
       if (draft.changesKey(key) || store.keys.latest(key) !== stored.text) {
-        pass.hasGaps = true;
+        scan.hasGaps = true;
         return [];
       }
       const text = store.mirror.read((records) => this.#shortened(records, stored));
@@ -194,20 +194,20 @@ export class KeepTimes implements CommitPart {
       : null;
   }
 
-  #finish(pass: Pass): void {
+  #finish(scan: Scan): void {
     const { expiry, seams } = this.#options;
-    if (pass.hasGaps) {
+    if (scan.hasGaps) {
       this.#nextMs += REPEAT_AFTER_MS;
       return this.#compareNotes();
     }
     const runs = this.#movedCount === 1 ? '1 run that had' : `${this.#movedCount} runs that had`;
     if (this.#movedCount > 0) seams.log.warn(`keepMs was lowered, and now also covers ${runs} already ended`);
     this.#movedCount = 0;
-    this.#pass = null;
-    this.#commit(pass, pass.homes.length, () => pass.homes.map((home) => noteOf(home, expiry.keepMs)));
+    this.#scan = null;
+    this.#commit(scan, scan.homes.length, () => scan.homes.map((home) => noteOf(home, expiry.keepMs)));
   }
 
-  #commit(pass: Pass, count: number, recordsFor: (draft: Draft) => readonly StoreRecord[]): void {
+  #commit(scan: Scan, count: number, recordsFor: (draft: Draft) => readonly StoreRecord[]): void {
     const { intake, commits } = this.#options;
     const { loads } = intake;
     let movedCount = 0;
@@ -224,7 +224,7 @@ export class KeepTimes implements CommitPart {
     };
     const onSettled = (isCommitted: boolean): void => {
       if (isCommitted) this.#movedCount += movedCount;
-      else pass.hasGaps = true;
+      else scan.hasGaps = true;
       this.#nextMs = 0;
     };
     const writer = { countOf: () => count, addRecords };

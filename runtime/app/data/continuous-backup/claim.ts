@@ -88,6 +88,6 @@ export function ageOf({ safeAtMs }: Claim): number {
   return safeAtMs === null ? 0 : Math.max(0, wallMs() - safeAtMs);
 }
 
-export function isHeld({ heldUntilMs }: Claim): boolean {
+export function isInForce({ heldUntilMs }: Claim): boolean {
   return wallMs() < heldUntilMs;
 }

@@ -23,7 +23,7 @@ import { raceAbort } from '../../../kit/race-abort.ts';
 import { placesOf } from '../directory/data-directories.ts';
 import { BackupError, PARTIAL_FOLDER, unfinishedStep } from '../directory/folder.ts';
 import { firstOffsetAfter } from '../directory/last-restore.ts';
-import { CLAIM_FILE, type Claim, isHeld, NO_HISTORY, readClaim } from './claim.ts';
+import { CLAIM_FILE, type Claim, isInForce, NO_HISTORY, readClaim } from './claim.ts';
 import { type BackupPlan, ContinuousBackup, type CrashBefore, maintainEveryMs } from './continuous-backup.ts';
 import {
   checkCurrent,
@@ -138,7 +138,7 @@ function hasData(dataDir: string): boolean {
 async function check(options: PrepareOptions, role: 'owner' | 'guest'): Promise<boolean> {
   const { config, settings, env, log, signal } = options;
   let claim = readClaim(config.dataDir, settings.to);
-  if (isHeld(claim)) return false;
+  if (isInForce(claim)) return false;
   const timeout = AbortSignal.timeout(CHECK_MS_MAX);
   const location = await openLocation({ ...settings, env, signal: timeout });
   try {

@@ -107,7 +107,7 @@ function pipelineOf(generator: string): string {
 function leaseOf(hold: Hold, standbySince: number): GeneratorLease {
   return {
     signal: hold.signal,
-    get isHeld() {
+    get isValid() {
       return hold.isHeld;
     },
     standbySince,

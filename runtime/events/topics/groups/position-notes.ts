@@ -5,6 +5,8 @@
  *     after a crash: the end of the state topic is read ─▶ unsaved ─▶ saved, before any member gets a partition
  *
  * Each znode says where in the state topic its later notes begin (`notesFrom`), so a start reads little, and needs no store of keys.
+ *
+ * A *note* here is a record in the state topic with the new offset of one partition.
  */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';

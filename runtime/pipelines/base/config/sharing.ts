@@ -17,7 +17,7 @@ export interface GeneratorLease {
   /** Aborted when it is lost. */
   readonly signal: AbortSignal;
   /** Whether this process still holds it, according to the clock. */
-  readonly isHeld: boolean;
+  readonly isValid: boolean;
   /** See `StepContext`. */
   readonly standbySince: number;
   /** An operation that fails its transaction once another process can hold the lease. */
@@ -39,8 +39,8 @@ export interface Sharing extends SharingNames {
 }
 
 /** @throws FencedError once it is lost */
-export function fenceOf({ isHeld, check }: GeneratorLease): ZnodeOp {
-  if (!isHeld) throw new FencedError('another process may run the generator by now');
+export function fenceOf({ isValid, check }: GeneratorLease): ZnodeOp {
+  if (!isValid) throw new FencedError('another process may run the generator by now');
   return check;
 }
 

@@ -1,11 +1,11 @@
 /**
  * Chooses the thread for each call of a handler with tasks (E199). A thread may cache a key, as a workflow does its run, so each key
- * has a home thread, and leaves it only for a reason:
+ * has a preferred thread, and leaves it only for a reason:
  *
  *     the key has a call on a thread             ──▶ that thread, so that its events see its running tasks
  *     a task's record is not the key's latest    ──▶ the thread of its last event: another may have cached the older record
- *     its home is blocked, or has no free slot   ──▶ the thread with the least work
- *     otherwise                                  ──▶ its home
+ *     that one is blocked, or has no free slot   ──▶ the thread with the least work
+ *     otherwise                                  ──▶ its preferred thread
  *
  * A thread is blocked if it has not started its work, and its pulse stands still. That work is taken back, and the thread gets no new
  * keys until its pulse changes. So each block takes work back once, and no messages pile up at a thread that reads none.
@@ -50,7 +50,7 @@ interface Stillness {
 
 export class KeyThreads<Worker extends KeyWorker> {
   readonly #options: KeyThreadsOptions<Worker>;
-  /** The thread of each key's last event, unless that is its home. */
+  /** The thread of each key's last event, unless that is its preferred thread. */
   readonly #away = new Map<string, Worker>();
   readonly #still = new WeakMap<SentRuns, Stillness>();
   #stopTimer: (() => void) | null = null;
@@ -67,13 +67,13 @@ export class KeyThreads<Worker extends KeyWorker> {
   }
 
   /**
-   * An event stays on its key's home thread even if that has no free slot, because events are short. It moves only if that thread is
+   * An event stays on its key's preferred thread even if that has no free slot, because events are short. It moves only if that thread is
    * blocked.
    */
   forEvent(key: string): Worker | undefined {
-    const home = this.#homeOf(key);
+    const preferred = this.#preferredFor(key);
     const used = this.#inUseBy(key);
-    if (used !== undefined || home === undefined || !this.isBlocked(home)) return used ?? home;
+    if (used !== undefined || preferred === undefined || !this.isBlocked(preferred)) return used ?? preferred;
     return this.#leastBusy(({ sent }) => sent.runs, Infinity);
   }
 
@@ -82,7 +82,7 @@ export class KeyThreads<Worker extends KeyWorker> {
     const { tasks } = this.#options;
     const used = this.#inUseBy(key);
     if (used !== undefined) return used;
-    const last = this.#away.get(key) ?? this.#homeOf(key);
+    const last = this.#away.get(key) ?? this.#preferredFor(key);
     const loadOf = ({ sent }: Worker): number => tasks.keysOn(sent).size;
     if (last !== undefined && this.#isOpen(last) && loadOf(last) < slots) return last;
     return tasks.isLatest(key, record) ? this.#leastBusy(loadOf, slots) : last;
@@ -93,7 +93,7 @@ export class KeyThreads<Worker extends KeyWorker> {
       if (status !== 'done') continue;
       const key = events[0]?.delivery.key ?? '';
       this.#away.delete(key);
-      if (worker !== this.#homeOf(key)) this.#away.set(key, worker);
+      if (worker !== this.#preferredFor(key)) this.#away.set(key, worker);
     }
     if (this.#away.size <= 2 * AWAY_KEYS_MAX) return;
     for (const key of [...this.#away.keys()].slice(0, -AWAY_KEYS_MAX)) this.#away.delete(key);
@@ -139,7 +139,7 @@ export class KeyThreads<Worker extends KeyWorker> {
     return worker.overMemoryLimit === null && !worker.sent.isExclusive && !this.isBlocked(worker);
   }
 
-  #homeOf(key: string): Worker | undefined {
+  #preferredFor(key: string): Worker | undefined {
     const { workers } = this.#options;
     return workers[ringHash(key) % workers.length];
   }

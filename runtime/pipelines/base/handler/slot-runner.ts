@@ -525,7 +525,7 @@ export class SlotRunner implements HandlerRunner {
     this.tasks?.sendRecalled();
   }
 
-  /** Each task reports its end by itself. This way, those that end together take one pass of the sink, and one message back. */
+  /** Each task reports its end by itself. This way, those that end together wake the sink once, and take one message back. */
   #tellOfTaskEnds(): void {
     if (this.#hasTaskEnds) return;
     this.#hasTaskEnds = true;

@@ -63,7 +63,7 @@ const imported = new Map<string, ImportedFile>();
 let edits = 0;
 let hook: MessagePort | null = null;
 /** Whether this is a handler thread that uses given code. */
-let isHeld = false;
+let usesGivenCode = false;
 
 /** @param url  of a file, which may be missing */
 export function readCode(url: string): PluginCode {
@@ -101,10 +101,10 @@ export async function importCode({ address, fresh }: PluginCode): Promise<unknow
 
 /** On a handler thread, before it imports the module by its URL: makes it use this code if the files have changed. */
 export function holdCode({ files }: PluginCode): void {
-  if (isHeld) return;
-  isHeld = [...files].some(([url, content]) => Buffer.compare(contentOf(url), content) !== 0);
+  if (usesGivenCode) return;
+  usesGivenCode = [...files].some(([url, content]) => Buffer.compare(contentOf(url), content) !== 0);
   // A missing file has no code to hold: under tsx, `./db.js` stands for `./db.ts`.
-  if (isHeld) installHooks({ sources: new Map([...files].filter(([, content]) => content.length > 0)) });
+  if (usesGivenCode) installHooks({ sources: new Map([...files].filter(([, content]) => content.length > 0)) });
 }
 
 /** All files that plugins were read from, missing ones too: the digest last read, by path. */

@@ -112,7 +112,7 @@ export class Committer implements Commits, HeldCommits {
   /** Refused commits that wait for their next try. They don't keep it from being idle. */
   retrying = 0;
   /** No transaction begins, and the commits that wait don't keep it from being idle. */
-  isHeld = false;
+  isSuspended = false;
   readonly #options: CommitterOptions;
   readonly #parts: CommitParts;
   readonly #causes: CauseLog;
@@ -140,7 +140,8 @@ export class Committer implements Commits, HeldCommits {
   }
 
   get isIdle(): boolean {
-    const isWriting = this.#busySinceMs !== null || (this.#queue.size > 0 && !this.isHeld) || this.#publishing.size > 0;
+    const isWriting =
+      this.#busySinceMs !== null || (this.#queue.size > 0 && !this.isSuspended) || this.#publishing.size > 0;
     return !isWriting && this.settling === 0 && !this.index.isOpening;
   }
 
@@ -209,7 +210,7 @@ export class Committer implements Commits, HeldCommits {
   }
 
   get #hasWork(): boolean {
-    return (this.#queue.size > 0 || this.index.waitMs() === 0) && !this.isHeld && !this.#options.signal.aborted;
+    return (this.#queue.size > 0 || this.index.waitMs() === 0) && !this.isSuspended && !this.#options.signal.aborted;
   }
 
   /** Results and moves to the index alternate, so an event is never stored and finished at the same time. */

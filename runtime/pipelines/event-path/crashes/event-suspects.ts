@@ -114,7 +114,7 @@ export class EventSuspects {
   /** Whether a leftover event has started since no event was running. */
   #mayRunLeftovers = false;
   /** Whether the crash guard has held up the next event. */
-  #isHeld = false;
+  #waitsForCrashGuard = false;
   #busyUntilMs = 0;
   #timeoutMs = 0;
   /** How many more suspects there can be: no more events than this were in flight. */
@@ -143,8 +143,8 @@ export class EventSuspects {
   get holdUp(): string | null {
     if (this.#awaitingBackup?.length) return WAITS_FOR_BACKUP;
     if (this.#hasSoloRun) return 'the process has ended repeatedly, so unfinished events run one at a time';
-    const isHeld = this.#isHeld && this.#options.crashGuard.holds('leftover');
-    return isHeld ? 'the process has ended repeatedly, so its events wait while other work runs alone' : null;
+    const waits = this.#waitsForCrashGuard && this.#options.crashGuard.holds('leftover');
+    return waits ? 'the process has ended repeatedly, so its events wait while other work runs alone' : null;
   }
 
   /** The elapsed time until which a suspect may run or come up. */
@@ -271,8 +271,8 @@ export class EventSuspects {
     }
     const leftovers = this.#leftovers.get(event.partition);
     const isLeft = leftovers !== undefined && isLeftover(event, leftovers);
-    this.#isHeld = this.#options.crashGuard.holds(isLeft ? 'leftover' : 'new');
-    if (this.#isHeld) return 'wait';
+    this.#waitsForCrashGuard = this.#options.crashGuard.holds(isLeft ? 'leftover' : 'new');
+    if (this.#waitsForCrashGuard) return 'wait';
     return isLeft ? this.#checkLeftover(event, leftovers.record) : 'start';
   }
 

@@ -8,6 +8,8 @@
  *
  * Credits bound it: at most `inFlightMax` deliveries have uncommitted offsets, plus `setAsideMax` that are parked or delayed.
  * So a slow handler, or an unavailable ensemble, stops the pulling; the propagator fills up, and the generator waits.
+ *
+ * A *credit* is room for one such delivery. A key's *home* is the partition that has its records, and a *note* is a named record there.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';

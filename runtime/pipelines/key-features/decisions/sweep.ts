@@ -42,7 +42,7 @@ export interface SweepOptions {
   readonly bars: TaskBars;
   readonly seams: Seams;
   /** Whether the pipeline is paused, or erases keys. */
-  readonly isHeld: () => boolean;
+  readonly isPausedOrErasing: () => boolean;
   /** Resolves at the sink's next change, or when it closes. */
   readonly nextChange: () => Promise<void>;
   readonly onChange: () => void;
@@ -95,11 +95,11 @@ export class Sweep {
 
   /** Resolves once each selected run has handled its command. After an error, call it again. */
   async run(): Promise<void> {
-    const { intake, tasks, seams, isHeld, onChange } = this.#options;
+    const { intake, tasks, seams, isPausedOrErasing, onChange } = this.#options;
     if (this.partitions.length === 0) return;
     await this.#catchUp();
     while (!this.#hasVisitedAll) {
-      await this.#until(() => this.#open.size < OPEN_MAX + intake.scheduler.counts.parked && !isHeld());
+      await this.#until(() => this.#open.size < OPEN_MAX + intake.scheduler.counts.parked && !isPausedOrErasing());
       await intake.store.mirror.whenReady(() => this.#visitPage());
       onChange();
       await seams.clock.wait(0, this.signal);
@@ -217,8 +217,8 @@ export class Sweep {
   }
 
   #visitPage(): void {
-    const { intake, tasks, isHeld } = this.#options;
-    if (this.signal.aborted || isHeld()) return;
+    const { intake, tasks, isPausedOrErasing } = this.#options;
+    if (this.signal.aborted || isPausedOrErasing()) return;
     // A parked key's start may be unhandled, so no label leads to it.
     const first = this.#after === null ? [...tasks.attempts.running, ...intake.scheduler.parkedKeys] : [];
     for (const { key } of first) if (key !== null) this.#visitEarly(key);
@@ -263,9 +263,9 @@ export class Sweep {
   }
 
   async #catchUp(): Promise<void> {
-    const { tasks, seams, isHeld, onChange } = this.#options;
+    const { tasks, seams, isPausedOrErasing, onChange } = this.#options;
     for (let looks = 1; !this.isCaughtUp; looks += 1) {
-      await this.#until(() => !isHeld());
+      await this.#until(() => !isPausedOrErasing());
       if (looks === SLOW_LOOKS)
         seams.log.info(
           `the ${this.decision.command} of a selection is stored. Its runs wait until the earlier events are handled`,

@@ -92,7 +92,7 @@ export class EagerStarts implements CommitPart {
   }
 
   /** Whether the task has begun, and its start is still held. */
-  isHeld({ key, ref }: StoredTask): boolean {
+  isCommitDeferred({ key, ref }: StoredTask): boolean {
     return this.#begun.get(key)?.task.ref === ref;
   }
 

@@ -219,14 +219,14 @@ export class TaskAttempts {
   }
 
   /** Whether it is its turn, a thread can take it, and the disk and the memory have room for it. */
-  #admits(task: StoredTask, isHeld: boolean, elapsedMs: number): boolean {
+  #admits(task: StoredTask, isEager: boolean, elapsedMs: number): boolean {
     const { queue, gate, order } = this.#options;
     if (this.gateProblem !== null || !order.admits(task, elapsedMs)) return false;
     if (this.diskProblem !== null) {
       queue.nextMs = Math.min(queue.nextMs, elapsedMs + DISK_HOLD_MS);
       return false;
     }
-    if (gate.admitsTask(task, this.#recordOf(task, isHeld), this.size, elapsedMs)) return true;
+    if (gate.admitsTask(task, this.#recordOf(task, isEager), this.size, elapsedMs)) return true;
     this.gateProblem = gate.problem;
     return false;
   }
@@ -268,7 +268,7 @@ export class TaskAttempts {
       task,
       startedMs: wallMs,
       startedElapsedMs: elapsedMs,
-      isEager: eager.isHeld(task),
+      isEager: eager.isCommitDeferred(task),
       isRunning: false,
       isDetached: false,
       hasWaitedForDisk: false,

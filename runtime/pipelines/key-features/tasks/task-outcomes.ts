@@ -54,7 +54,7 @@ interface TaskOutcomesOptions {
   readonly pipeline: string;
   readonly intake: TaskIntake;
   readonly records: TaskRecords;
-  readonly isStartHeld: (task: StoredTask) => boolean;
+  readonly isCommitDeferred: (task: StoredTask) => boolean;
   readonly shortcut: OutcomeShortcut;
   readonly clock: Clock;
   readonly signal: AbortSignal;
@@ -105,14 +105,14 @@ export class TaskOutcomes implements CommitPart {
 
   /** Gives a ready task its outcome. Nothing changes that afterwards, unless it is lost before its commit. */
   end(ready: StoredTask, { progress, end: given }: Required<TaskVerdict>): void {
-    const { clock, records, isStartHeld } = this.#options;
+    const { clock, records, isCommitDeferred } = this.#options;
     const checkpoint = given.type === 'failed' && records.checkpointOf(ready);
     const end = checkpoint ? { ...given, checkpoint } : given;
     const task = Object.assign(merged(ready, progress), { dueMs: Math.floor(clock.now()) });
     // After a crash it is committed first, because `onTask` may have been the cause.
     const pending = ready.started === undefined ? this.offer(task) : null;
     // A stored task may have taken hours, so a crash should not lose its outcome.
-    const holdMs = isStartHeld(task) ? HOLD_MS.long : HOLD_MS.short;
+    const holdMs = isCommitDeferred(task) ? HOLD_MS.long : HOLD_MS.short;
     const held = { task, end, pending, isTaken: false, commitAtMs: pending === null ? 0 : clock.elapsedMs() + holdMs };
     this.#held.set(task.ref, held);
     this.#unsent.add(held);
@@ -121,11 +121,11 @@ export class TaskOutcomes implements CommitPart {
 
   /** Gives the scheduler an outcome. @returns null if it has it already */
   offer(task: StoredTask): PendingEvent | null {
-    const { intake, pipeline, clock, isStartHeld, shortcut } = this.#options;
+    const { intake, pipeline, clock, isCommitDeferred, shortcut } = this.#options;
     const partition = intake.partitionOf(task.home) ?? task.home;
     const event = taskEvent(task, pipeline);
     const delivery = { topic: intake.topic.name, partition, offset: -1, key: task.key, event };
-    if (isStartHeld(task)) return intake.scheduler.joinOutcome(delivery, instantOf(clock));
+    if (isCommitDeferred(task)) return intake.scheduler.joinOutcome(delivery, instantOf(clock));
     const outcome = intake.scheduler.timers.armOutcome(delivery, Math.min(task.dueMs, Math.floor(clock.now())));
     if (outcome !== null) shortcut.add(outcome);
     return outcome;

@@ -7,6 +7,8 @@
  *
  * Starts and aborts follow from committed records, so they are the same after a restart, and nothing here outlives a reload. Only an
  * `eager` task may begin before its record: see eager-starts.ts.
+ *
+ * A task is stored as a *note*, which is a named record in the state topic. Its `ref` is that name, and its `home` is that partition.
  */
 
 import type { StateView } from '../../../../core/events/entries/state-view.ts';
@@ -116,8 +118,8 @@ export class Tasks implements LeavingTasks {
     const eager = new EagerStarts({ ...options, records, isRunning, freeSlots: () => queue.freeSlots });
     const shortcut = new OutcomeShortcut({ ...options, unhandled });
     const order = new ResumeOrder({ ...options, unhandled, hasSlot: (key) => queue.hasSlot(key) });
-    const isStartHeld = (task: StoredTask): boolean => eager.isHeld(task);
-    const outcomes = new TaskOutcomes({ ...options, records, clock, shortcut, isStartHeld });
+    const isCommitDeferred = (task: StoredTask): boolean => eager.isCommitDeferred(task);
+    const outcomes = new TaskOutcomes({ ...options, records, clock, shortcut, isCommitDeferred });
     const queue: TaskQueue = new TaskQueue({
       ...sent.options,
       read: (use) => this.#read(use),
@@ -225,8 +227,8 @@ export class Tasks implements LeavingTasks {
     const { store } = this.#options.intake;
     const { elapsedMs } = now;
     this.queue.nextMs = Infinity;
-    const isHeld = this.isStopped || this.isPaused || this.#options.bars.isScanning;
-    if (mayStart && !isHeld) {
+    const areStartsBlocked = this.isStopped || this.isPaused || this.#options.bars.isScanning;
+    if (mayStart && !areStartsBlocked) {
       if (this.#options.bars.awaitsDecision === null) store.mirror.attempt(() => this.attempts.start(now));
       else this.#startPastDecision(now);
       // The gate counts held results as running, so they would keep their own outcomes from starting.

@@ -35,7 +35,7 @@ export class DiskHold {
     const { intake, tasks, room } = this.#options;
     const disk = intake.topic.propagator.diskGate;
     if (disk === undefined) return null;
-    if (this.#sweep?.isRunning && intake.scheduler.isHeld) return disk.problemAt('low') ?? room.problem;
+    if (this.#sweep?.isRunning && intake.scheduler.areStartsBlocked) return disk.problemAt('low') ?? room.problem;
     if (this.#holdsBacklog) return disk.problemAt('tight') ?? room.problem;
     if (tasks?.attempts.writeProblem) return disk.problemAt('tight') ?? tasks.attempts.writeProblem;
     const holdsTasks = tasks?.attempts.size === 0 && tasks.attempts.diskProblem && taskCountsOf(intake).open > 0;
@@ -51,14 +51,16 @@ export class DiskHold {
     const { scheduler, topic } = this.#options.intake;
     // A sweep finishes first, or the backlog would take the first free space and hold up the other timers again.
     const isSweeping = this.#sweep?.isRunning === true && topic.propagator.diskGate?.problemAt('low') != null;
-    scheduler.isHeld = this.#holdsBacklog || isSweeping;
+    scheduler.areStartsBlocked = this.#holdsBacklog || isSweeping;
     this.#sweep =
-      scheduler.isHeld || this.#sweep?.isRunning ? (this.#sweep ?? new TimerSweep(this.#options, elapsedMs)) : null;
+      scheduler.areStartsBlocked || this.#sweep?.isRunning
+        ? (this.#sweep ?? new TimerSweep(this.#options, elapsedMs))
+        : null;
     this.#sweep?.step(elapsedMs);
     const freeBytes = topic.propagator.diskGate?.freeBytes ?? Infinity;
     const unwrittenBytes = scheduler.counts.committing * SMALL_COMMIT_BYTES;
     if (freeBytes < SMALL_DISK_BYTES && unwrittenBytes > unwrittenBytesFor(freeBytes)) return 'nothing';
-    return scheduler.isHeld ? 'timers' : 'everything';
+    return scheduler.areStartsBlocked ? 'timers' : 'everything';
   }
 
   get #holdsBacklog(): boolean {

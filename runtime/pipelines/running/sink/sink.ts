@@ -661,7 +661,7 @@ export class Sink implements IntakeReader {
       ...this.#partOptions(() => this.onChange()),
       tasks,
       ends: () => this.#cancels.ends(),
-      isHeld: () => this.isPaused || tasks.isErasing,
+      isPausedOrErasing: () => this.isPaused || tasks.isErasing,
       nextChange: () => this.#change(),
     });
     this.#committer.addPart(this.decisions);
@@ -782,19 +782,19 @@ export class Sink implements IntakeReader {
    * until `endHold` (E110). Resolves once the last transaction is over, or on closing.
    */
   async hold(): Promise<void> {
-    this.#committer.isHeld = true;
+    this.#committer.isSuspended = true;
     await this.untilHandlersFinish();
   }
 
   endHold(): void {
-    this.#committer.isHeld = false;
+    this.#committer.isSuspended = false;
     this.onChange();
   }
 
   /** Resolves once the outcomes, interruptions and retries of tasks are committed, or on closing. */
   async untilTasksAreStored(): Promise<void> {
     const isStored = (): boolean => !this.tasks?.outcomes.held && !this.tasks?.attempts.hasUpdates(() => true);
-    await this.#until(() => this.#committer.isHeld || isStored());
+    await this.#until(() => this.#committer.isSuspended || isStored());
   }
 
   /** Resolves once no task is running, or on closing. */
@@ -952,7 +952,8 @@ export class Sink implements IntakeReader {
     if (!this.#isAttached) return true;
     if (!this.#committer.isIdle) return false;
     return (
-      this.#committer.isHeld || (this.unfinished === 0 && this.#tick !== 'running' && this.tasks?.isQuiet !== false)
+      this.#committer.isSuspended ||
+      (this.unfinished === 0 && this.#tick !== 'running' && this.tasks?.isQuiet !== false)
     );
   }
 

@@ -3,7 +3,7 @@
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { isHeld, readClaim } from '../../../../../../runtime/app/data/continuous-backup/claim.ts';
+import { isInForce, readClaim } from '../../../../../../runtime/app/data/continuous-backup/claim.ts';
 import { findMoment } from '../../../../../../runtime/app/data/continuous-backup/find-moment.ts';
 import { FolderLocation } from '../../../../../../runtime/app/data/continuous-backup/folder-location.ts';
 import { checkCurrent, Lease, readHead } from '../../../../../../runtime/app/data/continuous-backup/lease.ts';
@@ -61,7 +61,7 @@ t('a directory whose copy has taken over and written a moment is refused, althou
   await assert.rejects(() => send(original, 3), /has taken over/);
   const claim = claimOf('data');
   assert.throws(() => checkCurrent({ newest, writer: claim.id, cuts: [] }, claim, location.name), /is older than/);
-  assert.not.ok(isHeld(claim));
+  assert.not.ok(isInForce(claim));
 });
 
 t('the late upload of a machine that was cut off does not hide the moments of its successor', async () => {

@@ -49,7 +49,7 @@ leased('without a lease it stands by; with one it runs, and once that is gone it
   const lost = new AbortController();
   const lease: GeneratorLease = {
     signal: lost.signal,
-    isHeld: true,
+    isValid: true,
     standbySince: 0,
     check: { type: 'check', path: LEASE, version: -1 },
   };
@@ -74,7 +74,7 @@ leased('a generator that is withdrawn has written its checkpoint, and goes on fr
   const running = await begin(znodes);
   const lease: GeneratorLease = {
     signal: new AbortController().signal,
-    isHeld: true,
+    isValid: true,
     standbySince: 0,
     check: { type: 'check', path: LEASE, version: -1 },
   };

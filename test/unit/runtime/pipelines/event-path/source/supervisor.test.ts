@@ -152,7 +152,7 @@ t('a generator that has lost its election stores nothing more, and the log says 
   const { pipelines, clock, warnings } = await runGenerator(lingering, {}, { sharing });
   const lost = new AbortController();
   const check = { type: 'check', path: '/', version: -1 } as const;
-  await pipelines.lend('p', { signal: lost.signal, isHeld: true, standbySince: 0, check });
+  await pipelines.lend('p', { signal: lost.signal, isValid: true, standbySince: 0, check });
   await clock.advance(0);
   lost.abort(new Error('the session is in doubt'));
   await pipelines.withdraw('p');
