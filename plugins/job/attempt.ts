@@ -104,7 +104,7 @@ function failure({ definition, job, task, warn }: Attempt, name: 'run' | 'onFail
   return error;
 }
 
-/** The runtime refuses a checkpoint that is not JSON, with a better message. */
+/** Returns undefined for a value that is not JSON. The runtime refuses such a value itself, with a better message. */
 function plainCopyOf(value: unknown): unknown {
   try {
     return copyOf(value);
@@ -113,7 +113,7 @@ function plainCopyOf(value: unknown): unknown {
   }
 }
 
-/** Its start, with the output of the `input` schema as its data. */
+/** Returns the event that started the job, with the output of the `input` schema as its data. */
 async function eventOf({ definition, job, task, warn, deployedMs }: Attempt): Promise<CloudEvent> {
   const { event } = job.start;
   const stored = job.start.data;
@@ -122,7 +122,7 @@ async function eventOf({ definition, job, task, warn, deployedMs }: Attempt): Pr
   const isOld = Date.parse(event.time ?? '') < deployedMs;
   if (output === 'unstorable') return { ...event, data: await checkAgain(definition.input, data, warn) };
   if (isOld) void checkAgain(definition.input, data, warn);
-  // The attempt has its own copy of the job.
+  // The attempt has its own copy of the job, so we may change the event in place.
   return Object.assign(event, { data: output === undefined ? value : readOutput(value, output) });
 }
 

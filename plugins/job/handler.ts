@@ -131,7 +131,7 @@ export class JobHandler {
     throw checked.error;
   }
 
-  /** @param output  what the `input` schema has made of the data */
+  /** Applies a start. `output` is what the `input` schema has made of its data. */
   #start(call: Call, output: SchemaOutput): Result {
     const { pipeline, clock } = this.#context;
     const reading = { pipeline, nowMs: clock.now(), ifOpen: this.#definition.ifOpen };
@@ -227,7 +227,7 @@ export class JobHandler {
   /** A call of this handler has failed for good. */
   async onFailure({ event, task, error }: FailedCall, call: Call): Promise<TypedResult & { handled?: boolean }> {
     if (task !== undefined) {
-      // Otherwise the job would stay open, without a task.
+      // We turn the failure into an outcome. Otherwise the job would stay open, without a task.
       const cause = new Error(`its outcome could not be stored: ${messageOf(error)}`);
       const { id, name, key, attempt, data } = task;
       const outcome = {
@@ -244,13 +244,13 @@ export class JobHandler {
     return await this.#apply(call, { type: 'refusal', error: messageOf(error) });
   }
 
-  /** The record as its next turn will find it, after a repair or an older retry. */
+  /** Returns the record as the next call will find it, after a repair by hand or a retry from an older release. */
   #look(record: JobRecord | undefined, { labels }: Call): JobRecord | undefined {
     if (record === undefined) return undefined;
     return apply(record, { type: 'look' }, this.#definition, { nowMs: this.#context.clock.now(), labels }).record;
   }
 
-  /** The usual job needs no reads, and so no promise. */
+  /** Applies an input. Most jobs need no reads, so this usually returns without a promise. */
   #apply(call: Call, input: Input, addTo?: AddToTurn): Result {
     const loaded = loadNow(call);
     if (loaded === null || needsStage(loaded.record, input)) return this.#readAndApply(call, input, addTo);

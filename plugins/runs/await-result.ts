@@ -24,9 +24,9 @@ interface AwaitedKey {
   readonly key: string;
   /** Set if the caller has named a start. */
   readonly id: string | undefined;
-  /** The type of its starts. */
+  /** The type of the events that start a run. */
   readonly startOn: string;
-  /** Its last start that the caller has not awaited. Never rejects. */
+  /** Resolves once the key's last start is stored, if the caller has not awaited that start. It never rejects. */
   readonly storing: Promise<void> | undefined;
 }
 
@@ -71,7 +71,7 @@ async function awaitOutcome(
     const sinceMs = performance.now();
     const isFirst = last === undefined;
     const waitMs = Math.ceil(Math.min(leftMs, isFirst ? WAIT_MS.first : WAIT_MS.later));
-    // Whatever is left of the time, a run that has ended gives its result.
+    // The first request always gets enough time, so that a run that has ended gives its result even with a timeout of 0.
     const limitMs = Math.max(leftMs + GRACE_MS, isFirst ? WORKER_WAIT_MS : 0);
     const ask = async (until?: AbortSignal) => {
       if (storing !== undefined) await storing;
@@ -140,7 +140,7 @@ export function within<Result>(
   });
 }
 
-/** @throws the error, unless the worker may come back. A runtime that has closed in this process does not */
+/** Throws the error, unless the worker may come back. A runtime that has closed in this process never does. */
 async function unlessAway(queries: RunQueries, error: unknown): Promise<undefined> {
   const isUnreachable = (one: unknown): boolean =>
     ['UNREACHABLE', 'CONNECTION_LOST'].includes(String(propertiesOf(one).code));
@@ -181,7 +181,7 @@ async function timeoutError(
 ): Promise<RequestError> {
   const text = `${queries.nameOf(key)} has not ended within ${timeoutMs} ms`;
   if (!hasResponded) return new RequestError('timeout', `${text}. No worker has responded`);
-  // The worker may have gone since.
+  // The worker may have stopped since its last response, so this read has a time limit.
   const run = await within(WORKER_WAIT_MS, undefined, () => queries.run(key)).catch(() => {});
   return new RequestError('timeout', run?.status === 'held' ? `${text}. It is held: ${run.error}` : text);
 }

@@ -64,11 +64,11 @@ export function runsOf<Data, Result>(
   return new Runs(runtime, definition, { pipeline, topic });
 }
 
-/** What only a test topology has. */
+/** A test topology has these methods, and other runtimes don't. */
 interface TopologyMethods {
-  /** Its ids follow from its seed. */
+  /** Returns an id that follows from the topology's seed, so that a test repeats exactly. */
   newEventId?(): string;
-  /** It prints why a result does not come. */
+  /** Lets the topology print why a result does not come. */
   watchResult?(run: { readonly pipeline: string; readonly key: string }, result: Promise<unknown>): void;
 }
 
@@ -81,7 +81,7 @@ export class Runs<Data = unknown, Result = unknown> {
   readonly #topic: string;
   /** The topic with the schema of `input`, so that `start` rejects invalid data in the caller's process. */
   readonly #startTopic: TopicRef;
-  /** By key: its last start that is not stored yet. A `result` that is called after it waits for its run. */
+  /** Holds each key's last start until it is stored. A later `result` waits for that, so that it finds the new run. */
   readonly #storing = new Map<string, Promise<void>>();
 
   /** @internal Use `runsOf`. */
@@ -140,13 +140,13 @@ export class Runs<Data = unknown, Result = unknown> {
       await this.#runtime.publish(topic, event);
     } catch (error) {
       if (propertiesOf(error).name !== 'RangeError' || (await mayAwait?.()) === false) throw error;
-      // No worker knows it yet. These attributes ask the runtime to create its topic.
+      // No worker has this pipeline yet. These attributes ask the runtime to create its topic.
       const awaited = { awaitedby: this.#pipeline, ...(this.#definition.runs?.isJob && { awaitedkeepms: WEEK_MS }) };
       await this.#runtime.publish(topic, { ...event, ...(json && { data: JSON.parse(json) }), ...awaited });
     }
   }
 
-  /** A second listener on the publish would cut its async stack trace. @returns the function to call after the publish */
+  /** Adds the key to `#storing` until you call the returned function. A `then` on the publish would cut its async stack trace. */
   #noteStoring(key: string): () => void {
     let settle: () => void;
     const storing = new Promise<void>((resolve) => (settle = resolve));
@@ -174,7 +174,7 @@ export class Runs<Data = unknown, Result = unknown> {
     return (await result.catch(this.#explain)) as Result;
   }
 
-  /** The key's run, after each `start`, `cancel` and `retry` that has resolved. Undefined if it has none. */
+  /** Returns the key's run, or undefined if it has none. It reflects each `start`, `cancel` and `retry` that has resolved. */
   async get(key: string): Promise<WorkflowRun<Result> | undefined> {
     return (await this.#queries.run(key).catch(this.#explain)) as WorkflowRun<Result> | undefined;
   }
@@ -188,7 +188,7 @@ export class Runs<Data = unknown, Result = unknown> {
     throw Object.assign(propertiesOf(error), { message: `${message}. ${advice}` });
   };
 
-  /** @throws the error, unless it says that the worker lacks this pipeline */
+  /** Returns access to a queue that the worker lacks. If the error has another cause, it is thrown again. */
   #absent(error: unknown): AbsentQueue {
     const names = { pipeline: this.#pipeline, topic: this.#topic };
     return new AbsentQueue(this.#runtime, names, this.#definition.runs?.settings, error);
@@ -210,7 +210,7 @@ export class Runs<Data = unknown, Result = unknown> {
    * @throws TypeError if the data has a promise
    */
   send(key: string, type: string, data: unknown, options: Pick<StartOptions, 'id'> | undefined): Promise<void>;
-  /** The same, with a new id. */
+  /** Stores an event for the run's `waitFor`, with a new id. */
   send(key: string, type: string, data?: unknown): Promise<void>;
   async send(key: string, type: string, data?: unknown, options: Pick<StartOptions, 'id'> = {}): Promise<void> {
     // A bound `send` may be passed to `map`, which gives it an index.
@@ -224,7 +224,7 @@ export class Runs<Data = unknown, Result = unknown> {
     }
   }
 
-  /** Unlike a start, it waits only for a worker that other work already waits for. */
+  /** Stores an event or a cancel. Unlike a start, it may wait for a missing pipeline only if other work already does. */
   #storeForRun(event: EventInit): Promise<void> {
     return this.#store(this.#topic, event, jsonOf(event.data), () => this.#queries.isAwaited());
   }
@@ -249,7 +249,7 @@ export class Runs<Data = unknown, Result = unknown> {
     await this.#storeForRun(eventOf(which, COMMANDS.cancel, { ...options, to }));
     const notify = (signal?: AbortSignal) => this.#queries.afterCancel(which, fallback, signal);
     await within(WORKER_WAIT_MS, undefined, notify).catch(async (error: unknown) => {
-      // The name is wrong. After any other error, the stored cancel still counts.
+      // A RangeError means that no pipeline has this name. After any other error, the stored cancel still counts.
       if (propertiesOf(error).name === 'RangeError' && !(await this.#queries.isAwaited())) throw error;
     });
     return undefined;
@@ -293,7 +293,7 @@ export class Runs<Data = unknown, Result = unknown> {
     throw new RangeError(`${name} is ${run.status}: you can only retry a held run or a failed job${other}`);
   }
 
-  /** In the order of their keys, a page at a time. */
+  /** Lists the matching runs in the order of their keys. It reads them a page at a time. */
   async *list(
     which: RunSelection & { readonly after?: string | undefined } = {},
   ): AsyncIterable<{ readonly key: string; readonly run: WorkflowRun<Result> }> {
@@ -329,7 +329,7 @@ export class Runs<Data = unknown, Result = unknown> {
     const counts = await countWork(this.#runtime, this.#pipeline, { isJob: this.#definition.runs?.isJob });
     if (by === undefined) return counts;
     const byPhase = { ...counts, suspended: 0 };
-    // A job is one piece of work.
+    // Each job is one piece of work, so the counts of work are the counts of runs.
     if (this.#definition.runs?.isJob) return byPhase;
     for (const phase of ['waiting', 'delayed', 'running'] as const) byPhase[phase] = 0;
     for await (const { run } of select(this.#queries, 'phase', { status: 'running' })) byPhase[phaseOf(run)] += 1;
@@ -354,7 +354,7 @@ export class Runs<Data = unknown, Result = unknown> {
     }
   }
 
-  /** Whether it is paused: by `pause`, on the web page, or with its whole pipeline. */
+  /** Says whether the queue is paused: by `pause`, on the web page, or with its whole pipeline. */
   async isPaused(): Promise<boolean> {
     try {
       const { state, tasks } = await this.#runtime.statusOf(this.#pipeline);
@@ -372,7 +372,7 @@ export class Runs<Data = unknown, Result = unknown> {
     return this.#runtime.stream(this.#pipeline, key, streamOptionsOf(options));
   }
 
-  /** The same as server-sent events. After the end, `EventSource` stops asking. Check first that the user may read this key. */
+  /** Returns the run's stream as server-sent events. After the end, `EventSource` stops asking. Check first that the user may read this key. */
   streamResponse(key: string, request: Request, options?: RunStreamOptions): Response {
     return this.#runtime.streamResponse(this.#pipeline, key, request, streamOptionsOf(options));
   }

@@ -29,17 +29,17 @@ type Interruption =
 /** What all attempts of one handler or consumer share, so that an attempt needs no closures of its own. */
 export interface Caller<Work, Value> {
   readonly kind: AttemptKind;
-  /** For attempts that have no timeout of their own. */
+  /** This timeout applies to attempts that have none of their own. */
   readonly timeoutMs: number;
   readonly startTimer: StartTimer;
   readonly enter?: EnterContexts | null | undefined;
-  /** Awaited before the call. Its time and its failure count as the call's. */
+  /** We await this before the call. Its time and its failure count as the call's. */
   prepare?(work: Work): unknown;
   /** Calls the user's code. */
   call(attempt: Attempt<Work, Value>): Value | Promise<Value>;
   /** The call's time is up, and it still runs. This comes before its signal aborts. */
   onTimeout?(attempt: Attempt<Work, Value>, afterMs: number): void;
-  /** If the call does not wait, this comes before `run` returns. */
+  /** Reports the attempt's end, once. If the call is synchronous, this comes before `run` returns. */
   onEnd(attempt: Attempt<Work, Value>, ending: Ending<Value>): void;
 }
 
@@ -55,7 +55,7 @@ export class Attempt<Work, Value> {
   #controller: AbortController | null = null;
   #interruption: Interruption | null = null;
   #stopTimer: (() => void) | null = null;
-  /** False before `run`: an attempt can be abandoned that has never begun. */
+  /** True while the periodic checks count this attempt as work. An attempt that is abandoned before `run` never counts. */
   #isOpenWork = false;
 
   constructor(caller: Caller<Work, Value>, work: Work, timeoutMs = caller.timeoutMs) {

@@ -65,7 +65,7 @@ export const RELEASE_MODES = ['retry', 'skip', 'dead-letter'] as const;
 type Observer = () => ((events: readonly CloudEvent[]) => void) | null;
 
 interface GiveUpOptions {
-  /** For the caller of a request. Default: the event's fate. */
+  /** The caller of a request gets this reason. By default, it says what became of the event. */
   readonly reason?: RefusalReason;
   readonly onSettled?: () => void;
 }
@@ -79,7 +79,7 @@ interface FailOptions {
 
 interface SharedFailure extends FailOptions {
   readonly failure: Failure;
-  /** How many events have failed with it. */
+  /** How many events were in the call that failed. */
   readonly together: number;
   readonly now: Instant;
 }
@@ -98,36 +98,36 @@ interface ExecutorOptions {
   readonly keys: Pick<UncommittedKeys, 'latest'> | null;
   /** Runs the steps that read `keys` or `duplicates`. */
   readonly store: Pick<StateMirror, 'attempt' | 'whenReady'>;
-  /** Null if nothing survives a crash. */
+  /** Finds events that crash the process. It is null if the topic does not survive a crash. */
   readonly guard: EventSuspects | null;
-  /** Absent after operators, whose pipeline has its own. */
+  /** Delays starts while memory is short. After operators, their executor does this. */
   readonly gate?: StartGate;
   /** Absent or null if batches start at once. */
   readonly batchWait?: BatchWait | null;
-  /** Null after operators, whose pipeline has dropped the duplicates. */
+  /** Recognizes repeated requests. It is null after operators, because their executor has already dropped those. */
   readonly duplicates: Pick<Duplicates, 'isDuplicate'> | null;
   readonly timeline?: Pick<TimelineWriter, 'isOn' | 'onFailed'>;
-  /** Finds what an outcome stands for. Absent if the handler has no tasks: their outcomes then stay in the store. */
+  /** Finds the ended task of a queued outcome. If the handler has no tasks, this is absent, and outcomes stay in the store. */
   readonly tasks?: { find(outcome: PendingEvent): EndedTask | null } | undefined;
   /** Whether a request's caller has withdrawn it. Undefined: that is not known yet. */
   readonly isWithdrawn?: ((delivery: Delivery) => boolean | undefined) | undefined;
-  /** Absent after operators, whose pipeline has its own. See lingering-events.ts. */
+  /** Keeps a key waiting while a call of it runs past its timeout (lingering-events.ts). After operators, their executor does this. */
   readonly lingering?: {
     holdIfRunning(event: PendingEvent): boolean;
     onTimedOut(events: readonly PendingEvent[], returned: Promise<void>): void;
   };
   /** The hooks `handling` and `handled`. */
   readonly observers: { readonly starting: Observer; readonly handled: Observer } | null;
-  /** For the reports of attempts. */
+  /** Each attempt is reported to these hooks. */
   readonly hooks: HookTable;
   readonly view?: StateView | undefined;
   readonly seams: Seams;
-  /** Something has ended or become free, outside a call from the sink. */
+  /** Wakes the sink when a call ends or a key becomes free. */
   readonly onChange: () => void;
 }
 
 export class Executor implements RunSource, CommitListener {
-  /** Since the start. `fenced`: events whose partition had moved by the time they were handled; their effects were discarded. */
+  /** Counts events since the start. `fenced` counts those whose effects were discarded, because their partition had moved. */
   readonly counts = { handled: 0, retried: 0, skipped: 0, expired: 0, cancelled: 0, duplicates: 0, fenced: 0 };
   /** The failure of the last call, if it reported an unavailable target. */
   outage: string | null = null;
@@ -145,7 +145,7 @@ export class Executor implements RunSource, CommitListener {
   /** Events that the hook has yet to see; null if it has no taps. */
   #starting: CloudEvent[] | null = null;
   #now: Instant;
-  /** Of the key that `peek` has found last. */
+  /** The stored record of the key that `peek` returned last. `take` passes it to the handler. */
   #record: string | null = null;
   #ended: EndedTask | null = null;
 
@@ -230,7 +230,7 @@ export class Executor implements RunSource, CommitListener {
     return { events, record: this.#record, ended: events[0]?.kind.taskOf ? this.#ended : null };
   }
 
-  /** Runs of several keys. An event that has failed before comes alone, so that it cannot fail its neighbors again. */
+  /** Takes events of several keys. An event that has failed before comes alone, so that it cannot fail its neighbors again. */
   takeBatch(max: number): readonly PendingEvent[] {
     const batch: PendingEvent[] = [];
     while (batch.length < max) {
@@ -242,7 +242,7 @@ export class Executor implements RunSource, CommitListener {
     return this.#noteStart(batch);
   }
 
-  /** Adds a run to `taken`. It ends before a duplicate, a refused start, a withdrawn request or an uncertain event, which `peek` finds next. */
+  /** Adds one key's next events to `taken`. It stops before any event that `peek` must check, such as a duplicate. */
   #takeRun(max: number, taken: PendingEvent[]): readonly PendingEvent[] {
     const second = taken.length + 1;
     this.#scheduler.takeRun(max, this.#now, taken);
@@ -276,7 +276,7 @@ export class Executor implements RunSource, CommitListener {
     this.#commit({ type: 'dropped', events, reason, result });
   }
 
-  /** `Duplicates` adds the first one's reply to the result. */
+  /** The result starts empty, and `Duplicates` adds the reply that the original request got. */
   #dropDuplicate(event: PendingEvent): void {
     this.#drop([event], 'duplicate', {});
   }
@@ -343,7 +343,7 @@ export class Executor implements RunSource, CommitListener {
     return { fate: 'dead-letter', letter, message: cause.message };
   }
 
-  /** A deploy may have replaced the handler while the event waited. */
+  /** Gives up an event that the schema refuses. We check again that it starts a run, since a deploy may have replaced the handler. */
   #refuseStart(event: PendingEvent): void {
     const givenUp = this.#refusalBySchema(event);
     const isStart = event.delivery.event.type === this.#options.runner.startOn;
@@ -418,7 +418,7 @@ export class Executor implements RunSource, CommitListener {
     this.#countHandled(settled);
   }
 
-  /** @param onSettled  for the result of an operator's tick, which has no events */
+  /** Commits what a call has returned. An operator's tick has no events, so it learns of its commit through `onSettled`. */
   commitResult({ events, result, record, batch }: DoneOutcome, onSettled?: Commit['onSettled']): void {
     if (events[0]?.kind.isRetried === false && result.replies?.[0]?.error !== undefined)
       return this.#drop(events, 'rejected', result);
@@ -550,7 +550,7 @@ export class Executor implements RunSource, CommitListener {
   #onFenced(events: readonly PendingEvent[]): void {
     for (const event of events) this.#reports?.end(event, 'aborted');
     const [only] = events;
-    // The index and the timers deliver nothing again, so theirs stay until the partition is dropped.
+    // The topic delivers its events again. Stored events and timers don't come again, so we keep them until the partition is dropped.
     if (only !== undefined && events.length === 1 && (only.hasCredit || only.status === 'revoked')) {
       this.counts.fenced += 1;
       return this.#scheduler.finish(only);
@@ -590,7 +590,7 @@ export class Executor implements RunSource, CommitListener {
     else this.#giveUp(event, givenUp, {}, { result, record });
   }
 
-  /** It threw, timed out, or returned what cannot be committed. It is not tried again. */
+  /** `onFailure` threw, timed out, or returned what cannot be committed. We don't call it again. */
   #onFailureFailed(events: readonly PendingEvent[], givenUp: GivenUp, failure: Failure): void {
     const { letter, message } = givenUp;
     const more = failure.message === message ? '' : `; then onFailure failed: ${failure.message}`;
@@ -650,7 +650,7 @@ export class Executor implements RunSource, CommitListener {
     return taken.length;
   }
 
-  /** The key's record once the timer that is given up is gone. */
+  /** Returns the key's record without the timer that we give up. */
   #withoutTimer(firing: PendingEvent, how: 'gone' | 'dead'): string | null | undefined {
     const { keys } = this.#options;
     const timer = firing.kind.timerOf?.(firing.delivery.event) ?? null;
@@ -661,7 +661,7 @@ export class Executor implements RunSource, CommitListener {
   /** Runs the step now, or once the store is loaded. */
   #withStore(step: () => void): void {
     const { store, onChange } = this.#options;
-    if (store.attempt(() => [step()]) === undefined) store.whenReady(step).then(onChange, () => {}); // closed
+    if (store.attempt(() => [step()]) === undefined) store.whenReady(step).then(onChange, () => {}); // The pipeline has closed.
   }
 
   #letterOf(
@@ -687,7 +687,7 @@ export class Executor implements RunSource, CommitListener {
     }
   }
 
-  /** Keeps their keys from starting anything. @returns a function that ends this */
+  /** Keeps the keys of these events from starting anything, until you call the returned function. */
   #hold(events: readonly PendingEvent[]): () => void {
     const releases = events.flatMap((one, at) =>
       one.queue === events[at - 1]?.queue ? [] : this.#scheduler.hold(one),

@@ -14,7 +14,7 @@ import type { Stored } from './publish-queue.ts';
 import type { OperationName, ParamsOf, ResultOf } from './table.ts';
 
 export interface Transport {
-  /** @param onStored  is called if a change is stored, and only the wait for the backup is left */
+  /** Runs an operation. It calls `onStored` once a change is stored, if the response still has to wait for the backup. */
   perform<Name extends OperationName>(
     name: Name,
     params: ParamsOf<Name>,
@@ -50,7 +50,7 @@ export interface RequestLimits {
 
 /** One call of `publish`. */
 export interface PublishCall {
-  /** Its list of events. */
+  /** The call's events, encoded as a JSON array. */
   readonly json: string;
   /** The Kafka records that the events carry, as JSON. */
   readonly records: string | undefined;

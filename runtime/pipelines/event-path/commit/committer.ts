@@ -56,7 +56,7 @@ import { type DiskRoom, NoRoomError } from './disk-room.ts';
 import { Draft } from './draft.ts';
 import { type IndexIntake, IndexMoves } from './index-moves.ts';
 
-/** The limit per transaction, unless a single commit has more. All effects on one znode become one write. */
+/** A transaction changes at most this many znodes, unless a single commit has more. All effects on one znode become one write. */
 const GROUP_ZNODES_MAX = 500;
 const GROUP_COMMITS_MAX = 4096;
 
@@ -87,7 +87,7 @@ interface CommitterOptions {
   readonly parts: readonly CommitPart[];
   /** Turns the events of a result's request tasks into requests. If it throws, the commit is refused. */
   readonly address: (commit: Commit) => void;
-  /** Whether a new commit waits until it is released. The parts know it meanwhile. */
+  /** Decides whether a new commit waits for `release`. The parts are told of the commit at once in either case. */
   readonly holds: (commit: Commit) => boolean;
   readonly listener: () => CommitListener;
   readonly seams: Seams;
@@ -109,15 +109,15 @@ export class Committer implements Commits, HeldCommits {
   readonly index: IndexMoves;
   /** Finished events whose offsets are still being committed, outside a transaction. */
   settling = 0;
-  /** Refused commits that wait for their next try. They don't keep it from being idle. */
+  /** Counts the refused commits that wait for their next try. The committer can be idle meanwhile. */
   retrying = 0;
-  /** No transaction begins, and the commits that wait don't keep it from being idle. */
+  /** While this is true, no transaction begins, and the committer counts as idle even if commits wait. */
   isSuspended = false;
   readonly #options: CommitterOptions;
   readonly #parts: CommitParts;
   readonly #causes: CauseLog;
   readonly #queue = new Fifo<Commit>();
-  /** By key queue: the end of what still follows a transaction. Later commits of the key wait for it; other keys do not. */
+  /** Orders each key's publishes that happen outside the transaction. Later commits of the key wait for them; other keys do not. */
   readonly #publishing = new SerialQueues<unknown>();
   /** How many times each commit was rejected and tried again. */
   readonly #refusals = new WeakMap<Commit, number>();
@@ -129,7 +129,7 @@ export class Committer implements Commits, HeldCommits {
   /** Elapsed times at which the current transaction began, and since which no commit of offsets has finished. */
   #busySinceMs: number | null = null;
   #settlingSinceMs: number | null = null;
-  /** The topic for notes cannot be created. */
+  /** True if the state topic cannot be created, so that we keep notes only in memory. */
   #areNotesInMemory = false;
 
   constructor(options: CommitterOptions) {
@@ -161,7 +161,7 @@ export class Committer implements Commits, HeldCommits {
     return topic ? `topic ${topic.name} cannot be written: ${topic.writeProblem}` : null;
   }
 
-  /** For a feature that is created at its first use. */
+  /** Adds the part of a feature that is created at its first use. */
   addPart(part: CommitPart): void {
     this.#parts.add(part);
   }
@@ -175,7 +175,7 @@ export class Committer implements Commits, HeldCommits {
     this.#queue.push(commit);
   }
 
-  /** Later events of their keys need not wait for this: a commit with a later event has the earlier ones too. */
+  /** Commits offsets outside a transaction. Later events need not wait for this, because a later offset covers the earlier ones. */
   settle(deliveries: readonly Delivery[]): void {
     const { intake, pipeline, seams, onChange } = this.#options;
     if (deliveries.length === 0) return;
@@ -194,7 +194,7 @@ export class Committer implements Commits, HeldCommits {
       });
   }
 
-  /** Resolves once others can see the offsets that batches have committed, or the sink closes. The notes keep them in any case. */
+  /** Resolves once the offsets' znodes are up to date, or the sink closes. The state topic has the offsets in any case. */
   async saveOffsets(): Promise<void> {
     const { intake, signal } = this.#options;
     const saving = intake.subscription.positions?.save();
@@ -230,7 +230,7 @@ export class Committer implements Commits, HeldCommits {
     onChange();
   }
 
-  /** As many commits as fit into one transaction. */
+  /** Takes as many commits from the queue as fit into one transaction. */
   #takeGroup(): readonly Commit[] {
     const { topics, letters, intake, replies } = this.#options;
     const group: Commit[] = [];
@@ -258,7 +258,7 @@ export class Committer implements Commits, HeldCommits {
     return group;
   }
 
-  /** Rejects only with a broken invariant. */
+  /** Commits the group, or splits it to find the commit that is refused. It rejects only if an invariant is broken. */
   async #commit(group: readonly Commit[]): Promise<void> {
     const { signal, intake } = this.#options;
     if (group.length === 0 || signal.aborted) return;
@@ -315,7 +315,7 @@ export class Committer implements Commits, HeldCommits {
         this.#queue.push(commit);
         this.run();
       },
-      () => {}, // closed
+      () => {}, // The pipeline has closed.
     );
   }
 
@@ -367,7 +367,7 @@ export class Committer implements Commits, HeldCommits {
     if (!isCurrent()) throw new FencedError('a partition has moved');
   }
 
-  /** @throws Error if something can never be committed */
+  /** Gathers what the group's transaction will write. It throws if any of that can never be committed. */
   async #compose(group: readonly Commit[]): Promise<Composed> {
     const { topics, letters, pipeline, intake } = this.#options;
     const [znodes, emitted, lost]: [ZnodeEffect[], EmittedEvent[], DeadLetter[]] = [[], [], []];
@@ -425,7 +425,7 @@ export class Committer implements Commits, HeldCommits {
     return [{ topic, events: topics.completeAll(events, `/pipelines/${pipeline}`) }];
   }
 
-  /** Only a store in memory can be full. */
+  /** Throws if the group does not fit into the store. Only a store in memory has such a limit. */
   #requireRoom(group: readonly Commit[]): void {
     const { intake } = this.#options;
     const { mirror, keys } = intake.store;
@@ -497,11 +497,11 @@ export class Committer implements Commits, HeldCommits {
       return { pipeline, topic: topic.name, partition: null, offset: null, event, attempts: 1, time, cause };
     });
     if (lost.length + undeliverable.length > 0)
-      await letters.write([...lost, ...undeliverable], signal).catch(() => {}); // closed
+      await letters.write([...lost, ...undeliverable], signal).catch(() => {}); // The pipeline has closed.
   }
 }
 
-/** An event without an offset to commit guards its partition instead. */
+/** Adds each event's offset. A timer or a stored event has none, so the transaction checks that we still own its partition. */
 function addOffsets(commit: Commit, { settles, guards }: Draft): void {
   const partitions = batchOf(commit)?.staged?.partitions;
   if (partitions !== undefined) for (const partition of partitions) guards.add(partition);
@@ -520,7 +520,7 @@ function requireResults({ events }: Commit): void {
     invariant(status === 'committing', 'E1: an event is committed once, and only with its result');
 }
 
-/** Only tests run it. */
+/** Checks that no commit overtakes an earlier event of its key. This is expensive, so only tests run it. */
 function checkOrder(group: readonly Commit[]): void {
   for (const commit of group) {
     const [event] = commit.events;

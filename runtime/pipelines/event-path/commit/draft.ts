@@ -6,11 +6,11 @@ import { type StoredTask, taskText } from '../../../../core/events/tasks/task-re
 import type { Emission } from '../../base/topics/topics.ts';
 
 export class Draft {
-  /** Deliveries whose offsets it commits, beside those of its events. */
+  /** The transaction commits the offsets of these deliveries, beside those of its events. */
   readonly settles: Delivery[] = [];
-  /** Partitions that must not have moved. */
+  /** The transaction fails if one of these partitions has moved to another process. */
   readonly guards = new Set<number>();
-  /** If one of them is false once the offsets are held, the transaction is fenced. */
+  /** The transaction checks these conditions just before it writes. If one is false, it is refused as if its partition had moved. */
   readonly conditions: (() => boolean)[] = [];
   readonly nowMs: number;
   readonly emission: Emission;
@@ -19,7 +19,7 @@ export class Draft {
   readonly #notes = new Map<string, Extract<StoreRecord, { type: 'note' }>>();
   /** The names of notes that the store does not have. */
   readonly #created = new Set<string>();
-  /** By ref. They are encoded last, because a task that runs in one pass is removed again by then. */
+  /** New tasks stay objects until `records` is called. A short job's task is removed again by then, and is never encoded. */
   readonly #newTasks = new Map<string, StoredTask>();
   readonly #others: StoreRecord[] = [];
 
@@ -29,7 +29,7 @@ export class Draft {
     this.nowMs = nowMs;
   }
 
-  /** Notes come last. */
+  /** Returns the records to write, with the notes last. */
   records(): readonly StoreRecord[] {
     const tasks = Array.from(this.#newTasks.values(), taskNote);
     return [...this.#others, ...this.#keys.values(), ...this.#notes.values(), ...tasks];
@@ -54,7 +54,7 @@ export class Draft {
     this.#newTasks.set(task.ref, task);
   }
 
-  /** A task that was added, and has not changed since. `changesNote` and `noteOf` don't know it. */
+  /** Returns a task that was added and has not changed since. `changesNote` and `noteOf` don't see such a task. */
   newTask(ref: string): StoredTask | undefined {
     return this.#newTasks.get(ref);
   }
@@ -67,7 +67,7 @@ export class Draft {
     return this.#notes.has(name);
   }
 
-  /** The note as the commits so far leave it. */
+  /** Returns the note as it will be after the commits that were added so far. */
   noteOf(name: string): Note | null {
     const added = this.#notes.get(name);
     if (added === undefined) return this.#store.noteOf(name);

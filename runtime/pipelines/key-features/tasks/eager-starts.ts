@@ -58,7 +58,7 @@ interface EagerStartsOptions {
 
 export class EagerStarts implements CommitPart {
   readonly #options: EagerStartsOptions;
-  /** By key, the oldest first. */
+  /** The held starts by key, oldest first: those that wait for a slot, and those whose task has begun. */
   readonly #waiting = new TransientMap<string, HeldStart>();
   readonly #begun = new TransientMap<string, HeldStart>();
   /**
@@ -91,12 +91,12 @@ export class EagerStarts implements CommitPart {
     return this.#waiting.size > 0 ? Math.min(begunMs, this.#slotWait.nextMs) : begunMs;
   }
 
-  /** Whether the task has begun, and its start is still held. */
+  /** Says whether the task has begun while the commit that creates it is still put off. */
   isCommitDeferred({ key, ref }: StoredTask): boolean {
     return this.#begun.get(key)?.task.ref === ref;
   }
 
-  /** The committer asks this for each new commit. */
+  /** Decides whether to hold a commit back. The committer asks this for each new commit. */
   holds(commit: Commit): boolean {
     if (this.#waiting.size + this.#begun.size > 0) {
       if (commit.type === 'records' && commit.key !== undefined) this.store(commit.key);
@@ -155,7 +155,7 @@ export class EagerStarts implements CommitPart {
     return event !== undefined && this.#options.intake.scheduler.isAlone(event);
   }
 
-  /** Whether it would overtake a task that is on its way to the store. */
+  /** Says whether the task would overtake an earlier one that is on its way to the store. */
   wouldOvertake(task: StoredTask): boolean {
     if (this.#storedWaiting.size === 0) return false;
     const rank = rankOf(task);
@@ -194,11 +194,11 @@ export class EagerStarts implements CommitPart {
     return timerMs < wallMs + HOLD_MS.long;
   }
 
-  /** Call it after the tasks that can begin have begun. */
+  /** Commits the starts that may be held no longer. Call it after the tasks that can begin have begun. */
   storeOverdue(elapsedMs: number): void {
     const { intake, freeSlots } = this.#options;
     if (this.#waiting.size > 0 && !this.#mayWait(elapsedMs)) for (const key of this.#waiting.keys()) this.store(key);
-    // With more slots than credits, or with large events, running calls would keep the next events unread.
+    // A held start still counts against the intake's limit of unfinished events. Too many would keep events unread while slots are free.
     const needsCredits = this.#begun.size > intake.scheduler.credits / 2 && !intake.hasRoom && freeSlots() > 0;
     if (needsCredits) this.#endHolds(Infinity);
     else if (elapsedMs >= this.#firstEndMs) this.#endHolds(elapsedMs);

@@ -62,7 +62,7 @@ const MEAN_CALLS = 16;
 const ATTEMPT_OVER = 'this attempt of the task is over, so it can store nothing';
 const NO_ROOM = 'the disk has no room for chunks or checkpoints';
 
-/** `interrupted`: by a stop or a reload. `revoked`: its partition was taken away, or its key is erased. */
+/** A stop or a reload *interrupts* an attempt. It is *revoked* if its partition is taken away, or its key is erased. */
 type AbortCause = 'cancelled' | 'interrupted' | 'revoked';
 
 interface Attempt {
@@ -70,10 +70,10 @@ interface Attempt {
   readonly task: StoredTask;
   readonly startedMs: number;
   readonly startedElapsedMs: number;
-  /** It has begun before its task was committed. */
+  /** The attempt began before its task was committed. */
   readonly isEager: boolean;
   isRunning: boolean;
-  /** Its partition has been handed over. */
+  /** The task's partition has moved to another process, while the call continues here. */
   isDetached: boolean;
   /** Whether it had to wait for disk space. If so, a timeout uses no attempt. */
   hasWaitedForDisk: boolean;
@@ -108,7 +108,7 @@ interface TaskAttemptsOptions {
 
 export class TaskAttempts {
   readonly counts = { retried: 0, failed: 0 };
-  /** Null until a call has ended. */
+  /** The number of ended calls, their total time, and their recent mean. It is null until a call has ended. */
   times: { readonly calls: number; readonly callsMs: number; readonly callMs: number } | null = null;
   readonly suspects: TaskSuspects;
   /** Why the gate holds the next task; null if it does not. */
@@ -119,12 +119,12 @@ export class TaskAttempts {
   readonly #reports: TaskReports;
   readonly #byCall = new TransientMap<number, Attempt>();
   readonly #byRef = new TransientMap<string, Attempt>();
-  /** They have a slot, and wait for their thread. */
+  /** These attempts have a slot, and wait for their thread. */
   readonly #unsent = new TransientSet<Attempt>();
-  /** By ref: how many of its updates are not committed. */
+  /** Counts the uncommitted updates of each task, by its `ref`, which is the name of its record in the store. */
   readonly #updates = new Map<string, number>();
   readonly #updating = new Set<{ readonly task: StoredTask }>();
-  /** Each releases the disk space of a write. The disk outlives the sink, whose last commits may never settle. */
+  /** Each function releases the disk space that a write has claimed. We call them at the close, since the last commits may never settle. */
   readonly #claims = new Set<() => void>();
   #detachedCount = 0;
   #waitingWrites = 0;
@@ -218,7 +218,7 @@ export class TaskAttempts {
     return eager.isAlone(task) && !this.isBusy(task.ref) && !bars.has(task.key) ? 'begin' : 'store';
   }
 
-  /** Whether it is its turn, a thread can take it, and the disk and the memory have room for it. */
+  /** Says whether the task is next in order, and the disk and the memory have room for it. */
   #admits(task: StoredTask, isEager: boolean, elapsedMs: number): boolean {
     const { queue, gate, order } = this.#options;
     if (this.gateProblem !== null || !order.admits(task, elapsedMs)) return false;
@@ -319,7 +319,7 @@ export class TaskAttempts {
     const [disk, bytes] = [intake.topic.propagator.diskGate, charsIn(write)];
     while (disk && disk.freeBytes < SMALL_DISK_BYTES && !disk.fits(bytes, intake.store.mirror.unsavedBytes))
       await this.#waitForDisk(attempt);
-    // Now, because the writes of many tasks gather for one commit.
+    // We claim the space before the commit, because the writes of many tasks gather for one commit.
     const release = signal.aborted ? undefined : disk?.claim(bytes);
     if (release !== undefined) this.#claims.add(release);
     let sequence = 0;
@@ -393,7 +393,7 @@ export class TaskAttempts {
       if (!attempt.isRunning && matches(attempt.task.key)) this.#abort(attempt, 'interrupted', '');
   }
 
-  /** Stops waiting for aborted calls. @param dueMs  before which their tasks neither start again nor end */
+  /** Stops waiting for aborted calls. They may still run, so their tasks neither start again nor end before `dueMs`. */
   abandon(dueMs: number): void {
     for (const attempt of [...this.#byRef.values()]) {
       if (!attempt.isDetached && this.#options.intake.partitionOf(attempt.task.home) !== null)
@@ -487,7 +487,7 @@ export class TaskAttempts {
     };
   }
 
-  /** A request has no attempts, and ends here too. */
+  /** Stores the task's progress for a retry, or gives the task its outcome. A task that sends a request ends here too. */
   conclude(task: StoredTask, { progress, end }: TaskVerdict): void {
     const { outcomes, queue, step } = this.#options;
     if ((progress.attempt ?? 0) > task.attempt) this.counts.retried += 1;

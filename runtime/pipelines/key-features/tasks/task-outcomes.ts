@@ -42,11 +42,11 @@ const ON_ITS_WAY: readonly Status[] = ['armed', 'overdue', 'running'];
 const BEHIND_MAX = 32;
 
 interface Held extends EndedTask<StoredTask> {
-  /** Null once it needs a commit of its own. */
+  /** The outcome's place in the scheduler. It is null once the outcome needs a commit of its own. */
   pending: PendingEvent | null;
   /** The elapsed time at which the outcome gets a commit of its own. */
   commitAtMs: number;
-  /** Whether the committer has it only as part of the result of `onTask`. */
+  /** True if the outcome will be committed only as part of the result of `onTask`. */
   isTaken: boolean;
 }
 
@@ -67,10 +67,10 @@ export class TaskOutcomes implements CommitPart {
   /** Uncommitted outcomes, by ref. `#unsent` has those that the committer does not have yet. */
   readonly #held = new TransientMap<string, Held>();
   readonly #unsent = new TransientSet<Held>();
-  /** By ref: the commit that will remove the task. A dead letter may be redriven twice. */
+  /** Maps each task to the commit that will remove it, so that an outcome that is redriven twice is handled once. */
   readonly #taking = new TransientMap<string, Commit>();
   readonly #memory: WorkAccount;
-  /** An outcome is found again and again while it waits for a slot, and its result may be large. */
+  /** Caches the last result of `find`. That is called often while an outcome waits for a slot, and the task's result may be large. */
   #found = new WeakMap<PendingEvent, EndedTask>();
 
   constructor(options: TaskOutcomesOptions) {
@@ -109,7 +109,7 @@ export class TaskOutcomes implements CommitPart {
     const checkpoint = given.type === 'failed' && records.checkpointOf(ready);
     const end = checkpoint ? { ...given, checkpoint } : given;
     const task = Object.assign(merged(ready, progress), { dueMs: Math.floor(clock.now()) });
-    // After a crash it is committed first, because `onTask` may have been the cause.
+    // After a crash, we commit the outcome before we call `onTask`, because `onTask` may have caused the crash.
     const pending = ready.started === undefined ? this.offer(task) : null;
     // A stored task may have taken hours, so a crash should not lose its outcome.
     const holdMs = isCommitDeferred(task) ? HOLD_MS.long : HOLD_MS.short;
@@ -119,7 +119,7 @@ export class TaskOutcomes implements CommitPart {
     this.#memory.bytes += charsOf(held);
   }
 
-  /** Gives the scheduler an outcome. @returns null if it has it already */
+  /** Gives the scheduler the task's outcome. It returns null if the scheduler already has that outcome. */
   offer(task: StoredTask): PendingEvent | null {
     const { intake, pipeline, clock, isCommitDeferred, shortcut } = this.#options;
     const partition = intake.partitionOf(task.home) ?? task.home;
@@ -143,7 +143,7 @@ export class TaskOutcomes implements CommitPart {
     }
   }
 
-  /** The task's end is committed, or the task is no longer ours. */
+  /** Drops the held outcome, because it is committed or the task is no longer ours. */
   forget(ref: string): void {
     const held = this.#held.get(ref);
     if (held === undefined) return;
@@ -226,14 +226,17 @@ export class TaskOutcomes implements CommitPart {
   }
 }
 
-/** A queue with other work may move to the index. An outcome is committed before that, or its place there could outlive it. */
+/**
+ * Says whether the outcome will reach `onTask` at once. If its key has other work, the key's queue may move to disk. We must commit the
+ * outcome first, or a crash could leave a stored place for an outcome that is lost.
+ */
 function isOnItsWay(outcome: PendingEvent): boolean {
   if (outcome.status !== 'queued') return ON_ITS_WAY.includes(outcome.status);
   const { cursor, mayHaveGap } = queueOf(outcome);
   return cursor === outcome && outcome.next === null && !mayHaveGap;
 }
 
-/** It goes to the handler's thread, so it has only what `onTask` needs. */
+/** Keeps only what `onTask` needs, because the result is copied to the handler's thread. */
 function endedOf({ id, name, key, attempt, data, isUncertain }: StoredTask, end: EndedTask['end']): EndedTask {
   return { task: { id, name, key, attempt, data, isUncertain }, end };
 }

@@ -40,7 +40,7 @@ export type OtherStages = ((key: string | null) => Promise<readonly KeyStage[]>)
 
 export interface Waited {
   readonly value: unknown;
-  /** By the runtime's clock, which may be virtual. */
+  /** How long the read has waited, by the runtime's clock, which may be virtual. */
   readonly waitedMs: number;
 }
 
@@ -49,7 +49,7 @@ interface WaitOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** One key, as of the events that were stored when it was first read. */
+/** Follows one key through several reads. It covers the events that were stored at the first read. */
 interface Probe {
   readonly key: string;
   scanned?: { readonly sink: Sink; readonly unread: UnreadEvents } | undefined;
@@ -77,7 +77,7 @@ export class Peeks {
     this.#others = others;
   }
 
-  /** See `Runtime.peek`. */
+  /** Responds to the query once, for `Runtime.peek`. */
   async once(key: string, query: unknown): Promise<unknown> {
     return (await this.#read({ key }, (current) => this.#answer(current, query))).value;
   }
@@ -116,7 +116,7 @@ export class Peeks {
     }
   }
 
-  /** See `Runtime.peek$`. */
+  /** Emits the response to the query, and again whenever it changes, for `Runtime.peek$`. */
   follow(key: string, query: unknown): Observable<unknown> {
     this.#reader();
     return new Observable((subscriber) => {
@@ -140,7 +140,10 @@ export class Peeks {
     });
   }
 
-  /** For one stream. @param handleAll  waits for all earlier events, because without `statusOf` nothing says which ones matter */
+  /**
+   * Tells a stream which status the key will have once its unhandled events are handled. A view without `statusOf` cannot say that, so we then
+   * wait for all those events with `handleAll`.
+   */
   expectations(key: string, handleAll: () => Promise<unknown>): Whole['expected'] {
     const probe: Probe = { key };
     return async (hasEnded) => {
@@ -152,7 +155,7 @@ export class Peeks {
     };
   }
 
-  /** See `Runtime.peekChanges$`. */
+  /** Emits what the view reports about each commit of any key, for `Runtime.peekChanges$`. */
   changes(query: unknown): Observable<unknown> {
     this.#reader();
     const read = (records: KeyStore, key: string, asked: unknown): Reading =>
@@ -163,7 +166,7 @@ export class Peeks {
     });
   }
 
-  /** A page of `Runtime.states` with a `query`. It looks for no unhandled events. */
+  /** Returns a page of `Runtime.states` with a `query`. It reads only committed records, and ignores unhandled events. */
   async page(request: StatePageRequest, query: unknown): Promise<StatePage> {
     const stages = await this.#others?.(null);
     const sink = this.#sinkNow;
@@ -172,7 +175,7 @@ export class Peeks {
     return await this.#states.entries(request, show);
   }
 
-  /** The same for these keys. Without a view that reads, it has no responses. */
+  /** Responds to the query for each key, from committed records only. If the view has no `read`, the list is empty. */
   async committed(keys: readonly string[], query: unknown): Promise<readonly unknown[]> {
     if (this.#states.view?.read === undefined) return [];
     const known = { stages: await this.#others?.(null), sink: this.#sinkNow };
@@ -181,7 +184,10 @@ export class Peeks {
     );
   }
 
-  /** For another process: the stages of a key's tasks, or else the tasks that run here. It also finds the key's bar. */
+  /**
+   * Tells another process how far a key's tasks have come. It first looks for an unhandled cancel of the key, which keeps its tasks from
+   * starting. Without a key, it lists the tasks that run here.
+   */
   async ownStages(key: string | null): Promise<readonly KeyStage[]> {
     const sink = this.#sinkNow;
     if (sink === undefined) return [];
@@ -238,7 +244,7 @@ export class Peeks {
         return use(this.#currentKey(records, key, { sink, events, stages, isBehind, onStage }));
       });
     const read = await readWith(told);
-    // Only the owner of the key's partition knows which tasks have begun, and only it can bar them.
+    // Only the owner of the key's partition knows which tasks have begun, and only it can keep them from starting.
     return needsOwner && told === undefined && this.#others !== undefined
       ? await readWith(await this.#others(key))
       : read;
@@ -275,7 +281,7 @@ export class Peeks {
 
   #answer(key: CurrentKey, query: unknown): Reading {
     const { value, next, dependsOn } = this.#reader()(key, query);
-    // As JSON, so that a call has the same result in every process.
+    // We copy the value as JSON, so that a call has the same result in every process.
     return { value: value === undefined ? undefined : JSON.parse(JSON.stringify(value)), next, dependsOn };
   }
 
@@ -325,7 +331,7 @@ export class Peeks {
     };
   }
 
-  /** A reload may rename the pipeline. */
+  /** Looks the configuration up each time, because a reload may rename the pipeline. */
   get #config() {
     const { storedName } = this.#states;
     const found = this.#running.checked.pipelines.find(({ config }) => config.storedName === storedName);
@@ -337,7 +343,7 @@ export class Peeks {
     return this.#running.byName.get(this.#config.name)?.stages.sink?.sink;
   }
 
-  /** Waits for the next one during a reload. */
+  /** Returns the running sink. During a reload, it waits for the new one. */
   async #sink(): Promise<Sink> {
     const { services, closing } = this.#running;
     for (let sink = this.#sinkNow; ; sink = this.#sinkNow) {
@@ -345,7 +351,7 @@ export class Peeks {
       if (sink?.intake.halted) throw sink.intake.halted;
       if (closing.signal.aborted || this.#states.isClosed)
         throw new RequestError('closed', `pipeline ${this.#config.name} was closed`);
-      await services.seams.clock.wait(SINK_POLL_MS, closing.signal).catch(() => {}); // closed
+      await services.seams.clock.wait(SINK_POLL_MS, closing.signal).catch(() => {}); // The pipeline has closed.
     }
   }
 }
