@@ -4,8 +4,6 @@
  * Times are milliseconds of the world's clock, which never jumps. No two are equal, so they also give the order.
  */
 
-import { propertiesOf } from '../../../core/kit/properties.ts';
-
 export interface Span {
   readonly began: number;
   readonly ended: number;
@@ -269,7 +267,7 @@ export interface Thrown {
 }
 
 export function describeThrown(error: unknown): Thrown {
-  const { code } = propertiesOf(error);
+  const { code }: { readonly code?: unknown } = Object(error);
   return { error: String(error), code: typeof code === 'string' ? code : undefined };
 }
 
