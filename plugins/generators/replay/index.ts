@@ -33,10 +33,10 @@ import {
   number,
   oneOf,
   optional,
+  type StepContext,
   text,
   textEncoding,
   textOrList,
-  UnavailableError,
 } from 'threadkeeper/plugin';
 import { valueIn } from './table.ts';
 import { DATE_ORDERS } from './time-column.ts';
@@ -44,6 +44,7 @@ import { readTimedRows, type TimedRow } from './timed-rows.ts';
 
 /** Rows that are due together go as one batch. Default if the context has no `batchSize`. */
 const BATCH_SIZE = 256;
+const LOOK_EVERY_MS = 1000;
 /** A longer pause is logged: one wrong time would look like a replay that hangs. */
 const LONG_WAIT_MS = 600_000;
 
@@ -80,7 +81,7 @@ export default defineGenerator({
   async *generate({ file, type, id, key, speed, loop, ...reading }, context) {
     const { clock, log, signal, directory, batchSize = BATCH_SIZE } = context;
     const path = resolve(directory, file);
-    if (!existsSync(path)) throw new UnavailableError(`there is no file ${path}`);
+    await untilThere(path, context);
     const rows = await readTimedRows(path, { ...reading, id, key }, (problem) => log.warn(`replay: ${problem}`));
     const [first] = rows;
     if (first === undefined) return log.warn(`replay: ${file} has no rows`);
@@ -108,6 +109,15 @@ export default defineGenerator({
     }
   },
 });
+
+/** Without `report` it returns at once, and reading the file throws the system's error. */
+async function untilThere(path: string, { clock, signal, report }: StepContext): Promise<void> {
+  while (report !== undefined && !existsSync(path)) {
+    report({ state: 'failing', detail: `there is no file ${path}; waiting for it` });
+    await clock.wait(LOOK_EVERY_MS, signal);
+  }
+  report?.({ state: 'ok' });
+}
 
 type EventShape = Pick<Options, 'type' | 'id' | 'key'> & { readonly round: number };
 

@@ -24,7 +24,6 @@ import {
   type StepContext,
   type TopicReader,
   text,
-  UnavailableError,
 } from 'threadkeeper/plugin';
 import { PartitionTape } from './partition-tape.ts';
 import { beginReplay, place, type ReplayCheckpoint, readReplayPlace, type Selection } from './selection.ts';
@@ -80,6 +79,7 @@ const BATCH_MAX = 256;
 const READ_BYTES = 16 << 20;
 const TAPE_BYTES_MAX = 256 << 10;
 const TAPE_BYTES_MIN = 16 << 10;
+const LOOK_EVERY_MS = 1000;
 /** A longer pause is logged: one wrong time would look like a replay that hangs. */
 const LONG_WAIT_MS = 600_000;
 
@@ -87,13 +87,13 @@ interface ReplayParts {
   readonly selection: Selection;
   readonly how: ReplayRules;
   readonly eventLog: EventLogAccess;
-  readonly context: Pick<StepContext, 'pipeline' | 'checkpoint' | 'clock' | 'log' | 'signal' | 'batchSize'>;
+  readonly context: Pick<StepContext, 'pipeline' | 'checkpoint' | 'clock' | 'log' | 'signal' | 'report' | 'batchSize'>;
 }
 
 /** Partitions are merged by time. Events that are due together form a batch, with the position after them. */
 async function* replayTopic(parts: ReplayParts): AsyncGenerator<CheckpointedEvents> {
   const { selection, eventLog, context } = parts;
-  const reader = await openReader(selection.topic, eventLog);
+  const reader = await openReader(selection.topic, eventLog, context);
   let place = readReplayPlace(context.checkpoint, selection);
   if (place === null) {
     const run = `${context.pipeline}.${context.clock.now().toString(36)}`;
@@ -108,12 +108,22 @@ async function* replayTopic(parts: ReplayParts): AsyncGenerator<CheckpointedEven
   yield* play(tapes, place, parts);
 }
 
-/** @throws UnavailableError for a topic that does not exist yet */
-async function openReader(topic: string, eventLog: EventLogAccess): Promise<TopicReader> {
-  try {
-    return await eventLog.reader(topic);
-  } catch (error) {
-    throw error instanceof RangeError ? new UnavailableError(error.message) : error;
+/** Waits for a topic that does not exist yet. @throws RangeError for such a topic if there is no `report` */
+async function openReader(
+  topic: string,
+  eventLog: EventLogAccess,
+  { clock, signal, report }: ReplayParts['context'],
+): Promise<TopicReader> {
+  for (;;) {
+    try {
+      const reader = await eventLog.reader(topic);
+      report?.({ state: 'ok' });
+      return reader;
+    } catch (error) {
+      if (report === undefined || !(error instanceof RangeError)) throw error;
+      report({ state: 'failing', detail: `${error.message}; retrying` });
+    }
+    await clock.wait(LOOK_EVERY_MS, signal);
   }
 }
 

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { testTopology } from 'threadkeeper/testing';
+import type { HealthReport } from '../../../../core/hooks/steps.ts';
 import interval from '../../../../plugins/generators/interval.ts';
 import replay from '../../../../plugins/generators/replay/index.ts';
 import { type Bench, makeBench, makeGenerator } from '../../../support/plugin-bench.ts';
@@ -61,15 +61,18 @@ generators('replay emits rows ordered by time, at their original pace times the 
 });
 
 generators('replay waits for a missing file and reports it', async () => {
-  const generator = { use: 'replay', options: { file: join(directory.path, 'later.ndjson'), type: 't' } };
-  const topology = await testTopology({ pipelines: [{ name: 'p', topic: 't', generator }] });
-  const status = () => topology.status().pipelines[0];
-  await topology.advance(0);
-  assert.match(`${status()?.generator}: ${status()?.generatorProblem}`, /^failing: .*there is no file/);
+  const bench = makeBench(directory.path);
+  const states: string[] = [];
+  const context = { ...bench.context, report: ({ state }: HealthReport) => void states.push(state) };
+  const source = await makeGenerator(replay, { file: 'later.ndjson', type: 't' }, { ...bench, context });
+  const { seen, end } = collect(source, bench);
+  await bench.clock.untilWaiting();
   put('later.ndjson', JSON.stringify(ROWS[0]));
-  await topology.advance(1001);
-  assert.equal([status()?.generator, status()?.generated], ['ended', 1]);
-  await topology.close();
+  await bench.clock.advance(1000);
+  await bench.clock.untilWaiting();
+  await bench.clock.advance(1);
+  assert.is(await end, 'ended');
+  assert.equal([states, seen.length], [['failing', 'ok'], 1]);
 });
 
 generators('replay catches up after a delay and skips nothing', async () => {

@@ -1,6 +1,6 @@
 /** A recorded topic that is played again, on a virtual clock: what is chosen, in which order, when, and from where on. */
 
-import type { EventLogAccess, Generator } from '../../../../../core/hooks/steps.ts';
+import type { EventLogAccess, Generator, HealthReport } from '../../../../../core/hooks/steps.ts';
 import type { RecordedEvent, TopicPlace, TopicReader } from '../../../../../core/hooks/topic-access.ts';
 import topicReplay from '../../../../../plugins/generators/topic-replay/index.ts';
 import { type Bench, makeBench, makeGenerator } from '../../../../support/plugin-bench.ts';
@@ -345,16 +345,22 @@ t('a topic that is shorter than before fails the replay with a reason', async ()
   await assert.rejects(failure, /ends at offset 0, before 3: was the topic replaced\?/);
 });
 
-t('a missing topic is an outage, so the runtime starts the replay again', async () => {
+t('a replay waits for a missing topic, reports it, and then replays it', async () => {
   const bench = makeBench();
+  const states: HealthReport[] = [];
   const eventLog: EventLogAccess = {
-    reader: () => Promise.reject(new RangeError('there is no topic orders')),
+    reader: async () => {
+      if (bench.clock.elapsedMs() < 5 * SECOND) throw new RangeError('there is no topic orders');
+      return readerOf(TWO);
+    },
     topic: () => Promise.reject(new Error('not asked for')),
   };
-  const context = { ...bench.context, eventLog };
-  const generator = await makeGenerator(topicReplay, { topic: 'orders' }, { ...bench, context });
-  const first = generator[Symbol.asyncIterator]().next();
-  assert.is(await first.catch(String), 'UnavailableError: there is no topic orders');
+  const context = { ...bench.context, eventLog, report: (health: HealthReport) => void states.push(health) };
+  const generator = await makeGenerator(topicReplay, { topic: 'orders', speed: 'max' }, { ...bench, context });
+  const played = await play(bench, generator);
+  assert.equal([played.ids, played.end], [MERGED, 'ended']);
+  assert.equal(states[0], { state: 'failing', detail: 'there is no topic orders; retrying' });
+  assert.equal(states.at(-1), { state: 'ok' });
 });
 
 t.run();
