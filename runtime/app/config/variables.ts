@@ -51,7 +51,7 @@ export function fillVariables(written: unknown, env: Environment): Filled {
   return { content, placeholders, problems, warnings };
 }
 
-/** Fills `${NAME}` into the options that turn out to be secrets once their plugin is loaded. */
+/** Fills `${NAME}` into the options that turn out to be secrets once their plugin is loaded. A string with a problem stays as it is. */
 export function secretFiller(env: Environment, placeholders: Placeholders): FillSecrets {
   return (options, secrets, key) => {
     const problems: Omit<ConfigProblem, 'origin'>[] = [];
@@ -60,7 +60,9 @@ export function secretFiller(env: Environment, placeholders: Placeholders): Fill
       const written = placeholders.get(text) ?? text;
       const isOpen = SHORT_PLACEHOLDER.test(written) && !takesShortForm(['options', ...path], written);
       if (!isOpen || !touches(secrets, path)) return text;
-      return fillText(written, { env, isSensitive: true, key: keyOf([key, ...path]), problems });
+      const known = problems.length;
+      const whole = fillText(written, { env, isSensitive: true, key: keyOf([key, ...path]), problems });
+      return problems.length === known ? whole : text;
     });
     return { filled, problems };
   };

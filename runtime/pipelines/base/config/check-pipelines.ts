@@ -133,7 +133,12 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
   const problems: ConfigProblem[] = [];
   for (const [index, { use, inline, options: pluginOptions }] of config.plugins.entries()) {
     if (use === NO_STEP.use || loaded?.has(use)) continue;
-    const place = { origin: options.origin, key: `plugins[${index}].options`, fill: config[FILL_SECRETS] };
+    const place = {
+      origin: options.origin,
+      key: `plugins[${index}].options`,
+      fill: config[FILL_SECRETS],
+      log: options.seams.log,
+    };
     await tolerated(options, () => gather(problems, () => loader.load(inline ?? use, pluginOptions, place)));
   }
   const propagators = new Map<StepShape, CheckedStep<Propagator> | null>();
@@ -352,7 +357,7 @@ async function checkStep<Step>(
   const plugin = table.pluginOf(name) ?? name;
   const secrets = secretsOf(recipe.options);
   loader.declareSecrets(config.use, secrets);
-  const place = { origin, key: `${key}.options`, fill: assemble.config[FILL_SECRETS] };
+  const place = { origin, key: `${key}.options`, fill: assemble.config[FILL_SECRETS], log: assemble.seams.log };
   const valid = await gather(problems, async () => {
     const givenOptions = filledOptions(config.options, secrets, place);
     const step = { name, plugin, recipe, givenOptions, options: await checkOptions(recipe, givenOptions, place) };
