@@ -19,7 +19,11 @@ function loader(settings: object, ofPipeline: object = {}) {
     ...settings,
     create: () => ({ handleBatch: ({ length }) => void sizes.push(length) }),
   });
-  return { sizes, pipelines: [{ name: 'load', topic: 'rows', propagator: 'log', handler: { use }, ...ofPipeline }] };
+  return {
+    sizes,
+    use,
+    pipelines: [{ name: 'load', topic: 'rows', propagator: 'log', handler: { use }, ...ofPipeline }],
+  };
 }
 
 t('a batch starts when it is full, or when its oldest event has waited', async () => {
@@ -52,6 +56,23 @@ for (const [limit, ofPipeline, expected] of [
   });
 }
 
+t('a large batchMax alone does not make a batch outgrow its transaction', async () => {
+  const use = defineHandler({
+    name: 'copy',
+    create: () => ({
+      handleBatch: ({ length }) => ({ events: rows(3 * length).map((event) => ({ topic: 'out', event })) }),
+    }),
+  });
+  const handler = { use, batchMax: 5000, retry: { attempts: 1 } };
+  const topology = await testTopology({
+    topics: { out: { propagator: 'log' } },
+    pipelines: [{ name: 'copy', topic: 'rows', propagator: 'log', handler }],
+  });
+  await topology.publish('rows', rows(2000));
+  assert.is(topology.status().pipelines[0]?.handled, 2000);
+  await topology.close();
+});
+
 for (const propagator of ['log', 'memory']) {
   t(`a request, a drain and a stop each end the wait, on ${propagator}`, async () => {
     const { sizes, pipelines } = loader({ batchWaitMs: HOUR }, { propagator });
@@ -79,6 +100,7 @@ for (const propagator of ['log', 'memory']) {
 for (const [ofPipeline, expected] of [
   [{}, /^$/],
   [{ inFlightMax: 50 }, /batchMax is 5000, but a batch has at most 50 events: raise inFlightMax/],
+  [{ handler: { use: loader({}).use, batchMax: 5000 } }, /at most 1024 events: raise inFlightMax/],
   [{ propagator: 'memory' }, /topic rows holds at most 1024 events/],
   [{ operators: [{ use: 'map', options: { type: 'other' } }] }, /no effect after operators/],
   [{ handler: { use: () => {}, batchWaitMs: 5 } }, /has no handleBatch/],

@@ -64,7 +64,9 @@ export function inFlightMaxOf(
 ): number {
   const slots = concurrency * Math.max(1, handler?.config.threads ?? 0);
   const least = operators.length > 0 && handler === null ? OPERATORS_IN_FLIGHT : IN_FLIGHT.min;
-  // One batch fills while the one before it is handled and committed.
-  const wanted = Math.max(CREDITS_PER_SLOT * slots, 2 * (handler?.config.batchMax ?? 0));
+  // One batch fills while the one before it is committed. Without the wait, a program may rely on the default to keep what a batch
+  // emits within one transaction.
+  const filling = handler?.config.batchWaitMs ? 2 * handler.config.batchMax : 0;
+  const wanted = Math.max(CREDITS_PER_SLOT * slots, filling);
   return config.inFlightMax ?? Math.max(least, Math.min(IN_FLIGHT.max, wanted));
 }
