@@ -73,6 +73,44 @@ t('a long outage holds the commit, names the topic, and keeps the order', async 
   await topology.close();
 });
 
+/** Each topic's handler emits a sale to the next topic, and the last one a receipt to the first. */
+function ringOn(propagator: ReturnType<SmallBroker['plugin']>, names: readonly string[], onSale = () => {}) {
+  const pipelines = names.map((name, at) => {
+    const handler = ({ type }: { type: string }) => {
+      if (type !== 'sale') return {};
+      onSale();
+      const next = names[at + 1];
+      return { events: [{ topic: next ?? 'a', event: { type: next === undefined ? 'receipt' : 'sale' } }] };
+    };
+    return { name, topic: name, propagator, handler };
+  });
+  return testTopology({ pipelines });
+}
+
+for (const names of [['a'], ['a', 'b']]) {
+  t(`a full topic does not stall a cycle of ${names.length}`, async () => {
+    const broker = new SmallBroker();
+    broker.capacity = 1;
+    const topology = await ringOn(broker.plugin(), names);
+    await topology.publish('a', { type: 'sale' });
+    await topology.advance(11_000);
+    const { handled, deadLetters } = topology.status().pipelines.at(-1) ?? {};
+    assert.equal([handled, deadLetters], [1, 1]);
+    await topology.close();
+  });
+}
+
+t('a cycle waits through an outage', async () => {
+  const broker = new SmallBroker();
+  const topology = await ringOn(broker.plugin(), ['a'], () => broker.stop());
+  await topology.publish('a', { type: 'sale' });
+  await topology.advance(30_000);
+  broker.start();
+  await topology.advance(30_000);
+  assert.equal([broker.eventsOf('a').length, topology.status().pipelines[0]?.deadLetters], [2, 0]);
+  await topology.close();
+});
+
 t('the start warns of dead letters that are less durable than their events', async () => {
   const propagator = new SmallBroker().plugin();
   const pipelines = [null, 'memory', 'log', 'small'].map((topic) => ({

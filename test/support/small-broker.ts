@@ -14,6 +14,8 @@ import {
 type InOutage = 'unavailable' | 'fails' | 'forgets' | 'buffers';
 
 export class SmallBroker {
+  /** A topic that has had this many events stays full. */
+  capacity = Infinity;
   readonly #topics = new Map<string, CloudEvent[]>();
   readonly #settled = new Set<string>();
   readonly #changes = new EventEmitter();
@@ -42,7 +44,8 @@ export class SmallBroker {
     return {
       guarantee: 'at-least-once',
       batchMax: 100,
-      publish: async (events) => {
+      publish: async (events, signal) => {
+        while (this.eventsOf(topic).length >= this.capacity) await once(this.#changes, 'change', { signal });
         if (!this.#isDown) this.eventsOf(topic).push(...buffer.splice(0), ...events);
         else if (inOutage === 'unavailable') throw new UnavailableError('the broker is down');
         else if (inOutage === 'fails') throw new Error('no connection');

@@ -12,14 +12,16 @@ import {
   type EventInit,
 } from '../../../../core/events/envelope/envelope.ts';
 import { type IsForRun, markEmitted, type NumberedEvent } from '../../../../core/events/envelope/shared-ids.ts';
-import type { Clock } from '../../../../core/hooks/steps.ts';
+import type { Clock, PluginLog } from '../../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../../core/kit/counted-ids.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { Topic } from './topic.ts';
 
 /** How long an emitted event waits for room in its topic. Without a limit, a cycle of full topics would never move again. */
 const ROOM_TIMEOUT_MS = 10_000;
+const OUTAGE_RETRY_MS = 1000;
 
 /** What a commit has to store in one durable topic. */
 export interface DurableEvents {
@@ -49,6 +51,7 @@ interface TopicsOptions {
   /** Part of generated event ids, unique for each start of the process. */
   readonly run: string;
   readonly clock: Clock;
+  readonly log?: PluginLog;
   readonly isForRun?: IsForRun;
   readonly currentName?: (name: string) => string;
 }
@@ -59,17 +62,21 @@ export class Topics {
   readonly #isForRun: IsForRun | undefined;
   readonly #ids: CountedIds;
   readonly #clock: Clock;
+  readonly #log: PluginLog | undefined;
+  /** By topic: the topics in which its readers need room before they can make room in it. */
+  readonly #waitsFor = new WeakMap<Topic, Set<Topic>>();
   /** By pipeline. Handlers do not declare their outputs, so the page's graph learns them here. */
   readonly #emittedTo = new Map<string, Set<string>>();
   readonly #byName = new Map<string, Topic>();
   #timeMs = Number.NaN;
   #timeText = '';
 
-  constructor({ run, clock, isForRun, currentName = (name) => name }: TopicsOptions) {
+  constructor({ run, clock, log, isForRun, currentName = (name) => name }: TopicsOptions) {
     this.currentName = currentName;
     this.#isForRun = isForRun;
     this.#ids = new CountedIds(`${run}-e`);
     this.#clock = clock;
+    this.#log = log;
   }
 
   add(topic: Topic): void {
@@ -158,8 +165,16 @@ export class Topics {
     return faults;
   }
 
-  /** Completes and checks the events that a pipeline emits. @returns the reason, as a string, if they cannot be published */
-  async emissionOf(emitted: readonly NumberedEvent[], pipeline: string): Promise<Emission | string> {
+  /**
+   * Completes and checks the events that a pipeline emits.
+   * @param from  the topic that it reads, if its offsets wait for the events that follow a commit
+   * @returns the reason, as a string, if they cannot be published
+   */
+  async emissionOf(
+    emitted: readonly NumberedEvent[],
+    pipeline: string,
+    from: Topic | null,
+  ): Promise<Emission | string> {
     const byTopic = new Map<Topic, CloudEvent[]>();
     const later: TopicEvent[] = [];
     const [source, time] = [`/pipelines/${pipeline}`, this.#now()];
@@ -170,7 +185,7 @@ export class Topics {
         const others = byTopic.get(topic);
         if (others === undefined) byTopic.set(topic, [event]);
         else others.push(event);
-        if (!topic.isDurable) later.push({ topic, event });
+        if (!topic.isDurable || this.#closesCycle(from, topic)) later.push({ topic, event });
       }
     } catch (error) {
       return messageOf(error);
@@ -179,14 +194,23 @@ export class Topics {
     for (const [topic, events] of byTopic) {
       const refusal = await refusalOf(topic, events);
       if (refusal !== null) return refusal;
-      if (topic.isDurable) publishes.push({ topic, events });
+      if (!later.some((one) => one.topic === topic)) publishes.push({ topic, events });
       this.#emittedTo.set(pipeline, (this.#emittedTo.get(pipeline) ?? new Set<string>()).add(topic.name));
     }
     return { publishes, later };
   }
 
+  /** Notes that `from` waits for `to`. In a cycle, a commit that waited for room could be the one that has to make it. */
+  #closesCycle(from: Topic | null, to: Topic): boolean {
+    if (from === null || !from.isDurable || to.canPrepare) return false;
+    this.#waitsFor.set(from, (this.#waitsFor.get(from) ?? new Set<Topic>()).add(to));
+    const reached = new Set([to]);
+    for (const topic of reached) for (const next of this.#waitsFor.get(topic) ?? []) reached.add(next);
+    return reached.has(from);
+  }
+
   /**
-   * Publishes the events one at a time. Each waits up to `ROOM_TIMEOUT_MS` for space.
+   * Publishes the events one at a time. Each waits up to `ROOM_TIMEOUT_MS` for space, and for as long as a durable topic is unavailable.
    * @returns the events that were not accepted, with the reason; once `signal` is aborted, only those known by then
    */
   async publishLater(events: readonly TopicEvent[], signal: AbortSignal): Promise<readonly LostEvent[]> {
@@ -196,7 +220,9 @@ export class Topics {
       await withAnySignal([signal], async (until, abort) => {
         for (let one = events[at]; one !== undefined && !until.aborted; one = events[++at]) {
           try {
-            await this.#publishInTime(one, until, abort);
+            await (one.topic.isDurable
+              ? this.#publishDurably(one, until, abort)
+              : this.#publishInTime(one, until, abort));
           } catch (error) {
             if (signal.aborted) return;
             lost.push({ lost: one, message: `topic ${one.topic.name} did not accept it: ${String(error)}` });
@@ -205,6 +231,18 @@ export class Topics {
       });
     }
     return lost;
+  }
+
+  async #publishDurably(one: TopicEvent, until: AbortSignal, abort: (reason: Error) => void): Promise<void> {
+    for (let isFirst = true; ; isFirst = false) {
+      try {
+        return await this.#publishInTime(one, until, abort);
+      } catch (error) {
+        if (propertiesOf(error).unavailable !== true) throw error;
+        if (isFirst) this.#log?.warn(`an emitted event waits for topic ${one.topic.name}: ${String(error)}`);
+        await this.#clock.wait(OUTAGE_RETRY_MS, until);
+      }
+    }
   }
 
   async #publishInTime(

@@ -3,8 +3,8 @@
  * during the one before.
  *
  * A transaction holds znodes, events for topics that can prepare, state, timers, dead letters, replies, and the offsets if the
- * subscription has `progress`. Events for other durable topics are published before it. Events for topics in memory follow it, and then
- * the offsets that could not join it. So this is what a crash can do, by propagator:
+ * subscription has `progress`. Events for other durable topics are published before it. Events for topics in memory or in a cycle follow
+ * it, and then the offsets that could not join it. So this is what a crash can do, by propagator:
  *
  *   events come from | and go to       | a handler's znodes | what it emits, and its dead letters
  *   with progress    | with prepare    | exactly once       | exactly once
@@ -78,7 +78,7 @@ export interface Replies {
 interface CommitterOptions {
   readonly pipeline: string;
   readonly step: StepName;
-  readonly intake: IndexIntake & Pick<Intake, 'dropReassigned'>;
+  readonly intake: IndexIntake & Pick<Intake, 'dropReassigned' | 'topic'>;
   readonly writer: TransactionWriter;
   readonly topics: Topics;
   readonly letters: DeadLetters;
@@ -377,7 +377,8 @@ export class Committer implements Commits, HeldCommits {
       append(emitted, commit.result.events);
       append(lost, lettersOf(commit));
     }
-    const emission = emitted.length === 0 ? NO_EMISSION : await topics.emissionOf(emitted, pipeline);
+    const from = intake.subscription.isTransactional ? null : intake.topic;
+    const emission = emitted.length === 0 ? NO_EMISSION : await topics.emissionOf(emitted, pipeline, from);
     if (typeof emission === 'string') throw new Error(emission);
     const publishes = [...emission.publishes];
     if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost)));
@@ -446,6 +447,7 @@ export class Committer implements Commits, HeldCommits {
   #conclude(group: readonly Commit[], later: readonly TopicEvent[], hasOffsets: boolean): void {
     const { intake, letters, topics } = this.#options;
     const areLettersIn = letters.topic?.isDurable === true;
+    const following = new Set(later.map(({ topic }) => topic.name));
     const done: Commit[] = [];
     let at = 0;
     for (const commit of group) {
@@ -453,7 +455,10 @@ export class Committer implements Commits, HeldCommits {
       batchOf(commit)?.staged?.committed();
       this.#parts.onCommitted(commit);
       if (areLettersIn) for (const letter of lettersOf(commit)) letters.add(letter);
-      const outside = later.length === 0 ? [] : result.events?.filter(({ topic }) => !topics.get(topic)?.isDurable);
+      const outside =
+        later.length === 0
+          ? []
+          : result.events?.filter(({ topic }) => following.has(topic) || !topics.get(topic)?.isDurable);
       const own = later.slice(at, at + (outside?.length ?? 0));
       const lost = areLettersIn ? [] : lettersOf(commit);
       at += own.length;

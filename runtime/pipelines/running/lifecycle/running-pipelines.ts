@@ -113,7 +113,7 @@ export class RunningPipelines {
     const run = Math.floor(seams.random() * 2 ** 48).toString(36);
     const { directory, znodes, eventLog = null, brokerGroups = null, tree = null, config, sharing = null } = options;
     const currentName = (topic: string): string => this.catalog.currentTopic(topic);
-    const topics = new Topics({ run, clock: seams.clock, isForRun: this.#isForRun, currentName });
+    const topics = new Topics({ run, clock: seams.clock, log: seams.log, isForRun: this.#isForRun, currentName });
     const limiters = new Limiters(seams, this.closing.signal);
     limiters.configure(config.limiters);
     const hint = attributeHints(() => this.checked.pipelines, seams.log);
