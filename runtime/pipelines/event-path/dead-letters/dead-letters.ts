@@ -94,7 +94,7 @@ export class DeadLetters {
       seams.log.warn(`dead letters are kept in memory only: ${message}`);
     };
     if (wholeOrFail) {
-      if (topic === null) throw notStored(lost[0], this.#creationFault ?? 'its pipeline has no deadLetter.topic');
+      if (topic === null && this.#creationFault !== null) throw notStored(lost[0], this.#creationFault);
       const cut = events.findIndex(({ data }) => propertiesOf(data).event === null);
       if (cut >= 0) throw notStored(lost[cut], `it is too large for topic ${topic?.name}`);
     }

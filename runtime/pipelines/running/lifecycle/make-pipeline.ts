@@ -314,6 +314,10 @@ async function makeSource(
     seams.log.warn(
       `its generator acknowledges events that topic ${lossy.name} may lose: use the propagator log or kafka`,
     );
+  if (acknowledges && letters.place === null)
+    seams.log.warn(
+      'its generator acknowledges invalid events, whose dead letters a restart loses: use the propagator log or kafka, or a deadLetter.topic',
+    );
   const source = new Source({
     pipeline,
     storedName,

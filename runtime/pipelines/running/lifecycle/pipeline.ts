@@ -327,7 +327,9 @@ export class Pipeline {
     // A topic in memory would lose the last events too, and its paused reader makes no room for them. The log counts them.
     if (!this.keepsBacklog && this.#sink !== null) return true;
     this.#source.letLastEventsPass();
-    return await this.#untilGeneratorEnds(late, boundMs);
+    // A paused generator that ignores its signal gets a warning, but does not make the stop unclean.
+    await this.#untilGeneratorEnds(late, boundMs);
+    return true;
   }
 
   async #untilGeneratorEnds(late: AbortSignal, boundMs: number): Promise<boolean> {

@@ -131,6 +131,17 @@ t('a stop leaves the checkpoint of a paused pipeline where it is', async () => {
   assert.equal([await pipelines.stop(), stored()], [true, '']);
 });
 
+t('a stop in a pause is clean although the generator ignores its signal', async () => {
+  async function* generate() {
+    yield await new Promise<never>(() => {});
+  }
+  const handler = { use: () => {}, stopTimeoutMs: 50 };
+  const { pipelines, warnings } = await runGenerator(defineGenerator({ name, generate }), { handler });
+  await pipelines.pause('p');
+  assert.is(await pipelines.stop(), true);
+  assert.match(warnings.join(), 'its generator did not finish within 50 ms');
+});
+
 /** Yields at the abort, and then hangs. */
 const lingering = defineGenerator({
   name,
@@ -176,7 +187,7 @@ t('with acknowledges, a yield returns only once the backup has its events', asyn
   assert.ok(isAcknowledged);
 });
 
-t('an invalid event is acknowledged only if its dead letter has a topic', async () => {
+t('an invalid event is acknowledged, and the start warns if its dead letter will have no topic', async () => {
   async function* generate() {
     yield { type: '' };
   }
@@ -185,7 +196,9 @@ t('an invalid event is acknowledged only if its dead letter has a topic', async 
   assert.equal([durable.status().generator, durable.status().deadLetters], ['ended', 1]);
   const use = new SmallBroker().plugin('unavailable', { guarantee: 'at-most-once' });
   const { status, warnings } = await runGenerator(generator, { propagator: { use } });
-  assert.match(String(status().generatorProblem), 'cannot be stored: its pipeline has no deadLetter.topic');
+  assert.equal([status().generator, status().deadLetters], ['ended', 1]);
+  assert.match(warnings.join(), 'whose dead letters a restart loses');
+  assert.not.match(durable.warnings.join(), 'a restart loses');
   assert.match(warnings.join(), 'acknowledges events that topic t may lose');
 });
 
