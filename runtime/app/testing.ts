@@ -16,6 +16,8 @@
 
 export type { LocalClient } from '../client/local/local-client.ts';
 export type { BrokerControl } from '../testing/broker-control.ts';
+export type { CheckedGenerator } from '../testing/generator-bench.ts';
+export { type GeneratorCheck, generatorChecks } from '../testing/generator-checks.ts';
 export type { HandlerFault, InjectedFault, LostTransaction, TopologyFault } from '../testing/injected-faults.ts';
 export { isolateApps } from '../testing/isolate-apps.ts';
 export { type CommitFault, type FaultOfCommit, MapZnodes } from '../testing/map-znodes.ts';

@@ -26,6 +26,7 @@ export const SLOW: readonly string[] = [
   'scenario/event-log',
   'scenario/event-log-failover',
   'scenario/four-letter-words',
+  'scenario/generator-contract',
   'scenario/graceful-stop',
   'scenario/limiters',
   'scenario/guest-checks',
