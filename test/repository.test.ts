@@ -47,6 +47,7 @@ const PROJECTS = [
   'examples/order-workflow/',
   'examples/jobs/',
   'examples/service/',
+  'examples/threadkeeper-plugin-nats-jetstream/',
   'examples/threadkeeper-plugin-redis-streams/',
 ];
 const projectOf = (path: string) => PROJECTS.find((project) => path.startsWith(project));

@@ -42,6 +42,9 @@ export const INSTALLS: Readonly<Record<string, Partial<Record<Manager, readonly 
   'interop/events-move-shop.test.ts': { npm: [...example('shop'), KAFKA_CLIENT] },
   'interop/growing.test.ts': { npm: example('agent') },
   'interop/monitoring.test.ts': { npm: PRODUCT },
+  'interop/nats-jetstream.test.ts': {
+    npm: dependenciesOf('examples/threadkeeper-plugin-nats-jetstream', ['dependencies']),
+  },
   'interop/pm2.test.ts': { npm: [PM2] },
   'interop/service.test.ts': { npm: [...example('service'), KAFKA_CLIENT] },
   'page/shop.test.ts': { npm: example('shop') },
