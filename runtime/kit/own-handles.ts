@@ -8,14 +8,18 @@
 import type { Worker } from 'node:worker_threads';
 import { TransientSet } from '../../core/kit/transient-map.ts';
 
+/** Built-in plugins set it too, in plugins/own-handles.ts. */
+const OWN: unique symbol = Symbol.for('threadkeeper.ownHandle');
+
 interface Handle {
   ref(): unknown;
   unref(): unknown;
   /** The server that has accepted a connection. */
   readonly server?: Handle;
+  /** Marks it as ours, with all timers that have one of these delays. */
+  readonly [OWN]?: readonly number[];
 }
 
-const marked = new WeakSet<Handle>();
 /** Timers and threads, which `activeHandles` does not list. */
 const unlisted = new TransientSet<Handle>();
 
@@ -26,8 +30,7 @@ export function activeHandles(): readonly Handle[] {
 
 /** For a port, a socket, or a server with its connections. */
 export function ownHandle<Own extends Handle>(handle: Own): Own {
-  marked.add(handle);
-  return handle;
+  return Object.assign(handle, { [OWN]: [] });
 }
 
 /** @returns a function for a thread that is passed on before its end */
@@ -56,9 +59,22 @@ export function startOwnTimer(ms: number, onTime: () => void): () => void {
 
 /** Our handles keep working, but don't keep the process alive. @returns a function that ends this */
 export function releaseOwnHandles(): () => void {
-  const handles = [...unlisted, ...activeHandles().filter((handle) => marked.has(handle.server ?? handle))];
+  const marked = activeHandles().filter((handle) => (handle.server ?? handle)[OWN] !== undefined);
+  const delays = new Set(marked.flatMap((handle) => handle[OWN] ?? []));
+  const handles = [...unlisted, ...marked, ...[...delays].flatMap(activeTimers)];
   for (const handle of handles) handle.unref();
   return () => {
     for (const handle of handles) handle.ref();
   };
+}
+
+/** Node.js has no public list of timers, but links those of the same delay. If that ever changes, this finds none. */
+function activeTimers(delayMs: number): readonly Handle[] {
+  const newest = setTimeout(() => {}, delayMs);
+  const found: Handle[] = [];
+  for (let timer = Reflect.get(newest, '_idleNext'); timer?.hasRef && timer !== newest; timer = timer._idleNext) {
+    if (timer._idleTimeout === delayMs && timer.hasRef()) found.push(timer);
+  }
+  clearTimeout(newest);
+  return found;
 }

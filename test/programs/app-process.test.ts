@@ -3,6 +3,8 @@
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '../support/eventually.ts';
+import { findFreePorts } from '../support/free-ports.ts';
+import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
@@ -156,9 +158,14 @@ async function runWorker(code: string): Promise<ThreadkeeperProcess> {
 }
 
 const DELAYED = "await runsOf(app, clear).start(null, { key: 'k', delayMs: 3000 });";
+const GENERATORS = `pipelines: [
+  { name: 'posted', topic: 'posted', generator: { use: 'http', options: { port: 0 } }, handler: 'log' },
+  { name: 'followed', topic: 'followed', generator: { use: 'file-tail', options: { path: 'app.log' } }, handler: 'log' },
+]`;
 for (const [situation, code, output] of [
   ['only clears its timer', clearing(), ''],
   ['has a backup and a web page', clearing('', "ensemble: { backup: { to: './backup' }, ui: { port: 0 } }"), ''],
+  ['has an http generator and a followed file', clearing('', GENERATORS), ''],
   ['keeps its timer until a delayed job runs', clearing(DELAYED), 'cleared\n'],
   [
     'awaits a delayed job',
@@ -168,7 +175,34 @@ for (const [situation, code, output] of [
 ] as const) {
   t(`after Ctrl-C, the app stops in order once its host is done, if that ${situation}`, async () => {
     const worker = await runWorker(code);
-    assert.equal([await worker.signal('SIGINT'), worker.stdout], [0, `listening\n${output}closed\n`], worker.stderr);
+    const exitCode = await worker.signal('SIGINT');
+    const printed = worker.stdout.replace(/^http: .*\n/m, '');
+    assert.equal([exitCode, printed], [0, `listening\n${output}closed\n`], worker.stderr);
+  });
+}
+
+// The timer has the delay of Kafka's heartbeats, but is not the app's.
+for (const [held, hold, release] of [
+  ['a timer', 'setInterval(() => {}, 2000)', 'clearInterval(held)'],
+  ['its own ZooKeeper client', 'new ObservableClient(servers)', 'held.close()'],
+] as const) {
+  t(`after Ctrl-C, an app on Kafka and ZooKeeper runs as long as its host has ${held}`, async () => {
+    const [kafkaPort = 0] = await findFreePorts(1);
+    const ensemble = { inMemory: true, clientPort: 0, replicas: 1, kafkaPort };
+    const server = await start({ config: { ensemble }, log() {} });
+    try {
+      const kafka = `{ use: 'kafka', options: { brokers: '127.0.0.1:${kafkaPort}', partitions: 1 } }`;
+      const worker = await runWorker(`import { ObservableClient } from '${import.meta.resolve('threadkeeper/client')}';
+        const servers = '${server.connectString}';
+        const held = ${hold};
+        process.on('SIGUSR2', () => ${release});
+        ${clearing(`clearInterval(timer); ${DELAYED}`, `ensemble: { connect: servers }, propagator: ${kafka}`)}`);
+      void worker.signal('SIGINT');
+      await eventually(() => /cleared|closed/.test(worker.stdout), { withinMs: 60_000 });
+      assert.equal([await worker.signal('SIGUSR2'), worker.stdout], [0, 'listening\ncleared\nclosed\n'], worker.stderr);
+    } finally {
+      await server.close();
+    }
   });
 }
 

@@ -115,7 +115,7 @@ export class ThreadkeeperProcess {
   }
 
   /** Sends a signal and waits for the end. */
-  signal(name: 'SIGTERM' | 'SIGINT' | 'SIGKILL'): Promise<number | null> {
+  signal(name: 'SIGTERM' | 'SIGINT' | 'SIGKILL' | 'SIGUSR2'): Promise<number | null> {
     this.#child.kill(name);
     return this.ended;
   }

@@ -43,6 +43,7 @@ import {
   type StepContext,
   text,
 } from 'threadkeeper/plugin';
+import { markAsOwn } from '../../own-handles.ts';
 import { headerNames } from './attributes.ts';
 import { limitConnections } from './connections.ts';
 import { Gate } from './gate.ts';
@@ -125,7 +126,7 @@ class EventServer implements AsyncIterable<AnsweredEvents> {
     const { keepAliveMs } = options;
     // A slow sender may take its time for the body; `Bodies` disconnects silent ones.
     const timeouts = { requestTimeout: 0, headersTimeout: HEAD_WITHIN_MS, keepAliveTimeout: keepAliveMs };
-    this.#server = createServer(timeouts, admit).on('checkContinue', admit);
+    this.#server = markAsOwn(createServer(timeouts, admit)).on('checkContinue', admit);
     limitConnections(this.#server, context.log);
     // A connection that cannot be accepted, for lack of file descriptors for instance, must not end the server.
     this.#server.on('error', () => {});

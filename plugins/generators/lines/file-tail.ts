@@ -19,6 +19,7 @@
 
 import { stat } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
+import { MessageChannel } from 'node:worker_threads';
 import { type FSWatcher, watch } from 'chokidar';
 import {
   type CheckpointedEvents,
@@ -32,6 +33,7 @@ import {
   type StepContext,
   text,
 } from 'threadkeeper/plugin';
+import { markAsOwn } from '../../own-handles.ts';
 import { type FollowedNames, isCompressed } from './found-files.ts';
 import { LINE_FIELDS, type LineOptions, lineReader, type ReadLines } from './line-event.ts';
 import type { FilePosition } from './tailed-file.ts';
@@ -214,11 +216,14 @@ function placeOf([position, head, tail, closedAtMs]: readonly unknown[]): FilePo
  */
 class DirectoryBell {
   readonly #watcher: FSWatcher;
+  /** Keeps the process alive in place of chokidar's handles, which we cannot reach to mark them. */
+  readonly #keepAlive = markAsOwn(new MessageChannel().port1);
   #rung: Promise<void> = Promise.resolve();
   #ring: () => void = () => {};
 
   private constructor(watcher: FSWatcher) {
     this.#watcher = watcher;
+    this.#keepAlive.ref();
     watcher.on('all', () => this.#ring());
     // A directory that cannot be watched is polled.
     watcher.on('error', () => {});
@@ -226,7 +231,8 @@ class DirectoryBell {
 
   /** Resolves once the watch is set. */
   static async at(directory: string): Promise<DirectoryBell> {
-    const watcher = watch(directory, { depth: 0, ignoreInitial: true, persistent: true });
+    // On Windows, a watcher fails when its directory is removed, and chokidar catches that only for a persistent one.
+    const watcher = watch(directory, { depth: 0, ignoreInitial: true, persistent: process.platform === 'win32' });
     const bell = new DirectoryBell(watcher);
     await new Promise<void>((resolve) => {
       watcher.once('ready', resolve);
@@ -247,6 +253,7 @@ class DirectoryBell {
   }
 
   close(): Promise<void> {
+    this.#keepAlive.close();
     return this.#watcher.close();
   }
 }

@@ -28,6 +28,7 @@ import {
   produceV9,
   ResponseError,
 } from '@platformatic/kafka';
+import { markAsOwn, ownDelay } from '../../own-handles.ts';
 import { type Api, BrokerWatch, type Done, REQUEST_TIMEOUT_MS } from './broker-watch.ts';
 import { readFetchResponse } from './fetch-response.ts';
 import { type KafkaOptions, saslOptions, tlsOptions } from './options.ts';
@@ -39,7 +40,7 @@ export { faultsOf } from './own-topics.ts';
 const CONNECT_TIMEOUT_MS = 5000;
 const METADATA_AGE_MS = 10_000;
 /** `BrokerWatch` times requests out. After a timeout of its own, version 1 of the client cannot read the connection any more. */
-const NO_TIMEOUT_MS = 2 ** 31 - 1;
+const NO_TIMEOUT_MS = ownDelay(2 ** 31 - 2);
 /** The first version that names topics by id. */
 const FETCH_VERSION_MIN = 13;
 
@@ -93,21 +94,23 @@ export class KafkaClients {
     return this.#adapt(new Admin({ ...this.#options, ...options }));
   }
 
-  consumer(options: Own<ConsumerOptions<Buffer, Buffer, Buffer, Buffer>>): Consumer {
-    return this.#adapt(new Consumer({ ...this.#options, ...options }));
+  consumer(options: Own<ConsumerOptions<Buffer, Buffer, Buffer, Buffer>> & { heartbeatInterval: number }): Consumer {
+    const all = { ...this.#options, ...options, heartbeatInterval: ownDelay(options.heartbeatInterval) };
+    return this.#adapt(new Consumer(all), [all.heartbeatInterval]);
   }
 
   producer(options: Own<ProducerOptions<Buffer, Buffer, Buffer, Buffer>>): Producer {
     return this.#adapt(new Producer({ ...this.#options, ...options }));
   }
 
-  #adapt<Client extends Base>(client: Client): Client {
+  #adapt<Client extends Base>(client: Client, timersMs: readonly number[] = []): Client {
     const watch = new BrokerWatch(
       client,
       this.brokers.map((address) => parseBroker(address)),
     );
     const getApi = client[kGetApi].bind(client) as (name: string, done: Done<Api & { version: number }>) => void;
     trackConnections(client);
+    client.connections.on('connect', ({ connection }) => markAsOwn(connection.socket, [NO_TIMEOUT_MS, ...timersMs]));
     return Object.assign(client, {
       [kGetApi](name: string, done: Done<unknown>): void {
         getApi(name, (error, api) => done(error, api && adaptApi(name, api, watch)));

@@ -51,12 +51,14 @@ export class SocketTransport implements Transport {
   }
 
   /** Never rejects: the listener gets the failure. */
-  async open(addresses: HostAddresses, kind: SocketKind): Promise<void> {
+  async open(addresses: HostAddresses, kind: SocketKind, onSocket?: (socket: Socket) => void): Promise<void> {
     try {
       const failures: string[] = [];
       for (const address of await addresses.next(this.#server)) {
         if (this.#isClosed) return;
-        const failure = await this.#try(await kind.connect(address, this.#server), kind.openEvent);
+        const socket = await kind.connect(address, this.#server);
+        onSocket?.(socket);
+        const failure = await this.#try(socket, kind.openEvent);
         if (failure === null) return;
         failures.push(failure.message);
       }
@@ -130,12 +132,19 @@ function tlsKind(options: ClientTls): SocketKind {
   };
 }
 
-/** @param tls  default: plain TCP */
-export function socketTransport(addresses: HostAddresses, tls?: ClientTls): OpenTransport {
+/**
+ * @param tls  default: plain TCP
+ * @param onSocket  gets each new socket
+ */
+export function socketTransport(
+  addresses: HostAddresses,
+  tls?: ClientTls,
+  onSocket?: (socket: Socket) => void,
+): OpenTransport {
   const kind = tls === undefined ? TCP : tlsKind(tls);
   return (server, listener) => {
     const transport = new SocketTransport(server, listener);
-    void transport.open(addresses, kind);
+    void transport.open(addresses, kind, onSocket);
     return transport;
   };
 }

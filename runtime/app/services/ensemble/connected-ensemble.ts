@@ -5,6 +5,8 @@
 
 import { isOutcome } from '../../../../core/kit/errors.ts';
 import { parseConnectString } from '../../../client/connection/connect-string.ts';
+import { HostAddresses } from '../../../client/connection/host-addresses.ts';
+import { socketTransport } from '../../../client/connection/socket-transport.ts';
 import { type ClientOptions, ObservableClient, type SessionState, type SessionTicket } from '../../../client/index.ts';
 import { lastingClient } from '../../../client/lasting-client.ts';
 import { DEFAULTS } from '../../../client/options.ts';
@@ -14,6 +16,7 @@ import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.t
 import { seedZnodes } from '../../../events/shared/client-znodes.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
+import { ownHandle, startOwnTimer } from '../../../kit/own-handles.ts';
 import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { clientOptionsOf } from '../../config/client-options.ts';
@@ -50,8 +53,8 @@ export class ConnectedEnsemble {
   #disconnectedSinceMs: number | null = null;
   /** Sessions that clients lost in an outage. The servers may still keep them, with their ephemerals. */
   readonly #lostSessions: SessionTicket[] = [];
-  #logTimer: NodeJS.Timeout | undefined;
-  #retryTimer: NodeJS.Timeout | undefined;
+  #cancelLog = (): void => {};
+  #cancelRetry = (): void => {};
   readonly #closing = sharedAbort();
   #pages: readonly HttpServer[] = [];
   #describePipelines = (): PipelinesReport => NO_PIPELINES;
@@ -68,14 +71,14 @@ export class ConnectedEnsemble {
     return { connectString: this.connectString, state, server, failures: Object.fromEntries(failures) };
   }
 
-  /** The authentication and TLS options of its clients. */
+  /** The authentication and transport of its clients. */
   get clientOptions(): ClientOptions {
-    return this.#options.clients;
+    return withOwnSockets(this.#options.clients);
   }
 
   /** Creates a client with its own session. The caller must close it. */
   connect(options: ClientOptions = {}): ObservableClient {
-    const client = new ObservableClient(this.connectString, { ...this.#options.clients, ...options });
+    const client = new ObservableClient(this.connectString, withOwnSockets({ ...this.#options.clients, ...options }));
     client.onState((state) => {
       if (state !== 'lost' || client.session === null) return;
       this.#lostSessions.push(client.session);
@@ -123,8 +126,8 @@ export class ConnectedEnsemble {
   /** Idempotent. */
   async close(): Promise<void> {
     this.#closing.abort(runtimeClosedError());
-    clearTimeout(this.#logTimer);
-    clearTimeout(this.#retryTimer);
+    this.#cancelLog();
+    this.#cancelRetry();
     await Promise.all([this.#client.close(), ...this.#pages.map((server) => server.close())]);
   }
 
@@ -167,9 +170,9 @@ export class ConnectedEnsemble {
       return;
     }
     this.#options.log('error', `${this.connectString}: ${error.message}: check ensemble.connectAuth`);
-    this.#retryTimer = setTimeout(() => {
+    this.#cancelRetry = startOwnTimer(RETRY_REFUSED_MS, () => {
       this.#client = this.#open();
-    }, RETRY_REFUSED_MS);
+    });
   }
 
   /** Locks and elections would wait for them until they expire. */
@@ -186,15 +189,15 @@ export class ConnectedEnsemble {
     this.#disconnectedSinceMs = monotonicMs();
     const logConnection = (): void => {
       this.#options.log('warn', describeConnection(this.connection));
-      this.#logTimer = setTimeout(logConnection, LOG_EVERY_MS);
+      this.#cancelLog = startOwnTimer(LOG_EVERY_MS, logConnection);
     };
-    this.#logTimer = setTimeout(logConnection, LOG_AFTER_MS);
+    this.#cancelLog = startOwnTimer(LOG_AFTER_MS, logConnection);
   }
 
   #onConnected(): void {
     const waitedMs = monotonicMs() - (this.#disconnectedSinceMs ?? monotonicMs());
     this.#disconnectedSinceMs = null;
-    clearTimeout(this.#logTimer);
+    this.#cancelLog();
     this.#endLostSessions();
     if (waitedMs < LOG_AFTER_MS) return;
     this.#options.log('info', `connected to ${this.#client.server} after ${Math.round(waitedMs / 1000)} s`);
@@ -222,4 +225,10 @@ async function whyLost(client: ObservableClient): Promise<unknown> {
     () => null,
     (error: unknown) => error,
   );
+}
+
+/** Only these sockets are the app's. A client that the host has made itself keeps the app running after Ctrl-C. */
+function withOwnSockets(options: ClientOptions): ClientOptions {
+  const { lookUp, tls, openTransport = socketTransport(new HostAddresses(lookUp), tls, ownHandle) } = options;
+  return { ...options, openTransport };
 }
