@@ -168,6 +168,12 @@ for (const [situation, code, output] of [
   ['has an http generator and a followed file', clearing('', GENERATORS), ''],
   ['keeps its timer until a delayed job runs', clearing(DELAYED), 'cleared\n'],
   [
+    'waits for a lock',
+    clearing(`clearInterval(timer);
+      await app.lock('/lock', () => app.lock('/lock', () => {}, { timeoutMs: 3000 })).catch(({ name }) => console.log(name));`),
+    'TimeoutError\n',
+  ],
+  [
     'awaits a delayed job',
     clearing(`clearInterval(timer); ${DELAYED} await runsOf(app, clear).result('k');`),
     'cleared\n',

@@ -226,6 +226,7 @@ export abstract class CoordinatedOperations extends Operations {
 export class LazyCoordinator {
   readonly #parts: () => CoordinatorParts;
   #loading: Promise<Coordinator> | null = null;
+  #loaded: Coordinator | null = null;
 
   constructor(parts: () => CoordinatorParts) {
     this.#parts = parts;
@@ -235,8 +236,15 @@ export class LazyCoordinator {
     return this.#loading !== null;
   }
 
+  get waitsForLock(): boolean {
+    return (this.#loaded?.locks.waiting ?? 0) > 0;
+  }
+
   load(): Promise<Coordinator> {
-    this.#loading ??= import('./coordinator.ts').then(({ Coordinator }) => new Coordinator(this.#parts()));
+    this.#loading ??= import('./coordinator.ts').then(({ Coordinator }) => {
+      this.#loaded = new Coordinator(this.#parts());
+      return this.#loaded;
+    });
     return this.#loading;
   }
 

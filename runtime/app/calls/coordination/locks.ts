@@ -55,6 +55,8 @@ interface Holder {
 }
 
 export class Locks {
+  /** How many calls wait for a lock. */
+  waiting = 0;
   readonly #options: LocksOptions;
   readonly #holders = new Map<string, Holder>();
 
@@ -110,6 +112,7 @@ export class Locks {
 
   async #acquire(path: string, signal: AbortSignal, { ifTaken }: LockCall): Promise<Holder> {
     const stopTimer = this.#warnOfOwnHolder(path);
+    this.waiting += 1;
     try {
       for (;;) {
         signal.throwIfAborted();
@@ -126,6 +129,7 @@ export class Locks {
         }
       }
     } finally {
+      this.waiting -= 1;
       stopTimer();
     }
   }

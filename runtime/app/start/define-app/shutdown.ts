@@ -22,8 +22,8 @@ export function hasWork({ owned, consumers }: JoinedRuntime): boolean {
   return consumers.areBusy() || owned?.pipelines.status().pipelines.some(isAtWork) === true;
 }
 
-export function isAwaited({ link, feeds }: JoinedRuntime, sinceMs: number): boolean {
-  return link.pending > 0 || [...feeds].some(({ openedMs }) => openedMs >= sinceMs);
+export function isAwaited({ link, coordination, feeds }: JoinedRuntime, sinceMs: number): boolean {
+  return link.pending > 0 || coordination.waitsForLock || [...feeds].some(({ openedMs }) => openedMs >= sinceMs);
 }
 
 function isAtWork({ state, work, retrying, tasks }: PipelineStatus): boolean {
