@@ -6,3 +6,7 @@ type Properties = Readonly<Record<PropertyKey, unknown>>;
 export function propertiesOf(value: unknown): Properties {
   return (typeof value === 'object' && value !== null) || typeof value === 'function' ? (value as Properties) : {};
 }
+
+export function isWhole(value: unknown): value is number {
+  return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
+}

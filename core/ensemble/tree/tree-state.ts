@@ -181,6 +181,6 @@ export class TreeState {
   }
 }
 
-function dataLength(data: Uint8Array | null): number {
+export function dataLength(data: Uint8Array | null): number {
   return data === null ? 0 : data.length;
 }

@@ -24,6 +24,7 @@ import type {
 import { CONTAINER_OWNER, ttlOwner } from './ephemeral-owner.ts';
 import { QuotaKeeper } from './quota-keeper.ts';
 import type { TreeState } from './tree-state.ts';
+import { dataLength } from './tree-state.ts';
 import { Int, Long, NO_ROW, type Row } from './znode-records.ts';
 import { ROOT_ROW } from './znode-store.ts';
 
@@ -102,7 +103,7 @@ export class TxnApplier {
     }
     const { zxid, time } = header;
     this.row = state.insert(parent, { data: txn.data, acl: txn.acl, owner, zxid, time });
-    this.#quotas.onCreated(txn.path, lengthOf(txn.data));
+    this.#quotas.onCreated(txn.path, dataLength(txn.data));
     const acl = state.acl(this.row);
     state.history.onCreated(txn.path, txn.data, acl, state.acl(parent));
     if (state.watches.hasAny) state.watches.onCreated({ path: txn.path, zxid, acl }, state.acl(parent));
@@ -158,7 +159,7 @@ export class TxnApplier {
     records.setInt(row, Int.version, txn.version);
     records.setLong(row, Long.mzxid, header.zxid);
     records.setLong(row, Long.mtime, header.time);
-    this.#quotas.onDataChanged(txn.path, lengthOf(txn.data) - bytesBefore);
+    this.#quotas.onDataChanged(txn.path, dataLength(txn.data) - bytesBefore);
     this.row = row;
     const acl = state.acl(row);
     state.history.onDataChanged(txn.path, txn, acl);
@@ -176,8 +177,4 @@ export class TxnApplier {
     this.row = row;
     return ApplyError.ok;
   }
-}
-
-function lengthOf(data: Uint8Array | null): number {
-  return data === null ? 0 : data.length;
 }

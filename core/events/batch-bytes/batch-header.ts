@@ -218,6 +218,6 @@ function writeLong(target: Buffer, value: number, at: number): void {
   target.writeUInt32BE(value >>> 0, at + 4);
 }
 
-function readLong(bytes: Buffer, at: number): number {
+export function readLong(bytes: Buffer, at: number): number {
   return bytes.readInt32BE(at) * 0x100000000 + bytes.readUInt32BE(at + 4);
 }

@@ -416,7 +416,7 @@ function isCompared(keyword: string): boolean {
   return DECIDED.has(keyword) || UNDECIDED.has(keyword);
 }
 
-function asList(value: unknown): readonly unknown[] {
+export function asList(value: unknown): readonly unknown[] {
   return Array.isArray(value) ? value : [];
 }
 

@@ -7,10 +7,12 @@ import {
   type CloudEvent,
   completeEvent,
   type EventInit,
+  isRecord,
   withoutNulls,
 } from '../../../core/events/envelope/envelope.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { parseJson } from '../../../core/kit/json-text.ts';
+import { isWhole } from '../../../core/kit/properties.ts';
 import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import { UsageError } from './asking.ts';
 import { type InputLine, readInputLines } from './input-lines.ts';
@@ -85,14 +87,6 @@ function deliveryIn(value: unknown): InputEvent | null {
   const { event, partition, offset } = value;
   const place = isWhole(partition) && isWhole(offset) ? { partition, offset } : null;
   return { event, place };
-}
-
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
-function isWhole(value: unknown): value is number {
-  return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
 }
 
 export interface CompletedEvent {

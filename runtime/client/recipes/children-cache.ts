@@ -4,9 +4,10 @@
  */
 
 import type { Observable } from 'rxjs';
+import { baseName } from '../../../core/kit/path.ts';
 import { filter } from '../../kit/rxjs.ts';
 import type { Client } from '../client.ts';
-import { childOf, nameOf } from '../requests/path.ts';
+import { childOf } from '../requests/path.ts';
 import { type CacheOptions, MirrorCache } from './mirror-cache.ts';
 import type { CachedZnode, CacheEvent } from './znode-mirror.ts';
 
@@ -58,7 +59,7 @@ export class ChildrenCache {
   get current(): ReadonlyMap<string, CachedZnode> {
     const children = new Map<string, CachedZnode>();
     for (const znode of this.#cache.mirror.znodes()) {
-      if (znode.path !== this.path) children.set(nameOf(znode.path), znode);
+      if (znode.path !== this.path) children.set(baseName(znode.path), znode);
     }
     return children;
   }

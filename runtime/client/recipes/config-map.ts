@@ -9,10 +9,11 @@
 import type { Observable } from 'rxjs';
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
+import { baseName } from '../../../core/kit/path.ts';
 import { SerialQueue } from '../../../core/kit/serial-queue.ts';
 import type { StandardSchema } from '../../../core/kit/standard-schema.ts';
 import type { Client } from '../client.ts';
-import { childOf, nameOf } from '../requests/path.ts';
+import { childOf } from '../requests/path.ts';
 import { ChildrenCache } from './children-cache.ts';
 import { type ConfigEntry, ConfigNode, decodeValue } from './config-node.ts';
 import { Latest } from './latest.ts';
@@ -151,7 +152,7 @@ export class ConfigMap {
 
   async #onEvent(event: CacheEvent): Promise<void> {
     if (event.type !== 'initialized') {
-      const followed = this.#followed.get(nameOf(event.znode.path));
+      const followed = this.#followed.get(baseName(event.znode.path));
       await followed?.onRead(event.type === 'removed' ? null : event.znode);
     }
     this.#entries.set(new Map([...this.#followed].map(([key, { latest }]) => [key, latest.value])));

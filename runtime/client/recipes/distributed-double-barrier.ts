@@ -16,9 +16,10 @@ import {
 } from '../../../core/client/recipes/double-barrier-rule.ts';
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
+import { baseName } from '../../../core/kit/path.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import type { Client } from '../client.ts';
-import { childOf, nameOf } from '../requests/path.ts';
+import { childOf } from '../requests/path.ts';
 import { unlessAbsent } from '../requests/unless-absent.ts';
 import type { WatchedEvent, WatchListener } from '../watches/watches.ts';
 import { type AclOptions, createMissing } from './parents.ts';
@@ -111,7 +112,7 @@ export class DistributedDoubleBarrier {
     try {
       const together = await this.#names(signal);
       for (let names = together; ; names = await this.#names(signal)) {
-        const step = leaveStep({ names, own: nameOf(this.#ownPath), together });
+        const step = leaveStep({ names, own: baseName(this.#ownPath), together });
         if (step.type === 'done') break;
         if (step.type === 'remove') await removeZnode(this.#client, this.#ownPath);
         else await untilGone(this.#client, childOf(this.path, step.behind), { signal });
@@ -136,7 +137,7 @@ export class DistributedDoubleBarrier {
   /** The last member to enter sees all others, and opens the barrier. */
   async #tryOpen(hasOpened: () => boolean, signal: AbortSignal | undefined): Promise<boolean> {
     const below = await this.#below(signal);
-    const step = enterStep({ names: below.names, own: nameOf(this.#ownPath), memberCount: this.memberCount });
+    const step = enterStep({ names: below.names, own: baseName(this.#ownPath), memberCount: this.memberCount });
     if (step === 'absent') throw new EnsembleError('NO_NODE', this.#ownPath, 'another client removed this member');
     if (step !== 'open' || hasOpened()) return hasOpened();
     const isOurs = await this.#create(this.#readyPath, signal);

@@ -9,9 +9,10 @@
 
 import { leaseVerdict } from '../../../core/client/recipes/lock-rule.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
+import { baseName } from '../../../core/kit/path.ts';
 import { anySignal, sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
-import { childOf, nameOf } from '../requests/path.ts';
+import { childOf } from '../requests/path.ts';
 import { type Hold, runWithHold, SharedHold, ZnodeHold } from './hold.ts';
 import type { LockOptions } from './inter-process-lock.ts';
 import { InterProcessMutex } from './inter-process-mutex.ts';
@@ -161,7 +162,7 @@ export class InterProcessSemaphoreV2 {
 
   async #untilHeld(watches: readonly ZnodeWatch[], signal: AbortSignal): Promise<readonly [Hold, ...Hold[]] | null> {
     const client = this.#client;
-    const own = watches.map(({ path }) => nameOf(path));
+    const own = watches.map(({ path }) => baseName(path));
     const wakeup = new Wakeup();
     try {
       for (;;) {

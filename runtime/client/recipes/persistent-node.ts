@@ -14,12 +14,13 @@ import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import type { Stat } from '../../../core/ensemble/jute/stat.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
 import { formatSessionId, isNoSession } from '../../../core/kit/ids.ts';
+import { baseName } from '../../../core/kit/path.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { filter } from '../../kit/rxjs.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
 import { type Data, toBytes } from '../requests/data.ts';
-import { nameOf, parentOf } from '../requests/path.ts';
+import { parentOf } from '../requests/path.ts';
 import { isClosing } from '../session/session-states.ts';
 import { Latest } from './latest.ts';
 import { createBelow } from './parents.ts';
@@ -220,7 +221,7 @@ export class PersistentNode {
     const { signal } = this.#closing;
     const path = this.#requested;
     if (mode === 'ephemeralSequential') {
-      const place = { parent: parentOf(path), name: nameOf(path), mode };
+      const place = { parent: parentOf(path), name: baseName(path), mode };
       return createProtected(client, { ...place, data, acl, signal, pending: this.#pending });
     }
     while (!(await this.#tryCreate(client, mode, data))) {

@@ -10,9 +10,10 @@
 import { type LockVerdict, lockVerdict } from '../../../core/client/recipes/lock-rule.ts';
 import { NO_CZXIDS } from '../../../core/client/recipes/sequence.ts';
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
+import { baseName } from '../../../core/kit/path.ts';
 import type { Client } from '../client.ts';
 import type { Data } from '../requests/data.ts';
-import { childOf, nameOf } from '../requests/path.ts';
+import { childOf } from '../requests/path.ts';
 import { unlessAbsent } from '../requests/unless-absent.ts';
 import { ZnodeHold } from './hold.ts';
 import { listNumbered, type NumberedChildren } from './numbered-children.ts';
@@ -126,11 +127,11 @@ class PlaceInLine {
 
   /** Asks again if this process was blocked before it read the answer, because that may be outdated. */
   async #look({ signal, beside }: TurnOptions): Promise<LockVerdict> {
-    const alsoOwn = beside === undefined ? undefined : nameOf(beside);
+    const alsoOwn = beside === undefined ? undefined : baseName(beside);
     for (;;) {
       const listing = listNumbered(this.#client, this.#line.parent, { signal }, this.#children.czxids);
       this.#children = (await unlessAbsent(listing)) ?? NOBODY;
-      const verdict = lockVerdict({ ...this.#children, own: nameOf(this.#path), alsoOwn });
+      const verdict = lockVerdict({ ...this.#children, own: baseName(this.#path), alsoOwn });
       if (verdict.type !== 'held' || trustOf(this.#client).isTrusted) return verdict;
     }
   }

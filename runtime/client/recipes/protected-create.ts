@@ -7,11 +7,12 @@
 import { numberIn, placeText } from '../../../core/client/recipes/contender.ts';
 import { isSpentNumber } from '../../../core/client/recipes/sequence.ts';
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
+import { baseName } from '../../../core/kit/path.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import type { Client } from '../client.ts';
 import type { Data } from '../requests/data.ts';
 import { writeOnce } from '../requests/exactly-once.ts';
-import { childOf, nameOf } from '../requests/path.ts';
+import { childOf } from '../requests/path.ts';
 import { unlessAbsent } from '../requests/unless-absent.ts';
 import type { SessionClock } from '../session/clock.ts';
 import { createBelow } from './parents.ts';
@@ -76,7 +77,7 @@ async function createBeside(
   beside: string,
   { prefix, name, data, acl }: BesideCreate,
 ): Promise<string | null> {
-  const number = numberIn(nameOf(beside));
+  const number = numberIn(baseName(beside));
   const writer = isSpentNumber(Number(number)) ? await client.exists(beside) : undefined;
   if (writer === null) return null;
   const path = `${prefix}${writer === undefined ? '' : placeText(writer.czxid)}${name}${number}`;

@@ -12,6 +12,8 @@
  * side cancels its requests.
  */
 
+import { isWhole } from '../../../core/kit/properties.ts';
+
 export type { ProcessName } from './admin-sockets.ts';
 
 interface AdminRequest {
@@ -35,7 +37,7 @@ export const ADMIN_CONNECTIONS_MAX = 64;
 export function parseAdminRequest(line: string): AdminRequest {
   const fields = objectIn(line);
   const { id, request, params = {} } = fields;
-  if (!isId(id)) throw new TypeError('id: expected a whole number from 0');
+  if (!isWhole(id)) throw new TypeError('id: expected a whole number from 0');
   if (typeof request !== 'string') throw new TypeError('request: expected a name');
   if (!isObject(params)) throw new TypeError('params: expected an object');
   return { id, request, params };
@@ -45,7 +47,7 @@ export function parseAdminRequest(line: string): AdminRequest {
 export function parseAdminReply(line: string): AdminReply {
   const fields = objectIn(line);
   const { id, ok } = fields;
-  if (id !== null && !isId(id)) throw new TypeError('id: expected a whole number from 0, or null');
+  if (id !== null && !isWhole(id)) throw new TypeError('id: expected a whole number from 0, or null');
   if (ok === true) return { id, ok, result: fields.result };
   if (ok !== false) return { id, piece: fields.piece };
   const { error, code } = fields;
@@ -60,8 +62,4 @@ function objectIn(line: string): Readonly<Record<string, unknown>> {
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
-function isId(value: unknown): value is number {
-  return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
 }

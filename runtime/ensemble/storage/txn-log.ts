@@ -89,11 +89,6 @@ export class TxnLog {
     return this.#fenced;
   }
 
-  /** Bytes that were appended but are not on disk yet. */
-  get pendingBytes(): number {
-    return this.#pendingBytes;
-  }
-
   /**
    * Copies records. The next `flush` writes them, or they follow the write in flight. A fenced log still accepts entries,
    * because the leader has already proposed them; new writes are refused before that.

@@ -9,6 +9,7 @@
 import { isNotFound } from '../../../core/events/registry/registry-error.ts';
 import { fieldsOf, sourceIn } from '../../../core/events/registry/registry-input.ts';
 import type { SchemaSource } from '../../../core/events/registry/registry-state.ts';
+import { asList } from '../../../core/events/schemas/schema-compatibility.ts';
 import type { RegistryApi } from './registry-api.ts';
 import { fetchSchema, SchemaCache, subjectPath } from './schema-cache.ts';
 
@@ -31,7 +32,7 @@ interface Entry {
 
 /** @throws Error that lists the conflicts, with nothing changed; any error of either registry */
 export async function copyRegistry({ from, to }: { from: RegistryApi; to: RegistryApi }): Promise<CopyReport> {
-  const subjects = listIn(await from('GET', '/subjects?deleted=true')).map(String);
+  const subjects = asList(await from('GET', '/subjects?deleted=true')).map(String);
   const entries: Entry[] = [];
   for (const subject of subjects) entries.push(...(await entriesOf(from, subject)));
   const missing = await missingAt(to, from, entries);
@@ -58,9 +59,9 @@ export async function copyRegistry({ from, to }: { from: RegistryApi; to: Regist
 
 async function entriesOf(api: RegistryApi, subject: string): Promise<readonly Entry[]> {
   const path = `${subjectPath(subject)}/versions`;
-  const live = listIn(await api('GET', path).catch(orNothing));
+  const live = asList(await api('GET', path).catch(orNothing));
   const entries: Entry[] = [];
-  for (const version of listIn(await api('GET', `${path}?deleted=true`)).map(Number)) {
+  for (const version of asList(await api('GET', `${path}?deleted=true`)).map(Number)) {
     const found = await api('GET', `${path}/${version}?deleted=true`);
     const id = Number(fieldsOf(found).id);
     const source = sourceIn(found);
@@ -141,10 +142,6 @@ async function copyConfig(from: RegistryApi, to: RegistryApi, subject: string): 
 
 function nameOf({ subject, version }: Pick<Entry, 'subject' | 'version'>): string {
   return `version ${version} of ${subject}`;
-}
-
-function listIn(json: unknown): readonly unknown[] {
-  return Array.isArray(json) ? json : [];
 }
 
 function orNothing(error: unknown): null {

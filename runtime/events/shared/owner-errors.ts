@@ -46,3 +46,7 @@ export function ownerError(errorCode: number, message: string | null): OwnerErro
   const code = own ?? CODES.get(errorCode) ?? `KAFKA_${errorCode}`;
   return new OwnerError(code, text ?? message ?? `the owner returned Kafka error ${errorCode}`);
 }
+
+export function ignoreGone(error: unknown): void {
+  if (!(error instanceof OwnerGoneError)) throw error;
+}

@@ -24,7 +24,7 @@ import { isRetryable } from '../../kit/retry.ts';
 import type { EraseRequest } from '../broker/broker.ts';
 import type { ExtentReport, VisibleExtent } from '../broker/extent-news.ts';
 import type { OpenTransaction } from '../broker/link-frames.ts';
-import { OwnerError, OwnerGoneError, ownerError } from '../shared/owner-errors.ts';
+import { ignoreGone, OwnerError, OwnerGoneError, ownerError } from '../shared/owner-errors.ts';
 import type { ErasedRecords } from '../storage/partition/erase-pass.ts';
 import { encodeEvents, endOfBatches, type ReadBatches } from './batches.ts';
 import type { Marker, OwnerLink, ProduceAnswer } from './owners/owner-link.ts';
@@ -701,8 +701,4 @@ function answerOf<Result>({ asking }: OwnerHandle, answer: Promise<Result>): Pro
     asking.add(reject);
     answer.then(resolve, reject).finally(() => asking.delete(reject));
   });
-}
-
-function ignoreGone(error: unknown): void {
-  if (!(error instanceof OwnerGoneError)) throw error;
 }

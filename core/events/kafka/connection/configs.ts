@@ -5,6 +5,7 @@
  * `kafkaConfigs`, and reported as they were set. Source: org.apache.kafka.storage.internals.log.LogConfig.
  */
 
+import { readWords } from '../../../kit/zoo-key.ts';
 import { TOPIC_DEFAULTS, type TopicSettings } from '../../topics/topic-settings.ts';
 
 /** Numbers of DescribeConfigsResponse.ConfigType. */
@@ -72,7 +73,7 @@ const oneOf = (...choices: readonly string[]): ConfigKind => ({
 const listOf = (expected: string, pattern: RegExp): ConfigKind => ({
   type: ConfigType.list,
   expected,
-  isValue: (text) => wordsOf(text).every((word) => pattern.test(word)),
+  isValue: (text) => readWords(text).every((word) => pattern.test(word)),
 });
 const throttled = listOf('a list of partition:replica, or *', /^(\*|\d+:\d+)$/);
 
@@ -87,7 +88,7 @@ const CLEANUPS = { delete: 'delete', compact: 'compact', both: 'compact,delete' 
 const cleanup: Meaning = {
   show: (settings) => CLEANUPS[settings.cleanup],
   apply: (value) => {
-    const words = wordsOf(value);
+    const words = readWords(value);
     if (words.length === 0) return { cleanup: 'delete', retentionMs: null, retentionBytes: null };
     return { cleanup: !words.includes('compact') ? 'delete' : words.includes('delete') ? 'both' : 'compact' };
   },
@@ -202,14 +203,6 @@ export function resetTopicConfigs(settings: TopicSettings): TopicSettings {
     settings,
     Object.keys(DEFINITIONS).map((name) => [name, null]),
   );
-}
-
-/** The words of a list, or of a text with commas. */
-export function wordsOf(text: string): readonly string[] {
-  return text
-    .split(',')
-    .map((word) => word.trim())
-    .filter((word) => word !== '');
 }
 
 /** Beyond the exact range of numbers, a time or size has no effect anyway. */

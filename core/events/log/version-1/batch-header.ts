@@ -23,6 +23,7 @@
  */
 
 import { crc32 } from '../../../kit/crc32.ts';
+import { readLong } from '../../batch-bytes/batch-header.ts';
 
 export const BATCH_HEADER_SIZE = 76;
 /** A longer body is damage. */
@@ -116,8 +117,4 @@ export function readBatchHeader(bytes: Buffer, at: number): BatchHeader {
 
 export function checksum(bytes: Uint8Array, start: number, end: number): number {
   return crc32(bytes, start, end, 0) >>> 0;
-}
-
-export function readLong(bytes: Buffer, at: number): number {
-  return bytes.readInt32BE(at) * 0x100000000 + bytes.readUInt32BE(at + 4);
 }

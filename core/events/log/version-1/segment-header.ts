@@ -14,7 +14,8 @@
  *     file   = header { batch }                                 offsets ascend
  */
 
-import { checksum, readLong } from './batch-header.ts';
+import { readLong } from '../../batch-bytes/batch-header.ts';
+import { checksum } from './batch-header.ts';
 
 export const SEGMENT_HEADER_SIZE = 56;
 const MAGIC = 0x544b5301;

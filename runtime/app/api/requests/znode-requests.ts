@@ -6,8 +6,9 @@
 import type { Acl } from '../../../../core/ensemble/jute/acl.ts';
 import { isOutcome } from '../../../../core/kit/errors.ts';
 import { type Field, flag, list, number, oneOf, optional, text, textLike } from '../../../../core/kit/fields.ts';
+import { baseName } from '../../../../core/kit/path.ts';
 import type { ObservableClient } from '../../../client/index.ts';
-import { childOf, nameOf } from '../../../client/requests/path.ts';
+import { childOf } from '../../../client/requests/path.ts';
 import type { PastView } from '../../../client/watches/past.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../../ensemble/admin/admin-requests.ts';
 import type { ValueWriter } from '../../../events/shared/values/value-writer.ts';
@@ -231,7 +232,7 @@ async function* searchNames(
     for (const child of answers.flat()) {
       examined += 1;
       waiting.push(child);
-      if (matches >= MATCHES_MAX || !nameOf(child).toLowerCase().includes(wanted)) continue;
+      if (matches >= MATCHES_MAX || !baseName(child).toLowerCase().includes(wanted)) continue;
       matches += 1;
       yield { type: 'match', path: child };
     }

@@ -7,6 +7,7 @@ import { EventFormatError } from '../../../../core/events/envelope/envelope.ts';
 import { withRecordsJson } from '../../../../core/events/envelope/record-json.ts';
 import type { RedriveFilter } from '../../../../core/events/results/redrive.ts';
 import { derived, type Field, list, number, object, optional, text } from '../../../../core/kit/fields.ts';
+import { isWhole } from '../../../../core/kit/properties.ts';
 import type { StartPosition } from '../../../events/topics/groups/place.ts';
 
 export const COUNT_MAX = Number.MAX_SAFE_INTEGER;
@@ -94,10 +95,6 @@ export const events = list(eventInit);
 
 export function isEventInit(value: unknown): value is EventInit {
   return typeof value === 'object' && value !== null && 'type' in value && typeof value.type === 'string';
-}
-
-function isWhole(value: unknown): value is number {
-  return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
 }
 
 export const letterLimit = number({ min: 1, max: 1_000_000_000, whole: true });

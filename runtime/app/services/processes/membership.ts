@@ -6,13 +6,13 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { isOutcome } from '../../../../core/kit/errors.ts';
 import { formatSessionId, type SessionId } from '../../../../core/kit/ids.ts';
+import { baseName } from '../../../../core/kit/path.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { Client } from '../../../client/client.ts';
 import type { ObservableClient } from '../../../client/index.ts';
 import { ChildrenCache } from '../../../client/recipes/children-cache.ts';
 import { removeZnode } from '../../../client/recipes/pending-work.ts';
 import { persist } from '../../../client/recipes/persist.ts';
-import { nameOf } from '../../../client/requests/path.ts';
 import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
@@ -109,7 +109,7 @@ export class Membership {
         // With an incomplete list, this process would take every generator.
         knowsAll ||= event.type === 'initialized';
         if (knowsAll) elections.consider(this.processes);
-        const gone = event.type === 'removed' ? parseFacts(nameOf(event.znode.path), event.znode.data) : null;
+        const gone = event.type === 'removed' ? parseFacts(baseName(event.znode.path), event.znode.data) : null;
         if (gone?.name === name) this.#removed.abort(new Error('its znode was removed'));
         // After an outage, the znode of a lost session may expire when its process has already joined again.
         else if (gone !== null && !this.processes.some(({ id }) => id === gone.id)) this.#onGone(gone);

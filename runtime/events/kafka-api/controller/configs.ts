@@ -13,10 +13,10 @@ import {
   type TopicConfig,
   topicConfigFault,
   topicConfigs,
-  wordsOf,
 } from '../../../../core/events/kafka/connection/configs.ts';
 import { KafkaError, KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
 import type { TopicSettings } from '../../../../core/events/topics/topic-settings.ts';
+import { readWords } from '../../../../core/kit/zoo-key.ts';
 import type { ApiHandlers } from '../../shared/api-handlers.ts';
 import type { Topics, TopicView } from '../../topics/admin/cluster-view.ts';
 import { GRANTED, outcomeOf, refusalOf } from './refusals.ts';
@@ -169,8 +169,8 @@ function applyChange(settings: TopicSettings, { name, configOperation, value }: 
     const text = `operation ${configOperation} does not fit the config ${name}`;
     throw new KafkaError(KafkaErrorCode.invalidConfig, text);
   }
-  const words = wordsOf(current.value);
-  const named = wordsOf(value ?? '');
+  const words = readWords(current.value);
+  const named = readWords(value ?? '');
   const others = words.filter((word) => !named.includes(word));
   const next = isAddition ? [...others, ...named] : others;
   return changeTopicConfigs(settings, [checkedConfig(name, next.join(','))]);

@@ -1,7 +1,7 @@
 /** Removes the files of a deleted topic: every owner closes them, then one of them removes them. */
 
 import { pauseAfter } from '../../../kit/retry.ts';
-import { OwnerGoneError } from '../../shared/owner-errors.ts';
+import { ignoreGone } from '../../shared/owner-errors.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { OwnerLink } from '../owners/owner-link.ts';
 
@@ -31,8 +31,4 @@ export async function removeTopicFiles(topic: string, { links, seams, signal }: 
     if (attempt === 5) seams.log.warn(`topic ${topic} is not deleted yet: no replica can remove its files`);
     await pauseAfter(attempt, seams, signal);
   }
-}
-
-function ignoreGone(error: unknown): void {
-  if (!(error instanceof OwnerGoneError)) throw error;
 }
