@@ -267,7 +267,7 @@ export interface Thrown {
 }
 
 export function describeThrown(error: unknown): Thrown {
-  const { code }: { readonly code?: unknown } = Object(error);
+  const code = typeof error === 'object' && error !== null && 'code' in error ? error.code : undefined;
   return { error: String(error), code: typeof code === 'string' ? code : undefined };
 }
 

@@ -29,7 +29,7 @@ export function builtInFile(name: string): string | protobuf.INamespace | undefi
   if (IN_LIBRARY.test(name)) return readFileSync(createRequire(import.meta.url).resolve(`protobufjs/${name}`), 'utf8');
   if (/^google\/protobuf\/\w+\.proto$/.test(name)) return protobuf.common.get(name) ?? undefined;
   if (CONFLUENT.has(name)) return `syntax = "proto3"; ${CONFLUENT.get(name)}`;
-  // The build copies them here: see runtime/build/proto-files.ts.
+  // The build copies them here: see runtime/build/main.mjs.
   const file = /^google\/type\/\w+\.proto$/.test(name) ? new URL(name, unpacked(import.meta.url)) : null;
   return file !== null && existsSync(file) ? readFileSync(file, 'utf8') : undefined;
 }
