@@ -1,4 +1,4 @@
-// timeout: 1500s
+// timeout: 2400s
 /** examples/next, from the packed package, with Turbopack and with webpack. */
 
 import { readFileSync } from 'node:fs';

@@ -62,7 +62,7 @@ t('an app loads no code of coordination until it uses it, and no lock for a valu
     session.connect();
     session.on('Debugger.scriptParsed', ({ params }) => urls.push(params.url));
     session.post('Debugger.enable');
-    const loaded = () => urls.flatMap((url) => /modules.*(?:coordination|recipes)\\/(.*)\\.js/.exec(url)?.[1] ?? []);
+    const loaded = () => urls.flatMap((url) => /dist.(?:core|runtime).*(?:coordination|recipes)\\/(.*)\\.js/.exec(url)?.[1] ?? []);
     const app = defineApp({ handlers: [defineHandler({ name: 'a', create: () => ({ handle() {} }) })] });
     await app.request('a', { type: 'a' });
     await app.status();
