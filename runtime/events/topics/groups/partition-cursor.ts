@@ -101,6 +101,10 @@ export class PartitionCursor {
     return !this.#isFetching && !this.#isRevoked && this.#fetchAt < this.partition.highWater;
   }
 
+  get isRevoked(): boolean {
+    return this.#isRevoked;
+  }
+
   /** Asks the owner for more, if there is more, and room for it. One request at a time. */
   fetch(): void {
     if (!this.isBehind) return;
