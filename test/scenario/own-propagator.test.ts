@@ -132,7 +132,7 @@ t('the start warns of dead letters that are less durable than their events', asy
   );
 });
 
-t('a consumer is told why it cannot read a topic that exists', async () => {
+t('consume says why it cannot read a topic that exists', async () => {
   const topics = { sales: { propagator: new SmallBroker().plugin() }, clicks: {} };
   const runtime = await start({ config: { ensemble, topics }, log: () => {} });
   try {

@@ -87,7 +87,7 @@ interface CommitterOptions {
   readonly parts: readonly CommitPart[];
   /** Turns the events of a result's request tasks into requests. If it throws, the commit is refused. */
   readonly address: (commit: Commit) => void;
-  /** Decides whether a new commit waits for `release`. The parts are told of the commit at once in either case. */
+  /** Decides whether a new commit waits for `release`. The parts get the commit at once in either case. */
   readonly holds: (commit: Commit) => boolean;
   readonly listener: () => CommitListener;
   readonly seams: Seams;
