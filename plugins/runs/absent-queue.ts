@@ -7,7 +7,7 @@
 
 import type { CancelOptions, RunSelection, StartOptions } from './arguments.ts';
 import { propertiesOf } from './errors.ts';
-import { isUnknownCall } from './run-queries.ts';
+import { isUnknownCall } from './older-worker.ts';
 import type { RunPhase, WorkflowRun } from './run-state.ts';
 
 const CANCELS_AT_ONCE = 1000;

@@ -3,8 +3,8 @@
 import type { LabelSettings, TimerSetting } from '../../core/hooks/index.ts';
 import { phaseOfRun, takes } from '../job/phases.ts';
 import { propertiesOf } from './errors.ts';
+import { isUnknownCall } from './older-worker.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
-import { isUnknownCall } from './run-queries.ts';
 
 /**
  * Continues a held run with today's code, or a failed job. Its steps get new attempts, with the same ids and checkpoints. Without a

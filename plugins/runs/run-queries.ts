@@ -9,6 +9,7 @@ import type { Observable } from 'rxjs';
 import type { Entry, EventInit, TopicRef } from '../../core/hooks/index.ts';
 import { COMMANDS, type RunOutcome } from './commands.ts';
 import { propertiesOf } from './errors.ts';
+import { isUnknownCall } from './older-worker.ts';
 import type { AwaitedOutcome, RunQuery, WantedRun } from './reader.ts';
 import type { RunChange, RunCounts, WorkflowRun } from './run-state.ts';
 
@@ -253,8 +254,4 @@ function started(run: WorkflowRun | undefined): WorkflowRun | undefined {
 
 function isStarted(run: WorkflowRun | undefined): run is WorkflowRun {
   return run !== undefined && run.status !== 'not-started';
-}
-
-export function isUnknownCall(error: unknown): boolean {
-  return propertiesOf(propertiesOf(error).cause).code === 'UNKNOWN_REQUEST';
 }

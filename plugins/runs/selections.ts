@@ -6,8 +6,9 @@
 import type { CancelOptions, RetryRunOptions, RunSelection } from './arguments.ts';
 import { within } from './await-result.ts';
 import { COMMANDS, type Conditions } from './commands.ts';
+import { isUnknownCall } from './older-worker.ts';
 import { newId } from './repeatable.ts';
-import { isUnknownCall, type RunQueries, type RunsRuntime } from './run-queries.ts';
+import type { RunQueries, RunsRuntime } from './run-queries.ts';
 import type { RunPhase, WorkflowRun } from './run-state.ts';
 import { conditionsOf, labelsOf, type Selection } from './selected.ts';
 
