@@ -145,6 +145,7 @@ export {
   warnOnce,
 } from './keyed-operators.ts';
 export type { Discard, Operator, OperatorOutput, OperatorScope, TickScope } from './operator.ts';
+export { markAsOwn } from './own-handles.ts';
 export type {
   AttemptHooks,
   BatchInfo,

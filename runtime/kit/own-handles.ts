@@ -8,7 +8,7 @@
 import type { Worker } from 'node:worker_threads';
 import { TransientSet } from '../../core/kit/transient-map.ts';
 
-/** Built-in plugins set it too, in plugins/own-handles.ts. */
+/** Plugins set it too, with `markAsOwn`. */
 const OWN: unique symbol = Symbol.for('threadkeeper.ownHandle');
 
 interface Handle {

@@ -140,6 +140,11 @@ export class Pipelines {
     return this.#running.config as RunningConfig;
   }
 
+  /** @internal Whether the propagator of a pipeline stores nothing. */
+  get hasTopicInMemory(): boolean {
+    return this.#running.checked.pipelines.some(({ propagator }) => propagator.recipe.inMemory);
+  }
+
   /**
    * Observes a topic's events. Hot, bounded, without replay; see `observeFeed`.
    * @throws RangeError for an unknown topic

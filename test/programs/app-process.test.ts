@@ -162,7 +162,15 @@ const GENERATORS = `pipelines: [
   { name: 'posted', topic: 'posted', generator: { use: 'http', options: { port: 0 } }, handler: 'log' },
   { name: 'followed', topic: 'followed', generator: { use: 'file-tail', options: { path: 'app.log' } }, handler: 'log' },
 ]`;
+const OWN_SERVER = `import { createServer as serve } from 'node:net';
+import { markAsOwn } from '${import.meta.resolve('threadkeeper/plugin')}';
+const serving = defineHandler({ name: 'serving', create() {
+  const server = markAsOwn(serve().listen(0, '127.0.0.1'));
+  return { handle() {}, close: () => void server.close() };
+} });
+${clearing('', "pipelines: [{ name: 'serving', topic: 'serving', handler: serving }]")}`;
 for (const [situation, code, output] of [
+  ['has a plugin that marks its server', OWN_SERVER, ''],
   ['only clears its timer', clearing(), ''],
   ['has a backup and a web page', clearing('', "ensemble: { backup: { to: './backup' }, ui: { port: 0 } }"), ''],
   ['has an http generator and a followed file', clearing('', GENERATORS), ''],

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { type JoinedRuntime, joinRuntime, start } from 'threadkeeper';
-import { defineHandler } from 'threadkeeper/plugin';
+import { defineHandler, definePropagator } from 'threadkeeper/plugin';
 import { formatStatus } from '../../runtime/cli/status.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -79,6 +79,15 @@ t('a worker warns of an owner without pipelines that has not joined', async () =
   opened.push(await start(optionsOf({ pipelines: false })));
   await enter({});
   assert.match(lines.join('\n'), 'has no pipelines: none runs until you stop it');
+});
+
+t('it takes no event for a topic whose propagator declares inMemory', async () => {
+  const own = definePropagator({ name: 'own', inMemory: true, create: () => Promise.reject(new Error('opened')) });
+  const options = optionsOf({ pipelines: false });
+  const topics = { 'in-own': { propagator: own }, 'in-memory': { propagator: 'memory' } };
+  const web = await joinRuntime({ ...options, config: { ...options.config, topics } });
+  opened.push(web);
+  assert.equal(Object.keys(web.owned?.pipelines.config.topics ?? {}), ['jobs']);
 });
 
 t.run();

@@ -168,7 +168,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   },
   { from: 'plugins/workflow/', areas: [...RUNS, 'plugins/workflow/'], packages: ['rxjs'], node: true },
   { from: 'plugins/generators/outbox/', areas: ['plugins/handlers/sql/connection.ts'], packages: [], node: true },
-  { from: 'plugins/', areas: ['core/hooks/index.ts', 'plugins/own-handles.ts'], packages: 'dependencies', node: true },
+  { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
   { from: 'examples/next/', areas: [], packages: ['@/lib', 'zod'], node: true },
   { from: 'examples/shop/', areas: ['examples/shop/'], packages: 'dependencies', node: true },
   {

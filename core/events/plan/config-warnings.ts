@@ -43,7 +43,7 @@ export function flowWarnings(
   const topics = topicsOf({ pipelines, topics: declared });
   return [
     ...unfed(pipelines),
-    ...unread(pipelines, topics),
+    ...unread(pipelines),
     ...unknown(pipelines, topics),
     ...withoutOutput(pipelines),
     ...circles(pipelines, 'endless-circle'),
@@ -93,21 +93,17 @@ function unfed(pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
   });
 }
 
-function unread(pipelines: readonly PipelineShape[], topics: ReadonlyMap<string, StepShape>): readonly ConfigWarning[] {
+function unread(pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
   const read = new Set(pipelines.filter((pipeline) => isReader(pipeline)).map(({ topic }) => topic));
-  const warn = (topic: string, key: string, use: string): ConfigWarning[] => {
-    if (read.has(topic)) return [];
+  const warn = (topic: string | null, key: string): ConfigWarning[] => {
+    if (topic === null || read.has(topic)) return [];
     read.add(topic);
-    const lost = use === 'memory' ? 'only observers see its events, and they are not stored' : 'only programs can';
-    return [{ code: 'unread-topic', key, message: `no pipeline reads topic ${topic}: ${lost}` }];
+    const message = `no pipeline reads topic ${topic}: only programs can, and a topic in memory keeps nothing for them`;
+    return [{ code: 'unread-topic', key, message }];
   };
   return pipelines.flatMap((pipeline) => {
     const key = keyOf(pipelines, pipeline);
-    const { topic, to } = pipeline;
-    return [
-      ...warn(topic, `${key}.topic`, pipeline.propagator.use),
-      ...(to === null ? [] : warn(to, `${key}.to`, topics.get(to)?.use ?? '')),
-    ];
+    return [...warn(pipeline.topic, `${key}.topic`), ...warn(pipeline.to, `${key}.to`)];
   });
 }
 

@@ -37,13 +37,13 @@ import {
   defineGenerator,
   fields,
   flag,
+  markAsOwn,
   messageOf,
   number,
   optional,
   type StepContext,
   text,
 } from 'threadkeeper/plugin';
-import { markAsOwn } from '../../own-handles.ts';
 import { headerNames } from './attributes.ts';
 import { limitConnections } from './connections.ts';
 import { Gate } from './gate.ts';

@@ -27,13 +27,13 @@ import {
   checked,
   defineGenerator,
   fields,
+  markAsOwn,
   number,
   oneOf,
   optional,
   type StepContext,
   text,
 } from 'threadkeeper/plugin';
-import { markAsOwn } from '../../own-handles.ts';
 import { type FollowedNames, isCompressed } from './found-files.ts';
 import { LINE_FIELDS, type LineOptions, lineReader, type ReadLines } from './line-event.ts';
 import type { FilePosition } from './tailed-file.ts';

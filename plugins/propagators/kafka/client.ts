@@ -28,7 +28,7 @@ import {
   produceV9,
   ResponseError,
 } from '@platformatic/kafka';
-import { markAsOwn, ownDelay } from '../../own-handles.ts';
+import { markAsOwn } from 'threadkeeper/plugin';
 import { type Api, BrokerWatch, type Done, REQUEST_TIMEOUT_MS } from './broker-watch.ts';
 import { readFetchResponse } from './fetch-response.ts';
 import { type KafkaOptions, saslOptions, tlsOptions } from './options.ts';
@@ -208,4 +208,9 @@ function trackConnections(client: Base): void {
   client.once('client:close', () => {
     for (const connection of open) connection.close(() => {});
   });
+}
+
+/** The library hides its timers, so `markAsOwn` knows them by a fraction of a millisecond. Node.js ignores it when it schedules them. */
+function ownDelay(ms: number): number {
+  return Math.trunc(ms) + 37 / 1024;
 }

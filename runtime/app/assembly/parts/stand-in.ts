@@ -28,27 +28,29 @@ export async function standInConfig(loaded: LoadedConfig): Promise<Config> {
   const ofPipelines = config.pipelines.map(
     ({ topic, propagator }, at) => [topic, { propagator, key: `pipelines[${at}].propagator` }] as const,
   );
-  const topics = [...ofPipelines, ...Object.entries(config.topics)];
-  const durable = topics.filter(([, { propagator }]) => propagator.use !== 'memory');
-  const checked = await topicsOfHandlers(loaded);
-  const kept = durable.map(([name, topic]) => [
-    name,
-    { ...topic, defaults: checked.find((one) => one.name === name)?.defaults },
-  ]);
-  return { ...config, topics: Object.fromEntries(kept), pipelines: [] };
-}
-
-/** Asks only the handlers that the program has passed, whose code is loaded anyway. Their errors are the worker's to report. */
-async function topicsOfHandlers({ config, directory }: LoadedConfig) {
+  const topics = { ...Object.fromEntries(ofPipelines), ...config.topics };
+  // Only the handlers that the program has passed, whose code is loaded anyway. Their errors are the worker's to report.
   const pipelines = config.pipelines
     .filter(({ handler }) => handler?.inline !== undefined || handler?.use.startsWith('file:'))
     .map((pipeline) => ({ ...pipeline, generator: null, operators: [] }));
-  if (pipelines.length === 0) return [];
+  const checked =
+    (await checkTopics({ ...config, topics, pipelines }, loaded.directory)) ??
+    (await checkTopics({ ...config, topics, pipelines: [] }, loaded.directory));
+  const kept = Object.entries(topics).flatMap(([name, topic]) => {
+    const found = checked?.find((one) => one.name === name);
+    return found?.propagator.recipe.inMemory ? [] : [[name, { ...topic, defaults: found?.defaults }]];
+  });
+  return { ...config, topics: Object.fromEntries(kept), pipelines: [] };
+}
+
+/** Loads the plugins, to learn what they declare. @returns null if one of them fails */
+async function checkTopics(config: Config, directory: string) {
+  if (Object.keys(config.topics).length === 0) return [];
   const [{ checkPipelines }, { mainThreadLoader }] = await Promise.all([
     import('../../../pipelines/base/config/check-pipelines.ts'),
     import('../../../pipelines/base/plugins/plugin-loader.ts'),
   ]);
   const seams = seamsWith(() => {});
   const context = { loader: mainThreadLoader(directory, seams), origin: '', directory, seams };
-  return (await checkPipelines({ ...context, config: { ...config, pipelines } }).catch(() => null))?.topics ?? [];
+  return (await checkPipelines({ ...context, config }).catch(() => null))?.topics ?? null;
 }

@@ -6,7 +6,7 @@
  *     nothing else keeps the process alive     ──▶ they stop
  *     otherwise                                ──▶ they run on, with their schedules and delays
  *
- * The first rule also ends an app whose custom plugins hold connections, which we cannot tell from the host's.
+ * The first rule also ends an app whose plugins hold connections without `markAsOwn`, which we cannot tell from the host's.
  */
 
 import { Server } from 'node:net';

@@ -74,6 +74,8 @@ interface Membership {
   readonly joined: JoinedRuntime;
   readonly succession: Succession;
   inForce: LoadedApp;
+  /** Whether a stop during the shutdown loses data that is only in memory. */
+  isVolatile?: boolean;
   /** Each resolves once its definition, or a later one, applies. */
   readonly updates: WeakMap<Definition, Promise<void>>;
 }
@@ -288,13 +290,14 @@ class SharedApp implements AppHost {
   /** Runs until the membership ends. Never rejects. */
   async #windDown(membership: Membership, shutdown: Shutdown): Promise<void> {
     const { joined, succession, inForce } = membership;
-    const isCostly = isVolatile(inForce) || inForce.loaded.config.ensemble.backup !== null;
     joined.windDown(() => shutdown.finishesWork || shutdown.hasReaders(joined));
     await this.#membership?.catch(() => {}); // its callers have the error
     let hasTold = false;
     for (let idleSinceMs = monotonicMs(); this.isRunning && !succession.leaving.aborted; await pause(IDLE_POLL_MS)) {
       if (shutdown.hasRequests() || (shutdown.finishesWork && hasWork(joined))) idleSinceMs = monotonicMs();
       if (!hasTold && monotonicMs() - idleSinceMs >= HELD_UP_MS) hasTold = joined.logPendingCalls('the shutdown');
+      if (joined.owned !== null) membership.isVolatile ??= hasDataInMemory(membership);
+      const isCostly = membership.isVolatile || inForce.loaded.config.ensemble.backup !== null;
       const lingerMs = isCostly || this.#rested !== null ? LINGER_MS.long : LINGER_MS.short;
       if (monotonicMs() - idleSinceMs < lingerMs || shutdown.hasCallers(joined)) continue;
       await this.#changes
@@ -435,13 +438,13 @@ function tellCommands(app: LoadedApp): void {
   }
 }
 
-function isVolatile({ loaded: { config } }: LoadedApp): boolean {
-  return config.ensemble.inMemory || config.pipelines.some(({ propagator }) => propagator.use === 'memory');
+function hasDataInMemory({ joined, inForce }: Membership): boolean {
+  return inForce.loaded.config.ensemble.inMemory || joined.owned?.pipelines.hasTopicInMemory === true;
 }
 
-function logLateCall({ succession: { log }, inForce }: Membership): void {
+function logLateCall({ succession: { log }, isVolatile }: Membership): void {
   const text = 'a call has come late in the shutdown, so the app starts again';
-  if (isVolatile(inForce)) log('warn', `${text}, without what it had in memory: to keep that, set signals: false`);
+  if (isVolatile) log('warn', `${text}, without what it had in memory: to keep that, set signals: false`);
   else log('info', text);
 }
 

@@ -58,7 +58,7 @@ t('a topic that no pipeline reads is reported, and so is the loss of its events 
     pipeline('a', { generator: GENERATOR, propagator: { use: 'memory', options: undefined } }),
   ]);
   assert.equal([first?.code, first?.key], ['unread-topic', 'pipelines[0].topic']);
-  assert.match(first?.message ?? '', /are not stored/);
+  assert.match(first?.message ?? '', /keeps nothing for them/);
   const operators = [{ use: 'map', options: {} }];
   assert.equal(told(pipeline('a', { generator: GENERATOR, operators, to: 'out' })), ['unread-topic pipelines[0].to']);
 });
