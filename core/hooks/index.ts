@@ -22,7 +22,8 @@ export type {
   ZnodeEffect,
 } from '../events/contracts.ts';
 export type { EntriesOptions, Entry, EntrySettings } from '../events/entries/entries.ts';
-export type { CurrentKey, Reading, StateView, ViewedKey, ViewedTask } from '../events/entries/state-view.ts';
+export type { Reading, StateView } from '../events/entries/state-view.ts';
+export type { CurrentKey, ViewedKey, ViewedTask } from '../events/entries/viewed-key.ts';
 export type { RawRecord, RecordHeader, RecordLocation } from '../events/envelope/carried-record.ts';
 export { emitIdOf } from '../events/envelope/emit-id.ts';
 export {

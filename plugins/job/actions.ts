@@ -1,7 +1,8 @@
 /** The actions of the table in phases.ts for cancels, retries and outcomes. Each sets the job's next phase, and proceed.ts does the rest. */
 
+import { SKIPPED } from '../../core/events/entries/run-kind.ts';
 import type { TaskError } from '../../core/hooks/index.ts';
-import { DECLARED, DISCARD, SKIPPED } from '../runs/attempts.ts';
+import { DECLARED } from '../runs/attempts.ts';
 import { failureOf, USAGE_CODE } from '../runs/errors.ts';
 import { isOwned } from '../runs/owner.ts';
 import type { OutcomeInput, TaskResult } from './inputs.ts';
@@ -58,7 +59,7 @@ function cancel(turn: Turn, job: Job, why: string): void {
 
 /** Removes a task that has had no failure, and records what its outcome would say. That halves the cost of emptying a queue. */
 export function discardTask(turn: Turn, job: Job, stage: 'waiting' | 'begun'): void {
-  turn.tasks[TASKS.run] = DISCARD;
+  turn.tasks[TASKS.run] = { discard: true };
   job.task = undefined;
   job.run &&= { ...job.run, attempts: job.run.attempts ?? 0, ...(stage === 'begun' && { isUncertain: true }) };
 }

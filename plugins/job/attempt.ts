@@ -1,13 +1,13 @@
 /** Calls a job's `run` or `onFailure`, as one attempt of its task. The runtime takes care of the timeout, the backoff and the count. */
 
+import type { RunHost } from '../../core/events/entries/run-kind.ts';
 import type { CloudEvent, HandlerContext, StandardSchema, TaskContext } from '../../core/hooks/index.ts';
-import { asksToWait, contextOf, isTriedAgain, marked, taskOf } from '../runs/attempts.ts';
+import { asksToWait, callWatched, contextOf, isTriedAgain, marked, taskOf } from '../runs/attempts.ts';
 import type { Provided, StepContext } from '../runs/context.ts';
 import { messageOf, propertiesOf } from '../runs/errors.ts';
 import { scopes, type Warn } from '../runs/scope.ts';
 import { asTaskResult, check, copyOf, readOutput } from '../runs/values.ts';
 import { runLogOf } from '../runs/warnings.ts';
-import { callWatched, type Watched } from '../runs/watch.ts';
 import type { TaskResult } from './inputs.ts';
 import { readValue } from './large-values.ts';
 import { retryOf } from './proceed.ts';
@@ -28,7 +28,7 @@ export interface Attempt {
   readonly definition: JobDefinition;
   readonly key: string;
   readonly job: Job;
-  readonly task: Provided<TaskContext> & Watched;
+  readonly task: Provided<TaskContext> & RunHost;
   readonly context: Pick<HandlerContext, 'clock' | 'log'>;
   readonly warn: Warn;
   /** When the handler was created. An older job may have passed another `input` schema. */

@@ -15,7 +15,6 @@ import {
   type WithLiveOnFailure,
 } from '../runs/definition.ts';
 import { faultInOptions } from '../runs/options.ts';
-import { readsOf } from '../runs/reader.ts';
 import type { JobDefinition } from './attempt.ts';
 import { JobHandler } from './handler.ts';
 import { IF_OPEN } from './phases.ts';
@@ -151,12 +150,6 @@ export function defineJob<
     timeoutMs: Math.max(timeoutMs, HANDLER_TIMEOUT_MIN_MS),
     keepHandledMs: WEEK_MS,
     schedules: definition.schedule === undefined ? [] : cronOptionsOf(definition.schedule, startOn),
-    view: {
-      ...viewOf(rules),
-      ...readsOf(readerOf(rules)),
-      attempts: attemptsOf(name),
-      expiry: expiryOf(rules, keepTimesOf(definition, Infinity)),
-    },
     create: (options: Options, context: HandlerContext) => {
       if (definition.run === undefined) throw new TypeError(`job ${name} needs a function run`);
       return new JobHandler(withOptions(options), context);
@@ -166,6 +159,10 @@ export function defineJob<
     isJob: true,
     settings: { name, startOn, ifOpen },
     moreOptions: ['timeoutMs', 'ifOpen', 'schedule'],
+    view: viewOf(rules),
+    reader: readerOf(rules),
+    expiry: expiryOf(rules, keepTimesOf(definition, Infinity)),
+    ...attemptsOf(name),
   });
 }
 

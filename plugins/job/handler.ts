@@ -1,5 +1,6 @@
 /** A job as a handler. Each method turns what has happened into an input, and commits what apply.ts makes of it. */
 
+import type { RunHost } from '../../core/events/entries/run-kind.ts';
 import type {
   CloudEvent,
   FailedCall,
@@ -13,7 +14,7 @@ import type {
   Timer,
   TypedResult,
 } from '../../core/hooks/index.ts';
-import { type Backoffs, END_BACKOFF, skipped } from '../runs/attempts.ts';
+import { skipped } from '../runs/attempts.ts';
 import { withAsker } from '../runs/callers.ts';
 import { COMMANDS, commandOfTimer, isCommand, isCommandFor, type RunOutcome } from '../runs/commands.ts';
 import type { Provided } from '../runs/context.ts';
@@ -25,7 +26,6 @@ import { repliesForReplaced } from '../runs/replaced-child.ts';
 import { catchRejections } from '../runs/scope.ts';
 import { check, type SchemaOutput, writeOutput } from '../runs/values.ts';
 import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
-import type { Watched } from '../runs/watch.ts';
 import { apply, needsStage } from './apply.ts';
 import { callOnFailure, callRun, type JobDefinition } from './attempt.ts';
 import { commitOf, FORGOTTEN } from './commit.ts';
@@ -45,11 +45,7 @@ const ABORT_WAIT_MS = 5000;
 /** How many entries `#changes` keeps. An entry is needed only until its commit, so the latest ones are enough. */
 const CHANGES_MAX = 1000;
 
-type Call = Handling &
-  KeyAccess &
-  Watched &
-  Backoffs &
-  Partial<TaskAccess & TaskPause> & { readonly isUncertain?: boolean };
+type Call = Handling & KeyAccess & RunHost & Partial<TaskAccess & TaskPause> & { readonly isUncertain?: boolean };
 type Result = TypedResult | Promise<TypedResult>;
 /** Adds what only one kind of call needs, such as a command's reply. */
 type AddToTurn = (turn: Turn) => void;
@@ -106,7 +102,7 @@ export class JobHandler {
     const isInBackoff = await call.isInBackoff?.(TASKS.run);
     return await this.#apply(call, retry, ({ record, tasks, replies, hasActed = false }) => {
       const endsBackoff = isInBackoff === true && record.job?.phase === 'queued' && !(TASKS.run in tasks);
-      if (endsBackoff) tasks[TASKS.run] = END_BACKOFF;
+      if (endsBackoff) tasks[TASKS.run] = { endBackoff: true };
       replies.push({ to: call.replyLater(), reply: hasActed || endsBackoff });
     });
   }

@@ -1,9 +1,7 @@
 /** What the hooks and the metrics learn about jobs. */
 
-import type { StateView } from '../../core/hooks/index.ts';
-import { SKIPPED } from '../runs/attempts.ts';
+import type { RunKind, Watch } from '../../core/events/entries/run-kind.ts';
 import { errorOf, propertiesOf, recordIn } from '../runs/errors.ts';
-import type { Watch } from '../runs/watch.ts';
 import type { TaskData } from './inputs.ts';
 import { isEnd } from './phases.ts';
 import { type Job, TASKS } from './record.ts';
@@ -11,11 +9,9 @@ import { errorOfJob } from './replies.ts';
 import { isStoredRecord, recordOf } from './stored.ts';
 import type { Turn } from './turn.ts';
 
-export function attemptsOf(name: string): NonNullable<StateView['attempts']> {
+export function attemptsOf(name: string): Pick<RunKind, 'describeTask' | 'problemOf'> {
   return {
-    name,
-    skippedCode: SKIPPED,
-    describe(task, data) {
+    describeTask(task, data) {
       const { earlier, isCheck }: Partial<TaskData> = propertiesOf(data);
       return isCheck ? null : { kind: task === TASKS.onFailure ? 'onFailure' : 'job', name, earlier };
     },

@@ -1,5 +1,6 @@
 /** One input's effect on a job's key: the record after it, and what else its commit has to do. */
 
+import type { RunTaskSetting } from '../../core/events/entries/run-kind.ts';
 import type { Labels, LaterReply, TaskSetting, TaskStage } from '../../core/hooks/index.ts';
 import type { StepRetry } from '../runs/context.ts';
 import type { TaskData } from './inputs.ts';
@@ -32,7 +33,7 @@ export interface Turn extends Circumstances {
   readonly rules: Rules;
   /** A copy, with copies of its `job` and `next`. Actions change those three, and replace all else. */
   readonly record: JobRecord;
-  readonly tasks: Record<string, TaskSetting<TaskData> | null>;
+  readonly tasks: Record<string, (TaskSetting<TaskData> & RunTaskSetting) | null>;
   /** Errors for callers that no job will answer. */
   readonly replies: LaterReply[];
   /** Ended jobs whose callers get their outcomes. */

@@ -1,5 +1,6 @@
 /** A step or a job as a task: its settings, and the errors by which an attempt tells its key why it has ended. */
 
+import { type RunHost, SKIPPED } from '../../core/events/entries/run-kind.ts';
 import {
   type CloudEvent,
   NonRetryableError,
@@ -15,20 +16,16 @@ const DEFAULTS = { attempts: 5, delayMs: 1000, maxDelayMs: 60_000, unavailableMs
 const DEFAULT_PRIORITY = 3;
 const TIMEOUT_MAX_MS = 86_400_000;
 const DELAY_MAX_MS = 2 ** 31 - 1;
-export const SKIPPED = 'step-skipped';
 /** A task's error loses its class on the way to `onTask`. So this code marks an error that the user's code has declared final. */
 export const DECLARED = 'step-declared';
 
-/** What the runtime adds to the call for a retry. */
-export interface Backoffs {
-  isInBackoff?(task: string): Promise<boolean>;
+export function callWatched({ watch }: RunHost, call: () => Promise<unknown>): Promise<unknown> {
+  if (watch === undefined) return call();
+  return watch.enter(call).catch((error: unknown) => {
+    watch.threw(error);
+    throw error;
+  });
 }
-
-/** The setting that lets a task in a backoff run now. The task stays the same, with its attempts and its checkpoint. */
-export const END_BACKOFF: TaskSetting<never> & { readonly endBackoff: true } = { endBackoff: true };
-
-/** The setting that removes a waiting task. Unlike an abort, it needs no second commit for an outcome. */
-export const DISCARD: TaskSetting<never> & { readonly discard: true } = { discard: true };
 
 export function marked(error: unknown): unknown {
   const { retryable, stack } = propertiesOf(error);

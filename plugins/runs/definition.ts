@@ -1,5 +1,6 @@
 /** What the definitions of jobs and workflows share: their common settings, the checks of those, and their plugin. */
 
+import type { RunKind } from '../../core/events/entries/run-kind.ts';
 import {
   type CloudEvent,
   defineHandler,
@@ -8,6 +9,7 @@ import {
   type HandlerDefinition,
   type Plugin,
   type StandardSchema,
+  type StateView,
   type TopicRef,
   warnOfUnknownOptions,
   type ZnodeDefinition,
@@ -15,6 +17,7 @@ import {
 import type { ReadSettings } from './absent-queue.ts';
 import type { Provided, StepCall, StepRetry } from './context.ts';
 import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './options.ts';
+import { queriesOf, type RunReader, readsOf } from './reader.ts';
 
 export const WEEK_MS = 7 * 86_400_000;
 const COMMON_OPTIONS =
@@ -83,10 +86,13 @@ export interface RunPlugin<Data = unknown, Result = unknown> extends Plugin {
   };
 }
 
-/** The member `startRules` of a view, with which the web page starts runs. */
-export interface StartRules extends Pick<RunPlugin, 'startOn' | 'runs'> {
-  /** Whether a start replaces an ended run. */
-  readonly restarts: boolean;
+/** What only one kind of run knows. */
+interface Kind extends Omit<RunKind, 'name' | 'startRules' | keyof ReturnType<typeof readsOf>> {
+  readonly isJob?: true;
+  readonly moreOptions: readonly string[];
+  readonly settings: ReadSettings;
+  readonly view: StateView;
+  readonly reader: RunReader;
 }
 
 /** The settings that both kinds treat alike. */
@@ -127,20 +133,15 @@ export function schemasOf({ topic, input }: Settings<unknown>): Record<'input' |
 export function runPluginOf<Options, Data, Result>(
   definition: Settings<Options>,
   own: Omit<HandlerDefinition<Options>, 'name'> & { readonly concurrency: number },
-  {
-    isJob,
-    moreOptions,
-    settings,
-  }: { readonly isJob?: true; readonly moreOptions: readonly string[]; readonly settings: ReadSettings },
+  { isJob, moreOptions, settings, view, reader, ...kind }: Kind,
 ): RunPlugin<Data, Result> {
   const { name, topic, startOn = 'start', file, threads, options, limits, limiter } = definition;
   const { concurrency = own.concurrency, priorities = own.priorities } = definition;
   const runs = { input: schemasOf(definition).input, isJob, hasRun: definition.run !== undefined, settings };
-  const startRules: StartRules = { startOn, runs, restarts: Boolean(isJob ?? definition.restart) };
-  const view = own.view && { ...own.view, startRules };
+  const startRules = { startOn, input: runs.input, isJob, restarts: Boolean(isJob ?? definition.restart) };
   const handler = defineHandler<Options>({
     ...own,
-    ...(view && { view }),
+    view: { ...view, ...queriesOf(reader), runs: { name, startRules, ...kind, ...readsOf(reader) } },
     name,
     // Only the topic's name, because its schema applies to the start event alone.
     topic: typeof topic === 'object' ? topic.name : (topic ?? name),

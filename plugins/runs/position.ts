@@ -1,40 +1,13 @@
 /** Where a run is, in a few words: what the web page lists, filters and groups runs by. */
 
+import type { RunPosition } from '../../core/events/entries/run-listing.ts';
 import { isOwned } from './owner.ts';
-import { hasEnded, labelOf, type RunPhase, type StepRecord, type WorkflowRun } from './run-state.ts';
+import { hasEnded, labelOf, type StepRecord, type WorkflowRun } from './run-state.ts';
 
 /** Begins the name of an undo in `steps`. */
 export const UNDO_OF = 'the undo of ';
 const NAMES_MAX = 20;
 export const ERROR_CHARS_MAX = 300;
-
-/** How many undos a cancel would run, as far as the stored steps tell. A child's own undos are not counted. */
-export interface UndoCounts {
-  readonly certain: number;
-  /** Of those: how many each name in `undos` has. */
-  readonly byName: readonly number[];
-  /** Steps with an undo that have not finished. They are undone if they may have had their effect. */
-  readonly possible: number;
-  /** The older steps that a large run does not show. */
-  readonly unreadSteps: number;
-}
-
-/** The response to the query `position`. */
-export interface RunPosition {
-  readonly phase: RunPhase;
-  /** Its open steps, waits and undos, such as `waitFor "approved"`. Held ones come first. */
-  readonly steps: readonly string[];
-  /** The names of the steps that a cancel would undo, in that order. */
-  readonly undos: readonly string[];
-  /** Absent if there is nothing to undo. */
-  readonly undoCounts?: UndoCounts | undefined;
-  /** The run's error, or else that of a step that waits for its next attempt. */
-  readonly error?: string | undefined;
-  /** The version that its hold advises for a retry. */
-  readonly retryVersion?: number | undefined;
-  /** Set for a child of `child`. */
-  readonly isChild?: true | undefined;
-}
 
 /** @param retryVersion  what its committed hold advises. An unhandled cancel may have ended that hold */
 export function positionOf(run: WorkflowRun | undefined, retryVersion: number | undefined): RunPosition | undefined {

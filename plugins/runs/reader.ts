@@ -3,6 +3,8 @@
  * yet, so a response reflects them although nothing is handled or written. A `RunReader` knows how a job or a workflow is stored.
  */
 
+import type { DecidedSelection, RunKind } from '../../core/events/entries/run-kind.ts';
+import type { Listing, RunActions } from '../../core/events/entries/run-listing.ts';
 import type { CloudEvent, CurrentKey, Delivery, LabelSettings, Reading, StateView } from '../../core/hooks/index.ts';
 import {
   COMMANDS,
@@ -19,16 +21,16 @@ import { propertiesOf } from './errors.ts';
 import { identityOf, type StartId, startIdOf } from './ids.ts';
 import { DROP_REASONS, findStart, type KeyStarts } from './known-starts.ts';
 import { lostOutcome, OUTCOME_PREFIX, outcomeEntry } from './outcomes.ts';
-import { positionOf, type RunPosition } from './position.ts';
-import { type RunActions, type RunRow, rowOf } from './run-row.ts';
+import { positionOf } from './position.ts';
+import { rowOf } from './run-row.ts';
 import { hasEnded, idOf, type RunChange, type RunPhase, type StepRecord, type WorkflowRun } from './run-state.ts';
 import {
   conditionsOf,
-  type DecidedSelection,
   hasLabels,
   hasPosition,
   isInTime,
   needsPosition,
+  type Selection,
   withPhaseAt,
 } from './selected.ts';
 
@@ -61,17 +63,10 @@ export interface RunReader {
   listed(key: CurrentKey): { readonly labels: LabelSettings; readonly actions: RunActions } | undefined;
 }
 
-/** The response to the query `listing`. */
-export interface Listing {
-  readonly row: RunRow;
-  readonly position?: RunPosition | undefined;
-}
-
+/** What a handle sends to `peek`. It may be in a process of an older release. */
 export type RunQuery =
-  | { readonly type: 'run' | 'phase' | 'position' | 'listing' | 'cancel' }
+  | { readonly type: 'run' | 'phase' | 'position' | 'cancel' }
   | { readonly type: 'result'; readonly wanted?: WantedRun | undefined }
-  | { readonly type: 'selected'; readonly decision: DecidedSelection }
-  | { readonly type: 'doubted'; readonly command: Delivery }
   | { readonly type: 'changes'; readonly since?: Progress };
 
 /** The response to the query `result`. Pass `wanted` again to wait for the same run. */
@@ -90,34 +85,38 @@ interface Progress {
   readonly unreported?: Pick<RunChange, 'attempt' | 'error'> | undefined;
 }
 
-/** The members of a view that let a handle read. `showsRuns` tells the web page that it can send these queries. */
-export function readsOf(
-  reader: RunReader,
-): Required<Pick<StateView, 'read' | 'statusOf' | 'stopsTasks'>> & { showsRuns: true } {
+/** What the engine reads of a run. */
+export function readsOf(reader: RunReader) {
   return {
-    showsRuns: true,
+    listing: (key) => listingOf(reader, key),
+    select: (key, decision: DecidedSelection & Selection) => selectedBy(decision, reader, key),
+    isSparedButOlder: (key, command) => isSparedButOlder(command, reader, key),
+  } satisfies Partial<RunKind>;
+}
+
+/** What a handle reads of a run, through the public members of a view. */
+export function queriesOf(reader: RunReader): Pick<StateView, 'read' | 'statusOf' | 'stopsTasks'> {
+  return {
     read: (key, query) => read(reader, key, propertiesOf(query) as RunQuery),
-    statusOf: (key) => reader.current(key, eventsOf(key))?.status,
+    statusOf: (key) => currentRun(reader, key)?.status,
     stopsTasks: (event) => isCancel(reader, event),
   };
+}
+
+export function currentRun(reader: RunReader, key: CurrentKey): WorkflowRun | undefined {
+  return reader.current(key, eventsOf(key));
 }
 
 function read(reader: RunReader, key: CurrentKey, query: RunQuery): Reading {
   switch (query.type) {
     case 'run':
-      return { value: reader.current(key, eventsOf(key)) };
+      return { value: currentRun(reader, key) };
     case 'phase': {
-      const run = reader.current(key, eventsOf(key));
+      const run = currentRun(reader, key);
       return { value: run && { status: run.status, phase: run.phase } };
     }
     case 'position':
-      return { value: positionOf(reader.current(key, eventsOf(key)), reader.retryVersionOf?.(key)) };
-    case 'listing':
-      return { value: listingOf(reader, key) };
-    case 'selected':
-      return { value: selectedBy(query.decision, reader, key) };
-    case 'doubted':
-      return { value: isSparedButOlder(query.command, reader, key) };
+      return { value: positionOf(currentRun(reader, key), reader.retryVersionOf?.(key)) };
     case 'result':
       return readResult(reader, key, query.wanted);
     case 'cancel': {
@@ -134,8 +133,12 @@ function read(reader: RunReader, key: CurrentKey, query: RunQuery): Reading {
   }
 }
 
-/** Returns the data of the run's command, or undefined if the run is not selected. Most selections need only its labels. */
-function selectedBy(decision: DecidedSelection, reader: RunReader, key: CurrentKey): Conditions | undefined {
+/** Most selections need only the run's labels. */
+function selectedBy(
+  decision: DecidedSelection & Selection,
+  reader: RunReader,
+  key: CurrentKey,
+): Conditions | undefined {
   const { id, command, filter, atMs, hasMoved } = decision;
   const { labels } = key;
   const events = eventsOf(key);
@@ -155,7 +158,7 @@ function selectedBy(decision: DecidedSelection, reader: RunReader, key: CurrentK
   return Object.assign(conditions, { idleStage });
 }
 
-/** By its offset the run began after this cancel, and by the clock before it. Either can be wrong, and sparing it loses nothing. */
+/** The offset or the clock can be wrong, and sparing the run loses nothing. */
 function isSparedButOlder(command: Delivery, reader: RunReader, key: CurrentKey): boolean {
   const cancel = commandOfEvent(command, undefined);
   const isOlder = Date.parse(key.labels.started ?? '') < Date.parse(command.event.time ?? '');

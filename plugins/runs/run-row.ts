@@ -1,32 +1,10 @@
 /** What the lists of the web page and the command line show of a run, and what you can do with it. */
 
+import type { RunActions, RunRow } from '../../core/events/entries/run-listing.ts';
 import type { LabelSettings } from '../../core/hooks/index.ts';
 import { ERROR_CHARS_MAX } from './position.ts';
 import { isShownRefusal } from './refused-start.ts';
 import type { WorkflowRun } from './run-state.ts';
-
-/** The commands that a run takes now. */
-export interface RunActions {
-  /** True for a run that is held or waits for a redrive, for a failed job, and for a failed run without a `version`. */
-  readonly canRetry: boolean;
-  readonly canCancel: boolean;
-  /** It is open, and may be in its undo already. */
-  readonly canSkipUndo: boolean;
-}
-
-export interface RunRow extends RunActions {
-  readonly key: string;
-  readonly workflow: string;
-  readonly status: WorkflowRun['status'];
-  readonly startedAtMs: number | null;
-  readonly endedAtMs: number | null;
-  readonly waitsFor: string | null;
-  readonly error: string | null;
-  readonly stack: string | null;
-  /** Whether somebody should look at the run. False if `run` itself has thrown a NonRetryableError, because it then failed on purpose. */
-  readonly hasProblem: boolean;
-  readonly isJob?: true | undefined;
-}
 
 /** Only a redrive helps a refused start. */
 const NO_ACTIONS: RunActions = { canRetry: false, canCancel: false, canSkipUndo: false };

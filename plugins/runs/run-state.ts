@@ -1,5 +1,6 @@
 /** A run as `stateOf` and the web page show it. run.ts has the stored form. */
 
+import type { RunPhase } from '../../core/events/entries/run-listing.ts';
 import type { CloudEvent } from '../../core/hooks/index.ts';
 
 /** The attempts of a step or of its undo. */
@@ -75,11 +76,7 @@ export interface EarlyEvent {
   readonly event: CloudEvent;
 }
 
-/**
- * What a run is doing. `waiting`: for a slot. `delayed`: for its start or its next attempt. `suspended`: for an event, a sleep or a
- * child. `held`: for a retry or a cancel.
- */
-export type RunPhase = (typeof PHASES)[number];
+export type { RunPhase };
 
 export const PHASES = ['waiting', 'delayed', 'running', 'suspended', 'held', 'done', 'failed', 'cancelled'] as const;
 

@@ -1,7 +1,8 @@
 /** Says whether a cancel or a retry of a selection covers a run, and what the run checks again when it gets that command. */
 
+import type { RunPosition } from '../../core/events/entries/run-listing.ts';
 import type { Conditions } from './commands.ts';
-import { causeOf, type RunPosition, UNDO_OF } from './position.ts';
+import { causeOf, UNDO_OF } from './position.ts';
 import type { RunPhase, StepRecord, WorkflowRun } from './run-state.ts';
 
 /** The labels that all runs in a phase have. A run without a `version` that waits for a redrive is held, but its status is `running`. */
@@ -34,14 +35,6 @@ export interface RunFilter extends Pick<Conditions, 'keepRunning' | 'undo' | 've
   readonly untilMs?: number | null | undefined;
   /** Only the runs whose holds advise this version. */
   readonly retryVersion?: number | undefined;
-}
-
-export interface DecidedSelection extends Selection {
-  readonly id: string;
-  readonly command: 'cancel' | 'retry';
-  readonly atMs: number;
-  /** Its offsets no longer tell earlier runs from later ones. */
-  readonly hasMoved?: true;
 }
 
 /** The labels that all runs with this status or phase have. */

@@ -14,7 +14,6 @@ import {
   WEEK_MS,
   type WithLiveOnFailure,
 } from '../runs/definition.ts';
-import { readsOf } from '../runs/reader.ts';
 import { RUN_SCHEMA } from '../runs/run-schema.ts';
 import type { FullContext, LiveContext, ProvidedContext, RunContext, WorkflowContext } from './context.ts';
 import { WorkflowHandler } from './handler.ts';
@@ -116,15 +115,16 @@ export function defineWorkflow<
   const handler = {
     concurrency: 100,
     state: RUN_SCHEMA,
-    view: {
-      ...RUN_VIEW,
-      attempts: attemptsOf(name),
-      expiry: expiryOf(definition.keepMs),
-      ...readsOf(readerOf(settings)),
-    },
     create: (given: Options, context: HandlerContext) => new WorkflowHandler(workflow(given), context),
   };
-  return runPluginOf(definition, handler, { settings, moreOptions: ['version', 'cancelOn', 'restart'] });
+  return runPluginOf(definition, handler, {
+    settings,
+    moreOptions: ['version', 'cancelOn', 'restart'],
+    view: RUN_VIEW,
+    reader: readerOf(settings),
+    expiry: expiryOf(definition.keepMs),
+    ...attemptsOf(name),
+  });
 }
 
 function faultIn({

@@ -229,7 +229,7 @@ export class WorkflowHandler {
   async #isAtFault(call: HandlerCall): Promise<boolean> {
     if (call.schemaFault !== undefined) return true;
     // This turn is only a trial, so what it ends or throws must not be reported.
-    Object.assign(call, { watch: undefined });
+    call.watch = undefined;
     try {
       await this.handle(call.event, call);
       return false;

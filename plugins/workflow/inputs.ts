@@ -1,15 +1,14 @@
 /** Says what an event means for a run. A cancel or a retry has several forms, and leaves here as one `Command`. */
 
+import type { RunHost } from '../../core/events/entries/run-kind.ts';
 import type { Delivery, Handling, KeyAccess, TaskPause } from '../../core/hooks/index.ts';
-import type { Backoffs } from '../runs/attempts.ts';
 import { COMMANDS, type Command, commandOfEvent, isCommand } from '../runs/commands.ts';
 import { propertiesOf } from '../runs/errors.ts';
 import { isOwned } from '../runs/owner.ts';
-import type { Watched } from '../runs/watch.ts';
 import type { Workflow } from './replay/replay.ts';
 import type { Phase } from './stored/phases.ts';
 
-export type HandlerCall = Handling & KeyAccess & Partial<TaskPause> & Watched & Backoffs;
+export type HandlerCall = Handling & KeyAccess & Partial<TaskPause> & RunHost;
 
 export type Input =
   | { readonly type: 'start' }

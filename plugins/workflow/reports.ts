@@ -1,10 +1,8 @@
 /** What the hooks and the metrics learn about workflows. */
 
-import type { StateView } from '../../core/hooks/index.ts';
-import { SKIPPED } from '../runs/attempts.ts';
+import type { RunKind, Watch } from '../../core/events/entries/run-kind.ts';
 import { errorOf, propertiesOf } from '../runs/errors.ts';
 import { hasEnded, idOf, ON_FAILURE } from '../runs/run-state.ts';
-import type { Watch } from '../runs/watch.ts';
 import { errorOfRun } from './life/on-failure.ts';
 import { isHead } from './stored/head.ts';
 import type { TaskData } from './stored/records.ts';
@@ -14,11 +12,9 @@ import type { Run } from './stored/run.ts';
 const UNDO_TASK = /#undo\w+$/;
 const BEFORE_NAME = /^\w+:\d+:/;
 
-export function attemptsOf(name: string): NonNullable<StateView['attempts']> {
+export function attemptsOf(name: string): Pick<RunKind, 'describeTask' | 'problemOf'> {
   return {
-    name,
-    skippedCode: SKIPPED,
-    describe(task, data) {
+    describeTask(task, data) {
       const { step = task, earlier }: Partial<TaskData> = propertiesOf(data);
       if (step === idOf(ON_FAILURE)) return { kind: 'onFailure', name, earlier };
       return { kind: UNDO_TASK.test(task) ? 'undo' : 'step', name: step.replace(BEFORE_NAME, ''), earlier };

@@ -258,7 +258,7 @@ export class Pipelines {
 
   /** The earliest events in this process that are running, waiting for a retry, or not due yet. */
   unfinished(pipeline: string, selection: UnfinishedSelection): readonly UnfinishedEvent[] {
-    return this.#running.named(pipeline).stages.sink?.sink.list(selection) ?? [];
+    return this.#running.named(pipeline).stages.sink?.sink.report.list(selection) ?? [];
   }
 
   /** @internal Resolves once `deadLetters` has those of earlier runs too. */

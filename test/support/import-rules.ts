@@ -65,7 +65,7 @@ const PIPELINE_FOLDERS = grouped({
   'event-path':
     'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts operators',
   'key-features':
-    'cancels.ts key-entries.ts count-states.ts unhandled streams tasks decisions tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts keep-times.ts',
+    'cancels.ts key-entries.ts count-states.ts unhandled streams tasks decisions tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts keep-times.ts run-engine.ts',
   running: 'sink requests.ts lifecycle',
   operations: 'reload maintenance keys',
 });
@@ -113,7 +113,12 @@ function appFile(name: string, ...more: string[]): ImportRule {
 }
 
 /** What jobs and workflows share. */
-const RUNS = ['core/hooks/index.ts', 'plugins/runs/'];
+const RUNS = [
+  'core/hooks/index.ts',
+  'core/events/entries/run-kind.ts',
+  'core/events/entries/run-listing.ts',
+  'plugins/runs/',
+];
 
 export const IMPORT_RULES: readonly ImportRule[] = [
   core('core/kit/'),

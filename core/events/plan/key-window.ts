@@ -6,8 +6,8 @@
  */
 
 import type { Delivery } from '../contracts.ts';
-import { type ViewedKey, viewedKey } from '../entries/state-view.ts';
 import { StoredEntries } from '../entries/stored-entries.ts';
+import { type ViewedKey, viewedKey } from '../entries/viewed-key.ts';
 import { CANCEL_NOTES, type CancelMark, covers } from '../scheduling/cancel-marks.ts';
 import { parseKeyRecord } from '../state/key-record.ts';
 import { KeyStore } from '../state/key-store.ts';

@@ -17,6 +17,7 @@ import { losslessJson } from '../../kit/lossless-json.ts';
 import { merged } from '../../kit/merged.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import type { StandardIssue } from '../../kit/standard-schema.ts';
+import type { RunTaskSetting } from '../entries/run-kind.ts';
 import { hasFields } from '../envelope/envelope.ts';
 import { importedLineage, ORDER_DIGITS } from '../tasks/lineage.ts';
 import { endText, type NewTask, type PlainError, TASK_VALUE_MAX, type TaskChange } from '../tasks/task-record.ts';
@@ -81,8 +82,9 @@ export function taskChangesOf(
     if (!hasFields(setting)) throw new RefusedError(`${at}: expected { ${NAMES.join(', ')} }, {} or null`);
     if (typeof setting.redrive === 'boolean' && Object.keys(setting).length === 1)
       return { name, task: null, redrives: setting.redrive };
-    if (setting.endBackoff === true && from === 'handler') return { name, task: null, endsBackoff: true };
-    if (setting.discard === true && from === 'handler') return { name, task: null, discards: true };
+    const ofRun: RunTaskSetting = setting;
+    if (ofRun.endBackoff === true && from === 'handler') return { name, task: null, endsBackoff: true };
+    if (ofRun.discard === true && from === 'handler') return { name, task: null, discards: true };
     checkNames(at, setting, from);
     const { progress, resumes, request, eager } = setting;
     const parsed = parseSetting(at, setting);

@@ -9,7 +9,7 @@
 
 import { isoTime } from '../../kit/iso-time.ts';
 import type { Delivery } from '../contracts.ts';
-import type { LabelFilter } from '../labels/labels.ts';
+import type { DecidedSelection, DecisionRequest } from '../entries/run-kind.ts';
 import type { StoreRecord } from '../state/record-format.ts';
 
 const REPLY_ID = 'decision:';
@@ -18,26 +18,13 @@ const KEEP_MS = 86_400_000;
 
 export const DECISION_NOTES = { from: 'decision/', before: 'decision0', limit: Infinity } as const;
 
-export interface DecisionRequest {
-  readonly id: string;
-  readonly command: 'cancel' | 'retry';
-  readonly prefix: string;
-  /** Each selected run has one of these sets of labels. */
-  readonly where: readonly LabelFilter[];
-  /** The rest of the selection. Only the handler's view reads it. */
-  readonly filter: unknown;
-}
-
-export interface Decision extends DecisionRequest {
-  readonly atMs: number;
+export interface Decision extends DecidedSelection {
   readonly topic: string;
   readonly topicId?: string | undefined;
   /** By partition: the offset of the first event that comes after the decision. */
   readonly ends: Readonly<Record<string, number>>;
   /** The ids of the tasks that the deciding process was running. They count as running, also after a crash or a failed attempt. */
   readonly running: readonly string[];
-  /** The topic was replaced since, so only their times tell earlier runs from later ones. */
-  readonly hasMoved?: true;
 }
 
 /** A prefix may name a person. In this form, an erase of that key or prefix finds the note in the topic. */

@@ -1,7 +1,7 @@
 /** Cancels and retries. The run's row decides what each does. */
 
+import type { RunHost } from '../../../core/events/entries/run-kind.ts';
 import { RequestError } from '../../../core/hooks/index.ts';
-import type { Backoffs } from '../../runs/attempts.ts';
 import { type Cancel, type Command, type Conditions, isLater } from '../../runs/commands.ts';
 import { hasEnded, labelOf } from '../../runs/run-state.ts';
 import { continueAfterLetter } from '../old-rules/dead-letter.ts';
@@ -33,7 +33,7 @@ export async function obey(turn: Turn, command: Command): Promise<boolean> {
 }
 
 /** Lets the steps and undos that wait after a failed attempt run now, if the command asks for that. @returns whether there were any */
-export async function endBackoffs(run: Run, { type, conditions }: Command, call: Backoffs): Promise<boolean> {
+export async function endBackoffs(run: Run, { type, conditions }: Command, call: RunHost): Promise<boolean> {
   if (type !== 'retry' || !conditions.endsBackoff) return false;
   let hasAny = false;
   for (const step of run.steps.values()) {

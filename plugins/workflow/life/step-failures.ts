@@ -1,7 +1,7 @@
 /** Gives the last failure of a step or an undo one line in the log. If it holds or fails the run, the line about that is enough. */
 
+import { SKIPPED } from '../../../core/events/entries/run-kind.ts';
 import type { TaskOutcome } from '../../../core/hooks/index.ts';
-import { SKIPPED } from '../../runs/attempts.ts';
 import { messageOf } from '../../runs/errors.ts';
 import { labelOf } from '../../runs/run-state.ts';
 import type { TaskData } from '../stored/records.ts';

@@ -1,11 +1,11 @@
 /** One call of the handler for a run. It collects the replies and timers of its commit, and the `Run` collects the rest. */
 
+import type { Watch } from '../../../core/events/entries/run-kind.ts';
 import { type LaterReply, RequestError, type Timer, type TimerSetting } from '../../../core/hooks/index.ts';
 import { traceAndPriorityOf } from '../../runs/attempts.ts';
 import { repliesWith } from '../../runs/callers.ts';
 import { messageOf, recordOf, stackOf } from '../../runs/errors.ts';
 import type { Warn } from '../../runs/scope.ts';
-import type { Watch } from '../../runs/watch.ts';
 import { stuckText } from '../old-rules/dead-letter.ts';
 import type { CachedRun, RunningAttempt } from '../replay/cache.ts';
 import type { Workflow } from '../replay/replay.ts';

@@ -10,14 +10,16 @@
  */
 
 import { AsyncResource } from 'node:async_hooks';
+import type { RunHost } from '../../../core/events/entries/run-kind.ts';
+import { SKIPPED } from '../../../core/events/entries/run-kind.ts';
 import type { TaskContext, TaskOutcome } from '../../../core/hooks/index.ts';
 import {
   asksToWait,
+  callWatched,
   contextOf,
   DECLARED,
   isTriedAgain,
   marked,
-  SKIPPED,
   skipped,
   taskOf,
 } from '../../runs/attempts.ts';
@@ -27,7 +29,6 @@ import { faultInOptions, RETRY_OPTIONS } from '../../runs/options.ts';
 import { labelOf } from '../../runs/run-state.ts';
 import { type Scope, scopes } from '../../runs/scope.ts';
 import { asTaskResult, copyOf } from '../../runs/values.ts';
-import { callWatched, type Watched } from '../../runs/watch.ts';
 import type { StepOptions } from '../context.ts';
 import { type Replay, Request } from '../replay/replay.ts';
 import type { StoredStep } from '../stored/records.ts';
@@ -134,7 +135,7 @@ export class Step extends Request {
     }
   }
 
-  #call(task: TaskContext & Watched, scope: Scope, act: () => unknown): unknown {
+  #call(task: TaskContext & RunHost, scope: Scope, act: () => unknown): unknown {
     // A query builder does its work in `then`, so that needs the context too.
     return this.#caller.runInAsyncScope(() => scopes.run(scope, callWatched, task, async () => await act()));
   }

@@ -13,8 +13,8 @@
  */
 
 import { randomUUID } from 'node:crypto';
+import type { RunTaskSetting } from '../../../core/events/entries/run-kind.ts';
 import type { EmittedEvent, Entry, TaskSetting } from '../../../core/hooks/index.ts';
-import { END_BACKOFF } from '../../runs/attempts.ts';
 import { recordIn } from '../../runs/errors.ts';
 import type { KnownStarts } from '../../runs/known-starts.ts';
 import { plainSizeOf } from '../../runs/plain-json.ts';
@@ -72,7 +72,7 @@ export class Run {
   #commits = 0;
   #committedOrder: number;
   readonly #entries = new Map<string, unknown>();
-  readonly #tasks = new Map<string, TaskSetting<TaskData> | null>();
+  readonly #tasks = new Map<string, (TaskSetting<TaskData> & RunTaskSetting) | null>();
   readonly #events: EmittedEvent[] = [];
   readonly #created = new Set<StoredStep>();
   #changedBytes = 0;
@@ -303,7 +303,7 @@ export class Run {
   }
 
   endBackoff(step: StoredStep): void {
-    this.#tasks.set(taskNameOf(step), END_BACKOFF);
+    this.#tasks.set(taskNameOf(step), { endBackoff: true });
   }
 
   abortTask(step: StoredStep): void {

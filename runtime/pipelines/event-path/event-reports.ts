@@ -63,8 +63,8 @@ export class EventReports implements CallWatcher {
 
     const { call, facts } = ended;
     const cause = event.delivery.event;
-    if (view?.attempts !== undefined) {
-      if (outcome === 'done') this.#reportTurn(call, { ...facts, kind: 'run', name: view.attempts.name }, cause);
+    if (view?.runs !== undefined) {
+      if (outcome === 'done') this.#reportTurn(call, { ...facts, kind: 'run', name: view.runs.name }, cause);
       return;
     }
     const error = call.notes?.error ? errorIn(call.notes.error) : failure && errorOf(failure);

@@ -10,8 +10,9 @@
  * The scan does not use the keys' queues, because a full disk may hold those. It only moves timers, which overtake such a backlog.
  */
 
-import { type RunExpiry, viewedKey } from '../../../core/events/entries/state-view.ts';
+import type { RunExpiry } from '../../../core/events/entries/run-kind.ts';
 import { StoredEntries } from '../../../core/events/entries/stored-entries.ts';
+import { viewedKey } from '../../../core/events/entries/viewed-key.ts';
 import type { Instant } from '../../../core/events/envelope/event-times.ts';
 import {
   dueMsOf,

@@ -5,8 +5,9 @@
  */
 
 import type { EntryChanges } from '../../../core/events/entries/entries.ts';
-import { type StateView, shownState, storedChange, viewedKey } from '../../../core/events/entries/state-view.ts';
+import { type StateView, shownState, storedChange } from '../../../core/events/entries/state-view.ts';
 import { StoredEntries } from '../../../core/events/entries/stored-entries.ts';
+import { viewedKey } from '../../../core/events/entries/viewed-key.ts';
 import { parseKeyRecord } from '../../../core/events/state/key-record.ts';
 import { type StateChange, unlessConflict } from '../../../core/events/state/set-state.ts';
 import type { WorkAccount } from '../../../core/kit/memory-budget.ts';

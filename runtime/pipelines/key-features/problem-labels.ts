@@ -23,7 +23,7 @@ export function problemLabels(
       if (cause === undefined) return;
       const { key } = addressOf(commit.events);
       if (cause === causeIn(mirror.attempt(() => keys.latest(key)))) return;
-      const error = view?.attempts?.problemOf(parseKeyRecord(recordOf(commit) ?? null).state, key);
+      const error = view?.runs?.problemOf(parseKeyRecord(recordOf(commit) ?? null).state, key);
       problems.set(commit, { pipeline, key, cause, ...(error && { error }) });
     },
     onCommitted(commit) {

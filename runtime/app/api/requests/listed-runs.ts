@@ -1,10 +1,8 @@
-/** Runs as the web page and the command line list them. Their handler's view says what they are, and where. */
+/** Runs as the web page and the command line list them. Their `RunKind` says what they are, and where. */
 
+import type { RunKind } from '../../../../core/events/entries/run-kind.ts';
+import type { Listing, RunPhase, RunPosition, RunRow } from '../../../../core/events/entries/run-listing.ts';
 import type { KeyEntry } from '../../../../core/events/state/state-pages.ts';
-import type { RunPosition } from '../../../../plugins/runs/position.ts';
-import type { Listing } from '../../../../plugins/runs/reader.ts';
-import type { RunRow } from '../../../../plugins/runs/run-row.ts';
-import type { RunPhase } from '../../../../plugins/runs/run-state.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { peeksOf } from '../../calls/operations/table.ts';
 
@@ -18,16 +16,16 @@ export interface ListedRun
   readonly phase: RunPhase | null;
 }
 
-export function showsRuns({ pipelines }: Runtime, pipeline: string): boolean {
-  return pipelines.hasState(pipeline) && 'showsRuns' in (pipelines.keysOf(pipeline).view ?? {});
+export function runKindOf({ pipelines }: Runtime, pipeline: string): RunKind | undefined {
+  return pipelines.hasState(pipeline) ? pipelines.keysOf(pipeline).view?.runs : undefined;
 }
 
 /** Leaves out the keys that have no run. */
 export async function listingsOf(host: Runtime, pipeline: string, stored: readonly KeyEntry[]): Promise<Listing[]> {
   const keys = stored.map(({ key }) => key);
-  if (keys.length === 0 || !showsRuns(host, pipeline)) return [];
-  // The cast is safe, because this is what such a view responds to that query.
-  const found = (await peeksOf(pipeline, host).committed(keys, { type: 'listing' })) as (Listing | undefined)[];
+  const kind = runKindOf(host, pipeline);
+  if (keys.length === 0 || kind === undefined) return [];
+  const found = await peeksOf(pipeline, host).committed(keys, (key) => kind.listing(key));
   return found.filter((one) => one !== undefined);
 }
 

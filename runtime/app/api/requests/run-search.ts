@@ -6,20 +6,22 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { RunPosition } from '../../../../core/events/entries/run-listing.ts';
 import { positionOf as cursorOf } from '../../../../core/events/labels/label-index.ts';
 import type { LabelFilter } from '../../../../core/events/labels/labels.ts';
 import { NewestKeys } from '../../../../core/events/labels/newest-keys.ts';
 import type { KeyEntry } from '../../../../core/events/state/state-pages.ts';
 import { number, oneOf, optional, text, type ValuesOf } from '../../../../core/kit/fields.ts';
 import { countWork } from '../../../../plugins/runs/counts.ts';
-import { causeOf, type RunPosition } from '../../../../plugins/runs/position.ts';
+import { causeOf } from '../../../../plugins/runs/position.ts';
+import type { RunQuery } from '../../../../plugins/runs/reader.ts';
 import { PHASES, type RunPhase } from '../../../../plugins/runs/run-state.ts';
 import { hasPosition, isInTime, LABELS_OF_PHASE } from '../../../../plugins/runs/selected.ts';
 import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { page } from '../../calls/operations/table.ts';
-import { isCancelledWithAll, type ListedRun, listedRuns, showsRuns, storedKeyOf } from './listed-runs.ts';
+import { isCancelledWithAll, type ListedRun, listedRuns, runKindOf, storedKeyOf } from './listed-runs.ts';
 
 /**
  * Limits on how many runs we read: `atOnce` in one turn of the event loop, `page` for one page of a list, and the last for the counts
@@ -194,7 +196,7 @@ async function positionsOf(
   signal: AbortSignal,
 ): Promise<readonly (RunPosition & { readonly key: string })[]> {
   const found: (RunPosition & { readonly key: string })[] = [];
-  const options = { prefix, where: { status }, query: { type: 'position' } };
+  const options = { prefix, where: { status }, query: { type: 'position' } satisfies RunQuery };
   for await (const { key, state } of host.states<RunPosition>(pipeline, options)) {
     if (state !== undefined && found.push({ key, ...state }) === READ_MAX.counts) break;
     if (found.length % READ_MAX.atOnce === 0) await nextTurn(undefined, { signal });
@@ -213,7 +215,7 @@ function pipelinesForRuns(host: Runtime): readonly string[] {
   for (const { name, stall } of host.pipelines.status().pipelines) {
     const isConfigured = host.pipelines.config.pipelines.some((one) => one.name === name);
     // A query would wait for a store that loads.
-    if (isConfigured && stall?.cause !== 'loading' && showsRuns(host, name)) names.push(name);
+    if (isConfigured && stall?.cause !== 'loading' && runKindOf(host, name)) names.push(name);
   }
   return names;
 }
@@ -225,7 +227,7 @@ async function pipelinesWithRuns(host: Runtime): Promise<readonly string[]> {
 }
 
 export async function firstRun(host: Runtime, pipeline: string): Promise<ListedRun | null> {
-  if (!showsRuns(host, pipeline)) return null;
+  if (!runKindOf(host, pipeline)) return null;
   for (const where of [{ workflow: true } as const, {}]) {
     const { entries } = await host.pipelines
       .keysOf(pipeline)

@@ -1,14 +1,14 @@
 /** Starts a run for the web page, through a handle. Unlike a handle, it leaves a key's earlier run alone, and says that it has one. */
 
+import type { StartRules } from '../../../../core/events/entries/run-kind.ts';
 import { EventDataError } from '../../../../core/hooks/index.ts';
 import { flag, json, optional, text, written } from '../../../../core/kit/fields.ts';
-import type { StartRules } from '../../../../plugins/runs/definition.ts';
 import { isShownRefusal } from '../../../../plugins/runs/refused-start.ts';
 import { keyFor } from '../../../../plugins/runs/repeatable.ts';
 import { hasEnded, type RunPhase, type WorkflowRun } from '../../../../plugins/runs/run-state.ts';
 import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
-import { showsRuns } from './listed-runs.ts';
+import { runKindOf } from './listed-runs.ts';
 
 export interface StartResponse {
   readonly key: string;
@@ -30,14 +30,15 @@ export const RUN_START_REQUESTS = {
     const { pipeline, id, event, replace } = params;
     const key = params.key ?? keyFor(id);
     const { topic } = await host.statusOf(pipeline);
-    const rules = startRulesOf(host, pipeline);
+    const rules = runKindOf(host, pipeline)?.startRules;
+    if (!rules) throw new RangeError(`pipeline ${pipeline} has no runs: its handler is not a workflow or a job`);
     const { Runs } = await import('../../../../plugins/runs/runs-of.ts');
-    const runs = new Runs(host, rules, { pipeline, topic });
+    const runs = new Runs(host, { startOn: rules.startOn, runs: rules }, { pipeline, topic });
 
     const before = otherRun(await runs.get(key), id, rules);
     if (before !== undefined && !(replace && before.canReplace)) return { key, existing: before };
     // Another start may come between the read and ours. Its run then stays as it is, and the second read finds it.
-    await runs.start(event.data, { key, id, ...(rules.runs?.isJob && { ifOpen: 'ignore' }) }).catch(explainRefusal);
+    await runs.start(event.data, { key, id, ...(rules.isJob && { ifOpen: 'ignore' }) }).catch(explainRefusal);
     const existing = otherRun(await runs.get(key), id, rules);
     return { key, ...(existing && { existing }) };
   }),
@@ -49,13 +50,6 @@ function explainRefusal(error: unknown): never {
   throw new RangeError(
     ['nothing was started, because the input does not match its schema:', ...error.faults].join('\n'),
   );
-}
-
-function startRulesOf(host: Runtime, pipeline: string): StartRules {
-  const view = showsRuns(host, pipeline) ? host.pipelines.keysOf(pipeline).view : undefined;
-  // The cast is safe, because only `runPluginOf` gives a view this member.
-  if (view && 'startRules' in view) return view.startRules as StartRules;
-  throw new RangeError(`pipeline ${pipeline} has no runs: its handler is not a workflow or a job`);
 }
 
 function otherRun(run: WorkflowRun | undefined, id: string, { restarts }: StartRules): StartResponse['existing'] {

@@ -6,7 +6,7 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { CurrentKey } from '../../../../core/events/entries/state-view.ts';
+import type { CurrentKey } from '../../../../core/events/entries/viewed-key.ts';
 import { EraseMarks } from '../../../../core/events/erase/erase-marks.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { hasName, type TopicPlace } from '../../../../core/events/plan/catalog.ts';
@@ -18,7 +18,7 @@ import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { readerOf as jobReaderOf } from '../../../../plugins/job/reader.ts';
 import type { AbsentPage, ReadSettings } from '../../../../plugins/runs/absent-queue.ts';
 import { WEEK_MS } from '../../../../plugins/runs/definition.ts';
-import { readsOf } from '../../../../plugins/runs/reader.ts';
+import { currentRun } from '../../../../plugins/runs/reader.ts';
 import { isShownRefusal } from '../../../../plugins/runs/refused-start.ts';
 import type { WorkflowRun } from '../../../../plugins/runs/run-state.ts';
 import { readerOf as workflowReaderOf } from '../../../../plugins/workflow/reader.ts';
@@ -109,7 +109,7 @@ export class AbsentRuns {
   /** @returns where the next page begins */
   async #fill(page: Omit<AbsentPage, 'next'>, found: Found, request: PageRequest): Promise<string | null> {
     const { window, erased } = await this.#scan(found, request);
-    const { read } = readsOf(readerFor(request));
+    const reader = readerFor(request);
     const common = { pipeline: found.storedName, pipelineNames: found.names, nowMs: this.#seams.clock.now() };
     let [count, chars] = [0, 0];
     for (const stored of window.keys()) {
@@ -118,7 +118,7 @@ export class AbsentRuns {
       if (count % KEYS_PER_TURN === 0) await nextTurn();
       const unhandled = stored.unhandled.filter((one) => !erased.cover(one));
       const current: CurrentKey = { ...stored, ...common, unhandled, isBehind: true, stageOf: () => 'waiting' };
-      const run = read(current, { type: 'run' }).value as WorkflowRun | undefined;
+      const run = currentRun(reader, current);
       if (run?.phase === undefined || !isSelected(run, request)) continue;
       page.counts[run.phase] = (page.counts[run.phase] ?? 0) + 1;
       if (request.type === 'list') {

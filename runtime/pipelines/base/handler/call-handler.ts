@@ -5,6 +5,7 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { RunHost } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { type DeliveredRecord, recordOf } from '../../../../core/events/envelope/plain-record.ts';
 import { RefusedError } from '../../../../core/events/results/failure.ts';
@@ -32,7 +33,7 @@ import {
 import { isSet, type StateChange, unlessConflict } from '../../../../core/events/state/set-state.ts';
 import { lineageOf, withPriority, withTrace } from '../../../../core/events/tasks/lineage.ts';
 import type { EndedTask, PlainError } from '../../../../core/events/tasks/task-record.ts';
-import type { KeyAccess, KeyDeclarations, TaskAccess } from '../../../../core/hooks/key-access.ts';
+import type { KeyAccess, KeyDeclarations, TaskAccess, TaskPause } from '../../../../core/hooks/key-access.ts';
 import type { Clock, Handling, PluginLog, TaskHandler, Timer } from '../../../../core/hooks/steps.ts';
 import { andThen, type Maybe } from '../../../../core/hooks/topic-definition.ts';
 import { withTopicNames } from '../../../../core/hooks/typed-handler.ts';
@@ -285,7 +286,7 @@ function withKeyAccess(
   state: unknown,
   { labels }: KeyRecord,
 ): Call {
-  const own: Writable<Call & Partial<KeyAccess & TaskAccess>> & { areTasksPaused?: () => Promise<boolean> } = handling;
+  const own: Writable<Call & Partial<KeyAccess & TaskAccess & TaskPause>> & RunHost = handling;
   own.state = state;
   if (declares === undefined) return own;
   if (declares.labels) own.labels = { ...labels };
@@ -294,9 +295,8 @@ function withKeyAccess(
   if (declares.tasks) {
     own.stageOf = (name) => callMain(TASK_STAGE, { key, name });
     own.areTasksPaused = () => callMain(TASKS_PAUSED, null);
-    // Only a run's retry asks this, so no other call pays for it.
     if (handling.event.type === 'threadkeeper.run.retry')
-      Object.assign(own, { isInBackoff: (name: string) => callMain(IS_IN_BACKOFF, { key, name }) });
+      own.isInBackoff = (name) => callMain(IS_IN_BACKOFF, { key, name });
   }
   return own;
 }

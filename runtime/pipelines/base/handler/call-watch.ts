@@ -4,6 +4,7 @@
  * A job or a workflow wraps the user's code in its own. So its calls get a `CallWatch` as `watch`, and say what only they know.
  */
 
+import type { Watch } from '../../../../core/events/entries/run-kind.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import { errorFrom, plainErrorOf } from '../../../../core/events/results/task-changes.ts';
 import type { PlainError } from '../../../../core/events/tasks/task-record.ts';
@@ -20,15 +21,13 @@ export interface CallNotes {
   endedRuns?: readonly string[];
 }
 
-type Enter = <Result>(call: () => Result) => Result;
-
-export class CallWatch {
+export class CallWatch implements Watch {
   readonly notes: CallNotes = {};
   /** Runs the user's code inside the contexts of the hook `attemptContext`. */
-  readonly enter: Enter;
+  readonly enter: Watch['enter'];
   readonly #isInline: boolean;
 
-  constructor(isInline = false, enter: Enter = (call) => call()) {
+  constructor(isInline = false, enter: Watch['enter'] = (call) => call()) {
     this.#isInline = isInline;
     this.enter = enter;
   }

@@ -7,10 +7,12 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { RunHost } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { type Failure, failureOf, timeoutFailure } from '../../../../core/events/results/failure.ts';
 import type { CheckedResult, WarnOnce } from '../../../../core/events/results/handler-result.ts';
 import { plainErrorOf } from '../../../../core/events/results/task-changes.ts';
+import type { Handling } from '../../../../core/hooks/steps.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';
 import { Attempt, type Caller, type Ending, type EnterContexts } from '../../../events/shared/attempt.ts';
@@ -268,8 +270,8 @@ export class Slots {
     const { deliveries, at, attempt, record } = call.work;
     const delivery = deliveries[at];
     if (this.unit === 'event' && delivery !== undefined) {
-      const handling = handlingOf(delivery, attempt, call, copy);
-      if (this.#isWatched && this.#isBookkeeping) Object.assign(handling, { watch: this.#watchOf(call.work) });
+      const handling: Handling & RunHost = handlingOf(delivery, attempt, call, copy);
+      if (this.#isWatched && this.#isBookkeeping) handling.watch = this.#watchOf(call.work);
       return callEvent(loaded, handling, record, this.#warn);
     }
     const handlings = deliveries.map((one) => handlingOf(one, attempt, call, copy));
@@ -278,7 +280,7 @@ export class Slots {
 
   /** Whether the handler is a job or a workflow, so that its errors are not the user's. */
   get #isBookkeeping(): boolean {
-    return this.#options.loaded.declares?.view?.attempts !== undefined;
+    return this.#options.loaded.declares?.view?.runs !== undefined;
   }
 
   #watchOf(run: SlotRun): CallWatch {

@@ -5,6 +5,7 @@
  * continues unobserved: ending its thread would interrupt all other tasks.
  */
 
+import type { RunHost } from '../../../../core/events/entries/run-kind.ts';
 import { failureOf, RefusedError } from '../../../../core/events/results/failure.ts';
 import { plainErrorOf, taskValueText } from '../../../../core/events/results/task-changes.ts';
 import { type AttemptEnd, attemptFailure, attemptTimeout } from '../../../../core/events/scheduling/task-retry.ts';
@@ -172,7 +173,7 @@ export class TaskCalls {
     if (handler.runTask === undefined) throw new RefusedError('the handler has no runTask');
     const { task, resumed } = attempt.work.message;
     const { id, name, key } = task;
-    const context: TaskContext & Pick<LoadedHandler, 'get' | 'log'> = {
+    const context: TaskContext & RunHost & Pick<LoadedHandler, 'get' | 'log'> = {
       id,
       signal: attempt.signal,
       attempt: task.attempt,
@@ -187,8 +188,9 @@ export class TaskCalls {
     const given = { name, key, data: valueIn(task.data) };
     const { watch } = attempt.work;
     if (watch === undefined) return handler.runTask(given, context);
-    if (declares?.view?.attempts !== undefined) return handler.runTask(given, Object.assign(context, { watch }));
-    return watch.enter(handler.runTask.bind(handler, given, context));
+    if (declares?.view?.runs === undefined) return watch.enter(handler.runTask.bind(handler, given, context));
+    context.watch = watch;
+    return handler.runTask(given, context);
   }
 
   #writesOf(attempt: TaskAttempt): TaskWrites {

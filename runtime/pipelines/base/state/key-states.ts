@@ -6,8 +6,9 @@
 
 import type { Observer } from 'rxjs';
 import type { EntriesOptions } from '../../../../core/events/entries/entries.ts';
-import { type StateView, shownState, viewedKey, viewedKeyOf } from '../../../../core/events/entries/state-view.ts';
+import { type StateView, shownState, viewedKeyOf } from '../../../../core/events/entries/state-view.ts';
 import { type EntryPage, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
+import { viewedKey } from '../../../../core/events/entries/viewed-key.ts';
 import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
 import {
   exportedTimers,

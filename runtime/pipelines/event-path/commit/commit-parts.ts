@@ -8,14 +8,10 @@ import type { Commit, CommitPart } from './commit.ts';
 import type { Draft } from './draft.ts';
 
 export class CommitParts implements CommitPart {
-  readonly #parts: CommitPart[];
+  readonly #parts: readonly CommitPart[];
 
   constructor(parts: readonly CommitPart[]) {
-    this.#parts = [...parts];
-  }
-
-  add(part: CommitPart): void {
-    this.#parts.push(part);
+    this.#parts = parts;
   }
 
   countOf(commit: Commit): number {

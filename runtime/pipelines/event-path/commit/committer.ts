@@ -162,10 +162,6 @@ export class Committer implements Commits, HeldCommits {
   }
 
   /** Adds the part of a feature that is created at its first use. */
-  addPart(part: CommitPart): void {
-    this.#parts.add(part);
-  }
-
   add(commit: Commit): void {
     this.#parts.onAdded(commit);
     if (!this.#options.holds(commit)) this.#queue.push(commit);

@@ -1,5 +1,5 @@
 /**
- * The open decisions of a pipeline: the cancels and retries of selections (E470). A sink creates this when it first meets one.
+ * The open decisions of a pipeline: the cancels and retries of selections (E470).
  *
  *     the call ──▶ its note is stored ──▶ each process sweeps its partitions ──▶ the last one removes the note
  *
@@ -8,11 +8,11 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { DecisionRequest } from '../../../../core/events/entries/run-kind.ts';
 import {
   barsTasksOf,
   DECISION_NOTES,
   type Decision,
-  type DecisionRequest,
   decisionIdIn,
   decisionNoteName,
   isAfter,
@@ -32,7 +32,7 @@ import { Sweep, type SweepOptions } from './sweep.ts';
 
 const OPEN_MAX = 10_000;
 
-interface DecisionsOptions extends SweepOptions {
+export interface DecisionsOptions extends SweepOptions {
   readonly commits: Pick<Commits, 'add'>;
   readonly ends: () => Promise<TopicEnds>;
   /** Aborted when the sink closes. */
@@ -54,7 +54,7 @@ export class Decisions implements CommitPart {
     this.#options = options;
     options.signal.addEventListener('abort', () => {
       for (const sweep of this.#sweeps.values()) sweep.stop();
-      options.intake.scheduler.onOffering = null;
+      if (this.isOpen) options.intake.scheduler.onOffering = null;
     });
   }
 
@@ -71,7 +71,7 @@ export class Decisions implements CommitPart {
 
   /** Resolves once the decision is stored. It stores an id only once. */
   async decide(request: DecisionRequest): Promise<void> {
-    const { intake, tasks } = this.#options;
+    const { tasks } = this.#options;
     if (this.#sweeps.size + this.#unstored.size >= OPEN_MAX)
       throw new RangeError(`${OPEN_MAX} cancels and retries of selections are unfinished: wait for them first`);
     this.#unstored.add(request);
@@ -81,7 +81,7 @@ export class Decisions implements CommitPart {
     tasks.attempts.recall((key) => barsTasksOf(request, key));
     try {
       await this.#store(request);
-      await intake.store.mirror.whenReady(() => this.follow());
+      await this.follow();
     } finally {
       this.#unstored.delete(request);
       this.#madeAt.delete(request.id);
@@ -118,7 +118,7 @@ export class Decisions implements CommitPart {
   async untilOver(id: string): Promise<void> {
     const { intake, signal, nextChange } = this.#options;
     await intake.loaded();
-    await intake.store.mirror.whenReady(() => this.follow());
+    await this.follow();
     while (!signal.aborted && this.#sweeps.has(id)) await nextChange();
     signal.throwIfAborted();
   }
@@ -128,8 +128,12 @@ export class Decisions implements CommitPart {
     return await this.#sweeps.get(id)?.count();
   }
 
-  /** Call it inside a step of the store, when decisions or partitions may have come or gone. */
-  follow(): void {
+  /** Call it when decisions or partitions may have come or gone. */
+  follow(): Promise<void> {
+    return this.#options.intake.store.mirror.whenReady(() => this.#renewSweeps());
+  }
+
+  #renewSweeps(): void {
     const { intake, tasks, signal } = this.#options;
     if (signal.aborted) return;
     const notes = new Map(intake.store.notes(DECISION_NOTES).map(({ name, text }) => [name, text]));
@@ -250,7 +254,7 @@ export class Decisions implements CommitPart {
       progressNote(progressNoteName(decision.id, 'over'), 0, nowMs),
       { type: 'note', partition: 0, name: decisionNoteName(decision), text: null, expiresMs: 0 },
     ]);
-    await store.mirror.whenReady(() => this.follow());
+    await this.follow();
   }
 
   #isDone(decision: Decision, partition: number): boolean {

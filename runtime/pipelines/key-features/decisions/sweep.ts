@@ -1,5 +1,5 @@
 /**
- * Brings one decision to the keys of this process's partitions (E470). It visits each key once: it asks the handler's view whether the
+ * Brings one decision to the keys of this process's partitions (E470). It visits each key once: it asks the `RunKind` whether the
  * key's run is selected, and if so, puts the command into the key's queue.
  *
  * It waits until the events before the decision are handled, and then visits the keys in order, a page at a time. A key that is about
@@ -10,10 +10,9 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
-import { type StateView, viewedKey } from '../../../../core/events/entries/state-view.ts';
-import { StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
+import type { RunKind } from '../../../../core/events/entries/run-kind.ts';
+import { type CurrentKey, committedKey } from '../../../../core/events/entries/viewed-key.ts';
 import { barsTasksOf, commandOf, type Decision, decisionIdIn } from '../../../../core/events/scheduling/decision.ts';
-import { parseKeyRecord } from '../../../../core/events/state/key-record.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
@@ -37,7 +36,7 @@ const SLOW_LOOKS = 20;
 export interface SweepOptions {
   readonly pipeline: string;
   readonly intake: Intake;
-  readonly view: StateView | undefined;
+  readonly kind: RunKind;
   readonly tasks: Tasks;
   readonly bars: TaskBars;
   readonly seams: Seams;
@@ -169,14 +168,13 @@ export class Sweep {
 
   /** Null unless the key's run is selected, once it has handled these events. */
   commandFor(key: string, unhandled: readonly Delivery[]): Delivery | null {
-    const { intake } = this.#options;
-    const query = { type: 'selected', decision: this.decision };
-    const conditions = this.#read((records) => this.#askView(records, key, unhandled, query));
-    if (typeof conditions !== 'object') return null;
+    const { intake, kind } = this.#options;
+    const { value: conditions, wasRunning } = this.#ask(key, unhandled, (run) => kind.select(run, this.decision));
+    if (conditions === undefined) return null;
     const partition = this.partitionOf(key) ?? this.homeOf(key);
     const ends = { [partition]: this.decision.ends[partition] };
-    const readTo = this.#readTo(partition);
-    return commandOf(this.decision, { topic: intake.topic.name, partition, key }, { ...conditions, ends, readTo });
+    const data = { ...conditions, ...(wasRunning && { wasRunning }), ends, readTo: this.#readTo(partition) };
+    return commandOf(this.decision, { topic: intake.topic.name, partition, key }, data);
   }
 
   /** A start from before a move has the old topic's offset. The lower this bound, the fewer of those look like later ones. */
@@ -185,8 +183,8 @@ export class Sweep {
     return this.#watchedFrom.get(partition) ?? Math.max(end, this.#options.intake.scheduler.timers.nextOf(partition));
   }
 
-  #askView(records: KeyStore, key: string, unhandled: readonly Delivery[], query: object): unknown {
-    const { pipeline, intake, view, tasks, seams } = this.#options;
+  #ask<Value>(key: string, unhandled: readonly Delivery[], ask: (run: CurrentKey) => Value) {
+    const { pipeline, intake, tasks, seams } = this.#options;
     let wasRunning: true | undefined;
     const stageAtDecision = (name: string) => {
       const stage = stageOf(tasks, intake, key, name);
@@ -194,25 +192,24 @@ export class Sweep {
       wasRunning = true;
       return 'running';
     };
-    const stored = viewedKey(key, parseKeyRecord(records.key(key)?.text ?? null), new StoredEntries(records, key));
-    const current = Object.assign(stored, {
+    const current = {
       pipeline: intake.pipeline,
       pipelineNames: [pipeline, intake.pipeline],
       nowMs: seams.clock.now(),
       unhandled,
       isBehind: false,
       stageOf: stageAtDecision,
-    });
+    };
     try {
-      const conditions = view?.read?.(current, query).value;
-      return conditions && wasRunning ? { ...conditions, wasRunning } : conditions;
+      const value = this.#read((records) => ask(Object.assign(committedKey(records, key), current)));
+      return { value, wasRunning };
     } catch (error) {
       // A state that was edited by hand must not hold up the other keys. Any other error is the store's.
       if (!(error instanceof TypeError)) throw error;
       const which = `key ${JSON.stringify(key)}, whose run cannot be read: ${messageOf(error)}`;
       if (!this.#hasWarned) seams.log.warn(`the ${this.decision.command} of a selection leaves out ${which}`);
       this.#hasWarned = true;
-      return undefined;
+      return {};
     }
   }
 
@@ -254,7 +251,7 @@ export class Sweep {
   /** See `#readTo`: an old run can look like a later one. */
   #warnIfSpared(key: string, command: Delivery): void {
     if (this.#hasWarnedOfSpared) return;
-    if (this.#read((records) => this.#askView(records, key, [], { type: 'doubted', command })) !== true) return;
+    if (!this.#ask(key, [], (run) => this.#options.kind.isSparedButOlder(run, command)).value) return;
     this.#hasWarnedOfSpared = true;
     this.#options.seams.log.warn(
       `the cancel of a selection spares runs that may have started before it, such as ${JSON.stringify(key)}: ` +

@@ -503,14 +503,14 @@ export class TaskAttempts {
   }
 
   #logLastFailure(task: StoredTask, error: PlainError): void {
-    const { view = {}, step } = this.#options;
+    const { view, step } = this.#options;
     const isRequest = task.request !== undefined;
     // A cancel is deliberate, so it needs no warning.
     if (isRequest && error.code === 'cancelled') return;
     // This is how a workflow's retry learns that it must send its request again.
-    if (error.code === 'discarded' && task.letter?.isToRedrive && 'showsRuns' in view) return;
+    if (error.code === 'discarded' && task.letter?.isToRedrive && view?.runs) return;
     // A job or a workflow logs the failure itself, and says what it means for the run.
-    if (!isRequest && 'showsRuns' in view) return;
+    if (!isRequest && view?.runs) return;
     this.#causes.warn(`${describe(task)} has failed in attempt ${task.attempt}`, { ...step, ...error });
   }
 

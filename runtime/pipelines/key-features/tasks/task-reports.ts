@@ -1,5 +1,6 @@
 /** Reports the attempts of a pipeline's tasks, and so of its jobs and steps: from when a thread takes a call until that call ends. */
 
+import { SKIPPED } from '../../../../core/events/entries/run-kind.ts';
 import type { StateView } from '../../../../core/events/entries/state-view.ts';
 import { errorFrom } from '../../../../core/events/results/task-changes.ts';
 import type { EventRetryPolicy } from '../../../../core/events/scheduling/poison.ts';
@@ -38,7 +39,7 @@ export class TaskReports {
   begin(callId: number, task: StoredTask): AttemptInfo | null {
     const { hooks, pipeline, view, seams } = this.#options;
     if (!hooks.watchesAttempts) return null;
-    const called = view?.attempts?.describe(task.name, valueIn(task.data));
+    const called = view?.runs?.describeTask(task.name, valueIn(task.data));
     if (called === null) return null;
     const facts: AttemptFacts = {
       kind: called?.kind ?? 'task',
@@ -76,7 +77,7 @@ export class TaskReports {
     if (end.type === 'interrupted' || (end.type === 'crashed' && !end.isCause)) return 'aborted';
     if (notes.isWait) return 'wait';
     if (end.type === 'returned') return notes.error === undefined ? 'done' : 'failed';
-    const isSkipped = end.type === 'failed' && view?.attempts && end.error.code === view.attempts.skippedCode;
+    const isSkipped = end.type === 'failed' && view?.runs && end.error.code === SKIPPED;
     // With a cause, the user's code has run and failed, and only its retry is skipped.
     if (isSkipped && end.error.cause === undefined) return 'aborted';
     // If the partition has moved, another process decides, by the same rule. Chance only changes the delay.

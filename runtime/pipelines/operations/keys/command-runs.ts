@@ -1,7 +1,8 @@
 /** The caller's side of a decision about many runs (E470): stores it, and waits until they have handled it. */
 
+import type { DecisionRequest } from '../../../../core/events/entries/run-kind.ts';
 import { RequestError } from '../../../../core/events/results/reply.ts';
-import { countNotesOf, type DecisionRequest } from '../../../../core/events/scheduling/decision.ts';
+import { countNotesOf } from '../../../../core/events/scheduling/decision.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import type { Sink } from '../../running/sink/sink.ts';
 
@@ -32,11 +33,12 @@ export async function commandRuns(
     caller.waitsForEvents(true);
     try {
       if (sink?.isRunning) {
+        if (sink.runs === null) throw new RangeError(`pipeline ${name} has no runs`);
         const isPaused = !isStored && sink.isPaused && pipeline?.status().state === 'paused';
         if (!isStored) await store(sink, request);
         isStored = true;
         const count =
-          isPaused && request.command === 'cancel' ? await sink.decisions?.countSelected(request.id) : undefined;
+          isPaused && request.command === 'cancel' ? await sink.runs.decisions.countSelected(request.id) : undefined;
         return count === undefined ? await untilHandled(sink, request) : { count, isStored };
       }
     } catch (error) {
@@ -55,12 +57,12 @@ async function store(sink: Sink, request: DecisionRequest): Promise<void> {
   const hasReserve = request.command === 'cancel' && disk?.fits(0, store.mirror.unsavedBytes);
   const problem = hasReserve ? null : disk?.problemAt('full');
   if (problem) throw new Error(`the ${request.command} was not stored: ${problem}`);
-  await sink.openDecisions().decide(request);
+  await sink.runs?.decisions.decide(request);
 }
 
 async function untilHandled(sink: Sink, { id }: DecisionRequest): Promise<Commanded> {
   const { store } = sink.intake;
-  await sink.openDecisions().untilOver(id);
+  await sink.runs?.decisions.untilOver(id);
   const counts = await store.query(() => store.notes(countNotesOf(id)));
   return { count: counts.reduce((sum, { text }) => sum + Number(text), 0) };
 }

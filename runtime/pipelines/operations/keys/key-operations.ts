@@ -4,13 +4,13 @@
  */
 
 import type { Observable } from 'rxjs';
+import type { DecisionRequest } from '../../../../core/events/entries/run-kind.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import { type TaskPage, type TaskPageRequest, taskPageOf } from '../../../../core/events/results/key-tasks.ts';
 import { RequestError } from '../../../../core/events/results/reply.ts';
 import { stateChangeOf } from '../../../../core/events/results/state-change.ts';
 import { type CancelSelection, checkSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
-import type { DecisionRequest } from '../../../../core/events/scheduling/decision.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import { type SetStateOptions, setEventOf } from '../../../../core/events/state/set-state.ts';
 import { type CountOptions, checkString } from '../../../../core/events/state/state-pages.ts';
@@ -143,7 +143,7 @@ export class KeyOperations {
   #checkCommand(pipeline: string, data: unknown): void {
     if (JSON.stringify(data).length > CONDITIONS_CHARS_MAX)
       throw new RangeError(`expected conditions of up to ${CONDITIONS_CHARS_MAX} characters`);
-    if (!('showsRuns' in (this.statesOf(pipeline).view ?? {})))
+    if (this.statesOf(pipeline).view?.runs === undefined)
       throw new RangeError(`pipeline ${pipeline} has no runs: its handler is not a job or a workflow`);
   }
 

@@ -4,17 +4,10 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
-import {
-  type CurrentKey,
-  outdates,
-  type Reading,
-  type StateView,
-  viewedKey,
-} from '../../../../core/events/entries/state-view.ts';
-import { StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
+import { outdates, type Reading, type StateView } from '../../../../core/events/entries/state-view.ts';
+import { type CurrentKey, committedKey } from '../../../../core/events/entries/viewed-key.ts';
 import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
 import { RequestError } from '../../../../core/events/results/reply.ts';
-import { parseKeyRecord } from '../../../../core/events/state/key-record.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import { keyNoteRange } from '../../../../core/events/state/record-format.ts';
 import type { StatePage, StatePageRequest } from '../../../../core/events/state/state-pages.ts';
@@ -175,13 +168,10 @@ export class Peeks {
     return await this.#states.entries(request, show);
   }
 
-  /** Responds to the query for each key, from committed records only. If the view has no `read`, the list is empty. */
-  async committed(keys: readonly string[], query: unknown): Promise<readonly unknown[]> {
-    if (this.#states.view?.read === undefined) return [];
+  /** Calls `read` for each key, with its committed records only. */
+  async committed<Value>(keys: readonly string[], read: (key: CurrentKey) => Value): Promise<readonly Value[]> {
     const known = { stages: await this.#others?.(null), sink: this.#sinkNow };
-    return await this.#states.query((records) =>
-      keys.map((key) => this.#answer(this.#currentKey(records, key, known), query).value),
-    );
+    return await this.#states.query((records) => keys.map((key) => read(this.#currentKey(records, key, known))));
   }
 
   /**
@@ -263,17 +253,16 @@ export class Peeks {
   ): CurrentKey {
     const { sink, events, stages, isBehind = false } = known;
     const { name, storedName, formerNames, splitFrom } = this.#config;
-    const record = parseKeyRecord(records.key(key)?.text ?? null);
     const stageOf = (task: string): TaskStage => {
       known.onStage?.();
       return stages?.find((one) => one[0] === key && one[1] === task)?.[2] ?? sink?.stageOf(key, task) ?? 'waiting';
     };
     return {
-      ...viewedKey(key, record, new StoredEntries(records, key)),
+      ...committedKey(records, key),
       pipeline: storedName,
       pipelineNames: [name, ...formerNames].concat(splitFrom ?? []),
       nowMs: this.#running.services.seams.clock.now(),
-      unhandled: events === undefined ? [] : (sink?.decisions?.withCommands(key, events) ?? events),
+      unhandled: events === undefined ? [] : (sink?.runs?.preview(key, events) ?? events),
       isBehind,
       stageOf,
     };

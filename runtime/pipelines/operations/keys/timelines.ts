@@ -61,7 +61,7 @@ export async function timelineOf(
   const oldestMs = wallMs - (timeline.keepMs() || Infinity);
   const kept = stored.flat().filter(({ atMs }) => atMs > oldestMs);
   const presentIn = sinks.map(({ sink }) =>
-    before === undefined ? sink.intake.store.mirror.whenReady(() => sink.presentOf(key)) : [],
+    before === undefined ? sink.intake.store.mirror.whenReady(() => sink.report.presentOf(key)) : [],
   );
   const present = (await Promise.all(presentIn)).flat();
   // An event is in the store a moment before the scheduler hears of its commit.

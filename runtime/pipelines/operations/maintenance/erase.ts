@@ -226,7 +226,7 @@ export class Erasure {
     const isErased = ({ key, pipeline, topic }: SentRequest): boolean =>
       key !== null && this.#keys.has(key) && (intent.pipelines.includes(pipeline) || this.#topics.has(topic));
     for (const sink of [...running.values()].flatMap(({ stages }) => stages.sink?.sink ?? [])) {
-      const mayWait = sink.tasks !== null || sink.status().tasks !== undefined;
+      const mayWait = sink.tasks !== null || sink.report.status().tasks !== undefined;
       if (mayWait) await sink.replies.refuseOwn(isErased, 'its key was erased');
     }
   }

@@ -42,7 +42,7 @@ export async function growExternalTopic(
   for (const { name, stages } of running.all()) {
     const intake = stages.sink?.sink.intake;
     if (intake?.topic.name !== topic) continue;
-    if (stages.sink?.sink.decisions?.isOpen) throw refusal(unfinishedText(name));
+    if (stages.sink?.sink.runs?.decisions.isOpen) throw refusal(unfinishedText(name));
     if (await intake.noticesGrowth()) continue;
     if (intake.settings.by === 'partition' && (await hasOperatorState(intake, services)))
       throw refusal(

@@ -164,7 +164,8 @@ class LastRequests {
   #mayBeStuck(status: PipelineStatus): boolean {
     const { retrying, parked, delayed, stored } = status;
     if (hasCalls(status)) return false;
-    const [retry] = retrying === 0 ? [] : (this.#pipeline.stages.sink?.sink.list({ kind: 'retrying', limit: 1 }) ?? []);
+    const [retry] =
+      retrying === 0 ? [] : (this.#pipeline.stages.sink?.sink.report.list({ kind: 'retrying', limit: 1 }) ?? []);
     const { wallMs } = instantOf(this.#options.clock);
     if (retry !== undefined && retry.atMs - wallMs < this.leftMs) return false;
     return this.#options.isShared || retrying + parked + delayed + stored > 0;

@@ -377,7 +377,7 @@ export class Pipeline {
     const unstored = this.keepsBacklog && this.unstoredOutcomes;
     if (unstored) this.#log.warn(`tasks that have ended may run again after the next start: ${unstored}`);
     const { inFlight, setAside } = sink;
-    const { parked, timers, tasks } = sink.status();
+    const { parked, timers, tasks } = sink.report.status();
     const lost = tasks === undefined || this.keepsBacklog ? 0 : tasks.running + tasks.waiting + tasks.ended;
     if (lost > 0) this.#log.warn(`${lost} tasks are lost, because its topic is in memory`);
     if (this.#state === 'paused' && inFlight > 0)
@@ -397,7 +397,7 @@ export class Pipeline {
   }
 
   parked(): readonly ParkedEvent[] {
-    return (this.#sink?.parkedKeys ?? []).map((parked) => ({
+    return (this.#sink?.report.parkedKeys ?? []).map((parked) => ({
       pipeline: this.name,
       topic: this.topic.name,
       ...parked,
@@ -416,7 +416,7 @@ export class Pipeline {
 
   status(): PipelineStatus {
     const condition = this.#supervisor?.condition ?? { generator: 'no generator', generatorProblem: null };
-    const sink = this.#sink?.status() ?? NO_SINK;
+    const sink = this.#sink?.report.status() ?? NO_SINK;
     const failed = generatorStall(condition.generatorProblem);
     const problem = this.#source === null || this.#state !== 'running' ? null : this.topic.writeProblem;
     const held =

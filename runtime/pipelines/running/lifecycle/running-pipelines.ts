@@ -260,7 +260,7 @@ export class RunningPipelines {
   #runningSince(pipeline: string, sinceMs: number): RunningEvents {
     const { slots = 0 } = this.byName.get(pipeline)?.status() ?? {};
     const running =
-      slots === 0 ? [] : (this.named(pipeline).stages.sink?.sink.list({ kind: 'running', limit: slots }) ?? []);
+      slots === 0 ? [] : (this.named(pipeline).stages.sink?.sink.report.list({ kind: 'running', limit: slots }) ?? []);
     const { wallMs, elapsedMs } = instantOf(this.services.seams.clock);
     // The list has rounded wall times, which it derives from elapsed ones.
     return { slots, events: running.filter(({ atMs }) => atMs - wallMs + elapsedMs <= sinceMs + 2) };

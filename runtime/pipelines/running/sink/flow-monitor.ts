@@ -8,6 +8,7 @@ import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts'
 import { type LateTimers, STALL_MS, type Stall } from '../../../../core/events/scheduling/stall.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
 import type { HandlerRunner } from '../../base/handler/handler-runner.ts';
+import type { SinkReport } from './sink-status.ts';
 
 /** A cause that comes back within this time is not logged again. */
 const REPEAT_MS = 60_000;
@@ -18,13 +19,12 @@ const WAITING_MIN_MS = 2;
 interface FlowMonitorOptions {
   readonly flow: {
     readonly isPaused: boolean;
-    stall(): Stall | null;
-    lateTimers(): LateTimers | null;
+    readonly limits: HandlingLimits;
+    readonly report: SinkReport;
     lag(): Promise<number | null>;
   };
   readonly runner: HandlerRunner;
   readonly scheduler: Scheduler;
-  readonly limits: () => HandlingLimits;
   readonly seams: Seams;
   readonly signal: AbortSignal;
   readonly onChange: () => void;
@@ -63,7 +63,7 @@ export class FlowMonitor {
 
   look(): void {
     const { log } = this.#options.seams;
-    const stall = this.#options.flow.stall();
+    const stall = this.#options.flow.report.stall();
     // A pause or a stop ends the stall, but nothing moves.
     if (stall === null && this.#logged !== null && !this.#options.flow.isPaused) log.warn('it moves again');
     if (stall === null) this.#logged = null;
@@ -73,7 +73,7 @@ export class FlowMonitor {
   }
 
   #lookAtTimers(): void {
-    const late = this.#options.flow.lateTimers();
+    const late = this.#options.flow.report.lateTimers();
     if (late === null) this.#loggedLate = null;
     if (late === null || late.lateMs < STALL_MS || late.cause === 'paused' || late.cause === this.#loggedLate) return;
     if (!this.#isNew(late.cause)) return;
@@ -94,10 +94,10 @@ export class FlowMonitor {
   }
 
   async #suggest(): Promise<void> {
-    const { runner, scheduler, seams, limits } = this.#options;
+    const { flow, runner, scheduler, seams } = this.#options;
     const { slots, calls, totalMs, waitedMs } = runner.load;
     const waits = waitedMs > WAITING_SHARE * totalMs && waitedMs > WAITING_MIN_MS * calls;
-    const isLimited = limits().concurrent !== null || limits().rate !== null || scheduler.shared !== null;
+    const isLimited = flow.limits.concurrent !== null || flow.limits.rate !== null || scheduler.shared !== null;
     if (this.#hasSuggested || slots > 1 || runner.unit === 'batch' || isLimited || !waits) return;
     const lag = scheduler.ready === 0 ? null : await this.#options.flow.lag();
     // A topic that is full cannot grow, but its generator waits.

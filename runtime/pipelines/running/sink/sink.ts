@@ -1,5 +1,5 @@
 /**
- * The last stage of a pipeline: connects the parts of an event's path, keeps them going, and reports on them.
+ * The last stage of a pipeline: connects the parts of an event's path, and keeps them going.
  *
  *     intake ─▶ scheduler ─▶ executor ⇄ runner
  *                   ▲           │
@@ -12,24 +12,15 @@
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { DISK_HOLD_MS } from '../../../../core/events/disk/disk-level.ts';
-import type { StateView } from '../../../../core/events/entries/state-view.ts';
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import { type Reply, refusal } from '../../../../core/events/results/reply.ts';
 import type { BatchWait } from '../../../../core/events/scheduling/batch-wait.ts';
 import type { CancelSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
-import { DECISION_NOTES } from '../../../../core/events/scheduling/decision.ts';
-import { withGap } from '../../../../core/events/scheduling/fair/gap.ts';
-import { describeTenant, type TenantStatus } from '../../../../core/events/scheduling/fair/waiting-tenants.ts';
 import { STUCK_MS } from '../../../../core/events/scheduling/index-plan.ts';
-import type { ParkedKey, ParkedSelection, Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
+import type { ParkedSelection, Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import type { LimiterMember } from '../../../../core/events/scheduling/shared-limiter.ts';
-import { type LateTimers, lateTimersOf, type Stall, stallOf } from '../../../../core/events/scheduling/stall.ts';
-import type { UnfinishedEvent, UnfinishedSelection } from '../../../../core/events/scheduling/unfinished.ts';
-import { tenantOf } from '../../../../core/events/tenants/lane.ts';
-import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
-import { presentEntries } from '../../../../core/events/timeline/present.ts';
 import type { TaskStage } from '../../../../core/hooks/key-access.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
@@ -38,11 +29,11 @@ import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { Recounts } from '../../../kit/test-checks.ts';
 import type { HandlingConfig } from '../../base/config/pipeline-config.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
-import type { EntryKeyFinders, HandlerRunner } from '../../base/handler/handler-runner.ts';
+import type { EntryKeyFinders } from '../../base/handler/handler-runner.ts';
 import { IS_IN_BACKOFF, TASK_STAGE } from '../../base/handler/key-reads.ts';
 import type { Outcome, StepName } from '../../base/handler/outcome.ts';
 import { StartGate, type StartGateOptions } from '../../base/memory/start-gate.ts';
-import type { SinkCounts, SinkStatus } from '../../base/pipeline-status.ts';
+import type { SinkCounts } from '../../base/pipeline-status.ts';
 import type { Topics } from '../../base/topics/topics.ts';
 import { Committer, type Replies } from '../../event-path/commit/committer.ts';
 import { keyRecords } from '../../event-path/commit/key-records.ts';
@@ -50,30 +41,27 @@ import type { DeadLetters } from '../../event-path/dead-letters/dead-letters.ts'
 import { Duplicates } from '../../event-path/duplicates.ts';
 import { Executor, type ReleaseMode } from '../../event-path/executor.ts';
 import type { Intake, IntakeReader } from '../../event-path/intake/intake.ts';
-import type { Limiters } from '../../event-path/limiters.ts';
 import type { TimelineWriter } from '../../event-path/timeline-writer.ts';
 import { Cancels } from '../../key-features/cancels.ts';
-import { Decisions } from '../../key-features/decisions/decisions.ts';
 import { eraseInSink } from '../../key-features/erase-in-sink.ts';
 import { ErasedUnread } from '../../key-features/erased-unread.ts';
-import { KeepTimes } from '../../key-features/keep-times.ts';
 import { KeyEntries } from '../../key-features/key-entries.ts';
 import { problemLabels } from '../../key-features/problem-labels.ts';
+import { RunEngine } from '../../key-features/run-engine.ts';
 import type { RequestPeers } from '../../key-features/task-requests/request-peers.ts';
 import { StoredReplies } from '../../key-features/task-requests/stored-replies.ts';
 import { TaskRequests } from '../../key-features/task-requests/task-requests.ts';
 import { WITHDRAWALS, withdrawalCheck } from '../../key-features/task-requests/withdrawals.ts';
 import { hasBackoff, stageOf } from '../../key-features/tasks/task-stage.ts';
-import { taskCountsOf, taskStatusOf, UNDECLARED } from '../../key-features/tasks/task-status.ts';
+import { taskCountsOf, UNDECLARED } from '../../key-features/tasks/task-status.ts';
 import { Tasks } from '../../key-features/tasks/tasks.ts';
 import { fairnessOf } from '../../key-features/tenants/fairness.ts';
-import { waitingTenants } from '../../key-features/tenants/tenant-status.ts';
 import { TaskBars } from '../../key-features/unhandled/task-bars.ts';
 import { batchWaitOf } from './batch-settings.ts';
-import type { BlockWatch } from './block-watch.ts';
 import { DiskHold } from './disk-hold.ts';
 import { FlowMonitor } from './flow-monitor.ts';
 import { LingeringEvents } from './lingering-events.ts';
+import { type ReportOptions, SinkReport } from './sink-status.ts';
 import { WorkMeter } from './work-meter.ts';
 
 /** An alarm set for later than this fires early and checks again: delayed events wait for wall time, and the clock may be set. */
@@ -86,21 +74,14 @@ const TICK_EVENTS = 200;
 const LAG_MS = 20;
 /** The lag includes stored events, so it waits this long for them to be loaded. */
 const LOAD_WAIT_MS = 1000;
-/** How many of a key's unfinished events its timeline shows. */
-const PRESENT_MAX = 20;
 
-interface SinkOptions extends StartGateOptions {
-  readonly pipeline: string;
+interface SinkOptions extends StartGateOptions, ReportOptions {
   /** The step to blame for failures that name no plugin. */
   readonly step: StepName;
   readonly handler: HandlingConfig;
-  /** Whether the handler has state and timers. */
-  readonly hasState: boolean;
-  readonly view: StateView | undefined;
   readonly timeoutMs: number;
   readonly inFlightMax: number;
   readonly intake: Intake;
-  readonly runner: HandlerRunner;
   readonly writer: TransactionWriter;
   readonly topics: Topics;
   readonly letters: DeadLetters;
@@ -109,8 +90,6 @@ interface SinkOptions extends StartGateOptions {
   readonly hasStreamReader: (key: string) => boolean;
   readonly areTasksPaused: () => boolean;
   readonly timeline: TimelineWriter;
-  readonly limiters: Limiters;
-  readonly blocks: BlockWatch | null;
   readonly hooks: HookTable;
   readonly seams: Seams;
 }
@@ -151,8 +130,10 @@ export class Sink implements IntakeReader {
   readonly lingering: LingeringEvents;
   readonly batchWait: BatchWait | null;
   readonly bars: TaskBars;
-  /** Null until the pipeline has one. */
-  decisions: Decisions | null = null;
+  /** Null unless the handler is a job or a workflow. */
+  readonly runs: RunEngine | null;
+  readonly report: SinkReport;
+  isAttached = false;
   isPaused = false;
   #options: SinkOptions;
   readonly #scheduler: Scheduler;
@@ -161,7 +142,6 @@ export class Sink implements IntakeReader {
   readonly #monitor: FlowMonitor;
   readonly #duplicates: Duplicates;
   readonly #cancels: Cancels;
-  readonly #keepTimes: KeepTimes | null;
   readonly #entries: KeyEntries;
   readonly #gate: StartGate;
   readonly #disk: DiskHold;
@@ -173,7 +153,6 @@ export class Sink implements IntakeReader {
   #alarm: { readonly atMs: number; readonly abort: AbortController } | null = null;
   /** `intake.loads` as `#followLoads` last saw it. */
   #loads = 0;
-  #isAttached = false;
   /** What the time-based work of operators is doing. */
   #tick: 'waiting' | 'due' | 'running' = 'waiting';
   /** Operators start nothing meanwhile. */
@@ -206,7 +185,7 @@ export class Sink implements IntakeReader {
     this.tasks = this.#newTasks(common);
     this.replies = new StoredReplies({ ...common, isPaused });
     this.requests = this.tasks && new TaskRequests({ ...common, isPaused, tasks: this.tasks, replies: this.replies });
-    this.#keepTimes = view?.expiry ? new KeepTimes({ ...common, isPaused, expiry: view.expiry }) : null;
+    this.runs = this.#newRuns(common, isPaused);
     this.#disk = new DiskHold({ ...common, tasks: this.tasks });
     this.#committer = this.#newCommitter(common);
     this.#cancels = new Cancels({ intake, runner, commits: this.#committer, seams, isRunning, onChange });
@@ -215,8 +194,9 @@ export class Sink implements IntakeReader {
     this.batchWait = batchWaitOf(options);
     this.#executor = this.#newExecutor(onChange);
 
-    const limits = () => this.#options.handler.limits;
-    this.#monitor = new FlowMonitor({ flow: this, runner, scheduler, limits, seams, signal, onChange });
+    const parts = { executor: this.#executor, committer: this.#committer, disk: this.#disk };
+    this.report = new SinkReport(this, { ...common, ...parts });
+    this.#monitor = new FlowMonitor({ flow: this, runner, scheduler, seams, signal, onChange });
     this.work = new WorkMeter({ sink: this, runner, clock: seams.clock });
     this.#steps = this.#listSteps().filter((step) => step !== null);
     this.#serveHandler();
@@ -243,6 +223,14 @@ export class Sink implements IntakeReader {
     return new Tasks({ ...common, retry: common.handler.retry, sent, main, limiterOf: this.#limiterOf });
   }
 
+  #newRuns(common: PartOptions, isPaused: () => boolean): RunEngine | null {
+    const { tasks } = this;
+    const kind = common.view?.runs;
+    if (kind === undefined || tasks === null) return null;
+    const ends = () => this.#cancels.ends();
+    return new RunEngine({ ...common, kind, tasks, isPaused, ends, nextChange: () => this.#change() });
+  }
+
   #newCommitter(common: PartOptions): Committer {
     const { pipeline, intake, hasState, limiters, hooks, timeline } = common;
     const parts = [
@@ -251,7 +239,7 @@ export class Sink implements IntakeReader {
       keyRecords(intake.store, this.#gate),
       ...(this.tasks?.parts ?? []),
       ...(hasState ? [this.#entries] : []),
-      ...(this.#keepTimes === null ? [] : [this.#keepTimes]),
+      ...(this.runs?.parts ?? []),
       this.#duplicates,
       this.replies,
       timeline,
@@ -331,12 +319,16 @@ export class Sink implements IntakeReader {
 
   /** Whether it is started and not closed. It may be paused. */
   get isRunning(): boolean {
-    return this.#isAttached && !this.#closing.signal.aborted;
+    return this.isAttached && !this.#closing.signal.aborted;
   }
 
   /** Aborted when it closes, or another sink takes over. */
   get closing(): AbortSignal {
     return this.#closing.signal;
+  }
+
+  get limits(): HandlingConfig['limits'] {
+    return this.#options.handler.limits;
   }
 
   get settling(): number {
@@ -379,138 +371,6 @@ export class Sink implements IntakeReader {
     return this.#options.runner.load.running + (this.tasks?.attempts.size ?? 0);
   }
 
-  get parkedKeys(): readonly ParkedKey[] {
-    this.intake.dropReassigned();
-    return this.#scheduler.parkedKeys;
-  }
-
-  list(selection: UnfinishedSelection): readonly UnfinishedEvent[] {
-    this.intake.dropReassigned();
-    const held = this.#scheduler.unfinished(selection, instantOf(this.#options.seams.clock));
-    if (selection.kind !== 'delayed') return held;
-    const { store, feed } = this.intake;
-    return [...held, ...(store.mirror.attempt(() => feed.delayed(selection.limit)) ?? [])]
-      .sort((a, b) => a.atMs - b.atMs)
-      .slice(0, selection.limit);
-  }
-
-  /** The first unfinished events of a key, as timeline entries. */
-  presentOf(key: string): readonly TimelineEntry[] {
-    const { pipeline, seams } = this.#options;
-    const { parkedKeys: parked } = this;
-    const held = withGap(this.#scheduler.pendingOf(key, PRESENT_MAX), this.intake.feed.queuedOf(key, PRESENT_MAX));
-    const events = [...held, ...this.intake.feed.delayedOf(key)].slice(0, PRESENT_MAX);
-    if (events.length === 0) return [];
-    const [ofTenant] = this.#tenants(tenantOf(key))?.map(describeTenant) ?? [];
-    const holdUp = this.isPaused ? 'the pipeline is paused' : (this.stall()?.detail ?? ofTenant ?? null);
-    return presentEntries({ pipeline, key, nowMs: Math.floor(seams.clock.now()), events, parked, holdUp });
-  }
-
-  /** Null unless tenants take turns. */
-  #tenants(only?: string): readonly TenantStatus[] | null {
-    const { handler, runner, seams } = this.#options;
-    const { intake, tasks, isPaused } = this;
-    if (handler.limits.perTenant === undefined || runner.order !== 'key') return null;
-    return (
-      intake.store.mirror.attempt(() =>
-        waitingTenants({ intake, tasks, runner, isPaused }, instantOf(seams.clock), only),
-      ) ?? []
-    );
-  }
-
-  status(): SinkStatus {
-    this.intake.dropReassigned();
-    const { runner, seams } = this.#options;
-    const { counts, stoppedPartitions, stored, fair, index } = this.#scheduler;
-    const { slots, running, meanMs, inner } = runner.load;
-    const { feed, storeBytes } = this.intake;
-    const partitionProblem = this.intake.partitionProblem ?? this.lingering.problem;
-    const { keys, timers, delayed, problems, failed } = feed.counts;
-    const [tenants, oldestMs] = [this.#tenants(), this.#scheduler.oldestMs(seams.clock.elapsedMs())];
-    const memoryProblem = this.#gate.problem;
-    const readAheadProblem = fair !== null && index.wanted > 0 ? this.#committer.index.problem : null;
-    return {
-      work: this.work.read(),
-      inFlight: this.inFlight,
-      slots,
-      running,
-      retrying: counts.retrying + (inner?.retrying ?? 0),
-      delayed: counts.delayed + delayed,
-      parked: counts.parked + counts.blocked,
-      parkedKeys: counts.parked,
-      stoppedPartitions,
-      stored: stored + delayed + feed.backlog.size,
-      keys,
-      timers,
-      ...(feed.splitKeys > 0 ? { splitKeys: feed.splitKeys } : {}),
-      ...(problems > 0 ? { problemKeys: problems } : {}),
-      ...(failed > 0 ? { failedKeys: failed } : {}),
-      ...feed.held,
-      ...taskStatusOf(taskCountsOf(this.intake), this.tasks, {
-        isPaused: this.isPaused,
-        requestProblem: this.requests?.problem ?? null,
-        decisionHoldUp: this.decisions?.holdUp ?? null,
-      }),
-      ...(tenants && { tenants }),
-      ...(readAheadProblem && { readAheadProblem }),
-      ...(memoryProblem && { memoryProblem }),
-      ...(partitionProblem && { partitionProblem }),
-      ...this.#options.limiters.statusOf(this.#options.pipeline),
-      lateTimers: this.lateTimers(),
-      storeBytes,
-      oldestMs: tenants?.length ? Math.max(oldestMs ?? 0, ...tenants.map((one) => one.oldestMs)) : oldestMs,
-      handlerMs: meanMs,
-      stall: this.stall(),
-    };
-  }
-
-  /** Null unless timers are due and have not fired. */
-  lateTimers(): LateTimers | null {
-    const { seams, hasState } = this.#options;
-    if (this.#scheduler.counts.overdue === 0) return null;
-    return lateTimersOf(this.#scheduler.timers.overdue, {
-      wallMs: seams.clock.now(),
-      hasState,
-      isPaused: this.isPaused,
-    });
-  }
-
-  /** Why it is stalled. Null if it is making progress, paused or idle. */
-  stall(): Stall | null {
-    if (this.intake.halted !== null) return { cause: 'internal-error', detail: this.intake.halted.message };
-    if (this.isPaused || !this.#isAttached) return null;
-    const { runner, seams } = this.#options;
-    const { intake } = this;
-    const { mirror, topic } = intake.store;
-    const { slots, running, inner, threadProblem } = runner.load;
-    const { counts, ready } = this.#scheduler;
-    const { waitingSinceMs, problem: commitProblem, index } = this.#committer;
-    const nowMs = seams.clock.elapsedMs();
-    const { problem: diskProblem } = this.#disk;
-    if (diskProblem !== null) return { cause: 'commit-waits', detail: diskProblem };
-    return stallOf({
-      readProblem: intake.problem,
-      loadingMs: nowMs - (intake.loadingSinceMs ?? nowMs),
-      loadProblem: topic.problem ?? (mirror.isReady ? null : mirror.problem),
-      threadProblem,
-      rebuild: mirror.loading,
-      blockProblem: this.#options.blocks?.look(),
-      loadCause: intake.homesHoldUp,
-      committingMs: nowMs - (waitingSinceMs ?? nowMs),
-      commitProblem: commitProblem ?? (mirror.problem && `its store of keys cannot be saved: ${mirror.problem}`),
-      outage: inner?.outage ?? (counts.retrying + counts.running + ready > 0 ? this.#executor.outage : null),
-      crashHoldUp: intake.guard?.holdUp ?? this.tasks?.attempts.suspects.holdUp ?? null,
-      quietMs: nowMs - this.#executor.activeMs,
-      unmovedMs: nowMs - index.movedMs,
-      slots,
-      running,
-      ready,
-      hasRoom: intake.hasRoom,
-      counts: { retrying: counts.retrying, delayed: counts.delayed, parked: counts.parked + counts.blocked },
-      indexProblem: index.problem,
-    });
-  }
-
   /** Events that are due and not finished; null if the propagator cannot tell, or fails. */
   async lag(): Promise<number | null> {
     const { intake } = this;
@@ -533,7 +393,7 @@ export class Sink implements IntakeReader {
     const { handler, inFlightMax, timeoutMs, hasState, runner, replies, seams } = this.#options;
     const { setAsideMax, stateMiB, backlogMiB } = handler;
     const { order: by, limits } = runner;
-    this.#isAttached = true;
+    this.isAttached = true;
     this.#executor.activeMs = seams.clock.elapsedMs();
     const fairness = fairnessOf(handler, runner, seams.log);
     const flow = { inFlightMax, setAsideMax, stateMiB, backlogMiB, fairness, timeoutMs, replyTopic: replies.topic };
@@ -585,7 +445,7 @@ export class Sink implements IntakeReader {
     const { key } = delivery;
     if (key === null) return;
     this.bars.onFinished(key);
-    this.decisions?.onFinished(delivery);
+    this.runs?.decisions.onFinished(delivery);
     this.intake.store.touch(key);
   }
 
@@ -600,7 +460,7 @@ export class Sink implements IntakeReader {
     this.#options = { ...this.#options, handler, inFlightMax };
     runner.setLimits({ concurrency, limits });
     // Otherwise `run` passes them on.
-    if (this.#isAttached)
+    if (this.isAttached)
       this.intake.setLimits({ inFlightMax, limits: runner.limits, fairness: fairnessOf(handler, runner, seams.log) });
     this.tasks?.setLimits({ slots: runner.load.slots, limits });
     this.onChange();
@@ -653,28 +513,8 @@ export class Sink implements IntakeReader {
     );
   }
 
-  openDecisions(): Decisions {
-    const { tasks } = this;
-    if (this.decisions !== null) return this.decisions;
-    if (tasks === null) throw new RangeError(`pipeline ${this.#options.pipeline} has no runs`);
-    this.decisions = new Decisions({
-      ...this.#partOptions(() => this.onChange()),
-      tasks,
-      ends: () => this.#cancels.ends(),
-      isPausedOrErasing: () => this.isPaused || tasks.isErasing,
-      nextChange: () => this.#change(),
-    });
-    this.#committer.addPart(this.decisions);
-    return this.decisions;
-  }
-
   followDecisions(): void {
-    const { store } = this.intake;
-    if (this.tasks === null || this.#options.view === undefined) return;
-    const follow = (): void => {
-      if (this.decisions !== null || store.notes(DECISION_NOTES).length > 0) this.openDecisions().follow();
-    };
-    store.mirror.whenReady(follow).catch((error: unknown) => this.intake.haltIfBug(error)); // otherwise it has closed
+    this.runs?.decisions.follow().catch((error: unknown) => this.intake.haltIfBug(error)); // otherwise it has closed
   }
 
   /** The committed reply to a request with `onDuplicate`; null if this process knows none. */
@@ -805,8 +645,8 @@ export class Sink implements IntakeReader {
   /** Stops for good, and leaves the intake to another sink. The caller pauses this one first, and closes it afterwards. */
   async handOver(): Promise<void> {
     while (!this.#isQuiet && !this.#closing.signal.aborted) await this.untilHandlersFinish();
-    if (this.#isAttached) this.intake.detach();
-    this.#isAttached = false;
+    if (this.isAttached) this.intake.detach();
+    this.isAttached = false;
     this.#closing.abort(new Error('another sink takes over'));
     this.#wake();
   }
@@ -818,7 +658,7 @@ export class Sink implements IntakeReader {
     this.#alarm?.abort.abort();
     this.#monitor.close();
     this.#wake();
-    if (this.#isAttached) await this.intake.close();
+    if (this.isAttached) await this.intake.close();
     writer.close();
     await runner.close();
   }
@@ -838,7 +678,7 @@ export class Sink implements IntakeReader {
     const reason = `partition ${partition} has moved, or was assigned again`;
     runner.abort(({ status }) => status === 'revoked', reason);
     this.tasks?.onDropped(reason);
-    if (this.decisions !== null) this.followDecisions();
+    if (this.runs?.decisions.isOpen) this.followDecisions();
   }
 
   /** Does everything that can be done now. Every change ends here. */
@@ -895,7 +735,7 @@ export class Sink implements IntakeReader {
       { step: () => this.#followLoads() },
       this.#cancels,
       this.erasedUnread,
-      this.#keepTimes,
+      ...(this.runs?.steps ?? []),
       { step: (now, pass) => this.#makeRoom(now, pass), waitMs: (_, pass) => (pass.isBlocked ? STUCK_MS : null) },
       // Commit, and pull. At an `indexMs` of 0, the committer is already working on it.
       { step: (_, pass) => this.#commit(pass), waitMs: (_, pass) => pass.indexMs || null },
@@ -949,7 +789,7 @@ export class Sink implements IntakeReader {
   }
 
   get #isQuiet(): boolean {
-    if (!this.#isAttached) return true;
+    if (!this.isAttached) return true;
     if (!this.#committer.isIdle) return false;
     return (
       this.#committer.isSuspended ||

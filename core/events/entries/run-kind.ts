@@ -1,0 +1,100 @@
+/**
+ * The internal interface between the engine and the two kinds of runs: jobs and workflows.
+ *
+ * A definition may come from another copy of the package, and each thread loads its own. So use no classes or symbols here.
+ */
+
+import type { StandardSchema } from '../../kit/standard-schema.ts';
+import type { Delivery } from '../contracts.ts';
+import type { LabelFilter } from '../labels/labels.ts';
+import type { Listing } from './run-listing.ts';
+import type { CurrentKey, ViewedKey } from './viewed-key.ts';
+
+/** What a job or a workflow gives the engine, as `view.runs`. Its own calls are bookkeeping, and its tasks call the user's code. */
+export interface RunKind {
+  /** The definition's name. */
+  readonly name: string;
+  readonly startRules: StartRules;
+  readonly expiry: RunExpiry;
+  /** Null if the task calls none of the user's code. */
+  describeTask(name: string, data: unknown): AttemptName | null;
+  /** The error behind the label `problem`. */
+  problemOf(state: unknown, key: string): Error | undefined;
+  /** From what is committed. Undefined if the key's state is not a run. */
+  listing(key: CurrentKey): Listing | undefined;
+  /** Returns the data of the run's command, or undefined if the run is not selected. */
+  select(key: CurrentKey, decision: DecidedSelection): object | undefined;
+  /** Whether the run began after this cancel by its offset, but before it by the clock. */
+  isSparedButOlder(key: CurrentKey, command: Delivery): boolean;
+}
+
+/** What the engine adds to their calls and tasks. */
+export interface RunHost {
+  /** Set only while attempts are watched. */
+  watch?: Watch | undefined;
+  /** Set only for the command `retry`, so that no other call pays for it. */
+  isInBackoff?(task: string): Promise<boolean>;
+}
+
+/** What their results can do with a task, beyond a `TaskSetting`. */
+export interface RunTaskSetting {
+  /** Lets a task in a backoff run now. It keeps its attempts and its checkpoint. */
+  readonly endBackoff?: true;
+  /** Removes a waiting task. Unlike an abort, this needs no second commit for an outcome. */
+  readonly discard?: true;
+}
+
+/** The error code of a task that its run no longer needs. */
+export const SKIPPED = 'step-skipped';
+
+/** What the web page needs to start a run. */
+export interface StartRules {
+  readonly startOn: string;
+  readonly input: StandardSchema | undefined;
+  readonly isJob: true | undefined;
+  /** Whether a start replaces an ended run. */
+  readonly restarts: boolean;
+}
+
+/** When ended runs are deleted. A time that the definition does not set counts as Infinity, so that a default deletes nothing early. */
+export interface RunExpiry {
+  /** The name of the timer that deletes a run. */
+  readonly timer: string;
+  readonly keepMs: Readonly<Record<'done' | 'failed', number>>;
+  /** When that timer is due by these times. Undefined unless the key's run has ended. */
+  dueMsOf(key: ViewedKey): number | undefined;
+}
+
+interface AttemptName {
+  readonly kind: 'job' | 'step' | 'undo' | 'onFailure';
+  readonly name: string;
+  /** The attempts of the tasks before this one. */
+  readonly earlier?: number | undefined;
+}
+
+/** Takes what the user's code has done, for the hook `attempted` and the metrics. */
+export interface Watch {
+  /** Runs the user's code inside the plugins' contexts, such as the attempt's span. */
+  enter<Result>(call: () => Result): Result;
+  /** The error as it was thrown, before we wrap or store it. */
+  threw(error: unknown): void;
+  /** Since when the work has waited, if not since its task began. Null: this is not its first call. */
+  wasDue(atMs: number | null): void;
+  endedRun(status: string): void;
+}
+
+export interface DecisionRequest {
+  readonly id: string;
+  readonly command: 'cancel' | 'retry';
+  readonly prefix: string;
+  /** Each selected run has one of these sets of labels. */
+  readonly where: readonly LabelFilter[];
+  /** The rest of the selection. Only the `RunKind` reads it. */
+  readonly filter: unknown;
+}
+
+export interface DecidedSelection extends DecisionRequest {
+  readonly atMs: number;
+  /** The topic was replaced since, so only their times tell earlier runs from later ones. */
+  readonly hasMoved?: true;
+}

@@ -1,0 +1,62 @@
+/** What a `RunKind` tells the lists of the web page and the command line about a run. */
+
+export interface Listing {
+  readonly row: RunRow;
+  readonly position?: RunPosition | undefined;
+}
+
+/**
+ * What a run is doing. `waiting`: for a slot. `delayed`: for its start or its next attempt. `suspended`: for an event, a sleep or a
+ * child. `held`: for a retry or a cancel.
+ */
+export type RunPhase = 'waiting' | 'delayed' | 'running' | 'suspended' | 'held' | 'done' | 'failed' | 'cancelled';
+
+/** The commands that a run takes now. */
+export interface RunActions {
+  /** True for a run that is held or waits for a redrive, for a failed job, and for a failed run without a `version`. */
+  readonly canRetry: boolean;
+  readonly canCancel: boolean;
+  /** It is open, and may be in its undo already. */
+  readonly canSkipUndo: boolean;
+}
+
+export interface RunRow extends RunActions {
+  readonly key: string;
+  readonly workflow: string;
+  readonly status: 'not-started' | 'running' | 'held' | 'done' | 'failed' | 'cancelled';
+  readonly startedAtMs: number | null;
+  readonly endedAtMs: number | null;
+  readonly waitsFor: string | null;
+  readonly error: string | null;
+  readonly stack: string | null;
+  /** Whether somebody should look at the run. False if `run` itself has thrown a NonRetryableError, because it then failed on purpose. */
+  readonly hasProblem: boolean;
+  readonly isJob?: true | undefined;
+}
+
+/** How many undos a cancel would run, as far as the stored steps tell. A child's own undos are not counted. */
+export interface UndoCounts {
+  readonly certain: number;
+  /** Of those: how many each name in `undos` has. */
+  readonly byName: readonly number[];
+  /** Steps with an undo that have not finished. They are undone if they may have had their effect. */
+  readonly possible: number;
+  /** The older steps that a large run does not show. */
+  readonly unreadSteps: number;
+}
+
+export interface RunPosition {
+  readonly phase: RunPhase;
+  /** Its open steps, waits and undos, such as `waitFor "approved"`. Held ones come first. */
+  readonly steps: readonly string[];
+  /** The names of the steps that a cancel would undo, in that order. */
+  readonly undos: readonly string[];
+  /** Absent if there is nothing to undo. */
+  readonly undoCounts?: UndoCounts | undefined;
+  /** The run's error, or else that of a step that waits for its next attempt. */
+  readonly error?: string | undefined;
+  /** The version that its hold advises for a retry. */
+  readonly retryVersion?: number | undefined;
+  /** Set for a child of `child`. */
+  readonly isChild?: true | undefined;
+}
