@@ -15,7 +15,7 @@ import { createRequire } from 'node:module';
 import * as timers from 'node:timers';
 import * as timersPromises from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { isMainThread } from 'node:worker_threads';
+import { isMainThread, workerData } from 'node:worker_threads';
 import { CodeCache } from './code-cache.ts';
 
 /**
@@ -57,8 +57,10 @@ const packDigest = read(size - 40, 40).toString();
 const isOutdated =
   isNewerThanPack('.tsbuildinfo') &&
   !fs.readFileSync(new URL('.tsbuildinfo', DIST)).equals(fs.readFileSync(new URL('.packed.tsbuildinfo', DIST)));
-/** A worker may be terminated at any time, so it saves early. */
-const cache = new CodeCache(`${fileURLToPath(PACK)}.${isMainThread ? 'main' : 'worker'}`, isMainThread ? 2000 : 50);
+/** An app's own thread runs the same code as a main thread, which `warm-cache` has saved. */
+const runsApp = isMainThread || workerData?.isAppThread === true;
+/** Any other worker may be terminated at any time, so it saves early. */
+const cache = new CodeCache(`${fileURLToPath(PACK)}.${runsApp ? 'main' : 'worker'}`, runsApp ? 2000 : 50);
 const loaded = new Map<string, unknown>([
   ['node:fs', asImported(fs)],
   ['node:fs/promises', asImported(fsPromises)],

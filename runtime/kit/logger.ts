@@ -109,11 +109,21 @@ export function logTo(logger: Logger): Log {
   return Object.assign(log, { [LOGGER]: logger });
 }
 
+const relays = new WeakMap<Log, (line: LogLine) => void>();
+
+/** Marks a log that stands for a program's own on another thread. `forwardLog` gives `relay` whole lines, to forward there. */
+export function relayLog(log: Log, relay: (line: LogLine) => void): Log {
+  relays.set(log, relay);
+  return log;
+}
+
 /** Passes a line to a program's own function or logger. If that throws, the line goes to the console, and its writer continues. */
 export function forwardLog(log: Log & { readonly [LOGGER]?: Logger }, line: LogLine): void {
   try {
     const logger = log[LOGGER];
-    if (logger === undefined) callFunction(log, line);
+    const relay = relays.get(log);
+    if (relay !== undefined) relay(line);
+    else if (logger === undefined) callFunction(log, line);
     else callLogger(logger, line);
     if (line.level !== 'info') remember(line);
   } catch {

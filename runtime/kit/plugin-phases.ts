@@ -8,10 +8,12 @@ import { callSites, evaluatingModule } from './call-sites.ts';
 export type GetZnode = (znode: string | { readonly path: string }) => Promise<unknown>;
 
 interface PluginPhases {
-  /** Set once a handler thread begins to import its handler. */
+  /** Set once a handler thread begins to import its handler, or the app's own thread its module. */
   handlerFile: 'importing' | 'imported' | null;
   /** On a handler thread: the `get` of its handler's context, which works during the start. */
   handlerGet?: GetZnode;
+  /** Whether this is the thread of an app with `ownThread`. */
+  isOwnThread?: boolean;
   /** The data directories whose start is in the hook `init` or `start`. */
   readonly starting: Set<string>;
 }

@@ -145,6 +145,8 @@ export class HttpLink {
   direct: DirectCalls | null = null;
   /** How many calls wait for a response. The owner's transport counts its calls here too. */
   pending = 0;
+  /** @internal Set if an owner in this process can die alone. The next owner must then not end this link's sessions (dead-sessions.ts). */
+  outlivesOwner = false;
   readonly #options: LinkOptions;
   readonly #http: typeof http | typeof https;
   readonly #agents: Readonly<Record<keyof typeof SOCKETS | 'streams', http.Agent>>;
@@ -476,6 +478,7 @@ export class HttpLink {
     const { url, owner } = this.#options;
     const isRead = READS.has(call.name);
     const expects = this.#expect === (isRead ? 'unknown' : 'answered');
+    const caller = this.outlivesOwner && call.name === 'runtime.connect' ? 'guest' : THIS_PROCESS;
     const request = this.#http.request(new URL(`api/${call.name}`, url), {
       ...options,
       ...this.#access,
@@ -483,7 +486,7 @@ export class HttpLink {
       headers: {
         'content-type': 'application/json',
         'content-length': Buffer.byteLength(call.body),
-        ...(owner === undefined ? {} : { [JOIN_HEADER]: JOIN_PROTOCOL, [CALLER_HEADER]: THIS_PROCESS }),
+        ...(owner === undefined ? {} : { [JOIN_HEADER]: JOIN_PROTOCOL, [CALLER_HEADER]: caller }),
         [STORED_HEADER]: 'tell',
         ...(expects ? { expect: '100-continue' } : {}),
       },

@@ -2,9 +2,11 @@
 
 import { readFileSync, readlinkSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
+import { threadId } from 'node:worker_threads';
 import type { GeneratorHost } from '../../../../core/events/groups/generator-places.ts';
 import { hasCode } from '../../../../core/kit/errors.ts';
 import { readVersion } from '../../../ensemble/admin/server-version.ts';
+import { phases } from '../../../kit/plugin-phases.ts';
 
 export const PROCESSES_PATH = '/threadkeeper/processes';
 
@@ -32,7 +34,9 @@ let ids = 0;
 /** A new one for each runtime of this process. */
 export function makeProcessId(): string {
   ids += 1;
-  return `${machineName()}-${process.pid}-${Math.floor(performance.timeOrigin).toString(36)}-${ids}`;
+  // Each thread counts from 1, also one that replaces an app's own thread.
+  const serial = phases.isOwnThread === true ? `${threadId}t${ids}` : ids;
+  return `${machineName()}-${process.pid}-${Math.floor(performance.timeOrigin).toString(36)}-${serial}`;
 }
 
 export function ownFacts(id: string, publicKey?: string): OwnFacts {

@@ -92,7 +92,7 @@ export function defineApp(
   const definition = { options, number: ++apps().evaluations, evaluatedMs: wallMs() };
   // A handler thread would only repeat the main thread's warnings.
   if (phases.handlerFile === null) for (const text of unknownOptionWarnings(given)) logOf(definition)('warn', text);
-  return new App(definition);
+  return new App(apps().ownThread?.adopt(definition) ?? definition);
 }
 
 /** What `defineApp` returns. Each call starts the app if necessary, and then behaves as with `joinRuntime`. */
@@ -237,8 +237,9 @@ export class App extends CoordinatedOperations {
     early?: (runtime: Runtime) => Promise<Result>,
     read?: (get: GetZnode) => Promise<Result>,
   ): Promise<Result> {
-    if (phases.handlerFile === 'importing') return this.#startHookCalls().makeInImport(call, read);
-    return phases.starting.size === 0 ? call() : this.#startHookCalls().make(call, early);
+    // On the app's own thread, both can hold: an import that awaits `get` starts the app.
+    const checked = phases.handlerFile === 'importing' ? () => this.#startHookCalls().makeInImport(call, read) : call;
+    return phases.starting.size === 0 ? checked() : this.#startHookCalls().make(checked, early);
   }
 
   /** @internal */

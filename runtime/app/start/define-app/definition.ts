@@ -27,6 +27,11 @@ export interface AppOptions extends JoinOptions {
   readonly remote?:
     | ({ readonly url?: string | URL | undefined } & Pick<ConnectRuntimeOptions, 'password' | 'ca'>)
     | undefined;
+  /**
+   * Pass `import.meta.url`, or `__filename`, to run the app on a worker thread, which imports this module again. Your server's thread
+   * then only makes calls. It has no effect with `remote` or `pipelines: false`. Default: the app runs on the main thread.
+   */
+  readonly ownThread?: string | URL | undefined;
   /** Set it to false if the app should listen to no signal. Then call `stop` yourself. Default true. */
   readonly signals?: boolean | undefined;
 }
@@ -46,6 +51,15 @@ export interface Definition {
   readonly number: number;
   /** Milliseconds since 1970, to compare with the times of source files. */
   readonly evaluatedMs: number;
+}
+
+export interface Place {
+  /** The rc file's folder, or else the working directory. */
+  readonly directory: string;
+  /** As configured. It names the app. */
+  readonly dataDir: string;
+  /** Where the data is instead, after `isolateApps`. */
+  readonly testDir: string | null;
 }
 
 /** The code that has asked for an observable. */
@@ -83,6 +97,13 @@ export interface AppHost {
   stop(definition?: Definition): Promise<boolean>;
 }
 
+/** How `defineApp` differs on an app's own thread. */
+export interface OwnThread {
+  /** Replaces the options that the main thread keeps. */
+  adopt(definition: Definition): Definition;
+  hostOf(dataDir: string, definition: Definition): AppHost;
+}
+
 interface Apps {
   evaluations: number;
   byDataDir: Map<string, AppHost>;
@@ -90,6 +111,8 @@ interface Apps {
   readonly subscribed: Set<Subscribed>;
   /** Set by `isolateApps`: where these apps keep their data instead. */
   testFolder?: string | undefined;
+  /** Set on an app's own thread. */
+  ownThread?: OwnThread;
 }
 
 const APPS = Symbol.for('threadkeeper.apps');
@@ -99,6 +122,10 @@ export function apps(): Apps {
   const scope: typeof globalThis & { [APPS]?: Apps } = globalThis;
   scope[APPS] ??= { evaluations: 0, byDataDir: new Map(), subscribed: new Set() };
   return scope[APPS];
+}
+
+export function wantsOwnThread({ ownThread, remote, pipelines }: AppOptions): boolean {
+  return Boolean(ownThread) && !remote?.url && pipelines !== false;
 }
 
 export function logOf({ options }: Definition): Log {

@@ -10,6 +10,8 @@
  *     no handler is running         ──▶ a reload takes the new handlers
  *     a source file was edited      ──▶ the runtime stops, and starts with them
  *     otherwise                     ──▶ the reload waits until no handler is running
+ *
+ * With `ownThread`, both threads have one of these: see own-thread/README.md.
  */
 
 import { join } from 'node:path';
@@ -34,17 +36,20 @@ import { connectTo, JoinFolder } from '../../data/directory/join-folder.ts';
 import { untilLoaded } from '../../services/processes/until-loaded.ts';
 import { onStopSignal } from '../../services/signals/stop-signals.ts';
 import { HELD_UP_MS, JoinedRuntime } from '../join/joined-runtime.ts';
-import { hasPipelines, linkToOwner, type Start, Succession } from '../join/succession.ts';
+import { type GuestThread, hasPipelines, linkToOwner, type Start, Succession } from '../join/succession.ts';
 import { loadForStart, loadOptionsOf, type ReadyReport, warnOfIgnoredDataDir } from '../start-runtime.ts';
 import { type AppParts, adjustFor, readHandler, readPlugins } from './app-config.ts';
-import { type AppHost, type AppStartOptions, apps, type Definition } from './definition.ts';
+import { type AppHost, type AppStartOptions, apps, type Definition, type Place, wantsOwnThread } from './definition.ts';
 import { guestHooks } from './guest-hooks.ts';
 import { isolatedContent, isolatedOptions, warnIfTest } from './in-tests.ts';
+import type { Supervisor } from './own-thread/supervisor.ts';
 import { compareApps, missingIn, outlineOf } from './second-app.ts';
 import { hasWork, isAwaited, Shutdown } from './shutdown.ts';
 import { lastEditMs } from './source-edits.ts';
 
 const ONE_APP = 'pass all handlers to one defineApp, or give each app its own ensemble.dataDir';
+const OTHER_THREAD =
+  'a running app cannot gain or lose ownThread. Restart the process, and start the app with the handlers before any other defineApp';
 const IDLE_POLL_MS = 20;
 /** How long the first calls of a new evaluation wait for running handlers, so that they get its code. */
 const IDLE_WAIT_MS = 500;
@@ -58,24 +63,24 @@ const LINGER_MS = { short: 1000, long: 5000 };
 
 interface LoadedApp extends Start, AppParts {
   readonly definition: Definition;
+  /** The file that its own thread imports. Null if it runs on this thread. */
+  readonly threadModule: string | null;
 }
 
-interface Place {
-  /** The rc file's folder, or else the working directory. */
-  readonly directory: string;
-  /** As configured. It names the app. */
-  readonly dataDir: string;
-  /** Where the data is instead, after `isolateApps`. */
-  readonly testDir: string | null;
+/** The main thread, as an app on its own thread sees it. */
+interface MainThread extends GuestThread {
+  onJoining(joined: JoinedRuntime): void;
+  /** A stop begins there, because its consumers and locks end first. */
+  stopApp(): Promise<boolean>;
 }
 
 /** What the app holds between a start and its stop. */
 interface Membership {
   readonly joined: JoinedRuntime;
   readonly succession: Succession;
+  /** Set if the app runs on its own thread. `joined` is then always a guest. */
+  readonly thread: Supervisor | null;
   inForce: LoadedApp;
-  /** Whether a stop during the shutdown loses data that is only in memory. */
-  isVolatile?: boolean;
   /** Each resolves once its definition, or a later one, applies. */
   readonly updates: WeakMap<Definition, Promise<void>>;
 }
@@ -84,10 +89,11 @@ interface Membership {
 export async function hostOf(definition: Definition): Promise<AppHost> {
   const { directory, config } = (await inspectConfig(loadOptionsOf(definition.options))).loaded;
   const { dataDir } = config.ensemble;
-  const { byDataDir, testFolder } = apps();
+  const { byDataDir, testFolder, ownThread } = apps();
   const testDir = testFolder === undefined ? null : join(testFolder, String(byDataDir.size));
   const host =
     byDataDir.get(dataDir) ??
+    ownThread?.hostOf(dataDir, definition) ??
     parentsApp(dataDir, definition) ??
     new SharedApp(definition, { directory, dataDir, testDir });
   byDataDir.set(dataDir, host);
@@ -95,7 +101,7 @@ export async function hostOf(definition: Definition): Promise<AppHost> {
 }
 
 /** A handler file may import its app. Its thread only makes calls: as a guest, it could take over from the thread that runs it. */
-function parentsApp(dataDir: string, { options }: Definition): AppHost | null {
+export function parentsApp(dataDir: string, { options }: Definition): AppHost | null {
   const { joinedAt, thread } = propertiesOf(getEnvironmentData(`threadkeeper.app ${dataDir}`));
   if (typeof joinedAt !== 'string' || thread === threadId) return null;
   const log = options.log ?? createLog('runtime');
@@ -114,8 +120,9 @@ function parentsApp(dataDir: string, { options }: Definition): AppHost | null {
   };
 }
 
-class SharedApp implements AppHost {
+export class SharedApp implements AppHost {
   readonly #place: Place;
+  readonly #mainThread: MainThread | undefined;
   readonly #changes = new SerialQueue();
   readonly #refused = new WeakSet<Definition>();
   /** The newest definition whose handlers should run. */
@@ -139,8 +146,9 @@ class SharedApp implements AppHost {
   #lastStopped = 0;
   #stops = 0;
 
-  constructor(definition: Definition, place: Place) {
+  constructor(definition: Definition, place: Place, mainThread?: MainThread) {
     this.#place = place;
+    this.#mainThread = mainThread;
     this.#latest = definition;
   }
 
@@ -195,11 +203,16 @@ class SharedApp implements AppHost {
     const membership = await this.#membership;
     if (membership?.joined.owned?.allProcesses)
       await untilLoaded(membership.joined.owned.pipelines, membership.succession.log);
+    if (membership?.thread) await membership.thread.untilLoaded();
     return runtime;
   }
 
   stop(definition?: Definition): Promise<boolean> {
     if (definition !== undefined && this.#refused.has(definition)) return Promise.resolve(true);
+    return this.#mainThread?.stopApp() ?? this.stopHere();
+  }
+
+  stopHere(): Promise<boolean> {
     this.#lastStopped = Math.max(this.#lastStopped, apps().evaluations);
     this.#stops += 1;
     this.#stopping ??= this.#stop();
@@ -238,26 +251,45 @@ class SharedApp implements AppHost {
     if (signals !== false) this.#offSignals ??= this.#listen(log);
     try {
       const inForce = await loadApp(definition, this.#place);
-      if (this.#place.testDir === null) warnOfIgnoredDataDir(definition.options, inForce.loaded);
-      warnOfIgnoredRcFile(definition, log);
-      const succession = new Succession(inForce, null, connectTimeoutMs);
+      // The thread that runs the app gives the warnings.
+      const runsHere = inForce.threadModule === null;
+      if (runsHere && this.#place.testDir === null) warnOfIgnoredDataDir(definition.options, inForce.loaded);
+      if (runsHere) warnOfIgnoredRcFile(definition, log);
+      const succession = new Succession(inForce, null, connectTimeoutMs, this.#mainThread);
       const place = { joinedAt: succession.dataDir, thread: threadId };
       setEnvironmentData(`threadkeeper.app ${this.#place.dataDir}`, place);
-      const joined = new JoinedRuntime(succession);
+      const guest = runsHere ? null : await this.#threadGuest(succession);
+      const joined = guest ?? new JoinedRuntime(succession);
       this.#joined = joined;
+      this.#mainThread?.onJoining(joined);
       joined.consumers.guestHooks = guestHooks(definition.options.plugins, succession.log);
-      const membership = { joined, succession, inForce, updates: new WeakMap([[definition, Promise.resolve()]]) };
+      const updates = new WeakMap([[definition, Promise.resolve()]]);
+      const membership = { joined, succession, thread: guest?.thread ?? null, inForce, updates };
       if (shutdown !== null) {
-        logLateCall(membership);
+        logLateCall(membership, shutdown);
         void this.#windDown(membership, shutdown);
       }
       await withAnySignal([signal, this.#abandon.signal], (until) => joined.join(until, this.#standby.signal));
-      if (joined.owned === null && !succession.isStandby) warnIfTest(succession);
+      if (runsHere && joined.owned === null && !succession.isStandby) warnIfTest(succession);
       return membership;
     } catch (error) {
       this.#leave();
       throw error;
     }
+  }
+
+  async #threadGuest(succession: Succession) {
+    const { ThreadGuest } = await import('./own-thread/thread-guest.ts');
+    return new ThreadGuest({
+      succession,
+      place: this.#place,
+      options: () => this.#latest.options,
+      stop: () => void this.#stopAndLog(succession.log),
+    });
+  }
+
+  async #stopAndLog(log: Log): Promise<void> {
+    await this.stop().catch((error: unknown) => log('error', `the stop has failed: ${messageOf(error)}`));
   }
 
   #listen(log: Log): () => void {
@@ -269,7 +301,7 @@ class SharedApp implements AppHost {
       log,
       hasWork: async () => {
         const membership = await this.#membership?.catch(() => null); // its callers have the error
-        return membership != null && hasWork(membership.joined);
+        return membership != null && (await hasAnyWork(membership));
       },
       isAwaited: (sinceMs) => this.#joined !== null && isAwaited(this.#joined, sinceMs),
       windDown: (signal, { finishesWork }) => {
@@ -282,24 +314,27 @@ class SharedApp implements AppHost {
       },
       stop: async () => {
         stayStopped();
-        await this.stop().catch((error: unknown) => log('error', `the stop has failed: ${messageOf(error)}`));
+        await this.#stopAndLog(log);
       },
     });
   }
 
   /** Runs until the membership ends. Never rejects. */
   async #windDown(membership: Membership, shutdown: Shutdown): Promise<void> {
-    const { joined, succession, inForce } = membership;
-    joined.windDown(() => shutdown.finishesWork || shutdown.hasReaders(joined));
+    const { joined, succession, thread, inForce } = membership;
+    const hasReaders = (): boolean => shutdown.finishesWork || shutdown.hasReaders(joined);
+    joined.windDown(hasReaders);
+    void thread?.windDown(() => ({ hasReaders: hasReaders(), hasRequests: shutdown.hasRequests() }));
     await this.#membership?.catch(() => {}); // its callers have the error
     let hasTold = false;
     for (let idleSinceMs = monotonicMs(); this.isRunning && !succession.leaving.aborted; await pause(IDLE_POLL_MS)) {
-      if (shutdown.hasRequests() || (shutdown.finishesWork && hasWork(joined))) idleSinceMs = monotonicMs();
+      if (shutdown.hasRequests() || (shutdown.finishesWork && (await hasAnyWork(membership))))
+        idleSinceMs = monotonicMs();
       if (!hasTold && monotonicMs() - idleSinceMs >= HELD_UP_MS) hasTold = joined.logPendingCalls('the shutdown');
-      if (joined.owned !== null) membership.isVolatile ??= hasDataInMemory(membership);
-      const isCostly = membership.isVolatile || inForce.loaded.config.ensemble.backup !== null;
+      shutdown.isVolatile ||= hasDataInMemory(membership);
+      const isCostly = shutdown.isVolatile || inForce.loaded.config.ensemble.backup !== null;
       const lingerMs = isCostly || this.#rested !== null ? LINGER_MS.long : LINGER_MS.short;
-      if (monotonicMs() - idleSinceMs < lingerMs || shutdown.hasCallers(joined)) continue;
+      if (monotonicMs() - idleSinceMs < lingerMs || shutdown.hasCallers(joined) || thread?.hasCallers) continue;
       await this.#changes
         .run(() => this.#rest(membership, shutdown))
         .catch((error: unknown) => succession.log('error', `the stop has failed: ${messageOf(error)}`));
@@ -308,8 +343,8 @@ class SharedApp implements AppHost {
   }
 
   async #rest(membership: Membership, shutdown: Shutdown): Promise<void> {
-    const { joined } = membership;
-    const wasOwner = joined.owned !== null;
+    const { joined, thread } = membership;
+    const wasOwner = joined.owned !== null || thread !== null;
     if (wasOwner) this.#rested = await joined.rest();
     // The pause gives a call that has just got the runtime time to register as pending.
     const beforeMs = monotonicMs();
@@ -319,7 +354,7 @@ class SharedApp implements AppHost {
       this.#leave();
       await joined.stop();
     } else if (wasOwner) {
-      logLateCall(membership);
+      logLateCall(membership, shutdown);
       joined.rejoin();
     }
   }
@@ -342,10 +377,11 @@ class SharedApp implements AppHost {
       throw new Error(refusal);
     }
     if (!takesOver) return logLost(lost, succession.log);
+    if ((next.threadModule === null) !== (membership.thread === null)) fail(new Error(OTHER_THREAD));
     this.#latest = definition;
     const isAlike = outlineOf(next) === outlineOf(inForce);
     const isEdited = !isAlike || (await this.lastEditMs()) > inForce.definition.evaluatedMs;
-    if (isEdited && hasPipelines(inForce) && joined.owned === null)
+    if (isEdited && hasPipelines(inForce) && joined.owned === null && membership.thread === null)
       succession.log(
         'warn',
         `another process owns ${succession.dataDir} and runs its own handlers: stop it to run the edited ones`,
@@ -366,12 +402,24 @@ class SharedApp implements AppHost {
       // A stand-in has no configuration to reload.
       const isStandIn =
         !hasPipelines(inForce) && (joined.owned?.hasWorkersData !== false || inForce.start.pipelines === false);
-      if (isStandIn || (ifBusy === 'interrupt' && isBusy(joined))) await this.#restart(joined, succession.log);
+      if (membership.thread !== null) await this.#reloadThread(membership, next, ifBusy);
+      else if (isStandIn || (ifBusy === 'interrupt' && isBusy(joined))) await this.#restart(joined, succession.log);
       else await joined.owned?.liveConfig.applyLoaded(next.loaded);
       logLost(missingIn(next, inForce), succession.log);
       membership.inForce = next;
       if (joined.owned !== null) tellCommands(next);
     });
+  }
+
+  /** Only a new thread imports all the code again. */
+  async #reloadThread(membership: Membership, next: LoadedApp, ifBusy: 'interrupt' | 'wait'): Promise<void> {
+    const { joined, succession, inForce } = membership;
+    const { isEditedSince } = await import('./own-thread/app-module.ts');
+    const files = [next.threadModule, next.loaded.file].filter((file) => file !== null);
+    if (ifBusy === 'wait' && !files.some((file) => isEditedSince(file, inForce.definition.evaluatedMs))) return;
+    if (hasDataInMemory(membership))
+      succession.log('warn', "a reload replaces the app's thread, so its data in memory is lost");
+    await this.#restart(joined, succession.log);
   }
 
   async #restart(joined: JoinedRuntime, log: Log): Promise<void> {
@@ -404,7 +452,10 @@ async function loadApp(definition: Definition, { testDir }: Place): Promise<Load
   const plugins = readPlugins(options.plugins);
   const adjust = adjustFor({ handlers, plugins }, plain);
   const start = await loadForStart({ ...options, onReady }, (content) => adjust(isolate(content)));
-  const app = { ...start, definition, handlers, plugins };
+  const threadModule = wantsOwnThread(options)
+    ? (await import('./own-thread/app-module.ts')).appModuleOf(options.ownThread)
+    : null;
+  const app = { ...start, definition, handlers, plugins, threadModule };
   return app;
 }
 
@@ -438,11 +489,12 @@ function tellCommands(app: LoadedApp): void {
   }
 }
 
-function hasDataInMemory({ joined, inForce }: Membership): boolean {
+function hasDataInMemory({ joined, thread, inForce }: Membership): boolean {
+  if (thread !== null) return thread.hasDataInMemory;
   return inForce.loaded.config.ensemble.inMemory || joined.owned?.pipelines.hasTopicInMemory === true;
 }
 
-function logLateCall({ succession: { log }, isVolatile }: Membership): void {
+function logLateCall({ succession: { log } }: Membership, { isVolatile }: Shutdown): void {
   const text = 'a call has come late in the shutdown, so the app starts again';
   if (isVolatile) log('warn', `${text}, without what it had in memory: to keep that, set signals: false`);
   else log('info', text);
@@ -451,6 +503,10 @@ function logLateCall({ succession: { log }, isVolatile }: Membership): void {
 function logLost(pipelines: readonly string[], log: Log): void {
   for (const name of pipelines)
     log('warn', `pipeline ${name} is removed, because a later defineApp does not have it. To keep it, ${ONE_APP}`);
+}
+
+async function hasAnyWork({ joined, thread }: Membership): Promise<boolean> {
+  return hasWork(joined) || (await thread?.hasWork()) === true;
 }
 
 function isBusy({ owned }: JoinedRuntime): boolean {

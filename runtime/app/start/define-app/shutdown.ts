@@ -35,9 +35,15 @@ export class Shutdown {
   readonly #signalledMs = monotonicMs();
   /** Whether all work continues, also if no caller waits for it. */
   readonly finishesWork: boolean;
+  /** Whether a stop during the shutdown loses data that is only in memory. */
+  isVolatile = false;
+  /** Whether the host has open HTTP requests. */
+  readonly hasRequests: () => boolean;
 
-  constructor(finishesWork: boolean) {
+  /** @param hasRequests  for a host whose servers are on another thread */
+  constructor(finishesWork: boolean, hasRequests?: () => boolean) {
     this.finishesWork = finishesWork;
+    this.hasRequests = hasRequests ?? (() => this.#hasRequestsHere());
   }
 
   /** Whether a call, or an observer of a key's state, waits for the runtime. */
@@ -55,7 +61,7 @@ export class Shutdown {
   }
 
   /** A response that has begun does not count: it may be a stream that ends only with the runtime. */
-  hasRequests(): boolean {
+  #hasRequestsHere(): boolean {
     return activeHandles().some((handle) => {
       const { _httpMessage: response, server } = propertiesOf(handle);
       if (!(response instanceof ServerResponse) || response.headersSent) return false;

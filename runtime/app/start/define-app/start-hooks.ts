@@ -13,6 +13,8 @@ import type { AppHost } from './definition.ts';
 
 const WARN_AFTER_MS = 2000;
 const FIX = "Only get and set work in those hooks. Don't await other calls there, or make them after app.start()";
+const IMPORT_FIX =
+  "Only start and get work there. Put other calls under if (isMainThread), or into your program's main file";
 
 export class StartHookCalls {
   readonly #host: () => Promise<AppHost>;
@@ -33,17 +35,19 @@ export class StartHookCalls {
     return await call();
   }
 
-  /** While a handler thread imports its file. @param read  for a call that only reads a znode */
+  /** While a thread imports its file. @param read  for a call that only reads a znode */
   async makeInImport<Result>(call: () => Promise<Result>, read?: (get: GetZnode) => Promise<Result>): Promise<Result> {
     const module = await awaitingModule();
+    if (phases.isOwnThread === true && module !== undefined && read === undefined)
+      throw new Error(
+        `the top level of ${module} awaits a call of the app, which each thread would repeat. ${IMPORT_FIX}`,
+      );
     const holdsUpStart = module !== undefined && (await (await this.#host()).isParentStarting?.());
     if (!holdsUpStart) return await call();
     if (read !== undefined && phases.handlerGet !== undefined) return await read(phases.handlerGet);
-    const fix =
-      "Only start and get work there. Put other calls under if (isMainThread), or into your program's main file";
     this.#log(
       'error',
-      `the top level of ${module} awaits a call of the app, whose start waits until a worker thread has imported it. ${fix}`,
+      `the top level of ${module} awaits a call of the app, whose start waits until a worker thread has imported it. ${IMPORT_FIX}`,
     );
     return await call();
   }

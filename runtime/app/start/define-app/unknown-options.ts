@@ -11,6 +11,7 @@ const KNOWN = Object.keys({
   pipelines: true,
   remote: true,
   signals: true,
+  ownThread: true,
   env: true,
   file: true,
   flags: true,

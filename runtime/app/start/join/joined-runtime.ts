@@ -233,6 +233,16 @@ export class JoinedRuntime extends RemoteRuntime {
     return count > 0;
   }
 
+  /** @internal Whether this process's own runtime responds to calls. */
+  protected get servesCalls(): boolean {
+    return this.#runtime?.isStopping === false;
+  }
+
+  /** @internal Stops this process's runtime, if it has one, and ends its sessions. */
+  protected stopRuntime(): Promise<boolean> {
+    return this.#runtime?.stopAfter(this.#endSessions) ?? this.#endSessions();
+  }
+
   #handOver(): void {
     const { log, dataDir, leaving } = this.#succession;
     if (this.owned === null || leaving.aborted) return;
@@ -311,8 +321,7 @@ export class JoinedRuntime extends RemoteRuntime {
     const finishing = [this.closeConsumers(), interrupting];
     await Promise.all([...finishing, this.#untilAnswered(CALLS_MS.before)]);
     try {
-      const stopping = this.#runtime?.stopAfter(this.#endSessions) ?? this.#endSessions();
-      return (await Promise.all([stopping, ...finishing])).every(Boolean);
+      return (await Promise.all([this.stopRuntime(), ...finishing])).every(Boolean);
     } finally {
       const telling = setTimeout(() => this.logPendingCalls('the stop'), HELD_UP_MS);
       await this.#untilAnswered(CALLS_MS.after).finally(() => clearTimeout(telling));
@@ -326,8 +335,7 @@ export class JoinedRuntime extends RemoteRuntime {
   async #untilAnswered(withinMs: number): Promise<void> {
     const succession = this.#succession;
     const endMs = monotonicMs() + withinMs;
-    const isServed = async (): Promise<boolean> =>
-      this.#runtime?.isStopping === false || (await succession.hasOthers());
+    const isServed = async (): Promise<boolean> => this.servesCalls || (await succession.hasOthers());
     do await pause(POLL_MS);
     while (succession.link.pending > 0 && monotonicMs() < endMs && (await isServed()));
   }

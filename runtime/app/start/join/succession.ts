@@ -72,6 +72,15 @@ export interface JoinOptions extends StartOptions {
 
 export type Start = Awaited<ReturnType<typeof loadForStart>>;
 
+/** A thread of this process that makes its calls as a guest, and leaves the takeovers to this one. */
+export interface GuestThread {
+  /** Where it looks for the owner's socket. If that is a temporary folder, it removes the folder itself. */
+  readonly joinedAt: string;
+  /** An owner takes calls, so those that wait can try again. */
+  onOwner(): void;
+  onDeleted(cause: string): void;
+}
+
 export function hasPipelines({ loaded, start }: Start): boolean {
   return start.pipelines !== false && loaded.config.pipelines.length > 0;
 }
@@ -106,6 +115,7 @@ export class Succession {
   readonly #folder: JoinFolder;
   /** False in memory and with an external ensemble: the process is then the owner of a temporary folder. */
   readonly #isShared: boolean;
+  readonly #guestThread: GuestThread | undefined;
   readonly #leaving = sharedAbort();
   #threads: StandbyThreads | null;
   #endHandlerThreads: (() => Promise<unknown>) | null = null;
@@ -125,15 +135,18 @@ export class Succession {
   }
 
   /** @throws DataDirectoryError */
-  constructor(start: Start, threads: StandbyThreads | null, connectTimeoutMs?: number) {
+  constructor(start: Start, threads: StandbyThreads | null, connectTimeoutMs?: number, guestThread?: GuestThread) {
     const { inMemory, connect, dataDir, logFormat, memoryLimitMiB } = start.loaded.config.ensemble;
     setLogFormat(logFormat);
     limitMemory(memoryLimitMiB);
     this.start = start;
     this.#threads = threads;
+    this.#guestThread = guestThread;
     this.#isShared = !inMemory && connect === null;
     this.log = start.start.log ?? createLog('runtime');
-    this.dataDir = this.#isShared ? dataDir : mkdtempSync(join(tmpdir(), 'threadkeeper-join-'));
+    this.dataDir = this.#isShared
+      ? dataDir
+      : (guestThread?.joinedAt ?? mkdtempSync(join(tmpdir(), 'threadkeeper-join-')));
     this.#folder = new JoinFolder(this.dataDir);
     this.link = linkToOwner(this.#folder, { dataDir: this.dataDir, log: this.log, connectTimeoutMs });
   }
@@ -202,7 +215,7 @@ export class Succession {
     this.leave();
     this.link.close();
     await Promise.all([this.#threads?.close(), this.#endHandlerThreads?.()]);
-    if (!this.#isShared) rmSync(this.dataDir, { recursive: true, force: true });
+    if (!this.#isShared && this.#guestThread === undefined) rmSync(this.dataDir, { recursive: true, force: true });
   }
 
   async #untilLocked(onGuest: () => void, notBeforeMs: number): Promise<DirectoryLock> {
@@ -257,7 +270,7 @@ export class Succession {
     this.leaving.addEventListener('abort', disconnect);
     try {
       this.leaving.throwIfAborted();
-      this.link.retryNow();
+      this.#retryCalls();
       await this.#warmUp();
       if (!this.#isAccepted && !(await this.#greet(gone.signal))) return;
       // After a failed takeover it has no ticket, and stays behind the others.
@@ -437,7 +450,10 @@ export class Succession {
         signal: this.leaving,
       });
       // Calls would otherwise wait for the next owner, and fail without the cause.
-      runtime.onDeleted((cause) => this.link.close(messageOf(cause)));
+      runtime.onDeleted((cause) => {
+        this.link.close(messageOf(cause));
+        this.#guestThread?.onDeleted(messageOf(cause));
+      });
       const accepting = begun.then(async () => {
         await acceptGuests(runtime, this.#folder, this.log).catch(async (error: unknown) => {
           await runtime.close();
@@ -446,13 +462,18 @@ export class Succession {
         const own = new OwnRoutes(runtime);
         runtime.addEntryPoint(own);
         if (!runtime.isStopping) this.link.direct = own;
-        this.link.retryNow();
+        this.#retryCalls();
       });
       return { runtime, begun: accepting };
     } catch (error) {
       if (error instanceof DirectoryInUseError || (this.leaving.aborted && error === this.leaving.reason)) return null;
       throw error;
     }
+  }
+
+  #retryCalls(): void {
+    this.link.retryNow();
+    this.#guestThread?.onOwner();
   }
 
   #holder(): DirectoryInUseError | null {

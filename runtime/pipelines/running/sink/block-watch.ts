@@ -5,6 +5,7 @@ import { STALL_MS } from '../../../../core/events/scheduling/stall.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { preciseMs } from '../../../kit/clock.ts';
 import { periodicChecks } from '../../../kit/periodic-checks.ts';
+import { phases } from '../../../kit/plugin-phases.ts';
 import { taskActivities } from '../../base/handler/task-activity.ts';
 
 const LOOK_MS = 200;
@@ -74,7 +75,8 @@ function warningFor(ms: number, sinceMs: number): string | null {
 }
 
 function blockedFor(ms: number): string {
-  return `the main thread was blocked for ${Math.round(ms / 1000)} s`;
+  const thread = phases.isOwnThread === true ? "the app's thread" : 'the main thread';
+  return `${thread} was blocked for ${Math.round(ms / 1000)} s`;
 }
 
 /** Time in which the event loop has not waited. So a machine that sleeps does not count. */

@@ -1,0 +1,26 @@
+/** The entry of the app's own thread. */
+
+import { parentPort, workerData } from 'node:worker_threads';
+import { exposeControl, openControl } from '../../../../kit/bus/control.ts';
+import { phases } from '../../../../kit/plugin-phases.ts';
+import { collectAtRest } from '../../../../kit/resting-garbage.ts';
+import { apps } from '../definition.ts';
+import type { MainCalls, ThreadData } from './messages.ts';
+import { ThreadOwner } from './thread-owner.ts';
+
+const data: ThreadData = workerData;
+if (data.release !== import.meta.packDigest)
+  throw new Error('another release of Threadkeeper was installed while this process ran: restart the process');
+
+// The module may read its options from the arguments, and a handler's `file` is compared with the program.
+process.argv = [...data.argv];
+phases.isOwnThread = true;
+
+const owner = new ThreadOwner(data, openControl<MainCalls>(data.mainCalls), (notice) =>
+  parentPort?.postMessage(notice),
+);
+apps().ownThread = owner;
+apps().testFolder = data.place.testDir ?? undefined;
+process.on('unhandledRejection', (reason) => owner.warnOfRejection(reason));
+collectAtRest(new AbortController().signal);
+exposeControl(owner, data.threadCalls);

@@ -1,0 +1,91 @@
+/** On the main thread: one worker thread that runs the app, from its start to its exit. */
+
+import { MessageChannel, Worker } from 'node:worker_threads';
+import { messageOf } from '../../../../../core/kit/errors.ts';
+import { settlesWithin } from '../../../../events/topics/consume/open-consumers.ts';
+import { ControlDownError, type ControlLink, exposeControl, openControl } from '../../../../kit/bus/control.ts';
+import { guardOutput, keepOutputFlowing } from '../../../../kit/logger.ts';
+import { ownThread } from '../../../../kit/own-handles.ts';
+import {
+  fromStartFailure,
+  type MainCalls,
+  type Notice,
+  type ThreadCalls,
+  type ThreadData,
+  type ThreadPlan,
+} from './messages.ts';
+
+/** Under load, Node.js 24 would let it grow to 192 MiB, nearly all of it garbage. */
+const YOUNG_MIB = 24;
+const PING_MS = 500;
+
+export class ThreadHandle {
+  readonly calls: ControlLink<ThreadCalls>;
+  /** Resolves with the cause, once the thread and all threads that it has started are gone. */
+  readonly ended: Promise<unknown>;
+  readonly #worker: Worker;
+
+  constructor(plan: ThreadPlan, main: MainCalls, onNotice: (notice: Notice) => void) {
+    const [toThread, toMain] = [new MessageChannel(), new MessageChannel()];
+    const ports = { threadCalls: toThread.port2, mainCalls: toMain.port2 };
+    const facts = { isAppThread: true, argv: process.argv, release: import.meta.packDigest } as const;
+    guardOutput('stderr');
+    const worker = new Worker(new URL('./app-thread.js', import.meta.url), {
+      name: 'app',
+      workerData: { ...plan, ...ports, ...facts } satisfies ThreadData,
+      transferList: Object.values(ports),
+      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MIB },
+    });
+    this.#worker = keepOutputFlowing(worker).on('message', onNotice);
+    this.calls = openControl(toThread.port1);
+    exposeControl(main, toMain.port1);
+    // Only the worker keeps the process alive.
+    ownThread(worker);
+    for (const { port1 } of [toThread, toMain]) port1.unref();
+    this.ended = new Promise((resolve) => {
+      let thrown: unknown;
+      worker.on('error', (error) => (thrown ??= error));
+      worker.once('exit', (code) => {
+        this.calls.close();
+        resolve(thrown ?? `it exited with code ${code}`);
+      });
+    });
+  }
+
+  /** @throws the errors of a start. Call `stop` then too */
+  async join(): Promise<void> {
+    const failure = await this.calls.call('join').catch((error: unknown) => this.#explain(error));
+    if (failure !== null) throw fromStartFailure(failure);
+  }
+
+  /**
+   * Stops the app, and ends the thread, whatever your module still has open there.
+   * @param blockedMsMax  the stop's own timeouts cannot fire on a blocked thread
+   * @throws Error if the stop was not orderly
+   */
+  async stop(blockedMsMax: number): Promise<boolean> {
+    const stopping = this.calls.call('stop').catch((error: unknown) => this.#explain(error));
+    try {
+      while (!(await settlesWithin(stopping, PING_MS))) {
+        const ping = this.calls.call('ping');
+        // The second wait reads a response that has come while the main thread itself was blocked.
+        const responds = (await settlesWithin(ping, blockedMsMax)) || (await settlesWithin(ping, PING_MS));
+        if (!responds) throw new Error(`the app's thread was blocked for ${blockedMsMax / 1000} s, so it was ended`);
+      }
+      await settlesWithin(this.calls.call('exit'), blockedMsMax);
+      return await stopping;
+    } finally {
+      await this.#worker.terminate();
+    }
+  }
+
+  async #explain(error: unknown): Promise<never> {
+    if (!(error instanceof ControlDownError)) throw error;
+    const cause = await this.ended;
+    throw new Error(describeDeath(cause), { cause });
+  }
+}
+
+export function describeDeath(cause: unknown): string {
+  return `the app's thread has died: ${messageOf(cause)}`;
+}
