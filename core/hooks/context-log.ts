@@ -3,14 +3,14 @@
  * The runtime adds the pipeline, and decides where the line goes.
  */
 
-import { failureOf } from '../events/results/failure.ts';
+import { failureOf, withCauses } from '../events/results/failure.ts';
 import { isError, messageOf } from '../kit/errors.ts';
-import type { LogFields } from '../kit/log-fields.ts';
+import { type LogFields, plainField, type Repeating } from '../kit/log-fields.ts';
 
 interface LogMethod {
-  (fieldsOrError: object, message?: string): void;
-  /** @param detail  fields, an error, or a stack trace as a string */
-  (message: string, detail?: unknown): void;
+  (fieldsOrError: object, message?: string, ...values: unknown[]): void;
+  /** @param detail  fields, an error, a stack trace as a string, or the first value for a placeholder such as `%s` */
+  (message: string, detail?: unknown, ...values: unknown[]): void;
 }
 
 /** The log of a job, a step, a task or a workflow's `run`. Each line gets its pipeline, key and attempt. */
@@ -31,6 +31,31 @@ export interface WrittenLine {
   /** An error that was passed by itself is the field `err`, as in pino. */
   readonly fields?: LogFields | undefined;
   readonly origin?: LineOrigin | undefined;
+  readonly repeating?: Repeating | undefined;
+}
+
+/** A line of our own that many events or runs may cause. The log of their pipeline throttles it. */
+export interface Notice {
+  readonly level?: 'info' | 'warn';
+  /** What has happened, without the key and the error. */
+  readonly kind: string;
+  readonly key?: string | null | undefined;
+  readonly text: string;
+}
+
+/** Characters of a failure that tell its cause from others. */
+const CAUSE_MAX = 1000;
+
+export function noticeLine(
+  { level = 'warn', kind, key, text }: Notice,
+  failure?: { readonly message: string; readonly stack?: string | undefined },
+): WrittenLine {
+  const { message = '', stack } = failure ?? {};
+  // Messages often name the event, so words with digits do not make a new cause. Status codes, such as 404, do.
+  const cause = withCauses(message.slice(0, CAUSE_MAX), stack).replace(/[\w-]+/g, (word) =>
+    /^(\D+|\d{3})$/.test(word) ? word : '#',
+  );
+  return { level, text: withCauses(text, stack), stack, repeating: { kind, cause, key: key ?? undefined } };
 }
 
 /** The attempt that has written a line. */
@@ -74,45 +99,80 @@ export class LineLog implements ContextLog {
     });
   }
 
+  /** Writes a notice of a job or a workflow. */
+  notice(notice: Notice, error?: unknown): void {
+    this.#write(noticeLine(notice, error === undefined ? undefined : failureOf(error)));
+  }
+
   /** Passes on a line from another log or thread. */
   writeLine(line: WrittenLine): void {
     this.#write(line);
   }
 
-  #debug(first: unknown, second?: unknown): void {
-    this.#log('debug', first, second);
+  #debug(first: unknown, ...rest: unknown[]): void {
+    this.#log('debug', first, rest);
   }
 
-  #info(first: unknown, second?: unknown): void {
-    this.#log('info', first, second);
+  #info(first: unknown, ...rest: unknown[]): void {
+    this.#log('info', first, rest);
   }
 
-  #warn(first: unknown, second?: unknown): void {
-    this.#log('warn', first, second);
+  #warn(first: unknown, ...rest: unknown[]): void {
+    this.#log('warn', first, rest);
   }
 
-  #error(first: unknown, second?: unknown): void {
-    this.#log('error', first, second);
+  #error(first: unknown, ...rest: unknown[]): void {
+    this.#log('error', first, rest);
   }
 
-  #log(level: WrittenLine['level'], first: unknown, second: unknown): void {
+  #log(level: WrittenLine['level'], first: unknown, rest: readonly unknown[]): void {
     const key = this.#key;
     const origin = key === undefined ? undefined : { noun: this.#noun, key, attempt: this.#attempt };
-    this.#write({ level, origin, ...contentOf(first, second) });
+    this.#write({ level, origin, ...contentOf(level, first, rest) });
   }
 }
 
-function contentOf(first: unknown, second: unknown): Pick<WrittenLine, 'text' | 'stack' | 'fields'> {
+type Content = Pick<WrittenLine, 'text' | 'stack' | 'fields'>;
+
+/** As in pino and the console. `%d0` and `%f0` are parts of an encoded URL. */
+const PLACEHOLDERS = /%(?:[%sijoO]|[df](?![\da-f]))/g;
+const STACK_FRAME = /\n +at /;
+
+function contentOf(level: WrittenLine['level'], first: unknown, rest: readonly unknown[]): Content {
+  const [second] = rest;
   if (isError(first) || isFields(first)) {
     const untitled = isError(first) ? messageOf(first) : '';
-    const text = typeof second === 'string' ? second : untitled;
+    const text = typeof second === 'string' ? fillIn(second, rest.slice(1)).text : untitled;
     return withStack(text, { ...fieldsIn(first), ...fieldsIn(second) });
   }
-  if (typeof second === 'string') return { text: String(first), stack: second };
-  return withStack(String(first), fieldsIn(second));
+  if (second === undefined && rest.length <= 1) return { text: String(first) };
+  if (typeof second === 'string' && STACK_FRAME.test(second)) return { text: String(first), stack: second };
+
+  const { text, used } = fillIn(String(first), rest);
+  const detail = rest[used] ?? rest.find(isError);
+  if (typeof detail !== 'string') return withStack(text, fieldsIn(detail));
+  // A plugin's `warn` takes any string as its stack.
+  const isStack = used === 0 && (level === 'warn' || level === 'error');
+  return isStack ? { text, stack: detail } : { text: `${text} ${detail}` };
 }
 
-function withStack(text: string, fields: LogFields | undefined): Pick<WrittenLine, 'text' | 'stack' | 'fields'> {
+/** Puts values into the placeholders of a message. */
+function fillIn(message: string, values: readonly unknown[]): { readonly text: string; readonly used: number } {
+  let used = 0;
+  const text = message.replace(PLACEHOLDERS, (placeholder) => {
+    if (placeholder === '%%') return '%';
+    return used < values.length ? textOf(values[used++]) : placeholder;
+  });
+  return { text: used === 0 ? message : text, used };
+}
+
+function textOf(value: unknown): string {
+  if (isError(value)) return failureOf(value).message;
+  const plain = plainField(value);
+  return typeof plain === 'object' ? JSON.stringify(plain) : String(plain);
+}
+
+function withStack(text: string, fields: LogFields | undefined): Content {
   return { text, fields, stack: isError(fields?.err) ? failureOf(fields.err).stack : undefined };
 }
 

@@ -16,7 +16,7 @@ import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { NamedSettings } from '../events/topics/topic-settings.ts';
 import type { CacheAccount, WorkAccount } from '../kit/memory-budget.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
-import type { ContextLog } from './context-log.ts';
+import type { ContextLog, Notice } from './context-log.ts';
 import type { FollowedPiece, FollowPosition } from './followed-topic.ts';
 import type { HandlerDefaults } from './handler-defaults.ts';
 import type { KeyDeclarations } from './key-access.ts';
@@ -53,6 +53,8 @@ export interface PluginLog {
   warn(text: string, stack?: string): void;
   /** @internal See `LineLog`. */
   ofRun?(key: string, attemptNow: () => number | null): ContextLog;
+  /** @internal See `LineLog`. */
+  notice?(notice: Notice, error?: unknown): void;
 }
 
 /** The health that a plugin or one of its generators reports. */

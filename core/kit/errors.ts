@@ -151,9 +151,18 @@ export function asError(thrown: unknown): Error {
   return isError(thrown) ? thrown : new Error(String(thrown));
 }
 
-/** The message of any thrown value, even if it is not an Error. */
+/** How many errors of an AggregateError make its message. */
+const JOINED_ERRORS_MAX = 4;
+
+/**
+ * The message of any thrown value, even if it is not an Error. An AggregateError without a message gets those of its errors:
+ * Node.js throws one if it cannot connect to a host with several addresses, such as `localhost`.
+ */
 export function messageOf(error: unknown): string {
-  return isError(error) ? error.message : String(error);
+  if (!isError(error)) return String(error);
+  if (error.message !== '' || !('errors' in error) || !Array.isArray(error.errors)) return error.message;
+  const messages = error.errors.slice(0, JOINED_ERRORS_MAX).map((one) => (isError(one) ? one.message : String(one)));
+  return [...new Set(messages)].join(', ');
 }
 
 /** The connection was lost, and the same call may succeed on the next one. */

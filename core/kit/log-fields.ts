@@ -1,9 +1,16 @@
 /** The fields of a log line. A user's code may put anything there, so they are made plain before they are printed or leave a thread. */
 
-import { isError } from './errors.ts';
+import { isError, messageOf } from './errors.ts';
 import { propertiesOf } from './properties.ts';
 
 export type LogFields = Readonly<Record<string, unknown>>;
+
+/** Marks a line for the throttle: what has happened, why, and to which key. */
+export interface Repeating {
+  readonly kind: string;
+  readonly cause: string;
+  readonly key: string | undefined;
+}
 
 /** Limits for each field. A logged socket or request leads to much of the heap. */
 const DEPTH_MAX = 10;
@@ -27,7 +34,7 @@ export function textWithFields(text: string, fields: LogFields = {}): string {
   return text === '' ? json : `${text} ${json}`;
 }
 
-function plainField(field: unknown): unknown {
+export function plainField(field: unknown): unknown {
   let valuesLeft = VALUES_MAX;
   const copy = (value: unknown, parents: readonly unknown[]): unknown => {
     if (parents.includes(value)) return '[circular]';
@@ -56,7 +63,8 @@ function shownOf(value: unknown): unknown {
   if (value instanceof Map || value instanceof Set) return [...value];
   if (isError(value)) {
     // An error's other properties often hold secrets, such as the headers of a request.
-    const { name, message, stack, code, status, cause } = propertiesOf(value);
+    const { name, stack, code, status, cause } = propertiesOf(value);
+    const message = messageOf(value);
     return { name, message, stack, code, status: typeof status === 'number' ? status : undefined, cause };
   }
   const { toJSON } = propertiesOf(value);

@@ -23,7 +23,7 @@ import {
   checked,
   defineHandler,
   fields,
-  isError,
+  messageOf,
   NonRetryableError,
   number,
   oneOf,
@@ -130,7 +130,7 @@ function post(target: URL, sent: PostRequest, timeout: AbortSignal): Promise<Pos
       if (asked.reusedSocket && code === 'ECONNRESET' && !timeout.aborted) return resolve(post(target, sent, timeout));
       // A receiver that is slow or does not speak HTTP still counts as reachable.
       const isThere = timeout.aborted ? isConnected() : code.startsWith('HPE_');
-      const message = `${target.origin}: ${timeout.aborted ? 'no answer in time' : reasonOf(cause)}`;
+      const message = `${target.origin}: ${timeout.aborted ? 'no answer in time' : messageOf(cause)}`;
       reject(isThere ? new Error(message, { cause }) : new UnavailableError(message, { cause }));
     });
     asked.end(body);
@@ -210,10 +210,4 @@ function takeCredentials(target: URL): Readonly<Record<string, string>> {
   target.password = '';
   const pair = `${decodeURIComponent(username)}:${decodeURIComponent(password)}`;
   return { authorization: `Basic ${Buffer.from(pair).toString('base64')}` };
-}
-
-function reasonOf(error: unknown): string {
-  if (!isError(error)) return String(error);
-  // A host with several addresses fails with one error for each, and no message of its own.
-  return 'errors' in error && Array.isArray(error.errors) ? error.errors.map(reasonOf).join(', ') : error.message;
 }

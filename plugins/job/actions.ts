@@ -129,7 +129,7 @@ function succeed(turn: Turn, job: Job, { outcome, fault }: OutcomeInput): void {
   job.error = fault;
   if (fault === undefined) return finish(turn, job, 'done');
   job.phase = 'held';
-  turn.warnings.push(['held', `it is held until you retry or cancel it: ${fault}`]);
+  turn.warnings.push(['held', `it is held until you retry or cancel it: ${fault}`, fault]);
 }
 
 function fail(turn: Turn, job: Job, { outcome }: OutcomeInput, error: TaskError): void {

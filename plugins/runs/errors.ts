@@ -1,6 +1,6 @@
 /** Errors as a run stores them, and as it throws them again. */
 
-import { NonRetryableError, RequestError } from '../../core/hooks/index.ts';
+import { isError, messageOf as messageOfError, NonRetryableError, RequestError } from '../../core/hooks/index.ts';
 import type { ErrorRecord, StepRecord } from './run-state.ts';
 
 const ERROR_MAX = 500;
@@ -56,10 +56,11 @@ export function stackOf(error: unknown): string | undefined {
 }
 
 export function recordOf(error: unknown, causesLeft = CAUSES_MAX): ErrorRecord {
-  const { name = 'Error', message = error, code, status, cause } = propertiesOf(error);
+  const { name = 'Error', code, status, errors } = propertiesOf(error);
+  const { cause = Array.isArray(errors) ? errors.find(isError) : undefined } = propertiesOf(error);
   return {
     name: String(name),
-    message: messageOf(message),
+    message: messageOf(ownMessageOf(error) ?? error),
     code: typeof code === 'string' || typeof code === 'number' ? code : undefined,
     ...(typeof status === 'number' && Number.isFinite(status) && { status }),
     cause: cause === undefined || causesLeft === 0 ? undefined : recordOf(cause, causesLeft - 1),
@@ -84,8 +85,13 @@ export function messageOf(error: unknown): string {
   return text;
 }
 
+function ownMessageOf(error: unknown): unknown {
+  return isError(error) ? messageOfError(error) : propertiesOf(error).message;
+}
+
 function wholeMessageOf(error: unknown): string {
-  const { name, message } = propertiesOf(error);
+  const { name } = propertiesOf(error);
+  const message = ownMessageOf(error);
   if (typeof message !== 'string') return contentOf(error);
   const isPlain = typeof name !== 'string' || ['Error', 'NonRetryableError', 'StepError'].includes(name);
   return isPlain ? message : `${name}: ${message}`;

@@ -14,7 +14,7 @@ import { setImmediate } from 'node:timers';
 import type { EmittedEvent } from '../../core/hooks/index.ts';
 import { messageOf } from './errors.ts';
 
-/** @param kind  repeated warnings of one kind are logged only now and then */
+/** @param kind  the log throttles warnings that have the same kind and error */
 export type Warn = (kind: string, text: string, error?: unknown) => void;
 
 export interface Branch {

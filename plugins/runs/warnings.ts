@@ -1,30 +1,15 @@
-/** Warnings about runs. An outage fails many runs in the same way, so each kind is logged only now and then. */
+/** Warnings about runs. An outage fails many runs in the same way, so the pipeline's log throttles them, by kind and error. */
 
 import type { ContextLog, HandlerContext, PluginLog } from '../../core/hooks/index.ts';
-import { propertiesOf } from './errors.ts';
-
-const WARN_EVERY_MS = 10_000;
-const WARN_KINDS_MAX = 1000;
+import { stackOf } from './errors.ts';
 
 export type WarnOfKey = (key: string | null, kind: string, text: string, error?: unknown) => void;
 
-export function warningsOf(
-  { clock, log }: Pick<HandlerContext, 'clock' | 'log'>,
-  level: 'warn' | 'info' = 'warn',
-): WarnOfKey {
-  /** By kind: the elapsed time of the last warning, and how many were left out since. */
-  const warned = new Map<string, { readonly atMs: number; more: number }>();
-  return (key, kind, text, error) => {
-    const last = warned.get(kind);
-    if (last !== undefined && clock.elapsedMs() - last.atMs < WARN_EVERY_MS) {
-      last.more += 1;
-      return;
-    }
-    if (warned.size >= WARN_KINDS_MAX) warned.clear();
-    warned.set(kind, { atMs: clock.elapsedMs(), more: 0 });
-    const more = last?.more ? ` (and ${last.more} more like this)` : '';
-    const { stack } = propertiesOf(error);
-    log[level](`run ${JSON.stringify(key)}: ${text}${more}`, typeof stack === 'string' ? stack : undefined);
+export function warningsOf({ log }: Pick<HandlerContext, 'log'>, level: 'warn' | 'info' = 'warn'): WarnOfKey {
+  return (key, kind, what, error) => {
+    const text = `run ${JSON.stringify(key)}: ${what}`;
+    if (log.notice === undefined) log[level](text, stackOf(error));
+    else log.notice({ level, kind, key, text }, error);
   };
 }
 

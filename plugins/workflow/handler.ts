@@ -46,7 +46,7 @@ import { Turn } from './life/turn.ts';
 import { awaitNextUndoAttempt, findUndo } from './life/undo.ts';
 import { type CachedRun, RunCache } from './replay/cache.ts';
 import type { Workflow } from './replay/replay.ts';
-import { watchEnds } from './reports.ts';
+import { errorOfHold, watchEnds } from './reports.ts';
 import { Step } from './steps/step.ts';
 import { isHead, type RunHead } from './stored/head.ts';
 import { watchInvariants } from './stored/invariants.ts';
@@ -301,7 +301,7 @@ async function playTurn(turn: Turn, call: HandlerCall, act: Action): Promise<Typ
 function reportNewHold({ run, warn }: Turn, before: RunHead['held']): void {
   const { held } = run.head;
   if (held === undefined || held.error === before?.error) return;
-  warn(`held ${held.step}`, `it is held until ${wayOutOf(run)}: ${held.error}`, held);
+  warn(`held ${held.step}`, `it is held until ${wayOutOf(run)}: ${held.error}`, errorOfHold(run.head));
 }
 
 /** What ends a run's hold. */

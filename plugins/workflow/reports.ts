@@ -4,7 +4,7 @@ import type { RunKind, Watch } from '../../core/events/entries/run-kind.ts';
 import { errorOf, propertiesOf } from '../runs/errors.ts';
 import { hasEnded, idOf, ON_FAILURE } from '../runs/run-state.ts';
 import { errorOfRun } from './life/on-failure.ts';
-import { isHead } from './stored/head.ts';
+import { isHead, type RunHead } from './stored/head.ts';
 import type { TaskData } from './stored/records.ts';
 import type { Run } from './stored/run.ts';
 
@@ -19,13 +19,14 @@ export function attemptsOf(name: string): Pick<RunKind, 'describeTask' | 'proble
       if (step === idOf(ON_FAILURE)) return { kind: 'onFailure', name, earlier };
       return { kind: UNDO_TASK.test(task) ? 'undo' : 'step', name: step.replace(BEFORE_NAME, ''), earlier };
     },
-    problemOf(state) {
-      if (!isHead(state)) return undefined;
-      const hold = state.stuck ?? state.held;
-      if (hold === undefined) return errorOfRun(state);
-      return errorOf(hold.failure ?? { name: 'Error', message: hold.error }, hold.stack);
-    },
+    problemOf: (state) => (isHead(state) ? (errorOfHold(state) ?? errorOfRun(state)) : undefined),
   };
+}
+
+/** The error that holds a run. Undefined if it is not held. */
+export function errorOfHold({ stuck, held }: RunHead): Error | undefined {
+  const hold = stuck ?? held;
+  return hold && errorOf(hold.failure ?? { name: 'Error', message: hold.error }, hold.stack);
 }
 
 /** One turn may end a run, and then the key's next one too. @returns what to call wherever a run may have ended */

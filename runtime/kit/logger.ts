@@ -9,8 +9,8 @@
 import { hostname } from 'node:os';
 import type { Readable, Writable } from 'node:stream';
 import type { Worker } from 'node:worker_threads';
-import { isError } from '../../core/kit/errors.ts';
-import { type LogFields, mergeFields, plainFields, textWithFields } from '../../core/kit/log-fields.ts';
+import { isError, messageOf } from '../../core/kit/errors.ts';
+import { type LogFields, mergeFields, plainFields, type Repeating, textWithFields } from '../../core/kit/log-fields.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { wallMs } from './clock.ts';
 
@@ -41,6 +41,9 @@ export interface LogLine {
   readonly text: string;
   readonly stack?: string | undefined;
   readonly fields?: LogFields | undefined;
+  readonly repeating?: Repeating | undefined;
+  /** What a failure's line is about. Its source and text say so too, so only loggers and JSON get these fields. */
+  readonly subject?: { readonly pipeline: string; readonly key?: string } | undefined;
   /** Set if an attempt has written it. `message` is the text without the key in front. */
   readonly work?:
     | { readonly pipeline: string; readonly key: string; readonly attempt: number; readonly message: string }
@@ -142,8 +145,9 @@ function callFunction(log: Log, line: LogLine): void {
 
 function callLogger(logger: Logger, line: LogLine): void {
   const { level, source, text, stack, work } = line;
-  const fields = { ...mergeFields({ source }, fieldsOf(line)) };
-  if (stack !== undefined && !isError(fields.err)) {
+  const fields = { ...mergeFields({ source, ...line.subject }, fieldsOf(line)) };
+  if (isRemark(line)) fields.detail = stack;
+  else if (stack !== undefined && !isError(fields.err)) {
     // Only a stack or a plain copy has come this far, but the serializers of loggers expect an Error.
     const { type: name, message } = errorIn(stack);
     fields.err = Object.assign(new Error(message), { name, stack }, fields.err);
@@ -222,10 +226,17 @@ function textLine(line: LogLine): string {
 
 function jsonLine(line: LogLine): string {
   const { level, source, text, stack } = line;
-  const fields = { ...plainFields(fieldsOf(line) ?? {}) };
-  if (stack !== undefined) fields.err = { ...propertiesOf(fields.err), ...errorIn(stack) };
+  const fields = { ...plainFields({ ...line.subject, ...fieldsOf(line) }) };
+  if (isRemark(line)) fields.detail = stack;
+  else if (stack !== undefined) fields.err = { ...propertiesOf(fields.err), ...errorIn(stack) };
   const origin = { pid: process.pid, hostname: hostname(), name: source };
   return JSON.stringify(mergeFields({ level: PINO_LEVELS[level], time: wallMs(), ...origin, msg: text }, fields));
+}
+
+/** Whether a user has passed a string that is no error in place of a stack, as in `log.warn('slow for', name)`. */
+function isRemark({ stack, fields, repeating }: LogLine): boolean {
+  if (stack === undefined || repeating !== undefined || fields?.err !== undefined) return false;
+  return !/^[\w$.]*(Error|Exception)\b|\n +at /.test(stack);
 }
 
 /** Type and message as the stack's first line has them: `TypeError [CODE]: message`. */
@@ -237,5 +248,5 @@ function errorIn(stack: string): { readonly type: string; readonly message: stri
 /** An error as a log shows it: name and message; the stack only of an InvariantViolation, which is a bug. */
 export function describeError(error: unknown): string {
   if (!isError(error)) return String(error);
-  return error.name === 'InvariantViolation' ? (error.stack ?? error.message) : `${error.name}: ${error.message}`;
+  return error.name === 'InvariantViolation' ? (error.stack ?? error.message) : `${error.name}: ${messageOf(error)}`;
 }

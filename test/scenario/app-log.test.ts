@@ -43,7 +43,7 @@ for (const [key, handler] of Object.entries(PLACES)) {
     const log = new Logger();
     app = defineApp({ handlers: [handler], config, log });
     await sendMail(key);
-    const [debug, info, warn, error] = log.lines.filter((line) => line.key === key);
+    const [retried, debug, info, warn, error] = log.lines.filter((line) => line.key === key);
     const origin = { source: 'mail handler mail', pipeline: 'mail', key, attempt: 2 };
     assert.equal(debug, { level: 'debug', message: 'connecting', port: 25, ...origin });
     assert.equal(info, { level: 'info', message: 'sent', to: 'ada', _key: 'own', ...origin });
@@ -53,7 +53,8 @@ for (const [key, handler] of Object.entries(PLACES)) {
     assert.equal([name, code, token], ['TypeError', 'EBOX', key === 'main' ? 'secret' : undefined]);
     assert.match(String(stack), 'logging-job');
 
-    const retried = log.lines.find(({ message }) => String(message).includes('is retried'));
+    assert.match(String(retried?.message), 'is retried');
+    assert.is(retried?.pipeline, 'mail');
     assert.is(propertiesOf(retried?.err).message, 'busy');
     assert.equal(
       recentLinesOf('mail', key).map(({ text }) => text),
@@ -110,7 +111,9 @@ t('run, steps, undos, onFailure and tasks log with their pipeline, key and attem
   const log = new Logger();
   app = defineApp({ handlers: [trip, report], config, log });
   const seen = () =>
-    log.lines.filter(({ key }) => key === 'k').map((line) => `${line.pipeline} ${line.message} ${line.attempt}`);
+    log.lines
+      .filter(({ key, level }) => key === 'k' && level === 'debug')
+      .map((line) => `${line.pipeline} ${line.message} ${line.attempt}`);
   await app.publish('report', { type: 'asked', partitionkey: 'k' });
   await eventually(() => seen().length === 1);
   await runsOf(app, trip).start(null, { key: 'k' });

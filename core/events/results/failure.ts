@@ -5,7 +5,7 @@
  * thrown object with `retryable: false` is treated like a `NonRetryableError`.
  */
 
-import { isError } from '../../kit/errors.ts';
+import { isError, messageOf } from '../../kit/errors.ts';
 import { number } from '../../kit/fields.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import type { PlainError } from '../tasks/task-record.ts';
@@ -133,7 +133,7 @@ function readFailure(error: unknown): Failure {
   const { code } = facts;
   const isFinal = error instanceof NonRetryableError || facts.name === 'NonRetryableError';
   return {
-    message: messageOf(error),
+    message: headlineOf(error),
     retryable: facts.retryable !== false,
     ...(typeof code === 'string' || typeof code === 'number' ? { code } : {}),
     ...(isError(error) ? { stack: stackOf(error) } : {}),
@@ -158,10 +158,10 @@ function delayIn({
 const CONTENT_MAX = 1000;
 
 /** Several database and API clients throw plain objects, whose `toString` says nothing. */
-function messageOf(error: unknown): string {
+function headlineOf(error: unknown): string {
   if (!isError(error)) return shown(error);
   // Code such as `error.message = response.body` leaves a message that is no string.
-  const message = shown(error.message);
+  const message = shown(messageOf(error));
   return error.name === 'Error' ? message : `${error.name}: ${message}`;
 }
 
@@ -201,7 +201,18 @@ function stackOf(error: Error): string {
   for (const known of found) {
     for (const next of causesOf(known)) if (found.size < ERRORS_MAX) found.add(next);
   }
-  return Array.from(found, textOf).join('\nCaused by: ');
+  // A wrapper may have taken the stack of its cause.
+  return [...new Set(Array.from(found, textOf))].join('\nCaused by: ');
+}
+
+/** Adds the causes in a failure's stack that the text does not name yet. "fetch failed" alone does not say what to repair. */
+export function withCauses(text: string, stack = ''): string {
+  let whole = text;
+  for (const [, name = '', message = ''] of stack.matchAll(/^Caused by: ([\w$]*Error: )?(.*)/gm)) {
+    const cause = message.slice(0, HEAD_MAX);
+    if (!whole.includes(cause)) whole += `, caused by ${name === 'Error: ' ? '' : name}${cause}`;
+  }
+  return whole;
 }
 
 function causesOf(error: unknown): readonly unknown[] {
@@ -211,14 +222,17 @@ function causesOf(error: unknown): readonly unknown[] {
 }
 
 function textOf(error: unknown): string {
-  const text = isError(error) ? ownStack(error) : messageOf(error);
+  const text = isError(error) ? ownStack(error) : headlineOf(error);
   if (text.length <= HEAD_MAX + FRAMES_MAX) return text;
   return `${text.slice(0, HEAD_MAX)} … ${text.slice(-FRAMES_MAX)}`;
 }
 
 /** V8 writes the first line before a constructor sets `name`. */
-function ownStack({ name, message, stack }: Error): string {
-  if (typeof stack !== 'string' || stack === '') return `${name}: ${message}`;
+function ownStack(error: Error): string {
+  const { name, stack } = error;
+  if (typeof stack !== 'string' || stack === '') return `${name}: ${messageOf(error)}`;
+  const lacksMessage = /^AggregateError( \[\w+\])?(: )?(\n|$)/.test(stack);
+  if (lacksMessage) return stack.replace(/^.*/, () => headlineOf(error));
   return stack.startsWith(name) ? stack : stack.replace(/^[\w$]*/, () => name);
 }
 

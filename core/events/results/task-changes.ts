@@ -1,6 +1,7 @@
 /** Checks the `tasks` of a handler's result, and what `runTask` returns or throws. Turns them into plain data. */
 
 import { stringifyData } from '../../kit/deep-data.ts';
+import { isError, messageOf } from '../../kit/errors.ts';
 import {
   derived,
   type Field,
@@ -195,7 +196,8 @@ export function plainErrorOf(thrown: unknown, causesLeft = CAUSES_MAX): PlainErr
 }
 
 function readError(thrown: unknown, causesLeft: number): PlainError {
-  const { name, message, stack, code, status, cause, errors } = propertiesOf(thrown);
+  const { name, stack, code, status, cause, errors } = propertiesOf(thrown);
+  const message = isError(thrown) ? messageOf(thrown) : propertiesOf(thrown).message;
   const cut = (text: unknown): string => String(text).slice(0, ERROR_TEXT_MAX);
   const next: unknown = cause ?? (Array.isArray(errors) ? errors[0] : undefined);
   return {

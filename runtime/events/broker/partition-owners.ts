@@ -6,8 +6,9 @@
 import { randomUUID } from 'node:crypto';
 import type { LinkService, ServedLink } from '../../ensemble/replica/link-service.ts';
 import { openPortLink } from '../../kit/bus/port-link.ts';
-import { wallMs } from '../../kit/clock.ts';
+import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { watchGarbage } from '../../kit/container-garbage.ts';
+import { throttled } from '../../kit/log-throttle.ts';
 import type { Log } from '../../kit/logger.ts';
 import { collectAtRest } from '../../kit/resting-garbage.ts';
 import type { Broker } from './broker.ts';
@@ -38,7 +39,8 @@ class PartitionOwners implements LinkService {
       this.#listener = openListener(port, { port: kafka, owner, log });
       return;
     }
-    const warn = (text: string): void => log('warn', text);
+    // Each round of cleaning, and each attempt to open a partition, finds the same damage again.
+    const warn = throttled((text) => log('warn', text), { elapsedMs: monotonicMs, signal: this.#closing.signal });
     const link = openPortLink(port);
     const journal = `${this.#replica}.${randomUUID()}`;
     this.#services.push(new OwnerService({ link, directory, files: this.#pins.files, nowMs: wallMs, warn, journal }));

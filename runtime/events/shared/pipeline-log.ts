@@ -5,12 +5,20 @@
  * JSON logs add those. Warnings go to stderr.
  */
 
-import type { FailureCause } from '../../../core/events/contracts.ts';
-import { type Failure, failureOf } from '../../../core/events/results/failure.ts';
-import { LineLog, textWithKey, type WriteLine, type WrittenLine } from '../../../core/hooks/context-log.ts';
+import { failureOf } from '../../../core/events/results/failure.ts';
+import {
+  LineLog,
+  type Notice,
+  noticeLine,
+  textWithKey,
+  type WriteLine,
+  type WrittenLine,
+} from '../../../core/hooks/context-log.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 import type { PluginError } from '../../../core/kit/errors.ts';
 import { textWithFields } from '../../../core/kit/log-fields.ts';
+import { monotonicMs } from '../../kit/clock.ts';
+import { LogThrottle } from '../../kit/log-throttle.ts';
 import { bodyOf, forwardLog, guardOutput, type Log, type LogLine, logFormat, writeLog } from '../../kit/logger.ts';
 
 type Write = (line: LogLine) => void;
@@ -28,9 +36,9 @@ class NamedLog extends LineLog {
 
 /** @param names  for a line of an attempt, the first is its pipeline's */
 function namedLine(line: WrittenLine, names: readonly string[]): LogLine {
-  const { level, text, stack, fields, origin } = line;
+  const { level, text, stack, fields, origin, repeating } = line;
   const work = origin && { pipeline: names[0] ?? '', key: origin.key, attempt: origin.attempt, message: text };
-  return { level, source: names.join(' ') || 'pipelines', text: textWithKey(line), stack, fields, work };
+  return { level, source: names.join(' ') || 'pipelines', text: textWithKey(line), stack, fields, work, repeating };
 }
 
 /** Writes whole lines to any log. One that has only `info` and `warn` gets the fields in its text. */
@@ -56,11 +64,18 @@ export function hostLog(log: Log): PluginLog {
 
 /** Logs the failures of plugins' hooks, with the stack of the original error. */
 export function logPluginErrors(log: PluginLog): (error: PluginError) => void {
-  return (error) => log.warn(error.message, failureOf(error.cause).stack);
+  // A hook may throw for each event.
+  const write = writerOf(throttledLog(log, new LogThrottle({ elapsedMs: monotonicMs })));
+  return ({ plugin, hook, message, cause }) =>
+    write(noticeLine({ kind: `${plugin} ${hook}`, text: message }, failureOf(cause)));
 }
 
 /** The same log with one more name. A log of another kind gets the name in front of its warnings. */
 export function namedLog(log: PluginLog, name: string): PluginLog {
+  return withName(log, name);
+}
+
+function withName(log: PluginLog, name: string): NamedLog {
   if (log instanceof NamedLog) return new NamedLog(log.write, [...log.names, name]);
   const writeLine = writerOf(log);
   const write: Write = (line) =>
@@ -68,30 +83,34 @@ export function namedLog(log: PluginLog, name: string): PluginLog {
   return new NamedLog(write, [name]);
 }
 
-/** The maximum number of causes counted separately. All others count as one. */
-const CAUSES_MAX = 100;
+/** The log of one pipeline. It throttles the notices of all its parts and threads, and never a user's own lines. */
+export function pipelineLog(log: PluginLog, pipeline: string, throttle: LogThrottle): PluginLog {
+  const { write, names } = withName(log, pipeline);
+  return new NamedLog((line) => {
+    if (line.repeating === undefined) return write(line);
+    const { key } = line.repeating;
+    offer(throttle, { ...line, subject: { pipeline, ...(key !== undefined && { key }) } }, write);
+  }, names);
+}
 
-/**
- * Logs the failures of events: each cause once, with its stack, and then only its count at 10, 100, 1000 …, so that many bad
- * events do not flood the log.
- *
- * Messages often name the event, so words with digits do not make a new cause. Status codes (404) do.
- */
-export class CauseLog {
-  readonly #log: PluginLog;
-  readonly #counts = new Map<string, number>();
+/** Throttles notices that belong to no pipeline. */
+export function throttledLog(log: PluginLog, throttle: LogThrottle): PluginLog {
+  const write = (line: WrittenLine): void => writerOf(log)({ ...line, repeating: undefined });
+  return new LineLog((line) => offer(throttle, line, write));
+}
 
-  constructor(log: PluginLog) {
-    this.#log = log;
-  }
+function offer<Line extends WrittenLine>(throttle: LogThrottle, line: Line, write: (line: Line) => void): void {
+  if (line.repeating === undefined) return write(line);
+  throttle.offer(line.repeating.kind, line.repeating.cause, (summary) =>
+    write(summary === '' ? line : { ...line, text: line.text + summary, stack: undefined }),
+  );
+}
 
-  /** @param text  what happened to the event */
-  warn(text: string, { message, stack }: FailureCause | Failure): void {
-    const cause = message.replace(/[\w-]*\d[\w-]*/g, (word) => (/^\d{3}$/.test(word) ? word : '#'));
-    const known = this.#counts.has(cause) || this.#counts.size < CAUSES_MAX ? cause : '';
-    const count = (this.#counts.get(known) ?? 0) + 1;
-    this.#counts.set(known, count);
-    if (count === 1) this.#log.warn(`${text}: ${message}`, stack);
-    else if (/^10+$/.test(String(count))) this.#log.warn(`${text}: ${message} (${count} times)`);
-  }
+/** Logs a failure that many events or tasks may share, with its causes and its stack. The notice's text says what follows from it. */
+export function logFailure(
+  log: PluginLog,
+  notice: Notice,
+  failure: { readonly message: string; readonly stack?: string | undefined },
+): void {
+  writerOf(log)(noticeLine({ ...notice, text: `${notice.text}: ${failure.message}` }, failure));
 }

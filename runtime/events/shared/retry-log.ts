@@ -6,21 +6,22 @@
 import type { Failure } from '../../../core/events/results/failure.ts';
 import type { Retry } from '../../../core/events/scheduling/poison.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
-import { CauseLog } from './pipeline-log.ts';
+import { logFailure } from './pipeline-log.ts';
 
-export class RetryLog {
-  /** Apart from the log of last failures, where a retry with the same cause would hide their first line. */
-  readonly #causes: CauseLog;
-
-  constructor(log: PluginLog) {
-    this.#causes = new CauseLog(log);
-  }
-
-  /** @param subject  names the event or the task */
-  onRetry(subject: string, failure: Failure, { attempt, cutToMs }: Retry): void {
-    if (failure.isTimeout) this.#causes.warn(`${subject} has timed out, and is retried as attempt ${attempt}`, failure);
-    if (cutToMs === undefined) return;
-    const asked = `${subject} asks to wait ${failure.retryAfterMs} ms`;
-    this.#causes.warn(`${asked}, which is cut to the limit of ${cutToMs} ms`, failure);
-  }
+/** @param work  `name` is how the line names the event or the task */
+export function logRetry(
+  log: PluginLog,
+  { name, key }: { readonly name: string; readonly key: string | null },
+  failure: Failure,
+  { attempt, cutToMs }: Retry,
+): void {
+  if (failure.isTimeout)
+    logFailure(
+      log,
+      { kind: 'timeout', key, text: `${name} has timed out, and is retried as attempt ${attempt}` },
+      failure,
+    );
+  if (cutToMs === undefined) return;
+  const text = `${name} asks to wait ${failure.retryAfterMs} ms, which is cut to the limit of ${cutToMs} ms`;
+  logFailure(log, { kind: 'cut delay', key, text }, failure);
 }

@@ -3,6 +3,7 @@
 import type { Instant } from '../../../core/events/envelope/event-times.ts';
 import type { Clock, PluginLog } from '../../../core/hooks/steps.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
+import type { LogThrottleOptions } from '../../kit/log-throttle.ts';
 import { isHostLog, type Log } from '../../kit/logger.ts';
 import { startOwnTimer } from '../../kit/own-handles.ts';
 import { consoleLog, hostLog } from './pipeline-log.ts';
@@ -45,6 +46,11 @@ export const systemClock: Clock = Object.freeze({
 
 export function instantOf(clock: Clock): Instant {
   return { elapsedMs: clock.elapsedMs(), wallMs: clock.now() };
+}
+
+/** For a `LogThrottle` that lasts until the signal aborts. */
+export function throttling({ clock, startTimer }: Seams, signal: AbortSignal): LogThrottleOptions {
+  return { elapsedMs: () => clock.elapsedMs(), startTimer, signal };
 }
 
 export const SYSTEM_SEAMS: Seams = Object.freeze({ clock: systemClock, random: Math.random, log: consoleLog });

@@ -3,7 +3,7 @@
  * more than the message. The class itself is lost, so distinguish errors by `code`.
  */
 
-import { isError } from '../../../core/kit/errors.ts';
+import { isError, messageOf } from '../../../core/kit/errors.ts';
 
 export interface PlainError {
   readonly name: string;
@@ -31,7 +31,7 @@ export function toPlainError(thrown: unknown, depth = 0): PlainError {
   const { cause } = thrown;
   return {
     name: thrown.name,
-    message: thrown.message,
+    message: messageOf(thrown),
     stack: thrown.stack ?? null,
     fields,
     cause: cause === undefined || depth >= CAUSES_MAX ? null : toPlainError(cause, depth + 1),

@@ -32,8 +32,8 @@ import type { EndedTask } from '../../../core/events/tasks/task-record.ts';
 import { tenantOf } from '../../../core/events/tenants/lane.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import { merged } from '../../../core/kit/merged.ts';
-import { CauseLog } from '../../events/shared/pipeline-log.ts';
-import { RetryLog } from '../../events/shared/retry-log.ts';
+import { logFailure } from '../../events/shared/pipeline-log.ts';
+import { logRetry } from '../../events/shared/retry-log.ts';
 import { instantOf, type Seams } from '../../events/shared/seams.ts';
 import type { HandlingConfig } from '../base/config/pipeline-config.ts';
 import type { HandlerRunner, Run, RunSource } from '../base/handler/handler-runner.ts';
@@ -137,8 +137,6 @@ export class Executor implements RunSource, CommitListener {
   activeMs: number;
   readonly #options: ExecutorOptions;
   readonly #scheduler: Scheduler;
-  readonly #causes: CauseLog;
-  readonly #retries: RetryLog;
   readonly #reports: EventReports | undefined;
   /** Events whose current attempt the hook `handling` has seen. */
   readonly #announced = new WeakSet<PendingEvent>();
@@ -152,8 +150,6 @@ export class Executor implements RunSource, CommitListener {
   constructor(options: ExecutorOptions) {
     this.#options = options;
     this.#scheduler = options.scheduler;
-    this.#causes = new CauseLog(options.seams.log);
-    this.#retries = new RetryLog(options.seams.log);
     this.#reports = options.runner.watch && new EventReports(options);
     if (this.#reports) options.runner.watch?.(this.#reports);
     this.#now = instantOf(options.seams.clock);
@@ -201,10 +197,12 @@ export class Executor implements RunSource, CommitListener {
       const isWithdrawn = this.#isWithdrawn(next);
       if (isWithdrawn === undefined) return null;
       if (isWithdrawn) {
-        this.#causes.warn(`event ${next.delivery.event.id} is not handled`, {
-          ...this.#options.step,
-          message: WITHDRAWN,
-        });
+        const notice = {
+          kind: 'withdrawn',
+          key: next.delivery.key,
+          text: `event ${next.delivery.event.id} is not handled`,
+        };
+        logFailure(this.#options.seams.log, notice, { message: WITHDRAWN });
         this.#drop(this.#scheduler.takeRun(1, this.#now), 'cancelled', refusal(next.delivery, 'cancelled', WITHDRAWN));
         continue;
       }
@@ -392,10 +390,8 @@ export class Executor implements RunSource, CommitListener {
     // The failure of a batch does not say whose service is unavailable.
     if (pauseMs === 0 || tenant === undefined || other !== undefined) return;
     this.#scheduler.fair?.pause(tenant, pauseMs, this.activeMs);
-    this.#causes.warn(`tenant ${JSON.stringify(tenant)} is paused for ${pauseMs} ms`, {
-      ...this.#options.step,
-      message: failure.message,
-    });
+    const text = `tenant ${JSON.stringify(tenant)} is paused for ${pauseMs} ms`;
+    logFailure(this.#options.seams.log, { kind: 'paused tenant', text }, failure);
   }
 
   // 3. Success: commit
@@ -542,7 +538,7 @@ export class Executor implements RunSource, CommitListener {
   #retry(event: PendingEvent, retry: Retry, failure: Failure, now: Instant): void {
     this.#reports?.end(event, failure.usesAttempt === false ? 'wait' : 'retry', failure);
     if (retry.isCounted) this.counts.retried += 1;
-    this.#retries.onRetry(`event ${JSON.stringify(event.delivery.event.id)}`, failure, retry);
+    logRetry(this.#options.seams.log, { name: nameOf(event), key: event.delivery.key }, failure, retry);
     this.#scheduler.retry(event, retry, now, failure.message);
   }
 
@@ -567,7 +563,8 @@ export class Executor implements RunSource, CommitListener {
     this.#scheduler.park(event, { scope: how === 'park' ? 'key' : 'partition', letter });
     const what = how === 'stop' ? `partition ${partition} is stopped` : `key ${JSON.stringify(key)} is parked`;
     const which = offset < 0 ? JSON.stringify(event.delivery.event.id) : `${partition}/${offset}`;
-    this.#causes.warn(`${what} behind event ${which}, until it is released`, letter.cause);
+    const text = `${what} behind event ${which}, until it is released`;
+    logFailure(this.#options.seams.log, { kind: how, key, text }, letter.cause);
   }
 
   // 5. Giving up: `onFailure`, then the dead letter
@@ -597,7 +594,9 @@ export class Executor implements RunSource, CommitListener {
     const cause = { ...letter.cause, message: letter.cause.message + more };
     for (const event of events) {
       this.#reports?.end(event, 'failed', failure);
-      this.#causes.warn('onFailure failed, and is not called again', this.#letterOf(event, failure).cause);
+      const { key } = event.delivery;
+      const text = `${nameOf(event)}: onFailure failed, and is not called again`;
+      logFailure(this.#options.seams.log, { kind: 'onFailure', key, text }, this.#letterOf(event, failure).cause);
       if (event.isDiscarded) this.#scheduler.putBack(event);
       else this.#giveUp(event, { ...givenUp, letter: { ...letter, cause } });
     }
@@ -704,4 +703,9 @@ function causeOf({ thrown }: GivenUp): object | undefined {
 
 function givenUpBy(policy: 'dead-letter' | 'skip', letter: DeadLetter, message: string): GivenUp {
   return { fate: policy === 'skip' ? 'skipped' : policy, letter, message };
+}
+
+function nameOf({ delivery: { event, key } }: PendingEvent): string {
+  const name = `event ${JSON.stringify(event.id)}`;
+  return key === null ? name : `${name} of key ${JSON.stringify(key)}`;
 }

@@ -12,6 +12,7 @@ import { AwsClient } from 'aws4fetch';
 import { isError, messageOf } from '../../../../core/kit/errors.ts';
 import type { BackupCredentials } from '../../../ensemble/replica/ensemble-config.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
+import { throttled } from '../../../kit/log-throttle.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { BackupError } from '../directory/folder.ts';
 import { Credentials, secretsOf } from './credentials.ts';
@@ -25,7 +26,6 @@ import {
 } from './location.ts';
 
 const HEAD = 'head';
-const LOG_AGAIN_MS = 60_000;
 /** An upload gets the time that its body takes at this speed. */
 const BYTES_PER_MS_MIN = 32;
 const RETRY_AFTER_MS = [100, 500];
@@ -65,7 +65,7 @@ export class Bucket implements Location {
   readonly #prefix: string;
   readonly #signal: AbortSignal | undefined;
   readonly #onStall: LocationOptions['onStall'];
-  #stallLoggedAtMs = Number.NEGATIVE_INFINITY;
+  readonly #warn = throttled((text) => this.#onStall?.(text), { elapsedMs: monotonicMs });
   #slowestMs = 0;
   /** Ceph matches `If-Match` only without quotes, and other stores only with them. */
   #omitsQuotes = false;
@@ -289,9 +289,7 @@ export class Bucket implements Location {
   }
 
   #logStall(): void {
-    if (monotonicMs() - this.#stallLoggedAtMs < LOG_AGAIN_MS) return;
-    this.#stallLoggedAtMs = monotonicMs();
-    this.#onStall?.(`${this.name} has not responded to a request for ${STALL_MS / 1000} s, at ${this.#url}`);
+    this.#warn(`${this.name} has not responded to a request for ${STALL_MS / 1000} s, at ${this.#url}`);
   }
 
   #accept(response: BucketResponse): BucketResponse {

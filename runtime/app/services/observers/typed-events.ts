@@ -13,10 +13,8 @@ import {
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
+import { throttled } from '../../../kit/log-throttle.ts';
 import { Observable } from '../../../kit/rxjs.ts';
-
-/** A subscriber without `onGap` logs at most one gap in this time, and then how many more there were. */
-const WARN_EVERY_MS = 10_000;
 
 /** Describes events that a subscriber missed. */
 export interface Gap {
@@ -72,15 +70,7 @@ export function typedEvents<Topic extends TopicRef>(
 }
 
 function gapWarnings(warn: (text: string) => void): (gap: Gap) => void {
-  let warnedMs = -Infinity;
-  let unreported = 0;
-  return ({ topic, reason }) => {
-    if (monotonicMs() - warnedMs < WARN_EVERY_MS) {
-      unreported += 1;
-      return;
-    }
-    const more = unreported === 0 ? '' : ` (and ${unreported} gaps since the last warning)`;
-    warn(`a subscriber of topic ${topic} misses events: ${reason}${more}`);
-    [warnedMs, unreported] = [monotonicMs(), 0];
-  };
+  const report = throttled(warn, { elapsedMs: monotonicMs });
+  return ({ topic, reason }) =>
+    report(`a subscriber of topic ${topic} misses events: ${reason}`, reason.replace(/\d+/g, ''));
 }

@@ -18,6 +18,7 @@ import { childOf } from '../../../client/requests/path.ts';
 import { deletePaths, listPaths, readSubtree } from '../../../client/requests/subtree.ts';
 import { TransactionError, type TransactionOp, type TransactionResult } from '../../../client/requests/transaction.ts';
 import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
+import { LogThrottle } from '../../../kit/log-throttle.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { isRetryable } from '../../../kit/retry.ts';
 import { isReserved, requestBytes } from '../znodes.ts';
@@ -32,9 +33,8 @@ const NOT_KEPT = 'keeps no last good value';
 const NOT_CLEARED = 'may leave old texts in /threadkeeper';
 const NOT_PERMANENT = 'loses its value if a lock, an election or a group has created it';
 
-/** A handler may repeat a write with each event, and for many znodes. So a session logs each kind of warning once a minute. */
-const WARN_EVERY_MS = 60_000;
-const warnedMs = new WeakMap<Client, Map<string, number>>();
+/** A handler may repeat a write with each event, and for many znodes. So all writers of a session share a throttle. */
+const throttles = new WeakMap<Client, LogThrottle>();
 
 interface ValueWriterOptions {
   readonly warn: (text: string) => void;
@@ -181,11 +181,10 @@ export class ValueWriter {
   }
 
   #warn(path: string, effect: string, reason: string): void {
-    const nowMs = this.#client.clock.nowMs();
-    const times = warnedMs.get(this.#client) ?? new Map<string, number>();
-    if (nowMs - (times.get(effect) ?? Number.NEGATIVE_INFINITY) < WARN_EVERY_MS) return;
-    warnedMs.set(this.#client, times.set(effect, nowMs));
-    this.#options.warn(`znode ${path} ${effect}: ${reason}`);
+    const { clock } = this.#client;
+    const throttle = throttles.get(this.#client) ?? new LogThrottle({ elapsedMs: () => clock.nowMs() });
+    throttles.set(this.#client, throttle);
+    throttle.offer(effect, '', (summary) => this.#options.warn(`znode ${path} ${effect}: ${reason}${summary}`));
   }
 }
 

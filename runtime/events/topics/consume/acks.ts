@@ -7,10 +7,9 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
+import { throttled } from '../../../kit/log-throttle.ts';
 import type { DeliverySource } from './delivery-source.ts';
 
-/** One cause usually hits hundreds of deliveries. */
-const WARN_EVERY_MS = 10_000;
 /** How long calls may follow each other without a turn of the event loop. */
 const BLOCKING_MAX_MS = 1000;
 
@@ -21,12 +20,12 @@ export class Acks {
   #hasEnded = false;
   /** When the first work of this turn of the event loop began. */
   #turnBeganMs: number | null = null;
-  #warnedMs = Number.NEGATIVE_INFINITY;
 
   /** @param warn  gets what follows the consumer's name */
   constructor(source: DeliverySource, warn: (text: string) => void) {
     this.#source = source;
-    this.#warn = warn;
+    // One cause usually hits hundreds of deliveries.
+    this.#warn = throttled(warn, { elapsedMs: monotonicMs });
     void source.ended.then(() => {
       this.#hasEnded = true;
     });
@@ -69,8 +68,6 @@ export class Acks {
   }
 
   #report(cause: string): void {
-    if (monotonicMs() - this.#warnedMs < WARN_EVERY_MS) return;
-    this.#warnedMs = monotonicMs();
     this.#warn(`could not commit an ack, so the group may get its event again: ${cause}`);
   }
 }

@@ -28,7 +28,9 @@ import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import { GROUPS_PATH, groupPath } from '../../../../core/events/topics/names.ts';
 import { parentOf } from '../../../../core/kit/path.ts';
 import type { EventLogReport } from '../../../ensemble/admin/metrics/runtime-report.ts';
+import { throttled } from '../../../kit/log-throttle.ts';
 import { creationsOf } from '../../shared/event-znodes.ts';
+import { throttling } from '../../shared/seams.ts';
 import { readPiece } from '../consume/topic-reader.ts';
 import { countGaps, type ReadBudget } from '../event-count.ts';
 import type { Partition } from '../partition.ts';
@@ -149,7 +151,7 @@ export class ConsumerGroup {
   join({ from, prefetchBytes }: MembershipOptions): Member {
     const { topic, partitions, coordinator, newMemberName, seams, signal } = this.#options;
     const name = newMemberName();
-    const onProblem = (text: string): void => seams.log.warn(`group ${this.name}: ${text}`);
+    const onProblem = throttled((text) => seams.log.warn(`group ${this.name}: ${text}`), throttling(seams, signal));
     const pause = (ms: number): Promise<void> => seams.clock.wait(ms, signal);
     const topicId = (): string | undefined => partitions[0]?.topicId;
     const commits = this.#commits;

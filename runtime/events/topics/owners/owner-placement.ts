@@ -16,10 +16,12 @@
 import { encodeOwner, type PartitionOwner, parseOwner } from '../../../../core/events/topics/partition-owner.ts';
 import { asError } from '../../../../core/kit/errors.ts';
 import { planOwners } from '../../../../core/kit/placement/partition-owners.ts';
+import { throttled } from '../../../kit/log-throttle.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import { OwnerGoneError } from '../../shared/owner-errors.ts';
 import type { Seams } from '../../shared/seams.ts';
+import { throttling } from '../../shared/seams.ts';
 import { removeTopicFiles } from '../admin/topic-files.ts';
 import type { Partition } from '../partition.ts';
 import type { TopicLog } from '../topic-log.ts';
@@ -61,6 +63,7 @@ export interface OwnerPlacementOptions {
 
 export class OwnerPlacement {
   readonly #options: OwnerPlacementOptions;
+  readonly #warn: (text: string) => void;
   readonly #links = new Map<number, OwnerLink>();
   /** Replicas that get no partitions for now. */
   readonly #evacuated = new Set<number>();
@@ -81,6 +84,7 @@ export class OwnerPlacement {
 
   constructor(options: OwnerPlacementOptions) {
     this.#options = options;
+    this.#warn = throttled((text) => options.seams.log.warn(text), throttling(options.seams, options.signal));
     this.#stopWatching = options.hosts.onChange(() => this.#connect());
     this.#connect();
   }
@@ -120,7 +124,7 @@ export class OwnerPlacement {
 
   /** The owner can no longer be trusted with this partition. Begins the next epoch, on the same replica or another. */
   replace(partition: Partition, why: string): void {
-    this.#options.seams.log.warn(`${partition.topic}/${partition.index}: ${why}; opening its log again`);
+    this.#warn(`${partition.topic}/${partition.index}: ${why}; opening its log again`);
     partition.suspend();
     void this.place([partition.topic]);
   }

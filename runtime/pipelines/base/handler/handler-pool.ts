@@ -23,6 +23,7 @@ import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { isError } from '../../../../core/kit/errors.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { writerOf } from '../../../events/shared/pipeline-log.ts';
+import { inSpan } from '../../../kit/active-span.ts';
 import { keepOutputFlowing } from '../../../kit/logger.ts';
 import { ownHandle } from '../../../kit/own-handles.ts';
 import { periodicChecks } from '../../../kit/periodic-checks.ts';
@@ -287,7 +288,7 @@ class PoolThread implements HandlerThread {
         if (message.carried !== null) unpackRecords(emittedIn(message.report), message.carried);
         return this.#events.onReport(message.report);
       case 'lines':
-        message.lines.forEach(writerOf(log));
+        for (const line of message.lines) inSpan(line.span, () => writerOf(log)(line));
         return;
       case 'watches':
         return serveWatches(message.port, this.#parts.znodes);

@@ -21,8 +21,9 @@ import { plainFields } from '../../../../core/kit/log-fields.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { EnterContexts } from '../../../events/shared/attempt.ts';
 import { loadCallContexts } from '../../../events/shared/call-contexts.ts';
-import { CauseLog, logPluginErrors } from '../../../events/shared/pipeline-log.ts';
+import { logFailure, logPluginErrors } from '../../../events/shared/pipeline-log.ts';
 import { systemClock, systemTimer } from '../../../events/shared/seams.ts';
+import { activeSpan, type SpanIds } from '../../../kit/active-span.ts';
 import { watchGarbage } from '../../../kit/container-garbage.ts';
 import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
 import { periodicChecks } from '../../../kit/periodic-checks.ts';
@@ -66,11 +67,14 @@ export interface HandlerTask {
   readonly memory: Int32Array;
 }
 
+/** A logger on the main thread takes a line's trace id from the active span. */
+type ThreadLine = WrittenLine & { readonly span?: SpanIds | undefined };
+
 export type ThreadMessage =
   | { readonly type: 'loaded'; readonly unit: 'event' | 'batch' }
   | { readonly type: 'not loaded'; readonly error: string; readonly importer: string | undefined }
   | { readonly type: 'report'; readonly report: SlotReport; readonly carried: PackedRecords }
-  | { readonly type: 'lines'; readonly lines: readonly WrittenLine[] }
+  | { readonly type: 'lines'; readonly lines: readonly ThreadLine[] }
   /** The port through which it reads and watches znodes. */
   | { readonly type: 'watches'; readonly port: MessagePort }
   /** Its caches have lost so many more items. */
@@ -93,11 +97,13 @@ const MIB = 1024 * 1024;
 export default async function run({ origin, port, release, memory }: HandlerTask): Promise<never> {
   const outbox = new Outbox(port);
   // Ending the thread would interrupt every other event for one forgotten `await`.
-  const strays = new CauseLog(outbox.log);
-  process.on('unhandledRejection', (reason) => {
-    const { message, stack = '' } = failureOf(reason);
-    strays.warn('a promise was rejected, and nothing awaited it', { plugin: '', hook: '', message, stack });
-  });
+  process.on('unhandledRejection', (reason) =>
+    logFailure(
+      outbox.log,
+      { kind: 'stray', text: 'a promise was rejected, and nothing awaited it' },
+      failureOf(reason),
+    ),
+  );
   try {
     checkRelease(release);
     const loaded = await loadHandler(origin, outbox.log, port);
@@ -206,9 +212,9 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessageP
 class Outbox {
   readonly log = new LineLog((line) => this.#note(line));
   readonly #port: MessagePort;
-  #lines: WrittenLine[] = [];
-  /** Debug lines have a limit of their own, so that they cannot crowd out an error. */
-  #counts = { debug: 0, other: 0 };
+  #lines: ThreadLine[] = [];
+  /** Debug lines and our notices have limits of their own, so that they cannot crowd out a user's error. */
+  #counts = { debug: 0, notice: 0, other: 0 };
   #dropped = 0;
 
   constructor(port: MessagePort) {
@@ -222,10 +228,11 @@ class Outbox {
 
   #note(line: WrittenLine): void {
     if (this.#lines.length === 0) setImmediate(() => this.#sendLines());
-    const kind = line.level === 'debug' ? 'debug' : 'other';
+    const usersKind = line.level === 'debug' ? 'debug' : 'other';
+    const kind = line.repeating === undefined ? usersKind : 'notice';
     this.#counts[kind] += 1;
     if (this.#counts[kind] <= LOG_LINES_MAX)
-      this.#lines.push({ ...line, fields: line.fields && plainFields(line.fields) });
+      this.#lines.push({ ...line, fields: line.fields && plainFields(line.fields), span: activeSpan() });
     else this.#dropped += 1;
   }
 
@@ -234,7 +241,7 @@ class Outbox {
     if (this.#dropped > 0) this.#lines.push({ level: 'warn', text: `… and ${this.#dropped} more lines` });
     this.#port.postMessage({ type: 'lines', lines: this.#lines } satisfies ThreadMessage);
     this.#lines = [];
-    this.#counts = { debug: 0, other: 0 };
+    this.#counts = { debug: 0, notice: 0, other: 0 };
     this.#dropped = 0;
   }
 }

@@ -11,13 +11,13 @@
 import { fileURLToPath } from 'node:url';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
-import { CauseLog } from '../../../events/shared/pipeline-log.ts';
+import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import { unpacked } from '../../../kit/unpacked.ts';
 import type { PluginLoader } from './plugin-loader.ts';
 
 interface RejectionScope {
   readonly loader: Pick<PluginLoader, 'plugins'>;
-  readonly log: CauseLog;
+  readonly log: PluginLog;
 }
 
 const DIST = new URL('../../../../', unpacked(import.meta.url)).href;
@@ -34,7 +34,7 @@ export function declareNoHost(): void {
 
 /** @returns a function that stops watching */
 export function watchStrayRejections(loader: RejectionScope['loader'], log: PluginLog): () => void {
-  const one = { loader, log: new CauseLog(log) };
+  const one = { loader, log };
   watched.add(one);
   if (!isWrapped) wrapEmit();
   // Without a host the process is about to exit, and what the stop has aborted must not change its exit code.
@@ -61,7 +61,7 @@ function isTaken(reason: unknown): boolean {
     .filter((line) => /^\s+at /.test(line));
   const passes = (url: string, end = '?:'): boolean => frames.some((frame) => names(frame, unpacked(url), end));
   const report = ({ log }: RejectionScope, who: string): true => {
-    log.warn(`${who}: a promise was rejected, and nothing awaited it`, { plugin: who, hook: '', message, stack });
+    logFailure(log, { kind: who, text: `${who}: a promise was rejected, and nothing awaited it` }, { message, stack });
     return true;
   };
   for (const one of watched) {

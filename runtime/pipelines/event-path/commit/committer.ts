@@ -27,14 +27,13 @@ import { invariant } from '../../../../core/kit/assert.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { SerialQueues } from '../../../../core/kit/serial-queue.ts';
-import { CauseLog } from '../../../events/shared/pipeline-log.ts';
+import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
 import { runsExpensiveChecks } from '../../../kit/test-checks.ts';
 import type { TopicEvents } from '../../base/effects/transaction.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
-import type { StepName } from '../../base/handler/outcome.ts';
 import { whyNoStore } from '../../base/plugins/propagator-features.ts';
 import { publishWithRetries, type Topic } from '../../base/topics/topic.ts';
 import { type DurableEvents, NO_EMISSION, type TopicEvent, type Topics } from '../../base/topics/topics.ts';
@@ -77,7 +76,6 @@ export interface Replies {
 
 interface CommitterOptions {
   readonly pipeline: string;
-  readonly step: StepName;
   readonly intake: IndexIntake & Pick<Intake, 'dropReassigned' | 'topic'>;
   readonly writer: TransactionWriter;
   readonly topics: Topics;
@@ -115,7 +113,6 @@ export class Committer implements Commits, HeldCommits {
   isSuspended = false;
   readonly #options: CommitterOptions;
   readonly #parts: CommitParts;
-  readonly #causes: CauseLog;
   readonly #queue = new Fifo<Commit>();
   /** Orders each key's publishes that happen outside the transaction. Later commits of the key wait for them; other keys do not. */
   readonly #publishing = new SerialQueues<unknown>();
@@ -135,7 +132,6 @@ export class Committer implements Commits, HeldCommits {
   constructor(options: CommitterOptions) {
     this.#options = options;
     this.#parts = new CommitParts(options.parts);
-    this.#causes = new CauseLog(options.seams.log);
     this.index = new IndexMoves(options);
   }
 
@@ -292,10 +288,14 @@ export class Committer implements Commits, HeldCommits {
   }
 
   #refuse(commit: Commit, error: unknown): void {
-    const { seams, signal, letters, step, listener } = this.#options;
+    const { seams, signal, letters, listener } = this.#options;
     // A dead letter cannot wait here: an erase waits for the commits of its keys' events.
     if (error instanceof NoRoomError && commit.type !== 'records') {
-      this.#causes.warn('a call runs again once there is space', { ...step, message: error.message });
+      logFailure(
+        seams.log,
+        { kind: 'no room', text: 'a call runs again once there is space' },
+        { message: error.message },
+      );
       return listener().onDiscarded(this.#undo(commit));
     }
     if (!isRetried(commit) || error instanceof FencedError) return listener().onRefused(this.#undo(commit), error);
@@ -303,7 +303,8 @@ export class Committer implements Commits, HeldCommits {
     this.#refusals.set(commit, refusals);
     const what =
       lettersOf(commit).length > 0 ? `topic ${letters.topic?.name} refuses a dead letter` : 'a commit is refused';
-    if (refusals === 1) this.#causes.warn(`${what}, and is tried again`, { ...step, message: String(error) });
+    if (refusals === 1)
+      logFailure(seams.log, { kind: what, text: `${what}, and is tried again` }, { message: String(error) });
     this.retrying += 1;
     pauseAfter(refusals, seams, signal).then(
       () => {

@@ -15,10 +15,11 @@ import { type RecordJson, recordJsonOf } from '../../../../core/events/envelope/
 import { deadLetterEvent } from '../../../../core/events/results/dead-letter.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import { staysOpen } from '../../../../core/events/results/reply.ts';
+import { noticeLine } from '../../../../core/hooks/context-log.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { CauseLog } from '../../../events/shared/pipeline-log.ts';
+import { writerOf } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { StepName } from '../../base/handler/outcome.ts';
 import type { OwnTopic } from '../../base/topics/own-topic.ts';
@@ -48,13 +49,11 @@ export class DeadLetters {
   /** Why the pipeline's own topic was given up. */
   #creationFault: string | null = null;
   readonly #options: DeadLettersOptions;
-  readonly #log: CauseLog;
   #letters: DeadLetter[] = [];
   #count = 0;
 
   constructor(options: DeadLettersOptions) {
     this.#options = options;
-    this.#log = new CauseLog(options.seams.log);
     this.#place = options.topic;
   }
 
@@ -178,7 +177,15 @@ export class DeadLetters {
     // Trimmed only now and then, so that many dead letters do not move the whole list each time.
     if (this.#letters.length >= 2 * DEAD_LETTERS_MAX) this.#letters = this.#letters.slice(-DEAD_LETTERS_MAX);
     this.#options.hooks.deadLettered.call(letter);
-    this.#log.warn(`dead letter ${this.#count}`, letter.cause);
+    this.#log(letter);
+  }
+
+  #log({ event, cause }: DeadLetter): void {
+    const { partitionkey } = propertiesOf(event);
+    const key = typeof partitionkey === 'string' ? partitionkey : undefined;
+    const line = noticeLine({ kind: 'dead letter', key, text: `dead letter ${this.#count}: ${cause.message}` }, cause);
+    const ofKey = key === undefined ? '' : ` (key ${JSON.stringify(key)})`;
+    writerOf(this.#options.seams.log)({ ...line, text: line.text + ofKey });
   }
 
   /** The dead letters in memory, oldest first. */

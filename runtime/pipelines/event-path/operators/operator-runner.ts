@@ -31,6 +31,7 @@ import {
 } from '../../../../core/hooks/operator-chain.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { StepContext } from '../../../../core/hooks/steps.ts';
+import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { type CheckedPipeline, makeStep } from '../../base/config/check-pipelines.ts';
@@ -383,7 +384,8 @@ class OperatorRunner implements HandlerRunner {
   }
 
   #reportTick({ message, stack }: Failure): void {
-    this.#options.seams.log.warn(`a timed action of its operators failed: ${message}`, stack);
+    const notice = { kind: 'timed action', text: 'a timed action of its operators failed' };
+    logFailure(this.#options.seams.log, notice, { message, stack });
   }
 }
 

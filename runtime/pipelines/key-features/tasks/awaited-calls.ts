@@ -18,8 +18,7 @@ import {
   refOfCallNote,
 } from '../../../../core/events/scheduling/call-note.ts';
 import type { StoredTask } from '../../../../core/events/tasks/task-record.ts';
-import { CauseLog } from '../../../events/shared/pipeline-log.ts';
-import type { StepName } from '../../base/handler/outcome.ts';
+import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
 import type { RunningCall } from './detached-calls.ts';
 import { Heartbeats } from './heartbeats.ts';
@@ -30,7 +29,6 @@ import { recordsFor, type TaskRecords } from './task-records.ts';
 const LOOK_MS = 1000;
 
 interface AwaitedOptions extends SharedNotesOptions {
-  readonly step: StepName;
   readonly records: TaskRecords;
   /** Whether this process runs the partition, and is not handing it over. */
   readonly mayStartIn: (home: number) => boolean;
@@ -52,7 +50,6 @@ export class AwaitedCalls {
   /** The elapsed time at which `step` has more to do. */
   nextMs = Infinity;
   readonly #options: AwaitedOptions;
-  readonly #causes: CauseLog;
   #heartbeats: Heartbeats | null = null;
   readonly #byRef = new Map<string, RunningCall>();
   /**
@@ -65,7 +62,6 @@ export class AwaitedCalls {
 
   constructor(options: AwaitedOptions) {
     this.#options = options;
-    this.#causes = new CauseLog(options.seams.log);
   }
 
   get size(): number {
@@ -138,10 +134,9 @@ export class AwaitedCalls {
 
   #giveUp(found: Found, { name, key, home }: StoredTask): void {
     this.#commit(found, null, home);
-    this.#causes.warn(`task ${JSON.stringify(name)} of key ${JSON.stringify(key)} starts again`, {
-      ...this.#options.step,
-      message: 'the process that ran it when its partition moved has ended, or is silent',
-    });
+    const text = `task ${JSON.stringify(name)} of key ${JSON.stringify(key)} starts again`;
+    const message = 'the process that ran it when its partition moved has ended, or is silent';
+    logFailure(this.#options.seams.log, { kind: 'lost call', key, text }, { message });
   }
 
   /** The write and the response are one commit, so the next owner never repeats it. */

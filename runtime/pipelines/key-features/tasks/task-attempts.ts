@@ -18,6 +18,8 @@ import {
 } from '../../../../core/events/disk/disk-level.ts';
 import type { StateView } from '../../../../core/events/entries/state-view.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
+import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
+import { errorFrom } from '../../../../core/events/results/task-changes.ts';
 import type { CallEnd, CallWrite } from '../../../../core/events/scheduling/call-note.ts';
 import type { EventRetryPolicy } from '../../../../core/events/scheduling/poison.ts';
 import type { TaskQueue } from '../../../../core/events/scheduling/task-queue.ts';
@@ -38,11 +40,10 @@ import {
 } from '../../../../core/events/tasks/task-record.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { TransientMap, TransientSet } from '../../../../core/kit/transient-map.ts';
-import { CauseLog } from '../../../events/shared/pipeline-log.ts';
-import { RetryLog } from '../../../events/shared/retry-log.ts';
+import { logFailure } from '../../../events/shared/pipeline-log.ts';
+import { logRetry } from '../../../events/shared/retry-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { CallNotes } from '../../base/handler/call-watch.ts';
-import type { StepName } from '../../base/handler/outcome.ts';
 import type { SentTasks } from '../../base/handler/sent-tasks.ts';
 import type { StartGate } from '../../base/memory/start-gate.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
@@ -82,7 +83,6 @@ interface Attempt {
 
 interface TaskAttemptsOptions {
   readonly pipeline: string;
-  readonly step: StepName;
   readonly view: StateView | undefined;
   readonly retry: EventRetryPolicy;
   readonly intake: TaskIntake;
@@ -114,8 +114,6 @@ export class TaskAttempts {
   /** Why the gate holds the next task; null if it does not. */
   gateProblem: string | null = null;
   readonly #options: TaskAttemptsOptions;
-  readonly #causes: CauseLog;
-  #retries: RetryLog | null = null;
   readonly #reports: TaskReports;
   readonly #byCall = new TransientMap<number, Attempt>();
   readonly #byRef = new TransientMap<string, Attempt>();
@@ -133,7 +131,6 @@ export class TaskAttempts {
 
   constructor(options: TaskAttemptsOptions) {
     this.#options = options;
-    this.#causes = new CauseLog(options.seams.log);
     this.suspects = new TaskSuspects({
       ...options,
       update: (task, progress) => new Promise((resolve) => this.#update(task, progress, resolve)),
@@ -251,17 +248,13 @@ export class TaskAttempts {
   }
 
   #begin(stored: StoredTask, now: Instant): void {
-    const { intake, queue, step, eager } = this.#options;
+    const { intake, queue, eager } = this.#options;
     const { wallMs, elapsedMs } = now;
     const admission = this.suspects.admit(stored, this.size, now);
     if (admission.type === 'wait') return;
     if (admission.type === 'fail') return this.conclude(stored, admission.verdict);
     const { task } = admission;
-    if (isSuspect(task))
-      this.#causes.warn(`${describe(task)} runs alone`, {
-        ...step,
-        message: 'its thread or the process has ended repeatedly',
-      });
+    if (isSuspect(task)) this.#log(task, 'runs alone', { message: 'its thread or the process has ended repeatedly' });
     eager.onBegun(task, elapsedMs);
     const attempt = {
       callId: ++this.#lastCallId,
@@ -335,9 +328,8 @@ export class TaskAttempts {
   }
 
   async #waitForDisk(attempt: Attempt): Promise<void> {
-    const { seams, signal, step } = this.#options;
-    if (!attempt.hasWaitedForDisk)
-      this.#causes.warn(`${describe(attempt.task)} waits for space`, { ...step, message: NO_ROOM });
+    const { seams, signal } = this.#options;
+    if (!attempt.hasWaitedForDisk) this.#log(attempt.task, 'waits for space', { message: NO_ROOM });
     attempt.hasWaitedForDisk = true;
     this.#waitingWrites += 1;
     try {
@@ -471,10 +463,8 @@ export class TaskAttempts {
   #concludeAttempt(task: StoredTask, end: AttemptEnd): void {
     const { retry, seams } = this.#options;
     const verdict = afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() });
-    if (end.type === 'failed' && verdict.retry) {
-      this.#retries ??= new RetryLog(this.#options.seams.log);
-      this.#retries.onRetry(describe(task), end.failure, verdict.retry);
-    }
+    if (end.type === 'failed' && verdict.retry)
+      logRetry(seams.log, { name: describe(task), key: task.key }, end.failure, verdict.retry);
     this.conclude(task, verdict);
   }
 
@@ -489,10 +479,9 @@ export class TaskAttempts {
 
   /** Stores the task's progress for a retry, or gives the task its outcome. A task that sends a request ends here too. */
   conclude(task: StoredTask, { progress, end }: TaskVerdict): void {
-    const { outcomes, queue, step } = this.#options;
+    const { outcomes, queue } = this.#options;
     if ((progress.attempt ?? 0) > task.attempt) this.counts.retried += 1;
-    if (progress.outage?.tries === 1)
-      this.#causes.warn(`${describe(task)} waits for its target`, { ...step, message: progress.failure ?? '' });
+    if (progress.outage?.tries === 1) this.#log(task, 'waits for its target', { message: progress.failure ?? '' });
     if (end === undefined) return this.#update(task, progress);
     if (end.type === 'failed') {
       this.counts.failed += 1;
@@ -503,7 +492,7 @@ export class TaskAttempts {
   }
 
   #logLastFailure(task: StoredTask, error: PlainError): void {
-    const { view, step } = this.#options;
+    const { view } = this.#options;
     const isRequest = task.request !== undefined;
     // A cancel is deliberate, so it needs no warning.
     if (isRequest && error.code === 'cancelled') return;
@@ -511,7 +500,12 @@ export class TaskAttempts {
     if (error.code === 'discarded' && task.letter?.isToRedrive && view?.runs) return;
     // A job or a workflow logs the failure itself, and says what it means for the run.
     if (!isRequest && view?.runs) return;
-    this.#causes.warn(`${describe(task)} has failed in attempt ${task.attempt}`, { ...step, ...error });
+    const { stack } = failureOf(errorFrom(error));
+    this.#log(task, `has failed in attempt ${task.attempt}`, { message: error.message, stack });
+  }
+
+  #log(task: StoredTask, what: string, failure: Pick<Failure, 'message' | 'stack'>): void {
+    logFailure(this.#options.seams.log, { kind: what, key: task.key, text: `${describe(task)} ${what}` }, failure);
   }
 
   #update(task: StoredTask, progress: Partial<TaskProgress>, onSettled?: (isApplied: boolean) => void): void {

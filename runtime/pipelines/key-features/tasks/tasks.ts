@@ -33,7 +33,6 @@ import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { TASKS_PAUSED } from '../../base/handler/key-reads.ts';
 import type { MainServices } from '../../base/handler/main-calls.ts';
-import type { StepName } from '../../base/handler/outcome.ts';
 import type { SentTasks } from '../../base/handler/sent-tasks.ts';
 import { CHECKPOINT, WRITE } from '../../base/handler/task-writes.ts';
 import type { StartGate } from '../../base/memory/start-gate.ts';
@@ -58,7 +57,6 @@ const SEARCH_REST_MS = 20;
 
 interface TasksOptions {
   readonly pipeline: string;
-  readonly step: StepName;
   readonly view: StateView | undefined;
   readonly retry: EventRetryPolicy;
   readonly timeoutMs: number;

@@ -15,6 +15,7 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { ownString } from '../../../../core/kit/own-string.ts';
+import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import { UnhandledEvents } from './unhandled-events.ts';
@@ -175,7 +176,8 @@ export class TaskBars {
     } catch (error) {
       if (signal.aborted) return;
       const place = `partition ${partition} of topic ${intake.topic.name}`;
-      seams.log.warn(`a cancelled task may start, because ${place} cannot be read ahead: ${messageOf(error)}`);
+      const text = `a cancelled task may start, because ${place} cannot be read ahead`;
+      logFailure(seams.log, { kind: text, text }, { message: messageOf(error) });
     }
   }
 }

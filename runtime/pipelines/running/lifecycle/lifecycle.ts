@@ -7,6 +7,9 @@
  * Close: end everything in the order of the flow, hooks `stop`. Nothing here can stop a replica.
  */
 
+import { throttledLog } from '../../../events/shared/pipeline-log.ts';
+import { throttling } from '../../../events/shared/seams.ts';
+import { LogThrottle } from '../../../kit/log-throttle.ts';
 import { inStartHooks } from '../../../kit/plugin-phases.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
 import type { CheckedConfig, CheckedPipeline } from '../../base/config/check-pipelines.ts';
@@ -33,7 +36,9 @@ export class Lifecycle {
 
   constructor(running: RunningPipelines) {
     this.#running = running;
-    this.#stopWatchingStrays = watchStrayRejections(running.loader, running.services.seams.log);
+    const { seams, closing } = running.services;
+    const log = throttledLog(seams.log, new LogThrottle(throttling(seams, closing)));
+    this.#stopWatchingStrays = watchStrayRejections(running.loader, log);
   }
 
   /** Creates everything. No events flow yet. */

@@ -17,9 +17,11 @@ import type { ZnodeSource } from '../../../../core/hooks/znode-definition.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { merged } from '../../../../core/kit/merged.ts';
 import { backedUpReply } from '../../../events/shared/backed-up-reply.ts';
-import { namedLog } from '../../../events/shared/pipeline-log.ts';
+import { pipelineLog } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
+import { throttling } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
+import { LogThrottle } from '../../../kit/log-throttle.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import { threadBudget, workerLimitOf } from '../../../kit/thread-memory.ts';
 import { type CheckedPipeline, lostStateWarning, perKeyWarning } from '../../base/config/check-pipelines.ts';
@@ -231,8 +233,9 @@ export async function makeStages(
 
 /** The services with a log that names the pipeline. */
 export function logsFor(pipeline: string, services: PipelineServices): PipelineServices {
-  const { seams } = services;
-  return { ...services, seams: { ...seams, log: namedLog(seams.log, pipeline) } };
+  const { seams, closing } = services;
+  const log = pipelineLog(seams.log, pipeline, new LogThrottle(throttling(seams, closing)));
+  return { ...services, seams: { ...seams, log } };
 }
 
 /** The context of a step, without the checkpoint of a generator. */

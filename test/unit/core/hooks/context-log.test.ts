@@ -3,8 +3,8 @@
 import { mock } from 'node:test';
 import { type ContextLog, LineLog, type WrittenLine } from '../../../../core/hooks/context-log.ts';
 import { plainFields } from '../../../../core/kit/log-fields.ts';
-import { consoleLog, namedLog, writerOf } from '../../../../runtime/events/shared/pipeline-log.ts';
-import { setLogFormat } from '../../../../runtime/kit/logger.ts';
+import { consoleLog, hostLog, namedLog, writerOf } from '../../../../runtime/events/shared/pipeline-log.ts';
+import { logTo, setLogFormat } from '../../../../runtime/kit/logger.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const t = suite('hooks/context-log');
@@ -32,6 +32,29 @@ t('a message takes fields or an error on either side, and a stack after it', () 
       ['file:///f', undefined, undefined],
     ],
   );
+});
+
+t('values fill the placeholders of a message, and a logger gets no error that nobody has thrown', () => {
+  const lines: unknown[] = [];
+  const note = ({ source, ...fields }: Record<string, unknown>, text: string) => lines.push([text, fields]);
+  const log: ContextLog = new LineLog(writerOf(hostLog(logTo({ info: note, warn: note, error: note }))));
+  const err = new Error('down');
+  log.info('sent to %s', 'ada');
+  log.warn({ to: 1 }, '%s took %dms, 100%%, %j %s', 'ada', 7, { n: 1n });
+  log.error('failed: %s', err);
+  log.info('sent to %s', 'ada', { to: 1 });
+  log.info('sent to', 'ada');
+  log.warn('slow for', 'ada');
+  log.info('GET /%d0%b0', { to: 1 });
+  assert.equal(lines, [
+    ['sent to ada', {}],
+    ['ada took 7ms, 100%, {"n":"1"} %s', { to: 1 }],
+    ['failed: down', { err }],
+    ['sent to ada', { to: 1 }],
+    ['sent to ada', {}],
+    ['slow for', { detail: 'ada' }],
+    ['GET /%d0%b0', { to: 1 }],
+  ]);
 });
 
 t('a field that is no JSON leaves a note, and spoils no other field', () => {

@@ -177,12 +177,14 @@ handling(
   },
 );
 
-handling('many poison events do not flood the log: their cause is logged once, and then at 10 and 100', async () => {
+handling('many poison events do not flood the log: their cause is logged once, and then counted', async () => {
   script.act = failing(...Array.from({ length: 100 }, (_, index) => `bad${index}`));
   const run = await start({ onPoison: 'park', retry: { ...RETRY, attempts: 1 } });
   await run.publish(Array.from({ length: 100 }, (_, index) => `bad${index}:k${index}`));
   await eventually(() => run.status.parkedKeys === 100);
-  assert.is(run.lines.filter((line) => line.includes('until it is released')).length, 3);
+  await run.pipelines.close();
+  const lines = run.lines.filter((line) => line.includes('until it is released'));
+  assert.equal(lines.map((line) => line.endsWith('(99 lines like this left out)')), [false, true]);
 });
 
 handling('a parked event can be given up instead, with or without a dead letter', async () => {
