@@ -20,13 +20,13 @@ import {
   definePlugin,
   type EndedAttempt,
   fields,
+  isError,
+  messageOf,
 } from 'threadkeeper/plugin';
+import { attributesOf, labelsOf, Metrics } from './opentelemetry-metrics.ts';
 
 const API = '@opentelemetry/api';
 const SCOPE = 'threadkeeper';
-/** Seconds, as the conventions advise for durations. */
-const BUCKETS = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10];
-const ATTEMPT_BUCKETS = [...BUCKETS, 30, 120, 600, 3600];
 
 export default definePlugin({
   name: 'opentelemetry',
@@ -41,7 +41,7 @@ export default definePlugin({
     hooks.generated.tap((events, info) => telemetry?.send(events, info) ?? events);
     hooks.publishing.tap((event, topic) => telemetry?.publish(event, topic) ?? event);
     hooks.handling.tap((events, info) => telemetry?.begin(events, info));
-    hooks.handled.tap((events, info) => telemetry?.end(events, info));
+    hooks.handled.tap((events) => telemetry?.end(events));
     hooks.deadLettered.tap((letter) => telemetry?.fail(letter));
     hooks.callContext.tap(() => ({
       module: module(),
@@ -51,6 +51,7 @@ export default definePlugin({
     if (!hooks.attempted) return;
     hooks.attempting.tap((attempt, event) => telemetry?.beginAttempt(attempt, event));
     hooks.attempted.tap((attempt, event) => telemetry?.endAttempt(attempt, event));
+    hooks.runEnded?.tap((pipeline, status) => telemetry?.metrics.onRunEnded(pipeline, status));
     hooks.attemptContext.tap(() => {
       // A process that only consumes calls no `init`, and an import could finish after its first attempt has begun.
       telemetry ??= requireTelemetry();
@@ -78,16 +79,15 @@ function requireTelemetry(): Telemetry | null {
 interface Processing {
   /** Null after an attempt that has not succeeded. */
   span: Api.Span | null;
+  readonly type: string;
+  readonly pipeline: string;
   readonly startedAtMs: number;
 }
 
 class Telemetry {
+  readonly metrics: Metrics;
   readonly #api: typeof Api;
   readonly #tracer: Api.Tracer;
-  readonly #sent: Api.Counter;
-  readonly #consumed: Api.Counter;
-  readonly #duration: Api.Histogram;
-  readonly #attemptDuration: Api.Histogram;
   /** The spans of running attempts, by id. An event's attempt uses the span in `#processing` instead. */
   readonly #attempts = new Map<string, Api.Span>();
   /** What handlers are working on. */
@@ -96,35 +96,18 @@ class Telemetry {
   constructor(api: typeof Api) {
     this.#api = api;
     this.#tracer = api.trace.getTracer(SCOPE);
-    const meter = api.metrics.getMeter(SCOPE);
-    this.#sent = meter.createCounter('messaging.client.sent.messages', {
-      unit: '{message}',
-      description: 'Events that generators published',
-    });
-    this.#consumed = meter.createCounter('messaging.client.consumed.messages', {
-      unit: '{message}',
-      description: 'Events that were handled or given up',
-    });
-    this.#duration = meter.createHistogram('messaging.process.duration', {
-      unit: 's',
-      description: 'Time from the call of a handler until its effects are applied',
-      advice: { explicitBucketBoundaries: BUCKETS },
-    });
-    this.#attemptDuration = meter.createHistogram('threadkeeper.attempt.duration', {
-      unit: 's',
-      description: 'Duration of the calls of handlers, jobs, steps and consumers',
-      advice: { explicitBucketBoundaries: ATTEMPT_BUCKETS },
-    });
+    this.metrics = new Metrics(api.metrics.getMeter(SCOPE));
   }
 
   /** @returns the events with their traces */
   send(events: readonly CloudEvent[], { topic }: BatchInfo): readonly CloudEvent[] {
-    this.#sent.add(events.length, attributesOf('publish', 'send', topic));
+    this.metrics.onSent(events, topic);
     return events.map((event) => this.#traced(event, topic, this.#traceOf(event)));
   }
 
   /** Without a trace in the event, each of its timers, tasks and emitted events would begin its own. */
   publish(event: CloudEvent, topic: string): CloudEvent {
+    this.metrics.onSent([event], topic);
     return event.traceparent === undefined ? this.#traced(event, topic, this.#api.context.active()) : event;
   }
 
@@ -136,7 +119,9 @@ class Telemetry {
     return this.#api.isSpanContextValid(context) ? { ...event, ...traceAttributes(context) } : event;
   }
 
-  begin(events: readonly CloudEvent[], { pipeline, topic }: BatchInfo): void {
+  begin(events: readonly CloudEvent[], info: BatchInfo): void {
+    const { pipeline, topic } = info;
+    this.metrics.onHandling(info);
     for (const event of events) {
       const again = this.#processing.get(event);
       if (again?.span) this.#endFailed(again.span, 'failed, and is tried again');
@@ -147,7 +132,7 @@ class Telemetry {
       };
       const options = { kind: this.#api.SpanKind.CONSUMER, attributes, links: linksOf(event) };
       const span = this.#tracer.startSpan(`process ${topic}`, options, this.#traceOf(event));
-      this.#processing.set(event, { span, startedAtMs: performance.now() });
+      this.#processing.set(event, { span, type: event.type, pipeline, startedAtMs: performance.now() });
     }
   }
 
@@ -174,15 +159,14 @@ class Telemetry {
   }
 
   endAttempt(attempt: EndedAttempt, event: CloudEvent): void {
-    const { id, pipeline, kind, outcome, startedAtMs, ms } = attempt;
-    const labels = { 'threadkeeper.pipeline': pipeline, 'threadkeeper.kind': kind, 'threadkeeper.outcome': outcome };
-    this.#attemptDuration.record(ms / 1000, labels);
+    const { id, outcome, startedAtMs, ms } = attempt;
+    this.metrics.onAttempted(attempt);
     const own = this.#attempts.get(id);
     const processing = this.#processing.get(event);
     const span = own ?? processing?.span;
     if (!span) return;
 
-    span.setAttributes(labels).setAttribute('threadkeeper.attempt', attempt.attempt);
+    span.setAttributes(labelsOf(attempt)).setAttribute('threadkeeper.attempt', attempt.attempt);
     if (attempt.key !== null) span.setAttribute('threadkeeper.key', attempt.key);
     if (outcome === 'retry' || outcome === 'failed') this.#recordError(span, attempt.error);
     if (this.#attempts.delete(id)) span.end(new Date(startedAtMs + Math.ceil(ms)));
@@ -195,34 +179,30 @@ class Telemetry {
 
   #recordError(span: Api.Span, error: unknown): void {
     const thrown: Partial<Error> = typeof error === 'object' && error !== null ? error : { message: String(error) };
-    const { name = 'Error', message = '', stack = '' } = thrown;
+    const { name = 'Error', stack = '' } = thrown;
+    const message = isError(error) ? messageOf(error) : (thrown.message ?? '');
     // Without its code, which the SDK would report in place of its name.
     span.recordException({ name, message, stack });
     span.setAttribute('error.type', name).setStatus({ code: this.#api.SpanStatusCode.ERROR, message });
   }
 
-  end(events: readonly CloudEvent[], info: BatchInfo): void {
-    for (const event of events) this.#take(event, info)?.span?.end();
+  end(events: readonly CloudEvent[]): void {
+    for (const event of events) this.#take(event)?.span?.end();
   }
 
-  fail({ event, cause, pipeline, topic }: DeadLetter): void {
-    const processing = this.#take(event, { pipeline, topic }, { 'error.type': 'dead_letter' });
+  fail({ event, cause }: DeadLetter): void {
+    const processing = this.#take(event, 'dead_letter');
     if (processing?.span) this.#endFailed(processing.span, cause.message);
   }
 
   /** Null if no handler started on it, as for an expired event. */
-  #take(event: unknown, { pipeline, topic }: BatchInfo, error: Api.Attributes = {}): Processing | null {
+  #take(event: unknown, errorType?: string): Processing | null {
     if (typeof event !== 'object' || event === null) return null;
     const processing = this.#processing.get(event);
     if (processing === undefined) return null;
     this.#processing.delete(event);
-    const attributes = {
-      ...attributesOf('process', 'process', topic),
-      'messaging.consumer.group.name': pipeline,
-      ...error,
-    };
-    this.#consumed.add(1, attributes);
-    this.#duration.record((performance.now() - processing.startedAtMs) / 1000, attributes);
+    const { type, pipeline, startedAtMs } = processing;
+    this.metrics.onHandled({ type, pipeline, ms: performance.now() - startedAtMs }, errorType);
     return processing;
   }
 
@@ -255,15 +235,6 @@ function linksOf({ traceparent, tracestate }: CloudEvent): Api.Link[] {
   const [, , ownParentId, flags = ''] = String(traceparent).split('-');
   if (parentId === undefined || parentId !== ownParentId) return [];
   return [{ context: { traceId, spanId, traceFlags: Number.parseInt(flags, 16) & 1 } }];
-}
-
-function attributesOf(name: string, type: string, topic: string): Api.Attributes {
-  return {
-    'messaging.system': 'threadkeeper',
-    'messaging.operation.name': name,
-    'messaging.operation.type': type,
-    'messaging.destination.name': topic,
-  };
 }
 
 function traceAttributes({ traceId, spanId, traceFlags, traceState }: Api.SpanContext): {

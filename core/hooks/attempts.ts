@@ -46,6 +46,8 @@ export interface AttemptContext {
 
 /** Counts attempts for the metrics. */
 export interface AttemptMeter {
+  /** Begins the counts of these kinds at 0. Idempotent. */
+  expect(pipeline: string, kinds: readonly AttemptInfo['kind'][]): void;
   /** @param dueAtMs  since when the work has waited; null unless this was its first attempt */
   countAttempt(attempt: AttemptInfo, end: Pick<EndedAttempt, 'outcome' | 'ms'>, dueAtMs: number | null): void;
   countRun(pipeline: string, status: string): void;

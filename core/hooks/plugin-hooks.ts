@@ -150,6 +150,8 @@ export interface AttemptHooks {
   readonly attempted: NamedTap<[attempt: EndedAttempt, event: CloudEvent], void>;
   /** Like `callContext`, for the attempts whose `attempting` is on time: those of tasks, jobs, steps and consumers. */
   readonly attemptContext: NamedTap<[], AttemptContext>;
+  /** @internal Called after the commit that ends a job or a run, while attempts are watched. */
+  readonly runEnded?: NamedTap<[pipeline: string, status: string], void>;
 }
 
 /** What the hook `problem` receives. */
@@ -171,6 +173,8 @@ export interface StepTaps<Step> {
 export interface BatchInfo {
   readonly pipeline: string;
   readonly topic: string;
+  /** @internal If the handler is a job or a workflow: the type of the events that start it. */
+  readonly startOn?: string;
 }
 
 /** The pipelines that a lifecycle hook is called for. */
@@ -281,6 +285,7 @@ export class HookTable {
   readonly problem = new SyncHook<[KeyProblem]>(['problem']);
   readonly attempting = new SyncHook<[AttemptInfo, CloudEvent]>(['attempt', 'event']);
   readonly attempted = new SyncHook<[EndedAttempt, CloudEvent]>(['attempt', 'event']);
+  readonly runEnded = new SyncHook<[string, string]>(['pipeline', 'status']);
   /** Null unless the process serves metrics. */
   meter: AttemptMeter | null = null;
   #hasAttemptContext = false;
@@ -386,6 +391,7 @@ export class HookTable {
       problem: observer('problem', (fn) => this.problem.tap(plugin, fn)),
       attempting: observer('attempting', (fn) => this.attempting.tap(plugin, fn)),
       attempted: observer('attempted', (fn) => this.attempted.tap(plugin, fn)),
+      runEnded: observer('runEnded', (fn) => this.runEnded.tap(plugin, fn)),
       attemptContext: this.#valueTap(plugin, 'attemptContext', (fn) => {
         life.attemptContext = fn;
         this.#hasAttemptContext = true;

@@ -9,12 +9,13 @@ import { errorOfJob } from './replies.ts';
 import { isStoredRecord, recordOf } from './stored.ts';
 import type { Turn } from './turn.ts';
 
-export function attemptsOf(name: string): Pick<RunKind, 'describeTask' | 'problemOf'> {
+export function attemptsOf(name: string): Pick<RunKind, 'describeTask' | 'labelOfTask' | 'problemOf'> {
   return {
     describeTask(task, data) {
       const { earlier, isCheck }: Partial<TaskData> = propertiesOf(data);
       return isCheck ? null : { kind: task === TASKS.onFailure ? 'onFailure' : 'job', name, earlier };
     },
+    labelOfTask: (task, key) => `${task === TASKS.onFailure ? 'onFailure of ' : ''}job ${JSON.stringify(key)}`,
     problemOf(state, key) {
       const job = isStoredRecord(state) ? recordOf(state, key).job : undefined;
       if (job?.onFailure?.status === 'failed') return errorOf(recordIn(job.onFailure), job.onFailure.stack);

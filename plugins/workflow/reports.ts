@@ -10,17 +10,27 @@ import type { Run } from './stored/run.ts';
 
 /** See `taskNameOf` and `idOf`. */
 const UNDO_TASK = /#undo\w+$/;
+const CHILD_TASK = /#child\d+$/;
+const TASK_PARTS = /^(.*)#(undo)?([a-zA-Z]*)(\d+)$/s;
 const BEFORE_NAME = /^\w+:\d+:/;
 
-export function attemptsOf(name: string): Pick<RunKind, 'describeTask' | 'problemOf'> {
+export function attemptsOf(name: string): Pick<RunKind, 'describeTask' | 'labelOfTask' | 'isChildTask' | 'problemOf'> {
   return {
     describeTask(task, data) {
       const { step = task, earlier }: Partial<TaskData> = propertiesOf(data);
       if (step === idOf(ON_FAILURE)) return { kind: 'onFailure', name, earlier };
       return { kind: UNDO_TASK.test(task) ? 'undo' : 'step', name: step.replace(BEFORE_NAME, ''), earlier };
     },
+    labelOfTask: (task, key) => `${stepOfTask(task)} of run ${JSON.stringify(key)}`,
+    isChildTask: (task) => CHILD_TASK.test(task),
     problemOf: (state) => (isHead(state) ? (errorOfHold(state) ?? errorOfRun(state)) : undefined),
   };
+}
+
+function stepOfTask(task: string): string {
+  if (task === `${ON_FAILURE.name}#step${ON_FAILURE.nth}`) return 'onFailure';
+  const [, name = task, undo, kind, nth = '1'] = TASK_PARTS.exec(task) ?? [];
+  return `${undo ? 'the undo of ' : ''}${kind || 'step'} ${JSON.stringify(name)}${nth === '1' ? '' : ` (number ${nth})`}`;
 }
 
 /** The error that holds a run. Undefined if it is not held. */

@@ -34,6 +34,7 @@ import type { UnfinishedEvent, UnfinishedSelection } from '../../core/events/sch
 import type { KeyChange } from '../../core/events/state/key-record.ts';
 import type { SetStateOptions } from '../../core/events/state/set-state.ts';
 import type { TimelineEntry } from '../../core/events/timeline/entry.ts';
+import type { AttemptInfo } from '../../core/hooks/attempts.ts';
 import type { HookTable, PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { ExternalTopic, GeneratorInstances } from '../../core/hooks/steps.ts';
 import type { RegistryApi } from '../events/registry/registry-api.ts';
@@ -49,6 +50,7 @@ import type { KeyStates } from './base/state/key-states.ts';
 import { observeFeed } from './base/topics/observe.ts';
 import type { Topic } from './base/topics/topic.ts';
 import type { RedriveOptions, RedriveReport } from './event-path/dead-letters/redrive.ts';
+import { attemptKindsOf } from './event-path/event-reports.ts';
 import type { ReleaseMode } from './event-path/executor.ts';
 import { KeyOperations } from './operations/keys/key-operations.ts';
 import type { TimelineOptions } from './operations/keys/timelines.ts';
@@ -215,6 +217,11 @@ export class Pipelines {
       topics: services.topics.all().map(topicStatusOf),
       ...services.memory.status,
     };
+  }
+
+  /** @internal The kinds of attempts that each pipeline can make. */
+  get attemptKinds(): ReadonlyMap<string, readonly AttemptInfo['kind'][]> {
+    return new Map(this.#running.checked.pipelines.map((one) => [one.config.name, attemptKindsOf(one)]));
   }
 
   /** @internal */

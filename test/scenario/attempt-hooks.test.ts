@@ -67,6 +67,18 @@ for (const threads of [0, 1]) {
     expectCopy(problems.find((one) => one.key === key)?.error);
   }
 
+  let firstScrape = '';
+
+  t('the counters of failures begin at 0', async () => {
+    const url = `http://127.0.0.1:${(await runtime.status()).replicas[0]?.metricsPort}/metrics`;
+    await eventually(async () => {
+      firstScrape = await (await fetch(url)).text();
+      return firstScrape.includes('threadkeeper_pipeline_slots{');
+    });
+    for (const pipeline of ['mail', 'order'])
+      assert.match(firstScrape, `threadkeeper_runs_ended_total{pipeline="${pipeline}",status="failed"} 0`);
+  });
+
   t("a failed job's error keeps its name and stack everywhere", async () => {
     const mails = runsOf(runtime, mail);
     await mails.start('fail', { key: 'fail' });
@@ -154,7 +166,7 @@ for (const threads of [0, 1]) {
     // A busy main thread may miss its time to report.
     await eventually(async () => {
       text = await (await fetch(url)).text();
-      return text.includes('threadkeeper_attempts_total');
+      return text.includes('kind="consume",outcome="failed"} 1');
     });
     const counted = (name: string) =>
       Object.fromEntries(
@@ -166,6 +178,7 @@ for (const threads of [0, 1]) {
     for (const { pipeline, kind, outcome } of ended) {
       const labels = `{pipeline="${pipeline}",kind="${kind}",outcome="${outcome}"}`;
       expected[labels] = (expected[labels] ?? 0) + 1;
+      if (kind !== 'consume') assert.match(firstScrape, `threadkeeper_attempts_total${labels} 0`);
     }
     assert.equal(counted('threadkeeper_attempts_total'), expected);
     assert.equal(counted('threadkeeper_runs_ended_total'), {

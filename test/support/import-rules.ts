@@ -172,6 +172,12 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     node: false,
   },
   { from: 'plugins/workflow/', areas: [...RUNS, 'plugins/workflow/'], packages: ['rxjs'], node: true },
+  {
+    from: 'plugins/opentelemetry.ts',
+    areas: ['plugins/opentelemetry-metrics.ts'],
+    packages: 'dependencies',
+    node: true,
+  },
   { from: 'plugins/generators/outbox/', areas: ['plugins/handlers/sql/connection.ts'], packages: [], node: true },
   { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
   { from: 'examples/next/', areas: [], packages: ['@/lib', 'zod'], node: true },

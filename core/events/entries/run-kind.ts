@@ -18,6 +18,10 @@ export interface RunKind {
   readonly expiry: RunExpiry;
   /** Null if the task calls none of the user's code. */
   describeTask(name: string, data: unknown): AttemptName | null;
+  /** How messages name a task, such as `step "ship" of run "tea"`. */
+  labelOfTask(name: string, key: string): string;
+  /** Whether the task waits for a child run, which may take months, and tells its parent if it is held. */
+  isChildTask?(name: string): boolean;
   /** The error behind the label `problem`. */
   problemOf(state: unknown, key: string): Error | undefined;
   /** From what is committed. Undefined if the key's state is not a run. */
@@ -26,6 +30,14 @@ export interface RunKind {
   select(key: CurrentKey, decision: DecidedSelection): object | undefined;
   /** Whether the run began after this cancel by its offset, but before it by the clock. */
   isSparedButOlder(key: CurrentKey, command: Delivery): boolean;
+}
+
+/** How the log and the status name a task. Users of jobs and workflows know nothing of tasks. */
+export function labelOfTask(
+  { name, key }: Readonly<Record<'name' | 'key', string>>,
+  runs: RunKind | undefined,
+): string {
+  return runs?.labelOfTask(name, key) ?? `task ${JSON.stringify(name)} of key ${JSON.stringify(key)}`;
 }
 
 /** What the engine adds to their calls and tasks. */

@@ -18,6 +18,7 @@ import {
   dueAtMsOf,
 } from '../../events/shared/attempt-reports.ts';
 import type { Seams } from '../../events/shared/seams.ts';
+import type { CheckedPipeline } from '../base/config/check-pipelines.ts';
 import { errorIn, type WatchedCall } from '../base/handler/call-watch.ts';
 import type { CallWatcher } from '../base/handler/handler-runner.ts';
 
@@ -75,7 +76,10 @@ export class EventReports implements CallWatcher {
 
   #reportTurn({ notes = {}, ms }: WatchedCall, facts: AttemptFacts, cause: CloudEvent): void {
     const { hooks, pipeline } = this.#options;
-    for (const status of notes.endedRuns ?? []) hooks.meter?.countRun(pipeline, status);
+    for (const status of notes.endedRuns ?? []) {
+      hooks.meter?.countRun(pipeline, status);
+      hooks.runEnded.call(pipeline, status);
+    }
     if (notes.error === undefined) return;
     new AttemptReport(hooks, facts, cause).end({ outcome: 'failed', ms, error: errorIn(notes.error) }, null);
   }
@@ -88,6 +92,17 @@ export class EventReports implements CallWatcher {
     if (givenUp !== null) return { kind: 'onFailure', pipeline, key, name, attempt: 1, startedAtMs };
     return { kind: timer ? 'timer' : 'event', pipeline, key, name, attempt, startedAtMs };
   }
+}
+
+export function attemptKindsOf({ handler }: CheckedPipeline): readonly AttemptFacts['kind'][] {
+  if (handler === null) return [];
+  const runs = handler.view?.runs;
+  if (runs !== undefined) return runs.startRules.isJob ? ['job', 'onFailure'] : ['step', 'undo', 'run', 'onFailure'];
+  const kinds: AttemptFacts['kind'][] = ['event'];
+  if (handler.hasState) kinds.push('timer');
+  if (handler.hasTasks) kinds.push('task');
+  if (handler.hasOnFailure) kinds.push('onFailure');
+  return kinds;
 }
 
 /** For a failure that the runtime has found. A timeout looks as a task's does. */

@@ -13,10 +13,12 @@ import {
   type ReadableSpan,
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-base';
-import { defineGenerator, defineHandler, type EventInit } from '../../../core/hooks/index.ts';
+import { defineGenerator, defineHandler, type EventInit, type Plugin } from '../../../core/hooks/index.ts';
 import { contextManager } from '../../../plugins/opentelemetry-context.ts';
-import { defineWorkflow, retryRun } from '../../../plugins/workflow/index.ts';
+import { defineJob, defineWorkflow, retryRun, runsOf } from '../../../plugins/workflow/index.ts';
+import type { Log } from '../../../runtime/kit/logger.ts';
 import { eventually } from '../../support/eventually.ts';
+import mail from '../../support/logging-job.ts';
 import { start } from '../../support/start-runtime.ts';
 import { assert, suite } from '../../support/suite.ts';
 
@@ -99,7 +101,7 @@ telemetry('each failed attempt is a span with its error', async () => {
   assert.match(second?.status.message ?? '', /no good/);
 });
 
-telemetry('metrics count what was sent, handled and given up', async () => {
+async function counted(): Promise<readonly string[]> {
   await meters.forceFlush();
   const found = points
     .getMetrics()
@@ -113,7 +115,11 @@ telemetry('metrics count what was sent, handled and given up', async () => {
         return `${descriptor.name} ${place} ${outcome} ${count}`;
       }),
     );
-  assert.equal(found?.toSorted(), [
+  return found?.toSorted() ?? [];
+}
+
+telemetry('metrics count what was sent, handled and given up', async () => {
+  assert.equal(await counted(), [
     'messaging.client.consumed.messages in  1',
     'messaging.client.consumed.messages in dead_letter 1',
     'messaging.client.consumed.messages out  1',
@@ -227,5 +233,62 @@ telemetry("a workflow's next round has a new trace, which links to the old one",
   assert.is(linked()?.links[0]?.context.traceId, oldTraceId);
   assert.is.not(linked()?.spanContext().traceId, oldTraceId);
 });
+
+function bill(data: unknown): void {
+  if (Number(data) < 2) throw new RangeError('no tax rate');
+}
+
+const retry = { attempts: 1 };
+for (const use of [
+  defineJob({ name: 'invoice', retry, run: ({ data }) => bill(data) }),
+  defineWorkflow({ name: 'billing', retry, run: ({ data }, { step }) => step('bill', () => bill(data)) }),
+]) {
+  const { name } = use;
+  telemetry(`${name}: nine runs are nine messages, and the two that fail have an error`, async () => {
+    const runtime = await startWith(name, { use, threads: 0 });
+    const runs = runsOf(runtime, use);
+    try {
+      for (let n = 0; n < 9; n += 1) await runs.result((await runs.start(n)).key).catch(() => {});
+      await runs.cancel('unknown');
+    } finally {
+      await runtime.close();
+    }
+    assert.equal(
+      (await counted()).filter((line) => line.startsWith('messaging.') && line.includes(name)),
+      [
+        `messaging.client.consumed.messages ${name}  7`,
+        `messaging.client.consumed.messages ${name} failed 2`,
+        `messaging.client.sent.messages ${name}  9`,
+        `messaging.process.duration ${name}  7`,
+        `messaging.process.duration ${name} RangeError 2`,
+      ],
+    );
+  });
+}
+
+telemetry("a logger gets the line of a job on a thread inside that job's span", async () => {
+  context.setGlobalContextManager(contextManager(ROOT_CONTEXT));
+  const idsOf = (span?: Pick<ReadableSpan, 'spanContext'>) => [span?.spanContext().traceId, span?.spanContext().spanId];
+  const seen: unknown[] = [];
+  const use = new URL('../../support/logging-job.js', import.meta.url).href;
+  const runtime = await startWith('mail', { use, threads: 1 }, (_, message) => {
+    if (message.endsWith('sent')) seen.push(idsOf(trace.getActiveSpan()));
+  });
+  try {
+    await runsOf(runtime, mail).result((await runsOf(runtime, mail).start(null)).key);
+  } finally {
+    await runtime.close();
+    context.disable();
+  }
+  const [, secondAttempt] = spans.getFinishedSpans().filter(({ name }) => name === 'job mail');
+  assert.ok(secondAttempt);
+  assert.equal(seen, [idsOf(secondAttempt)]);
+});
+
+function startWith(name: string, handler: { use: string | Plugin; threads: number }, log: Log = () => {}) {
+  const ensemble = { replicas: 1, clientPort: 0, inMemory: true };
+  const pipelines = [{ name, topic: name, handler }];
+  return start({ config: { ensemble, plugins: ['threadkeeper/opentelemetry'], pipelines }, log });
+}
 
 telemetry.run();

@@ -203,7 +203,7 @@ export class PipelinesPart implements Part {
     if (this.#hasReaders !== null) pipelines.windDown(this.#hasReaders);
     ensemble.servers.describePipelines(() => ({
       ...pipelines.status(),
-      attempts: attempts?.report(),
+      attempts: attempts?.report(pipelines.attemptKinds),
       storeDisk: eventLog.storeDisk() ?? undefined,
       brokerLags: this.#brokerLags?.report() ?? [],
       ...(eventLog.current && { eventLog: eventLog.current.report() }),

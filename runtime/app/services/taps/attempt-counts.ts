@@ -8,13 +8,23 @@ export class AttemptCounts implements AttemptMeter {
   readonly #attempts = new Map<string, Map<string, ReturnType<typeof noAttempts>>>();
   readonly #runs = new Map<string, Record<string, number>>();
 
+  /** Prometheus would see no increase in a series that begins with the first failure. */
+  expect(pipeline: string, kinds: readonly AttemptInfo['kind'][]): void {
+    for (const kind of kinds) this.#attemptsOf(pipeline, kind);
+    if (kinds.includes('job') || kinds.includes('run')) entryOf(this.#runs, pipeline, noRuns);
+  }
+
+  #attemptsOf(pipeline: string, kind: string): ReturnType<typeof noAttempts> {
+    const kinds = entryOf(this.#attempts, pipeline, () => new Map());
+    return entryOf(kinds, kind, noAttempts);
+  }
+
   countAttempt(
     { pipeline, kind, startedAtMs }: AttemptInfo,
     { outcome, ms }: Pick<EndedAttempt, 'outcome' | 'ms'>,
     dueAtMs: number | null,
   ): void {
-    const kinds = entryOf(this.#attempts, pipeline, () => new Map());
-    const { outcomes, durations, waits } = entryOf(kinds, kind, noAttempts);
+    const { outcomes, durations, waits } = this.#attemptsOf(pipeline, kind);
     outcomes[outcome] += 1;
     add(durations, ms);
     // The event's time may come from a clock that is ahead.
@@ -22,11 +32,13 @@ export class AttemptCounts implements AttemptMeter {
   }
 
   countRun(pipeline: string, status: string): void {
-    const statuses = entryOf(this.#runs, pipeline, () => ({ done: 0, failed: 0, cancelled: 0 }));
+    const statuses = entryOf(this.#runs, pipeline, noRuns);
     statuses[status] = (statuses[status] ?? 0) + 1;
   }
 
-  report(): AttemptsReport {
+  /** @param running  what each pipeline can attempt. A reload may have changed that */
+  report(running: ReadonlyMap<string, readonly AttemptInfo['kind'][]>): AttemptsReport {
+    for (const [pipeline, kinds] of running) this.expect(pipeline, kinds);
     return {
       kinds: [...this.#attempts].flatMap(([pipeline, kinds]) =>
         Array.from(kinds, ([kind, counts]) => ({ pipeline, kind, ...counts })),
@@ -36,7 +48,10 @@ export class AttemptCounts implements AttemptMeter {
   }
 }
 
-/** All outcomes begin together. Prometheus would see no increase in a series that begins with the first failure. */
+function noRuns(): Record<string, number> {
+  return { done: 0, failed: 0, cancelled: 0 };
+}
+
 function noAttempts() {
   const empty = (): Histogram => ({ counts: BUCKETS_MS.map(() => 0), sumMs: 0 });
   return { outcomes: { done: 0, retry: 0, wait: 0, aborted: 0, failed: 0 }, durations: empty(), waits: empty() };

@@ -365,6 +365,9 @@ function* familiesOf<Item>(
   }
 }
 
+/** The causes of the built-in operators begin at 0, so that `increase` sees the first discard. */
+const NO_DISCARDS = { late: 0, 'too-early': 0, 'no-key': 0 };
+
 function* runtimeFamilies({
   replicas,
   pipelines,
@@ -384,8 +387,11 @@ function* runtimeFamilies({
   yield counter(
     'threadkeeper_pipeline_discarded_total',
     'Events that operators could not use, by cause',
-    pipelines.flatMap(({ name, topic, discarded = {} }) =>
-      Object.entries(discarded).map(([cause, value]) => ({ labels: { pipeline: name, topic, cause }, value })),
+    pipelines.flatMap(({ name, topic, discarded }) =>
+      Object.entries(discarded ? { ...NO_DISCARDS, ...discarded } : {}).map(([cause, value]) => ({
+        labels: { pipeline: name, topic, cause },
+        value,
+      })),
     ),
   );
   yield* familiesOf(TOPICS, topics, ({ name }) => ({ topic: name }));

@@ -228,6 +228,7 @@ class Calls {
     this.#plan = plan;
     this.#emit = emit;
     this.#reports = new ConsumerReports({ ...host, group: plan.options.group, hooks: () => host.consumers.hooks() });
+    host.consumers.ownerHooks()?.meter?.expect(plan.options.group, ['consume']);
     this.#acks = new Acks(source, host.warn);
     this.#queue = new WorkQueue(plan.options.batch ?? { max: 1, ms: 0 });
   }

@@ -102,6 +102,7 @@ interface HandlerFactory {
   readonly concurrencyZnode: StepRecipe<Handler>['concurrencyZnode'];
   readonly hasState: boolean;
   readonly hasTasks: boolean;
+  readonly hasOnFailure?: boolean;
   readonly keepHandledMs?: number | undefined;
   readonly view: KeyDeclarations['view'];
   readonly startOn: string | undefined;

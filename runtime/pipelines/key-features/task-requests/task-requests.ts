@@ -5,6 +5,7 @@
  */
 
 import type { EmittedEvent } from '../../../../core/events/contracts.ts';
+import type { StateView } from '../../../../core/events/entries/state-view.ts';
 import { RefusedError } from '../../../../core/events/results/failure.ts';
 import { asRequest } from '../../../../core/events/results/reply.ts';
 import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
@@ -47,6 +48,7 @@ const LOAD_WAIT_MS = 30_000;
 interface TaskRequestsOptions {
   readonly intake: Pick<Intake, 'store' | 'pipeline' | 'partitionOf'>;
   readonly tasks: Pick<Tasks, 'attempts' | 'outcomes' | 'mayEnd' | 'overdueRequests' | 'records'>;
+  readonly view: StateView | undefined;
   readonly replies: StoredReplies;
   readonly peers: RequestPeers;
   readonly topics: Topics;

@@ -6,6 +6,8 @@
  * detached-calls.ts is the other side, and core/events/scheduling/call-note.ts has the rules.
  */
 
+import { labelOfTask } from '../../../../core/events/entries/run-kind.ts';
+import type { StateView } from '../../../../core/events/entries/state-view.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import {
   CALL_NOTES,
@@ -29,6 +31,7 @@ import { recordsFor, type TaskRecords } from './task-records.ts';
 const LOOK_MS = 1000;
 
 interface AwaitedOptions extends SharedNotesOptions {
+  readonly view: StateView | undefined;
   readonly records: TaskRecords;
   /** Whether this process runs the partition, and is not handing it over. */
   readonly mayStartIn: (home: number) => boolean;
@@ -134,7 +137,7 @@ export class AwaitedCalls {
 
   #giveUp(found: Found, { name, key, home }: StoredTask): void {
     this.#commit(found, null, home);
-    const text = `task ${JSON.stringify(name)} of key ${JSON.stringify(key)} starts again`;
+    const text = `${labelOfTask({ name, key }, this.#options.view?.runs)} starts again`;
     const message = 'the process that ran it when its partition moved has ended, or is silent';
     logFailure(this.#options.seams.log, { kind: 'lost call', key, text }, { message });
   }

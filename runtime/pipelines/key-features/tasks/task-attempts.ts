@@ -16,6 +16,7 @@ import {
   SMALL_DISK_BYTES,
   unwrittenBytesFor,
 } from '../../../../core/events/disk/disk-level.ts';
+import { labelOfTask } from '../../../../core/events/entries/run-kind.ts';
 import type { StateView } from '../../../../core/events/entries/state-view.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
@@ -157,7 +158,7 @@ export class TaskAttempts {
   get lastRetry() {
     const task = this.#lastRetried;
     if (task === null || this.#options.intake.partitionOf(task.home) === null) return null;
-    return { detail: `${describe(task)} is retried: ${task.failure}`, isUnavailable: task.outage !== undefined };
+    return { detail: `${this.#labelOf(task)} is retried: ${task.failure}`, isUnavailable: task.outage !== undefined };
   }
 
   isBusy(ref: string): boolean {
@@ -464,7 +465,7 @@ export class TaskAttempts {
     const { retry, seams } = this.#options;
     const verdict = afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() });
     if (end.type === 'failed' && verdict.retry)
-      logRetry(seams.log, { name: describe(task), key: task.key }, end.failure, verdict.retry);
+      logRetry(seams.log, { name: this.#labelOf(task), key: task.key }, end.failure, verdict.retry);
     this.conclude(task, verdict);
   }
 
@@ -504,8 +505,12 @@ export class TaskAttempts {
     this.#log(task, `has failed in attempt ${task.attempt}`, { message: error.message, stack });
   }
 
+  #labelOf(task: StoredTask): string {
+    return labelOfTask(task, this.#options.view?.runs);
+  }
+
   #log(task: StoredTask, what: string, failure: Pick<Failure, 'message' | 'stack'>): void {
-    logFailure(this.#options.seams.log, { kind: what, key: task.key, text: `${describe(task)} ${what}` }, failure);
+    logFailure(this.#options.seams.log, { kind: what, key: task.key, text: `${this.#labelOf(task)} ${what}` }, failure);
   }
 
   #update(task: StoredTask, progress: Partial<TaskProgress>, onSettled?: (isApplied: boolean) => void): void {
@@ -524,8 +529,4 @@ export class TaskAttempts {
       if (!this.isBusy(ref)) onFree(task);
     });
   }
-}
-
-function describe({ name, key }: StoredTask): string {
-  return `task ${JSON.stringify(name)} of key ${JSON.stringify(key)}`;
 }

@@ -282,8 +282,10 @@ export class Sink implements IntakeReader {
   #newExecutor(onChange: () => void): Executor {
     const { pipeline, step, intake, handler, hasState, runner, hooks, timeline, peers, seams } = this.#options;
     const { scheduler, store, guard } = intake;
+    const startOn = this.#options.view?.runs?.startRules.startOn;
+    const info = { pipeline, topic: intake.topic.name, ...(startOn !== undefined && { startOn }) };
     const observer = (hook: HookTable['handling' | 'handled']) => {
-      const call = (events: readonly CloudEvent[]): void => hook.call(events, { pipeline, topic: intake.topic.name });
+      const call = (events: readonly CloudEvent[]): void => hook.call(events, info);
       return () => (hook.isUsed() ? call : null);
     };
     return new Executor({

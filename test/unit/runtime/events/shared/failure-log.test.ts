@@ -73,6 +73,25 @@ for (const [kind, handler] of Object.entries(RUNS)) {
   });
 }
 
+t('a child may wait for days without a warning, and a call without a timeout gets one', async () => {
+  const slow = defineWorkflow({ name: 'slow', version: 1, run: (_, { waitFor }) => waitFor('approved') });
+  const parent = defineWorkflow({
+    name: 'parent',
+    version: 1,
+    run: (_, { key, child, call }) =>
+      key === 'child' ? child('ask', slow, null) : call('ask', 'slow', { type: 'start', partitionkey: 'k' }),
+  });
+  const topology = await testTopology({ handlers: [slow, parent] });
+  const warningsAfter = async (key: string) => {
+    await runsOf(topology, parent).start(null, { key });
+    await topology.advance(50 * 60 * MINUTE);
+    return topology.lines.filter((line) => line.includes('has waited')).join();
+  };
+  assert.is(await warningsAfter('child'), '');
+  assert.match(await warningsAfter('call'), 'call "ask" of run "call" has waited for pipeline slow');
+  await topology.close();
+});
+
 t('many different causes neither flood the log nor hide another kind of line, and all are counted', () => {
   const closing = new AbortController();
   const throttle = new LogThrottle({ elapsedMs: () => 0, signal: closing.signal });

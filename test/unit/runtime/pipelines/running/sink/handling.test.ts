@@ -184,7 +184,10 @@ handling('many poison events do not flood the log: their cause is logged once, a
   await eventually(() => run.status.parkedKeys === 100);
   await run.pipelines.close();
   const lines = run.lines.filter((line) => line.includes('until it is released'));
-  assert.equal(lines.map((line) => line.endsWith('(99 lines like this left out)')), [false, true]);
+  assert.equal(
+    lines.map((line) => line.endsWith('(99 lines like this left out)')),
+    [false, true],
+  );
 });
 
 handling('a parked event can be given up instead, with or without a dead letter', async () => {
