@@ -3,6 +3,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import { ConfigError, type ConfigProblem, EnsembleError, PluginError } from '../../../../../core/kit/errors.ts';
 import { DirectoryInUseError } from '../../../../ensemble/storage/errors.ts';
+import type { SpanIds } from '../../../../kit/active-span.ts';
 import { fromPlainError, type PlainError, toPlainError } from '../../../../kit/bus/plain-error.ts';
 import type { Log, LogLine } from '../../../../kit/logger.ts';
 import type { RunningPorts } from '../../../assembly/parts/part.ts';
@@ -62,7 +63,7 @@ export interface MainCalls {
 /** These use the worker's own port, which Node.js empties before it reports the exit. So a thread's last lines arrive. */
 export type Notice =
   | { readonly type: 'log'; readonly entry: Parameters<Log> }
-  | { readonly type: 'line'; readonly line: LogLine }
+  | { readonly type: 'line'; readonly line: LogLine; readonly span: SpanIds | undefined }
   /** This thread or another process now takes calls. */
   | { readonly type: 'owner'; readonly hasTopicInMemory: boolean }
   | { readonly type: 'deleted'; readonly cause: string }

@@ -10,6 +10,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { isError, messageOf } from '../../../../../core/kit/errors.ts';
 import { backoffMs } from '../../../../../core/kit/retry.ts';
+import { inSpan } from '../../../../kit/active-span.ts';
 import { monotonicMs } from '../../../../kit/clock.ts';
 import { forwardLog, isHostLog, type Log, writeLog } from '../../../../kit/logger.ts';
 import { startOwnTimer } from '../../../../kit/own-handles.ts';
@@ -206,7 +207,7 @@ export class Supervisor {
   #onNotice(notice: Notice | null): void {
     const { log, link } = this.#app.succession;
     if (notice?.type === 'log') this.#log(...notice.entry);
-    else if (notice?.type === 'line') forwardLog(log, notice.line);
+    else if (notice?.type === 'line') inSpan(notice.span, () => forwardLog(log, notice.line));
     else if (notice?.type === 'deleted') this.#giveUp(notice.cause);
     else if (notice?.type === 'stop') this.#app.stop();
     else if (notice?.type === 'owner') {

@@ -2,13 +2,16 @@
 
 import { pathToFileURL } from 'node:url';
 import { failureOf } from '../../../../../core/events/results/failure.ts';
+import type { PluginLog } from '../../../../../core/hooks/steps.ts';
 import { messageOf } from '../../../../../core/kit/errors.ts';
 import { plainFields } from '../../../../../core/kit/log-fields.ts';
-import { CauseLog } from '../../../../events/shared/pipeline-log.ts';
-import { pipelineSeams } from '../../../../events/shared/seams.ts';
+import { logFailure, throttledLog } from '../../../../events/shared/pipeline-log.ts';
+import { pipelineSeams, throttling } from '../../../../events/shared/seams.ts';
 import { settlesWithin } from '../../../../events/topics/consume/open-consumers.ts';
+import { activeSpan } from '../../../../kit/active-span.ts';
 import type { ControlLink } from '../../../../kit/bus/control.ts';
 import { importAll } from '../../../../kit/default-export.ts';
+import { LogThrottle } from '../../../../kit/log-throttle.ts';
 import { createLog, type Log, relayLog } from '../../../../kit/logger.ts';
 import { importingHandler } from '../../../../kit/plugin-phases.ts';
 import { RuntimeConnectionError } from '../../../calls/link/http-link.ts';
@@ -43,7 +46,7 @@ export class ThreadOwner implements ThreadCalls, OwnThread {
   readonly #main: ControlLink<MainCalls>;
   readonly #notify: (notice: Notice) => void;
   readonly #log: Log;
-  readonly #rejections: CauseLog;
+  readonly #rejections: PluginLog;
   readonly #stopping = new AbortController();
   /** The evaluations with `ownThread`. A module may define several apps. */
   readonly #candidates: Definition[] = [];
@@ -60,7 +63,8 @@ export class ThreadOwner implements ThreadCalls, OwnThread {
     this.#notify = notify;
     this.#needs = plan.needs;
     this.#log = plan.relaysLog ? logThrough(notify) : createLog('runtime');
-    this.#rejections = new CauseLog(pipelineSeams(this.#log).log);
+    const seams = pipelineSeams(this.#log);
+    this.#rejections = throttledLog(seams.log, new LogThrottle(throttling(seams, this.#stopping.signal)));
   }
 
   adopt(given: Definition): Definition {
@@ -155,8 +159,8 @@ export class ThreadOwner implements ThreadCalls, OwnThread {
 
   /** As on a handler's thread: ending it would interrupt all work for one forgotten `await`. */
   warnOfRejection(reason: unknown): void {
-    const { message, stack = '' } = failureOf(reason);
-    this.#rejections.warn('a promise was rejected, and nothing awaited it', { plugin: '', hook: '', message, stack });
+    const notice = { kind: 'stray', text: 'a promise was rejected, and nothing awaited it' };
+    logFailure(this.#rejections, notice, failureOf(reason));
   }
 
   async #imported(): Promise<ImportedApp> {
@@ -200,7 +204,8 @@ export class ThreadOwner implements ThreadCalls, OwnThread {
 function logThrough(notify: (notice: Notice) => void): Log {
   return relayLog(
     (...entry) => notify({ type: 'log', entry }),
-    (line) => notify({ type: 'line', line: { ...line, fields: line.fields && plainFields(line.fields) } }),
+    (line) =>
+      notify({ type: 'line', line: { ...line, fields: line.fields && plainFields(line.fields) }, span: activeSpan() }),
   );
 }
 
