@@ -1,5 +1,6 @@
 /** What a handle reads of a job's key. It applies the unhandled events by the same table as the worker will. */
 
+import type { OpenRun, Standing } from '../../core/events/entries/run-kind.ts';
 import type { CurrentKey, Delivery, TaskStage } from '../../core/hooks/index.ts';
 import type { RunOutcome } from '../runs/commands.ts';
 import { findStart, isComplete } from '../runs/known-starts.ts';
@@ -26,6 +27,7 @@ export function readerOf(rules: Rules): RunReader {
       if (run === undefined || run.status === 'not-started') return undefined;
       return { ...run, phase: phaseOf(run, stage, key.nowMs) };
     },
+    standingOf,
     outcomeOf: (key, wanted) => committedOutcome(committedRecord(rules, key), wanted),
     startsOf: (key) => startsOf(loadViewed(key).record ?? {}),
     startPlaceOf: (key) => loadViewed(key).record?.job?.start,
@@ -79,4 +81,9 @@ function phaseOf({ status, dueAtMs, steps }: WorkflowRun, stage: TaskStage, nowM
   if (stage === 'running') return 'running';
   const nextAttemptMs = dueAtMs ?? steps.at(-1)?.dueAtMs ?? 0;
   return nextAttemptMs > nowMs ? 'delayed' : 'waiting';
+}
+
+function standingOf({ labels, taskDueMs, readRecord }: OpenRun): Standing {
+  if (labels.delayed === undefined) return taskDueMs ?? 'unsure';
+  return readRecord().timers.find(({ name }) => name === 'continue')?.atMs ?? 'unsure';
 }

@@ -5,7 +5,7 @@
  * selected key, as `cancel(key)` does.
  */
 
-import type { CancelOptions, RunSelection, StartOptions } from './arguments.ts';
+import type { CancelOptions, ListOptions, RunSelection, StartOptions } from './arguments.ts';
 import { propertiesOf } from './errors.ts';
 import { isUnknownCall } from './older-worker.ts';
 import type { RunPhase, WorkflowRun } from './run-state.ts';
@@ -24,10 +24,9 @@ export interface ReadSettings {
   readonly restart?: boolean | undefined;
 }
 
-export interface AbsentQuery extends RunSelection, Pick<CancelOptions, 'undo'> {
+export interface AbsentQuery extends ListOptions, Pick<CancelOptions, 'undo'> {
   /** `cancel` asks for the keys on which a cancel would act. `pause` reads no runs. */
   readonly type: 'counts' | 'list' | 'cancel' | 'pause';
-  readonly after?: string | undefined;
 }
 
 export interface AbsentPage {

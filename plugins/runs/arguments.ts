@@ -36,6 +36,14 @@ export interface RunSelection {
   readonly phase?: RunPhase | undefined;
 }
 
+/** The argument of `list`. */
+export interface ListOptions extends RunSelection {
+  /** Continues after this key: the last one of the previous page. */
+  readonly after?: string | undefined;
+  /** Lists in descending order of keys. Starts without a `key` or an `id` then come newest first. Default false. */
+  readonly reverse?: boolean | undefined;
+}
+
 /** The options of `stream` and `streamResponse`. */
 export interface RunStreamOptions {
   /** Adds the chunks `held` and `resumed`. Default false. */
@@ -82,6 +90,14 @@ export function checkSelection(method: string, which: RunSelection, more: readon
     throw new RangeError(
       `${method} has no status ${which.status}: use ${STATUSES.join(', ')}. For runs that are waiting or delayed, use phase`,
     );
+}
+
+export function checkListOptions(options: ListOptions): void {
+  checkSelection('list', options, ['after', 'reverse']);
+  const { prefix = '', after, reverse = false } = options;
+  if (typeof prefix !== 'string' || typeof (after ?? '') !== 'string')
+    throw new TypeError('prefix and after are strings');
+  if (typeof reverse !== 'boolean') throw new TypeError('list needs true or false for reverse');
 }
 
 /** A command's prefix often comes from a variable, such as a tenant's id. If that is missing, the command must not hit all tenants. */

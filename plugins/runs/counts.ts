@@ -1,7 +1,28 @@
 /** What the labels and the status tell of the phases of runs. A handle and the web page both ask here, so they agree. */
 
-import type { RunsRuntime } from './run-queries.ts';
-import type { RunCounts } from './run-state.ts';
+import { filterRuns, phaseOf } from './lists.ts';
+import { ifKnown } from './older-worker.ts';
+import type { RunQueries, RunsRuntime } from './run-queries.ts';
+import type { RunCounts, RunPhase } from './run-state.ts';
+
+interface Counting extends RunsRuntime {
+  peekRunCounts?(pipeline: string): Promise<Record<RunPhase, number>>;
+}
+
+export async function countByPhase(
+  queries: RunQueries,
+  kind: { readonly isJob: boolean | undefined },
+): Promise<RunCounts & Record<RunPhase, number>> {
+  const runtime: Counting = queries.runtime;
+  const work = { ...(await countWork(runtime, queries.pipeline, kind)), suspended: 0 };
+  // Each job is one piece of work. Unlike the index, the work includes the starts that are not handled yet.
+  if (kind.isJob) return work;
+  const indexed = await ifKnown(runtime.peekRunCounts?.(queries.pipeline));
+  if (indexed !== undefined) return { ...work, ...indexed };
+  const counts = { ...work, waiting: 0, delayed: 0, running: 0 };
+  for await (const { run } of filterRuns(queries, 'phase', { status: 'running' })) counts[phaseOf(run)] += 1;
+  return counts;
+}
 
 /** Counts from the pipeline's status and its labels, and reads no runs. */
 export async function countWork(

@@ -9,6 +9,16 @@ export function isUnknownCall(error: unknown): boolean {
   return propertiesOf(propertiesOf(error).cause).code === 'UNKNOWN_REQUEST';
 }
 
+/** Awaits a call that older ones can stand in for. @returns undefined if the runtime or the worker lacks it */
+export async function ifKnown<Result>(call: Promise<Result> | undefined): Promise<Result | undefined> {
+  try {
+    return await call;
+  } catch (error) {
+    if (isUnknownCall(error)) return undefined;
+    throw error;
+  }
+}
+
 /**
  * Awaits a call that nothing older can stand in for.
  * @param feature  as the user has written it, such as `list({ reverse: true })`

@@ -42,7 +42,7 @@ export interface WantedRun {
   readonly isNamed?: true;
 }
 
-export interface RunReader {
+export interface RunReader extends Pick<RunKind, 'standingOf'> {
   readonly startOn: string;
   readonly cancelOn?: string | undefined;
   /** The run with its `phase`, as it will be once these events are handled. It shows an end only if that is certain. */
@@ -88,6 +88,8 @@ interface Progress {
 /** What the engine reads of a run. */
 export function readsOf(reader: RunReader) {
   return {
+    runOf: (key) => currentRun(reader, key),
+    standingOf: reader.standingOf,
     listing: (key) => listingOf(reader, key),
     select: (key, decision: DecidedSelection & Selection) => selectedBy(decision, reader, key),
     isSparedButOlder: (key, command) => isSparedButOlder(command, reader, key),

@@ -1,6 +1,6 @@
 /** A run as `stateOf` and the web page show it. run.ts has the stored form. */
 
-import type { RunPhase } from '../../core/events/entries/run-listing.ts';
+import { PHASES, type RunPhase } from '../../core/events/entries/run-listing.ts';
 import type { CloudEvent } from '../../core/hooks/index.ts';
 
 /** The attempts of a step or of its undo. */
@@ -76,9 +76,7 @@ export interface EarlyEvent {
   readonly event: CloudEvent;
 }
 
-export type { RunPhase };
-
-export const PHASES = ['waiting', 'delayed', 'running', 'suspended', 'held', 'done', 'failed', 'cancelled'] as const;
+export { PHASES, type RunPhase };
 
 /** What `changes$` emits: an attempt has failed, or a run is held or has ended. */
 export interface RunChange {

@@ -14,11 +14,13 @@ import {
   type CancelOptions,
   check,
   checkedId,
+  checkListOptions,
   checkPrefix,
   checkSelection,
   checkStartOptions,
   checkStartSize,
   jsonOf,
+  type ListOptions,
   type RetryRunOptions,
   type RunSelection,
   type RunStreamOptions,
@@ -28,15 +30,16 @@ import {
 } from './arguments.ts';
 import { awaitResult, within } from './await-result.ts';
 import { COMMANDS } from './commands.ts';
-import { countWork } from './counts.ts';
+import { countByPhase, countWork } from './counts.ts';
 import { type RunPlugin, WEEK_MS } from './definition.ts';
 import { propertiesOf } from './errors.ts';
+import { listRuns } from './lists.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
 import { keyFor, newId, withKeyAndId } from './repeatable.ts';
 import { checkKey, eventOf, type ResultOptions, RunQueries, type RunsRuntime, WORKER_WAIT_MS } from './run-queries.ts';
 import type { RunChange, RunCounts, RunPhase, WorkflowRun } from './run-state.ts';
 import { cancelledStatuses } from './selected.ts';
-import { commandAll, phaseOf, select } from './selections.ts';
+import { commandAll } from './selections.ts';
 
 const ENDS = ['done', 'failed', 'cancelled'] as const;
 
@@ -293,47 +296,35 @@ export class Runs<Data = unknown, Result = unknown> {
     throw new RangeError(`${name} is ${run.status}: you can only retry a held run or a failed job${other}`);
   }
 
-  /** Lists the matching runs in the order of their keys. It reads them a page at a time. */
-  async *list(
-    which: RunSelection & { readonly after?: string | undefined } = {},
-  ): AsyncIterable<{ readonly key: string; readonly run: WorkflowRun<Result> }> {
-    checkSelection('list', which, ['after']);
+  /** Lists the matching runs in the order of their keys. It reads only those, a page at a time. */
+  async *list(which: ListOptions = {}): AsyncIterable<{ readonly key: string; readonly run: WorkflowRun<Result> }> {
+    checkListOptions(which);
     type Listed = AsyncIterable<{ key: string; run: WorkflowRun<Result> }>;
     let { after } = which;
     try {
-      for await (const one of select(this.#queries, 'run', which) as Listed) {
+      for await (const one of listRuns(this.#queries, which) as Listed) {
         after = one.key;
         yield one;
       }
     } catch (error) {
-      yield* this.#absent(error).list({ ...which, after }) as Listed;
+      yield* this.#absent(error).list({ ...which, after, reverse: which.reverse || undefined }) as Listed;
     }
   }
 
   /** Counts work, and the runs that are held or have ended. It reads no runs, so it costs the same for any backlog. */
   counts(): Promise<RunCounts>;
-  /** Counts the runs in each phase. For a workflow, it reads the open runs. */
+  /** Counts the runs in each phase. */
   counts(options: { readonly by: 'phase' }): Promise<Readonly<Record<RunPhase, number>>>;
   async counts(options?: { readonly by: 'phase' }): Promise<RunCounts> {
     const { by } = propertiesOf(options);
     if (by !== undefined && by !== 'phase') throw new RangeError(`counts can count by phase, found ${String(by)}`);
     try {
-      return await this.#count(by);
+      const kind = { isJob: this.#definition.runs?.isJob };
+      return await (by ? countByPhase(this.#queries, kind) : countWork(this.#runtime, this.#pipeline, kind));
     } catch (error) {
       const { suspended, ...counts } = await this.#absent(error).counts();
       return { ...counts, ...(by === 'phase' && { suspended }) };
     }
-  }
-
-  async #count(by: 'phase' | undefined): Promise<RunCounts> {
-    const counts = await countWork(this.#runtime, this.#pipeline, { isJob: this.#definition.runs?.isJob });
-    if (by === undefined) return counts;
-    const byPhase = { ...counts, suspended: 0 };
-    // Each job is one piece of work, so the counts of work are the counts of runs.
-    if (this.#definition.runs?.isJob) return byPhase;
-    for (const phase of ['waiting', 'delayed', 'running'] as const) byPhase[phase] = 0;
-    for await (const { run } of select(this.#queries, 'phase', { status: 'running' })) byPhase[phaseOf(run)] += 1;
-    return byPhase;
   }
 
   /** No step starts until `resume`, also after a restart. Starts, cancels and reads continue. */

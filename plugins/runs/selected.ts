@@ -6,7 +6,7 @@ import { causeOf, UNDO_OF } from './position.ts';
 import type { RunPhase, StepRecord, WorkflowRun } from './run-state.ts';
 
 /** The labels that all runs in a phase have. A run without a `version` that waits for a redrive is held, but its status is `running`. */
-export const LABELS_OF_PHASE = {
+const LABELS_OF_PHASE = {
   waiting: { status: 'running' },
   delayed: { status: 'running' },
   running: { status: 'running' },

@@ -1,15 +1,15 @@
 /**
- * Lists, cancels and retries the runs that a selection matches. The worker stores a cancel or a retry as one decision (E470). An older
+ * Cancels and retries the runs that a selection matches. The worker stores a cancel or a retry as one decision (E470). An older
  * worker and a hand-written runtime cannot, so they get a request for each run.
  */
 
 import type { CancelOptions, RetryRunOptions, RunSelection } from './arguments.ts';
 import { within } from './await-result.ts';
 import { COMMANDS, type Conditions } from './commands.ts';
+import { filterRuns } from './lists.ts';
 import { isUnknownCall } from './older-worker.ts';
 import { newId } from './repeatable.ts';
 import type { RunQueries, RunsRuntime } from './run-queries.ts';
-import type { RunPhase, WorkflowRun } from './run-state.ts';
 import { conditionsOf, labelsOf, type Selection } from './selected.ts';
 
 const COMMANDS_AT_ONCE = 200;
@@ -24,22 +24,6 @@ interface Deciding extends RunsRuntime {
 }
 
 type Selected = readonly [key: string, Conditions];
-
-export async function* select(
-  queries: RunQueries,
-  shown: 'run' | 'phase',
-  { status, phase, ...range }: RunSelection,
-): AsyncIterable<{ readonly key: string; readonly run: WorkflowRun }> {
-  for await (const one of queries.runs(shown, { ...range, where: labelsOf({ status, phase }) })) {
-    if (phase === undefined || phaseOf(one.run) === phase) yield one;
-  }
-}
-
-export function phaseOf({ status, phase }: WorkflowRun): RunPhase {
-  if (phase !== undefined) return phase;
-  if (status !== 'running' && status !== 'not-started') return status;
-  throw new RangeError("the worker's release does not know the phases of open runs: select them by status");
-}
 
 /**
  * Each run checks the selection's conditions again when it gets the command.
@@ -111,7 +95,7 @@ async function* inBatches(selected: AsyncIterable<Selected>): AsyncIterable<read
 
 async function* byPhase(queries: RunQueries, which: RunSelection & CancelOptions): AsyncIterable<Selected> {
   const { prefix, status, phase } = which;
-  for await (const { key, run } of select(queries, 'phase', { prefix, status, phase }))
+  for await (const { key, run } of filterRuns(queries, 'phase', { prefix, status, phase }))
     yield [key, conditionsOf(which, run.status)];
 }
 

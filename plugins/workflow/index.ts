@@ -4,6 +4,7 @@ export { defineJob, type JobContext, type JobOptions, type JobSettings } from '.
 export type { JobSchedule } from '../job/schedule.ts';
 export type {
   CancelOptions,
+  ListOptions,
   RetryRunOptions,
   RunSelection,
   RunStreamOptions,

@@ -1,5 +1,6 @@
 /** What a handle reads of a workflow's key. It cannot call `run`, so it previews only what an unhandled start or cancel is sure to do. */
 
+import type { OpenRun, Standing } from '../../core/events/entries/run-kind.ts';
 import type { CloudEvent, CurrentKey, Delivery, Reading } from '../../core/hooks/index.ts';
 import { type Cancel, commandOfEvent, dueAtMsOf, isLater, type RunOutcome, storedAtMsOf } from '../runs/commands.ts';
 import { runIdOf } from '../runs/ids.ts';
@@ -10,11 +11,12 @@ import type { RunReader, WantedRun } from '../runs/reader.ts';
 import { isShownRefusal } from '../runs/refused-start.ts';
 import { hasEnded, type RunPhase, type StepRecord, type WorkflowRun } from '../runs/run-state.ts';
 import { type KeyWithHead, versionInOldHold, withHead } from './earlier-releases/formats.ts';
-import { withRetry } from './earlier-releases/label-retry.ts';
+import { isRetried, withRetry } from './earlier-releases/label-retry.ts';
 import { outcomeOf } from './life/results.ts';
 import type { Workflow } from './replay/replay.ts';
 import { isHead, type RunHead } from './stored/head.ts';
 import { KNOWN_EVENT_PREFIX, type KnownEvent, KnownEvents } from './stored/known-events.ts';
+import { namesUndo, namesWait } from './stored/labels.ts';
 import { rowOf } from './stored/phases.ts';
 import { type NewStart, type StoredStart, taskNameOf } from './stored/records.ts';
 import type { Run } from './stored/run.ts';
@@ -34,6 +36,7 @@ export function readerOf(workflow: Definition): RunReader {
       const run = news.reduce((before, one) => preview(workflow, key, before, one), committedRun(key));
       return run && { ...run, phase: phaseOf(run, key) };
     },
+    standingOf,
     outcomeOf: (key, wanted) => committedOutcome(workflow, key, wanted),
     endDependsOn,
     startsOf: (key) => startsOf(withHead(key)),
@@ -135,7 +138,24 @@ function phaseOf(run: WorkflowRun, key: CurrentKey): RunPhase {
   if (status !== 'running') return status;
   if (waitsForRedrive(run, key)) return 'held';
   if (dueAtMs !== undefined) return dueAtMs > key.nowMs ? 'delayed' : 'waiting';
-  return phaseOfSteps(run, key);
+  const phase = phaseOfSteps(run, key);
+  return phase === 'waiting' && hasOnlyWaits(run, key) ? 'suspended' : phase;
+}
+
+/** The shown steps can hide that: a deploy may have dropped a pending step, and a large run leaves out its oldest ones. */
+function hasOnlyWaits({ steps, undoing }: WorkflowRun, key: CurrentKey): boolean {
+  if (undoing !== undefined || !namesWait(key.labels)) return false;
+  return !steps.some((step) => step.kind === undefined && step.status === 'pending' && key.task(taskNameOf(step)));
+}
+
+/** Like `phaseOf`, but it reads no steps. */
+function standingOf({ labels, taskDueMs, readRecord }: OpenRun): Standing {
+  const { state: head } = readRecord();
+  if (!isHead(head) || isRetried(head, labels)) return 'unsure';
+  if (head.stuck !== undefined) return 'held';
+  if (head.dueAtMs !== undefined) return head.dueAtMs;
+  if (head.undoing !== undefined && !namesUndo(labels) && taskDueMs !== 0) return 'unsure';
+  return taskDueMs ?? (namesWait(labels) ? 'suspended' : 'unsure');
 }
 
 /** Without a `version`, such a run keeps its status. An unhandled start or cancel may have moved it on. */

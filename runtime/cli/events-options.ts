@@ -1,6 +1,7 @@
 /** The options and help of `threadkeeper events …`. The commands are in events/ and are loaded when called. */
 
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { PHASES } from '../../core/events/entries/run-listing.ts';
 import { TOPIC_PARTITIONS_MAX } from '../../core/events/topics/topic-settings.ts';
 import { messageOf } from '../../core/kit/errors.ts';
 import { parseKafkaAddress } from '../events/move/kafka-address.ts';
@@ -281,7 +282,9 @@ function declareRuns(events: Command, run: RunCommand): void {
   const problems = 'only runs that need attention: not those in which run itself threw a NonRetryableError';
   ofRuns('list', 'list runs in key order, with what each waits for or why it is held or has failed')
     .addOption(new Option('--status <STATUS>', 'only runs with this status').choices(statuses))
+    .addOption(new Option('--phase <PHASE>', 'only runs in this phase').choices(PHASES))
     .option('--problems', problems)
+    .option('--reverse', 'in descending order of keys, so generated keys come newest first')
     .option('--stack', 'also print the stacks of their errors')
     .option('--after <K>', 'only keys after K, for the next page')
     .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100)

@@ -10,7 +10,7 @@ import { linkTo } from './route.js';
 import { Badge, countText, type Tone } from './widgets.js';
 
 const EVERY_MS = 2000;
-/** The process reads each open run to count it, so a page that shows many asks less often. */
+/** The process reads each held run for its cause, so a page that shows many asks less often. */
 const PAUSE_MS_PER_RUN = 3;
 
 export const PHASES: Readonly<Record<RunPhase, readonly [label: string, tone: Tone, meaning: string]>> = {

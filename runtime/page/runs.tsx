@@ -18,9 +18,15 @@ import { countText, durationText, Field, Heading, Loading, Problem, Table, When 
 const PAGE = 50;
 const REPEAT = { everyMs: 2000 };
 const ANY_STEP = 'Any step';
+/** By their names in the URL. */
+const ORDERS = new Map([
+  ['', 'Newest first'],
+  ['key', 'By key'],
+  ['reverse', 'By key, descending'],
+]);
 
 /** The filter is kept in the URL, so that it is still there when you come back from a run. An empty string matches all runs. */
-type Filter = Readonly<Record<'pipeline' | 'prefix' | 'step' | 'error', string>> & {
+type Filter = Readonly<Record<'pipeline' | 'prefix' | 'step' | 'error' | 'order', string>> & {
   readonly phase: string | undefined;
   /** In the browser's time zone. */
   readonly since: string;
@@ -42,6 +48,7 @@ export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
     prefix = '',
     since = '',
     until = '',
+    order = '',
   } = params;
   const holdUps = (dashboard?.pipelines ?? [])
     .filter(({ name, stall }) => name === pipeline || stall?.cause === 'loading')
@@ -63,7 +70,7 @@ export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
         <Runs
           key={pipeline}
           names={[...new Set([...names, pipeline])]}
-          filter={{ pipeline, phase, step, error, prefix, since, until }}
+          filter={{ pipeline, phase, step, error, prefix, since, until, order: ORDERS.has(order) ? order : '' }}
         />
       )}
     </>
@@ -71,14 +78,15 @@ export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
 }
 
 function Runs({ names, filter }: { readonly names: readonly string[]; readonly filter: Filter }): JSX.Element {
-  const { pipeline, phase, step, error, prefix, since, until } = filter;
+  const { pipeline, phase, step, error, prefix, since, until, order } = filter;
   const overviews = useOverviews({ pipeline, prefix });
   const [overview] = overviews.answer ?? [];
   const unlabeled = useAnswer<RunCounts>('runs.count', { pipeline }, REPEAT).answer?.unlabeled ?? 0;
   const wanted = paramsOf(filter);
   const isNarrowed = Boolean(step || error || since || until);
-  const isByKey = unlabeled > 0 && !phase && !isNarrowed;
-  const list = usePages<ListedRun>(isByKey ? 'runs.byKey' : 'runs.newest', { ...wanted, limit: PAGE });
+  const isByKey = order !== '' || (unlabeled > 0 && !phase && !isNarrowed);
+  const reverse = order === 'reverse' || undefined;
+  const list = usePages<ListedRun>(isByKey ? 'runs.byKey' : 'runs.newest', { ...wanted, reverse, limit: PAGE });
   const ticks = useTicks(list.items ?? [], JSON.stringify(filter));
   const refresh = (): void => {
     list.again();
@@ -104,7 +112,7 @@ function Runs({ names, filter }: { readonly names: readonly string[]; readonly f
       <div class="actions for-all">
         {ticks.all}
         <small>
-          {isByKey ? 'In key order.' : 'Newest first.'}
+          {isByKey ? `In ${reverse ? 'descending ' : ''}key order.` : 'Newest first.'}
           {isNarrowed && ' Counts ignore step, error and times.'}
         </small>
         <ChangeMany action="retry" {...many} />
@@ -155,7 +163,7 @@ function timeOf(local: string): number | undefined {
 }
 
 function emptyText({ isFirst, hasNext }: Readonly<Record<'isFirst' | 'hasNext', boolean>>): string {
-  if (hasNext) return 'None of these runs matches. Press Next to search older ones.';
+  if (hasNext) return 'None of these runs matches. Press Next to search further.';
   return isFirst ? 'No run matches.' : 'No more runs.';
 }
 
@@ -180,6 +188,12 @@ function Filters({ names, filter, steps }: { names: readonly string[]; filter: F
       <Search label="Error contains" placeholder="timeout" value={filter.error} onValue={set('error')} />
       <Field label="Started from" type="datetime-local" value={filter.since} onValue={set('since')} />
       <Field label="Started before" type="datetime-local" value={filter.until} onValue={set('until')} />
+      <Field
+        label="Sort"
+        list={[...ORDERS.values()]}
+        value={ORDERS.get(filter.order) ?? ''}
+        onValue={(text) => set('order')([...ORDERS].find(([, label]) => label === text)?.[0] ?? '')}
+      />
     </div>
   );
 }

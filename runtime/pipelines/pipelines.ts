@@ -43,7 +43,7 @@ import { raceAbort } from '../kit/race-abort.ts';
 import { type CheckedConfig, checkPipelines } from './base/config/check-pipelines.ts';
 import type { Config, RunningConfig } from './base/config/pipeline-config.ts';
 import { type GeneratorLease, runsHere } from './base/config/sharing.ts';
-import type { ParkedEvent, PipelinesStatus, TopicStatus } from './base/pipeline-status.ts';
+import type { ParkedEvent, PipelineStatus, PipelinesStatus, TopicStatus } from './base/pipeline-status.ts';
 import { mainThreadLoader, type PluginLoader } from './base/plugins/plugin-loader.ts';
 import type { TopicSchema } from './base/schemas/topic-schema.ts';
 import type { KeyStates } from './base/state/key-states.ts';
@@ -203,17 +203,9 @@ export class Pipelines {
   }
 
   status(): PipelinesStatus {
-    const { checked, services, lock } = this.#running;
-    const elsewhere = checked.pipelines.filter((one) => one.generator !== null && !runsHere(one, services.sharing));
-    const standby = new Set(elsewhere.map(({ config }) => config.name));
+    const { services } = this.#running;
     return {
-      pipelines: this.#running.all().map((pipeline) => {
-        const counted = pipeline.status();
-        const status = services.discards.get(pipeline.name)?.applyTo(counted) ?? counted;
-        if (lock.heldFor !== null) return { ...status, stall: { cause: 'commit-waits', detail: lock.heldFor } };
-        const isStandby = status.generator === 'no generator' && standby.has(status.name);
-        return isStandby ? { ...status, generator: 'standby' } : status;
-      }),
+      pipelines: this.#running.all().map(({ name }) => this.statusOf(name)),
       topics: services.topics.all().map(topicStatusOf),
       ...services.memory.status,
     };
@@ -222,6 +214,17 @@ export class Pipelines {
   /** @internal The kinds of attempts that each pipeline can make. */
   get attemptKinds(): ReadonlyMap<string, readonly AttemptInfo['kind'][]> {
     return new Map(this.#running.checked.pipelines.map((one) => [one.config.name, attemptKindsOf(one)]));
+  }
+
+  /** @internal @throws RangeError for an unknown pipeline */
+  statusOf(name: string): PipelineStatus {
+    const { checked, services, lock } = this.#running;
+    const counted = this.#running.named(name).status();
+    const status = services.discards.get(name)?.applyTo(counted) ?? counted;
+    if (lock.heldFor !== null) return { ...status, stall: { cause: 'commit-waits', detail: lock.heldFor } };
+    const own = checked.pipelines.find(({ config }) => config.name === name);
+    const isElsewhere = own !== undefined && own.generator !== null && !runsHere(own, services.sharing);
+    return status.generator === 'no generator' && isElsewhere ? { ...status, generator: 'standby' } : status;
   }
 
   /** @internal */
@@ -235,7 +238,9 @@ export class Pipelines {
    */
   async measureWork(only?: string, countLetters?: (pipeline: string) => Promise<number>): Promise<void> {
     const late = new AbortController();
-    const timer = setTimeout(() => late.abort(), MEASURE_MS[only === undefined ? 'all' : 'one']);
+    // Another process does not wait long for our report.
+    const mayWait = only !== undefined && countLetters === undefined;
+    const timer = setTimeout(() => late.abort(), MEASURE_MS[mayWait ? 'one' : 'all']);
     const measured = this.#running
       .all()
       .filter(({ name }) => (only ?? name) === name)

@@ -28,6 +28,14 @@ t.after(async () => {
   await served.runtime.close();
 });
 
+t('you can sort the runs of a phase by key, in both directions', async () => {
+  const page = await looking.at(`${served.address}#/runs?phase=failed`);
+  for (const [order, first] of Object.entries({ 'By key': 'eu/2', 'By key, descending': 'uk/2' })) {
+    await page.getByLabel('Sort').selectOption(order);
+    await page.getByRole('row').nth(1).getByRole('link', { name: first }).waitFor();
+  }
+});
+
 t('runs are counted, paged and filtered, and you can retry one', async () => {
   const page = await looking.at(`${served.address}#/runs`);
   const link = (name: string) => page.getByRole('link', { name, exact: true });

@@ -44,6 +44,17 @@ async function useEveryCall({ jobs, flows }: Web, prefix: string): Promise<void>
   assert.is(await flows.result(`waiting-${prefix}`), 'ada');
 }
 
+async function readByPhase({ flows }: Web): Promise<void> {
+  await eventually(async () => (await flows.counts({ by: 'phase' })).suspended === 1);
+  const keysIn = async (phase: 'suspended' | 'waiting') => (await collect(flows.list({ phase }))).map(({ key }) => key);
+  assert.equal([await keysIn('suspended'), await keysIn('waiting')], [['waiting'], []]);
+}
+
+async function tryNewCalls({ jobs }: Web): Promise<void> {
+  await assert.rejects(collect(jobs.list({ reverse: true })), /does not know list.*upgrade the worker/);
+  assert.equal(await collect(jobs.list({ reverse: false })), await collect(jobs.list()));
+}
+
 for (const [webAge, workerAge] of [
   ['old', 'new'],
   ['new', 'old'],
@@ -80,6 +91,10 @@ for (const [webAge, workerAge] of [
     await useEveryCall(remote, 'remote/');
 
     await guest.flows.start(null, { key: 'waiting' });
+    for (const web of [guest, remote]) {
+      await readByPhase(web);
+      if (workerAge === 'old') await tryNewCalls(web);
+    }
     await worker.kill9();
     for (const data of [1, 2]) await guest.jobs.start(data, { key: 'meanwhile', id: 'once' });
     await launch();

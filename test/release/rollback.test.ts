@@ -6,6 +6,7 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { builtRelease, THIS_CHECKOUT } from '../support/releases.ts';
@@ -86,6 +87,11 @@ async function finishJobs({ mails, reports }: Web): Promise<void> {
   const last = deploys - 1;
   assert.is(await mails.result(`${last}/done`), last);
   assert.is((await mails.get(`${last}/later`))?.phase, 'delayed');
+  // The last release changes the store of keys, but not its index of phases.
+  assert.equal(
+    (await collect(mails.list({ phase: 'delayed' }))).map(({ key }) => key),
+    [`${last}/backoff`, `${last}/later`],
+  );
   await mails.cancel(`${last}/later`);
   await assert.rejects(mails.result(`${last}/later`), /is cancelled/);
   for (const name of ['failed', 'backoff']) assert.is(await mails.retry(`${last}/${name}`), 1);

@@ -11,6 +11,7 @@ import { orderRuns, placeOrders, tripRuns } from '../page/order-runs.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import customer from '../support/plugins/customer-handler.ts';
+import { countReads } from '../support/read-counts.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { typeCommand } from '../support/typed-commands.ts';
@@ -38,6 +39,7 @@ const nap = defineWorkflow({
 const seen: string[] = [];
 let [clientPort, metricsPort] = [0, 0];
 let app: Runtime;
+let reads: ReturnType<typeof countReads>;
 
 const type = (line: string) => typeCommand(['events', ...line.split(' '), '--client-port', `${clientPort}`]);
 
@@ -50,6 +52,7 @@ async function output(line: string): Promise<string> {
 const json = async (line: string) => JSON.parse(await output(`${line} --json`));
 
 t.before(async () => {
+  reads = countReads();
   [clientPort = 0, metricsPort = 0] = await findFreePorts(2);
   const ensemble = { clientPort, metricsPort, replicas: 1, inMemory: true };
   const pipelines = [
@@ -65,7 +68,10 @@ t.before(async () => {
   await placeOrders(app, { 'eu/1': 'approval', 'eu/2': 'carrier', 'eu/3': 'carrier', 'eu/4': 'refused', ...many });
 });
 
-t.after(() => app.close());
+t.after(async () => {
+  reads.restore();
+  await app.close();
+});
 
 t('counts and lists runs, with what they wait for and why they failed', async () => {
   assert.equal(await json('runs count orders'), { failed: 104, running: 1 });
@@ -76,6 +82,17 @@ t('counts and lists runs, with what they wait for and why they failed', async ()
   assert.match(stderr, '--after "eu/3"');
   assert.match(await output('timeline eu/2'), /task invoice .*invoice done.*reserve undo done.*run: failed/s);
   assert.match(await output('timeline eu/2'), '502, code 14, caused by: its gateway hung up, code ECONNRESET');
+});
+
+t('lists a phase in both directions, and reads only the runs that it prints, and one more', async () => {
+  const keysOf = async (flags: string) =>
+    (await json(`runs list orders ${flags}`)).map(({ key }: { key: string }) => key);
+  const { runs } = await reads.during(async () => {
+    assert.equal(await keysOf('--phase suspended'), ['eu/1']);
+    assert.equal(await keysOf('--phase failed --reverse --limit 2'), ['us/99', 'us/98']);
+    assert.equal(await keysOf('--reverse --after eu/3'), ['eu/2', 'eu/1']);
+  });
+  assert.is(runs, 1 + 3 + 2);
 });
 
 t('all failed runs count in the status and the metrics, and those that were not refused need attention', async () => {

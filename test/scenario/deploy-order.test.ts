@@ -122,6 +122,10 @@ t('you can count, list, pause and empty a missing queue, and all of that holds w
     (await collect(jobs.list({ prefix: 'la', after: 'large' }))).map(({ key }) => key),
     ['later'],
   );
+  assert.equal(
+    (await collect(jobs.list({ reverse: true, after: 'large' }))).map(({ key }) => key),
+    ['good', 'bad'],
+  );
   assert.is(await jobs.isPaused(), true);
   await jobs.resume();
   assert.is(await jobs.isPaused(), false);

@@ -9,6 +9,7 @@ import { openKafkaTopic } from '../../plugins/propagators/kafka/topic.ts';
 import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
 import { type App, defineApp, type Runtime } from '../../runtime/app/index.ts';
 import { raceAbort } from '../../runtime/kit/race-abort.ts';
+import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { range } from '../support/handler-rig.ts';
@@ -158,6 +159,8 @@ t('jobs keep running when their partitions move, with their chunks, checkpoints,
     const { running, waiting } = await b.runs.counts();
     return running === 8 && waiting === 0;
   }, PATIENT);
+  await eventually(async () => (await collect(b.runs.list({ phase: 'running' }))).length === 8, PATIENT);
+  assert.equal(await collect(b.runs.list({ phase: 'waiting' })), []);
   open();
   for (const key of long) {
     assert.ok((await b.runs.result(key)) === `1 ${LARGE}`);

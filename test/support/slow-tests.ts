@@ -86,6 +86,7 @@ export const SLOW: readonly string[] = [
   'unit/core/ensemble/tree/snapshot',
   'unit/plugins/job/selections',
   'unit/plugins/operators/against-model',
+  'unit/plugins/workflow/lists',
   'unit/plugins/workflow/long-runs',
   'unit/plugins/workflow/oracle',
   'unit/runtime/testing/idle',

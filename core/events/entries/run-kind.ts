@@ -7,8 +7,11 @@
 import type { StandardSchema } from '../../kit/standard-schema.ts';
 import type { Delivery } from '../contracts.ts';
 import type { LabelFilter } from '../labels/labels.ts';
-import type { Listing } from './run-listing.ts';
+import type { OpenRun, Standing } from '../state/phase-index.ts';
+import type { Listing, RunPhase } from './run-listing.ts';
 import type { CurrentKey, ViewedKey } from './viewed-key.ts';
+
+export type { OpenRun, Standing };
 
 /** What a job or a workflow gives the engine, as `view.runs`. Its own calls are bookkeeping, and its tasks call the user's code. */
 export interface RunKind {
@@ -24,6 +27,10 @@ export interface RunKind {
   isChildTask?(name: string): boolean;
   /** The error behind the label `problem`. */
   problemOf(state: unknown, key: string): Error | undefined;
+  /** The run as a handle shows it. Undefined if the key has none. */
+  runOf(key: CurrentKey): { readonly phase?: RunPhase | undefined } | undefined;
+  /** For the phase index. It must agree with the phase of `runOf`, and it must be quick, because it follows each stored change. */
+  readonly standingOf: (run: OpenRun) => Standing;
   /** From what is committed. Undefined if the key's state is not a run. */
   listing(key: CurrentKey): Listing | undefined;
   /** Returns the data of the run's command, or undefined if the run is not selected. */

@@ -9,7 +9,9 @@ export interface Listing {
  * What a run is doing. `waiting`: for a slot. `delayed`: for its start or its next attempt. `suspended`: for an event, a sleep or a
  * child. `held`: for a retry or a cancel.
  */
-export type RunPhase = 'waiting' | 'delayed' | 'running' | 'suspended' | 'held' | 'done' | 'failed' | 'cancelled';
+export type RunPhase = (typeof PHASES)[number];
+
+export const PHASES = ['waiting', 'delayed', 'running', 'suspended', 'held', 'done', 'failed', 'cancelled'] as const;
 
 /** The commands that a run takes now. */
 export interface RunActions {

@@ -17,6 +17,13 @@ const CHANGED_MAX = 1024;
 /** Writing them all at once would hold the thread for tens of milliseconds. */
 const WRITTEN_AT_ONCE = 128;
 
+/** Selects keys by an index. */
+export interface KeyFilter {
+  /** The first keys in the range that may match. Fewer than its limit means that no more follow. */
+  candidates(range: KeyRange): string[];
+  matches(key: string): boolean;
+}
+
 /** Where a key is in the order of a label's values. */
 export function positionOf(value: string, key = ''): string {
   return json(value) + key;
@@ -60,6 +67,11 @@ export class LabelIndex {
     this.#counts.flush();
   }
 
+  /** @param where  at least one label */
+  filter(where: LabelFilter): KeyFilter {
+    return { candidates: (range) => this.candidates(where, range), matches: (key) => this.matches(key, where) };
+  }
+
   /** The keys in a range that have the rarest of these labels. `matches` checks the others. */
   candidates(where: LabelFilter, range: KeyRange): string[] {
     this.flush();
@@ -67,7 +79,7 @@ export class LabelIndex {
       .map(([name, value]) =>
         value === true
           ? { prefix: `A${json(name)}`, count: Number.MAX_VALUE }
-          : { prefix: `L${json(name)}${json(value)}`, count: this.#countOf(name, value) },
+          : { prefix: `L${json(name)}${json(value)}`, count: this.countOf(name, value) },
       )
       .sort((a, b) => a.count - b.count);
     return rarest === undefined ? [] : namesIn(this.#store, rarest.prefix, range);
@@ -97,7 +109,12 @@ export class LabelIndex {
     const values = namesIn(this.#store, `C${json(name)}`, { from: '"', before: '#', limit }).map((one): string =>
       JSON.parse(one),
     );
-    return new Map(values.map((value) => [value, this.#countOf(name, value)]));
+    return new Map(values.map((value) => [value, this.countOf(name, value)]));
+  }
+
+  countOf(name: string, value: string): number {
+    this.flush();
+    return Number(this.#store.get(`C${json(name)}${json(value)}`));
   }
 
   #write(key: string, before: Labels, after: Labels): void {
@@ -114,10 +131,6 @@ export class LabelIndex {
       if (Object.hasOwn(before, name)) this.#store.set(`A${json(name)}${key}`, value);
       else this.#store.add(`A${json(name)}${key}`, value);
     }
-  }
-
-  #countOf(name: string, value: string): number {
-    return Number(this.#store.get(`C${json(name)}${json(value)}`));
   }
 
   #set(key: string, name: string, value: string, sign: 1 | -1): void {

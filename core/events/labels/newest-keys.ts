@@ -6,7 +6,7 @@
  */
 
 import { pageRange } from '../store/ordered-store.ts';
-import { keyAt, type LabelIndex, positionOf } from './label-index.ts';
+import { type KeyFilter, keyAt, type LabelIndex, positionOf } from './label-index.ts';
 import type { LabelFilter } from './labels.ts';
 
 const STEP_KEYS = 250;
@@ -45,15 +45,18 @@ export class NewestKeys {
   }
 
   /** Does a bounded amount of work. @returns null if it needs another step */
-  step(labels: LabelIndex): { readonly keys: readonly string[]; readonly next: string | null } | null {
-    const found = this.#walk(labels) ?? this.#sort(labels);
+  step(
+    labels: LabelIndex,
+    filter = labels.filter(this.#request.where),
+  ): { readonly keys: readonly string[]; readonly next: string | null } | null {
+    const found = this.#walk(labels, filter) ?? this.#sort(labels, filter);
     if (found === null) return null;
     const page = found.slice(0, this.#request.limit);
     return { keys: page.map(keyAt), next: found.length > page.length ? (page.at(-1) ?? null) : null };
   }
 
-  #walk(labels: LabelIndex): readonly string[] | null {
-    const { by, where, prefix, since, limit } = this.#request;
+  #walk(labels: LabelIndex, filter: KeyFilter): readonly string[] | null {
+    const { by, prefix, since, limit } = this.#request;
     const positions = labels.positions(by, {
       from: this.#from,
       before: this.#walkedTo,
@@ -63,18 +66,17 @@ export class NewestKeys {
     for (const position of positions) {
       const key = keyAt(position);
       this.#walkedTo = position;
-      if (key.startsWith(prefix) && labels.matches(key, where) && this.#walked.push(position) > limit)
-        return this.#walked;
+      if (key.startsWith(prefix) && filter.matches(key) && this.#walked.push(position) > limit) return this.#walked;
     }
     // Only the other search finds the keys without the label.
     return positions.length < STEP_KEYS && since !== null ? this.#walked : null;
   }
 
-  #sort(labels: LabelIndex): readonly string[] | null {
-    const { by, where, prefix, limit } = this.#request;
-    const keys = labels.candidates(where, pageRange({ prefix, after: this.#sortedTo, limit: STEP_KEYS }));
+  #sort(labels: LabelIndex, filter: KeyFilter): readonly string[] | null {
+    const { by, prefix, limit } = this.#request;
+    const keys = filter.candidates(pageRange({ prefix, after: this.#sortedTo, limit: STEP_KEYS }));
     const positions = keys
-      .filter((key) => labels.matches(key, where))
+      .filter((key) => filter.matches(key))
       .map((key) => positionOf(labels.labelOf(key, by) ?? '', key))
       .filter((position) => position >= this.#from && position < this.#before);
     this.#sorted = [...this.#sorted, ...positions]

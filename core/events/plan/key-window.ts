@@ -1,7 +1,7 @@
 /**
  * Gathers the records and unhandled events of a range of keys from a scan of a pipeline's topics, without its store of keys.
  *
- * A scan brings keys in any order, and may bring more than fits into memory. So a window that is full drops its highest keys, and
+ * A scan brings keys in any order, and may bring more than fits into memory. So a window that is full drops its last keys, and
  * ignores them from then on. The caller scans again for the keys after `last`.
  */
 
@@ -23,6 +23,8 @@ const KEPT_SHARE = 0.75;
 export interface WindowRange {
   readonly prefix: string;
   readonly after: string | null;
+  /** Whether the keys descend. */
+  readonly reverse?: boolean | undefined;
   /** A single key may take more. */
   readonly bytesMax: number;
 }
@@ -37,7 +39,7 @@ interface Item {
 }
 
 export class KeyWindow {
-  /** The highest key that it takes. Null while it has dropped none. */
+  /** The last key that it takes. Null while it has dropped none. */
   last: string | null = null;
   readonly #range: WindowRange;
   /** By their place in a topic. A pack of waiting events has several. */
@@ -62,7 +64,7 @@ export class KeyWindow {
     this.#put(`${partition}/${offset}`, [{ key, bytes, order: Number.MAX_SAFE_INTEGER, delivery }]);
   }
 
-  /** In ascending order. */
+  /** In the order of its range. */
   *keys(): Generator<ViewedKey & { readonly unhandled: readonly Delivery[] }> {
     const items = this.#sorted();
     let first = 0;
@@ -81,7 +83,12 @@ export class KeyWindow {
 
   #takes(key: string): boolean {
     const { prefix, after } = this.#range;
-    return key.startsWith(prefix) && (after === null || key > after) && (this.last === null || key <= this.last);
+    if (!key.startsWith(prefix) || (after !== null && !this.#isBefore(after, key))) return false;
+    return this.last === null || !this.#isBefore(this.last, key);
+  }
+
+  #isBefore(key: string, other: string): boolean {
+    return this.#range.reverse ? key > other : key < other;
   }
 
   #put(place: string, items: readonly Item[]): void {
@@ -112,7 +119,7 @@ export class KeyWindow {
   #sorted(): Item[] {
     return [...this.#items.values()].flat().sort((a, b) => {
       if (a.key === b.key) return a.order - b.order;
-      return a.key < b.key ? -1 : 1;
+      return this.#isBefore(a.key, b.key) ? -1 : 1;
     });
   }
 }

@@ -10,6 +10,7 @@
  *     E<key>                     how many entries and tasks it has stored, so that a key with nothing else is listed too
  *     L, A, C                    labels: see label-index.ts
  *     J, Y, B, O                 tasks: see task-index.ts
+ *     P                          open runs: see phase-index.ts
  *     s<partition>               the seek whose cleared events are gone
  *     T, W, N <partition>/<time>/<key, id or name>         timers, delayed events and notes, by time
  *     N<partition>/<time>/<group>                          the names of timeline entries that expire together, each after a newline
@@ -21,9 +22,9 @@
  */
 
 import { invariant } from '../../kit/assert.ts';
-import { LabelIndex } from '../labels/label-index.ts';
-import { DELAYED_LABEL, type Labels, PROBLEM_LABEL } from '../labels/labels.ts';
-import { type KeyRange, namesIn, type OrderedStore, pageRange } from '../store/ordered-store.ts';
+import { type KeyFilter, LabelIndex } from '../labels/label-index.ts';
+import { DELAYED_LABEL, type LabelFilter, type Labels, PROBLEM_LABEL } from '../labels/labels.ts';
+import { firstKeys, type KeyRange, namesIn, type OrderedStore, pageRange } from '../store/ordered-store.ts';
 import { StoredCounts } from '../store/stored-counts.ts';
 import { type TaskCounts, TaskIndex } from '../tasks/task-index.ts';
 import { isTaskNote, type StoredTask, taskIn } from '../tasks/task-record.ts';
@@ -32,6 +33,7 @@ import { BacklogIndex } from './backlog-index.ts';
 import { dueMsOf, keyRecordText, labelsTextOf, parseKeyRecord } from './key-record.ts';
 import { isLarge, noteRecords, pieceNamesOf } from './large-notes.ts';
 import { lineCountOf } from './packs.ts';
+import { PhaseIndex, type StandingRule } from './phase-index.ts';
 import {
   AS_DELAYED,
   deliveryIn,
@@ -39,6 +41,7 @@ import {
   headOf,
   isTimelineNote,
   keyInNoteName,
+  keyNoteRange,
   NEVER,
   type Note,
   type NoteChange,
@@ -110,6 +113,7 @@ export function olderKeyOf({ key, partition }: Omit<StoredKey, 'text'>): string 
 export class KeyStore {
   readonly labels: LabelIndex;
   readonly tasks: TaskIndex;
+  readonly phases: PhaseIndex;
   readonly backlog: BacklogIndex;
   readonly counts: RecordCounts;
   /** Called for each entry that is put into an index by time, or stays there. */
@@ -121,12 +125,18 @@ export class KeyStore {
   /** Null: the store has to be searched. */
   #hasTasks: boolean | null = null;
 
-  constructor(store: OrderedStore, counts: RecordCounts = noRecords()) {
+  constructor(store: OrderedStore, counts: RecordCounts = noRecords(), standingOf?: StandingRule) {
     this.#store = store;
     this.#noteCounts = new StoredCounts(store, 'E');
     this.labels = new LabelIndex(store);
     this.tasks = new TaskIndex(store, (partition) => this.#countsOf(partition));
     this.backlog = new BacklogIndex(store, (key) => this.#listTimer(this.#home(key)));
+    const runs = {
+      key: (key: string) => this.key(key),
+      tasksOf: (key: string) => this.#tasksOf(key),
+      openKeys: (range: KeyRange) => this.labels.candidates({ status: 'running' }, range),
+    };
+    this.phases = new PhaseIndex(store, runs, standingOf);
     this.counts = counts;
   }
 
@@ -134,6 +144,7 @@ export class KeyStore {
   flush(): void {
     this.#noteCounts.flush();
     this.labels.flush();
+    this.phases.flush();
     this.tasks.flush();
   }
 
@@ -150,11 +161,16 @@ export class KeyStore {
     return namesIn(this.#store, 'k', range).flatMap((key) => this.key(key) ?? []);
   }
 
-  /** The keys that have a record, stored entries or tasks, in ascending order. */
+  /** The keys that have a record, stored entries or tasks. */
   keyNames(range: KeyRange): string[] {
     this.#noteCounts.flush();
-    const names = new Set([...namesIn(this.#store, 'k', range), ...namesIn(this.#store, 'E', range)]);
-    return [...names].sort().slice(0, range.limit);
+    return firstKeys([...namesIn(this.#store, 'k', range), ...namesIn(this.#store, 'E', range)], range);
+  }
+
+  /** Without labels, it selects all keys. */
+  filter(where: LabelFilter): KeyFilter {
+    if (Object.keys(where).length > 0) return this.labels.filter(where);
+    return { candidates: (range) => this.keyNames(range), matches: () => true };
   }
 
   /** Keys that have more than one record. */
@@ -316,6 +332,10 @@ export class KeyStore {
     return this.tasks.recent(ref) ?? taskIn(this.note(ref));
   }
 
+  #tasksOf(key: string): StoredTask[] {
+    return this.noteNames({ ...keyNoteRange('j', key), limit: Infinity }).flatMap((ref) => this.task(ref) ?? []);
+  }
+
   /** Since when the tasks that start next in a partition have been ready, in wall time. Infinity if none waits. */
   taskSinceMs(home: number, isBusy: (ref: string) => boolean): number {
     if (!this.counts.partitions[home]?.tasks?.open) return Infinity;
@@ -397,6 +417,7 @@ export class KeyStore {
     const before = labelsTextOf(home?.text ?? null);
     const after = labelsTextOf(next?.text ?? null);
     this.labels.update(key, before, after);
+    this.phases.onRecord(key, before, after);
     if (home !== null && before !== '') this.#countLabels(home, before, -1);
     if (next !== null && after !== '') this.#countLabels(next, after, 1);
   }
@@ -471,6 +492,7 @@ export class KeyStore {
     const { partition, name, text } = note;
     this.#countsOf(partition).bytes += sign * keyBytes(name, text);
     const task = isTaskNote(name) ? (this.tasks.recent(name) ?? taskIn(note)) : null;
+    if (task !== null) this.phases.onChange(task.key);
     if (task !== null) this.#hasTasks = sign > 0 ? true : null;
     if (task !== null) this.tasks[sign > 0 ? 'add' : 'remove'](task);
     else if (!name.startsWith('e/')) return;

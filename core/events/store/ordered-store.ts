@@ -58,6 +58,12 @@ export function* namesFrom(store: OrderedStore, prefix: string, start = ''): Gen
   }
 }
 
+/** Merges the pages of several indexes into one. */
+export function firstKeys(keys: readonly string[], { limit, reverse }: KeyRange): string[] {
+  const sorted = [...new Set(keys)].sort();
+  return (reverse ? sorted.reverse() : sorted).slice(0, limit);
+}
+
 interface PageOptions {
   readonly prefix?: string | undefined;
   readonly after?: string | null | undefined;

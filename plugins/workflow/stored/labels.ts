@@ -1,6 +1,7 @@
 /** The labels of a run, by which lists and alerts find it. */
 
-import type { LabelSettings } from '../../../core/hooks/index.ts';
+import type { LabelSettings, Labels } from '../../../core/hooks/index.ts';
+import { UNDO_OF } from '../../runs/position.ts';
 import { showsRefusal } from '../../runs/refused-start.ts';
 import { idOf, labelOf, ON_FAILURE } from '../../runs/run-state.ts';
 import type { StoredStep } from './records.ts';
@@ -34,9 +35,18 @@ function waitsFor(run: Run, { undoing, awaited = run.pending }: NextWork): strin
   if (run.whyHeld) return 'a retry';
   if (run.head.stuck) return 'a redrive';
   if (run.head.dueAtMs) return 'its delay';
-  if (undoing !== undefined) return `the undo of ${labelOf(undoing)}`;
+  if (undoing !== undefined) return `${UNDO_OF}${labelOf(undoing)}`;
   const [oldest] = awaited;
   return oldest && andMore(labelOf(oldest), awaited.size - 1);
+}
+
+/** Whether the run's oldest open step needs no slot. */
+export function namesWait({ waitsFor = '' }: Labels): boolean {
+  return /^(?:sleep|waitFor|call|child) /.test(waitsFor);
+}
+
+export function namesUndo({ waitsFor = '' }: Labels): boolean {
+  return waitsFor.startsWith(UNDO_OF);
 }
 
 function problemOf(run: Run): string | undefined {

@@ -1,6 +1,7 @@
 /** `threadkeeper events runs`: lists, counts, retries, cancels and upgrades the runs of a workflow. */
 
-import { isCancelledWithAll, type RunRow } from '../../app/api/requests/listed-runs.ts';
+import type { PageRequest } from '../../../core/events/state/state-pages.ts';
+import { isCancelledWithAll, type RunPhase, type RunRow } from '../../app/api/requests/listed-runs.ts';
 import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
 import { wallMs } from '../../kit/clock.ts';
@@ -16,7 +17,9 @@ interface Selection {
   readonly status?: string;
   readonly prefix?: string | undefined;
   readonly problems?: true | undefined;
+  readonly phase?: RunPhase;
   readonly after?: string;
+  readonly reverse?: true;
 }
 
 export async function printRuns(
@@ -25,7 +28,7 @@ export async function printRuns(
 ): Promise<number> {
   return await asking(flags.clientPort, async (client) => {
     const found: RunRow[] = [];
-    for await (const run of runsOf(client, pipeline, flags)) if (found.push(run) > flags.limit) break;
+    for await (const run of runsOf(client, pipeline, flags, flags.limit + 1)) if (found.push(run) > flags.limit) break;
     const cells = ({ key, status, startedAtMs, waitsFor, error }: RunRow) => [
       key,
       status,
@@ -175,10 +178,17 @@ async function* keysOf(
 async function* runsOf(
   client: AdminClient,
   pipeline: string,
-  { status, problems, prefix, after }: Selection,
+  { status, phase, problems, prefix, after, reverse }: Selection,
+  pageMax = Infinity,
 ): AsyncGenerator<RunRow> {
   const { unlabeled } = await ask(client, 'runs.count', { pipeline });
-  const filter = { pipeline, ...(unlabeled > 0 ? {} : { status, problems }) };
-  for await (const run of listPages((page) => ask(client, 'runs.list', { ...filter, ...page }), { prefix, after }))
+  if (unlabeled > 0 && phase !== undefined)
+    throw new Error(
+      `--phase would miss ${unlabeled} older runs. First run: threadkeeper events runs upgrade ${pipeline}`,
+    );
+  const filter = { pipeline, phase, reverse, ...(unlabeled > 0 ? {} : { status, problems }) };
+  const pageOf = (page: PageRequest) =>
+    ask(client, 'runs.list', { ...filter, ...page, limit: Math.min(page.limit, pageMax) });
+  for await (const run of listPages(pageOf, { prefix, after }))
     if ((status === undefined || run.status === status) && (!problems || run.hasProblem)) yield run;
 }

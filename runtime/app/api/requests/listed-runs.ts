@@ -21,7 +21,11 @@ export function runKindOf({ pipelines }: Runtime, pipeline: string): RunKind | u
 }
 
 /** Leaves out the keys that have no run. */
-export async function listingsOf(host: Runtime, pipeline: string, stored: readonly KeyEntry[]): Promise<Listing[]> {
+export async function listingsOf(
+  host: Runtime,
+  pipeline: string,
+  stored: readonly Pick<KeyEntry, 'key'>[],
+): Promise<Listing[]> {
   const keys = stored.map(({ key }) => key);
   const kind = runKindOf(host, pipeline);
   if (keys.length === 0 || kind === undefined) return [];
@@ -29,7 +33,11 @@ export async function listingsOf(host: Runtime, pipeline: string, stored: readon
   return found.filter((one) => one !== undefined);
 }
 
-export async function listedRuns(host: Runtime, pipeline: string, stored: readonly KeyEntry[]): Promise<ListedRun[]> {
+export async function listedRuns(
+  host: Runtime,
+  pipeline: string,
+  stored: readonly Pick<KeyEntry, 'key'>[],
+): Promise<ListedRun[]> {
   return (await listingsOf(host, pipeline, stored)).map(({ row, position }) => {
     const {
       phase = null,

@@ -18,7 +18,7 @@ import {
 } from '../../../../plugins/runs/selected.ts';
 import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
-import { page } from '../../calls/operations/table.ts';
+import { page, peeksOf } from '../../calls/operations/table.ts';
 import { type ListedRun, listingsOf, storedKeyOf } from './listed-runs.ts';
 import { FILTER, firstRun, hasRuns, matchingRuns } from './run-search.ts';
 
@@ -50,10 +50,14 @@ export const RUN_REQUESTS = {
   ),
   'runs.list': answered(
     'read',
-    { pipeline, status: optional(text()), problems: flag(false), ...page },
-    async ({ pipeline, status, problems, ...range }, { host }) => {
+    { pipeline, status: FILTER.status, phase: FILTER.phase, problems: flag(false), reverse: flag(false), ...page },
+    async ({ pipeline, status, phase, problems, ...range }, { host }) => {
       const where = { ...(status !== null && { status }), ...(problems && { problem: problems }) };
-      const { entries, next } = await host.pipelines.keysOf(pipeline).entries({ ...range, where, raw: true });
+      const { entries, next } = await peeksOf(pipeline, host).lists.keys({
+        ...range,
+        where,
+        phase: phase ?? undefined,
+      });
       return { entries: (await listingsOf(host, pipeline, entries)).map(({ row }) => row), next };
     },
   ),

@@ -1,33 +1,31 @@
 /**
  * Finds and counts runs for the web page: by phase, by step and by error.
  *
- * No label has these, because a phase also depends on the time and on which tasks run. So the labels narrow the search, and the
- * handler's view says where each remaining run is, just as it tells a handle. Each request reads a bounded number of runs.
+ * The indexes find the runs of a phase, just as for a handle. No index has steps and errors, so a search for those reads runs, up to a
+ * bound for each request.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { RunPosition } from '../../../../core/events/entries/run-listing.ts';
 import { positionOf as cursorOf } from '../../../../core/events/labels/label-index.ts';
 import type { LabelFilter } from '../../../../core/events/labels/labels.ts';
-import { NewestKeys } from '../../../../core/events/labels/newest-keys.ts';
-import type { KeyEntry } from '../../../../core/events/state/state-pages.ts';
-import { number, oneOf, optional, text, type ValuesOf } from '../../../../core/kit/fields.ts';
+import type { KeyEntry, StatePage } from '../../../../core/events/state/state-pages.ts';
+import { pageRange } from '../../../../core/events/store/ordered-store.ts';
+import { flag, number, oneOf, optional, text, type ValuesOf } from '../../../../core/kit/fields.ts';
 import { countWork } from '../../../../plugins/runs/counts.ts';
 import { causeOf } from '../../../../plugins/runs/position.ts';
-import type { RunQuery } from '../../../../plugins/runs/reader.ts';
 import { PHASES, type RunPhase } from '../../../../plugins/runs/run-state.ts';
-import { hasPosition, isInTime, LABELS_OF_PHASE } from '../../../../plugins/runs/selected.ts';
+import { hasPosition, isInTime } from '../../../../plugins/runs/selected.ts';
 import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
-import { page } from '../../calls/operations/table.ts';
+import { page, peeksOf } from '../../calls/operations/table.ts';
 import { isCancelledWithAll, type ListedRun, listedRuns, runKindOf, storedKeyOf } from './listed-runs.ts';
 
 /**
- * Limits on how many runs we read: `atOnce` in one turn of the event loop, `page` for one page of a list, and the last for the counts
- * of one status.
+ * Limits on how many runs we read: `atOnce` in one turn of the event loop, `page` for one page of a search, and the last two for the
+ * steps and the causes of an overview.
  */
-const READ_MAX = { atOnce: 100, page: 2000, counts: 10_000 } as const;
+const READ_MAX = { atOnce: 100, page: 2000, steps: 50, causes: 10_000 } as const;
 const GROUPS_MAX = 50;
 
 /** The most frequent first. */
@@ -39,13 +37,13 @@ export interface RunsOverview {
   readonly byPhase: Readonly<Record<RunPhase, number>>;
   /** Keys that have only early events. */
   readonly notStarted: number;
-  /** The steps that open runs are at. */
+  /** The steps that open runs are at, counted in a sample of them. */
   readonly steps: Groups;
   /** Why runs are held. */
   readonly causes: Groups;
   /** How many runs it has read for this. */
   readonly read: number;
-  /** How many open runs were not read because of `READ_MAX`. They are missing from `byPhase`. */
+  /** How many open runs are missing from `byPhase`. Only a worker of an older release leaves some out. */
   readonly uncounted: number;
 }
 
@@ -60,6 +58,8 @@ export const FILTER = {
   sinceMs: time,
   untilMs: time,
 };
+const BY_KEY = { pipeline, ...FILTER, ...page, reverse: flag(false) };
+type Scope = Readonly<Record<'pipeline' | 'prefix', string>>;
 type Filter = ValuesOf<typeof FILTER>;
 
 export const RUN_SEARCH_REQUESTS = {
@@ -80,10 +80,7 @@ export const RUN_SEARCH_REQUESTS = {
     newest(host, params, signal),
   ),
   /** Only this list has the runs without labels. */
-  'runs.byKey': answered('read', { pipeline, ...page }, async ({ pipeline, ...range }, { host }) => {
-    const { entries, next } = await host.pipelines.keysOf(pipeline).entries({ ...range, raw: true });
-    return { entries: await listedRuns(host, pipeline, entries), next };
-  }),
+  'runs.byKey': answered('read', BY_KEY, (params, { host }) => byKey(host, params)),
   /** The keys that a change of all matching runs would cover. A retry of all spares the runs that have refused their work. */
   'runs.select': answered(
     'read',
@@ -91,9 +88,8 @@ export const RUN_SEARCH_REQUESTS = {
     async ({ pipeline, to, prefix, after, limit, ...given }, { host }) => {
       const filter = { ...given, untilMs: Math.min(given.untilMs ?? Infinity, wallMs()) };
       const where = { ...labelsOf(filter), ...(to === 'retry' && { problem: true as const }) };
-      const { entries, next } = await host.pipelines
-        .keysOf(pipeline)
-        .entries({ prefix, after, limit, where, raw: true });
+      const request = { prefix, after, limit, where, phase: filter.phase ?? undefined };
+      const { entries, next } = await peeksOf(pipeline, host).lists.keys(request);
       const chosen = (await matchingRuns(host, pipeline, entries, filter)).filter((run) =>
         to === 'retry' ? run.canRetry : isCancelledWithAll(run, filter.status ?? filter.phase),
       );
@@ -127,10 +123,25 @@ export async function matchingRuns(
 }
 
 /** Labels that all matching runs have. */
-function labelsOf({ status, phase, step }: Filter): LabelFilter {
-  // Only open runs wait for something, so this keeps a search for held runs from reading all failed ones.
-  const isOpen = step !== null || phase === 'held';
-  return { ...(phase && LABELS_OF_PHASE[phase]), ...(isOpen && { waitsFor: true }), ...(status && { status }) };
+function labelsOf({ status, step }: Filter): LabelFilter {
+  // Only open runs wait for something, so this keeps a search for a step from reading the ended ones.
+  return { ...(step !== null && { waitsFor: true }), ...(status && { status }) };
+}
+
+async function byKey(
+  host: Runtime,
+  { pipeline, prefix, after, limit, reverse, ...filter }: ValuesOf<typeof BY_KEY>,
+): Promise<{ readonly entries: readonly ListedRun[]; readonly next: string | null }> {
+  const request = { prefix, limit, reverse, where: labelsOf(filter), phase: filter.phase ?? undefined };
+  const entries: ListedRun[] = [];
+  for (let next = after, read = limit; ; read += limit) {
+    const found = await peeksOf(pipeline, host).lists.keys({ ...request, after: next });
+    entries.push(...(await matchingRuns(host, pipeline, found.entries, filter)));
+    if (entries.length > limit) return { entries: entries.slice(0, limit), next: entries[limit - 1]?.key ?? null };
+    next = found.next;
+    if (next === null || entries.length === limit || read >= READ_MAX.page) return { entries, next };
+    await nextTurn();
+  }
 }
 
 async function newest(
@@ -138,19 +149,17 @@ async function newest(
   { pipeline, prefix, after, limit, ...filter }: Filter & ValuesOf<typeof page> & { readonly pipeline: string },
   signal: AbortSignal,
 ): Promise<{ readonly entries: readonly ListedRun[]; readonly next: string | null }> {
-  const needsReading = (filter.phase ?? filter.step ?? filter.error) !== null;
-  const search = new NewestKeys({
+  const needsReading = (filter.step ?? filter.error) !== null;
+  const request = {
     by: 'started',
     since: labelOf(filter.sinceMs),
     until: labelOf(filter.untilMs),
-    where: { status: true, ...labelsOf(filter) },
+    where: { status: true as const, ...labelsOf(filter) },
     prefix,
     after,
     limit: needsReading ? Math.max(limit, READ_MAX.page) : limit,
-  });
-  const step = () => host.pipelines.keysOf(pipeline).show(null, ({ labels }) => search.step(labels));
-  let found = await step();
-  for (; found === null; found = await step()) await nextTurn(undefined, { signal });
+  };
+  const found = await peeksOf(pipeline, host).lists.newest(request, filter.phase ?? undefined, signal);
   const entries: ListedRun[] = [];
   const cursors = new Map<string, string>();
   for (let at = 0; at < found.keys.length && entries.length <= limit; at += READ_MAX.atOnce) {
@@ -164,44 +173,57 @@ async function newest(
   return { entries: entries.slice(0, limit), next: cursors.get(entries[limit - 1]?.key ?? '') ?? null };
 }
 
-async function overviewOf(
-  host: Runtime,
-  { pipeline, prefix }: Readonly<Record<'pipeline' | 'prefix', string>>,
-  signal: AbortSignal,
-): Promise<RunsOverview> {
-  const byStatus = await host.countStates(pipeline, { by: 'status', prefix });
-  const { running = 0, held = 0, done = 0, failed = 0, cancelled = 0, 'not-started': notStarted = 0 } = byStatus;
-  const read = (status: string) => positionsOf(host, { pipeline, prefix, status }, signal);
-  // A job is one piece of work, so a queue's backlog need not be read.
-  const isQueue = prefix === '' && (await firstRun(host, pipeline))?.isJob === true;
-  const open = isQueue ? [] : await read('running');
-  const all = [...open, ...(await read('held'))];
-  const byPhase = { waiting: 0, delayed: 0, running: 0, suspended: 0, held, done, failed, cancelled };
-  for (const { phase } of open) byPhase[phase] += 1;
-  const causes = all.filter(({ phase }) => phase === 'held').map(({ key, error = '' }) => causeOf(error, key));
+async function overviewOf(host: Runtime, { pipeline, prefix }: Scope, signal: AbortSignal): Promise<RunsOverview> {
+  const { 'not-started': notStarted = 0 } = await host.countStates(pipeline, { by: 'status', prefix });
+  // A job is one piece of work, and the work includes the starts that are not handled yet.
+  const isQueue = prefix === '' && runKindOf(host, pipeline)?.startRules.isJob === true;
+  const byPhase = isQueue
+    ? { suspended: 0, ...(await countWork(host, pipeline, { isJob: true })) }
+    : await peeksOf(pipeline, host).lists.counts(prefix);
+  const held = byPhase.held === 0 ? [] : await heldRuns(host, { pipeline, prefix }, signal);
+  const all = [...(isQueue ? [] : await sampleOfOpenRuns(host, { pipeline, prefix })), ...held];
   return {
     pipeline,
-    byPhase: isQueue ? { ...byPhase, ...(await countWork(host, pipeline, { isJob: true })) } : byPhase,
+    byPhase,
     notStarted,
     steps: groupsOf(all.flatMap(({ steps }) => steps)),
-    causes: groupsOf(causes),
+    causes: groupsOf(held.map(({ key, error }) => causeOf(error ?? '', key))),
     read: all.length,
-    uncounted: open.length < READ_MAX.counts ? 0 : Math.max(0, running - open.length),
+    uncounted: 0,
   };
 }
 
-async function positionsOf(
+/** The first open runs, and one for each value of the label `waitsFor`, so that a rare step is found too. */
+async function sampleOfOpenRuns(host: Runtime, { pipeline, prefix }: Scope): Promise<readonly ListedRun[]> {
+  const keys = await host.pipelines.keysOf(pipeline).query(({ labels }) => {
+    const firstWith = (where: LabelFilter, limit: number) => labels.candidates(where, pageRange({ prefix, limit }));
+    const waits = [...labels.counts('waitsFor', READ_MAX.steps).keys()];
+    return [
+      ...firstWith({ status: 'running' }, READ_MAX.steps),
+      ...waits.flatMap((waitsFor) => firstWith({ waitsFor }, 1)),
+    ];
+  });
+  const runs = await listedRuns(
+    host,
+    pipeline,
+    Array.from(new Set(keys), (key) => ({ key })),
+  );
+  return runs.filter(({ phase }) => phase !== 'held');
+}
+
+async function heldRuns(
   host: Runtime,
-  { pipeline, prefix, status }: Readonly<Record<'pipeline' | 'prefix' | 'status', string>>,
+  { pipeline, prefix }: Scope,
   signal: AbortSignal,
-): Promise<readonly (RunPosition & { readonly key: string })[]> {
-  const found: (RunPosition & { readonly key: string })[] = [];
-  const options = { prefix, where: { status }, query: { type: 'position' } satisfies RunQuery };
-  for await (const { key, state } of host.states<RunPosition>(pipeline, options)) {
-    if (state !== undefined && found.push({ key, ...state }) === READ_MAX.counts) break;
-    if (found.length % READ_MAX.atOnce === 0) await nextTurn(undefined, { signal });
+): Promise<readonly ListedRun[]> {
+  const request = { prefix, where: {}, phase: 'held', limit: READ_MAX.atOnce } as const;
+  const runs: ListedRun[] = [];
+  for (let after: string | null = null; ; await nextTurn(undefined, { signal })) {
+    const { entries, next }: StatePage = await peeksOf(pipeline, host).lists.keys({ ...request, after });
+    runs.push(...(await listedRuns(host, pipeline, entries)));
+    if (next === null || runs.length >= READ_MAX.causes) return runs;
+    after = next;
   }
-  return found;
 }
 
 function groupsOf(names: readonly string[]): Groups {

@@ -229,6 +229,16 @@ export abstract class Operations {
     return await this.perform('peek', { pipeline, key, query: copyData(query, 'shared') });
   }
 
+  /** @internal For `runsOf`: one page of `list`. */
+  async peekRuns(request: ParamsOf<'peekRuns'>): Promise<unknown> {
+    return await this.perform('peekRuns', request);
+  }
+
+  /** @internal For `runsOf`: counts the committed runs by phase. */
+  async peekRunCounts(pipeline: string): Promise<unknown> {
+    return await this.perform('peekRunCounts', { pipeline });
+  }
+
   /** @internal For `runsOf`: reads the runs of a job or a workflow that the worker lacks. */
   async peekAbsent(request: ParamsOf<'peekAbsent'>): Promise<unknown> {
     return await this.perform('peekAbsent', request);

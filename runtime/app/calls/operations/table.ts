@@ -6,9 +6,9 @@
  * guest may be newer than its owner: send a new parameter only if the caller has set it.
  */
 
+import { PHASES } from '../../../../core/events/entries/run-listing.ts';
 import { parseLabelFilter } from '../../../../core/events/labels/labels.ts';
 import { TIMEOUT_MAX_MS } from '../../../../core/events/results/reply.ts';
-import { noSuchPipeline } from '../../../../core/events/results/unknown-pipeline.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import { PAGE_KEYS_MAX } from '../../../../core/events/state/state-pages.ts';
 import {
@@ -58,6 +58,7 @@ const absentQuery = {
   after: maybe(page.after),
   status: maybe(text()),
   phase: maybe(text()),
+  reverse: maybe(flag(false)),
   undo: maybe(flag(true)),
   name: text(),
   startOn: text(),
@@ -74,12 +75,9 @@ const operations = {
   status: read({}, (_, host) => host.status()),
 
   statusOf: read({ pipeline }, async ({ pipeline }, host) => {
-    if (!host.allProcesses) await host.pipelines.measureWork(pipeline);
-    const all = (host.allProcesses ? (await host.status()).pipelines : host.pipelines.status()).pipelines;
-    const found = all.find(({ name }) => name === pipeline);
-    if (found !== undefined) return found;
-    const names = all.map(({ name }) => name).join(', ') || 'none';
-    throw noSuchPipeline(pipeline, `pipelines: ${names}`);
+    if (host.allProcesses) return await host.allProcesses.statusOf(pipeline);
+    await host.pipelines.measureWork(pipeline);
+    return host.pipelines.statusOf(pipeline);
   }),
 
   pause: change(
@@ -164,6 +162,16 @@ const operations = {
       return host.pipelines.keysOf(pipeline).entries(request);
     },
   ),
+
+  peekRuns: returningCopy(
+    read(
+      { pipeline, ...page, status: maybe(text()), phase: maybe(oneOf(PHASES)), reverse: maybe(flag(false)) },
+      ({ pipeline, status, ...request }, host) =>
+        peeksOf(pipeline, host).lists.runs({ ...request, where: status === undefined ? {} : { status } }),
+    ),
+  ),
+
+  peekRunCounts: read({ pipeline }, ({ pipeline }, host) => peeksOf(pipeline, host).lists.counts('')),
 
   peekAbsent: wait(
     { pipeline, topic: text(), ...absentQuery },

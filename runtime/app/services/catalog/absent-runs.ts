@@ -42,6 +42,7 @@ interface PageRequest extends Names, ReadSettings {
   readonly type: 'counts' | 'list' | 'cancel' | 'pause';
   readonly prefix?: string | undefined;
   readonly after?: string | null | undefined;
+  readonly reverse?: boolean | undefined;
   readonly status?: string | undefined;
   readonly phase?: string | undefined;
   readonly undo?: boolean | undefined;
@@ -133,10 +134,10 @@ export class AbsentRuns {
     return window.last;
   }
 
-  async #scan({ storedName, place }: Found, { prefix = '', after = null }: PageRequest) {
+  async #scan({ storedName, place }: Found, { prefix = '', after = null, reverse }: PageRequest) {
     // Kafka still has the unread events of erased keys.
     const erased = new EraseMarks(erasedKeyHash);
-    const window = new KeyWindow({ prefix, after, bytesMax: WINDOW_BYTES });
+    const window = new KeyWindow({ prefix, after, reverse, bytesMax: WINDOW_BYTES });
     // The events come first. If a worker handles one meanwhile, its run is then among the records.
     await this.#topics.use(place, async (topic) => {
       const { deliveries } = await readUnsettled(this.#topics.znodes, topic, storedName);

@@ -59,6 +59,12 @@ export function withAllWork(own: PipelineStatus, processes: readonly ProcessStat
   return { ...own, work: workOf(same.length === 0 ? [own] : same, processes) };
 }
 
+/** Like `withAllWork`, for a list that lacks this process. */
+export function withOthersWork(own: PipelineStatus, others: readonly ProcessStatus[]): PipelineStatus {
+  const same = others.flatMap(({ report }) => report?.pipelines.find(({ name }) => name === own.name) ?? []);
+  return { ...own, work: workOf([own, ...same], others) };
+}
+
 /**
  * Adds up the work of all processes. A frozen process drops out of the list of processes a while before it loses its partitions. So we
  * count partitions to find out whether some work is missing from the sum. That is not possible if each process has the topic in its

@@ -32,3 +32,13 @@ export async function reportOf(
   );
   return { ...status, lags: Object.fromEntries(lags), config: liveConfig.condition, plugins: await pipelines.health() };
 }
+
+/** A report with only the status of one pipeline, if this process has it. */
+export function reportOfOne(
+  pipelines: Pipelines,
+  liveConfig: Pick<LiveConfig, 'condition'>,
+  name: string,
+): ProcessReport {
+  const own = pipelines.config.pipelines.some((one) => one.name === name) ? [pipelines.statusOf(name)] : [];
+  return { pipelines: own, topics: [], lags: {}, config: liveConfig.condition, plugins: [] };
+}

@@ -13,12 +13,14 @@ import type { StuckGroup } from '../../../events/topics/consume/stuck-groups.ts'
 import type { Log } from '../../../kit/logger.ts';
 import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
+import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
 import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
+import { withOthersWork } from '../health/combined-flows.ts';
 import { FlowSampler } from '../health/flow-sampler.ts';
 import { ownCards } from '../health/pipeline-cards.ts';
 import type { PipelinesHost } from '../health/pipelines-host.ts';
-import { type ProcessReport, type ProcessStatus, reportOf } from '../health/process-reports.ts';
+import { type ProcessReport, type ProcessStatus, reportOf, reportOfOne } from '../health/process-reports.ts';
 import { type ProcessCalls, problemsIn, type Reply, valuesIn } from './process-calls.ts';
 import { SharedErase } from './shared-erase.ts';
 import { SharedLetters } from './shared-letters.ts';
@@ -33,9 +35,14 @@ type Responses = ReturnType<typeof responsesOf>;
 type ValueOf<Name extends keyof Responses> = Awaited<ReturnType<Responses[Name]>>;
 
 /** A process of another release may call these, so add parameters and never change them. */
-function responsesOf(host: PipelinesHost, sampler: FlowSampler, report: () => Promise<ProcessReport>) {
+function responsesOf(
+  host: PipelinesHost,
+  sampler: FlowSampler,
+  report: (only: string | null) => Promise<ProcessReport>,
+) {
   return {
-    report: (_: null) => report(),
+    // An older release ignores the name, and reports all pipelines.
+    report: (only: string | null) => report(only),
     cards: (_: null) => ownCards(host, sampler),
     async runningTasks({ pipeline, ...request }: Of<TaskPageRequest>) {
       const { entries } = await host.pipelines.keys.tasks(pipeline, request);
@@ -85,8 +92,9 @@ export class AllProcesses {
     this.#host = host;
     this.#calls = calls;
     this.#erase = new SharedErase(host, { calls, log });
-    const report = async (): Promise<ProcessReport> => {
-      await this.measureWork();
+    const report = async (only: string | null): Promise<ProcessReport> => {
+      await this.measureWork(only ?? undefined);
+      if (only !== null) return reportOfOne(host.pipelines, host.liveConfig, only);
       return { ...(await reportOf(host.pipelines, host.liveConfig)), stuckGroups: await stuckGroups() };
     };
     this.#responses = new Map(Object.entries({ ...responsesOf(host, sampler, report), ...this.#erase.responses }));
@@ -133,15 +141,19 @@ export class AllProcesses {
     return valuesIn(await this.ask('others', name, params).catch(() => []));
   }
 
-  async measureWork(): Promise<void> {
-    await this.#host.pipelines.measureWork(undefined, (pipeline) => this.letters.count(pipeline));
+  async measureWork(only?: string): Promise<void> {
+    await this.#host.pipelines.measureWork(only, (pipeline) => this.letters.count(pipeline));
+  }
+
+  /** This process's status of a pipeline, with the work of all processes. @throws RangeError for an unknown pipeline */
+  async statusOf(pipeline: string): Promise<PipelineStatus> {
+    const asking = this.ask('others', 'report', pipeline).catch(() => []);
+    const [replies] = await Promise.all([asking, this.measureWork(pipeline)]);
+    return withOthersWork(this.#host.pipelines.statusOf(pipeline), replies.map(processStatusOf));
   }
 
   async status(): Promise<readonly ProcessStatus[]> {
-    return (await this.ask('all', 'report', null)).map((reply) => {
-      const { publicKey: _, pipelines: __, ...facts } = reply.process;
-      return { ...facts, report: reply.type === 'value' ? reply.value : null };
-    });
+    return (await this.ask('all', 'report', null)).map(processStatusOf);
   }
 
   erase(keys: KeysToErase, options: EraseOptions): Promise<EraseResult> {
@@ -184,4 +196,9 @@ export class AllProcesses {
     if (released === 0 && problemsIn(replies) !== '') throw new Error(problemsIn(replies));
     return released;
   }
+}
+
+function processStatusOf(reply: Reply<ProcessReport>): ProcessStatus {
+  const { publicKey: _, pipelines: __, ...facts } = reply.process;
+  return { ...facts, report: reply.type === 'value' ? reply.value : null };
 }

@@ -9,6 +9,7 @@ import type { EntriesOptions } from '../../../../core/events/entries/entries.ts'
 import { type StateView, shownState, viewedKeyOf } from '../../../../core/events/entries/state-view.ts';
 import { type EntryPage, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
 import { viewedKey } from '../../../../core/events/entries/viewed-key.ts';
+import type { KeyFilter } from '../../../../core/events/labels/label-index.ts';
 import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
 import {
   exportedTimers,
@@ -52,6 +53,8 @@ export interface KeySelection {
 
 /** Why a key may have changed. `work`: a call or a task of it has begun or ended. `loaded`: its store is new, or has been loaded. */
 export type Touch = StoreRecord | 'published' | 'work' | 'loaded';
+
+type ShowKey = (records: KeyStore, key: string, record: KeyRecord) => unknown;
 
 interface Watcher {
   next(json: string | undefined): void;
@@ -278,37 +281,40 @@ export class KeyStates {
    * The first keys that have the prefix and come after `after`, in key order. It reads only the records that fit into the page.
    * @param show  returns what to list as a key's state
    */
-  entries(
-    { prefix, after, limit, where = {}, raw = false }: StatePageRequest,
-    show = (records: KeyStore, key: string, record: KeyRecord): unknown => this.#stateIn(records, key, record),
-  ): Promise<StatePage> {
-    const range = pageRange({ prefix, after, limit });
-    return this.show(null, (records) => {
-      const { length: labelCount } = Object.keys(where);
-      const keys = labelCount === 0 ? records.keyNames(range) : records.labels.candidates(where, range);
-      const entries: KeyEntry[] = [];
-      let chars = 0;
-      for (const key of keys.filter((one) => labelCount < 2 || records.labels.matches(one, where))) {
-        const text = records.key(key)?.text ?? null;
-        const record = parseKeyRecord(text);
-        const { timers, labels } = record;
-        const state = raw ? record.state : show(records, key, record);
-        const hasEntries = (): boolean => new StoredEntries(records, key).names({ limit: 1 }).length > 0;
-        if (state !== undefined || timers.length > 0 || labels !== undefined || hasEntries() || hasTasks(records, key))
-          entries.push({
-            key,
-            state,
-            timers: raw ? exportedTimers(record) : timers,
-            ...(labels && { labels }),
-            ...(raw && hasEntries() && { hasEntries: true }),
-            ...(raw && hasTasks(records, key) && { hasTasks: true }),
-            ...(raw && this.#view && { raw }),
-          });
-        chars += key.length + (text?.length ?? 0) + (state === record.state ? 0 : JSON.stringify([state]).length);
-        if (chars > PAGE_CHARS_MAX) return { entries, next: key };
-      }
-      return { entries, next: keys.length < limit ? null : (keys.at(-1) ?? null) };
-    });
+  entries(request: StatePageRequest, show?: ShowKey): Promise<StatePage> {
+    return this.show(null, (records) => this.pageIn(records, request, records.filter(request.where ?? {}), show));
+  }
+
+  /** @internal Like `entries`, for any filter. Call it inside a query. */
+  pageIn(
+    records: KeyStore,
+    { prefix, after, limit, reverse, raw = false }: StatePageRequest & { readonly reverse?: boolean | undefined },
+    filter: KeyFilter,
+    show: ShowKey = (_, key, record) => this.#stateIn(records, key, record),
+  ): StatePage {
+    const keys = filter.candidates(pageRange({ prefix, after, limit, reverse }));
+    const entries: KeyEntry[] = [];
+    let chars = 0;
+    for (const key of keys.filter((one) => filter.matches(one))) {
+      const text = records.key(key)?.text ?? null;
+      const record = parseKeyRecord(text);
+      const { timers, labels } = record;
+      const state = raw ? record.state : show(records, key, record);
+      const hasEntries = (): boolean => new StoredEntries(records, key).names({ limit: 1 }).length > 0;
+      if (state !== undefined || timers.length > 0 || labels !== undefined || hasEntries() || hasTasks(records, key))
+        entries.push({
+          key,
+          state,
+          timers: raw ? exportedTimers(record) : timers,
+          ...(labels && { labels }),
+          ...(raw && hasEntries() && { hasEntries: true }),
+          ...(raw && hasTasks(records, key) && { hasTasks: true }),
+          ...(raw && this.#view && { raw }),
+        });
+      chars += key.length + (text?.length ?? 0) + (state === record.state ? 0 : JSON.stringify([state]).length);
+      if (chars > PAGE_CHARS_MAX) return { entries, next: key };
+    }
+    return { entries, next: keys.length < limit ? null : (keys.at(-1) ?? null) };
   }
 
   /** One page of a key's committed entries. */

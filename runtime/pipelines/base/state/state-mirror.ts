@@ -13,6 +13,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { KeyStore, noRecords, type RecordCounts } from '../../../../core/events/state/key-store.ts';
+import type { StandingRule } from '../../../../core/events/state/phase-index.ts';
 import { readStoreEvent, type StoreRecord, storeEvent } from '../../../../core/events/state/record-format.ts';
 import { checkKeyStore } from '../../../../core/events/state/store-invariants.ts';
 import {
@@ -71,6 +72,8 @@ interface Saved extends StorePosition {
   readonly counts: RecordCounts;
   /** Absent before data format 8, which indexes a backlog differently. */
   readonly hasPacks?: true;
+  /** The position for which the phase index is right. An older release keeps this field, while it moves on without that index. */
+  readonly phasesAt?: string | undefined;
 }
 
 export interface MirrorOptions {
@@ -118,6 +121,7 @@ export class StateMirror {
   readonly #recounts = new Recounts(1);
   #store: OrderedStore = memoryStore();
   #records: KeyStore;
+  #standingOf: StandingRule | undefined;
   #status: 'unopened' | 'absent' | 'loading' | 'ready';
   /** What the store needs before it is loaded. */
   #repair: 'clear' | 'reopen' | null = null;
@@ -162,6 +166,14 @@ export class StateMirror {
 
   get counts(): RecordCounts {
     return this.#records.counts;
+  }
+
+  /** Call it for each new handler. @param standingOf  undefined unless that is a job or a workflow */
+  indexPhases(standingOf: StandingRule | undefined): void {
+    this.#standingOf = standingOf;
+    this.#records.phases.setRule(standingOf);
+    // For a new store, this is the whole repair. Otherwise the next list finishes it.
+    this.attempt(() => this.read(({ phases }) => phases.repairSome()));
   }
 
   /** Call it inside a step. It interrupts the step if the store is not ready, or fails. */
@@ -315,7 +327,10 @@ export class StateMirror {
       this.#beginLoading(null);
     }
     try {
-      if (!this.isReady) await this.#open();
+      if (!this.isReady) {
+        await this.#open();
+        await this.#repairPhases(signal);
+      }
       await this.#readOn(signal);
     } catch (error) {
       const wasRepaired = this.loading?.reason != null;
@@ -410,6 +425,22 @@ export class StateMirror {
   #continueAt(saved: Saved | null): void {
     this.#position = { ...NEW_STORE, ...saved };
     this.#records = this.#recordsOf(saved?.counts ?? noRecords());
+    if (saved !== null && saved.phasesAt !== this.#phasesAt) this.#records.phases.distrust();
+  }
+
+  get #phasesAt(): string | undefined {
+    if (this.#records.phases.needsRepair) return 'nowhere';
+    const { next, unreadId, atMs } = this.#position;
+    return this.#standingOf && `${next} ${unreadId} ${atMs}`;
+  }
+
+  async #repairPhases(signal: AbortSignal): Promise<void> {
+    const { phases } = this.#records;
+    for (phases.repairSome(); phases.needsRepair; phases.repairSome()) {
+      if (this.#hasUnsaved(1)) await this.#write();
+      await takeTurn();
+      signal.throwIfAborted();
+    }
   }
 
   #move(change: Partial<StorePosition>): void {
@@ -543,7 +574,8 @@ export class StateMirror {
       if (this.#repair !== null) return;
     }
     this.#records.flush();
-    await this.#store.save(JSON.stringify({ ...this.#position, counts: this.counts, hasPacks: true } satisfies Saved));
+    const saved: Saved = { ...this.#position, counts: this.counts, hasPacks: true, phasesAt: this.#phasesAt };
+    await this.#store.save(JSON.stringify(saved));
     this.#countUnsaved();
   }
 
@@ -568,7 +600,7 @@ export class StateMirror {
   }
 
   #recordsOf(counts: RecordCounts): KeyStore {
-    const records = new KeyStore(this.#store, counts);
+    const records = new KeyStore(this.#store, counts, this.#standingOf);
     records.onDue = (kind, partition, at, dueMs) => this.isReady && this.#listener.onDue(kind, partition, at, dueMs);
     return records;
   }

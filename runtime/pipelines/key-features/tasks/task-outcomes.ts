@@ -99,8 +99,13 @@ export class TaskOutcomes implements CommitPart {
     return this.#held.has(ref);
   }
 
+  /** The tasks whose outcomes are not committed yet. */
+  get tasks(): readonly StoredTask[] {
+    return Array.from(this.#held.values(), ({ task }) => task);
+  }
+
   hasAny(matches: (task: StoredTask) => boolean): boolean {
-    return [...this.#held.values()].some(({ task }) => matches(task));
+    return this.tasks.some(matches);
   }
 
   /** Gives a ready task its outcome. Nothing changes that afterwards, unless it is lost before its commit. */

@@ -30,6 +30,11 @@ export function stageOf({ attempts, outcomes }: Tasks, intake: TaskIntake, key: 
   return hasRun || isLeftover(task, intake.loadOf(task.home)) ? 'begun' : 'waiting';
 }
 
+/** The keys with a call whose stage is `running`, although its stored task only says that it is ready. */
+export function runningKeysOf({ attempts, outcomes }: Tasks): string[] {
+  return [...attempts.running, ...outcomes.tasks].flatMap(({ key, request }) => (request === undefined ? key : []));
+}
+
 export function hasBackoff(
   intake: TaskIntake,
   { key, name }: Pick<StoredTask, 'key' | 'name'>,

@@ -17,9 +17,11 @@ import { Observable } from '../../../kit/rxjs.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { KeyStates, Touch } from '../../base/state/key-states.ts';
 import type { Whole } from '../../key-features/streams/follow-stream.ts';
+import { runningKeysOf } from '../../key-features/tasks/task-stage.ts';
 import type { UnreadEvents } from '../../key-features/unhandled/unhandled-events.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import type { Sink } from '../../running/sink/sink.ts';
+import { type Activity, RunLists } from './run-lists.ts';
 
 const SINK_POLL_MS = 20;
 /** Another process can finish an event without a record, so a wait for that looks again this often. */
@@ -161,17 +163,33 @@ export class Peeks {
 
   /** Returns a page of `Runtime.states` with a `query`. It reads only committed records, and ignores unhandled events. */
   async page(request: StatePageRequest, query: unknown): Promise<StatePage> {
-    const stages = await this.#others?.(null);
-    const sink = this.#sinkNow;
-    const show = (records: KeyStore, key: string): unknown =>
-      this.#answer(this.#currentKey(records, key, { sink, stages }), query).value;
-    return await this.#states.entries(request, show);
+    const { currentKey } = await this.#activity('all');
+    return await this.#states.entries(request, (records, key) => this.#answer(currentKey(records, key), query).value);
   }
 
   /** Calls `read` for each key, with its committed records only. */
   async committed<Value>(keys: readonly string[], read: (key: CurrentKey) => Value): Promise<readonly Value[]> {
-    const known = { stages: await this.#others?.(null), sink: this.#sinkNow };
-    return await this.#states.query((records) => keys.map((key) => read(this.#currentKey(records, key, known))));
+    const { currentKey } = await this.#activity('all');
+    return await this.#states.query((records) => keys.map((key) => read(currentKey(records, key))));
+  }
+
+  /** @internal */
+  get lists(): RunLists {
+    return new RunLists({
+      pipeline: this.#config.name,
+      states: this.#states,
+      clock: this.#running.services.seams.clock,
+      activity: (scope) => this.#activity(scope),
+    });
+  }
+
+  async #activity(scope: 'all' | 'local'): Promise<Activity> {
+    const stages = (scope === 'all' && (await this.#others?.(null))) || [];
+    const sink = this.#sinkNow;
+    return {
+      runningKeys: () => new Set([...stages.map(([key]) => key), ...(sink?.tasks ? runningKeysOf(sink.tasks) : [])]),
+      currentKey: (records, key) => this.#currentKey(records, key, { sink, stages }),
+    };
   }
 
   /**

@@ -406,6 +406,7 @@ async function makeSink(
   checkLimits(checked, intake, services);
   const { runner, states: known } = await makeRunner(checked, { intake, states }, services);
   const { threads = 0, memoryMiB = 0 } = checked.handler?.config ?? {};
+  store.mirror.indexPhases(checked.handler?.view?.runs?.standingOf);
   const sink = new Sink({
     pipeline,
     step: { plugin, hook },

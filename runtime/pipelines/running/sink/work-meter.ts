@@ -8,8 +8,10 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Instant, timesOf } from '../../../../core/events/envelope/event-times.ts';
 import type { WorkStatus } from '../../../../core/events/scheduling/work.ts';
+import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { instantOf } from '../../../events/shared/seams.ts';
+import { takeTurn } from '../../../kit/take-turn.ts';
 import type { HandlerRunner } from '../../base/handler/handler-runner.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import { taskCountsOf } from '../../key-features/tasks/task-status.ts';
@@ -52,6 +54,7 @@ export class WorkMeter {
       (intake.problem ?? intake.store.topic.problem ?? intake.store.mirror.problem) !== null;
     while (sink.isRunning && isLoading() && !isStuck() && !late.aborted) await pause(LOAD_POLL_MS);
     if (isStuck()) return;
+    while (sink.isRunning && !late.aborted && !this.#dueRuns().isComplete) await takeTurn();
     // The response to an earlier request may lack the caller's events.
     await this.#asking;
     this.#askLag();
@@ -65,7 +68,10 @@ export class WorkMeter {
     const now = instantOf(clock);
     if (now.elapsedMs - this.#askedMs >= ASK_MS) this.#askLag();
     const [stored, { open, ended, delayed: backingOff = 0 }] = [feed.counts, taskCountsOf(sink.intake)];
-    const events = this.#unread.count + scheduler.held + counts.overdue + feed.backlog.size + stored.delayed;
+    const dueRuns = this.#dueRuns().count;
+    // A run whose delay is over counts by its timer. Timers that have found no room are in none of these three places.
+    const queued = Math.max(scheduler.held + counts.overdue + feed.backlog.size, dueRuns);
+    const events = this.#unread.count + queued + stored.delayed;
     // The scheduler's outcomes are among its events.
     const tasks = Math.max(0, open + ended - scheduler.timers.outcomes);
     const notDue = store.mirror.attempt(() => feed.delayedAfter(now.wallMs)) ?? stored.delayed;
@@ -75,7 +81,29 @@ export class WorkMeter {
     const running = calls + (sink.tasks?.attempts.size ?? 0);
     const waiting = Math.max(0, events + tasks - delayed - calls - (sink.tasks?.attempts.ownSize ?? 0));
     const oldestWaitingMs = waiting === 0 ? null : Math.max(0, Math.round(now.wallMs - this.#sinceMs(now)));
-    return { waiting, delayed: delayed + stored.delayedKeys, running, failed: stored.problems, oldestWaitingMs };
+    const delayedKeys = Math.max(0, stored.delayedKeys - dueRuns);
+    return { waiting, delayed: delayed + delayedKeys, running, failed: stored.problems, oldestWaitingMs };
+  }
+
+  /** Counts the runs that keep the label `delayed` only until their timers are handled. If many have come due, each call finds more. */
+  #dueRuns(): { readonly count: number; readonly isComplete: boolean } {
+    const { sink, clock } = this.#options;
+    const { mirror } = sink.intake.store;
+    const homes = this.#homes().filter((home) => mirror.counts.partitions[home]?.delayedKeys);
+    const none = { count: 0, isComplete: true };
+    if (homes.length === 0) return none;
+    const countIn = ({ phases }: KeyStore) => {
+      const isComplete = phases.catchUp(clock.now());
+      return { count: homes.reduce((sum, home) => sum + phases.dueIn(home), 0), isComplete };
+    };
+    return mirror.attempt(() => mirror.read(countIn)) ?? none;
+  }
+
+  #homes(): number[] {
+    const { intake } = this.#options.sink;
+    return Object.keys(intake.store.mirror.counts.partitions)
+      .map(Number)
+      .filter((home) => intake.partitionOf(home) !== null);
   }
 
   /** A local topic responds at once. While a broker does not, its last count stays, and `stall` has the cause. */
@@ -101,9 +129,7 @@ export class WorkMeter {
   #sinceMs(now: Instant): number {
     const { intake, tasks } = this.#options.sink;
     const { scheduler, feed, store } = intake;
-    const homes = Object.keys(store.mirror.counts.partitions)
-      .map(Number)
-      .filter((home) => intake.partitionOf(home) !== null);
+    const homes = this.#homes();
     const isBusy = (ref: string): boolean => tasks?.attempts.isBusy(ref) === true;
     const storedMs = store.mirror.attempt(() =>
       store.mirror.read((records) =>

@@ -23,23 +23,27 @@ function scan(window: KeyWindow): void {
   add({ type: 'key', partition: 0, key: 'k-gone', text: null });
 }
 
-for (const bytesMax of [1, 5000, Infinity])
-  t(`windows of ${bytesMax} bytes give each key once, with its last state and its events in order`, () => {
-    const found: unknown[] = [];
-    let after: string | null = null;
-    do {
-      const window: KeyWindow = new KeyWindow({ prefix: 'k', after, bytesMax });
-      scan(window);
-      const keys = [...window.keys()];
-      assert.ok(keys.length <= 1 + bytesMax / 500);
-      found.push(...keys.map(({ key, state, unhandled }) => [key, state, unhandled.map(({ offset }) => offset)]));
-      after = window.last;
-    } while (after !== null);
-    const offsetsAt = (at: number) => (at === 0 ? [100] : [at, 100 + at]);
-    assert.equal(
-      found,
-      KEYS.toSorted().map((key) => [key, 'new', offsetsAt(KEYS.indexOf(key))]),
+for (const reverse of [false, true])
+  for (const bytesMax of [1, 5000, Infinity])
+    t(
+      `${reverse ? 'descending ' : ''}windows of ${bytesMax} bytes give each key once, with its last state and its events in order`,
+      () => {
+        const found: unknown[] = [];
+        let after: string | null = null;
+        do {
+          const window: KeyWindow = new KeyWindow({ prefix: 'k', after, reverse, bytesMax });
+          scan(window);
+          const keys = [...window.keys()];
+          assert.ok(keys.length <= 1 + bytesMax / 500);
+          found.push(...keys.map(({ key, state, unhandled }) => [key, state, unhandled.map(({ offset }) => offset)]));
+          after = window.last;
+        } while (after !== null);
+        const offsetsAt = (at: number) => (at === 0 ? [100] : [at, 100 + at]);
+        assert.equal(
+          reverse ? found.reverse() : found,
+          KEYS.toSorted().map((key) => [key, 'new', offsetsAt(KEYS.indexOf(key))]),
+        );
+      },
     );
-  });
 
 t.run();

@@ -1,0 +1,99 @@
+/**
+ * Finds and counts runs by phase (E403). The label `status` has those that are held or have ended, and the phase index has the others.
+ * Only the runs that the index is unsure about are read. Use it within one step of the store, after the index has caught up.
+ */
+
+import type { KeyFilter } from '../labels/label-index.ts';
+import type { LabelFilter } from '../labels/labels.ts';
+import type { KeyStore } from '../state/key-store.ts';
+import { firstKeys, type KeyRange } from '../store/ordered-store.ts';
+import type { RunPhase } from './run-listing.ts';
+
+const LABELLED_PHASES = ['held', 'done', 'failed', 'cancelled'] as const;
+
+export type PhaseCounts = Record<RunPhase, number>;
+
+interface Present {
+  /** The keys with a task that runs, in any process. */
+  readonly running: ReadonlySet<string>;
+  readPhase(key: string): RunPhase | undefined;
+}
+
+export function isEndPhase(phase: RunPhase | undefined): phase is 'done' | 'failed' | 'cancelled' {
+  return phase === 'done' || phase === 'failed' || phase === 'cancelled';
+}
+
+export function noRuns(): PhaseCounts {
+  return { waiting: 0, delayed: 0, running: 0, suspended: 0, held: 0, done: 0, failed: 0, cancelled: 0 };
+}
+
+export class RunFinder {
+  readonly #records: KeyStore;
+  readonly #present: Present;
+
+  constructor(records: KeyStore, present: Present) {
+    this.#records = records;
+    this.#present = present;
+  }
+
+  /** Selects the runs that have these labels, and this phase if you pass one. */
+  filter(where: LabelFilter, phase: RunPhase | undefined): KeyFilter {
+    if (phase === undefined) return this.#records.filter(where);
+    return {
+      candidates: (range) => this.#candidates(phase, range),
+      matches: (key) => this.#records.labels.matches(key, where) && this.phaseOf(key) === phase,
+    };
+  }
+
+  /** Undefined if the key has no run. */
+  phaseOf(key: string): RunPhase | undefined {
+    const group = this.#records.phases.groupOf(key);
+    if (group === 'unsure') return this.#present.readPhase(key);
+    if (group === 'suspended' || group === 'held') return group;
+    if (group === null) {
+      const status = this.#records.labels.labelOf(key, 'status');
+      return LABELLED_PHASES.find((phase) => phase === status);
+    }
+    if (this.#present.running.has(key)) return 'running';
+    return group === 'ready' ? 'waiting' : 'delayed';
+  }
+
+  /** Counts all runs, except those that the index is unsure about. */
+  countSure(): PhaseCounts {
+    const { phases, labels } = this.#records;
+    const counts = noRuns();
+    counts.waiting = phases.countOf('ready');
+    for (const group of ['delayed', 'suspended', 'held'] as const) counts[group] = phases.countOf(group);
+    for (const status of LABELLED_PHASES) counts[status] += labels.countOf('status', status);
+    for (const key of this.#present.running) {
+      const group = phases.groupOf(key);
+      if (group !== 'ready' && group !== 'delayed') continue;
+      counts[group === 'ready' ? 'waiting' : 'delayed'] -= 1;
+      counts.running += 1;
+    }
+    return counts;
+  }
+
+  #candidates(phase: RunPhase, range: KeyRange): string[] {
+    const { labels, phases } = this.#records;
+    if (isEndPhase(phase)) return labels.candidates({ status: phase }, range);
+    return firstKeys([...this.#openKeys(phase, range), ...phases.keysIn('unsure', range)], range);
+  }
+
+  #openKeys(phase: Exclude<RunPhase, 'done' | 'failed' | 'cancelled'>, range: KeyRange): string[] {
+    const { labels, phases } = this.#records;
+    const { running } = this.#present;
+    switch (phase) {
+      case 'running':
+        return [...running].filter((key) => key >= range.from && key < range.before);
+      case 'waiting':
+        return phases
+          .keysIn('ready', { ...range, limit: range.limit + running.size })
+          .filter((key) => !running.has(key));
+      case 'held':
+        return [...labels.candidates({ status: phase }, range), ...phases.keysIn(phase, range)];
+      default:
+        return phases.keysIn(phase, range);
+    }
+  }
+}
