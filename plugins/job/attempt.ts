@@ -2,7 +2,7 @@
 
 import type { RunHost } from '../../core/events/entries/run-kind.ts';
 import type { CloudEvent, HandlerContext, StandardSchema, TaskContext } from '../../core/hooks/index.ts';
-import { asksToWait, callWatched, contextOf, isTriedAgain, marked, taskOf } from '../runs/attempts.ts';
+import { applySettings, asksToWait, callWatched, contextOf, isTriedAgain, marked } from '../runs/attempts.ts';
 import type { Provided, StepContext } from '../runs/context.ts';
 import { messageOf, propertiesOf } from '../runs/errors.ts';
 import { scopes, type Warn } from '../runs/scope.ts';
@@ -39,6 +39,7 @@ export async function callRun(attempt: Attempt): Promise<TaskResult> {
   const { definition, key, job, task, context, warn } = attempt;
   const runId = job.start.id;
   if (job.result !== undefined) return { runId, value: (await readValue(job.result, task.entries)).value };
+  const attempts = await applySettings(task, retryOf(definition, job, 'run'), job.run);
   const event = await eventOf(attempt);
   let { resumed } = task;
   if (resumed === undefined && job.checkpoint) resumed = (await readValue(job.checkpoint, task.entries)).value;
@@ -66,7 +67,7 @@ export async function callRun(attempt: Attempt): Promise<TaskResult> {
     return { runId, value: asTaskResult(value, 'its result', (found) => warn('Buffer', `its result has ${found}`)) };
   } catch (error) {
     const { usesAttempt, retryAfterMs } = propertiesOf(error);
-    if (usesAttempt !== false || typeof retryAfterMs !== 'number') throw failure(attempt, 'run', error);
+    if (usesAttempt !== false || typeof retryAfterMs !== 'number') throw failure(attempt, 'run', error, attempts);
     const untilMs = Math.ceil(context.clock.now() + Math.max(0, retryAfterMs));
     return { runId, wait: { untilMs, why: messageOf(error), checkpoint: saved } };
   }
@@ -81,6 +82,7 @@ async function foreseeHold({ definition: { reply }, task }: Attempt, value: unkn
 
 export async function callOnFailure(attempt: Attempt): Promise<undefined> {
   const { definition, job, task, warn } = attempt;
+  const attempts = await applySettings(task, retryOf(definition, job, 'onFailure'), job.onFailure);
   const event = await eventOf(attempt);
   const round = job.retries === undefined ? '' : `.${job.retries}`;
   const call = contextOf(task, `${job.start.id}${round}:step:0:onFailure`, job.onFailure?.attempts);
@@ -92,14 +94,14 @@ export async function callOnFailure(attempt: Attempt): Promise<undefined> {
       async () => await definition.onFailure(errorOfJob(job), event, call),
     );
   } catch (error) {
-    throw failure(attempt, 'onFailure', error);
+    throw failure(attempt, 'onFailure', error, attempts);
   }
 }
 
 /** Logs an error that is retried. @returns what the task throws */
-function failure({ definition, job, task, warn }: Attempt, name: 'run' | 'onFailure', error: unknown): unknown {
+function failure({ task, warn }: Attempt, name: 'run' | 'onFailure', error: unknown, attempts: number): unknown {
   if (asksToWait(error)) return error;
-  if (!isTriedAgain(task, error, taskOf(retryOf(definition, job, name), job[name] ?? {}))) return marked(error);
+  if (!isTriedAgain(task, error, attempts)) return marked(error);
   warn(`retried ${name}`, `${name === 'run' ? 'the job' : name} failed, and is retried: ${messageOf(error)}`, error);
   return error;
 }

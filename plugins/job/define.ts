@@ -1,6 +1,8 @@
 /** `defineJob`: checks a definition, and turns it into a handler. Read phases.ts first: it has a job's whole life. */
 
+import type { RunSetup } from '../../core/events/entries/run-kind.ts';
 import type { HandlerContext, PluginLog, ReplyInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
+import { withConfigured } from '../runs/attempts.ts';
 import type { Logging, StepContext, Stored, WithGet } from '../runs/context.ts';
 import {
   faultInKeepMs,
@@ -42,7 +44,7 @@ export interface JobContext<Options = undefined> extends StepContext {
 /** A job's definition with one `keepMs` for all outcomes. */
 export interface JobSettings<Topic extends TopicRef = string, Options = undefined, Input = undefined, Result = unknown>
   extends RunSettings<Topic, Options, Input> {
-  /** Limits each attempt. The configuration can override one of 30 seconds or more. Default: an hour. */
+  /** Limits each attempt. The configuration can override it. Default: an hour. */
   readonly timeoutMs?: number;
   /**
    * What a start does while its key's job is waiting, delayed or running. `update`, the default, replaces the data of a job that has
@@ -138,8 +140,10 @@ export function defineJob<
     hasOnFailure: definition.onFailure !== undefined,
   };
   // The handler passes the output of the schema, so the casts are safe.
-  const withOptions = (options: Options): JobDefinition => ({
+  const withOptions = (options: Options, setup: RunSetup): JobDefinition => ({
     ...rules,
+    retry: withConfigured(retry, setup),
+    timeoutMs: withConfigured({ timeoutMs: rules.timeoutMs }, setup).timeoutMs,
     ...schemasOf(definition),
     run: (event, context) => definition.run?.(event as never, { ...context, options }),
     onFailure: (error, event, call) => definition.onFailure?.(error, event as never, call),
@@ -150,9 +154,9 @@ export function defineJob<
     timeoutMs: Math.max(timeoutMs, HANDLER_TIMEOUT_MIN_MS),
     keepHandledMs: WEEK_MS,
     schedules: definition.schedule === undefined ? [] : cronOptionsOf(definition.schedule, startOn),
-    create: (options: Options, context: HandlerContext) => {
+    create: (options: Options, context: HandlerContext & RunSetup) => {
       if (definition.run === undefined) throw new TypeError(`job ${name} needs a function run`);
-      return new JobHandler(withOptions(options), context);
+      return new JobHandler(withOptions(options, context), context);
     },
   };
   return runPluginOf(definition, handler, {

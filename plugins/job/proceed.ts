@@ -1,5 +1,6 @@
 /** Ends each turn: takes the job through the phases in which it has nothing to wait for, and starts the task that it needs. */
 
+import { resolveSettings } from '../../core/kit/resolve-settings.ts';
 import { taskOf } from '../runs/attempts.ts';
 import type { StepRetry } from '../runs/context.ts';
 import { finish, isExhausted, queue, retry } from './actions.ts';
@@ -75,7 +76,7 @@ function startOnFailure(turn: Turn, job: Job): void {
 export function retryOf({ retry, timeoutMs }: Rules, { start }: Job, name: keyof typeof TASKS): StepRetry {
   if (name === 'onFailure') return retry;
   const attempts = Number(start.event.workflowattempts);
-  return { ...retry, attempts: attempts >= 1 ? attempts : retry.attempts, timeoutMs: timeoutMs ?? retry.timeoutMs };
+  return resolveSettings(retry, { timeoutMs, attempts: attempts >= 1 ? attempts : undefined });
 }
 
 /** The task's `ref` includes the job's id, so that we cannot mistake it for a task of an earlier, deleted job. */

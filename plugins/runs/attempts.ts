@@ -1,6 +1,6 @@
 /** A step or a job as a task: its settings, and the errors by which an attempt tells its key why it has ended. */
 
-import { type RunHost, SKIPPED } from '../../core/events/entries/run-kind.ts';
+import { type RunHost, type RunSetup, SKIPPED } from '../../core/events/entries/run-kind.ts';
 import {
   type CloudEvent,
   NonRetryableError,
@@ -8,11 +8,14 @@ import {
   type TaskSetting,
   traceOf,
 } from '../../core/hooks/index.ts';
+import { resolveSettings } from '../../core/kit/resolve-settings.ts';
 import type { Provided, StepContext, StepRetry } from './context.ts';
 import { isFinal, messageOf, propertiesOf } from './errors.ts';
 import type { Attempts } from './run-state.ts';
 
-const DEFAULTS = { attempts: 5, delayMs: 1000, maxDelayMs: 60_000, unavailableMs: 3_600_000, jitter: 0.25 } as const;
+const DEFAULTS = { attempts: 5, delayMs: 1000, unavailableMs: 3_600_000, jitter: 0.25 };
+/** The default of `maxDelayMs`, unless `delayMs` is longer. */
+const MAX_DELAY_MS = 60_000;
 const DEFAULT_PRIORITY = 3;
 const TIMEOUT_MAX_MS = 86_400_000;
 const DELAY_MAX_MS = 2 ** 31 - 1;
@@ -51,16 +54,23 @@ export function contextOf(task: Provided<TaskContext>, id: string, earlier = 0):
   return { id, attempt: attempt + earlier, signal, write, checkpoint, resumed, get, log };
 }
 
+/** A definition's settings with those of the configuration. A configured `timeoutMs` is the handler's, which a task has by default. */
+export function withConfigured(defined: StepRetry, { configured }: RunSetup): StepRetry {
+  const settings = resolveSettings(defined, configured?.retry);
+  return configured?.timeoutMs === undefined ? settings : { ...settings, timeoutMs: undefined };
+}
+
+/** Await it before you call the user's code, because the task may have waited through a deploy. @returns how many attempts it has */
+export async function applySettings(task: RunHost, options: StepRetry, earlier: Attempts = {}): Promise<number> {
+  const present = taskOf(options, earlier);
+  const applied = await task.offerSettings?.(present);
+  return applied?.retry?.attempts ?? present.retry.attempts;
+}
+
 /** Whether the runtime gives a task another attempt after this error. */
-export function isTriedAgain(
-  { attempt, signal }: TaskContext,
-  error: unknown,
-  { retry }: ReturnType<typeof taskOf>,
-): boolean {
+export function isTriedAgain({ attempt, signal }: TaskContext, error: unknown, attempts: number): boolean {
   const { retryable, unavailable } = propertiesOf(error);
-  return (
-    !signal.aborted && (unavailable === true || asksToWait(error) || (retryable !== false && attempt < retry.attempts))
-  );
+  return !signal.aborted && (unavailable === true || asksToWait(error) || (retryable !== false && attempt < attempts));
 }
 
 export function asksToWait(error: unknown): boolean {
@@ -69,8 +79,8 @@ export function asksToWait(error: unknown): boolean {
 
 /** @param earlier  the attempts of tasks before this one */
 export function taskOf(options: StepRetry & Pick<TaskSetting, 'limiter'>, earlier: Attempts) {
-  const { attempts = DEFAULTS.attempts, unavailableMs = DEFAULTS.unavailableMs, timeoutMs } = options;
-  const { delayMs = DEFAULTS.delayMs, maxDelayMs = Math.max(delayMs, DEFAULTS.maxDelayMs) } = options;
+  const { attempts, delayMs, unavailableMs, jitter } = resolveSettings(DEFAULTS, options);
+  const { timeoutMs, maxDelayMs = Math.max(delayMs, MAX_DELAY_MS) } = options;
   const whole = (value: number, min = 0, max = Number.MAX_SAFE_INTEGER) =>
     Math.min(Math.max(Math.ceil(value), min), max);
   return {
@@ -81,7 +91,7 @@ export function taskOf(options: StepRetry & Pick<TaskSetting, 'limiter'>, earlie
       delayMs: whole(delayMs, 0, DELAY_MAX_MS),
       maxDelayMs: whole(maxDelayMs, 0, DELAY_MAX_MS),
       unavailableMs: whole(unavailableMs),
-      jitter: DEFAULTS.jitter,
+      jitter,
     },
   } satisfies TaskSetting;
 }

@@ -54,6 +54,8 @@ export interface StepRetry {
   readonly delayMs?: number | undefined;
   /** The longest delay. Default 60,000. */
   readonly maxDelayMs?: number | undefined;
+  /** The largest part of a delay that is left out at random, from 0 to 1. Default 0.25. */
+  readonly jitter?: number | undefined;
   /** How long `UnavailableError` uses no attempt. Default: one hour. */
   readonly unavailableMs?: number | undefined;
   /** Limits each attempt, up to a day. Default: the handler's `timeoutMs` (30 seconds). */

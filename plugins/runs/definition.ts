@@ -51,7 +51,7 @@ export interface RunSettings<Topic extends TopicRef, Options, Input>
    * lower it, that also covers the runs that have already ended. Default: a week.
    */
   readonly keepMs?: number;
-  /** Defaults for the options of every step. */
+  /** Defaults for the options of every step. The configuration's `retry` and `timeoutMs` override them. */
   readonly retry?: StepRetry;
   /**
    * How many runs execute steps at once on each thread. To change it at run time, pass a znode with a default. The configuration can

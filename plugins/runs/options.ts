@@ -1,6 +1,6 @@
 /** Checks the names and options that a workflow passes. Each check returns what is wrong, or null. */
 
-const RETRY_NUMBERS = ['attempts', 'delayMs', 'maxDelayMs', 'unavailableMs', 'timeoutMs', 'thenEveryMs'];
+const RETRY_NUMBERS = ['attempts', 'delayMs', 'maxDelayMs', 'jitter', 'unavailableMs', 'timeoutMs', 'thenEveryMs'];
 export const RETRY_OPTIONS = [...RETRY_NUMBERS, 'onExhausted'];
 const NUMBERS = [...RETRY_NUMBERS, 'ms', 'keepMs', 'time'];
 /** A thousand years: a timer's time must have a year of four digits. */
@@ -37,6 +37,7 @@ export function faultInNumbers(options: object): string | null {
 function faultInNumber(name: string, value: number): string | null {
   if (name === 'attempts' && !(value >= 1)) return `needs at least 1 for attempts, found ${value}`;
   if (name === 'thenEveryMs' && !(value > 0)) return `needs a thenEveryMs above 0, found ${value}`;
+  if (name === 'jitter' && !(value >= 0 && value <= 1)) return `needs a jitter from 0 to 1, found ${value}`;
   if (typeof value !== 'number') return `needs a finite number for ${name}, found a ${typeof value}`;
   const max = name === 'attempts' ? Infinity : DURATION_MAX_MS;
   return Math.abs(value) <= max ? null : `needs a finite number for ${name}, found ${value}`;

@@ -1,6 +1,8 @@
 /** `defineWorkflow`: checks a definition, and turns it into a handler. */
 
+import type { RunSetup } from '../../core/events/entries/run-kind.ts';
 import type { EventOf, HandlerContext, ReplyInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
+import { withConfigured } from '../runs/attempts.ts';
 import type { Stored } from '../runs/context.ts';
 import {
   faultInKeepMs,
@@ -99,13 +101,13 @@ export function defineWorkflow<
   const fault = faultInSettings(definition) ?? faultInKeepMs(keepMs) ?? faultIn(definition);
   if (fault !== null) throw new TypeError(`workflow ${name} ${fault}`);
   // The handler passes the output of the schema, so the casts are safe.
-  const workflow = (given: Options): Workflow => ({
+  const workflow = (given: Options, setup: RunSetup): Workflow => ({
     ...schemasOf(definition),
     name,
     startOn,
     cancelOn,
     keepMs,
-    retry,
+    retry: withConfigured(retry, setup),
     version,
     restart,
     onFailure: definition.onFailure && ((error, event, call) => definition.onFailure?.(error, event as never, call)),
@@ -115,7 +117,8 @@ export function defineWorkflow<
   const handler = {
     concurrency: 100,
     state: RUN_SCHEMA,
-    create: (given: Options, context: HandlerContext) => new WorkflowHandler(workflow(given), context),
+    create: (given: Options, context: HandlerContext & RunSetup) =>
+      new WorkflowHandler(workflow(given, context), context),
   };
   return runPluginOf(definition, handler, {
     settings,

@@ -5,6 +5,7 @@
  * A key has four timers: `continue` for its next deadline, `forget` after its end, and the older forms of `retry` and `cancel`.
  */
 
+import type { RunHost } from '../../core/events/entries/run-kind.ts';
 import {
   type CloudEvent,
   type FailedCall,
@@ -17,7 +18,7 @@ import {
   type TypedResult,
   traceOf,
 } from '../../core/hooks/index.ts';
-import { skipped } from '../runs/attempts.ts';
+import { applySettings, skipped } from '../runs/attempts.ts';
 import { BrokenInvariant } from '../runs/broken-invariant.ts';
 import { commandOfTimer, isCommand, isCommandFor } from '../runs/commands.ts';
 import type { Provided } from '../runs/context.ts';
@@ -131,7 +132,7 @@ export class WorkflowHandler {
     return await this.#turn(call, (turn) => takeTimer(turn, timer, commandOfTimer(timer)));
   }
 
-  async runTask({ key, data }: Task<TaskData>, task: Provided<TaskContext>): Promise<unknown> {
+  async runTask({ key, data }: Task<TaskData>, task: Provided<TaskContext> & RunHost): Promise<unknown> {
     const { signal, attempt, entries } = task;
     const state = stateIn(task);
     if (!isHead(state) || state.status !== 'running') throw skipped('its run is gone');
@@ -147,10 +148,12 @@ export class WorkflowHandler {
       }
       if (isOver()) throw skipped(NOT_AWAITED);
       const step = await cached.alone(() => this.#findStep(cached, record));
+      const attempts = await applySettings(task, step.options, record.undo ?? record);
       signal.throwIfAborted();
       if (isOver()) throw skipped(NOT_AWAITED);
-      if (record.undo !== undefined) return await step.undo(record, task);
-      return await step.attempt(record, task, () => this.#cache.peek(key)?.stepOf(data)?.lastAttempt !== undefined);
+      if (record.undo !== undefined) return await step.undo(record, task, attempts);
+      const isLast = () => this.#cache.peek(key)?.stepOf(data)?.lastAttempt !== undefined;
+      return await step.attempt(record, task, attempts, isLast);
     } finally {
       onEnd();
     }

@@ -23,9 +23,9 @@ const { way, kinds, threads, timeoutMs } = plan;
 const isFirstProcess = notesOf('event') === '';
 const stopsEarly = isFirstProcess && way === 'is aborted';
 const stopTimeoutMs = stopsEarly ? 100 : 30_000;
-/** If a task had to wait for its handler's timeout, the test would never end. */
+/** If a task had to wait for its handler's timeout, the test would never end. For a job, this would override its own. */
 const HOUR = 3_600_000;
-const TIMEOUTS = { event: timeoutMs, timer: timeoutMs, task: HOUR, job: HOUR, step: HOUR };
+const TIMEOUTS = { event: timeoutMs, timer: timeoutMs, task: HOUR, job: undefined, step: HOUR };
 
 const app = defineApp({
   handlers: [event, timer, task, job, step],

@@ -8,6 +8,7 @@ import type { StandardSchema } from '../../kit/standard-schema.ts';
 import type { Delivery } from '../contracts.ts';
 import type { LabelFilter } from '../labels/labels.ts';
 import type { OpenRun, Standing } from '../state/phase-index.ts';
+import type { AttemptSettings } from '../tasks/task-record.ts';
 import type { Listing, RunPhase } from './run-listing.ts';
 import type { CurrentKey, ViewedKey } from './viewed-key.ts';
 
@@ -53,6 +54,14 @@ export interface RunHost {
   watch?: Watch | undefined;
   /** Set only for the command `retry`, so that no other call pays for it. */
   isInBackoff?(task: string): Promise<boolean>;
+  /** Only for a task. Its first attempt adopts these settings, and later ones keep those (E472). Returns the ones that apply. */
+  offerSettings?(present: AttemptSettings): AttemptSettings | Promise<AttemptSettings>;
+}
+
+/** What the engine adds to the context of their `create`. */
+export interface RunSetup {
+  /** Only what the configuration says explicitly. */
+  readonly configured?: AttemptSettings | undefined;
 }
 
 /** What their results can do with a task, beyond a `TaskSetting`. */

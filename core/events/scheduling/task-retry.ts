@@ -5,16 +5,21 @@
  * without other tasks. task-crashes.ts counts the ends of whole processes.
  */
 
+import { resolveSettings } from '../../kit/resolve-settings.ts';
 import { type Failure, timeoutFailure } from '../results/failure.ts';
-import type { PlainError, StoredTask, TaskEnd, TaskProgress } from '../tasks/task-record.ts';
+import type { AttemptSettings, PlainError, StoredTask, TaskEnd, TaskProgress } from '../tasks/task-record.ts';
 import { CRASH_STAGES } from './crash-stages.ts';
 import { decideAfterFailure, type EventRetryPolicy, type Retry } from './poison.ts';
 
 /** Nothing outside ends a single thread, so that counts more. */
 const THREAD_WEIGHT = 2;
 const FAILURE_MAX = 500;
+const RETRY_NAMES = ['attempts', 'delayMs', 'maxDelayMs', 'jitter', 'unavailableMs'] as const;
 
-export type AttemptEnd =
+/** `adopted`: the attempt has run with these settings instead of its task's (E472). */
+export type AttemptEnd = CallOutcome & { readonly adopted?: AttemptSettings | undefined };
+
+type CallOutcome =
   | { readonly type: 'returned'; readonly result: string }
   | { readonly type: 'failed'; readonly failure: Failure; readonly error: PlainError; readonly isUncertain: boolean }
   /** Its thread has ended. @param isCause  false if other work was running too */
@@ -89,14 +94,30 @@ export function afterAbort(task: StoredTask, mayHaveRun: boolean): Required<Task
   return { progress, end: { type: 'cancelled', error } };
 }
 
+/** Whether a task that was stored with other settings takes these. */
+export function adopts(
+  task: Pick<StoredTask, 'attempt'> & AttemptSettings,
+  { timeoutMs, retry }: AttemptSettings,
+): boolean {
+  if (task.attempt > 1) return false;
+  return task.timeoutMs !== timeoutMs || RETRY_NAMES.some((name) => task.retry?.[name] !== retry?.[name]);
+}
+
 export function afterAttempt(task: StoredTask, end: AttemptEnd, circumstances: Circumstances): AttemptVerdict {
+  if (end.adopted === undefined) return verdictOn(task, end, circumstances);
+  const { timeoutMs, retry } = end.adopted;
+  const verdict = verdictOn({ ...task, retry }, end, circumstances);
+  return { ...verdict, progress: { ...verdict.progress, timeoutMs, retry } };
+}
+
+function verdictOn(task: StoredTask, end: CallOutcome, circumstances: Circumstances): AttemptVerdict {
   if (end.type === 'returned') return { progress: { failure: undefined }, end: { type: 'done', result: end.result } };
   if (end.type === 'interrupted') return { progress: INTERRUPTED };
   if (end.type === 'crashed') {
     const before = task.crashes ?? 0;
     const crashes = isSuspect(task) ? before : Math.min(CRASH_STAGES.isolated, before + THREAD_WEIGHT);
     if (!end.isCause) return { progress: { ...INTERRUPTED, crashes } };
-    const verdict = afterAttempt(task, attemptFailure('crashed', end.message), circumstances);
+    const verdict = verdictOn(task, attemptFailure('crashed', end.message), circumstances);
     return { ...verdict, progress: { ...verdict.progress, crashes } };
   }
   const { retry, nowMs, chance } = circumstances;
@@ -104,7 +125,7 @@ export function afterAttempt(task: StoredTask, end: AttemptEnd, circumstances: C
   const failed = { attempt: task.attempt, together: 1, failure, chance, nowMs, outage: task.outage ?? null };
   const next = decideAfterFailure(
     { kind: 'task', ...failed },
-    { retry: { ...retry, ...task.retry }, onPoison: 'skip' },
+    { retry: resolveSettings(retry, task.retry), onPoison: 'skip' },
   );
   const isUncertain = task.isUncertain || end.isUncertain;
   const progress = {

@@ -23,13 +23,17 @@ export const TASK_EVENT = 'threadkeeper.task';
 /** Characters of a result or a checkpoint, as JSON. */
 export const TASK_VALUE_MAX = 4 * 1024 * 1024;
 
+/** What is left out comes from the handler. */
+export interface AttemptSettings {
+  readonly timeoutMs?: number | undefined;
+  readonly retry?: Partial<RetryPolicy & { readonly unavailableMs: number }> | undefined;
+}
+
 /** A checked setting. */
-export interface NewTask {
+export interface NewTask extends AttemptSettings {
   readonly id: string;
   /** JSON; empty if it has none. */
   readonly data: string;
-  readonly timeoutMs?: number | undefined;
-  readonly retry?: Partial<RetryPolicy & { readonly unavailableMs: number }> | undefined;
   readonly limiter?: string | undefined;
   readonly lineage: Lineage;
   /** Orders the tasks of one lineage. */
@@ -79,7 +83,7 @@ export interface TaskChange {
 }
 
 /** What its attempts leave behind. */
-export interface TaskProgress {
+export interface TaskProgress extends AttemptSettings {
   /** The number of its current or next attempt. */
   readonly attempt: number;
   /** In wall time: when its backoff ends, or 0. After its end: when that was. */

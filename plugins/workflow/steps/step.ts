@@ -10,9 +10,9 @@
  */
 
 import { AsyncResource } from 'node:async_hooks';
-import type { RunHost } from '../../../core/events/entries/run-kind.ts';
-import { SKIPPED } from '../../../core/events/entries/run-kind.ts';
+import { type RunHost, SKIPPED } from '../../../core/events/entries/run-kind.ts';
 import type { TaskContext, TaskOutcome } from '../../../core/hooks/index.ts';
+import { resolveSettings } from '../../../core/kit/resolve-settings.ts';
 import {
   asksToWait,
   callWatched,
@@ -24,7 +24,7 @@ import {
   taskOf,
 } from '../../runs/attempts.ts';
 import type { Provided, StepContext } from '../../runs/context.ts';
-import { failureOf, messageOf, propertiesOf, USAGE_CODE } from '../../runs/errors.ts';
+import { failureOf, messageOf, USAGE_CODE } from '../../runs/errors.ts';
 import { faultInOptions, RETRY_OPTIONS } from '../../runs/options.ts';
 import { labelOf } from '../../runs/run-state.ts';
 import { type Scope, scopes } from '../../runs/scope.ts';
@@ -61,10 +61,7 @@ export class Step extends Request {
 
   constructor(replay: Replay, name: string, action: Action, options: StepOptions) {
     super(replay, undefined, name);
-    const { retry } = replay.services.workflow;
-    const merged: Record<string, unknown> = { ...options };
-    for (const option in retry) merged[option] ??= propertiesOf(retry)[option];
-    this.options = merged;
+    this.options = resolveSettings<StepOptions>(replay.services.workflow.retry, options);
     this.#action = action;
   }
 
@@ -89,7 +86,12 @@ export class Step extends Request {
   }
 
   /** @param isLast  whether the run has ended meanwhile, and waits only for this attempt */
-  async attempt(record: StoredStep, task: Provided<TaskContext>, isLast: () => boolean): Promise<unknown> {
+  async attempt(
+    record: StoredStep,
+    task: Provided<TaskContext>,
+    attempts: number,
+    isLast: () => boolean,
+  ): Promise<unknown> {
     const { warn } = this.replay.services;
     const label = labelOf(record);
     try {
@@ -99,8 +101,7 @@ export class Step extends Request {
       );
       return asTaskResult(value, 'its result', (found) => warn('Buffer', `the result of ${label} has ${found}`));
     } catch (error) {
-      if (!isTriedAgain(task, error, taskOf(this.options, record)))
-        throw this.replay.run.rules.holdsErrors ? marked(error) : error;
+      if (!isTriedAgain(task, error, attempts)) throw this.replay.run.rules.holdsErrors ? marked(error) : error;
       // Kept in memory, and stored when the step ends. It is not worth a commit of its own.
       record.error = messageOf(error);
       if (isLast())
@@ -112,7 +113,7 @@ export class Step extends Request {
   }
 
   /** @returns the events that the undo has emitted */
-  async undo(record: StoredStep, task: Provided<TaskContext>): Promise<unknown> {
+  async undo(record: StoredStep, task: Provided<TaskContext>, attempts: number): Promise<unknown> {
     const { warn } = this.replay.services;
     const inside = `the undo of ${labelOf(record)}`;
     const stepId = record.kind !== undefined ? callIdOf(this.replay.run.head, record) : this.#idOf(record, 'step');
@@ -129,7 +130,7 @@ export class Step extends Request {
         })),
       );
     } catch (error) {
-      if (isTriedAgain(task, error, taskOf(this.options, record.undo ?? record)) && !asksToWait(error))
+      if (isTriedAgain(task, error, attempts) && !asksToWait(error))
         warn(`undo ${record.name}`, `${inside} failed, and is retried: ${messageOf(error)}`, error);
       throw error;
     }

@@ -51,7 +51,7 @@ export class Attempt<Work, Value> {
   /** `overdue`: the attempt has ended, but its call has outlasted the grace, and continues unobserved. */
   status: 'running' | 'ended' | 'overdue' = 'running';
   readonly #caller: Caller<Work, Value>;
-  readonly #timeoutMs: number;
+  #timeoutMs: number;
   #controller: AbortController | null = null;
   #interruption: Interruption | null = null;
   #stopTimer: (() => void) | null = null;
@@ -90,12 +90,18 @@ export class Attempt<Work, Value> {
     }
     if (!(called instanceof Promise)) return this.#end({ type: 'returned', value: called });
 
-    const limited = ATTEMPT_KINDS[this.#caller.kind].onTimeout === 'abort' ? this : undefined;
-    this.#setTimer(this.#timeoutMs, () => this.#timeOut(this.#timeoutMs), limited);
+    this.limitTo(this.#timeoutMs);
     called.then(
       (value) => this.#end({ type: 'returned', value }),
       (error: unknown) => this.#end({ type: 'threw', error }),
     );
+  }
+
+  /** Gives a running call this much time from now. */
+  limitTo(timeoutMs = this.#caller.timeoutMs): void {
+    this.#timeoutMs = timeoutMs;
+    const limited = ATTEMPT_KINDS[this.#caller.kind].onTimeout === 'abort' ? this : undefined;
+    this.#setTimer(timeoutMs, () => this.#timeOut(timeoutMs), limited);
   }
 
   /** Asks the call to stop. Only the first reason counts. */

@@ -5,6 +5,7 @@
  * `PluginError` with its name.
  */
 
+import type { RunSetup } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, neededTopics, type StepShape } from '../../../../core/events/plan/config-shape.ts';
 import { secretsOf } from '../../../../core/events/plan/declared-secrets.ts';
@@ -32,7 +33,7 @@ import { checkOptions, filledOptions } from '../plugins/check-options.ts';
 import { threadSourceOf } from '../plugins/handler-file.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { acknowledgeProblems } from './generator-problems.ts';
-import { withDefaults } from './handler-defaults.ts';
+import { configuredOf, withDefaults } from './handler-defaults.ts';
 import { heapFlagWarning } from './heap-flag.ts';
 import {
   type Config,
@@ -87,7 +88,7 @@ export interface CheckedTopic {
   readonly defaults?: { readonly keepHandledMs: number } | undefined;
 }
 
-interface HandlerFactory {
+interface HandlerFactory extends RunSetup {
   /** The plugin's name for it, even if the configuration has a path. */
   readonly name: string;
   readonly plugin: string;
@@ -290,7 +291,13 @@ function checkedTopics(
 
 /** The configuration with the defaults of the handlers' definitions. A reload compares these. */
 export function appliedConfig(config: Config, { pipelines }: Pick<CheckedConfig, 'pipelines'>): Config {
-  return { ...config, pipelines: pipelines.map((checked) => checked.config) };
+  return { ...config, pipelines: pipelines.map(comparedPipeline) };
+}
+
+/** Runs have defaults of their own. So for them it is a change if you write down a value that is a handler's default. */
+function comparedPipeline({ config, handler }: CheckedPipeline): PipelineConfig {
+  if (handler?.configured === undefined) return config;
+  return { ...config, handler: Object.assign({}, config.handler, handler.configured) };
 }
 
 export function lostStateWarning(topic: string): string {
@@ -396,7 +403,9 @@ async function checkHandler(
   const { config, warnings } = withDefaults(given, recipe.defaults, {
     limiters,
     isAfterOperators: operators.length > 0,
+    hasRuns: recipe.view?.runs !== undefined,
   });
+  const configured = recipe.view?.runs && configuredOf(given);
   const startOn = loader.plugins.get(plugin)?.startOn;
   const { threads, timeoutMs, memoryMiB } = config;
   // A guest starts its threads early, from `given`, before it has loaded the definition. Keep that object if those threads still fit.
@@ -419,6 +428,7 @@ async function checkHandler(
         directory,
         concurrency,
         timeoutMs,
+        configured,
         memoryMiB,
         contextModules,
       };
@@ -429,7 +439,7 @@ async function checkHandler(
     const { get } = watches;
     const cache = threadBudget.cacheAccount();
     const create: typeof recipe.create = (options, given) => {
-      const own = { ...given, get, cache };
+      const own = { ...given, configured, get, cache };
       return watches.load((safe) => recipe.create(options, { ...own, watch: safe }));
     };
     const handler = wrapHandler(pipelineName, await makeStep({ ...step, recipe: { create } }, 'handler', context));
@@ -476,6 +486,7 @@ async function checkHandler(
     name,
     plugin,
     config,
+    configured,
     pool,
     warnings,
     ...facts,

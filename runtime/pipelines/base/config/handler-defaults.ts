@@ -4,11 +4,14 @@
  * A definition's wrong value is left out with a warning. It is no error, because earlier releases ran such handlers.
  */
 
-import { isPlain, isSame } from '../../../../core/events/plan/differences.ts';
+import { isSame } from '../../../../core/events/plan/differences.ts';
+import type { AttemptSettings } from '../../../../core/events/tasks/task-record.ts';
 import type { HandlerDefaults } from '../../../../core/hooks/handler-defaults.ts';
 import { readSetting } from '../../../../core/kit/config-problems.ts';
 import type { ConfigProblem } from '../../../../core/kit/errors.ts';
 import { written } from '../../../../core/kit/fields.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { resolveSettings } from '../../../../core/kit/resolve-settings.ts';
 import { isImportable } from './inline-plugin.ts';
 import {
   type DefinableValues,
@@ -23,21 +26,24 @@ interface HandlerPlace {
   /** The names in the section `limiters`. */
   readonly limiters: readonly string[];
   readonly isAfterOperators: boolean;
+  readonly hasRuns: boolean;
 }
 
 export function withDefaults(
   config: HandlerConfig & WithWritten,
   defaults: HandlerDefaults = {},
-  { limiters, isAfterOperators }: HandlerPlace,
+  { limiters, isAfterOperators, hasRuns }: HandlerPlace,
 ): { readonly config: HandlerConfig; readonly warnings: readonly string[] } {
-  const warnings = threadWarnings(config, defaults);
+  const warnings = [...threadWarnings(config, defaults), ...poolWarnings(config)];
+  if (hasRuns && config[WRITTEN]?.batchMax !== undefined)
+    warnings.push('batchMax forms no batches of jobs or steps: set concurrency to run several at once');
   if (Object.values(defaults).every((value) => value === undefined)) return { config, warnings };
   const problems: ConfigProblem[] = [];
   const report = { problems, originOf: () => '' };
   const defined = readSetting(written(HANDLER_SETTINGS), { ...defaults, use: 'itself' }, { key: '', report }) ?? {};
   for (const { key, expected, found } of problems)
     warnings.push(ignored(key, `expected ${expected}${found === null ? '' : `, found ${found}`}`));
-  let values = overlaid<DefinableValues>(defined, config[WRITTEN] ?? {});
+  let values = resolveSettings<DefinableValues>(defined, config[WRITTEN]);
   // The configuration's own values have passed both checks.
   if (typeof values.limiter === 'string' && !limiters.includes(values.limiter)) {
     warnings.push(ignored('limiter', `add ${values.limiter} to the section "limiters" of the configuration`));
@@ -50,15 +56,35 @@ export function withDefaults(
     );
     values = { ...values, limits, priorities: false };
   }
-  // A program may reload a copy of the running configuration with other values.
-  const loaded = Object.entries({ limiter: undefined, ...definableSettings(config[WRITTEN] ?? {}) });
-  const edited = Object.entries(config).filter(([name, now]) =>
-    loaded.some(([one, was]) => one === name && !isSame(was, now)),
-  );
+  const edited = editsOf(config, { limiter: undefined, ...definableSettings(config[WRITTEN] ?? {}) });
   // The definition's `threads` replaces only the default of 1. A 0 must stay: a test topology sets it, and so does a handler without a
   // file.
   const threads = config.threads === 1 ? (values.threads ?? 1) : config.threads;
-  return { config: { ...config, threads, ...definableSettings(values), ...Object.fromEntries(edited) }, warnings };
+  return { config: { ...config, threads, ...definableSettings(values), ...edited }, warnings };
+}
+
+/** The `retry` and `timeoutMs` that the configuration sets explicitly. A job or a workflow has its own defaults for the rest. */
+export function configuredOf(config: HandlerConfig & WithWritten): AttemptSettings {
+  const given = config[WRITTEN] ?? {};
+  const loaded = definableSettings(given);
+  return {
+    timeoutMs: editsOf(config, loaded).timeoutMs ?? given.timeoutMs,
+    retry: { ...given.retry, ...editsOf(config.retry, loaded.retry) },
+  };
+}
+
+/** A program may reload a copy of the running configuration with other values. */
+function editsOf<Values extends object>(present: Values, loaded: object): Partial<Values> {
+  const edits: Partial<Values> = {};
+  for (const name in present)
+    if (name in loaded && !isSame(propertiesOf(loaded)[name], present[name])) edits[name] = present[name];
+  return edits;
+}
+
+function poolWarnings(config: HandlerConfig & WithWritten): string[] {
+  if (isImportable(config)) return [];
+  const names = ['memoryMiB', 'idleMs'].filter((name) => propertiesOf(config[WRITTEN])[name] != null);
+  return names.map((name) => `${name} has no effect on the main thread: add file: import.meta.url to the definition`);
 }
 
 function threadWarnings(config: HandlerConfig, { threads = 0 }: HandlerDefaults): string[] {
@@ -70,10 +96,4 @@ function threadWarnings(config: HandlerConfig, { threads = 0 }: HandlerDefaults)
 
 function ignored(key: string, why: string): string {
   return `${key} in the handler's definition is ignored: ${why}`;
-}
-
-function overlaid<Value>(below: Value, above: Value): Value {
-  if (!isPlain(below) || !isPlain(above)) return above === undefined ? below : above;
-  const both = Object.entries(above).map(([name, value]) => [name, overlaid(below[name], value)]);
-  return { ...below, ...Object.fromEntries(both) };
 }

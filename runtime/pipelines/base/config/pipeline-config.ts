@@ -65,7 +65,7 @@ const DEAD_LETTER_SETTINGS = { topic: plainName() };
 export const HANDLING_SETTINGS = {
   /** Maximum events per `handleBatch` call, or per batch of operators. With operators, the default is 500. */
   batchMax: whole(1, 10_000, 100),
-  /** How failed events are retried. */
+  /** How failed events are retried. What you set here also applies to jobs and steps, which have their own defaults. */
   retry: derived(written(EVENT_RETRY_SETTINGS)),
   /**
    * What to do with an event that has failed permanently. `dead-letter` keeps it as a dead letter, and `skip` drops it. `park` blocks its
@@ -107,7 +107,7 @@ export const HANDLER_SETTINGS = {
    * runs as the pipeline `<pipeline>.handler`, on a topic of that name, so a retry blocks only its key.
    */
   order: oneOf(['partition', 'key'], 'partition'),
-  /** Time limit per event, or per batch with `handleBatch`. When it passes, the signal is aborted and the attempt fails. */
+  /** Time limit per event, job or step, or per batch with `handleBatch`. When it passes, the signal is aborted and the attempt fails. */
   timeoutMs: whole(1, 2 ** 31 - 1, 30_000),
   /** With `handleBatch`: how long a batch may wait to fill up to `batchMax`. A stop, a drain and a request end the wait. */
   batchWaitMs: whole(0, 2 ** 31 - 1, 0),

@@ -7,6 +7,7 @@
 
 import { getHeapStatistics } from 'node:v8';
 import type { MessagePort } from 'node:worker_threads';
+import type { RunSetup } from '../../../../core/events/entries/run-kind.ts';
 import {
   largeBytesIn,
   type PackedRecords,
@@ -41,7 +42,7 @@ import { Slots } from './slots.ts';
 import { HandlerWatches, relayedZnodes } from './watches.ts';
 
 /** Everything that a thread needs to create its handler. Plain data. */
-export interface HandlerOrigin {
+export interface HandlerOrigin extends RunSetup {
   readonly source: PluginSource;
   readonly name: string;
   readonly options: unknown;
@@ -187,7 +188,7 @@ function trimCaches(outbox: Outbox): void {
 }
 
 async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessagePort): Promise<LoadedHandler> {
-  const { source, name, options, pipeline, pipelineNames, isShared, topic, directory } = origin;
+  const { source, name, options, pipeline, pipelineNames, isShared, topic, directory, configured } = origin;
   // A pool thread is ended from outside: this signal is never aborted.
   const { signal } = sharedAbort();
   const context = { pipeline, topic, directory, log, clock: systemClock, signal, checkpoint: null };
@@ -203,7 +204,7 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessageP
   const recipe = loader.hooks.handler.recipeOf(name);
   if (recipe === null) throw new Error(`the plugin defines no handler ${name} on handler threads`);
   const checked = await checkOptions(recipe, options, { origin: 'configuration', key: `${pipeline}.handler.options` });
-  const own = { ...context, pipelineNames, isShared, get, cache: threadBudget.cacheAccount() };
+  const own = { ...context, pipelineNames, isShared, configured, get, cache: threadBudget.cacheAccount() };
   const handler = await watches.load((watch) => recipe.create(checked, { ...own, watch }));
   return { pipeline, handler, state: recipe.state ?? null, declares: recipe, clock: systemClock, get, log };
 }

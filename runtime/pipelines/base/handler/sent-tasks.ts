@@ -3,7 +3,7 @@
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import { type AttemptEnd, attemptFailure, isSuspect } from '../../../../core/events/scheduling/task-retry.ts';
-import type { StoredTask } from '../../../../core/events/tasks/task-record.ts';
+import type { AttemptSettings, StoredTask } from '../../../../core/events/tasks/task-record.ts';
 import type { AttemptInfo } from '../../../../core/hooks/attempts.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';
@@ -58,6 +58,7 @@ interface SentCall {
   place: TaskPlace | null;
   ticket: number;
   isAborted: boolean;
+  adopted?: AttemptSettings;
 }
 
 /** What one thread has been sent. */
@@ -93,9 +94,9 @@ export class SentTasks {
     this.sendRecalled();
     const place = placeOf(given.task.key, given.record);
     if (place === null) return false;
-    const { id, name, key, attempt, data, timeoutMs } = given.task;
+    const { id, name, key, attempt, data, timeoutMs, retry } = given.task;
     const { type, callId, record, resumed, hasWritten } = given;
-    const task = { id, name, key, attempt, data, timeoutMs };
+    const task = { id, name, key, attempt, data, timeoutMs, retry };
     // `#place` copies it with its ticket. A copy that adds no field keeps its shape, which is cheaper.
     const message = { type, callId, task, record, resumed, hasWritten, contexts: contextsOf?.(event()), ticket: 0 };
     const watched = this.onStart(callId, given.task);
@@ -112,6 +113,12 @@ export class SentTasks {
     call.isAborted = true;
     if (call.place !== null) this.#post(call.place.thread, { type: 'abort task', callId, reason });
     else queueMicrotask(() => this.sendRecalled());
+  }
+
+  /** The call runs with other settings than those of its stored task. */
+  onAdopted(callId: number, settings: AttemptSettings): void {
+    const call = this.#calls.get(callId);
+    if (call !== undefined) call.adopted = settings;
   }
 
   keysOn(sent: SharesTable): ReadonlyMap<string, number> {
@@ -213,14 +220,14 @@ export class SentTasks {
     this.#calls.delete(callId);
     this.#recalled.delete(call);
     this.#unplace(call);
-    this.onEnd(callId, end, notes);
+    this.onEnd(callId, call.adopted ? { ...end, adopted: call.adopted } : end, notes);
   }
 
   /** The longest timeout among the tasks that may be blocking the thread. Infinity: the handler's applies. */
   blockerTimeoutMs(sent: SharesTable): number {
     const timeouts = this.#sentTo(sent)
       .filter((call) => mayBlock(call, sent.table))
-      .map(({ message }) => message.task.timeoutMs ?? Infinity);
+      .map(({ message, adopted }) => (adopted ?? message.task).timeoutMs ?? Infinity);
     return timeouts.length === 0 ? Infinity : timeouts.reduce((a, b) => Math.max(a, b));
   }
 

@@ -28,7 +28,7 @@ import type { ThreadWork } from './pulse-watch.ts';
 import { SentRuns, type ThreadEnd } from './sent-runs.ts';
 import { SentTasks, type TaskPlace } from './sent-tasks.ts';
 import type { SharedTable, SlotMessage, SlotReport } from './shared-table.ts';
-import { TASK_ENDED } from './task-calls.ts';
+import { TASK_ADOPTS, TASK_ENDED } from './task-calls.ts';
 
 /** How much work a slot gets in advance. */
 const AHEAD_MS = 5;
@@ -158,6 +158,7 @@ export class SlotRunner implements HandlerRunner {
       attemptContextsOf: options.attemptContextsOf,
       onUnsent: onEnd,
     });
+    this.main.serve(TASK_ADOPTS, ({ callId, settings }) => this.tasks?.onAdopted(callId, settings));
     this.main.serve(TASK_ENDED, ({ callId, end, notes }) => onEnd(callId, end, notes));
     if (threads === 1) return;
     this.#keyThreads = new KeyThreads({

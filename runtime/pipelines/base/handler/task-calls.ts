@@ -8,12 +8,17 @@
 import type { RunHost } from '../../../../core/events/entries/run-kind.ts';
 import { failureOf, RefusedError } from '../../../../core/events/results/failure.ts';
 import { plainErrorOf, taskValueText } from '../../../../core/events/results/task-changes.ts';
-import { type AttemptEnd, attemptFailure, attemptTimeout } from '../../../../core/events/scheduling/task-retry.ts';
+import {
+  type AttemptEnd,
+  adopts,
+  attemptFailure,
+  attemptTimeout,
+} from '../../../../core/events/scheduling/task-retry.ts';
 import { parseState } from '../../../../core/events/state/key-record.ts';
-import { type StoredTask, valueIn } from '../../../../core/events/tasks/task-record.ts';
+import { type AttemptSettings, type StoredTask, valueIn } from '../../../../core/events/tasks/task-record.ts';
 import { LineLog, type WriteLine } from '../../../../core/hooks/context-log.ts';
 import type { TaskContext } from '../../../../core/hooks/tasks.ts';
-import { andThen } from '../../../../core/hooks/topic-definition.ts';
+import { andThen, type Maybe } from '../../../../core/hooks/topic-definition.ts';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';
 import { Attempt, type Caller, type Ending, type EnterContexts } from '../../../events/shared/attempt.ts';
 import { consoleLog, writerOf } from '../../../events/shared/pipeline-log.ts';
@@ -29,7 +34,7 @@ import { TaskWrites } from './task-writes.ts';
 export interface StartTask {
   readonly type: 'start task';
   readonly callId: number;
-  readonly task: Pick<StoredTask, 'id' | 'name' | 'key' | 'attempt' | 'data' | 'timeoutMs'>;
+  readonly task: Pick<StoredTask, 'id' | 'name' | 'key' | 'attempt' | 'data'> & AttemptSettings;
   /** Its key's record, and its checkpoint. */
   readonly record: string | null;
   readonly resumed: string;
@@ -52,6 +57,10 @@ export const TASK_ENDED: MainCall<
   void
 > = {
   name: 'task ended',
+};
+
+export const TASK_ADOPTS: MainCall<{ readonly callId: number; readonly settings: AttemptSettings }, void> = {
+  name: 'task adopts',
 };
 
 interface TaskCallsOptions {
@@ -187,10 +196,20 @@ export class TaskCalls {
     };
     const given = { name, key, data: valueIn(task.data) };
     const { watch } = attempt.work;
-    if (watch === undefined) return handler.runTask(given, context);
-    if (declares?.view?.runs === undefined) return watch.enter(handler.runTask.bind(handler, given, context));
-    context.watch = watch;
+    if (declares?.view?.runs !== undefined) {
+      context.watch = watch;
+      context.offerSettings = (present) => this.#offerSettings(attempt, present);
+    } else if (watch !== undefined) return watch.enter(handler.runTask.bind(handler, given, context));
     return handler.runTask(given, context);
+  }
+
+  /** The main thread enforces the timeout of a call that blocks. So it has to know a new one before the user's code runs. */
+  #offerSettings(attempt: TaskAttempt, { timeoutMs, retry }: AttemptSettings): Maybe<AttemptSettings> {
+    const { callId, task } = attempt.work.message;
+    const settings = { timeoutMs, retry };
+    if (attempt.isAborted || !adopts(task, settings)) return task;
+    attempt.limitTo(timeoutMs);
+    return this.#main.call(TASK_ADOPTS, { callId, settings }).then(() => settings);
   }
 
   #writesOf(attempt: TaskAttempt): TaskWrites {
