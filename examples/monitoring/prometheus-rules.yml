@@ -2,6 +2,26 @@
 groups:
   - name: threadkeeper
     rules:
+      # These two cover all findings. Raise 2m if your deploys leave the app without a worker for longer.
+      - alert: ThreadkeeperUnhealthy
+        expr: threadkeeper_finding{level="bad"} == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Work is not getting done: {{ $labels.code }} {{ $labels.pipeline }}"
+          description: Run `npx threadkeeper status`, or open the web page. Both have the cause, and say what to do.
+
+      # Keep this above 2m, or a single failed attempt raises it.
+      - alert: ThreadkeeperNeedsAttention
+        expr: threadkeeper_finding{level="warn"} == 1
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Something needs attention: {{ $labels.code }} {{ $labels.pipeline }}"
+          description: Run `npx threadkeeper status`, or open the web page. Both have the cause, and say what to do.
+
       - alert: ThreadkeeperDown
         expr: up{job="threadkeeper"} == 0
         for: 1m
@@ -82,9 +102,9 @@ groups:
           summary: The generator of {{ $labels.pipeline }} makes no events
           description: See why with `npx threadkeeper status`, and mend its source.
 
-      # Without the label `cause`, so that a cause that changes does not restart the 5 minutes.
+      # Without the label `cause`, so that a cause that changes does not restart the 5 minutes. Busy slots end at their timeout.
       - alert: ThreadkeeperPipelineStalled
-        expr: max by (instance, pipeline) (threadkeeper_pipeline_stalled) == 1
+        expr: max by (instance, pipeline) (threadkeeper_pipeline_stalled{cause!="slots-busy"}) == 1
         for: 5m
         labels:
           severity: critical

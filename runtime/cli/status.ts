@@ -1,7 +1,6 @@
 /** `threadkeeper status` and `threadkeeper debug`: print the state of a running process, or inject faults into it. */
 
-import { partText } from '../../core/events/disk/disk-text.ts';
-import { textOfMismatch } from '../../core/events/plan/mismatches.ts';
+import { BLOCKED_MS, blockedMainThread, type Finding, problemText } from '../../core/kit/findings/finding.ts';
 import { epochOf, toZxid, type Zxid } from '../../core/kit/zxid.ts';
 import type { RuntimeStatus } from '../app/assembly/runtime.ts';
 import { describeConnection } from '../app/services/ensemble/connection.ts';
@@ -10,22 +9,29 @@ import {
   callMsOf,
   combineFlows,
   discardLines,
-  stallLines,
+  noteLines,
 } from '../app/services/health/combined-flows.ts';
+import { findingsOf } from '../app/services/health/findings.ts';
 import type { ProcessStatus } from '../app/services/health/process-reports.ts';
-import { lossAdvice } from '../events/shared/loss-advice.ts';
-import { describeInvalid } from '../events/shared/znode-values.ts';
-import { describeStuck } from '../events/topics/consume/stuck-groups.ts';
+import { settlesWithin } from '../events/topics/consume/open-consumers.ts';
 import type { MemoryStatus, PipelineStatus } from '../pipelines/base/pipeline-status.ts';
-import { type AskFlags, printAnswer } from './base/asking.ts';
+import { type AskFlags, ask, asking, printAnswer } from './base/asking.ts';
+import { ExitCode } from './base/exit-code.ts';
 import { formatTable } from './base/printing.ts';
 import { mebibytes } from './base/progress.ts';
 
 type Replica = number | 'leader';
 type DebugFlags = Pick<AskFlags, 'clientPort'>;
 
-export async function printStatus(flags: AskFlags): Promise<number> {
-  return await printAnswer(flags, { name: 'status' }, formatStatus);
+export async function printStatus({ clientPort, json }: AskFlags): Promise<number> {
+  return await asking(clientPort, async (client) => {
+    const response = ask(client, 'status');
+    // The system accepts a connection also for a process that is blocked.
+    if (!(await settlesWithin(response, BLOCKED_MS))) throw new Error(formatFinding(blockedMainThread(BLOCKED_MS)));
+    const status = await response;
+    console.log(json ? JSON.stringify(status, null, 2) : formatStatus(status));
+    return ExitCode.ok;
+  });
 }
 
 export async function killReplica(replica: Replica, { clientPort }: DebugFlags): Promise<number> {
@@ -45,29 +51,19 @@ const PORT_COLUMNS = [
 ] as const;
 
 export function formatStatus(status: RuntimeStatus): string {
-  const { connection, replicas, pipelines, processes = [], plugins, damaged = [], leftBehind = [] } = status;
+  const { connection, replicas, pipelines, processes = [], plugins } = status;
+  // A process of an older release sends only the facts.
+  const findings = status.findings ?? findingsOf(status);
   const parts = [
     connection === undefined ? formatReplicas(replicas) : describeConnection(connection),
     ...(processes.length === 0
       ? formatFlows(pipelines.pipelines.map(alone))
       : [...formatProcesses(processes), ...formatFlows(combineFlows(processes))]),
     ...formatMemory(pipelines.memory),
-    ...pipelines.topics.flatMap(({ name, registryProblem }) =>
-      registryProblem === undefined ? [] : `topic ${name} waits for its schema registry: ${registryProblem}`,
-    ),
-    ...pipelines.topics.flatMap(({ name, writeProblem }) =>
-      writeProblem === undefined ? [] : `topic ${name} cannot be written: ${writeProblem}`,
-    ),
     ...pipelines.topics.flatMap(({ name, dropped }) =>
       dropped === 0 ? [] : `topic ${name} has dropped ${dropped} duplicate events (dedupeMs)`,
     ),
-    ...formatDisk(status),
     ...formatBackup(status),
-    ...formatDamage(damaged),
-    ...(status.awaitsWorker ? ['', 'no process runs the pipelines: events are stored until a worker joins'] : []),
-    ...(status.invalidZnodes === undefined ? [] : ['', ...status.invalidZnodes.map(describeInvalid)]),
-    ...(status.stuckGroups === undefined ? [] : ['', ...status.stuckGroups.map(describeStuck)]),
-    ...(leftBehind.length === 0 ? [] : ['', ...leftBehind.map(textOfMismatch)]),
     ...(plugins.length === 0
       ? []
       : [
@@ -78,7 +74,13 @@ export function formatStatus(status: RuntimeStatus): string {
           ),
         ]),
   ];
-  return parts.join('\n');
+  const problems = new Set(findings.map(problemText));
+  const verdict = findings.length === 0 ? [] : ['', 'findings:', ...findings.map(formatFinding)];
+  return [...parts.filter((line) => !problems.has(line)), ...verdict].join('\n');
+}
+
+function formatFinding(found: Finding): string {
+  return `${problemText(found)}\n  [${found.level}: ${found.code}] ${found.advice}`;
 }
 
 function formatReplicas(replicas: RuntimeStatus['replicas']): string {
@@ -101,32 +103,15 @@ function formatReplicas(replicas: RuntimeStatus['replicas']): string {
   return formatTable([...heads, 'znodes', 'sessions', 'connections', 'watches'], rows);
 }
 
-function formatDisk({ disk }: RuntimeStatus): readonly string[] {
-  return disk?.problem == null ? [] : ['', disk.problem, ...disk.largest.map((part) => `  ${partText(part)}`)];
-}
-
 function formatBackup({ backup }: RuntimeStatus): readonly string[] {
   if (backup === undefined) return [];
-  const { to, safeAtMs, ageMs, problem, waitingCalls = 0 } = backup;
+  const { to, safeAtMs, ageMs, waitingCalls = 0 } = backup;
   const newest =
     safeAtMs === null
       ? 'no safe moment yet'
       : `the newest safe moment is ${formatDuration(ageMs)} old (${new Date(safeAtMs).toISOString()})`;
   const waiting = waitingCalls === 0 ? '' : `; calls that wait for it: ${waitingCalls}`;
-  return [
-    '',
-    `backup in ${to}: ${newest}${waiting}`,
-    ...(problem === null ? [] : [`the backup is failing: ${problem}`]),
-  ];
-}
-
-function formatDamage(damaged: NonNullable<RuntimeStatus['damaged']>): readonly string[] {
-  const lines = damaged.flatMap(({ topic, partition, stoppedFor, losses }) => [
-    ...(stoppedFor === null ? [] : [`${topic}/${partition} is stopped: ${stoppedFor}`]),
-    ...losses.map(({ message }) => `${topic}/${partition} is damaged: ${message}`),
-    ...(losses.length === 0 ? [] : [`  ${lossAdvice(topic)}`]),
-  ]);
-  return lines.length === 0 ? [] : ['', ...lines];
+  return ['', `backup in ${to}: ${newest}${waiting}`];
 }
 
 function formatProcesses(processes: readonly ProcessStatus[]): readonly string[] {
@@ -135,25 +120,13 @@ function formatProcesses(processes: readonly ProcessStatus[]): readonly string[]
     const config = report === null ? 'does not answer' : String(report.config.number || '-');
     return [name, address, version, String(pid), startedAt.replace(/\.\d+Z$/, 'Z'), config];
   });
-  const troubles = processes.flatMap(({ name, report }) =>
-    report === null || report.config.problem === null ? [] : `${name}: ${report.config.problem}`,
-  );
-  return ['', formatTable(heads, rows), ...troubles];
+  return ['', formatTable(heads, rows)];
 }
 
 /** The status of a pipeline that runs only in this process. */
 function alone(pipeline: PipelineStatus): CombinedFlow {
-  const { name, generator, generatorProblem } = pipeline;
-  const problem = `${name}: its generator is ${generator}: ${generatorProblem}`;
-  return {
-    ...pipeline,
-    handlerMs: callMsOf(pipeline),
-    problems: [
-      ...(generatorProblem === null ? [] : [problem]),
-      ...stallLines(pipeline),
-      ...discardLines(name, [pipeline]),
-    ],
-  };
+  const notes = [...noteLines(pipeline), ...discardLines(pipeline.name, [pipeline])];
+  return { ...pipeline, handlerMs: callMsOf(pipeline), notes };
 }
 
 const FLOW_KEYS = [
@@ -173,10 +146,10 @@ function formatMemory(memory: MemoryStatus | undefined): readonly string[] {
 
 function formatFlows(pipelines: readonly CombinedFlow[]): readonly string[] {
   const flows = pipelines.map((pipeline) => FLOW_KEYS.map((key) => String(pipeline[key])));
-  const troubles = pipelines.flatMap(({ problems }) => problems);
+  const notes = pipelines.flatMap(({ notes }) => notes);
   return flows.length === 0
     ? []
-    : ['', formatTable(FLOW_HEADS, flows), ...formatWork(pipelines), ...formatCalls(pipelines), ...troubles];
+    : ['', formatTable(FLOW_HEADS, flows), ...formatWork(pipelines), ...formatCalls(pipelines), ...notes];
 }
 
 /** Events and tasks alike. A process of an older release reports none. */

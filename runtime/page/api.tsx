@@ -80,7 +80,8 @@ function isProblem(piece: unknown): piece is { readonly error: string; readonly 
 /** The message to show for a failed request. */
 export function wordsOf(error: unknown): string {
   if (error instanceof ApiError) return error.message;
-  if (error instanceof TypeError || (error instanceof Error && error.name === 'TimeoutError')) return NO_RESPONSE;
+  if (error instanceof TypeError) return NO_RESPONSE;
+  if (error instanceof Error && error.name === 'TimeoutError') return `${NO_RESPONSE}. Its main thread may be blocked`;
   return error instanceof Error ? error.message : String(error);
 }
 

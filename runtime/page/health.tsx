@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact';
 import type { Dashboard, PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
-import type { Finding } from '#runtime/app/services/health/health.js';
+import type { LinkedFinding } from '#runtime/app/services/health/pipeline-cards.js';
 import { Icon } from './icons.js';
 import { linkTo } from './route.js';
 import { Badge, countText, type Tone } from './widgets.js';
@@ -11,6 +11,8 @@ interface Verdict {
   readonly tone: Exclude<Tone, 'busy'>;
   readonly label: string;
 }
+
+const STATES = { paused: 'Paused', draining: 'Draining', drained: 'Drained', closed: 'Stopped' };
 
 /** Without those that only declare a topic. */
 export function workingPipelines({ pipelines }: Dashboard): readonly PipelineCard[] {
@@ -27,7 +29,7 @@ export function rankOf({ findings: [worst] }: PipelineCard): number {
 }
 
 export function summaryOf(dashboard: Dashboard): Verdict & { readonly headline: string } {
-  const { pipelines, findings, damaged, replicas } = dashboard;
+  const { pipelines, findings } = dashboard;
   const [stuck = 0, troubled = 0] = [0, 1].map((rank) => pipelines.filter((one) => rankOf(one) === rank).length);
   const total = workingPipelines(dashboard).length;
   const bad = (headline: string) => ({ tone: 'bad', label: 'Unhealthy', headline }) as const;
@@ -35,21 +37,19 @@ export function summaryOf(dashboard: Dashboard): Verdict & { readonly headline: 
   const failure = findings.find(({ level }) => level === 'bad');
   if (failure !== undefined) return bad(failure.label);
   if (stuck > 0) return bad(`${countText(stuck, 'pipeline')} ${stuck === 1 ? 'is' : 'are'} not moving`);
-  if (damaged.length > 0)
-    return bad(`${countText(damaged.length, 'partition')} ${damaged.length === 1 ? 'is' : 'are'} damaged`);
   if (troubled > 0) return warn(`${countText(troubled, 'pipeline')} ${troubled === 1 ? 'needs' : 'need'} attention`);
   if (findings[0] !== undefined) return warn(findings[0].label);
-  if (replicas !== null && replicas.serving < replicas.total)
-    return warn(`${replicas.serving} of ${replicas.total} replicas are serving`);
   const headline =
     total === 0 ? 'No pipelines are running' : total === 1 ? 'The pipeline is healthy' : 'All pipelines are healthy';
   return { tone: 'good', label: 'Healthy', headline };
 }
 
 export function verdictOf(pipeline: PipelineCard): Verdict {
-  const { findings, rate, inFlight, work, generator } = pipeline;
+  const { findings, rate, inFlight, work, generator, state, tasks } = pipeline;
   const [worst] = findings;
   if (worst !== undefined) return { tone: worst.level, label: worst.label };
+  if (state !== 'running') return { tone: 'quiet', label: STATES[state] };
+  if (tasks?.isPaused) return { tone: 'quiet', label: pipeline.signs?.runNoun === 'job' ? 'Paused' : 'Tasks paused' };
   const isBusy = isReader(pipeline) ? rate || inFlight || work.waiting || work.running : generator === 'running';
   return isBusy ? { tone: 'good', label: 'Running' } : { tone: 'quiet', label: 'Idle' };
 }
@@ -59,37 +59,46 @@ export function HealthBadge({ pipeline }: { readonly pipeline: PipelineCard }): 
   return <Badge tone={tone}>{label}</Badge>;
 }
 
-export interface NamedFinding extends Finding {
-  readonly pipeline?: string;
+interface FindingsProps {
+  readonly findings: readonly LinkedFinding[];
+  /** These pipelines get a link. The others run elsewhere or nowhere, or their view is open already. */
+  readonly linkable?: readonly PipelineCard[] | undefined;
 }
 
-export function Findings({ findings }: { readonly findings: readonly NamedFinding[] }): JSX.Element | null {
+export function Findings({ findings, linkable = [] }: FindingsProps): JSX.Element | null {
   if (findings.length === 0) return null;
   return (
     <ul class="findings" aria-label="Problems">
-      {findings.map(({ level, label, detail, advice, pipeline, tab, phase }, index) => (
-        <li key={index} class={level}>
-          <Icon name={level} />
-          <p>
-            {pipeline !== undefined && (
-              <>
-                <a href={linkTo('pipelines', { name: pipeline, tab })}>{pipeline}</a> ·{' '}
-              </>
-            )}
-            <b>{label}:</b> {detail}
-            {tab === 'problems' && pipeline !== undefined && (
-              <small>
-                {phase === undefined ? (
-                  <a href={linkTo('pipelines', { name: pipeline, tab })}>Show these keys</a>
-                ) : (
-                  <a href={linkTo('runs', { pipeline, phase })}>Show these runs</a>
-                )}
-              </small>
-            )}
-            {advice !== null && <small>{advice}</small>}
-          </p>
-        </li>
+      {findings.map((finding, index) => (
+        <FindingItem key={index} {...finding} hasLinks={linkable.some(({ name }) => name === finding.pipeline)} />
       ))}
     </ul>
+  );
+}
+
+function FindingItem(finding: LinkedFinding & { readonly hasLinks: boolean }): JSX.Element {
+  const { code, level, label, detail, advice, pipeline, tab, phase, hasLinks } = finding;
+  const view = linkTo('pipelines', { name: pipeline, tab });
+  // A worker of an older release sends no code, and may send no advice.
+  return (
+    <li class={level}>
+      <Icon name={level} />
+      <p>
+        {pipeline !== undefined && <>{hasLinks ? <a href={view}>{pipeline}</a> : pipeline} · </>}
+        <b>{label}:</b> {detail} {code && <span class="quiet">({code})</span>}
+        {advice && (
+          <small>{advice.split('`').map((part, at) => (at % 2 === 0 ? part : <code key={at}>{part}</code>))}</small>
+        )}
+        {tab === 'problems' && hasLinks && (
+          <small>
+            {phase === undefined ? (
+              <a href={view}>Show these keys</a>
+            ) : (
+              <a href={linkTo('runs', { pipeline, phase })}>Show these runs</a>
+            )}
+          </small>
+        )}
+      </p>
+    </li>
   );
 }

@@ -71,7 +71,8 @@ function Summary({
     pipelines.reduce((all, one) => all + (of(one) ?? 0), 0);
   const working = workingPipelines(dashboard).length;
   const figures = [
-    working === 0 ? 'Add a pipeline with a handler to your configuration' : countText(working, 'pipeline'),
+    working > 0 && countText(working, 'pipeline'),
+    working === 0 && tone === 'good' && 'Add a pipeline with a handler to your configuration',
     pipelines.some(({ rate }) => rate !== null) && `${rateText(sum(({ rate }) => rate))} events per second`,
     pipelines.some(isReader) && `${sum(({ work }) => work.waiting).toLocaleString()} waiting`,
     replicas !== null && `${replicas.serving} of ${replicas.total} replicas serving`,
@@ -88,7 +89,7 @@ function Summary({
         <output>{headline}</output>
         <span>{figures.filter(Boolean).join(' · ')}</span>
       </div>
-      <Findings findings={findings.slice(0, FINDINGS_MAX)} />
+      <Findings findings={findings.slice(0, FINDINGS_MAX)} linkable={pipelines} />
       {findings.length > FINDINGS_MAX && <p class="more">and {findings.length - FINDINGS_MAX} more</p>}
     </section>
   );

@@ -61,7 +61,7 @@ export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
       </Heading>
       {holdUps.length > 0 && (
         <div class="card summary">
-          <Findings findings={holdUps} />
+          <Findings findings={holdUps} linkable={dashboard?.pipelines} />
         </div>
       )}
       {pipeline === undefined ? (

@@ -63,6 +63,7 @@ import { Lifecycle } from './running/lifecycle/lifecycle.ts';
 import type { MapIndex, PauseOptions } from './running/lifecycle/pauses.ts';
 import type { Pipeline } from './running/lifecycle/pipeline.ts';
 import { type RunningOptions, RunningPipelines } from './running/lifecycle/running-pipelines.ts';
+import { scheduleSigns } from './running/lifecycle/schedule-signs.ts';
 import { windDown } from './running/lifecycle/wind-down.ts';
 
 interface PipelinesOptions extends RunningOptions, MaintenanceOptions {
@@ -203,6 +204,12 @@ export class Pipelines {
   }
 
   status(): PipelinesStatus {
+    for (const { stages } of this.#running.all()) stages.sink?.sink.work.refresh();
+    return this.knownStatus();
+  }
+
+  /** @internal Like `status`, but it sends no request to a broker. */
+  knownStatus(): PipelinesStatus {
     const { services } = this.#running;
     return {
       pipelines: this.#running.all().map(({ name }) => this.statusOf(name)),
@@ -219,10 +226,12 @@ export class Pipelines {
   /** @internal @throws RangeError for an unknown pipeline */
   statusOf(name: string): PipelineStatus {
     const { checked, services, lock } = this.#running;
-    const counted = this.#running.named(name).status();
+    const pipeline = this.#running.named(name);
+    const own = checked.pipelines.find(({ config }) => config.name === name);
+    const signs = own?.generator ? scheduleSigns(pipeline, own.config, services.seams.clock.now()) : {};
+    const counted = pipeline.status(signs);
     const status = services.discards.get(name)?.applyTo(counted) ?? counted;
     if (lock.heldFor !== null) return { ...status, stall: { cause: 'commit-waits', detail: lock.heldFor } };
-    const own = checked.pipelines.find(({ config }) => config.name === name);
     const isElsewhere = own !== undefined && own.generator !== null && !runsHere(own, services.sharing);
     return status.generator === 'no generator' && isElsewhere ? { ...status, generator: 'standby' } : status;
   }

@@ -40,6 +40,7 @@ import {
 import { ZnodeHost } from '../app/calls/operations/znode-host.ts';
 import { withoutSettings } from '../app/config/environment.ts';
 import { loadConfig } from '../app/config/load.ts';
+import { findingsOf } from '../app/services/health/findings.ts';
 import { jsonWarnings, storesJson } from '../app/services/taps/json-warnings.ts';
 import { readHandler, withHandlers } from '../app/start/define-app/app-config.ts';
 import type { Seams } from '../events/shared/seams.ts';
@@ -253,7 +254,10 @@ export class TestTopology extends CoordinatedOperations {
   constructor(parts: TopologyParts) {
     super();
     const { pipelines } = parts;
-    const status = async () => ({ replicas: [], pipelines: pipelines.status(), plugins: await pipelines.health() });
+    const status = async () => {
+      const facts = { replicas: [], pipelines: pipelines.status(), plugins: await pipelines.health() };
+      return { ...facts, findings: findingsOf(facts) };
+    };
     this.#host = { pipelines, status, znodeHost: async () => parts.znodeHost };
     this.#parts = parts;
     this.clock = parts.clock;

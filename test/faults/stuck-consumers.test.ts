@@ -5,7 +5,6 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { firstValueFrom } from 'rxjs';
 import { defineApp, defineTopic, joinRuntime, type Runtime, start } from 'threadkeeper';
-import { findingsOfProcess } from '../../runtime/app/services/health/health.ts';
 import { formatStatus } from '../../runtime/cli/status.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
@@ -106,7 +105,7 @@ t('in each role, the status, the page and the log name a failed event until it s
       status.stuckGroups?.map(({ forMs: _, ...rest }) => rest),
       [expected],
     );
-    const finding = findingsOfProcess(status).find(({ label }) => label === 'Consumer failing');
+    const finding = status.findings?.find(({ label }) => label === 'Consumer failing');
     for (const text of [formatStatus(status), finding?.detail ?? '', logged])
       assert.match(text, new RegExp(`consumer ${group} of topic orders .*key "ada".*no such customer`));
     assert.match(logged, /at chargeCard/);

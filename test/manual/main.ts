@@ -1,8 +1,9 @@
 /** `npm run manual`: writes the pages of docs/ that are made from definitions. */
 
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { readFieldMeanings } from './meanings.ts';
 import { builtInPlugins, pluginsPage } from './plugins-page.ts';
+import { withRunbook } from './runbook.ts';
 import { settingsPage } from './settings-page.ts';
 import { settingsSchema } from './settings-schema.ts';
 
@@ -13,3 +14,5 @@ const meanings = await readFieldMeanings(plugins);
 writeFileSync(new URL('built-in-plugins.md', DOCS), pluginsPage(plugins));
 writeFileSync(new URL('settings.md', DOCS), settingsPage(meanings));
 writeFileSync(new URL('settings.schema.json', DOCS), settingsSchema(meanings, plugins));
+const monitoring = new URL('monitoring.md', DOCS);
+writeFileSync(monitoring, withRunbook(readFileSync(monitoring, 'utf8')));

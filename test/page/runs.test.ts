@@ -65,7 +65,7 @@ t('runs are counted, paged and filtered, and you can retry one', async () => {
 
 t("the page's health leads to a failed run, whose timeline has its steps", async () => {
   const page = await looking.at(served.address);
-  await page.getByRole('link', { name: 'Show these keys' }).click();
+  await page.getByRole('link', { name: 'Show these runs' }).click();
   await page.getByRole('row', { name: 'responded with 502' }).getByRole('link', { name: 'uk/1' }).click();
   const changes = page.getByRole('region', { name: 'Timeline' }).locator('.changes li');
   for (const hasText of [/^invoiceDone/, /^shipFailed.*502/, /^reserveUndone/, /Run failed/])

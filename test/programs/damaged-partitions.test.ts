@@ -88,7 +88,7 @@ t('a partition that does not open stops only itself, is named everywhere, and co
     await eventually(() => handled() === 5);
     assert.is(await readByKafka(Number(/ kafkaPorts=(\d+)/.exec(run.stdout)?.[1]), 10), 9);
     const { stdout } = await ask('status');
-    assert.match(stdout, /^orders\/0 is stopped: .*remove its partition\.metadata/m);
+    assert.match(stdout, /^orders: orders\/0 is stopped: .*remove its partition\.metadata/m);
     assert.match(stdout, /^audit\/0 is damaged: .*offsets 9 to 9 are lost$/m);
     const [{ metricsPort }] = JSON.parse((await ask('status', '--json')).stdout).replicas;
     const metrics = await (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text();

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { type Configuration, NonRetryableError, type PipelineSettings, type Runtime, start } from 'threadkeeper';
 import { defineHandler } from 'threadkeeper/plugin';
 import { CATALOG_PATH } from '../../runtime/app/services/catalog/catalog-znodes.ts';
-import { findingsOfProcess } from '../../runtime/app/services/health/health.ts';
 import { formatStatus } from '../../runtime/cli/status.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
@@ -139,7 +138,11 @@ for (const side of ['log', 'kafka'] as const) {
       assert.equal([lines.filter((line) => !line.startsWith('[')), (await now().status()).leftBehind], [[], undefined]);
       await restart(configOf([], { strict: false }));
       const status = await now().status();
-      for (const text of [lines.join('\n'), formatStatus(status), findingsOfProcess(status)[0]?.detail ?? ''])
+      for (const text of [
+        lines.join('\n'),
+        formatStatus(status),
+        status.findings?.find(({ pipeline }) => pipeline === a)?.detail ?? '',
+      ])
         assert.match(text, left);
       const [shown] = await now().forget(a, { dryRun: true });
       assert.is(shown?.places[0]?.left?.deadLetters, 1);

@@ -7,7 +7,6 @@ import { isInForce, readClaim } from '../../runtime/app/data/continuous-backup/c
 import { FolderLocation } from '../../runtime/app/data/continuous-backup/folder-location.ts';
 import { Lease, readHead } from '../../runtime/app/data/continuous-backup/lease.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
-import { findingsOfProcess } from '../../runtime/app/services/health/health.ts';
 import { formatStatus } from '../../runtime/cli/status.ts';
 import { eventually } from '../support/eventually.ts';
 import { hangingFile } from '../support/hanging-file.ts';
@@ -217,10 +216,10 @@ t('damage in new or in replaced data is not sent, status says so, and the backup
   const status = await runtime.status();
   assert.match(
     formatStatus(status),
-    /the newest safe moment is .* old.*\nthe backup is failing: the data directory is damaged/,
+    /the newest safe moment is .* old.*\nthe backup is failing, .*: the data directory is damaged/s,
   );
   assert.equal(
-    findingsOfProcess(status).map(({ label }) => label),
+    status.findings?.map(({ label }) => label),
     ['Backup failing'],
   );
   const metrics = async () => await (await fetch(`http://127.0.0.1:${status.replicas[0]?.adminPort}/metrics`)).text();

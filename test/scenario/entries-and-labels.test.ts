@@ -93,7 +93,7 @@ t('the timeline, the command line, the metrics and the page show them', async ()
   assert.match(await command('events', 'timeline', 'bob'), /entries: only/);
   assert.match(
     await command('status'),
-    'chats: 1 key needs attention: threadkeeper events state chats --where problem',
+    /chats: 1 key needs attention\n.*threadkeeper events state chats --where problem/,
   );
   assert.match(
     await command('events', 'state', 'chats', '--where', 'problem'),

@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { defaultLoaders } from 'cosmiconfig';
+import { finding } from '../../core/kit/findings/finding.ts';
 import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import {
@@ -96,7 +97,10 @@ function samplesOfTrouble(runtime: Runtime): readonly Sample[] {
   const largest = [{ name: 'topic orders', topic: 'orders', bytes: 9, fix: 'a test' }];
   const disk = { state: 'low', freeBytes: 1, totalBytes: 10, problem: 'a test', largest } as const;
   const families = [
-    ...connectedFamilies({ pipelines, topics: [] }, true),
+    ...connectedFamilies(
+      { pipelines, topics: [], findings: [finding('no-worker', 'a test'), finding('backlog', 'a test')] },
+      true,
+    ),
     ...backupFamilies({
       to: 'a folder',
       safeAtMs: null,
@@ -109,7 +113,7 @@ function samplesOfTrouble(runtime: Runtime): readonly Sample[] {
     ...eventLogFamilies({ ...counts, damaged, disk, topics: [], groups: [] }),
   ];
   return families
-    .filter(({ name }) => !samples.some((sample) => sample.name === name))
+    .filter(({ name }) => name === 'threadkeeper_finding' || !samples.some((sample) => sample.name === name))
     .flatMap(({ name, samples }) => samples.map(({ labels }) => ({ name, labels: { ...TARGET_LABELS, ...labels } })));
 }
 
@@ -231,6 +235,21 @@ t('every alert has a severity and a next step, and the manual lists what they wa
   const listed = [...table.matchAll(/^\| `(\w+)`/gm)].map(([, name = '']) => name);
   const watched = rules.flatMap(({ expr }) => parseQuery(expr).selectors.map(({ name }) => name));
   assert.equal(listed.sort(), [...new Set(watched)].sort());
+});
+
+t('a web process on an external ensemble reports that its worker is gone, and stays ready', async () => {
+  const [adminPort = 0] = await findFreePorts(1);
+  const connect = `${runtimes[0]?.connectString}/shop`;
+  const pipelines = [{ name: 'billing', topic: 'orders', handler: { use: () => {} } }];
+  const worker = await start({ config: { ensemble: { connect }, pipelines }, log() {} });
+  const web = await start({ config: { ensemble: { connect, adminPort } }, pipelines: false, log() {} });
+  runtimes.push(worker, web);
+  const lacksWorker = async () => (await web.status()).findings?.some(({ code }) => code === 'no-worker');
+  assert.is(await lacksWorker(), false);
+  await worker.close();
+  await eventually(lacksWorker);
+  await eventually(async () => (await scrape(adminPort)).some(({ labels }) => labels.code === 'no-worker'));
+  assert.is((await fetch(`http://127.0.0.1:${adminPort}/readyz`)).status, 200);
 });
 
 t('metrics that the manual names exist', () => {

@@ -7,7 +7,6 @@ import { defineJob, defineWorkflow, runsOf } from 'threadkeeper/workflow';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import type { Configuration } from '../../runtime/app/config/configuration.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
-import { findingsOfProcess } from '../../runtime/app/services/health/health.ts';
 import { formatStatus } from '../../runtime/cli/status.ts';
 import { removeHandled } from '../../runtime/events/topics/disk/handled-retention.ts';
 import { numbered } from '../support/event-runtime.ts';
@@ -93,7 +92,7 @@ t('the log, status, the metrics and the page warn with the largest topic, and a 
   await eventually(() => lines.some((line) => line.includes('the disk is running out') && advice.test(line)));
   const status = await runtime.status();
   assert.match(formatStatus(status), advice);
-  assert.match(findingsOfProcess(status).find(({ label }) => label === 'Disk low')?.advice ?? '', advice);
+  assert.match(status.findings?.find(({ label }) => label === 'Disk low')?.advice ?? '', advice);
   const metrics = async () => (await fetch(`http://127.0.0.1:${status.replicas[0]?.metricsPort}/metrics`)).text();
   await eventually(async () => /disk_low\S* 1.*disk_full\S* 0.*disk_topic_bytes\S*"counts"/s.test(await metrics()));
   await runtime.publish('counts', numbered(0, 1, 1));
@@ -610,7 +609,7 @@ for (const whose of ['its own', 'an external'])
       await eventually(() => lines.some((line) => /running out.*14.0 MiB.*stores of keys/.test(line)));
       const status = await runtime.status();
       assert.match(formatStatus(status), /the disk is running out/);
-      assert.ok(findingsOfProcess(status).some(({ label }) => label === 'Disk low'));
+      assert.ok(status.findings?.some(({ label }) => label === 'Disk low'));
       await eventually(async () =>
         /disk_low\S* 1/.test(await (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text()),
       );

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { testTopology } from 'threadkeeper/testing';
 import { defineWorkflow } from 'threadkeeper/workflow';
 import type { Handler } from '../../core/hooks/steps.ts';
-import { stallLines } from '../../runtime/app/services/health/combined-flows.ts';
+import { noteLines } from '../../runtime/app/services/health/combined-flows.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -49,7 +49,7 @@ t('a seek clears the backlog, and a rename, a rebuild and dropping the settings 
     await untilStored(1499);
     assert.match(
       flows()
-        .flatMap((flow) => stallLines(flow))
+        .flatMap((flow) => noteLines(flow))
         .join(),
       /p: tenant "a" has 0 running and 1499 waiting.*perTenant.perSecond/,
     );

@@ -34,7 +34,7 @@ export function replicaViewOf(
     connections: () => [],
     links: () => [],
     takeSnapshot: () => Promise.reject(new Error('there is no disk')),
-    askRuntime: () => Promise.resolve(null),
+    askRuntime: async () => ({ replicas: [], pipelines: [], topics: [], ageMs: 0, silentMs: 0 }),
     ...options,
   };
 }

@@ -34,6 +34,8 @@ export interface Mismatch {
    * same change adds. Any of them could be the missing pipeline under a new name.
    */
   readonly successors?: readonly string[];
+  /** @internal Events, runs or tasks wait for the pipeline, and not only state. */
+  readonly hasWaitingWork?: boolean;
 }
 
 const NO_STORE = { keys: 0, timers: 0, waiting: 0 } as const;

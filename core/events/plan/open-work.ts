@@ -84,5 +84,6 @@ export function waitingFor(pipeline: string, work: OpenWork, { hasRun }: { reado
     key: 'pipelines',
     problem: `work waits for ${pipeline}, which ${hasRun ? 'is missing from the code' : 'no worker has had yet'}: ${parts.join(', ')}`,
     fix: `It continues once a worker has ${pipeline} among its handlers${discard}`,
+    hasWaitingWork: hasWork({ ...work, keys: 0, entries: 0 }),
   };
 }

@@ -362,9 +362,9 @@ export class Runtime extends CoordinatedOperations {
     return await this.perform('deadLetters', { pipeline });
   }
 
-  /** The status of the replicas, the pipelines and the plugins. */
+  /** The status of the replicas, the pipelines and the plugins, with `findings` that say what is wrong. */
   async status(): Promise<RuntimeStatus> {
-    return await this.#parts.status();
+    return await this.#parts.health.status();
   }
 
   /** @internal The clients of each replica in this process, at most `max` per replica. */

@@ -6,6 +6,7 @@
 import { type IntervalHistogram, monitorEventLoopDelay, performance } from 'node:perf_hooks';
 import type { Clock } from '../../../core/ensemble/server/replica-options.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
+import type { Log } from '../../kit/logger.ts';
 import type { ClientPorts } from '../net/client-ports.ts';
 import type { ReplicaHost } from '../replica/replica-host.ts';
 import type { ReplicaMeters } from '../replica/replica-meters.ts';
@@ -14,17 +15,17 @@ import { historyOf } from '../storage/replica-place.ts';
 import type { WordRequest } from './four-letter/word-detector.ts';
 import type { HttpServer } from './http/http-server.ts';
 import { LoopDelays } from './loop-delays.ts';
-import type { RuntimeReport } from './metrics/runtime-report.ts';
+import { MainReports } from './main-reports.ts';
+import type { LatestReport, RuntimeReport } from './metrics/runtime-report.ts';
 import type { LinkFacts, ListeningPorts, LoopGauge, ReplicaView } from './replica-view.ts';
 
-/** If the main thread is busy for longer, metrics and `/readyz` do without its report. */
-const REPORT_WITHIN_MS = 250;
 const DELAY_RESOLUTION_MS = 20;
 
 interface ReplicaAdminOptions {
   readonly data: ReplicaThreadData;
   readonly host: ReplicaHost;
   readonly meters: ReplicaMeters;
+  readonly log: Log;
   /** Asks the main thread for a report, which arrives by `onReport`. */
   readonly askReport: () => void;
 }
@@ -35,7 +36,7 @@ export class ReplicaAdmin {
   #ports: ListeningPorts;
   #ticks: IntervalHistogram | null = null;
   #delays: LoopDelays | null = null;
-  #onReport: ((report: RuntimeReport | null) => void)[] = [];
+  #reports: MainReports | null = null;
 
   constructor(options: ReplicaAdminOptions) {
     this.#options = options;
@@ -72,15 +73,13 @@ export class ReplicaAdmin {
     return answerWord(this.#view(), request, this.#options.data.settings.fourLetterWords);
   }
 
-  onReport(report: RuntimeReport | null): void {
-    const waiting = this.#onReport;
-    this.#onReport = [];
-    for (const tell of waiting) tell(report);
+  onReport(report: RuntimeReport): void {
+    this.#reports?.onReport(report);
   }
 
   async close(): Promise<void> {
     this.#ticks?.disable();
-    this.onReport(null);
+    this.#reports?.endWaits();
     await Promise.all(this.#servers.map((server) => server.close()));
   }
 
@@ -118,15 +117,10 @@ export class ReplicaAdmin {
     return { utilization: () => performance.eventLoopUtilization(), delays: this.#delays };
   }
 
-  #askRuntime(): Promise<RuntimeReport | null> {
-    return new Promise((resolve) => {
-      const timer = setTimeout(() => resolve(null), REPORT_WITHIN_MS);
-      if (this.#onReport.length === 0) this.#options.askReport();
-      this.#onReport.push((report) => {
-        clearTimeout(timer);
-        resolve(report);
-      });
-    });
+  #askRuntime(): Promise<LatestReport> {
+    const { askReport, data, log } = this.#options;
+    this.#reports ??= new MainReports({ askReport, warn: (text) => data.reportsProcess && log('warn', text) });
+    return this.#reports.latest();
   }
 }
 

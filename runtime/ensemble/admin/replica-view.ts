@@ -9,7 +9,7 @@ import type { ReplicaMeters } from '../replica/replica-meters.ts';
 import type { ReplicaSettings } from '../replica/thread-messages.ts';
 import type { HistoryDirectories } from '../storage/replica-place.ts';
 import type { LoopDelays } from './loop-delays.ts';
-import type { RuntimeReport } from './metrics/runtime-report.ts';
+import type { LatestReport } from './metrics/runtime-report.ts';
 
 /** A connection of the core, with facts that only its carrier knows. */
 export interface ServedConnection {
@@ -70,8 +70,8 @@ export interface ReplicaView {
   links(): Iterable<LinkFacts>;
   /** Resolves to the snapshot's zxid. @throws Error while another one is being taken, or when it cannot be written */
   takeSnapshot(): Promise<Zxid>;
-  /** The main thread's report on threads and pipelines; null if it does not answer in time. */
-  askRuntime(): Promise<RuntimeReport | null>;
+  /** The main thread's report on threads and pipelines, or its last one if it is busy. */
+  askRuntime(): Promise<LatestReport>;
 }
 
 /** A single server, which ZooKeeper calls standalone. */

@@ -146,7 +146,7 @@ class ReplicaLife {
     this.#host = new ReplicaHost(this.#hostOptions());
     this.#pulse = setInterval(() => this.#beat(), data.settings.heartbeatMs);
     const host = this.#host;
-    this.#admin = new ReplicaAdmin({ data, host, meters, askReport: () => post({ type: 'reportWanted' }) });
+    this.#admin = new ReplicaAdmin({ data, host, meters, log, askReport: () => post({ type: 'reportWanted' }) });
     this.#ports = openClientPorts(data, {
       log,
       accept: host.clients.accept,

@@ -1,5 +1,6 @@
 /** What pipelines report for `threadkeeper status`, metrics and programs. Plain data; counters start with the process. */
 
+import type { FailureStreak } from '../../../core/events/scheduling/failure-streaks.ts';
 import type { TenantStatus } from '../../../core/events/scheduling/fair/waiting-tenants.ts';
 import type { ParkedKey } from '../../../core/events/scheduling/scheduler.ts';
 import type { LateTimers, Stall } from '../../../core/events/scheduling/stall.ts';
@@ -94,7 +95,34 @@ export interface SinkStatus {
   readonly handlerMs: number | null;
   /** Why the pipeline is stalled. Null if it is making progress, paused or idle. */
   readonly stall: Stall | null;
+  /** @internal Absent in older releases. */
+  readonly signs?: HealthSigns;
 }
+
+/** @internal What the findings need to know beyond the counts. Other processes read it, so only add members. */
+export interface HealthSigns {
+  /** Absent unless the handler is a job or a workflow. */
+  readonly runNoun?: 'job' | 'run';
+  readonly streaks?: readonly FailureStreak[];
+  /** Those within `RECENT_FAILURES` that are still failed, and the last one's error. */
+  readonly failedRuns?: { readonly count: number; readonly error: string };
+  /** The error of the last dead letter. */
+  readonly letterError?: string;
+  readonly heldSchedules?: readonly HeldSchedule[];
+  /** In a pause: how long ago a schedule was first due. */
+  readonly missedTimeAgoMs?: number;
+}
+
+/** @internal A schedule that has come due twice while its job was running or retrying. */
+export interface HeldSchedule {
+  readonly key: string;
+  readonly cron: string;
+  readonly forMs: number;
+  /** Absent in the job's first attempt. */
+  readonly error?: string;
+}
+
+export const RECENT_FAILURES = { ms: 15 * 60_000, countMax: 1000 };
 
 /** The main thread's memory budget. */
 export interface MemoryStatus {

@@ -20,6 +20,7 @@ import type { Instant } from '../../../core/events/envelope/event-times.ts';
 import { type Failure, FencedError, failureOf } from '../../../core/events/results/failure.ts';
 import { type RefusalReason, refusal } from '../../../core/events/results/reply.ts';
 import type { BatchWait } from '../../../core/events/scheduling/batch-wait.ts';
+import { FailureStreaks } from '../../../core/events/scheduling/failure-streaks.ts';
 import { LONG_WAIT_MS } from '../../../core/events/scheduling/index-plan.ts';
 import type { PendingEvent } from '../../../core/events/scheduling/pending-event.ts';
 import { decideAfterFailure, type GivenUp, type Retry } from '../../../core/events/scheduling/poison.ts';
@@ -131,6 +132,7 @@ export class Executor implements RunSource, CommitListener {
   readonly counts = { handled: 0, retried: 0, skipped: 0, expired: 0, cancelled: 0, duplicates: 0, fenced: 0 };
   /** The failure of the last call, if it reported an unavailable target. */
   outage: string | null = null;
+  readonly streaks = new FailureStreaks();
   /** The stop timeout has expired, so a failure is most likely caused by the abort, not by the event. */
   isAborting = false;
   /** Elapsed time at which a call last started or ended. */
@@ -360,6 +362,7 @@ export class Executor implements RunSource, CommitListener {
       else if (outcome.status === 'done' && outcome.isHandled !== undefined) this.#commitOnFailure(outcome);
       else {
         this.outage = null;
+        this.streaks.onSucceeded('handle');
         this.#scheduler.index.succeededMs = nowMs;
         if (outcome.status === 'done') this.commitResult(outcome);
         else this.#onPlain(outcome.events);
@@ -525,6 +528,8 @@ export class Executor implements RunSource, CommitListener {
       { kind: 'event', attempt, together, failure, outage, chance: seams.random(), nowMs: now.elapsedMs },
       policy,
     );
+    const retryInMs = next.type === 'retry' ? next.atMs - now.elapsedMs : null;
+    this.streaks.onFailed('handle', { id: event.delivery.event.id, failure, retryInMs }, now.elapsedMs);
     if (next.type === 'retry') return this.#retry(event, next, failure, now);
 
     this.#reports?.end(event, 'failed', failure);

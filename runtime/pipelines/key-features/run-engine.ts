@@ -3,6 +3,7 @@
 import type { Delivery } from '../../../core/events/contracts.ts';
 import type { CommitPart } from '../event-path/commit/commit.ts';
 import { Decisions, type DecisionsOptions } from './decisions/decisions.ts';
+import { FailedRuns } from './failed-runs.ts';
 import { KeepTimes } from './keep-times.ts';
 
 interface RunEngineOptions extends Omit<DecisionsOptions, 'isPausedOrErasing'> {
@@ -10,6 +11,8 @@ interface RunEngineOptions extends Omit<DecisionsOptions, 'isPausedOrErasing'> {
 }
 
 export class RunEngine {
+  readonly noun: 'job' | 'run';
+  readonly failed: FailedRuns;
   readonly decisions: Decisions;
   /** They add records to the sink's commits. */
   readonly parts: readonly CommitPart[];
@@ -18,6 +21,8 @@ export class RunEngine {
 
   constructor(options: RunEngineOptions) {
     const { kind, tasks, isPaused } = options;
+    this.noun = kind.startRules.isJob ? 'job' : 'run';
+    this.failed = new FailedRuns(options.intake.store, options.seams.clock);
     const keepTimes = new KeepTimes({ ...options, expiry: kind.expiry });
     this.decisions = new Decisions({ ...options, isPausedOrErasing: () => isPaused() || tasks.isErasing });
     this.parts = [keepTimes, this.decisions];

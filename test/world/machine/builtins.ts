@@ -49,7 +49,7 @@ export function surroundingsOf(thread: WorldThread): Surroundings {
     'node:net': () => network.netOf(thread),
     'node:os': () => osOf(thread),
     'node:path': () => ({ ...posix, resolve: (...paths: string[]) => posix.resolve(WORKING_DIRECTORY, ...paths) }),
-    'node:perf_hooks': () => ({ performance: clocks.performance }),
+    'node:perf_hooks': () => ({ performance: clocks.performance, monitorEventLoopDelay: () => NO_DELAYS }),
     'node:process': () => process,
     'node:timers': () => timers,
     'node:timers/promises': () => promises,
@@ -81,6 +81,7 @@ function requireOf(thread: WorldThread, url: string): unknown {
   return Object.assign((name: string) => (name === 'piscina' ? piscinaOf(thread) : real(name)), real);
 }
 
+const NO_DELAYS = { enable() {}, disable() {}, reset() {}, percentile: () => 0 };
 const HEAP = { heap_size_limit: 4 * GIB, used_heap_size: 0, total_heap_size: 0, external_memory: 0 };
 
 function refusal(name: string): () => never {

@@ -166,9 +166,20 @@ export class WorldThread implements Thread, PortOwner {
 
   freeze(ms: number): void {
     if (this.#late !== null) return;
+    for (const worker of this.workers) worker.freeze(ms);
+    this.#suspend(ms);
+  }
+
+  async block(ms: number): Promise<void> {
+    // The tasks that an earlier block has delayed come first.
+    while (this.#late !== null) await this.#clock.sleep(1);
+    this.#suspend(ms);
+    await this.sleep(ms);
+  }
+
+  #suspend(ms: number): void {
     const late: (() => void)[] = [];
     this.#late = late;
-    for (const worker of this.workers) worker.freeze(ms);
     const runNext = (): void => {
       const task = late.shift();
       this.#late = null;

@@ -72,4 +72,6 @@ export interface Thread {
   readonly workers: readonly Thread[];
   /** Suspends it and its workers. Their timers and messages come late. */
   freeze(ms: number): void;
+  /** Suspends only this thread, as synchronous work does. Resolves when it runs again. */
+  block(ms: number): Promise<void>;
 }

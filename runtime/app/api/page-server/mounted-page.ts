@@ -6,6 +6,8 @@
 // It lists the page's files, which a deploy may have removed by the first visit.
 import './page-files.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
+import type { FindingCode } from '../../../../core/kit/findings/kinds.ts';
+import { settlesWithin } from '../../../events/topics/consume/open-consumers.ts';
 import { type HttpLink, RuntimeConnectionError } from '../../calls/link/http-link.ts';
 import { type Refusal, refusalOfOtherSites } from '../http/admission.ts';
 import { BODY_BYTES_MAX } from '../http/api-server.ts';
@@ -23,6 +25,8 @@ export interface AppPageOptions {
 }
 
 const API_PATH = /^\/(?:api(?:\/[\w.]+)?|data)$/;
+/** The browser gives up after 20 s, and could not say which process is silent. */
+const DASHBOARD_WITHIN_MS = 15_000;
 const PASSED_HEADERS = ['content-type', 'content-disposition', 'x-accel-buffering'];
 /** A shared cache would skip `authorize`, and compression would hold back the pieces of a stream. */
 const HEADERS = { ...PAGE_HEADERS, 'cache-control': 'private, no-store, no-transform' };
@@ -52,10 +56,19 @@ export async function servePage(
   );
   if (refusal !== null) return refuse(refusal);
   try {
-    return await forward(request, path + search, await link());
+    const response = forward(request, path + search, await link());
+    if (path === '/api/dashboard' && !(await settlesWithin(response, DASHBOARD_WITHIN_MS))) return giveUp(response);
+    return await response;
   } catch (error) {
     return refuse({ status: 503, text: messageOf(error) }, error instanceof RuntimeConnectionError ? error.code : null);
   }
+}
+
+function giveUp(late: Promise<Response>): Response {
+  late.then(({ body }) => body?.cancel()).catch(() => {}); // nobody waits for it
+  const silence = `the worker has not responded for ${DASHBOARD_WITHIN_MS / 1000} seconds`;
+  const text = `${silence}. Unless it is restarting or unreachable, its main thread is blocked`;
+  return refuse({ status: 503, text }, 'main-thread-blocked' satisfies FindingCode);
 }
 
 function fileAt(path: string, base: string, request: Request): Response {

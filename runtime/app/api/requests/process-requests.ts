@@ -4,12 +4,11 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { Cron } from 'croner';
-import { flowOf } from '../../../../core/events/plan/config-shape.ts';
 import { type Field, number } from '../../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../../ensemble/admin/admin-requests.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import { type RecentLine, recentLines } from '../../../kit/logger.ts';
+import { cronSchedulesOf, timesAfter } from '../../../pipelines/base/config/cron-times.ts';
 import type { PipelineConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import type { Runtime, RuntimeStatus } from '../../assembly/runtime.ts';
 import type { ReplicaConnections } from '../../services/ensemble/ensemble.ts';
@@ -89,18 +88,11 @@ async function overviewOf(host: Runtime): Promise<Overview> {
   };
 }
 
-/** A job's definition gives its generator a list of options, one for each schedule. */
-function schedulesOf({ name, generator }: PipelineConfig): readonly Schedule[] {
-  const steps = generator?.isOfHandler
-    ? [generator.options].flat().map((options) => ({ ...generator, options }))
-    : [generator];
-  return steps.flatMap((step) => flowOf(step).cron ?? []).map((cron) => scheduleOf(name, cron));
-}
-
-function scheduleOf(name: string, { schedule, timezone }: Pick<Schedule, 'schedule' | 'timezone'>): Schedule {
-  const due = new Cron(schedule, { timezone, paused: true, fixedTimeRule: 'no-wildcard' }).nextRuns(
-    DUE_MAX,
-    new Date(wallMs()),
-  );
-  return { pipeline: name, schedule, timezone, due: due.map((time) => time.getTime()) };
+function schedulesOf(config: PipelineConfig): readonly Schedule[] {
+  return cronSchedulesOf(config).map((one) => ({
+    pipeline: config.name,
+    schedule: one.schedule,
+    timezone: one.timezone,
+    due: timesAfter(one, wallMs(), DUE_MAX),
+  }));
 }

@@ -1,6 +1,7 @@
 /** Starts a runtime's pipelines, with their catalog and their live configuration, and gives them what the other parts offer. */
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import type { PipelinesReport } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import { pipelineSeams, type Seams } from '../../../events/shared/seams.ts';
 import type { BrokerLags } from '../../../events/topics/groups/broker-lags.ts';
 import type { Config, RunningConfig } from '../../../pipelines/base/config/pipeline-config.ts';
@@ -30,6 +31,7 @@ interface Uses {
   readonly topics: TopicsPart;
   readonly processes: ProcessesPart;
   readonly ports: PortsPart;
+  readonly health: { report(pipelines: Pipelines): PipelinesReport };
 }
 
 export class PipelinesPart implements Part {
@@ -202,7 +204,7 @@ export class PipelinesPart implements Part {
     this.running = pipelines;
     if (this.#hasReaders !== null) pipelines.windDown(this.#hasReaders);
     ensemble.servers.describePipelines(() => ({
-      ...pipelines.status(),
+      ...this.#uses.health.report(pipelines),
       attempts: attempts?.report(pipelines.attemptKinds),
       storeDisk: eventLog.storeDisk() ?? undefined,
       brokerLags: this.#brokerLags?.report() ?? [],

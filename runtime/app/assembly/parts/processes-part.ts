@@ -56,6 +56,14 @@ export class ProcessesPart implements Part {
     await this.membership?.leave();
   }
 
+  /** For a process without pipelines, on an external ensemble: whether all workers are gone. */
+  async lacksWorker(): Promise<boolean> {
+    const { ensemble, role } = this.#uses;
+    if (ensemble.here !== null || role.runsPipelines || this.#context.pipelines() === null) return false;
+    const { lacksWorker } = await import('../../services/catalog/lacks-worker.ts');
+    return await lacksWorker(ensemble.znodes);
+  }
+
   /** Empty while the ensemble is unreachable. */
   async status(): Promise<readonly ProcessStatus[]> {
     return (await this.all?.status().catch(() => null)) ?? [];

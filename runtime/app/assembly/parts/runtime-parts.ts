@@ -7,16 +7,14 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { OpenConsumers } from '../../../events/topics/consume/open-consumers.ts';
-import { longestOfEachGroup } from '../../../events/topics/consume/stuck-groups.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { LazyCoordinator } from '../../calls/coordination/coordinated-operations.ts';
 import type { ContinuousBackup } from '../../data/continuous-backup/continuous-backup.ts';
-import { withAllWork } from '../../services/health/combined-flows.ts';
-import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
 import { EnsemblePart, type OpenEnsemble } from './ensemble-part.ts';
 import { EventLogPart } from './event-log-part.ts';
+import { HealthPart } from './health-part.ts';
 import type { Part, PartContext, PartStart, StartContext } from './part.ts';
 import { PipelinesPart } from './pipelines-part.ts';
 import { type EntryPoint, PortsPart } from './ports-part.ts';
@@ -54,6 +52,7 @@ export class RuntimeParts {
   readonly processes: ProcessesPart;
   readonly pipelines: PipelinesPart;
   readonly ports: PortsPart;
+  readonly health: HealthPart;
   /** Those of other processes too. */
   readonly consumers = new OpenConsumers();
   lastCalls: LastCalls | undefined;
@@ -73,6 +72,7 @@ export class RuntimeParts {
     this.processes = new ProcessesPart(context, this);
     this.pipelines = new PipelinesPart(context, this);
     this.ports = new PortsPart(context, this);
+    this.health = new HealthPart(context, this);
     this.ports.add(page);
     this.consumers.ownerHooks = () => (this.role.runsPipelines ? this.pipelines.running?.hooks : undefined);
     this.#inOrder = [
@@ -84,6 +84,7 @@ export class RuntimeParts {
       // It stops after the pipelines. Otherwise other processes would take partitions whose work still runs here.
       this.processes,
       this.pipelines,
+      this.health,
       this.ports,
     ];
   }
@@ -106,36 +107,6 @@ export class RuntimeParts {
   /** It also ends the waits of a stop that has begun already. */
   abandon(): Promise<unknown> {
     return Promise.all(this.#inOrder.toReversed().map((part) => part.abandon?.()));
-  }
-
-  async status(): Promise<RuntimeStatus> {
-    const { ensemble, role, eventLog, backup } = this;
-    const processes = await this.processes.status();
-    if (processes.length > 0) await this.pipelines.catalog?.dropForgotten();
-    const leftBehind = (await this.pipelines.catalog?.findings()) ?? [];
-    const invalidZnodes = await ensemble.invalidZnodes();
-    const reported = processes.flatMap(({ report }) => report?.stuckGroups ?? []);
-    const stuckGroups = longestOfEachGroup([...(await this.topics.stuckGroups()), ...reported]);
-    const damaged = eventLog.current?.damaged() ?? [];
-    const disk = eventLog.current?.upkeep.disk?.status ?? eventLog.storeDisk();
-    // Each process measures for its report.
-    if (this.processes.all === null) await this.pipelines.running?.measureWork();
-    const { pipelines = [], topics = [], ...rest } = this.pipelines.running?.status() ?? {};
-    const replicas = (await ensemble.here?.inspect()) ?? [];
-    return {
-      ...('connection' in ensemble.servers && { connection: ensemble.servers.connection }),
-      replicas: replicas.map((status) => ({ ...status, ...this.ports.ofReplica(status.id) })),
-      ...(disk && { disk }),
-      pipelines: { ...rest, pipelines: pipelines.map((one) => withAllWork(one, processes)), topics },
-      ...(ensemble.here === null && { processes }),
-      ...(damaged.length > 0 && { damaged }),
-      ...(role.awaitsWorker && role.hasWorkersData && { awaitsWorker: true }),
-      ...(leftBehind.length > 0 && { leftBehind }),
-      ...(invalidZnodes.length > 0 && { invalidZnodes }),
-      ...(stuckGroups.length > 0 && { stuckGroups }),
-      ...(backup && { backup: backup.status }),
-      plugins: (await this.pipelines.running?.health()) ?? [],
-    };
   }
 
   async #startInOrder(start: PartStart): Promise<void> {

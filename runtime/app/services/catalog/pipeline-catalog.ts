@@ -99,6 +99,7 @@ export class PipelineCatalog implements CatalogAccess {
   /** Aborted at the end of a stop. `options.signal` is aborted at its beginning, when callers may still start jobs. */
   readonly #closing = sharedAbort();
   readonly #waiting: WaitingWork;
+  #dropping: Promise<null> | null = null;
   #config: Config;
   /** Null unless a topic was renamed. */
   #renamed: RenamedTopics | null = null;
@@ -143,7 +144,22 @@ export class PipelineCatalog implements CatalogAccess {
 
   /** For the status: `leftBehind`, the work that waits for absent pipelines, and the topics of forgotten ones that still get events. */
   async findings(): Promise<readonly Mismatch[]> {
-    const [waiting, unread = []] = await Promise.all([this.#waiting.findings(), this.#unread?.findings()]);
+    await Promise.all([this.#waiting.refresh(), this.#unread?.refresh()]);
+    this.#unreadOnKafka()?.watch();
+    return this.lastFindings();
+  }
+
+  /** Lets those findings end that have no timer of their own. */
+  async checkFindings(): Promise<void> {
+    // In an outage, the read waits for the ensemble. The caller must not.
+    if (this.#options.isShared)
+      this.#dropping ??= Promise.allSettled([this.dropForgotten()]).then(() => (this.#dropping = null));
+    if (this.#unread?.findings().length) await this.#unread.refresh();
+  }
+
+  /** As of the last counts. */
+  lastFindings(): readonly Mismatch[] {
+    const [waiting, unread = []] = [this.#waiting.findings(), this.#unread?.findings()];
     // One line for each pipeline, with the newer count.
     const others = this.leftBehind.filter(({ pipeline }) => !waiting.some((one) => one.pipeline === pipeline));
     return [...others, ...waiting, ...unread, ...(this.#unreadOnKafka()?.findings() ?? [])];

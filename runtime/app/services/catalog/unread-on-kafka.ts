@@ -39,11 +39,10 @@ export class UnreadOnKafka {
   /** Those of the last look, because the status must not wait for Kafka. */
   findings(): readonly Mismatch[] {
     const { usesKafka, isConfigured } = this.#options;
-    this.watch();
     return [...this.#found].flatMap(([topic, mismatch]) => (usesKafka() && !isConfigured(topic) ? mismatch : []));
   }
 
-  /** Call it once a configuration runs. */
+  /** Call it once a configuration runs, and for the status. */
   watch(): void {
     const { usesKafka, seams, signal } = this.#options;
     if (signal.aborted || seams.clock.elapsedMs() < this.#nextMs || !usesKafka()) return;

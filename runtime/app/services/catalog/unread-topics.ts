@@ -56,10 +56,13 @@ export class UnreadTopics {
     this.#queueCheck();
   }
 
-  async findings(): Promise<readonly Mismatch[]> {
-    if (this.#watched.size === 0) return [];
+  async refresh(): Promise<void> {
+    if (this.#watched.size === 0) return;
     this.#queueCheck();
     await Promise.race([this.#last, pause(CHECK_WAIT_MS, undefined, { ref: false })]);
+  }
+
+  findings(): readonly Mismatch[] {
     return [...this.#watched.keys()].flatMap((topic) => this.#found.get(topic) ?? []);
   }
 

@@ -70,11 +70,13 @@ export class WaitingWork {
     if (count === undefined ? isAwaited : count.finding === null && !count.isConsumed) this.look();
   }
 
-  async findings(): Promise<readonly Mismatch[]> {
-    if (this.#isWatching) {
-      this.look();
-      await Promise.race([this.#looks.settled(), pause(STATUS_WAIT_MS, null, { ref: false })]);
-    }
+  async refresh(): Promise<void> {
+    if (!this.#isWatching) return;
+    this.look();
+    await Promise.race([this.#looks.settled(), pause(STATUS_WAIT_MS, null, { ref: false })]);
+  }
+
+  findings(): readonly Mismatch[] {
     return [...this.#counts.values()].flatMap(({ finding }) => finding ?? []);
   }
 

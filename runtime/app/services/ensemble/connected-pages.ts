@@ -1,6 +1,6 @@
 /** HTTP pages of a process without replicas: health and metrics, served by its main thread. */
 
-import { type HealthCheck, LIVE, pipelineChecks } from '../../../ensemble/admin/http/health.ts';
+import { findingChecks, type HealthCheck, LIVE } from '../../../ensemble/admin/http/health.ts';
 import { type HttpServer, openHttpServer } from '../../../ensemble/admin/http/http-server.ts';
 import { healthPage, type Page, type PageRequest } from '../../../ensemble/admin/http/pages.ts';
 import {
@@ -67,7 +67,9 @@ function adminPage(view: ProcessView, started: HealthCheck<ProcessView>, request
   if (request.method !== 'GET') return null;
   if (request.path === '/livez') return healthPage(view, LIVE, request);
   if (request.path !== '/readyz') return metricsPage(view, request);
-  return healthPage(view, [...LIVE, CONNECTED, started, ...pipelineChecks(view.pipelines)], request);
+  // This port is the web process's own, and not one that it has taken over from a worker. It can still store work, so it stays ready.
+  const checks = findingChecks(view.pipelines).filter(({ name }) => name !== 'no-worker');
+  return healthPage(view, [...LIVE, CONNECTED, started, ...checks], request);
 }
 
 function metricsPage({ connection, pipelines }: ProcessView, { path, method }: PageRequest): Page | null {

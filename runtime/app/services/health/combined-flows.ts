@@ -3,7 +3,6 @@
 import { describeTenant } from '../../../../core/events/scheduling/fair/waiting-tenants.ts';
 import { sumWork, type WorkStatus } from '../../../../core/events/scheduling/work.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
-import { generatorStall } from '../../../pipelines/base/pipeline-status.ts';
 import type { ProcessStatus } from './process-reports.ts';
 
 /** How many tenants of a pipeline get a line. */
@@ -19,7 +18,7 @@ export interface CombinedFlow
   /** Several states if the processes differ. */
   readonly state: string;
   readonly generator: string;
-  readonly problems: readonly string[];
+  readonly notes: readonly string[];
 }
 
 /** In the order in which the processes list them. */
@@ -41,12 +40,9 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
       state: unique(same.map(({ state }) => state)),
       generator:
         unique(generators.map(({ generator, process }) => `${generator} in ${process}`)) || (same[0]?.generator ?? ''),
-      problems: [
+      notes: [
         ...uncountedLines(name, work, processes),
-        ...generators.flatMap(({ generator, generatorProblem, process }) =>
-          generatorProblem === null ? [] : `${name}: its generator in ${process} is ${generator}: ${generatorProblem}`,
-        ),
-        ...same.flatMap((flow) => stallLines(flow, ` in ${flow.process}`)),
+        ...same.flatMap((flow) => noteLines(flow, ` in ${flow.process}`)),
         ...discardLines(name, same),
       ],
     };
@@ -102,27 +98,9 @@ export function sumCounts(flows: readonly PipelineStatus[]): Pick<PipelineStatus
   return Object.fromEntries(counts);
 }
 
-/**
- * Lines such as `orders is not moving (target-away): …` and `orders: a timer is 9 s late: …`. A stall has none if its generator's line
- * has the cause.
- */
-export function stallLines(
-  {
-    name,
-    stall,
-    lateTimers,
-    generatorProblem,
-    problemKeys = 0,
-    failedKeys = 0,
-    heldKeys = 0,
-    heldCause,
-    tenants = [],
-    readAheadProblem,
-    memoryProblem,
-    partitionProblem,
-    tasks,
-    limiters = [],
-  }: PipelineStatus,
+/** What explains a wait or a count, although nobody has to act on it. Everything else is a finding. */
+export function noteLines(
+  { name, stall, lateTimers, failedKeys = 0, tenants = [], partitionProblem, tasks, limiters = [] }: PipelineStatus,
   where = '',
 ): readonly string[] {
   const lines = lateTimers ? [`${name}${where}: ${lateTimers.detail}`] : [];
@@ -133,30 +111,12 @@ export function stallLines(
   }
   if (tasks?.lastRetry) lines.push(`${name}${where}: ${tasks.lastRetry.detail}`);
   for (const tenant of tenants.slice(0, TENANTS_MAX)) lines.push(`${name}${where}: ${describeTenant(tenant)}`);
-  if (memoryProblem !== undefined) lines.push(`${name}${where}: ${memoryProblem}`);
   if (partitionProblem !== undefined) lines.push(`${name}${where}: ${partitionProblem}`);
-  if (readAheadProblem !== undefined) lines.push(`${name}${where} cannot read ahead: ${readAheadProblem}`);
   for (const { detail } of limiters) if (detail !== null) lines.push(`${name}${where}: ${detail}`);
   if (failedKeys > 0)
     lines.push(`${name}${where}: ${failedKeys === 1 ? '1 key has' : `${failedKeys} keys have`} the status failed`);
-  if (heldKeys > 0)
-    lines.push(
-      `${name}${where}: ${describeHeld(heldKeys, heldCause)}. See: threadkeeper events runs list ${name} --status held --stack`,
-    );
-  if (problemKeys > heldKeys)
-    lines.push(
-      `${name}${where}: ${problemKeys === 1 ? '1 key needs' : `${problemKeys} keys need`} attention: threadkeeper events state ${name} --where problem`,
-    );
-  if (!stall || stall.detail === generatorStall(generatorProblem).detail) return lines;
-  return [`${name}${where} is not moving (${stall.cause}): ${stall.detail}`, ...lines];
-}
-
-export function describeHeld(count: number, cause: string | undefined): string {
-  const runs = count === 1 ? '1 run is held' : `${count} runs are held`;
-  // An error may quote an event's data, which must not control a terminal.
-  return cause === undefined
-    ? runs
-    : `${runs} (${count === 1 ? '' : 'for example, '}${cause.replace(/\p{Cc}/gu, ' ')})`;
+  if (stall?.cause === 'slots-busy') lines.push(`${name}${where}: ${stall.detail} (slots-busy)`);
+  return lines;
 }
 
 /** A line such as `clicks: its operators discarded 7 events: 6 lines, 1 too-early`; none if they discarded nothing. */

@@ -2,14 +2,44 @@
 
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { outputsOf, sideOutputsOf } from '../../../../core/events/plan/config-shape.ts';
+import type { Finding } from '../../../../core/kit/findings/finding.ts';
+import type { FindingCode } from '../../../../core/kit/findings/kinds.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import type { PipelineConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
 import { callMsOf } from './combined-flows.ts';
 import type { FlowSeries } from './flow-history.ts';
 import type { FlowSampler } from './flow-sampler.ts';
-import { type Finding, findingsOfPipeline, RECENT_SAMPLES, type TopicFacts } from './health.ts';
+import { findingsOfPipeline } from './pipeline-findings.ts';
 import type { PipelinesHost } from './pipelines-host.ts';
+import type { RuntimeStatus } from './runtime-status.ts';
+
+/** The samples of the last ten seconds. */
+const RATE_SAMPLES = 2;
+
+/** A finding, with the place where the page lists its events or keys. */
+export interface LinkedFinding extends Finding {
+  /** A tab of the pipeline's view. */
+  readonly tab?: 'retrying' | 'parked' | 'failed' | 'problems';
+  /** A phase in the list of runs. */
+  readonly phase?: 'held' | 'failed';
+}
+
+const LINKS: Readonly<Record<string, Pick<LinkedFinding, 'tab' | 'phase'>>> = {
+  'target-away': { tab: 'retrying' },
+  'partition-blocked': { tab: 'parked' },
+  parked: { tab: 'parked' },
+  'dead-letters': { tab: 'failed' },
+  'problem-keys': { tab: 'problems' },
+  'runs-failed': { tab: 'problems', phase: 'failed' },
+  'held-runs': { tab: 'problems', phase: 'held' },
+} as const satisfies Partial<Record<FindingCode, object>>;
+
+export function linked(found: Finding, { retrying }: PipelineStatus): LinkedFinding {
+  // That tab lists only events, and not tasks.
+  const listsRetries = retrying > 0 && (found.code === 'retrying' || found.code === 'attempts-failing');
+  return { ...found, ...(listsRetries ? { tab: 'retrying' } : LINKS[found.code]) };
+}
 
 /** The plugins of a pipeline's steps, for the graph. */
 export interface PipelineOutline {
@@ -34,14 +64,14 @@ export interface PipelineCard extends PipelineStatus {
   readonly rate: number | null;
   /** Dead letters that were neither redriven nor discarded, up to 1,000. */
   readonly letters: number;
-  readonly findings: readonly Finding[];
+  readonly findings: readonly LinkedFinding[];
 }
 
-/** For the partitions of this process, without dead letters. */
+/** For the partitions of this process, without the count of dead letters. The page of an older release shows their findings. */
 export async function ownCards(
   host: PipelinesHost,
   sampler: FlowSampler,
-  asking?: Promise<TopicFacts>,
+  asking?: Promise<RuntimeStatus>,
 ): Promise<readonly PipelineCard[]> {
   sampler.start(host);
   const lags = await sampler.lags(host);
@@ -49,13 +79,12 @@ export async function ownCards(
   return status.pipelines.pipelines.flatMap((flow) => {
     const config = host.pipelines.config.pipelines.find(({ name }) => name === flow.name);
     if (config === undefined) return []; // a reload adds or removes it
-    const recent = sampler.history.series(flow.name, monotonicMs(), RECENT_SAMPLES);
+    const recent = sampler.history.series(flow.name, monotonicMs(), RATE_SAMPLES);
     return cardOf(host, {
       flow: { ...flow, work: sampler.workOf(flow) },
       config,
       recent,
       lag: lags.get(flow.name) ?? null,
-      status,
     });
   });
 }
@@ -65,16 +94,14 @@ interface CardParts {
   readonly config: PipelineConfig;
   readonly recent: FlowSeries;
   readonly lag: number | null;
-  readonly status: TopicFacts;
 }
 
-function cardOf({ pipelines }: PipelinesHost, { flow, config, recent, lag, status }: CardParts): PipelineCard {
+function cardOf({ pipelines }: PipelinesHost, { flow, config, recent, lag }: CardParts): PipelineCard {
   const { name } = flow;
-  const [retry] = flow.retrying === 0 ? [] : pipelines.unfinished(name, { kind: 'retrying', limit: 1 });
   const configured = [...outputsOf(config), ...sideOutputsOf(config), config.handling.deadLetter ?? []].flat();
   const outputs = new Set([...configured.map(({ topic }) => topic), ...pipelines.emittedTo(name)]);
   outputs.delete(stateTopicOf(config.storedName));
-  const rates = recent.handled.slice(-2).filter((rate) => rate !== null);
+  const rates = recent.handled.filter((rate) => rate !== null);
   return {
     ...flow,
     outline: outlineOf(config),
@@ -84,7 +111,7 @@ function cardOf({ pipelines }: PipelinesHost, { flow, config, recent, lag, statu
     callMs: callMsOf(flow),
     rate: rates.length === 0 ? null : rates.reduce((sum, rate) => sum + rate) / rates.length,
     letters: 0,
-    findings: findingsOfPipeline({ ...flow, failure: retry?.failure ?? null, recent }, status),
+    findings: findingsOfPipeline(flow).map((found) => linked(found, flow)),
   };
 }
 

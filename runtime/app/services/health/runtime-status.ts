@@ -3,6 +3,7 @@
 import type { Mismatch } from '../../../../core/events/plan/mismatches.ts';
 import type { PluginHealth } from '../../../../core/hooks/plugin-hooks.ts';
 import type { InvalidZnode } from '../../../../core/hooks/znode-definition.ts';
+import type { Finding } from '../../../../core/kit/findings/finding.ts';
 import type { BackupStatus, DamagedPartition, DiskStatus } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import type { SupervisedReplica } from '../../../ensemble/replica/supervised-replica.ts';
 import type { ReplicaStatus } from '../../../ensemble/replica/thread-messages.ts';
@@ -19,6 +20,8 @@ export interface ReplicaPorts
 
 /** The status of a runtime's replicas and pipelines, as plain data. */
 export interface RuntimeStatus {
+  /** What is wrong, the worst first. Empty if all is well, and absent if a process of an older release responds. */
+  readonly findings?: readonly Finding[];
   /** The connection to an external ensemble. Absent if the replicas run in this process. */
   readonly connection?: Connection;
   readonly replicas: readonly (ReplicaStatus & ReplicaPorts)[];

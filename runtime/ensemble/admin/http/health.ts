@@ -3,7 +3,8 @@
  * answer is 200 and `ok`, or 503 and one line with all reasons. `?verbose` lists the checks.
  */
 
-import type { RuntimeReport } from '../metrics/runtime-report.ts';
+import { blockedMainThread, type Finding, failsReadiness } from '../../../../core/kit/findings/finding.ts';
+import type { LatestReport, RuntimeReport } from '../metrics/runtime-report.ts';
 import type { ReplicaView } from '../replica-view.ts';
 
 /** @typeParam View  what is looked at */
@@ -13,7 +14,7 @@ export interface HealthCheck<View> {
   readonly problem: (view: View) => string | null;
 }
 
-/** The only check is that the thread answers, because a restart helps with nothing else. */
+/** By default, the only check is that the thread answers. A job may block the main thread for long, and still end. */
 export const LIVE: readonly HealthCheck<unknown>[] = [{ name: 'thread', problem: () => null }];
 
 const READY: readonly HealthCheck<ReplicaView>[] = [
@@ -35,27 +36,34 @@ export const HEALTH_CHECKS: ReadonlyMap<string, readonly HealthCheck<ReplicaView
   ['/readyz', READY],
 ]);
 
-/** The other causes pass by themselves, and keeping clients away would not help. */
-const LASTING_STALLS: readonly string[] = ['source-failed', 'no-room', 'internal-error'];
+/** A server checks these itself, because it knows better than the main thread's last report. */
+const OWN_CHECKS: readonly string[] = ['no-quorum', 'not-connected'];
 
-/** One for each generator and one for each pipeline; none if the main thread did not answer in time. */
-export function pipelineChecks(runtime: Pick<RuntimeReport, 'pipelines'> | null): readonly HealthCheck<unknown>[] {
-  return (runtime?.pipelines ?? []).flatMap(({ name, generator, generatorProblem, stall }) => [
-    ...(generator === 'no generator'
-      ? []
-      : [{ name: `generator of ${name}`, problem: () => (generator === 'failing' ? generatorProblem : null) }]),
-    {
-      name: `pipeline ${name}`,
-      problem: () => (stall !== null && LASTING_STALLS.includes(stall.cause) ? stall.detail : null),
-    },
-  ]);
+/** The findings that fail `/readyz`. Each generator and pipeline has a check, so that `?verbose` also lists the healthy ones. */
+export function findingChecks({
+  pipelines,
+  findings = [],
+}: Pick<RuntimeReport, 'pipelines' | 'findings'>): readonly HealthCheck<unknown>[] {
+  const failing = findings.filter((one) => failsReadiness(one) && !OWN_CHECKS.includes(one.code));
+  const ofPipelines = pipelines.flatMap(({ name, generator }) => {
+    const own = failing.filter(({ pipeline }) => pipeline === name);
+    const ofGenerator = own.find(({ code }) => code === 'generator-failing');
+    const other = own.find((one) => one !== ofGenerator);
+    return [
+      ...(generator === 'no generator' ? [] : [checkOf(`generator of ${name}`, ofGenerator)]),
+      checkOf(`pipeline ${name}`, other),
+    ];
+  });
+  return [...ofPipelines, ...failing.flatMap((one) => (one.pipeline === undefined ? checkOf(one.code, one) : []))];
 }
 
-/** One for each partition whose damage keeps a pipeline from its state. That lasts until an operator acts. */
-export function stateChecks(runtime: Pick<RuntimeReport, 'eventLog'> | null): readonly HealthCheck<unknown>[] {
-  return (runtime?.eventLog?.damaged ?? []).flatMap(({ topic, partition, stateProblem }) =>
-    stateProblem === undefined ? [] : { name: `state in ${topic}/${partition}`, problem: () => stateProblem },
-  );
+/** For `/livez?stuckMs=`. */
+export function mainThreadCheck({ silentMs }: LatestReport, stuckMs: number): HealthCheck<unknown> {
+  return checkOf('main thread', silentMs >= stuckMs ? blockedMainThread(silentMs) : undefined);
+}
+
+function checkOf(name: string, found: Finding | undefined): HealthCheck<unknown> {
+  return { name, problem: () => found?.detail ?? null };
 }
 
 interface Health {

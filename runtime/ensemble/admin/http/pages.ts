@@ -13,7 +13,7 @@ import { SNAPSHOT_COMMANDS } from '../commands/snapshot-commands.ts';
 import { type Json, jsonPieces } from '../java-text.ts';
 import { PROMETHEUS_CONTENT_TYPE, prometheusText } from '../metrics/prometheus.ts';
 import { NOT_SERVING, type ReplicaView, serverState } from '../replica-view.ts';
-import { HEALTH_CHECKS, type HealthCheck, health, pipelineChecks, stateChecks } from './health.ts';
+import { findingChecks, HEALTH_CHECKS, type HealthCheck, health, mainThreadCheck } from './health.ts';
 
 export interface PageRequest {
   readonly method: 'GET' | 'POST';
@@ -34,6 +34,11 @@ type FindReplicaPage = (view: ReplicaView, request: PageRequest) => Promise<Page
 
 const COMMANDS_PATH = '/commands';
 const PLAIN = 'text/plain; charset=utf-8';
+const INVALID_STUCK_MS: Page = {
+  status: 400,
+  headers: { 'content-type': PLAIN },
+  body: ['stuckMs: expected a whole number of milliseconds above 0, such as 60000\n'],
+};
 
 export const findAdminPage: FindReplicaPage = async (view, request) => {
   const { path, method } = request;
@@ -41,11 +46,12 @@ export const findAdminPage: FindReplicaPage = async (view, request) => {
   if (path.startsWith(`${COMMANDS_PATH}/`))
     return await commandPage(view, path.slice(COMMANDS_PATH.length + 1), request);
   const checks = HEALTH_CHECKS.get(path);
-  if (checks !== undefined && method === 'GET') {
-    const runtime = path === '/readyz' ? await view.askRuntime() : null;
-    return healthPage(view, [...checks, ...pipelineChecks(runtime), ...stateChecks(runtime)], request);
-  }
-  return await findMetricsPage(view, request);
+  if (checks === undefined || method !== 'GET') return await findMetricsPage(view, request);
+  if (path === '/readyz') return healthPage(view, [...checks, ...findingChecks(await view.askRuntime())], request);
+  const stuckMs = request.query.get('stuckMs');
+  if (stuckMs === null) return healthPage(view, checks, request);
+  if (!/^[1-9]\d{0,9}$/.test(stuckMs)) return INVALID_STUCK_MS;
+  return healthPage(view, [...checks, mainThreadCheck(await view.askRuntime(), Number(stuckMs))], request);
 };
 
 export const findMetricsPage: FindReplicaPage = async (view, { path, method }) => {

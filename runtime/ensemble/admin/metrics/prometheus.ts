@@ -9,6 +9,7 @@
 
 import { getHeapStatistics } from 'node:v8';
 import type { Summary } from '../../../../core/ensemble/server/summary.ts';
+import { bySubject } from '../../../../core/kit/findings/finding.ts';
 import { maxFileDescriptors, openFileDescriptors } from '../machine-facts.ts';
 import { type ReplicaView, serverState } from '../replica-view.ts';
 import { readVersion } from '../server-version.ts';
@@ -19,6 +20,7 @@ import {
   type DiskStatus,
   type EventLogReport,
   type Histogram,
+  type LatestReport,
   type PipelinesReport,
   type RuntimeReport,
 } from './runtime-report.ts';
@@ -47,8 +49,8 @@ export interface Family {
   readonly samples: readonly Sample[];
 }
 
-/** @param runtime  the main thread's report; null: it did not answer */
-export function* prometheusText(view: ReplicaView, runtime: RuntimeReport | null): Generator<string, void, undefined> {
+/** @param runtime  the main thread's report; null: another replica reports on the process */
+export function* prometheusText(view: ReplicaView, runtime: LatestReport | null): Generator<string, void, undefined> {
   for (const metric of METRICS) {
     const family = familyOf(metric, view);
     if (family !== null) yield formatFamily(family);
@@ -104,7 +106,7 @@ function formatNumber(value: number): string {
   return value > 0 ? '+Inf' : '-Inf';
 }
 
-function* ownFamilies(view: ReplicaView, runtime: RuntimeReport | null): Generator<Family, void, undefined> {
+function* ownFamilies(view: ReplicaView, runtime: LatestReport | null): Generator<Family, void, undefined> {
   yield* replicaFamilies(view);
   yield* storageFamilies(view);
   yield* threadFamilies(view);
@@ -120,7 +122,7 @@ function* ownFamilies(view: ReplicaView, runtime: RuntimeReport | null): Generat
 export function* connectedFamilies(runtime: PipelinesReport, isConnected: boolean): Generator<Family, void, undefined> {
   yield gauge('threadkeeper_connected', 'Whether a server of the external ensemble is reachable', isConnected ? 1 : 0);
   yield* processFamilies();
-  yield* runtimeFamilies({ replicas: [], ...runtime });
+  yield* runtimeFamilies({ replicas: [], ageMs: 0, silentMs: 0, ...runtime });
   if (runtime.storeDisk !== undefined) yield* familiesOf(DISK, [runtime.storeDisk], () => ({}));
   if (runtime.brokerLags?.length) yield* lagFamilies(runtime.brokerLags);
 }
@@ -373,7 +375,22 @@ function* runtimeFamilies({
   pipelines,
   topics,
   attempts,
-}: RuntimeReport): Generator<Family, void, undefined> {
+  findings = [],
+  ageMs,
+}: LatestReport): Generator<Family, void, undefined> {
+  yield gauge(
+    'threadkeeper_report_age_seconds',
+    'Age of the metrics that come from the main thread',
+    ageMs / MS_PER_SECOND,
+  );
+  yield gauge(
+    'threadkeeper_finding',
+    '1 while something is wrong. The command status has the details',
+    Array.from(bySubject(findings).values(), ({ code, level, pipeline = '' }) => ({
+      labels: { code, level, pipeline },
+      value: 1,
+    })),
+  );
   yield* familiesOf(REPLICAS, replicas, ({ id }) => ({ replica: String(id) }));
   yield* familiesOf(PIPELINES, pipelines, ({ name, topic }) => ({ pipeline: name, topic }));
   yield gauge(

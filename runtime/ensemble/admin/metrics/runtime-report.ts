@@ -3,6 +3,7 @@
  * `/readyz`.
  */
 
+import type { Finding } from '../../../../core/kit/findings/finding.ts';
 import type { PeerId } from '../../../../core/kit/ids.ts';
 
 /**
@@ -76,6 +77,14 @@ export interface RuntimeReport {
   /** Absent without `ensemble.backup`. */
   readonly backup?: BackupStatus;
   readonly attempts?: AttemptsReport | undefined;
+  readonly findings?: readonly Finding[];
+}
+
+/** The newest report that a replica has. */
+export interface LatestReport extends RuntimeReport {
+  readonly ageMs: number;
+  /** For how long the main thread has left a request without a response. */
+  readonly silentMs: number;
 }
 
 /** Counts since the start of the process. For a consumer, `pipeline` is its group. */
@@ -137,7 +146,7 @@ export interface BackupStatus {
 /** The pipelines' part of the report. Empty while no pipeline runs. */
 export type PipelinesReport = Pick<
   RuntimeReport,
-  'pipelines' | 'topics' | 'brokerLags' | 'eventLog' | 'storeDisk' | 'backup' | 'attempts'
+  'pipelines' | 'topics' | 'brokerLags' | 'eventLog' | 'storeDisk' | 'backup' | 'attempts' | 'findings'
 >;
 
 export const NO_PIPELINES: PipelinesReport = Object.freeze({ pipelines: [], topics: [] });

@@ -6,6 +6,7 @@
  */
 
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
+import type { FailureStreaks } from '../../../../core/events/scheduling/failure-streaks.ts';
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
@@ -86,7 +87,12 @@ export interface RunnerLoad {
    * For a runner that retries internally: failed attempts since the start, events waiting for a retry, and why their
    * target is unavailable.
    */
-  readonly inner?: { readonly retried: number; readonly retrying: number; readonly outage: string | null };
+  readonly inner?: {
+    readonly retried: number;
+    readonly retrying: number;
+    readonly outage: string | null;
+    readonly streaks: FailureStreaks;
+  };
 }
 
 /** The next events of one key. They run one after another, in one slot. */

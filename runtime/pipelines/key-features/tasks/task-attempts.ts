@@ -22,6 +22,7 @@ import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import { errorFrom } from '../../../../core/events/results/task-changes.ts';
 import type { CallEnd, CallWrite } from '../../../../core/events/scheduling/call-note.ts';
+import { FailureStreaks } from '../../../../core/events/scheduling/failure-streaks.ts';
 import type { EventRetryPolicy } from '../../../../core/events/scheduling/poison.ts';
 import type { TaskQueue } from '../../../../core/events/scheduling/task-queue.ts';
 import {
@@ -112,6 +113,7 @@ export class TaskAttempts {
   /** The number of ended calls, their total time, and their recent mean. It is null until a call has ended. */
   times: { readonly calls: number; readonly callsMs: number; readonly callMs: number } | null = null;
   readonly suspects: TaskSuspects;
+  readonly streaks = new FailureStreaks();
   /** Why the gate holds the next task; null if it does not. */
   gateProblem: string | null = null;
   readonly #options: TaskAttemptsOptions;
@@ -351,6 +353,7 @@ export class TaskAttempts {
     // Nothing retries a request that is a dead letter.
     if (task?.status === 'ready' && task.failure !== undefined && task.letter === undefined) this.#lastRetried = task;
     else if (this.#lastRetried?.ref === ref) this.#lastRetried = null;
+    if (task?.status !== 'ready') this.streaks.onGone(ref);
     const attempt = this.#byRef.get(ref);
     if (attempt === undefined) return;
     if (task?.status !== 'ready') this.#abort(attempt, 'revoked', 'the task has ended elsewhere');
@@ -466,7 +469,17 @@ export class TaskAttempts {
     const verdict = afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() });
     if (end.type === 'failed' && verdict.retry)
       logRetry(seams.log, { name: this.#labelOf(task), key: task.key }, end.failure, verdict.retry);
+    this.#countStreak(task, end, verdict.retry?.atMs);
     this.conclude(task, verdict);
+  }
+
+  #countStreak({ name, ref: id }: StoredTask, end: AttemptEnd, retryAtMs: number | undefined): void {
+    if (end.type === 'returned') return this.streaks.onSucceeded(name);
+    if (end.type === 'interrupted' || (end.type === 'crashed' && !end.isCause)) return;
+    const { clock } = this.#options.seams;
+    const failure = end.type === 'failed' ? end.failure : { message: end.message, retryable: true };
+    const retryInMs = retryAtMs === undefined ? null : retryAtMs - clock.now();
+    this.streaks.onFailed(name, { id, failure, retryInMs }, clock.elapsedMs());
   }
 
   #countCall(ms: number): void {

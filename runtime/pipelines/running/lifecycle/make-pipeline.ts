@@ -128,7 +128,7 @@ export function emptyPipeline({ config }: CheckedPipeline, topic: Topic, service
   const { name, storedName } = config;
   const { hooks, seams, topics, pauses } = logsFor(name, services);
   const letters = new DeadLetters({ pipeline: storedName, hooks, topics, seams, topic: null });
-  const pipeline = new Pipeline({ name, topic, letters, log: seams.log });
+  const pipeline = new Pipeline({ name, topic, letters, log: seams.log, clock: seams.clock });
   if (pauses.has(storedName)) {
     pipeline.pause();
     seams.log.warn(`it starts paused, as it was left. To resume it: threadkeeper events resume ${name}`);

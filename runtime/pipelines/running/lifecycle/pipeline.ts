@@ -10,8 +10,9 @@
 
 import type { ParkedSelection } from '../../../../core/events/scheduling/scheduler.ts';
 import { NO_WORK, sumWork } from '../../../../core/events/scheduling/work.ts';
-import type { PluginLog } from '../../../../core/hooks/steps.ts';
-import type { FlowState, ParkedEvent, PipelineStatus, SinkStatus } from '../../base/pipeline-status.ts';
+import type { Clock, PluginLog } from '../../../../core/hooks/steps.ts';
+import { pluginMessageOf } from '../../../../core/kit/errors.ts';
+import type { FlowState, HealthSigns, ParkedEvent, PipelineStatus, SinkStatus } from '../../base/pipeline-status.ts';
 import { generatorStall } from '../../base/pipeline-status.ts';
 import type { OperatorStates } from '../../base/state/operator-states.ts';
 import type { Topic } from '../../base/topics/topic.ts';
@@ -51,6 +52,7 @@ interface PipelineParts {
   readonly topic: Topic;
   readonly letters: DeadLetters;
   readonly log: PluginLog;
+  readonly clock: Clock;
 }
 
 const NO_COUNTS = {
@@ -89,6 +91,7 @@ const NO_SINK: SinkStatus = Object.freeze({
   stall: null,
 });
 
+const ERROR_CHARS_MAX = 300;
 /** After their signals are aborted, handlers get this long to end, and what is done gets this long to be committed. */
 const ABORTED_MS = 500;
 /** How long a stop waits for its last commit at an external broker. */
@@ -102,7 +105,10 @@ export class Pipeline {
   readonly letters: DeadLetters;
   /** The intake of the last sink. It stays set while a reload replaces the sink. */
   intake: Intake | null = null;
+  /** Since when a pause or a drain has stopped its generator, in wall time. */
+  pausedAtMs: number | null = null;
   readonly #log: PluginLog;
+  readonly #clock: Clock;
   #topic: Topic;
   #stages: Stages = { source: null, sink: null };
   /** Stages that have been started. */
@@ -114,11 +120,12 @@ export class Pipeline {
   /** Stands in while a reload replaces the sink. */
   #lastWork = NO_WORK;
 
-  constructor({ name, topic, letters, log }: PipelineParts) {
+  constructor({ name, topic, letters, log, clock }: PipelineParts) {
     this.name = name;
     this.#topic = topic;
     this.letters = letters;
     this.#log = log;
+    this.#clock = clock;
   }
 
   get topic(): Topic {
@@ -231,6 +238,7 @@ export class Pipeline {
   pause(): void {
     if (this.#state === 'closed') return;
     this.#state = 'paused';
+    this.pausedAtMs ??= this.#clock.now();
     this.#source?.pause();
     this.#sink?.pause();
   }
@@ -238,6 +246,7 @@ export class Pipeline {
   resume(): void {
     if (this.#state === 'closed') return;
     this.#state = 'running';
+    this.pausedAtMs = null;
     this.#source?.resume();
     this.#sink?.resume();
   }
@@ -251,6 +260,7 @@ export class Pipeline {
     this.resume();
     this.#source?.pause();
     this.#state = 'draining';
+    this.pausedAtMs = this.#clock.now();
     const inTime = (await isBefore(late, this.#untilDrained())) && !this.intake?.halted;
     // The pipeline may have been paused, resumed or closed meanwhile.
     if (inTime && this.#isDraining) this.#state = 'drained';
@@ -414,13 +424,14 @@ export class Pipeline {
     return !intake?.store.isShared || topic.propagator.external === undefined || intake.partitionOf(0) !== null;
   }
 
-  status(): PipelineStatus {
+  status(scheduleSigns: HealthSigns = {}): PipelineStatus {
     const condition = this.#supervisor?.condition ?? { generator: 'no generator', generatorProblem: null };
     const sink = this.#sink?.report.status() ?? NO_SINK;
     const failed = generatorStall(condition.generatorProblem);
     const problem = this.#source === null || this.#state !== 'running' ? null : this.topic.writeProblem;
     const held =
       problem === null ? null : ({ cause: 'commit-waits', detail: `its topic cannot be written: ${problem}` } as const);
+    const letter = this.letters.list().at(-1);
     return {
       name: this.name,
       topic: this.topic.name,
@@ -429,6 +440,11 @@ export class Pipeline {
       waiting: this.#supervisor?.waiting ?? 0,
       deadLetters: this.letters.count,
       ...sink,
+      signs: {
+        ...sink.signs,
+        ...scheduleSigns,
+        ...(letter && { letterError: pluginMessageOf(letter.cause).slice(0, ERROR_CHARS_MAX) }),
+      },
       work: sumWork([
         this.#sink === null ? this.#lastWork : sink.work,
         { failed: this.countsLetters ? this.letters.open : 0 },

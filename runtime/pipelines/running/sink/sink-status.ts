@@ -11,7 +11,7 @@ import { instantOf } from '../../../events/shared/seams.ts';
 import type { HandlingConfig } from '../../base/config/pipeline-config.ts';
 import type { HandlerRunner } from '../../base/handler/handler-runner.ts';
 import type { StartGate } from '../../base/memory/start-gate.ts';
-import type { SinkStatus } from '../../base/pipeline-status.ts';
+import type { HealthSigns, SinkStatus } from '../../base/pipeline-status.ts';
 import type { Committer } from '../../event-path/commit/committer.ts';
 import type { Executor } from '../../event-path/executor.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
@@ -154,7 +154,17 @@ export class SinkReport {
       oldestMs: tenants?.length ? Math.max(oldestMs ?? 0, ...tenants.map((one) => one.oldestMs)) : oldestMs,
       handlerMs: meanMs,
       stall: this.stall(),
+      signs: this.#signs(),
     };
+  }
+
+  #signs(): HealthSigns {
+    const { executor, runner, seams } = this.#parts;
+    const { tasks, runs } = this.#sink;
+    const callers = [tasks?.attempts, runner.load.inner, executor];
+    const streaks = callers.flatMap((one) => one?.streaks.list(seams.clock.elapsedMs()) ?? []);
+    const failedRuns = runs?.failed.recent;
+    return { streaks, ...(runs && { runNoun: runs.noun }), ...(failedRuns && { failedRuns }) };
   }
 
   /** Null unless timers are due and have not fired. */

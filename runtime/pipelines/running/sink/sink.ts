@@ -236,6 +236,7 @@ export class Sink implements IntakeReader {
     const parts = [
       ...(this.tasks === null ? [] : [limiters.taskCheck, WITHDRAWALS]),
       problemLabels(pipeline, intake.store, hooks.problem, common.view),
+      ...(this.runs === null ? [] : [this.runs.failed]),
       keyRecords(intake.store, this.#gate),
       ...(this.tasks?.parts ?? []),
       ...(hasState ? [this.#entries] : []),

@@ -39,6 +39,8 @@ export class WorkMeter {
   #unread = { count: 0, sinceMs: Infinity };
   #asking: Promise<void> | null = null;
   #askedMs = -Infinity;
+  /** Whether the last lag needed a request. */
+  #isRemote = false;
 
   constructor(options: WorkMeterOptions) {
     this.#options = options;
@@ -61,12 +63,17 @@ export class WorkMeter {
     await this.#asking;
   }
 
+  /** Asks a broker for a later `read`, unless it was asked a moment ago. */
+  refresh(): void {
+    if (this.#isRemote && this.#options.clock.elapsedMs() - this.#askedMs >= ASK_MS) this.#askLag();
+  }
+
   read(): WorkStatus {
     const { sink, runner, clock } = this.#options;
     const { scheduler, feed, store } = sink.intake;
     const { counts } = scheduler;
     const now = instantOf(clock);
-    if (now.elapsedMs - this.#askedMs >= ASK_MS) this.#askLag();
+    if (!this.#isRemote) this.#askLag();
     const [stored, { open, ended, delayed: backingOff = 0 }] = [feed.counts, taskCountsOf(sink.intake)];
     const dueRuns = this.#dueRuns().count;
     // A run whose delay is over counts by its timer. Timers that have found no room are in none of these three places.
@@ -115,6 +122,7 @@ export class WorkMeter {
     };
     const ask = async (): Promise<void> => {
       const lag = sink.intake.subscription.lag();
+      this.#isRemote = typeof lag === 'object' && lag !== null;
       if (typeof lag === 'number' || lag === null) return take(lag);
       this.#askedMs = clock.elapsedMs();
       const done = (): void => {

@@ -1,8 +1,10 @@
+import { problemText } from '../../../../../../core/kit/findings/finding.ts';
 import {
   combineFlows,
   combineLags,
   withAllWork,
 } from '../../../../../../runtime/app/services/health/combined-flows.ts';
+import { findingsOf } from '../../../../../../runtime/app/services/health/findings.ts';
 import type { ProcessStatus } from '../../../../../../runtime/app/services/health/process-reports.ts';
 import type { PipelineStatus } from '../../../../../../runtime/pipelines/base/pipeline-status.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
@@ -88,7 +90,7 @@ combined('counts say how many partitions they lack, and status names the silent 
   assert.equal([lacking([one, two]), lacking([])], [2, 4]);
   // An older release does not report its partitions.
   assert.equal([lacking([one, processOf('old')]), lacking([one, processOf('old'), silent])], [undefined, 1]);
-  assert.equal(combineFlows([one, two, silent])[0]?.problems, [
+  assert.equal(combineFlows([one, two, silent])[0]?.notes, [
     'orders: its counts lack 2 of its partitions: no response from silent',
   ]);
 });
@@ -103,20 +105,19 @@ combined('counts are added, and the generator is named with its process', () => 
   );
 });
 
-combined('what differs between processes is shown, and each problem with its process', () => {
+combined('what differs between processes is shown', () => {
   const failing = { state: 'paused', generator: 'failing', generatorProblem: 'its port is taken' } as const;
   const [flow] = combineFlows([
     processOf('one', { flow: { generator: 'running' } }),
     processOf('two', { flow: failing }),
   ]);
   assert.equal([flow?.state, flow?.generator], ['running, paused', 'running in one, failing in two']);
-  assert.equal(flow?.problems, ['orders: its generator in two is failing: its port is taken']);
 });
 
 combined(
   'slots are added, durations are the longest, and a stall names its process; an older process adds nothing',
   () => {
-    const stall = { cause: 'target-away', detail: 'no database' } as const;
+    const stall = { cause: 'slots-busy', detail: 'all are busy' } as const;
     const { slots: _slots, stall: _stall, oldestMs: _oldestMs, ...older } = ORDERS;
     const [flow] = combineFlows([
       processOf('one', { flow: { slots: 8, running: 2, oldestMs: 70, handlerMs: 3 } }),
@@ -124,7 +125,7 @@ combined(
       JSON.parse(JSON.stringify({ ...processOf('old'), report: { pipelines: [older] } })),
     ]);
     assert.equal([flow?.slots, flow?.running, flow?.oldestMs, flow?.handlerMs], [16, 2, 9000, 3]);
-    assert.equal(flow?.problems, ['orders in two is not moving (target-away): no database']);
+    assert.equal(flow?.notes, ['orders in two: all are busy (slots-busy)']);
   },
 );
 
@@ -132,6 +133,20 @@ combined('the events that are left are those of all processes', () => {
   const processes = [processOf('one', { lag: 5 }), processOf('two', { lag: 7 }), silent];
   assert.is(combineLags(processes, 'orders'), 12);
   assert.is(combineLags([processOf('one'), silent], 'orders'), null);
+});
+
+combined('each finding names its process', () => {
+  const stall = { cause: 'target-away', detail: 'no database' } as const;
+  const flow = { generator: 'failing', generatorProblem: 'its port is taken', stall } as const;
+  const processes = [processOf('one'), processOf('two', { flow }), silent];
+  assert.equal(
+    findingsOf({ processes, pipelines: { pipelines: [ORDERS], topics: [] }, plugins: [] }).map(problemText),
+    [
+      'orders: its generator is failing: in process two, its port is taken',
+      'orders is not moving (target-away): in process two, no database',
+      'process silent does not respond',
+    ],
+  );
 });
 
 combined.run();

@@ -1,0 +1,341 @@
+/** Each kind of finding, the most urgent first. `npm run manual` makes the runbook in docs/monitoring.md from this table. */
+
+export interface FindingKind {
+  readonly level: 'bad' | 'warn';
+  readonly label: string;
+  readonly means: string;
+  /** `PIPELINE` stands for the pipeline's name. */
+  readonly advice: string;
+  /** In a line of text, this follows the pipeline's name. */
+  readonly lead?: string;
+  /** Most findings leave `/readyz` alone, because keeping clients away would not help. */
+  readonly failsReadiness?: true;
+}
+
+/** Alerts select by these codes, so never rename one. */
+export const FINDING_KINDS = {
+  'no-worker': {
+    level: 'bad',
+    label: 'No worker',
+    means: 'No process runs the pipelines, so new work is only stored.',
+    advice: 'Start the worker. If it has ended, its log says why.',
+    failsReadiness: true,
+  },
+  'main-thread-blocked': {
+    level: 'bad',
+    label: 'Main thread blocked',
+    means: 'The main thread has not responded for 30 seconds, so no work starts or ends.',
+    advice:
+      'Restart the process, and look for an endless loop or a synchronous call. With the option `file`, a job or handler runs on worker threads.',
+    failsReadiness: true,
+  },
+  'no-handler': {
+    level: 'bad',
+    label: 'No handler',
+    means: 'Work waits for a job, workflow or handler that no worker has.',
+    advice:
+      'Deploy a worker that has it. To discard the work of one that you have removed, run `threadkeeper events forget PIPELINE`.',
+  },
+  'attempts-failing': {
+    level: 'bad',
+    label: 'Failing',
+    means:
+      'Five or more attempts in a row have failed, and not all for the same job or event. Each step of a workflow counts by itself.',
+    advice: 'Check the service that it calls, and your last deploy. The log has the stack.',
+  },
+  'schedule-held-up': {
+    level: 'bad',
+    label: 'Schedule held up',
+    means: 'A scheduled job has been running or retrying while its schedule came due twice.',
+    advice:
+      'Fix the cause, and cancel or retry that job. If it can hang, lower its `timeoutMs`. If it needs this long, schedule it less often.',
+  },
+  'generator-failing': {
+    level: 'bad',
+    label: 'Generator failing',
+    means: 'The generator creates no events, and keeps trying.',
+    advice: 'Fix its source. It then continues by itself.',
+    lead: ': its generator is failing',
+    failsReadiness: true,
+  },
+  'source-failed': {
+    level: 'bad',
+    label: 'Stalled',
+    means: 'The generator has failed for good, or the topic cannot be read.',
+    advice:
+      'Fix the cause. Reads resume by themselves. A generator starts again after a restart, or a change of its configuration.',
+    lead: ' is not moving (source-failed)',
+    failsReadiness: true,
+  },
+  'target-away': {
+    level: 'bad',
+    label: 'Stalled',
+    means: 'The handler throws `UnavailableError`, or no thread can load it.',
+    advice: 'Restore the service that it calls, or its files. The events wait, and lose no attempts.',
+    lead: ' is not moving (target-away)',
+  },
+  'commit-waits': {
+    level: 'bad',
+    label: 'Stalled',
+    means: 'A write is blocked, or has taken 5 seconds.',
+    advice: 'Check the ensemble, the brokers and the disk.',
+    lead: ' is not moving (commit-waits)',
+  },
+  'no-room': {
+    level: 'bad',
+    label: 'Stalled',
+    means: 'Waiting events fill `inFlightMax`, so no new ones are read.',
+    advice: 'Raise `stateMiB` or `inFlightMax`, or release parked events.',
+    lead: ' is not moving (no-room)',
+    failsReadiness: true,
+  },
+  'internal-error': {
+    level: 'bad',
+    label: 'Stalled',
+    means: 'Threadkeeper has found a bug in itself, and has halted the pipeline before it could commit more.',
+    advice: 'Restart the process, which continues from the last commit. Report the bug, with the stack from the log.',
+    lead: ' is not moving (internal-error)',
+    failsReadiness: true,
+  },
+  'partition-blocked': {
+    level: 'bad',
+    label: 'Blocked',
+    means: "An event has failed under `onPoison: 'stop'`, and blocks its partition.",
+    advice:
+      'Find it with `threadkeeper events parked PIPELINE`. Fix the cause, and run `threadkeeper events release PIPELINE`.',
+  },
+  'consumer-failing': {
+    level: 'bad',
+    label: 'Consumer failing',
+    means: 'An event has failed in `consume`, and holds up its group.',
+    advice: "Fix the cause, or reset the group's offset to skip the event.",
+  },
+  'topic-unwritable': {
+    level: 'bad',
+    label: 'Cannot write',
+    means: 'Writes to a topic wait, as when a broker refuses them.',
+    advice: 'Check the brokers, and your rights to the topic.',
+  },
+  'no-schema': {
+    level: 'bad',
+    label: 'No schema',
+    means: "A topic's events wait for the schema registry.",
+    advice: 'Restore the registry, or correct its address and login.',
+  },
+  'disk-full': {
+    level: 'bad',
+    label: 'Events refused',
+    means: "Only the disk's reserve is left, so new events are refused.",
+    advice: 'Free up space, or enlarge the disk.',
+  },
+  'partition-stopped': {
+    level: 'bad',
+    label: 'Partition stopped',
+    means: "A partition's files cannot be opened.",
+    advice: 'Do what the message says, or restore a backup. `threadkeeper verify` checks all files.',
+  },
+  'records-lost': {
+    level: 'bad',
+    label: 'Records lost',
+    means: 'Damage has made some records unreadable.',
+    advice: 'Restore a backup, or see and accept the loss with `threadkeeper events losses TOPIC`.',
+  },
+  'state-damaged': {
+    level: 'bad',
+    label: 'State damaged',
+    means: 'Damage keeps a pipeline from its state.',
+    advice: 'Restore a backup, or do what the message says.',
+    failsReadiness: true,
+  },
+  'no-quorum': {
+    level: 'bad',
+    label: 'No quorum',
+    means: 'No replica is serving, so nothing can be committed.',
+    advice: "Read the replicas' errors in the log.",
+    failsReadiness: true,
+  },
+  'not-connected': {
+    level: 'bad',
+    label: 'Not connected',
+    means: 'The external ensemble is unreachable.',
+    advice: 'Check the servers in `connect`, and the network. The process resumes by itself.',
+    failsReadiness: true,
+  },
+  'plugin-failing': {
+    level: 'bad',
+    label: 'Plugin failing',
+    means: 'A plugin reports `failing`, or its hook `health` throws.',
+    advice: 'Fix what the plugin reports.',
+  },
+  'held-runs': {
+    level: 'warn',
+    label: 'Held runs',
+    means: 'Runs wait for your decision.',
+    advice:
+      'See why with `threadkeeper events runs list PIPELINE --status held --stack`. Fix the cause and retry them, or cancel them.',
+  },
+  'runs-failed': {
+    level: 'warn',
+    label: 'Failures',
+    means: "Jobs or runs have failed for good in the last 15 minutes. A run that fails on purpose doesn't count.",
+    advice:
+      'See why with `threadkeeper events runs list PIPELINE --status failed --stack`. Fix the cause, and retry them.',
+  },
+  retrying: {
+    level: 'warn',
+    label: 'Retrying',
+    means:
+      'Work waits for a retry, and no attempt has succeeded for 10 seconds, or its target is unavailable. A single failure counts for only 2 minutes.',
+    advice: 'Check the service that it calls, and the data of the work that fails.',
+  },
+  backlog: {
+    level: 'warn',
+    label: 'Backlog',
+    means: 'Due work has waited for over a minute. With the time that it still needs, that makes 15 minutes or more.',
+    advice: 'Raise `concurrency` if the work waits for I/O, or `threads` if it computes. Also check its limits.',
+  },
+  paused: {
+    level: 'warn',
+    label: 'Paused',
+    means: 'A pause or a drain has held up due work or a schedule for 5 minutes.',
+    advice: 'Resume it on the web page, or with `threadkeeper events resume PIPELINE`.',
+  },
+  'dead-letters': {
+    level: 'warn',
+    label: 'Dead letters',
+    means: 'Events have failed for good, and are neither redriven nor discarded.',
+    advice: 'See why with `threadkeeper events dlq show PIPELINE`. Fix the cause and redrive them, or discard them.',
+  },
+  parked: {
+    level: 'warn',
+    label: 'Parked',
+    means: "Events have failed under `onPoison: 'park'`, and block their keys.",
+    advice:
+      'Find them with `threadkeeper events parked PIPELINE`. Fix the cause, and run `threadkeeper events release PIPELINE`.',
+  },
+  'problem-keys': {
+    level: 'warn',
+    label: 'Keys with problems',
+    means: 'Your handler has given keys the label `problem`.',
+    advice: 'List them with `threadkeeper events state PIPELINE --where problem`.',
+  },
+  'timers-late': {
+    level: 'warn',
+    label: 'Timers late',
+    means: "A handler's timers are over 30 seconds late.",
+    advice: 'Fix the cause in the message. If the handler is too slow, raise its `concurrency`.',
+  },
+  loading: {
+    level: 'warn',
+    label: 'Stalled',
+    means: "Reading the pipeline's state fails, or has taken 5 seconds.",
+    advice: 'Wait until the state is loaded, or fix the error.',
+    lead: ' is not moving (loading)',
+  },
+  suspects: {
+    level: 'warn',
+    label: 'Stalled',
+    means: 'After crashes, leftover work runs one at a time, or waits for the backup.',
+    advice: 'Wait. Work that keeps ending the process fails at the seventh crash.',
+    lead: ' is not moving (suspects)',
+  },
+  'low-memory': {
+    level: 'warn',
+    label: 'Low on memory',
+    means: 'Fewer calls start than `concurrency` allows, for lack of memory.',
+    advice: 'Give the process more memory, or make your events and state smaller.',
+  },
+  'partitions-wait': {
+    level: 'warn',
+    label: 'Waiting for partitions',
+    means: 'A process is loading its keys, or waits for work that has to end first.',
+    advice: 'Wait. If it lasts, look for a call that ignores its `signal`.',
+  },
+  'no-read-ahead': {
+    level: 'warn',
+    label: 'Not reading ahead',
+    means: 'Tenants and priorities wait in the order of the topic.',
+    advice: 'Raise the limit that the message names.',
+  },
+  'limiter-paused': {
+    level: 'warn',
+    label: 'Limiter paused',
+    means: 'An `UnavailableError` has paused all calls of a limiter.',
+    advice: 'Restore the service behind it, or lower its rate.',
+  },
+  'limiter-missing': {
+    level: 'warn',
+    label: 'Limiter missing',
+    means: 'Stored work names a limiter that was removed.',
+    advice: 'Add the limiter to your configuration again.',
+  },
+  'generator-degraded': {
+    level: 'warn',
+    label: 'Generator degraded',
+    means: 'The generator reports a problem, but still creates events.',
+    advice: 'Check its source.',
+    lead: ': its generator is degraded',
+  },
+  'consumer-held-up': {
+    level: 'warn',
+    label: 'Consumer held up',
+    means: "A consumer's work on one event does not end.",
+    advice: 'If the work hangs, restart its process.',
+  },
+  'disk-low': {
+    level: 'warn',
+    label: 'Disk low',
+    means: 'The disk is running out.',
+    advice: 'Free up space, or enlarge the disk.',
+  },
+  'backup-failing': {
+    level: 'warn',
+    label: 'Backup failing',
+    means: "The continuous backup's last attempt has failed.",
+    advice: 'Fix the error. The backup then catches up by itself.',
+  },
+  'backup-late': {
+    level: 'warn',
+    label: 'Backup late',
+    means: 'The continuous backup is over 30 seconds overdue.',
+    advice: 'Check the speed of its location, and of the network.',
+  },
+  'replica-down': {
+    level: 'warn',
+    label: 'Replica down',
+    means: 'Some replicas are not serving, but the others have a quorum.',
+    advice: 'A replica catches up by itself. If it does not, the log says why.',
+  },
+  'process-silent': {
+    level: 'warn',
+    label: 'No response',
+    means: 'Another process that shares the pipelines does not respond.',
+    advice: 'Look at that process. If its main thread is blocked, restart it.',
+  },
+  'old-configuration': {
+    level: 'warn',
+    label: 'Old configuration',
+    means: 'A process could not apply the latest configuration.',
+    advice: 'Fix the error, or roll the configuration back.',
+  },
+  'left-behind': {
+    level: 'warn',
+    label: 'Left behind',
+    means: 'A removed or changed pipeline has left data, or its old topic still gets events.',
+    advice: 'Bring the pipeline back, or run `threadkeeper events forget PIPELINE`.',
+  },
+  'invalid-znode': {
+    level: 'warn',
+    label: 'Invalid znode',
+    means: "A reader's schema refuses a znode's value.",
+    advice: 'Set a valid value.',
+  },
+  'plugin-degraded': {
+    level: 'warn',
+    label: 'Plugin degraded',
+    means: 'A plugin reports `degraded`.',
+    advice: 'Fix what the plugin reports.',
+  },
+} satisfies Record<string, FindingKind>;
+
+export type FindingCode = keyof typeof FINDING_KINDS;

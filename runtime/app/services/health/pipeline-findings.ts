@@ -1,0 +1,172 @@
+/** The part of the verdict (findings.ts) that judges one pipeline in one process. If you change a limit, also change its text in kinds.ts. */
+
+import type { FailureStreak } from '../../../../core/events/scheduling/failure-streaks.ts';
+import { NO_WORK } from '../../../../core/events/scheduling/work.ts';
+import { countText, type Finding, finding, spanText, worstFirst } from '../../../../core/kit/findings/finding.ts';
+import type { FindingCode } from '../../../../core/kit/findings/kinds.ts';
+import { generatorStall, type PipelineStatus, RECENT_FAILURES } from '../../../pipelines/base/pipeline-status.ts';
+
+const MINUTE_MS = 60_000;
+/** Some failures among successes are ordinary. */
+const STREAK_MIN_MS = 10_000;
+/** If no retry waits, the failures must have gone on for `spanMs`, and they count for `recentMs`. */
+const OUTAGE = { attempts: 5, spanMs: 30_000, recentMs: 5 * MINUTE_MS };
+/** This is less than the alert waits, so a job that succeeds at its second attempt raises none, however long its backoff is. */
+const SINGLE_FAILURE_MS = 2 * MINUTE_MS;
+const BACKLOG = { ageMs: MINUTE_MS, totalMs: 15 * MINUTE_MS };
+const OVERDUE_MS = 5 * MINUTE_MS;
+const TIMERS_LATE_MS = 30_000;
+
+type Problems = Iterable<readonly [code: FindingCode, detail: string]>;
+
+/** The worst first. */
+export function findingsOfPipeline(reported: PipelineStatus): readonly Finding[] {
+  // A process of an early release reports no `work`.
+  const flow = { ...reported, work: reported.work ?? NO_WORK };
+  const ofProgress = isPaused(flow) ? [ofPause] : [ofAttempts, ofSchedules, ofBacklog];
+  const problems = [ofStall, ofGenerator, ofLimits, ofFailedEvents, ofKeys, ...ofProgress].flatMap((rule) => [
+    ...rule(flow),
+  ]);
+  return worstFirst(problems.map(([code, detail]) => finding(code, detail, flow.name)));
+}
+
+function isPaused({ state, tasks }: PipelineStatus): boolean {
+  return state === 'paused' || state === 'drained' || tasks?.isPaused === true;
+}
+
+/** Busy slots are no finding, because each call ends at its timeout. */
+function* ofStall({ stall }: PipelineStatus): Problems {
+  if (stall && stall.cause !== 'slots-busy') yield [stall.cause, stall.detail];
+}
+
+function* ofGenerator({ generator, generatorProblem, stall }: PipelineStatus): Problems {
+  if (generator === 'failing') yield ['generator-failing', generatorProblem ?? 'it creates no events'];
+  if (generator === 'degraded') yield ['generator-degraded', generatorProblem ?? 'it reports a problem'];
+  // A pipeline has only one stall, and that of its handler comes first.
+  const { detail } = generatorStall(generatorProblem);
+  if (generator === 'failed' && stall?.detail !== detail) yield ['source-failed', detail];
+}
+
+function* ofLimits({
+  memoryProblem,
+  partitionProblem,
+  partitions,
+  readAheadProblem,
+  limiters = [],
+}: PipelineStatus): Problems {
+  const isSpare = partitions?.own === 0 && partitions.loadedShare === undefined;
+  if (partitionProblem !== undefined && !isSpare) yield ['partitions-wait', partitionProblem];
+  if (memoryProblem !== undefined) yield ['low-memory', memoryProblem];
+  if (readAheadProblem !== undefined) yield ['no-read-ahead', `it cannot read ahead: ${readAheadProblem}`];
+  for (const { name, heldBy, detail } of limiters)
+    if (heldBy === 'paused' || heldBy === 'missing') yield [`limiter-${heldBy}`, detail ?? name];
+}
+
+function* ofFailedEvents({
+  stoppedPartitions,
+  parked,
+  parkedKeys,
+  work,
+  problemKeys = 0,
+  signs,
+}: PipelineStatus): Problems {
+  if (stoppedPartitions.length > 0)
+    yield ['partition-blocked', `a failed event blocks partition ${stoppedPartitions.join(', ')}`];
+  else if (parked > 0)
+    yield ['parked', `failed events block ${countText(parkedKeys, 'key')}, with ${countText(parked, 'event')} waiting`];
+  const letters = work.failed - problemKeys;
+  if (letters > 0)
+    yield ['dead-letters', `${have(letters, 'event')} failed permanently${lastWith(signs?.letterError)}`];
+}
+
+function* ofKeys({ problemKeys = 0, heldKeys = 0, heldCause, signs = {} }: PipelineStatus): Problems {
+  const { runNoun, failedRuns } = signs;
+  if (heldKeys > 0) {
+    const cause = heldCause === undefined ? '' : ` (${heldKeys === 1 ? '' : 'for example, '}${heldCause})`;
+    yield ['held-runs', `${countText(heldKeys, runNoun ?? 'run')} ${heldKeys === 1 ? 'is' : 'are'} held${cause}`];
+  }
+  const keys = problemKeys - heldKeys;
+  if (keys <= 0) return;
+  if (runNoun === undefined)
+    yield ['problem-keys', `${countText(keys, 'key')} ${keys === 1 ? 'needs' : 'need'} attention`];
+  else if (failedRuns !== undefined) {
+    const count = Math.min(failedRuns.count, keys);
+    const runs = `${count === RECENT_FAILURES.countMax ? 'at least ' : ''}${have(count, runNoun)}`;
+    yield ['runs-failed', `${runs} failed in the last ${spanText(RECENT_FAILURES.ms)}${lastWith(failedRuns.error)}`];
+  }
+}
+
+function* ofPause(flow: PipelineStatus): Problems {
+  const { state, work, signs } = flow;
+  const [waitedMs, missedMs] = [work.oldestWaitingMs ?? 0, signs?.missedTimeAgoMs ?? 0];
+  const pause = state === 'drained' ? 'it is drained' : 'it is paused';
+  if (waitedMs >= OVERDUE_MS) yield ['paused', `${pause}, and ${waitText(flow)}`];
+  else if (missedMs >= OVERDUE_MS) yield ['paused', `${pause}, and its schedule was due ${spanText(missedMs)} ago`];
+}
+
+/** The events of a job or a workflow succeed during an outage, because they only start tasks. So only attempts count. */
+function* ofAttempts({ signs, work, tasks, stall }: PipelineStatus): Problems {
+  if (stall?.cause === 'target-away') return;
+  const hasWork = work.waiting + work.delayed + work.running > 0;
+  const streaks = (signs?.streaks ?? [])
+    .filter(({ firstAgoMs }) => firstAgoMs >= STREAK_MIN_MS)
+    .map((streak) => ({ ...streak, awaitsRetry: streak.awaitsRetry && hasWork }));
+  const outage = streaks.find(isOutage);
+  const retried = streaks.find((one) => one.awaitsRetry && (one.attempts > 1 || one.lastAgoMs < SINGLE_FAILURE_MS));
+  if (outage !== undefined) yield ['attempts-failing', streakText(outage)];
+  else if (retried !== undefined) yield ['retrying', streakText(retried)];
+  else if (tasks?.lastRetry?.isUnavailable && tasks.waiting > 0) yield ['retrying', tasks.lastRetry.detail];
+}
+
+function isOutage({ attempts, isWidespread, awaitsRetry, firstAgoMs, lastAgoMs }: FailureStreak): boolean {
+  if (attempts < OUTAGE.attempts || !isWidespread) return false;
+  return awaitsRetry || (firstAgoMs - lastAgoMs >= OUTAGE.spanMs && lastAgoMs < OUTAGE.recentMs);
+}
+
+function streakText({ attempts, firstAgoMs, error }: FailureStreak): string {
+  if (attempts === 1) return `the last attempt failed ${spanText(firstAgoMs)} ago, with: ${error}`;
+  return `${have(attempts, 'attempt')} failed in a row over ${spanText(firstAgoMs)}${lastWith(error)}`;
+}
+
+function* ofSchedules({ signs = {} }: PipelineStatus): Problems {
+  for (const { key, cron, forMs, error } of signs.heldSchedules ?? []) {
+    const cause = `${error === undefined ? 'running' : 'failing'} for ${spanText(forMs)}${lastWith(error)}`;
+    const run = `${signs.runNoun ?? 'task'} with the key ${JSON.stringify(key)}`;
+    yield ['schedule-held-up', `the schedule "${cron}" waits for its ${run}, which has been ${cause}`];
+  }
+}
+
+function* ofBacklog(flow: PipelineStatus): Problems {
+  const { work, tasks, handlerMs, slots, stall, parked, lateTimers, signs } = flow;
+  const hasRuns = signs?.runNoun !== undefined;
+  // A queue's timers mostly remove ended jobs. Those that end a delay count as waiting work.
+  if (lateTimers && lateTimers.lateMs >= TIMERS_LATE_MS && (!hasRuns || lateTimers.cause === 'unreadable'))
+    yield ['timers-late', lateTimers.detail];
+  // Another finding has the cause.
+  if (parked > 0 || (stall && stall.cause !== 'slots-busy')) return;
+  const callMs = Math.max(tasks?.callMs ?? 0, hasRuns ? 0 : (handlerMs ?? 0));
+  const ageMs = work.oldestWaitingMs ?? 0;
+  // It is ordinary to wait for a call or two, however long the calls are.
+  if (work.waiting <= work.running || ageMs < Math.max(BACKLOG.ageMs, 2 * callMs)) return;
+  const needsMs = (work.waiting * callMs) / Math.max(1, work.running || slots);
+  if (ageMs + needsMs < BACKLOG.totalMs) return;
+  // Work that waits for a rate takes far longer than its calls.
+  yield [
+    'backlog',
+    waitText(flow) + (needsMs < MINUTE_MS ? '' : `, and the backlog needs about ${spanText(needsMs)} more`),
+  ];
+}
+
+function waitText({ work: { waiting, oldestWaitingMs }, signs }: PipelineStatus): string {
+  // A run may have several steps that wait.
+  const noun = signs?.runNoun === 'run' ? 'step' : (signs?.runNoun ?? 'event');
+  return `${have(waiting, noun)} waited for ${waiting === 1 ? '' : 'up to '}${spanText(oldestWaitingMs ?? 0)}`;
+}
+
+function have(count: number, noun: string): string {
+  return `${countText(count, noun)} ${count === 1 ? 'has' : 'have'}`;
+}
+
+function lastWith(error: string | undefined): string {
+  return error === undefined ? '' : `, most recently with: ${error}`;
+}

@@ -1,0 +1,72 @@
+/** Remembers which runs have failed lately, for the findings. The store counts failed runs too, but keeps them for days. */
+
+import { type Labels, PROBLEM_LABEL } from '../../../core/events/labels/labels.ts';
+import { labelsTextOf } from '../../../core/events/state/key-record.ts';
+import type { Clock } from '../../../core/hooks/steps.ts';
+import { type HealthSigns, RECENT_FAILURES } from '../base/pipeline-status.ts';
+import type { PipelineStore } from '../base/state/pipeline-store.ts';
+import { addressOf, type Commit, type CommitPart, recordOf } from '../event-path/commit/commit.ts';
+
+const MARK = `"${PROBLEM_LABEL}":`;
+
+/** This part compares a result with the key's latest record. So list it before `keyRecords`, which replaces that record. */
+export class FailedRuns implements CommitPart {
+  readonly #store: Pick<PipelineStore, 'keys' | 'mirror'>;
+  readonly #clock: Clock;
+  /** When each key's run has failed, the oldest first. */
+  readonly #failedMs = new Map<string, number>();
+
+  constructor(store: Pick<PipelineStore, 'keys' | 'mirror'>, clock: Clock) {
+    this.#store = store;
+    this.#clock = clock;
+  }
+
+  countOf(): number {
+    return 0;
+  }
+
+  addRecords(): void {}
+
+  onAdded(commit: Commit): void {
+    const record = recordOf(commit);
+    if (record === undefined) return;
+    const { key } = addressOf(commit.events);
+    if (errorIn(record) === undefined) return void this.#failedMs.delete(key);
+    // A timer or a repeated command also rewrites a failed run.
+    if (labelsTextOf(record) === labelsTextOf(this.#latest(key))) return;
+    this.#failedMs.delete(key);
+    this.#failedMs.set(key, this.#clock.elapsedMs());
+    this.#dropOld();
+  }
+
+  get recent(): HealthSigns['failedRuns'] {
+    this.#dropOld();
+    for (const key of [...this.#failedMs.keys()].reverse()) {
+      const error = errorIn(this.#latest(key));
+      if (error !== undefined) return { count: this.#failedMs.size, error };
+      // The run was removed or erased without a call of its handler.
+      this.#failedMs.delete(key);
+    }
+    return undefined;
+  }
+
+  #dropOld(): void {
+    const sinceMs = this.#clock.elapsedMs() - RECENT_FAILURES.ms;
+    for (const [key, atMs] of this.#failedMs) {
+      if (atMs > sinceMs && this.#failedMs.size <= RECENT_FAILURES.countMax) return;
+      this.#failedMs.delete(key);
+    }
+  }
+
+  #latest(key: string): string | null {
+    return this.#store.mirror.attempt(() => this.#store.keys.latest(key)) ?? null;
+  }
+}
+
+/** Undefined unless the run has failed, and not on purpose. */
+function errorIn(record: string | null): string | undefined {
+  const text = labelsTextOf(record);
+  if (!text.includes(MARK)) return undefined;
+  const labels: Labels = JSON.parse(text);
+  return labels.status === 'failed' ? labels[PROBLEM_LABEL] : undefined;
+}

@@ -1,0 +1,94 @@
+/** Findings that depend on what a pipeline remembers, on virtual time. */
+
+import { NonRetryableError } from '../../../../../../core/hooks/index.ts';
+import { defineJob, defineWorkflow, runsOf } from '../../../../../../plugins/workflow/index.ts';
+import { findingsOf } from '../../../../../../runtime/app/services/health/findings.ts';
+import { type TestTopology, testTopology } from '../../../../../../runtime/app/testing.ts';
+import { assert, suite } from '../../../../../support/suite.ts';
+
+const t = suite('app/services/health/signs');
+const MINUTE_MS = 60_000;
+const retry = { attempts: 20, delayMs: 10 * MINUTE_MS, maxDelayMs: 10 * MINUTE_MS };
+
+let topology: TestTopology;
+t.after.each(() => topology.close());
+
+function fail(): never {
+  throw new Error('it is down');
+}
+
+async function open(options: Omit<Parameters<typeof defineJob>[0], 'name'>) {
+  const job = defineJob({ name: 'mail', ...options });
+  topology = await testTopology({ handlers: [job], propagator: 'log' });
+  return runsOf(topology, job);
+}
+
+async function foundAfter(minutes: number): Promise<string> {
+  await topology.advance(minutes * MINUTE_MS);
+  const findings = findingsOf({ pipelines: topology.status(), plugins: [] });
+  return findings.map(({ code, detail }) => `${code}: ${detail}`).join('\n');
+}
+
+t('failed jobs count while they are recent and still failed, and refused data is no outage', async () => {
+  let isRefused = true;
+  const jobs = await open({ run: () => isRefused && Promise.reject(new NonRetryableError('no address')) });
+  for (let at = 0; at < 25; at++) await jobs.start(at).then(() => topology.advance(2000));
+  assert.match(await foundAfter(1), /^runs-failed: 25 jobs have failed in the last 15 minutes.*no address$/);
+  assert.is(await foundAfter(15), '');
+  const { key } = await jobs.start(null);
+  assert.match(await foundAfter(1), /^runs-failed: 1 job has failed/);
+  isRefused = false;
+  await jobs.retry(key);
+  assert.is(await foundAfter(1), '');
+});
+
+t("a workflow's first step does not hide that its second always fails, and a cancel ends the finding", async () => {
+  const order = defineWorkflow({
+    name: 'order',
+    version: 1,
+    async run(_, { step }) {
+      await step('reserve', () => {});
+      await step('charge', fail, retry);
+    },
+  });
+  topology = await testTopology({ handlers: [order], propagator: 'log' });
+  const orders = runsOf(topology, order);
+  for (let at = 0; at < 6; at++) await orders.start(at).then(() => topology.advance(1000));
+  assert.match(await foundAfter(1), /^attempts-failing: 6 attempts .*it is down$/);
+  await orders.cancel({});
+  await orders.start(null, { delayMs: 60 * MINUTE_MS });
+  assert.is(await foundAfter(1), '');
+});
+
+for (const operators of [[], [{ use: 'dedupe' }]])
+  t(`an event that keeps failing after ${operators.length} operators is a warning until it succeeds`, async () => {
+    let isDown = true;
+    const handler = { use: () => (isDown ? fail() : undefined), retry: { attempts: 100, maxDelayMs: 10_000 } };
+    topology = await testTopology({ pipelines: [{ name: 'bill', topic: 'orders', operators, handler }] });
+    await topology.publish('orders', { type: 'order' });
+    assert.match(await foundAfter(1), /^retrying: \d+ attempts .*it is down$/);
+    isDown = false;
+    assert.is(await foundAfter(1), '');
+  });
+
+t('a job in its backoff holds up its schedule from the second time on', async () => {
+  await open({ schedule: '* * * * *', retry, run: fail });
+  assert.not.match(await foundAfter(1.9), 'schedule-held-up');
+  assert.match(await foundAfter(2), /^schedule-held-up: .*failing for.*it is down/);
+});
+
+t('a pause of the whole pipeline is a finding once its schedule is overdue', async () => {
+  await open({ schedule: '* * * * *', run() {} });
+  await topology.pause('mail');
+  assert.is(await foundAfter(4), '');
+  assert.match(await foundAfter(3), /^paused: it is paused, and its schedule was due/);
+  await topology.resume('mail');
+  assert.is(await foundAfter(1), '');
+});
+
+t('a schedule whose every job fails is an outage, although each job replaces the last', async () => {
+  await open({ schedule: '* * * * *', run: fail });
+  assert.match(await foundAfter(3.5), /^attempts-failing/);
+});
+
+t.run();
