@@ -48,7 +48,7 @@ function nextMove(turn: Turn, job: Job): Move | null {
 }
 
 /** Whether `setState` or a conversion has set the job's phase to an end, without the rest of what ending a job does. */
-function isEndedByHand(job: Job): boolean {
+export function isEndedByHand(job: Job): boolean {
   return job.endedAtMs === undefined || (job.callers !== undefined && !isExhausted(job));
 }
 

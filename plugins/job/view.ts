@@ -1,5 +1,6 @@
 /** Shows a job as the `WorkflowRun` that programs know, with `run` and `onFailure` as its steps. */
 
+import type { RunExpiry } from '../../core/events/entries/run-kind.ts';
 import type { StateView, ViewedKey } from '../../core/hooks/index.ts';
 import { propertiesOf } from '../runs/errors.ts';
 import { parentOf } from '../runs/ids.ts';
@@ -8,7 +9,8 @@ import type { StepRecord, WorkflowRun } from '../runs/run-state.ts';
 import { apply } from './apply.ts';
 import { heapBytesOf, valueIn } from './large-values.ts';
 import { loadViewed } from './load.ts';
-import { isRetried, type Phase, statusOf } from './phases.ts';
+import { isEnd, isRetried, type Phase, statusOf } from './phases.ts';
+import { isEndedByHand } from './proceed.ts';
 import { forgetAtMs, type Job, type JobRecord, type KeepTimes, shownRefusal, TASKS } from './record.ts';
 import { storeRepair } from './repair.ts';
 import { isStoredRecord } from './stored.ts';
@@ -30,7 +32,7 @@ export function viewOf(rules: Rules): StateView {
   };
 }
 
-export function expiryOf(rules: Rules, keepMs: KeepTimes) {
+export function expiryOf(rules: Rules, keepMs: KeepTimes): RunExpiry {
   return {
     timer: 'forget',
     keepMs,
@@ -38,6 +40,17 @@ export function expiryOf(rules: Rules, keepMs: KeepTimes) {
       const record = committedRecord(rules, key);
       return record && forgetAtMs(record, keepMs);
     },
+    endedAtMsOf(key) {
+      const { job, next, refusal } = committedRecord(rules, key) ?? {};
+      if (job === undefined) return refusal?.atMs;
+      const isOver = isEnd(job.phase) && next === undefined && !isEndedByHand(job);
+      return isOver ? Math.max(job.endedAtMs ?? 0, refusal?.atMs ?? 0) : undefined;
+    },
+    originOf(key) {
+      const { partition, offset, event } = loadViewed(key).record?.job?.start ?? {};
+      return { partition, offset, parent: parentOf(event) };
+    },
+    childrenNeededBy: () => [],
   };
 }
 

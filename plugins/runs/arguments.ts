@@ -30,7 +30,7 @@ export interface StartOptions {
 
 /** Selects runs. The status `running` includes those that are waiting, delayed or suspended. */
 export interface RunSelection {
-  /** `cancel` and `retry` refuse `prefix: undefined`, which would select every key. */
+  /** `cancel`, `retry` and `remove` refuse `prefix: undefined`, which would select every key. */
   readonly prefix?: string | undefined;
   readonly status?: 'running' | 'held' | 'done' | 'failed' | 'cancelled' | undefined;
   readonly phase?: RunPhase | undefined;
@@ -101,7 +101,7 @@ export function checkListOptions(options: ListOptions): void {
 }
 
 /** A command's prefix often comes from a variable, such as a tenant's id. If that is missing, the command must not hit all tenants. */
-export function checkPrefix(method: 'cancel' | 'retry', which: RunSelection): void {
+export function checkPrefix(method: 'cancel' | 'retry' | 'remove', which: RunSelection): void {
   if ('prefix' in which && typeof which.prefix !== 'string')
     throw new TypeError(
       `${method} needs a string as its prefix, found ${which.prefix}: to ${method} the runs of all keys, leave it out`,

@@ -244,7 +244,7 @@ export function checkKey(key: string): void {
 }
 
 /** A topic stores its keys as UTF-8, which replaces half of a surrogate pair. */
-function storedKey(key: string): string {
+export function storedKey(key: string): string {
   return typeof key === 'string' ? Buffer.from(key).toString() : key;
 }
 

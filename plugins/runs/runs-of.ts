@@ -35,6 +35,7 @@ import { type RunPlugin, WEEK_MS } from './definition.ts';
 import { propertiesOf } from './errors.ts';
 import { listRuns } from './lists.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
+import { removeRuns } from './removal.ts';
 import { keyFor, newId, withKeyAndId } from './repeatable.ts';
 import { checkKey, eventOf, type ResultOptions, RunQueries, type RunsRuntime, WORKER_WAIT_MS } from './run-queries.ts';
 import type { RunChange, RunCounts, RunPhase, WorkflowRun } from './run-state.ts';
@@ -59,12 +60,12 @@ export function runsOf<Data, Result>(
   runtime: RunsRuntime,
   definition: RunPlugin<Data, Result>,
   names: { readonly pipeline?: string; readonly topic?: string } = {},
-): Runs<Data, Result> {
+): RunsHandle<Data, Result> {
   if (definition?.runs === undefined)
     throw new TypeError('runsOf needs a runtime, and what defineJob or defineWorkflow returns');
   check('runsOf', names, ['pipeline', 'topic']);
   const { pipeline = definition.name, topic = definition.readsTopic ?? definition.name } = names;
-  return new Runs(runtime, definition, { pipeline, topic });
+  return new RunsHandle(runtime, definition, { pipeline, topic });
 }
 
 /** A test topology has these methods, and other runtimes don't. */
@@ -75,7 +76,7 @@ interface TopologyMethods {
   watchResult?(run: { readonly pipeline: string; readonly key: string }, result: Promise<unknown>): void;
 }
 
-/** What `runsOf` returns. */
+/** Starts, reads and changes runs. `runsOf` returns a `RunsHandle`, which has all of this and more. */
 export class Runs<Data = unknown, Result = unknown> {
   readonly #runtime: RunsRuntime & TopologyMethods & AbsentMethods;
   readonly #queries: RunQueries;
@@ -366,6 +367,28 @@ export class Runs<Data = unknown, Result = unknown> {
   /** Returns the run's stream as server-sent events. After the end, `EventSource` stops asking. Check first that the user may read this key. */
   streamResponse(key: string, request: Request, options?: RunStreamOptions): Response {
     return this.#runtime.streamResponse(this.#pipeline, key, request, streamOptionsOf(options));
+  }
+}
+
+/** What `runsOf` returns. Your tests may fake `Runs`, so new methods are added here. */
+export class RunsHandle<Data = unknown, Result = unknown> extends Runs<Data, Result> {
+  readonly #runtime: RunsRuntime;
+  readonly #pipeline: string;
+
+  /** @internal Use `runsOf`. */
+  constructor(runtime: RunsRuntime, definition: Definition, names: Record<'pipeline' | 'topic', string>) {
+    super(runtime, definition, names);
+    this.#runtime = runtime;
+    this.#pipeline = names.pipeline;
+  }
+
+  /**
+   * Deletes ended runs now, as if their `keepMs` were over, so their keys forget their ids too. It spares open runs, later ones, and
+   * those that an open parent still needs. If it rejects, some runs may be left: call it again.
+   * @returns how many it has deleted
+   */
+  async remove(which: string | RunSelection): Promise<number> {
+    return await removeRuns(this.#runtime, this.#pipeline, which);
   }
 }
 

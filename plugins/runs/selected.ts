@@ -1,5 +1,6 @@
 /** Says whether a cancel or a retry of a selection covers a run, and what the run checks again when it gets that command. */
 
+import { ENDED_STATUSES } from '../../core/events/entries/run-kind.ts';
 import type { RunPosition } from '../../core/events/entries/run-listing.ts';
 import type { Conditions } from './commands.ts';
 import { causeOf, UNDO_OF } from './position.ts';
@@ -46,6 +47,11 @@ export function labelsOf({ status, phase }: RunFilter): Selection['where'][numbe
 /** What a cancel covers by default. A retry would rewind a failed run without a `version`. Emptying a queue keeps its failed jobs. */
 export function cancelledStatuses(isJob: boolean | undefined): readonly string[] {
   return isJob ? ['held', 'running'] : ['held', 'running', 'failed'];
+}
+
+/** What a removal covers. The phase of an ended run is its status. */
+export function endedStatusesOf({ status, phase }: RunFilter): readonly string[] {
+  return ENDED_STATUSES.filter((ended) => (status ?? ended) === ended && (phase ?? ended) === ended);
 }
 
 export function hasLabels({ where }: Selection, status: string | undefined, hasProblem: boolean): boolean {

@@ -25,7 +25,7 @@ export type {
   UndoRecord,
   WorkflowRun,
 } from '../runs/run-state.ts';
-export { type Runs, runsOf } from '../runs/runs-of.ts';
+export { type Runs, type RunsHandle, runsOf } from '../runs/runs-of.ts';
 export {
   type CallOptions,
   type ChildOptions,

@@ -310,6 +310,13 @@ function declareRuns(events: Command, run: RunCommand): void {
     .option('-y, --yes', 'do not ask for confirmation')
     .addHelpText('after', examples('threadkeeper events runs cancel orders --prefix acme/ --status held'))
     .action(run(async () => (await import('./events/runs.ts')).cancelRuns));
+  ofRuns('remove', 'delete ended runs now; without --key, it shows their count and asks first')
+    .addOption(new Option('--key <K>', 'only this run').conflicts(['prefix', 'status', 'all']))
+    .addOption(new Option('--status <STATUS>', 'only runs with this status').choices(['done', 'failed', 'cancelled']))
+    .option('--all', 'all runs that have ended')
+    .option('-y, --yes', 'do not ask for confirmation')
+    .addHelpText('after', examples('threadkeeper events runs remove mail --status failed'))
+    .action(run(async () => (await import('./events/runs.ts')).removeRuns));
   ofRuns('upgrade', 'label the runs of data format 6, so that status, the metrics and the web page count them').action(
     run(async () => (await import('./events/runs.ts')).upgradeRuns),
   );

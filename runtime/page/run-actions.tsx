@@ -1,4 +1,4 @@
-/** Retry and cancel: for one run, for the ticked ones, or for all that match a filter. Each dialog says what will follow. */
+/** Retry, cancel and remove: for one run, for the ticked ones, or for all that match a filter. Each dialog says what will follow. */
 
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
@@ -12,6 +12,7 @@ const ACTIONS = {
   retry: { verb: 'Retry', past: 'retried', kind: 'main', can: 'canRetry', Effect: RetryEffect },
   cancel: { verb: 'Cancel', past: 'cancelled', kind: 'danger', can: 'canCancel', Effect: CancelEffect },
   skipUndo: { verb: 'Cancel', past: 'cancelled', kind: 'danger', can: 'canSkipUndo', Effect: SkipUndoEffect },
+  remove: { verb: 'Remove', past: 'removed', kind: 'danger', can: 'canRemove', Effect: RemoveEffect },
 } as const;
 type ActionName = keyof typeof ACTIONS;
 
@@ -43,8 +44,9 @@ export function RunActions({ pipeline, run, isInList = false, onDone }: OneProps
   const act = (action: ActionName, version?: number) => async (): Promise<void> => {
     const { changed, stored } = await change(action, { pipeline, keys: [run.key], version });
     setStored(stored > 0);
+    const needed = action === 'remove' ? ' is still needed by its parent,' : '';
     if (changed + stored === 0)
-      throw new Error(`Nothing was ${ACTIONS[action].past}: the run has continued, or is gone.`);
+      throw new Error(`Nothing was ${ACTIONS[action].past}: the run has continued,${needed} or is gone.`);
     onDone?.();
   };
   const subject = (
@@ -80,6 +82,12 @@ export function RunActions({ pipeline, run, isInList = false, onDone }: OneProps
           <ParentEffect runs={[run]} />
         </Repair>
       )}
+      {run.canRemove && (
+        <Repair label="Remove run" kind="danger" act={act('remove')}>
+          {subject}
+          <RemoveEffect />
+        </Repair>
+      )}
       {isStored && run.canCancel && <p role="status">{STORED_TEXT}</p>}
     </>
   );
@@ -97,6 +105,15 @@ function RetryEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.Elem
         <p>A failed run repeats its failed steps and those that were undone. Its other results stay.</p>
       )}
     </>
+  );
+}
+
+function RemoveEffect(): JSX.Element {
+  return (
+    <p>
+      A removed run is deleted for good, with its data and its result. Its key forgets its ids, so a repeated start runs
+      again. A run that an open parent still needs stays.
+    </p>
   );
 }
 
@@ -273,7 +290,7 @@ async function select({ action, version, filter, ticked }: ManyProps, signal: Ab
 
 /**
  * It changes only the runs that it has counted, and that still match the filter. If more match than one request can name, it sends the
- * filter instead, which the worker stores as one decision.
+ * filter instead.
  */
 function Confirmation(props: ManyProps): JSX.Element {
   const { action, version, filter, ticked, onDone } = props;
@@ -318,8 +335,8 @@ function Confirmation(props: ManyProps): JSX.Element {
             ' It leaves out runs that ended themselves with a NonRetryableError.'}
         </p>
         {keys.length > 0 && (version === undefined ? <Effect runs={runs} /> : <VersionEffect version={version} />)}
-        {action !== 'retry' && <ParentEffect runs={runs} />}
-        {keys.length > 0 && action !== 'retry' && (filter.phase ?? filter.step) !== undefined && (
+        {verb === 'Cancel' && <ParentEffect runs={runs} />}
+        {keys.length > 0 && verb === 'Cancel' && (filter.phase ?? filter.step) !== undefined && (
           <p>A run that moves on before its cancel arrives is spared.</p>
         )}
         {isByFilter && (
@@ -331,7 +348,8 @@ function Confirmation(props: ManyProps): JSX.Element {
           {progress.changed.toLocaleString()} of {countText(keys.length, 'run')} {past}.
           {progress.stored > 0 &&
             ` The pipeline is paused: ${progress.stored} more get their cancels when you resume it.`}
-          {progress.changed + progress.stored < progress.sent && ' Some had changed since the count.'}
+          {progress.changed + progress.stored < progress.sent &&
+            ` Some had changed since the count${action === 'remove' ? ', or their parents still need them' : ''}.`}
         </p>
       )}
       {progress.sent < keys.length && (

@@ -119,6 +119,7 @@ function Runs({ names, filter }: { readonly names: readonly string[]; readonly f
         {version !== undefined && <ChangeMany action="retry" version={version} {...many} />}
         <ChangeMany action="cancel" {...many} />
         {ticks.runs !== null && hasUndos && <ChangeMany action="skipUndo" {...many} />}
+        <ChangeMany action="remove" {...many} />
       </div>
       {list.items !== null && (
         <Table
@@ -218,7 +219,7 @@ function useTicks(shown: readonly ListedRun[], filter: string) {
   const set = (ids: readonly string[]): void => setState({ filter, ids });
   // The key's next run is not the one that you have ticked.
   const idOf = ({ key, startedAtMs }: ListedRun): string => `${startedAtMs} ${key}`;
-  const changeable = shown.filter((run) => run.canRetry || run.canCancel || run.canSkipUndo);
+  const changeable = shown.filter((run) => run.canRetry || run.canCancel || run.canSkipUndo || run.canRemove);
   const runs = changeable.filter((run) => state.ids.includes(idOf(run)));
   const isAll = runs.length > 0 && runs.length === changeable.length;
   const others = (run: ListedRun) => runs.filter((one) => one !== run);

@@ -91,4 +91,16 @@ t('a long key leaves room for its problem', async () => {
   assert.ok(box !== null && box.x + box.width <= viewport.width);
 });
 
+t('you can remove one ended run, or all that match', async () => {
+  const page = await looking.at(`${served.address}#/runs?prefix=us/10`);
+  await confirm(page, 'Remove run');
+  await page.getByText('No run matches.').waitFor();
+  await page.getByLabel('Key starts with').fill('us/');
+  await page.getByRole('link', { name: 'Done 49', exact: true }).waitFor();
+  await page.getByRole('button', { name: 'Remove all that match' }).click();
+  await page.getByRole('button', { name: 'Remove 49 runs' }).click();
+  await page.getByText('49 of 49 runs removed.').waitFor();
+  assert.equal(await served.runtime.countStates('orders', { by: 'status', prefix: 'us/' }), {});
+});
+
 t.run();

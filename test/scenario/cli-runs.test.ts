@@ -318,4 +318,18 @@ t('a cancel of more runs than one request names is one decision, which a pause s
   await eventually(async () => (await app.countStates('mail', { by: 'status', prefix: 'many/' })).cancelled === 220);
 });
 
+t('remove deletes the ended runs that you choose, once you have confirmed that', async () => {
+  const mails = runsOf(app, mail);
+  for (const key of ['old/1', 'old/2', 'old/3']) await mails.start({}, { key, delayMs: 3_600_000 });
+  await mails.cancel({ prefix: 'old/' });
+  await mails.start({}, { key: 'old/open', delayMs: 3_600_000 });
+  assert.is((await type('runs remove mail --yes')).exitCode, 2);
+  assert.is.not((await type('runs remove mail --prefix old/')).exitCode, 0);
+  assert.match((await type('runs remove mail --key old/open')).stderr, 'has no ended run');
+  assert.match(await output('runs remove mail --key old/1'), 'removed 1 run of mail');
+  assert.is((await json('runs remove mail --prefix old/ --status done --yes')).removed, 0);
+  assert.equal(await json('runs remove mail --prefix old/ --yes'), { pipeline: 'mail', removed: 2 });
+  assert.equal(await app.countStates('mail', { by: 'status', prefix: 'old/' }), { running: 1 });
+});
+
 t.run();

@@ -91,6 +91,21 @@ export interface RunExpiry {
   readonly keepMs: Readonly<Record<'done' | 'failed', number>>;
   /** When that timer is due by these times. Undefined unless the key's run has ended. */
   dueMsOf(key: ViewedKey): number | undefined;
+  /** Undefined unless the key's run has ended, and its handler has nothing left to do but delete it. */
+  endedAtMsOf(key: ViewedKey): number | undefined;
+  originOf(key: ViewedKey): RunOrigin;
+  /** The keys of the runs that this one has called, and still waits for or may ask again. */
+  childrenNeededBy(key: ViewedKey): readonly string[];
+}
+
+/** The values of the label `status` after a run's end. */
+export const ENDED_STATUSES = ['done', 'failed', 'cancelled'] as const;
+
+/** Where the event that has started a run was, and which run has sent it. */
+export interface RunOrigin {
+  readonly partition?: number | undefined;
+  readonly offset?: number | undefined;
+  readonly parent?: { readonly pipeline: string; readonly key: string } | undefined;
 }
 
 interface AttemptName {

@@ -85,7 +85,7 @@ export class StoredEntries {
   }
 
   /** The records for the key's next result in one transaction. It reads nothing. */
-  recordsOf({ texts }: EntryChanges, partition: number): StoreRecord[] {
+  recordsOf({ texts }: Pick<EntryChanges, 'texts'>, partition: number): StoreRecord[] {
     if (texts !== null) {
       this.#generation ??= 0;
       return Array.from(texts, ([name, text]) => noteOf(partition, this.#prefix + name, text));

@@ -607,7 +607,20 @@ export class Scheduler {
 
   /** Keeps the event's key from starting anything. @returns a function that ends this; call it once */
   hold(event: PendingEvent): () => void {
-    const queue = queueOf(event);
+    return this.#hold(queueOf(event));
+  }
+
+  /** The same for a key that may have no event. */
+  holdKey(key: string, elapsedMs: number): () => void {
+    return this.#hold(this.#queues.open(key, elapsedMs));
+  }
+
+  /** Whether the key has unfinished events in memory, or is held. */
+  hasQueue(key: string): boolean {
+    return this.#queues.find(key) !== undefined;
+  }
+
+  #hold(queue: KeyQueue): () => void {
     queue.holds += 1;
     return () => {
       queue.holds -= 1;

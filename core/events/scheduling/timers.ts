@@ -83,6 +83,8 @@ class PartitionTimers {
   /** The time of the last mark, and the latest time at which a timer has come due. */
   markedMs = Number.NEGATIVE_INFINITY;
   latestDueMs = Number.NEGATIVE_INFINITY;
+  /** The latest time that `awaitClock` has asked for. */
+  awaitedMs = Number.NEGATIVE_INFINITY;
 
   constructor(partition: number) {
     this.partition = partition;
@@ -302,6 +304,21 @@ export class Timers {
     return this.#of(partition).slowest.clockMs;
   }
 
+  /**
+   * Keeps the place of a due timer that stays in the store: its key's partitions are marked as if it were here.
+   * @returns whether the key's events from before that time have all reached the scheduler
+   */
+  awaitClock({ partition, key }: KeyAddress, dueMs: number): boolean {
+    const both = [this.#of(partition), this.#of(this.partitionOfKey(key) ?? partition)];
+    const behind = both.filter(({ clockMs }) => clockMs < dueMs);
+    for (const timers of behind) {
+      timers.awaitedMs = Math.max(timers.awaitedMs, dueMs);
+      timers.latestDueMs = Math.max(timers.latestDueMs, dueMs);
+      this.#reschedule(timers);
+    }
+    return behind.length === 0;
+  }
+
   /** Removes and returns the next timer that is ready to be queued, or null. */
   takeReleased(): PendingTimer | null {
     const timers: PartitionTimers | undefined = this.#released.values().next().value;
@@ -382,7 +399,7 @@ export class Timers {
     for (const timers of this.#partitions.values()) {
       timers.marks.drain();
       timers.overdueOutcomes = 0;
-      timers.clockMs = timers.markedMs = timers.latestDueMs = Number.NEGATIVE_INFINITY;
+      timers.clockMs = timers.markedMs = timers.latestDueMs = timers.awaitedMs = Number.NEGATIVE_INFINITY;
       for (const timer of [...timers.overdue.items]) {
         timers.overdue.remove(timer);
         this.#counts.move(timer, 'arm');
@@ -435,8 +452,9 @@ export class Timers {
   }
 
   #reschedule(timers: PartitionTimers): void {
-    const { partition, overdue, awaited, waiters, clockMs, latestDueMs } = timers;
-    if (overdue.size + waiters.size > 0 && latestDueMs > clockMs) this.#behind.add(partition);
+    const { partition, overdue, awaited, waiters, clockMs, latestDueMs, awaitedMs } = timers;
+    const neededMs = overdue.size + waiters.size > 0 ? latestDueMs : awaitedMs;
+    if (neededMs > clockMs) this.#behind.add(partition);
     else this.#behind.delete(partition);
     if ((overdue.first?.dueMs ?? Infinity) <= timers.slowest.clockMs) this.#released.add(timers);
     else this.#released.delete(timers);

@@ -1,5 +1,6 @@
-/** `threadkeeper events runs`: lists, counts, retries, cancels and upgrades the runs of a workflow. */
+/** `threadkeeper events runs`: lists, counts, retries, cancels, removes and upgrades the runs of a workflow. */
 
+import { ENDED_STATUSES } from '../../../core/events/entries/run-kind.ts';
 import type { PageRequest } from '../../../core/events/state/state-pages.ts';
 import { isCancelledWithAll, type RunPhase, type RunRow } from '../../app/api/requests/listed-runs.ts';
 import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
@@ -98,14 +99,18 @@ export async function retryRuns(
   });
 }
 
-export async function cancelRuns(
-  pipeline: string,
-  flags: AskFlags & Selection & { readonly key?: string; readonly all?: true; readonly yes?: true },
-): Promise<number> {
-  const { key, prefix, status, all, yes } = flags;
+type ChangeFlags = AskFlags & Selection & { readonly key?: string; readonly all?: true; readonly yes?: true };
+
+/** An empty prefix is probably a script's unset variable. */
+function checkChoice({ key, prefix, status, all }: ChangeFlags): void {
+  if (key || prefix || all || (status && prefix === undefined)) return;
+  throw new UsageError('choose the runs with --key, --prefix, --status or --all');
+}
+
+export async function cancelRuns(pipeline: string, flags: ChangeFlags): Promise<number> {
+  const { key, prefix, status, yes } = flags;
   return await asking(flags.clientPort, async (client) => {
-    if (!key && !prefix && !all && !(status && prefix === undefined))
-      throw new UsageError('choose the runs with --key, --prefix, --status or --all');
+    checkChoice(flags);
     // A key may get another run while you read the question.
     const filter = { pipeline, status, untilMs: key ? null : wallMs() };
     const keys = key ? [key] : [];
@@ -137,6 +142,34 @@ export async function cancelRuns(
     console.log(flags.json ? JSON.stringify({ pipeline, cancelled, ...(stored > 0 && { stored }) }) : text);
     return ExitCode.ok;
   });
+}
+
+export async function removeRuns(pipeline: string, flags: ChangeFlags): Promise<number> {
+  const { key } = flags;
+  return await asking(flags.clientPort, async (client) => {
+    checkChoice(flags);
+    const { removed } = key
+      ? await ask(client, 'runs.remove', { pipeline, keys: [key] })
+      : await removeSelection(client, pipeline, flags);
+    if (key && removed === 0)
+      throw new Error(`key ${printable(key)} of ${pipeline} has no ended run, or an open parent still needs it`);
+    const text = `removed ${removed} ${removed === 1 ? 'run' : 'runs'} of ${pipeline}`;
+    console.log(flags.json ? JSON.stringify({ pipeline, removed }) : text);
+    return ExitCode.ok;
+  });
+}
+
+async function removeSelection(client: AdminClient, pipeline: string, { prefix, status, yes }: ChangeFlags) {
+  if (yes) return await ask(client, 'runs.removeAll', { pipeline, prefix, status });
+  // Further runs may start while you read the question.
+  const untilMs = wallMs();
+  const { byStatus } = await ask(client, 'runs.count', { pipeline, prefix });
+  const statuses: readonly string[] = status === undefined ? ENDED_STATUSES : [status];
+  const count = statuses.reduce((sum, one) => sum + (byStatus[one] ?? 0), 0);
+  if (count === 0) return { removed: 0 };
+  if (!(await confirm(`Delete ${count} ended ${count === 1 ? 'run' : 'runs'} of ${pipeline} for good?`)))
+    throw new Error('nothing was removed: answer yes, or add --yes');
+  return await ask(client, 'runs.removeAll', { pipeline, prefix, status, untilMs });
 }
 
 export async function upgradeRuns(

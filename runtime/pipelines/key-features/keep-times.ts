@@ -10,7 +10,7 @@
  * The scan does not use the keys' queues, because a full disk may hold those. It only moves timers, which overtake such a backlog.
  */
 
-import type { RunExpiry } from '../../../core/events/entries/run-kind.ts';
+import { ENDED_STATUSES, type RunExpiry } from '../../../core/events/entries/run-kind.ts';
 import { StoredEntries } from '../../../core/events/entries/stored-entries.ts';
 import { viewedKey } from '../../../core/events/entries/viewed-key.ts';
 import type { Instant } from '../../../core/events/envelope/event-times.ts';
@@ -29,9 +29,8 @@ import { type Commit, type CommitPart, type Commits, recordOf } from '../event-p
 import type { Draft } from '../event-path/commit/draft.ts';
 import type { Intake } from '../event-path/intake/intake.ts';
 
-const ENDED = ['done', 'cancelled', 'failed'];
 const PAGE = { keys: 250, chars: 256 * 1024, pauseMs: 1 };
-/** A page waits this long for the runs of the last one to be deleted. Due timers count as waiting work, and new jobs queue behind them. */
+/** A page waits this long for the runs of the last one to be deleted. Moving a timer takes disk space, and only the deletion frees it. */
 const DELETION = { waitMs: 5000, lookMs: 20 };
 const REPEAT_AFTER_MS = 1000;
 /** A workflow sets its timer a moment after the end that it records. */
@@ -123,7 +122,7 @@ export class KeepTimes implements CommitPart {
       return expiry.keepMs.done < done || expiry.keepMs.failed < failed;
     };
     const homes = Object.keys(partitions).map(Number).filter(isLowered);
-    this.#scan = homes.length === 0 ? null : { homes, statuses: [...ENDED], after: null, hasGaps: false };
+    this.#scan = homes.length === 0 ? null : { homes, statuses: [...ENDED_STATUSES], after: null, hasGaps: false };
     this.#loads = intake.loads;
     // Another process may have had these partitions, with other times.
     this.#noted.clear();

@@ -3,6 +3,7 @@
 import type { RunKind } from '../../../../core/events/entries/run-kind.ts';
 import type { Listing, RunPhase, RunPosition, RunRow } from '../../../../core/events/entries/run-listing.ts';
 import type { KeyEntry } from '../../../../core/events/state/state-pages.ts';
+import { hasEnded } from '../../../../plugins/runs/run-state.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { peeksOf } from '../../calls/operations/table.ts';
 
@@ -14,6 +15,8 @@ export interface ListedRun
     Pick<RunPosition, 'steps' | 'undos' | 'undoCounts' | 'retryVersion' | 'isChild'> {
   /** Null if the key has only early events. */
   readonly phase: RunPhase | null;
+  /** Set for an ended run. A worker that cannot remove runs never sets it. */
+  readonly canRemove?: true | undefined;
 }
 
 export function runKindOf({ pipelines }: Runtime, pipeline: string): RunKind | undefined {
@@ -48,7 +51,8 @@ export async function listedRuns(
       retryVersion,
       isChild,
     } = position ?? {};
-    return { ...row, phase, steps, undos, undoCounts, error, retryVersion, isChild };
+    const canRemove = hasEnded(row) || undefined;
+    return { ...row, canRemove, phase, steps, undos, undoCounts, error, retryVersion, isChild };
   });
 }
 

@@ -1,5 +1,5 @@
 /**
- * Lists, counts, retries and cancels the runs of workflows, for the page and `threadkeeper events runs`.
+ * Lists, counts, retries, cancels and removes the runs of workflows, for the page and `threadkeeper events runs`.
  * A workflow is a plugin, so these requests know only a run's labels, the responses of its view, and the commands that a handle sends.
  */
 
@@ -12,13 +12,14 @@ import { COMMANDS, type Conditions } from '../../../../plugins/runs/commands.ts'
 import {
   cancelledStatuses,
   conditionsOf,
+  endedStatusesOf,
   hasLabels,
   labelsOf,
   type Selection,
 } from '../../../../plugins/runs/selected.ts';
 import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
-import { page, peeksOf } from '../../calls/operations/table.ts';
+import { page, peeksOf, removeRuns } from '../../calls/operations/table.ts';
 import { type ListedRun, listingsOf, storedKeyOf } from './listed-runs.ts';
 import { FILTER, firstRun, hasRuns, matchingRuns } from './run-search.ts';
 
@@ -129,6 +130,18 @@ export const RUN_REQUESTS = {
       return { retried: count };
     },
   ),
+  /** Deletes the ended runs of these keys, except those that a parent still needs. */
+  'runs.remove': answered('change', CHANGE, async ({ pipeline, keys, ...filter }, { host, signal }) => {
+    checkKeyCount(keys);
+    const narrow = keysThatPass(host, pipeline, filter);
+    return { removed: await removeRuns(pipeline, { keys }, host, { narrow, signal }) };
+  }),
+  /** Like `runs.remove`, for all runs that match now. */
+  'runs.removeAll': answered('change', CHANGE_ALL, async ({ pipeline, prefix, ...filter }, { host, signal }) => {
+    const which = { prefix, statuses: endedStatusesOf(filter) };
+    const narrow = keysThatPass(host, pipeline, filter);
+    return { removed: await removeRuns(pipeline, which, host, { narrow, signal }) };
+  }),
   /** Writes back the runs of data format 6 in one page of keys, so that the workflow labels them. */
   'runs.upgrade': answered('change', { pipeline, ...page }, async ({ pipeline, ...range }, { host }) => {
     const { entries, next } = await host.pipelines.keysOf(pipeline).entries({ ...range, raw: true });
@@ -149,8 +162,17 @@ async function writeBack(host: Runtime, pipeline: string, { key, state }: KeyEnt
   }
 }
 
+function checkKeyCount({ length }: readonly string[]): void {
+  if (length > PAGE_KEYS_MAX) throw new RangeError(`expected up to ${PAGE_KEYS_MAX} keys, found ${length}`);
+}
+
+function keysThatPass(host: Runtime, pipeline: string, filter: ValuesOf<typeof FILTER>) {
+  return async (keys: readonly string[]) =>
+    (await chosenRuns(host, { pipeline, keys, ...filter })).map(({ key }) => key);
+}
+
 async function chosenRuns(host: Runtime, { pipeline, keys, ...filter }: ValuesOf<typeof CHANGE>): Promise<ListedRun[]> {
-  if (keys.length > PAGE_KEYS_MAX) throw new RangeError(`expected up to ${PAGE_KEYS_MAX} keys, found ${keys.length}`);
+  checkKeyCount(keys);
   const found = await Promise.all([...new Set(keys)].map((key) => storedKeyOf(host, pipeline, key)));
   return await matchingRuns(
     host,

@@ -84,14 +84,14 @@ export const RUN_SEARCH_REQUESTS = {
   /** The keys that a change of all matching runs would cover. A retry of all spares the runs that have refused their work. */
   'runs.select': answered(
     'read',
-    { pipeline, to: oneOf(['retry', 'cancel']), ...FILTER, ...page },
+    { pipeline, to: oneOf(['retry', 'cancel', 'remove']), ...FILTER, ...page },
     async ({ pipeline, to, prefix, after, limit, ...given }, { host }) => {
       const filter = { ...given, untilMs: Math.min(given.untilMs ?? Infinity, wallMs()) };
       const where = { ...labelsOf(filter), ...(to === 'retry' && { problem: true as const }) };
       const request = { prefix, after, limit, where, phase: filter.phase ?? undefined };
       const { entries, next } = await peeksOf(pipeline, host).lists.keys(request);
       const chosen = (await matchingRuns(host, pipeline, entries, filter)).filter((run) =>
-        to === 'retry' ? run.canRetry : isCancelledWithAll(run, filter.status ?? filter.phase),
+        isCoveredBy(to, run, filter),
       );
       const runs = chosen.map(({ phase, undos, undoCounts, isJob, isChild, retryVersion }) => ({
         phase,
@@ -105,6 +105,11 @@ export const RUN_SEARCH_REQUESTS = {
     },
   ),
 } satisfies AdminRequestGroup<Runtime>;
+
+function isCoveredBy(change: string, run: ListedRun, { status, phase }: Filter): boolean {
+  if (change === 'cancel') return isCancelledWithAll(run, status ?? phase);
+  return change === 'retry' ? run.canRetry : run.canRemove === true;
+}
 
 export async function hasRuns(host: Runtime, pipeline: string): Promise<boolean> {
   return (await firstRun(host, pipeline)) !== null;

@@ -41,7 +41,8 @@ import { streamResponseOf } from './stream-response.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './table.ts';
 
 /** What the results of `defineApp`, `start`, `connectRuntime`, `joinRuntime` and `testTopology` share. Code that takes this type works with each. */
-export interface RuntimeOperations extends Omit<Operations, `peek${string}` | 'pauseAbsent' | `commandRun${string}`> {}
+export interface RuntimeOperations
+  extends Omit<Operations, `peek${string}` | 'pauseAbsent' | 'removeRuns' | `commandRun${string}`> {}
 
 /** Only `runsOf` passes it. */
 type Holds = { readonly holds?: boolean | undefined };
@@ -497,6 +498,23 @@ export abstract class Operations {
    */
   async commandRuns(pipeline: string, decision: Omit<ParamsOf<'commandRuns'>, 'pipeline'>): Promise<number> {
     return await this.perform('commandRuns', { pipeline, ...decision });
+  }
+
+  /**
+   * @internal For a handle's `remove`. It deletes the ended run of a key, or those with a prefix and one of some statuses.
+   * @returns how many
+   *
+   * @example
+   * import { defineJob, runsOf } from 'threadkeeper/workflow';
+   * const handler = defineJob({ name: 'mail', run: () => {} });
+   * const idle = await testTopology({ pipelines: [{ name: 'mail', topic: 'mail', handler }] });
+   * const mails = runsOf(idle, handler);
+   * await mails.result((await mails.start('ada')).key);
+   * await idle.removeRuns('mail', { statuses: ['done'] }); // → 1
+   * await idle.close();
+   */
+  async removeRuns(pipeline: string, which: Omit<ParamsOf<'removeRuns'>, 'pipeline'>): Promise<number> {
+    return await this.perform('removeRuns', { pipeline, ...which });
   }
 
   /**

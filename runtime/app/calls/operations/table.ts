@@ -6,6 +6,7 @@
  * guest may be newer than its owner: send a new parameter only if the caller has set it.
  */
 
+import { ENDED_STATUSES } from '../../../../core/events/entries/run-kind.ts';
 import { PHASES } from '../../../../core/events/entries/run-listing.ts';
 import { parseLabelFilter } from '../../../../core/events/labels/labels.ts';
 import { TIMEOUT_MAX_MS } from '../../../../core/events/results/reply.ts';
@@ -26,8 +27,10 @@ import {
 import { observeLater } from '../../../kit/observe-later.ts';
 import type { Offsets } from '../../../pipelines/operations/keys/catch-up.ts';
 import type { Peeks } from '../../../pipelines/operations/keys/peeks.ts';
+import type { RemovalOptions, RunsToRemove } from '../../../pipelines/operations/keys/removal.ts';
 import { change, type Feed, feed, type Operation, type OperationHost, read, returningCopy, wait } from './operation.ts';
 import { eventInit, given, letterFilter, letterLimit, maybe } from './param-fields.ts';
+import { runOwnersOf } from './run-owners.ts';
 
 const pipeline = text();
 const key = text();
@@ -239,6 +242,17 @@ const operations = {
     },
   ),
 
+  /** A repeat would also remove the runs that have ended meanwhile, so that is left to the caller. */
+  removeRuns: change(
+    { pipeline, key: maybe(key), prefix: maybe(page.prefix), statuses: maybe(list(oneOf(ENDED_STATUSES))) },
+    {
+      inStop: 'waits',
+      followsPublishes: true,
+      run: ({ pipeline, key, prefix = '', statuses = [] }, host, signal) =>
+        removeRuns(pipeline, key === undefined ? { prefix, statuses } : { keys: [key] }, host, { signal }),
+    },
+  ),
+
   timeline: read(
     { key, limit: maybe(number()), before: maybe(text()), pipeline: maybe(pipeline) },
     ({ key, ...options }, { pipelines, allProcesses }) => (allProcesses ?? pipelines).timeline(key, options),
@@ -347,6 +361,19 @@ export function peeksOf(pipeline: string, { pipelines, allProcesses }: Operation
   return pipelines.keys.peeksOf(pipeline, async (key) =>
     (await allProcesses.gather('stages', { pipeline, key })).flat(),
   );
+}
+
+export function removeRuns(
+  pipeline: string,
+  which: RunsToRemove,
+  host: OperationHost,
+  options: Pick<RemovalOptions, 'narrow' | 'signal'>,
+): Promise<number> {
+  return host.pipelines.keys.removeRuns(pipeline, which, {
+    ...options,
+    owners: runOwnersOf(host),
+    catchUp: (name) => catchUp(name, host, options.signal),
+  });
 }
 
 function catchUp(pipeline: string, { pipelines, allProcesses }: OperationHost, signal?: AbortSignal): Promise<Offsets> {

@@ -5,6 +5,7 @@
 
 import type { EraseOptions, EraseResult, KeysToErase } from '../../../../core/events/erase/erase-plan.ts';
 import type { TaskPage, TaskPageRequest } from '../../../../core/events/results/key-tasks.ts';
+import type { RemovalCutoff } from '../../../../core/events/scheduling/removal.ts';
 import type { UnfinishedSelection } from '../../../../core/events/scheduling/unfinished.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
@@ -14,6 +15,7 @@ import type { Log } from '../../../kit/logger.ts';
 import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
+import type { RemovalPage, RunOwners } from '../../../pipelines/operations/keys/removal.ts';
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
 import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
 import { withOthersWork } from '../health/combined-flows.ts';
@@ -29,6 +31,8 @@ const REPLY_WITHIN_MS = 3000;
 /** Keeps the metrics current while nobody asks for a status. */
 const MEASURE_EVERY_MS = 30_000;
 const PARKED_MAX = 50;
+/** Replies have no error codes, so every release has to keep these words. */
+const UNKNOWN_CALL = 'does not know the call';
 
 type Of<Params> = Params & { readonly pipeline: string };
 type Responses = ReturnType<typeof responsesOf>;
@@ -61,6 +65,9 @@ function responsesOf(
       host.pipelines.keys.peeksOf(pipeline).ownStages(key),
     settledOffsets: (pipeline: string) => host.pipelines.keys.settledOffsets(pipeline),
     readOffsets: (pipeline: string) => host.pipelines.keys.readOffsets(pipeline),
+    awaitedRuns: (page: RemovalPage) => host.pipelines.keys.awaitedAmong(page),
+    removeRuns: ({ cutoff, ...page }: RemovalPage & { readonly cutoff: RemovalCutoff }) =>
+      host.pipelines.keys.removeOwn(page, cutoff),
     release: (options: ReleaseOptions) => host.pipelines.release(options),
   };
 }
@@ -107,7 +114,7 @@ export class AllProcesses {
   /** See `Respond`. */
   async respond(name: string, params: unknown, signal: AbortSignal): Promise<unknown> {
     const respond = this.#responses.get(name);
-    if (respond === undefined) throw new RangeError(`its release of Threadkeeper does not know the call ${name}`);
+    if (respond === undefined) throw new RangeError(`its release of Threadkeeper ${UNKNOWN_CALL} ${name}`);
     // They come from `ask` in another process.
     return await respond(params as never, signal);
   }
@@ -187,6 +194,21 @@ export class AllProcesses {
     const idOf = ({ pipeline, event }: TimelineEntry): string => `${pipeline} ${event.offset} ${event.id}`;
     const known = new Set(own.filter(({ cursor, outcome }) => cursor === undefined || outcome === 'handled').map(idOf));
     return [...own, ...present.flat().filter((entry) => !known.has(idOf(entry)))];
+  }
+
+  /** See `RunOwners.awaitedAmong`, for the others. @throws RangeError if one of them cannot remove runs */
+  async awaitedRuns(page: RemovalPage): Promise<readonly string[]> {
+    const replies = await this.ask('others', 'awaitedRuns', page);
+    const older = replies.find((reply) => reply.type === 'failed' && reply.problem.includes(UNKNOWN_CALL));
+    if (older === undefined) return valuesIn(replies).flat();
+    const message = `process ${older.process.name} has a release of Threadkeeper that does not know remove: upgrade it first`;
+    throw Object.assign(new RangeError(message), { code: 'WORKER_TOO_OLD' });
+  }
+
+  /** See `RunOwners.remove`, for the others. */
+  async removeRuns(page: RemovalPage, cutoff: RemovalCutoff): ReturnType<RunOwners['remove']> {
+    const replies = await this.ask('others', 'removeRuns', { ...page, cutoff });
+    return { fates: valuesIn(replies), problem: problemsIn(replies) };
   }
 
   /** @throws Error if nothing was released, and a process has not replied */

@@ -78,6 +78,8 @@ export class KeyStates {
   readonly #watchers = new Map<string, Set<Watcher>>();
   readonly #streamReaders = new Map<string, Set<Observer<'added' | 'removed'>>>();
   readonly #touchListeners = new Map<string, Set<Observer<Touch>>>();
+  /** By key: how many callers wait for the end of its run. */
+  readonly #awaited = new Map<string, number>();
   readonly #comparers = new Set<Comparer>();
   readonly #ending = sharedAbort();
   #store: PipelineStore;
@@ -264,6 +266,21 @@ export class KeyStates {
 
   get #hasObservers(): boolean {
     return this.#watchers.size + this.#streamReaders.size + this.#touchListeners.size + this.#comparers.size > 0;
+  }
+
+  /** @internal Makes `remove` wait for a caller. @returns a function to call once, when the caller has its response */
+  awaitEnd(key: string): () => void {
+    this.#awaited.set(key, (this.#awaited.get(key) ?? 0) + 1);
+    return () => {
+      const left = (this.#awaited.get(key) ?? 0) - 1;
+      if (left > 0) this.#awaited.set(key, left);
+      else this.#awaited.delete(key);
+    };
+  }
+
+  /** @internal */
+  isAwaited(key: string): boolean {
+    return this.#awaited.has(key);
   }
 
   /** @internal */

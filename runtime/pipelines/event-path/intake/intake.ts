@@ -24,6 +24,7 @@ import { takeRequest } from '../../../../core/events/results/reply.ts';
 import { CANCEL_NOTES } from '../../../../core/events/scheduling/cancel-marks.ts';
 import { Scheduler, type SchedulerSettings } from '../../../../core/events/scheduling/scheduler.ts';
 import type { PartitionLoad } from '../../../../core/events/scheduling/task-retry.ts';
+import type { KeyAddress } from '../../../../core/events/scheduling/timers.ts';
 import type { Note, WaitingEvent } from '../../../../core/events/state/record-format.ts';
 import { InvariantViolation } from '../../../../core/kit/assert.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
@@ -75,6 +76,8 @@ export interface IntakeSettings
   readonly stateMiB: number;
   readonly backlogMiB: number;
   readonly hasTasks: boolean;
+  /** See `RunExpiry.timer`. */
+  readonly expiryTimer?: string | undefined;
   readonly timeoutMs: number;
   readonly stopTimeoutMs: number;
   /** The name by which requests address the pipeline. */
@@ -377,6 +380,7 @@ export class Intake {
       backlog: this.feed.backlog,
       storedBytesMax,
     });
+    this.feed.setExpiryTimer(settings.expiryTimer);
     this.#reader = reader;
     // Marks may have been loaded while no sink was attached.
     if (this.scheduler.marks.size > 0) reader.onMarks();
@@ -397,6 +401,15 @@ export class Intake {
   /** Call it after `Scheduler.wake`: timers that have come due need to know where their partitions end. */
   markTimers(): void {
     if (this.scheduler.timers.behind.size > 0 && this.settings.hasTimers) this.#marks.follow();
+  }
+
+  /** Whether the scheduler has the key's events that were stored by this time, which has passed. If not, a change follows once it has. */
+  hasReadUpTo(address: KeyAddress, wallMs: number): boolean {
+    const { timers } = this.scheduler;
+    if (timers.awaitClock(address, wallMs)) return true;
+    // A propagator without offsets is marked within this call.
+    this.markTimers();
+    return timers.awaitClock(address, wallMs);
   }
 
   /** With tenants or priorities, moves what waits to the index, so that the events behind it can be read. */

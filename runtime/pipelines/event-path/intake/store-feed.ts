@@ -41,6 +41,7 @@ import { batchesExpiringWith } from '../../../../core/events/streams/stream-note
 import { ringHash } from '../../../../core/kit/placement/hash-ring.ts';
 import { instantOf, type Seams } from '../../../events/shared/seams.ts';
 import type { PipelineStore } from '../../base/state/pipeline-store.ts';
+import { DueTimers } from './due-timers.ts';
 import type { Homes } from './homes.ts';
 import { SeekSweep } from './seek-sweep.ts';
 
@@ -77,8 +78,9 @@ export class StoreFeed {
   /** Keys that were found with two states, and events that came from another partition than their key's where processes share the pipeline. */
   splitKeys = 0;
   readonly backlog: Backlog;
+  readonly timers: DueTimers;
   readonly #options: StoreFeedOptions;
-  readonly #cursors: Readonly<Record<DueKind, DueCursors>>;
+  readonly #cursors: { readonly timer: DueTimers; readonly delayed: DueCursors; readonly note: DueCursors };
   /** By home: the ids of the stored delayed events that the scheduler has. */
   readonly #taken = new Map<number, Set<number>>();
   readonly #sweep: SeekSweep;
@@ -102,7 +104,14 @@ export class StoreFeed {
       new DueCursors((home, range) =>
         options.partitionOf(home) === null ? [] : this.#read((records) => records.due(kind, home, range)),
       );
-    this.#cursors = { timer: cursorsOf('timer'), delayed: cursorsOf('delayed'), note: cursorsOf('note') };
+    this.timers = new DueTimers({
+      store: options.store,
+      clock: options.seams.clock,
+      newCursors: () => cursorsOf('timer'),
+      onExpiry: (home, { name: key, dueMs }) =>
+        options.scheduler.timers.awaitClock({ partition: options.partitionOf(home) ?? home, key }, dueMs),
+    });
+    this.#cursors = { timer: this.timers, delayed: cursorsOf('delayed'), note: cursorsOf('note') };
     options.scheduler.timers.stored = {
       timesOf: (key) => this.#timesOf(key),
       firingsOf: (key) => this.#firingsOf(key),
@@ -181,12 +190,12 @@ export class StoreFeed {
   #takeDue(now: Instant): void {
     const { scheduler, partitionOf } = this.#options;
     const { timer, delayed } = this.#cursors;
-    if (timer.nextMs > now.wallMs && delayed.nextMs > now.wallMs) {
-      this.#nextMs = Math.min(timer.nextMs, delayed.nextMs);
+    if (timer.nextWorkMs > now.wallMs && delayed.nextMs > now.wallMs) {
+      this.#nextMs = Math.min(timer.nextWorkMs, delayed.nextMs);
       return;
     }
-    const timersMs = timer.take(
-      now.wallMs,
+    const timersMs = timer.takeWork(
+      now,
       (home) => (scheduler.timers.overdueTimersIn(partitionOf(home) ?? home) > TAKE_MAX / 2 ? 0 : TAKE_MAX),
       (home, { name: key, dueMs }) => scheduler.timers.set({ partition: partitionOf(home) ?? home, key }, dueMs),
     );
@@ -240,10 +249,10 @@ export class StoreFeed {
     return times.length > 0 && this.backlog.isSweeping ? times.fill(Number.NEGATIVE_INFINITY) : times;
   }
 
-  /** While overdue timers wait in the store for room, those of these keys are taken first, so that their events don't overtake them. */
+  /** While overdue timers wait in the store, those of these keys are taken first, so that their events don't overtake them. */
   #takeTimersOf(deliveries: readonly Delivery[], { wallMs }: Instant): void {
     const { scheduler, partitionOf } = this.#options;
-    if (this.#cursors.timer.nextMs > wallMs) return;
+    if (!this.timers.hasUntaken(wallMs)) return;
     for (const { key } of deliveries) {
       const stored = key === null || scheduler.timers.has(key) ? null : this.#read((records) => records.key(key));
       if (stored === null || this.#read((records) => records.hasFiring(stored))) continue;
@@ -324,6 +333,13 @@ export class StoreFeed {
     this.#maySplit = true;
     this.#options.scheduler.findBacklog();
     this.#hasOldEntries = this.#options.store.mirror.attempt(() => this.#oldEntries(1).length > 0) ?? true;
+  }
+
+  /** @param name  of the timer that deletes an ended run, if the handler has runs */
+  setExpiryTimer(name: string | undefined): void {
+    if (name === this.timers.expiryTimer) return;
+    this.timers.expiryTimer = name;
+    this.#options.store.mirror.attempt(() => this.timers.reset(this.#homes()));
   }
 
   /** The partition's events have left the scheduler. */
@@ -410,6 +426,11 @@ export class StoreFeed {
   }
 
   // Cleaning up
+
+  /** Whether deleted entries are still stored. */
+  get hasOldEntries(): boolean {
+    return this.#hasOldEntries;
+  }
 
   /** Milliseconds until there is something to clean up; null if nothing is expected. */
   cleanUpWaitMs(): number | null {

@@ -116,6 +116,7 @@ export function followStream(
       wake();
     };
     if (whole) changes.add(keys.touches$(key).subscribe({ next: onState, error: (error) => subscriber.error(error) }));
+    if (whole) changes.add(keys.awaitEnd(key));
     if (!subscriber.closed) follow().catch((error: unknown) => subscriber.error(error));
     return changes;
   });

@@ -263,7 +263,7 @@ export class Tasks implements LeavingTasks {
     return this.#erasing?.has(outcome.delivery.key) ? null : this.outcomes.find(outcome);
   }
 
-  get records(): Pick<TaskRecords, 'write' | 'reportLetter'> {
+  get records(): Pick<TaskRecords, 'write' | 'reportLetter' | 'streams'> {
     return this.#records;
   }
 

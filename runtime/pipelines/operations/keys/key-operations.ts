@@ -11,6 +11,7 @@ import { type TaskPage, type TaskPageRequest, taskPageOf } from '../../../../cor
 import { RequestError } from '../../../../core/events/results/reply.ts';
 import { stateChangeOf } from '../../../../core/events/results/state-change.ts';
 import { type CancelSelection, checkSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
+import type { RemovalCutoff, RemovalFate } from '../../../../core/events/scheduling/removal.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import { type SetStateOptions, setEventOf } from '../../../../core/events/state/set-state.ts';
 import { type CountOptions, checkString } from '../../../../core/events/state/state-pages.ts';
@@ -24,6 +25,7 @@ import type { RunningPipelines } from '../../running/lifecycle/running-pipelines
 import { type CatchUpOptions, catchUp, type Offsets, ownOffsets } from './catch-up.ts';
 import { type Commanded, commandRuns } from './command-runs.ts';
 import { type OtherStages, Peeks } from './peeks.ts';
+import { Removal, type RemovalOptions, type RemovalPage, type RunsToRemove } from './removal.ts';
 import { StateSetter } from './state-setter.ts';
 import { keysWithTimeline, type TimelineOptions, timelineOf } from './timelines.ts';
 
@@ -134,6 +136,28 @@ export class KeyOperations {
     return await commandRuns(this.#running, this.statesOf(pipeline).storedName, request);
   }
 
+  /** See `RunsHandle.remove`. */
+  async removeRuns(pipeline: string, which: RunsToRemove, options: RemovalOptions): Promise<number> {
+    this.#checkHasRuns(pipeline);
+    return await new Removal(this.#running, pipeline, this.statesOf(pipeline), options).run(which);
+  }
+
+  /** The keys for whose ends a caller waits in this process. */
+  awaitedAmong({ pipeline, keys }: RemovalPage): readonly string[] {
+    const states = [...this.#running.services.keyStates.values()].find(({ storedName }) => storedName === pipeline);
+    return keys.filter((key) => states?.isAwaited(key));
+  }
+
+  /** This process's part of a removal. It returns no fates while the pipeline does not run here. */
+  async removeOwn({ pipeline, keys }: RemovalPage, cutoff: RemovalCutoff): Promise<readonly RemovalFate[]> {
+    const { lock, ended, services } = this.#running;
+    lock.checkNotHeld();
+    const sink = services.requests.sinks().find(({ intake }) => intake.pipeline === pipeline);
+    if (sink?.intake.halted) throw sink.intake.halted;
+    if (!sink?.isRunning || ended.signal.aborted) return [];
+    return (await sink.runs?.removals.remove(keys, cutoff)) ?? [];
+  }
+
   /** Whether a decision would miss or miscount the unread starts: they have yet to pass operators, or nobody reads them. */
   hidesStarts(pipeline: string): boolean {
     const hasOperators = this.statesOf(pipeline).storedName !== this.#running.configOf(pipeline).storedName;
@@ -143,6 +167,10 @@ export class KeyOperations {
   #checkCommand(pipeline: string, data: unknown): void {
     if (JSON.stringify(data).length > CONDITIONS_CHARS_MAX)
       throw new RangeError(`expected conditions of up to ${CONDITIONS_CHARS_MAX} characters`);
+    this.#checkHasRuns(pipeline);
+  }
+
+  #checkHasRuns(pipeline: string): void {
     if (this.statesOf(pipeline).view?.runs === undefined)
       throw new RangeError(`pipeline ${pipeline} has no runs: its handler is not a job or a workflow`);
   }

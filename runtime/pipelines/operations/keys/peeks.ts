@@ -79,7 +79,10 @@ export class Peeks {
 
   /** Reads again at each change, until the view has no `next` query, the time is up, or the pipelines stop. */
   until(key: string, query: unknown, { waitMs, signal }: WaitOptions): Promise<Waited> {
-    return withAnySignal([this.#running.ended.signal, signal], (over) => this.#until(key, query, waitMs, over));
+    const waiting = withAnySignal([this.#running.ended.signal, signal], (over) =>
+      this.#until(key, query, waitMs, over),
+    );
+    return waiting.finally(this.#states.awaitEnd(key));
   }
 
   async #until(key: string, query: unknown, waitMs: number, signal: AbortSignal): Promise<Waited> {

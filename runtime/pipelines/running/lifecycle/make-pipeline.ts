@@ -459,7 +459,7 @@ export function checkLimits(checked: CheckedPipeline, intake: Intake, { seams }:
   for (const text of [warning ?? [], checked.handler?.warnings ?? []].flat()) seams.log.warn(text);
 }
 
-function peersOf({ requests, redriveRequests, znodes, watch }: PipelineServices): RequestPeers {
+export function peersOf({ requests, redriveRequests, znodes, watch }: PipelineServices): RequestPeers {
   return {
     all: () => requests.sinks(),
     stagesOf: (pipeline) => requests.sinksOf(pipeline).map(({ intake }) => intake),

@@ -413,6 +413,7 @@ export class Sink implements IntakeReader {
       startOn: runner.startOn,
       stopTimeoutMs: handler.stopTimeoutMs,
       hasTasks: this.tasks !== null,
+      expiryTimer: this.runs?.expiryTimer,
     });
     if (this.#options.view !== undefined) this.#followKeys();
     this.intake.store.reveal = (key) => (this.isRunning ? this.tasks?.eager.reveal(key) : undefined);
