@@ -81,6 +81,8 @@ export interface RunPlugin<Data = unknown, Result = unknown> extends Plugin {
     readonly hasRun?: boolean;
     /** @internal For a worker that lacks this definition. */
     readonly settings?: ReadSettings;
+    /** @internal */
+    readonly kind?: RunKind;
     /** Only for the compiler. */
     readonly types?: { readonly data: Data; readonly result: Result };
   };
@@ -133,15 +135,17 @@ export function schemasOf({ topic, input }: Settings<unknown>): Record<'input' |
 export function runPluginOf<Options, Data, Result>(
   definition: Settings<Options>,
   own: Omit<HandlerDefinition<Options>, 'name'> & { readonly concurrency: number },
-  { isJob, moreOptions, settings, view, reader, ...kind }: Kind,
+  { isJob, moreOptions, settings, view, reader, ...members }: Kind,
 ): RunPlugin<Data, Result> {
   const { name, topic, startOn = 'start', file, threads, options, limits, limiter } = definition;
   const { concurrency = own.concurrency, priorities = own.priorities } = definition;
-  const runs = { input: schemasOf(definition).input, isJob, hasRun: definition.run !== undefined, settings };
-  const startRules = { startOn, input: runs.input, isJob, restarts: Boolean(isJob ?? definition.restart) };
+  const { input } = schemasOf(definition);
+  const startRules = { startOn, input, isJob, restarts: Boolean(isJob ?? definition.restart) };
+  const kind = { name, startRules, ...members, ...readsOf(reader) };
+  const runs = { input, isJob, hasRun: definition.run !== undefined, settings, kind };
   const handler = defineHandler<Options>({
     ...own,
-    view: { ...view, ...queriesOf(reader), runs: { name, startRules, ...kind, ...readsOf(reader) } },
+    view: { ...view, ...queriesOf(reader), runs: kind },
     name,
     // Only the topic's name, because its schema applies to the start event alone.
     topic: typeof topic === 'object' ? topic.name : (topic ?? name),

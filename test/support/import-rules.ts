@@ -152,6 +152,8 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     areas: [...events('move', EVENT_FOLDERS.slice(0, -1)).areas, 'plugins/propagators/kafka/client.ts'],
   },
   ...EVENT_FOLDERS.map((folder, index) => events(folder, EVENT_FOLDERS.slice(0, index))),
+  // The definition of an older copy brings no `RunKind`.
+  core('runtime/pipelines/base/plugins/older-runs.ts', 'core/events/entries/', 'plugins/workflow/index.ts'),
   ...inOrder(PIPELINES, PIPELINE_FOLDERS),
   events('registry', ['shared']),
   events('store', []),

@@ -6,10 +6,8 @@
  */
 
 import type { Delivery } from '../contracts.ts';
-import { StoredEntries } from '../entries/stored-entries.ts';
-import { type ViewedKey, viewedKey } from '../entries/viewed-key.ts';
+import { committedKey, type ViewedKey } from '../entries/viewed-key.ts';
 import { CANCEL_NOTES, type CancelMark, covers } from '../scheduling/cancel-marks.ts';
-import { parseKeyRecord } from '../state/key-record.ts';
 import { KeyStore } from '../state/key-store.ts';
 import { eventTextsIn } from '../state/packs.ts';
 import { deliveryIn, EVENT_BYTES, keyInNoteName, type StoreRecord, storeEvent } from '../state/record-format.ts';
@@ -74,7 +72,7 @@ export class KeyWindow {
       first = at + 1;
       const store = new KeyStore(memoryStore());
       for (const { record } of own) if (record !== undefined) store.apply(record);
-      const viewed = viewedKey(key, parseKeyRecord(store.key(key)?.text ?? null), new StoredEntries(store, key));
+      const viewed = committedKey(store, key);
       const marks = store.notes(CANCEL_NOTES).map(({ text }): CancelMark => JSON.parse(text));
       const events = own.flatMap(({ delivery }) => delivery ?? []);
       yield { ...viewed, unhandled: events.filter((one) => !marks.some((mark) => covers(mark, one))) };

@@ -31,6 +31,7 @@ import { HandlerWatches } from '../handler/watches.ts';
 import { builtInNames } from '../plugins/built-in.ts';
 import { checkOptions, filledOptions } from '../plugins/check-options.ts';
 import { threadSourceOf } from '../plugins/handler-file.ts';
+import { completeOlderView } from '../plugins/older-runs.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { acknowledgeProblems } from './generator-problems.ts';
 import { configuredOf, withDefaults } from './handler-defaults.ts';
@@ -399,6 +400,7 @@ async function checkHandler(
   const source = step === null ? undefined : loader.plugins.get(step.plugin)?.source;
   if (step === null || source === undefined) return null;
   const { name, plugin, recipe } = step;
+  const ofOlderCopy = recipe.view && !recipe.view.runs ? await completeOlderView(recipe.view) : [];
   const limiters = Object.keys(assemble.config.limiters ?? {});
   const { config, warnings } = withDefaults(given, recipe.defaults, {
     limiters,
@@ -488,7 +490,7 @@ async function checkHandler(
     config,
     configured,
     pool,
-    warnings,
+    warnings: [...warnings, ...ofOlderCopy],
     ...facts,
     view,
     keepHandledMs,

@@ -33,6 +33,7 @@ import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
 import { checkOptions } from '../plugins/check-options.ts';
 import { importerIn } from '../plugins/handler-file.ts';
+import { completeOlderView } from '../plugins/older-runs.ts';
 import type { PluginSource } from '../plugins/plugin-code.ts';
 import { PluginLoader } from '../plugins/plugin-loader.ts';
 import { type LoadedHandler, unitOf } from './call-handler.ts';
@@ -203,6 +204,7 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessageP
   loader.hooks.seal();
   const recipe = loader.hooks.handler.recipeOf(name);
   if (recipe === null) throw new Error(`the plugin defines no handler ${name} on handler threads`);
+  if (recipe.view && !recipe.view.runs) await completeOlderView(recipe.view);
   const checked = await checkOptions(recipe, options, { origin: 'configuration', key: `${pipeline}.handler.options` });
   const own = { ...context, pipelineNames, isShared, configured, get, cache: threadBudget.cacheAccount() };
   const handler = await watches.load((watch) => recipe.create(checked, { ...own, watch }));
