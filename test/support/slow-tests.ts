@@ -29,6 +29,7 @@ export const SLOW: readonly string[] = [
   'scenario/four-letter-words',
   'scenario/generator-contract',
   'scenario/graceful-stop',
+  'scenario/handler-settings',
   'scenario/limiters',
   'scenario/guest-checks',
   'scenario/join-runtime',

@@ -63,7 +63,7 @@ export const LIMIT_SETTINGS = {
 const DEAD_LETTER_SETTINGS = { topic: plainName() };
 
 export const HANDLING_SETTINGS = {
-  /** Maximum events per `handleBatch` call, or per batch of operators. With operators, the default is 500. */
+  /** Maximum events per `handleBatch` call, or per batch of operators. With operators, the default is 500. With `handle`, it limits how many events a thread gets in advance. */
   batchMax: whole(1, 10_000, 100),
   /** How failed events are retried. What you set here also applies to jobs and steps, which have their own defaults. */
   retry: derived(written(EVENT_RETRY_SETTINGS)),
