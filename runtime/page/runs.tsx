@@ -50,6 +50,8 @@ export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
     until = '',
     order = '',
   } = params;
+  const card = dashboard?.pipelines.find(({ name }) => name === pipeline);
+  const isPaused = card?.state === 'paused' || card?.tasks?.isPaused === true;
   const holdUps = (dashboard?.pipelines ?? [])
     .filter(({ name, stall }) => name === pipeline || stall?.cause === 'loading')
     .flatMap(({ name, findings }) => findings.map((one) => ({ ...one, pipeline: name })))
@@ -59,6 +61,12 @@ export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
       <Heading title="Runs">
         {pipeline !== undefined && startable.includes(pipeline) && <StartRun pipeline={pipeline} />}
       </Heading>
+      {isPaused && (
+        <p class="quiet">
+          {pipeline} is paused. Nothing starts until you <a href={linkTo('pipelines', { name: pipeline })}>resume it</a>
+          .
+        </p>
+      )}
       {holdUps.length > 0 && (
         <div class="card summary">
           <Findings findings={holdUps} linkable={dashboard?.pipelines} />

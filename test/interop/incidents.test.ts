@@ -91,7 +91,7 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
   },
   'a scheduled job that hangs': {
     finding: 'schedule-held-up',
-    says: /mail: the schedule "\* \* \* \* \*" waits for its job .* running for \d+ minutes/,
+    says: /mail: job "schedule" has been running for \d+ minutes, so the next one .* cannot start/,
     job: (stage, thread) => ({
       schedule: '* * * * *',
       timeoutMs: HOUR_MS,

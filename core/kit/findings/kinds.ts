@@ -38,7 +38,7 @@ export const FINDING_KINDS = {
   },
   'attempts-failing': {
     level: 'bad',
-    label: 'Failing',
+    label: 'Attempts failing',
     means:
       'Five or more attempts in a row have failed, and not all for the same job or event. Each step of a workflow counts by itself.',
     advice: 'Check the service that it calls, and your last deploy. The log has the stack.',
@@ -176,7 +176,7 @@ export const FINDING_KINDS = {
   },
   'runs-failed': {
     level: 'warn',
-    label: 'Failures',
+    label: 'Recent failures',
     means: "Jobs or runs have failed for good in the last 15 minutes. A run that fails on purpose doesn't count.",
     advice:
       'See why with `threadkeeper events runs list PIPELINE --status failed --stack`. Fix the cause, and retry them.',

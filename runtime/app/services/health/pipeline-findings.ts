@@ -76,7 +76,7 @@ function* ofFailedEvents({
     yield ['parked', `failed events block ${countText(parkedKeys, 'key')}, with ${countText(parked, 'event')} waiting`];
   const letters = work.failed - problemKeys;
   if (letters > 0)
-    yield ['dead-letters', `${have(letters, 'event')} failed permanently${lastWith(signs?.letterError)}`];
+    yield ['dead-letters', `${have(letters, 'event')} failed permanently${lastError(signs?.letterError)}`];
 }
 
 function* ofKeys({ problemKeys = 0, heldKeys = 0, heldCause, signs = {} }: PipelineStatus): Problems {
@@ -92,7 +92,7 @@ function* ofKeys({ problemKeys = 0, heldKeys = 0, heldCause, signs = {} }: Pipel
   else if (failedRuns !== undefined) {
     const count = Math.min(failedRuns.count, keys);
     const runs = `${count === RECENT_FAILURES.countMax ? 'at least ' : ''}${have(count, runNoun)}`;
-    yield ['runs-failed', `${runs} failed in the last ${spanText(RECENT_FAILURES.ms)}${lastWith(failedRuns.error)}`];
+    yield ['runs-failed', `${runs} failed in the last ${spanText(RECENT_FAILURES.ms)}${lastError(failedRuns.error)}`];
   }
 }
 
@@ -125,14 +125,14 @@ function isOutage({ attempts, isWidespread, awaitsRetry, firstAgoMs, lastAgoMs }
 
 function streakText({ attempts, firstAgoMs, error }: FailureStreak): string {
   if (attempts === 1) return `the last attempt failed ${spanText(firstAgoMs)} ago, with: ${error}`;
-  return `${have(attempts, 'attempt')} failed in a row over ${spanText(firstAgoMs)}${lastWith(error)}`;
+  return `${have(attempts, 'attempt')} failed in a row in the last ${spanText(firstAgoMs)}${lastError(error)}`;
 }
 
 function* ofSchedules({ signs = {} }: PipelineStatus): Problems {
   for (const { key, cron, forMs, error } of signs.heldSchedules ?? []) {
-    const cause = `${error === undefined ? 'running' : 'failing'} for ${spanText(forMs)}${lastWith(error)}`;
-    const run = `${signs.runNoun ?? 'task'} with the key ${JSON.stringify(key)}`;
-    yield ['schedule-held-up', `the schedule "${cron}" waits for its ${run}, which has been ${cause}`];
+    const cause = `${error === undefined ? 'running' : 'failing'} for ${spanText(forMs)}`;
+    const run = `${signs.runNoun ?? 'task'} ${JSON.stringify(key)}`;
+    yield ['schedule-held-up', `${run} has been ${cause}, so the next one (${cron}) cannot start${lastError(error)}`];
   }
 }
 
@@ -167,6 +167,6 @@ function have(count: number, noun: string): string {
   return `${countText(count, noun)} ${count === 1 ? 'has' : 'have'}`;
 }
 
-function lastWith(error: string | undefined): string {
-  return error === undefined ? '' : `, most recently with: ${error}`;
+function lastError(error: string | undefined): string {
+  return error === undefined ? '' : `. Last error: ${error}`;
 }

@@ -91,4 +91,11 @@ t('a schedule whose every job fails is an outage, although each job replaces the
   assert.match(await foundAfter(3.5), /^attempts-failing/);
 });
 
+t('ended jobs that expire in a pause are no overdue work', async () => {
+  const jobs = await open({ keepMs: MINUTE_MS, run() {} });
+  await jobs.result((await jobs.start(null)).key);
+  await topology.pause('mail');
+  assert.is(await foundAfter(30), '');
+});
+
 t.run();
