@@ -466,19 +466,19 @@ export class TaskAttempts {
 
   #concludeAttempt(task: StoredTask, end: AttemptEnd): void {
     const { retry, seams } = this.#options;
-    const verdict = afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() });
+    const nowMs = seams.clock.now();
+    const verdict = afterAttempt(task, end, { retry, nowMs, chance: seams.random() });
     if (end.type === 'failed' && verdict.retry)
       logRetry(seams.log, { name: this.#labelOf(task), key: task.key }, end.failure, verdict.retry);
-    this.#countStreak(task, end, verdict.retry?.atMs);
+    this.#countStreak(task, end, verdict.retry ? verdict.retry.atMs - nowMs : null);
     this.conclude(task, verdict);
   }
 
-  #countStreak({ name, ref: id }: StoredTask, end: AttemptEnd, retryAtMs: number | undefined): void {
+  #countStreak({ name, ref: id }: StoredTask, end: AttemptEnd, retryInMs: number | null): void {
     if (end.type === 'returned') return this.streaks.onSucceeded(name);
     if (end.type === 'interrupted' || (end.type === 'crashed' && !end.isCause)) return;
     const { clock } = this.#options.seams;
     const failure = end.type === 'failed' ? end.failure : { message: end.message, retryable: true };
-    const retryInMs = retryAtMs === undefined ? null : retryAtMs - clock.now();
     this.streaks.onFailed(name, { id, failure, retryInMs }, clock.elapsedMs());
   }
 
