@@ -1,7 +1,7 @@
 /** Calls a job's `run` or `onFailure`, as one attempt of its task. The runtime takes care of the timeout, the backoff and the count. */
 
-import type { RunHost } from '../../core/events/entries/run-kind.ts';
 import type { CloudEvent, HandlerContext, StandardSchema, TaskContext } from '../../core/hooks/index.ts';
+import type { RunHost } from '../../core/hooks/run-host.ts';
 import { applySettings, asksToWait, callWatched, contextOf, isTriedAgain, marked } from '../runs/attempts.ts';
 import type { Provided, StepContext } from '../runs/context.ts';
 import { messageOf, propertiesOf } from '../runs/errors.ts';

@@ -1,7 +1,7 @@
 /** `defineJob`: checks a definition, and turns it into a handler. Read phases.ts first: it has a job's whole life. */
 
-import type { RunSetup } from '../../core/events/entries/run-kind.ts';
 import type { HandlerContext, PluginLog, ReplyInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
+import type { RunSetup } from '../../core/hooks/run-host.ts';
 import { withConfigured } from '../runs/attempts.ts';
 import type { Logging, StepContext, Stored, WithGet } from '../runs/context.ts';
 import {

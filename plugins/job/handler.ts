@@ -1,6 +1,5 @@
 /** A job as a handler. Each method turns what has happened into an input, and commits what apply.ts makes of it. */
 
-import type { RunHost } from '../../core/events/entries/run-kind.ts';
 import type {
   CloudEvent,
   FailedCall,
@@ -14,6 +13,7 @@ import type {
   Timer,
   TypedResult,
 } from '../../core/hooks/index.ts';
+import type { RunHost } from '../../core/hooks/run-host.ts';
 import { skipped } from '../runs/attempts.ts';
 import { withAsker } from '../runs/callers.ts';
 import { COMMANDS, commandOfTimer, isCommand, isCommandFor, type RunOutcome } from '../runs/commands.ts';

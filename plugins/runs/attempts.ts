@@ -1,6 +1,6 @@
 /** A step or a job as a task: its settings, and the errors by which an attempt tells its key why it has ended. */
 
-import { type RunHost, type RunSetup, SKIPPED } from '../../core/events/entries/run-kind.ts';
+import { SKIPPED } from '../../core/events/entries/run-kind.ts';
 import {
   type CloudEvent,
   NonRetryableError,
@@ -8,6 +8,7 @@ import {
   type TaskSetting,
   traceOf,
 } from '../../core/hooks/index.ts';
+import type { RunHost, RunSetup } from '../../core/hooks/run-host.ts';
 import { resolveSettings } from '../../core/kit/resolve-settings.ts';
 import type { Provided, StepContext, StepRetry } from './context.ts';
 import { isFinal, messageOf, propertiesOf } from './errors.ts';

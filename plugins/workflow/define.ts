@@ -1,7 +1,7 @@
 /** `defineWorkflow`: checks a definition, and turns it into a handler. */
 
-import type { RunSetup } from '../../core/events/entries/run-kind.ts';
 import type { EventOf, HandlerContext, ReplyInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
+import type { RunSetup } from '../../core/hooks/run-host.ts';
 import { withConfigured } from '../runs/attempts.ts';
 import type { Stored } from '../runs/context.ts';
 import {

@@ -5,7 +5,6 @@
  * A key has four timers: `continue` for its next deadline, `forget` after its end, and the older forms of `retry` and `cancel`.
  */
 
-import type { RunHost } from '../../core/events/entries/run-kind.ts';
 import {
   type CloudEvent,
   type FailedCall,
@@ -18,6 +17,7 @@ import {
   type TypedResult,
   traceOf,
 } from '../../core/hooks/index.ts';
+import type { RunHost } from '../../core/hooks/run-host.ts';
 import { applySettings, skipped } from '../runs/attempts.ts';
 import { BrokenInvariant } from '../runs/broken-invariant.ts';
 import { commandOfTimer, isCommand, isCommandFor } from '../runs/commands.ts';

@@ -1,7 +1,7 @@
 /** Says what an event means for a run. A cancel or a retry has several forms, and leaves here as one `Command`. */
 
-import type { RunHost } from '../../core/events/entries/run-kind.ts';
 import type { Delivery, Handling, KeyAccess, TaskPause } from '../../core/hooks/index.ts';
+import type { RunHost } from '../../core/hooks/run-host.ts';
 import { COMMANDS, type Command, commandOfEvent, isCommand } from '../runs/commands.ts';
 import { propertiesOf } from '../runs/errors.ts';
 import { isOwned } from '../runs/owner.ts';

@@ -115,6 +115,7 @@ function appFile(name: string, ...more: string[]): ImportRule {
 /** What jobs and workflows share. */
 const RUNS = [
   'core/hooks/index.ts',
+  'core/hooks/run-host.ts',
   'core/kit/resolve-settings.ts',
   'core/events/entries/run-kind.ts',
   'core/events/entries/run-listing.ts',

@@ -1,5 +1,6 @@
 /**
- * The internal interface between the engine and the two kinds of runs: jobs and workflows.
+ * The internal interface between the engine and the two kinds of runs: jobs and workflows. core/hooks/run-host.ts has what the engine
+ * adds to their contexts.
  *
  * A definition may come from another copy of the package, and each thread loads its own. So use no classes or symbols here.
  */
@@ -8,7 +9,6 @@ import type { StandardSchema } from '../../kit/standard-schema.ts';
 import type { Delivery } from '../contracts.ts';
 import type { LabelFilter } from '../labels/labels.ts';
 import type { OpenRun, Standing } from '../state/phase-index.ts';
-import type { AttemptSettings } from '../tasks/task-record.ts';
 import type { Listing, RunPhase } from './run-listing.ts';
 import type { CurrentKey, ViewedKey } from './viewed-key.ts';
 
@@ -46,22 +46,6 @@ export function labelOfTask(
   runs: RunKind | undefined,
 ): string {
   return runs?.labelOfTask(name, key) ?? `task ${JSON.stringify(name)} of key ${JSON.stringify(key)}`;
-}
-
-/** What the engine adds to their calls and tasks. */
-export interface RunHost {
-  /** Set only while attempts are watched. */
-  watch?: Watch | undefined;
-  /** Set only for the command `retry`, so that no other call pays for it. */
-  isInBackoff?(task: string): Promise<boolean>;
-  /** Only for a task. Its first attempt adopts these settings, and later ones keep those (E472). Returns the ones that apply. */
-  offerSettings?(present: AttemptSettings): AttemptSettings | Promise<AttemptSettings>;
-}
-
-/** What the engine adds to the context of their `create`. */
-export interface RunSetup {
-  /** Only what the configuration says explicitly. */
-  readonly configured?: AttemptSettings | undefined;
 }
 
 /** What their results can do with a task, beyond a `TaskSetting`. */

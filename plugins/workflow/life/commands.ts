@@ -1,7 +1,7 @@
 /** Cancels and retries. The run's row decides what each does. */
 
-import type { RunHost } from '../../../core/events/entries/run-kind.ts';
 import { RequestError } from '../../../core/hooks/index.ts';
+import type { RunHost } from '../../../core/hooks/run-host.ts';
 import { type Cancel, type Command, type Conditions, isLater } from '../../runs/commands.ts';
 import { hasEnded, labelOf } from '../../runs/run-state.ts';
 import { continueAfterLetter } from '../old-rules/dead-letter.ts';

@@ -10,8 +10,9 @@
  */
 
 import { AsyncResource } from 'node:async_hooks';
-import { type RunHost, SKIPPED } from '../../../core/events/entries/run-kind.ts';
+import { SKIPPED } from '../../../core/events/entries/run-kind.ts';
 import type { TaskContext, TaskOutcome } from '../../../core/hooks/index.ts';
+import type { RunHost } from '../../../core/hooks/run-host.ts';
 import { resolveSettings } from '../../../core/kit/resolve-settings.ts';
 import {
   asksToWait,

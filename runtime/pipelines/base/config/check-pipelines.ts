@@ -5,7 +5,6 @@
  * `PluginError` with its name.
  */
 
-import type { RunSetup } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, neededTopics, type StepShape } from '../../../../core/events/plan/config-shape.ts';
 import { secretsOf } from '../../../../core/events/plan/declared-secrets.ts';
@@ -15,6 +14,7 @@ import type { AttemptInfo } from '../../../../core/hooks/attempts.ts';
 import type { KeyDeclarations } from '../../../../core/hooks/key-access.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
 import type { StepKind, StepTable } from '../../../../core/hooks/plugin-hooks.ts';
+import type { RunSetup } from '../../../../core/hooks/run-host.ts';
 import type { Generator, Handler, Propagator, StepContext, StepRecipe } from '../../../../core/hooks/steps.ts';
 import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/kit/errors.ts';
 import { nearestName } from '../../../../core/kit/nearest-name.ts';

@@ -5,7 +5,6 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
-import type { RunHost } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { type DeliveredRecord, recordOf } from '../../../../core/events/envelope/plain-record.ts';
 import { RefusedError } from '../../../../core/events/results/failure.ts';
@@ -34,6 +33,7 @@ import { isSet, type StateChange, unlessConflict } from '../../../../core/events
 import { lineageOf, withPriority, withTrace } from '../../../../core/events/tasks/lineage.ts';
 import type { EndedTask, PlainError } from '../../../../core/events/tasks/task-record.ts';
 import type { KeyAccess, KeyDeclarations, TaskAccess, TaskPause } from '../../../../core/hooks/key-access.ts';
+import type { RunHost } from '../../../../core/hooks/run-host.ts';
 import type { Clock, Handling, PluginLog, TaskHandler, Timer } from '../../../../core/hooks/steps.ts';
 import { andThen, type Maybe } from '../../../../core/hooks/topic-definition.ts';
 import { withTopicNames } from '../../../../core/hooks/typed-handler.ts';

@@ -7,7 +7,6 @@
 
 import { getHeapStatistics } from 'node:v8';
 import type { MessagePort } from 'node:worker_threads';
-import type { RunSetup } from '../../../../core/events/entries/run-kind.ts';
 import {
   largeBytesIn,
   type PackedRecords,
@@ -16,6 +15,7 @@ import {
 } from '../../../../core/events/envelope/carried-record.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import { LineLog, type WrittenLine } from '../../../../core/hooks/context-log.ts';
+import type { RunSetup } from '../../../../core/hooks/run-host.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { plainFields } from '../../../../core/kit/log-fields.ts';

@@ -7,11 +7,11 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
-import type { RunHost } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { type Failure, failureOf, timeoutFailure } from '../../../../core/events/results/failure.ts';
 import type { CheckedResult, WarnOnce } from '../../../../core/events/results/handler-result.ts';
 import { plainErrorOf } from '../../../../core/events/results/task-changes.ts';
+import type { RunHost } from '../../../../core/hooks/run-host.ts';
 import type { Handling } from '../../../../core/hooks/steps.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';

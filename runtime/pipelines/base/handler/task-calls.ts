@@ -5,7 +5,6 @@
  * continues unobserved: ending its thread would interrupt all other tasks.
  */
 
-import type { RunHost } from '../../../../core/events/entries/run-kind.ts';
 import { failureOf, RefusedError } from '../../../../core/events/results/failure.ts';
 import { plainErrorOf, taskValueText } from '../../../../core/events/results/task-changes.ts';
 import {
@@ -17,6 +16,7 @@ import {
 import { parseState } from '../../../../core/events/state/key-record.ts';
 import { type AttemptSettings, type StoredTask, valueIn } from '../../../../core/events/tasks/task-record.ts';
 import { LineLog, type WriteLine } from '../../../../core/hooks/context-log.ts';
+import type { RunHost } from '../../../../core/hooks/run-host.ts';
 import type { TaskContext } from '../../../../core/hooks/tasks.ts';
 import { andThen, type Maybe } from '../../../../core/hooks/topic-definition.ts';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';
