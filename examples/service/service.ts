@@ -1,7 +1,8 @@
 /**
  * The whole service. Its environment decides whether a process is alone, a web process, a worker, or one of a cluster.
  *
- * The threads of the job `hash` import this module too. Only the main thread consumes, leads and is a member.
+ * The threads of the job `hash` import this module too, and so does the app's own thread.
+ * Only the main thread consumes, leads and is a member.
  */
 
 import { pbkdf2Sync } from 'node:crypto';
@@ -89,10 +90,11 @@ const pager: Plugin = {
   },
 };
 
-const { ROLE, WORKER_URL, WORKER_PASSWORD } = process.env;
+const { OWN_THREAD, ROLE, WORKER_URL, WORKER_PASSWORD } = process.env;
 export const app = defineApp({
   handlers: [quota, hash],
   plugins: [samples, pager],
+  ownThread: OWN_THREAD ? import.meta.url : undefined,
   pipelines: ROLE !== 'web',
   remote: { url: WORKER_URL, password: WORKER_PASSWORD },
 });

@@ -79,4 +79,47 @@ t('a version that adds a topic waits beside the old one, and then has the lead a
   await next.stop();
 });
 
+/** Copies the compiled service. It notes each call of its job, shows its handler's counts, and kills the app's thread when asked. */
+function observedRelease(): readonly string[] {
+  cpSync(join(project, 'dist'), join(project, 'observed'), { recursive: true });
+  const file = join(project, 'observed/service.js');
+  const code = readFileSync(file, 'utf8')
+    .replace('defineApp({', '$& connectTimeoutMs: 300_000,')
+    .replace('const { rounds } =', "appendFileSync('hashed', id + '\\n'); $&");
+  const more = `import { appendFileSync } from 'node:fs';
+    let thread;
+    process.on('worker', (started) => (thread = started));
+    routes.post('/kill', async (c) => c.json(await thread.terminate()));
+    routes.get('/used/:user', async (c) => c.json(await app.stateOf('quota', c.req.param('user'))));`;
+  writeFileSync(file, code + more);
+  return ['observed/main.js'];
+}
+
+t('with ownThread, a kill of that thread loses nothing, and a deploy and a stop also repeat nothing', async () => {
+  const [release, env] = [observedRelease(), { NODE_ENV: 'production', OWN_THREAD: '1' }];
+  const old = await start(release, env);
+  await old.change({ quota: 1_000_000, rounds: 1000 });
+  const killed = await old.uploadDuring('killed', () => old.send('POST', '/kill'));
+  for (const id of killed) assert.ok((await old.sealOf(id)).seal, id);
+  assert.match(old.output, /the app's thread has died.*a new thread runs the app/s);
+
+  const next = await start(release, env);
+  const deployed = await next.uploadDuring('deployed', () => old.stopDuringUpload('late/old'));
+  await eventually(() => next.polls > 0);
+  await next.stopDuringUpload('late/next');
+
+  // Without the option, it reads the same data.
+  const last = await start(release);
+  const orderly = [...deployed, 'late/old', 'late/next'].sort();
+  for (const id of [...killed, ...orderly]) assert.ok((await last.sealOf(id)).seal, id);
+  for (const [user, count] of Object.entries({ killed: killed.length, deployed: deployed.length, late: 2 }))
+    assert.is((await last.send('GET', `/used/${user}`)).body, count, user);
+  await last.stop();
+  const output = old.output + next.output + last.output;
+  const hashed = readFileSync(join(project, 'hashed'), 'utf8');
+  assert.equal(output.match(/(?<=^queued: )(deployed|late)\/.*/gm)?.sort(), orderly);
+  assert.equal(hashed.match(/^(deployed|late)\/.*/gm)?.sort(), orderly);
+  assert.not.match(next.output + last.output, ' ERROR ');
+});
+
 t.run();

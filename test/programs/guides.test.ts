@@ -41,6 +41,7 @@ async function printed(program: ThreadkeeperProcess, pattern: RegExp): Promise<R
 const RUNS = [
   ['docs/threads.md', '## Change the number of threads'],
   ['docs/threads.md', '## The file'],
+  ['docs/threads.md', '## Replaced and idle threads'],
   ['docs/writing-plugins.md', '## A generator'],
 ] as const;
 

@@ -30,7 +30,7 @@ const appWith = (options = '', topLevel = ''): string => `const version = 'v1';
 export const lines = [];
 const code = defineHandler({ name: 'code', create: () => ({ handle: async ({ data }) => ({ reply: await eval(data) }) }) });
 export const job = defineJob({ name: 'job', concurrency: 1, run: ({ data }, { log }) => eval(data) });
-export const app = defineApp({ ownThread: import.meta.url, handlers: [code, job], ${options} });
+export const app = defineApp({ ownThread: import.meta.url, handlers: [code, job], connectTimeoutMs: 300_000, ${options} });
 export const jobs = runsOf(app, job);
 export const onThread = (data) => app.request('code', { type: 'code', data }, { timeoutMs: 300_000 });
 ${topLevel}`;
@@ -100,7 +100,7 @@ t('handlers and hooks run on the thread, and the main thread keeps its callbacks
 t('a thread that dies is replaced, also after a failed try, and the main thread keeps its lock', async () => {
   const topLevel = "if (fs.existsSync('broken')) throw (fs.rmSync('broken'), new Error('no packages'));";
   await passes(
-    appWith('', topLevel),
+    appWith('config: { ensemble: { minSessionTimeoutMs: 600_000, maxSessionTimeoutMs: 600_000 } }', topLevel),
     `const first = await onThread("Promise.reject(new Error('forgotten')), threadId");
     assert.equal(await onThread('threadId'), first);
     await app.lock('/lock', async ({ signal }) => {
@@ -121,9 +121,12 @@ t('a thread that dies is replaced, also after a failed try, and the main thread 
 t('with data in memory, the death of the thread stops the app, and its calls get the cause', async () => {
   await passes(
     appWith(IN_MEMORY),
-    `await assert.rejects(onThread("new Promise(() => setTimeout(() => { throw new Error('oops'); }))"), /has died: oops/);
+    `app.leader('/lead').subscribe((leads) => lines.push(leads));
+    await until(() => lines.includes(true));
+    await assert.rejects(onThread("new Promise(() => setTimeout(() => { throw new Error('oops'); }))"), /has died: oops/);
     assert.equal(await app.stop(), false);
-    await assert.rejects(app.status(), { code: 'CLOSED' });`,
+    await assert.rejects(app.status(), { code: 'CLOSED' });
+    assert.equal(lines.at(-1), false);`,
   );
   assert.match(running.stderr, 'what it had in memory is lost, so the app stops');
   assert.not.match(readdirSync(project.path).join(), 'threadkeeper-join');
@@ -162,11 +165,13 @@ t('after a SIGTERM that the host handles, only awaited work starts, and a late c
   await passes(
     appWith('', "if (!isMainThread) process.on('exit', () => fs.writeFileSync('ended', ''));"),
     `const first = await onThread('threadId');
+    await jobs.start("until(() => fs.existsSync('go'))");
+    const { key } = await jobs.start('threadId');
     const signalled = once(process, 'SIGTERM');
     process.kill(process.pid, 'SIGTERM');
     await signalled;
-    await onThread('1');
-    const { key } = await jobs.start('threadId');
+    await app.statusOf('job');
+    fs.writeFileSync('go', '');
     await until(() => fs.existsSync('ended'));
     assert.ok((await jobs.result(key)) > first);
     await app.stop();`,
@@ -192,7 +197,7 @@ t('isolateApps and hot reloads reach the thread, and an evaluation without an ed
 });
 
 t('standby and signal reach a thread that waits for the lease of its backup', async () => {
-  const backup = "backup: { to: 'backup' }";
+  const backup = "backup: { to: 'backup', leaseMs: 600_000 }";
   await passes(
     appWith(`config: { ensemble: { ${backup} } }, signal: globalThis.signal, log: (_, text) => lines.push(text)`),
     `const old = defineApp({ config: { ensemble: { dataDir: 'old', ${backup} } } });

@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { pbkdf2Sync } from 'node:crypto';
+import { once } from 'node:events';
+import { request } from 'node:http';
 import { eventually } from './eventually.ts';
 import { end, makeShop } from './installed-shop.ts';
 
@@ -56,6 +58,39 @@ export class Notary {
 
   async stop(): Promise<void> {
     assert.equal(await end(this.child, 'SIGTERM'), 0, this.output);
+  }
+
+  /** The server has the upload's head before SIGTERM, and gets its body afterwards. */
+  async stopDuringUpload(id: string): Promise<void> {
+    const upload = request(`${this.url}/documents/${id}`, {
+      method: 'PUT',
+      agent: false,
+      headers: { expect: '100-continue' },
+    });
+    await once(upload, 'continue');
+    const stopping = this.stop();
+    await eventually(() => this.output.includes('SIGTERM: calls are served'));
+    const [response] = await once(upload.end('tea'), 'response');
+    assert.equal(response.resume().statusCode, 202, this.output);
+    await stopping;
+  }
+
+  /** Uploads documents of this user, one after another, from before the action until after it. @returns their ids */
+  async uploadDuring(user: string, action: () => Promise<unknown>): Promise<readonly string[]> {
+    const ids: string[] = [];
+    const uploadNext = async (): Promise<void> => {
+      const id = `${user}/${ids.length}`;
+      assert.equal(await this.upload(id), 202, this.output);
+      ids.push(id);
+    };
+    let isOver = false;
+    const keepUploading = async (): Promise<void> => {
+      while (!isOver) await uploadNext();
+    };
+    await uploadNext();
+    await Promise.all([keepUploading(), action().finally(() => (isOver = true))]);
+    await uploadNext();
+    return ids;
   }
 }
 
