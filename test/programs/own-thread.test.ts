@@ -251,4 +251,11 @@ t('a start that cannot work says why, and remote and pipelines: false start no t
   await passes(appWith(), main, others);
 });
 
+t('a script that is no file can use the app', async () => {
+  project = makePageProject({ text: '', files: new Map([['app.mjs', IMPORTS + appWith(IN_MEMORY)]]) });
+  const main = "import { app, onThread } from './app.mjs'; console.log(await onThread('isMainThread')); app.stop();";
+  running = new ThreadkeeperProcess([], { ...placeOfProject(), nodeArgs: ['--input-type=module', '--eval'], main });
+  assert.equal([await running.ended, running.stdout], [0, 'false\n'], running.stderr);
+});
+
 t.run();

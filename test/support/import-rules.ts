@@ -77,7 +77,7 @@ const APP_FOLDERS = grouped({
   calls: 'operations link coordination remote',
   assembly: 'parts *',
   api: 'requests http page-server sockets',
-  start: '* join define-app',
+  start: '* join define-app own-thread',
 });
 const CLI_FOLDERS = ['base', 'shell', 'config', 'events', 'steps'];
 
@@ -164,6 +164,8 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   ),
   // No definition brings the view of a queue that the code lacks.
   appFile('services/catalog/absent-runs.ts', 'plugins/runs/', 'plugins/job/reader.ts', 'plugins/workflow/reader.ts'),
+  // It starts the app's own thread, which runs another one of it.
+  appFile('start/define-app/shared-app.ts', 'runtime/app/start/own-thread/'),
   ...APP_RULES,
   ...(['kit', 'ensemble', 'client'] as const).map(runtime),
   { from: 'plugins/runs/retry-run.ts', areas: [...RUNS, 'plugins/job/phases.ts'], packages: [], node: false },

@@ -11,7 +11,7 @@
  *     a source file was edited      ──▶ the runtime stops, and starts with them
  *     otherwise                     ──▶ the reload waits until no handler is running
  *
- * With `ownThread`, both threads have one of these: see own-thread/README.md.
+ * With `ownThread`, both threads have one of these: see ../own-thread/README.md.
  */
 
 import { join } from 'node:path';
@@ -37,12 +37,12 @@ import { untilLoaded } from '../../services/processes/until-loaded.ts';
 import { onStopSignal } from '../../services/signals/stop-signals.ts';
 import { HELD_UP_MS, JoinedRuntime } from '../join/joined-runtime.ts';
 import { type GuestThread, hasPipelines, linkToOwner, type Start, Succession } from '../join/succession.ts';
+import type { Supervisor } from '../own-thread/supervisor.ts';
 import { loadForStart, loadOptionsOf, type ReadyReport, warnOfIgnoredDataDir } from '../start-runtime.ts';
 import { type AppParts, adjustFor, readHandler, readPlugins } from './app-config.ts';
 import { type AppHost, type AppStartOptions, apps, type Definition, type Place, wantsOwnThread } from './definition.ts';
 import { guestHooks } from './guest-hooks.ts';
 import { isolatedContent, isolatedOptions, warnIfTest } from './in-tests.ts';
-import type { Supervisor } from './own-thread/supervisor.ts';
 import { compareApps, missingIn, outlineOf } from './second-app.ts';
 import { hasWork, isAwaited, Shutdown } from './shutdown.ts';
 import { lastEditMs } from './source-edits.ts';
@@ -279,7 +279,7 @@ export class SharedApp implements AppHost {
   }
 
   async #threadGuest(succession: Succession) {
-    const { ThreadGuest } = await import('./own-thread/thread-guest.ts');
+    const { ThreadGuest } = await import('../own-thread/thread-guest.ts');
     return new ThreadGuest({
       succession,
       place: this.#place,
@@ -414,7 +414,7 @@ export class SharedApp implements AppHost {
   /** Only a new thread imports all the code again. */
   async #reloadThread(membership: Membership, next: LoadedApp, ifBusy: 'interrupt' | 'wait'): Promise<void> {
     const { joined, succession, inForce } = membership;
-    const { isEditedSince } = await import('./own-thread/app-module.ts');
+    const { isEditedSince } = await import('../own-thread/app-module.ts');
     const files = [next.threadModule, next.loaded.file].filter((file) => file !== null);
     if (ifBusy === 'wait' && !files.some((file) => isEditedSince(file, inForce.definition.evaluatedMs))) return;
     if (hasDataInMemory(membership))
@@ -453,7 +453,7 @@ async function loadApp(definition: Definition, { testDir }: Place): Promise<Load
   const adjust = adjustFor({ handlers, plugins }, plain);
   const start = await loadForStart({ ...options, onReady }, (content) => adjust(isolate(content)));
   const threadModule = wantsOwnThread(options)
-    ? (await import('./own-thread/app-module.ts')).appModuleOf(options.ownThread)
+    ? (await import('../own-thread/app-module.ts')).appModuleOf(options.ownThread)
     : null;
   const app = { ...start, definition, handlers, plugins, threadModule };
   return app;

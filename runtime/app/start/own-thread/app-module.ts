@@ -3,8 +3,8 @@
 import { statSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { faultIn } from '../../../../pipelines/base/plugins/handler-file.ts';
-import { digestsFrom } from '../../../../pipelines/base/plugins/plugin-code.ts';
+import { faultIn } from '../../../pipelines/base/plugins/handler-file.ts';
+import { digestsFrom } from '../../../pipelines/base/plugins/plugin-code.ts';
 
 const OWN_FILE =
   'Call defineApp at the top of a module of its own, which your program imports, and keep that module out of your bundle';

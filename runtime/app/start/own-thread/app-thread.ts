@@ -1,10 +1,10 @@
 /** The entry of the app's own thread. */
 
 import { parentPort, workerData } from 'node:worker_threads';
-import { exposeControl, openControl } from '../../../../kit/bus/control.ts';
-import { phases } from '../../../../kit/plugin-phases.ts';
-import { collectAtRest } from '../../../../kit/resting-garbage.ts';
-import { apps } from '../definition.ts';
+import { exposeControl, openControl } from '../../../kit/bus/control.ts';
+import { phases } from '../../../kit/plugin-phases.ts';
+import { collectAtRest } from '../../../kit/resting-garbage.ts';
+import { apps } from '../define-app/definition.ts';
 import type { MainCalls, ThreadData } from './messages.ts';
 import { ThreadOwner } from './thread-owner.ts';
 

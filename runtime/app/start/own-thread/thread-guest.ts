@@ -1,7 +1,7 @@
 /** The main thread's runtime: a guest that never takes over. Where a process would start or stop a runtime, it starts or stops the thread. */
 
-import { raceAbort, untilAborted } from '../../../../kit/race-abort.ts';
-import { JoinedRuntime } from '../../join/joined-runtime.ts';
+import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
+import { JoinedRuntime } from '../join/joined-runtime.ts';
 import { type SupervisedApp, Supervisor } from './supervisor.ts';
 
 export class ThreadGuest extends JoinedRuntime {

@@ -1,15 +1,15 @@
 /** What the main thread and the app's thread tell each other. The app's calls are not among it: they use the owner's socket. */
 
 import type { MessagePort } from 'node:worker_threads';
-import { ConfigError, type ConfigProblem, EnsembleError, PluginError } from '../../../../../core/kit/errors.ts';
-import { DirectoryInUseError } from '../../../../ensemble/storage/errors.ts';
-import type { SpanIds } from '../../../../kit/active-span.ts';
-import { fromPlainError, type PlainError, toPlainError } from '../../../../kit/bus/plain-error.ts';
-import type { Log, LogLine } from '../../../../kit/logger.ts';
-import type { RunningPorts } from '../../../assembly/parts/part.ts';
-import { RuntimeConnectionError } from '../../../calls/link/http-link.ts';
-import type { ReadyReport } from '../../start-runtime.ts';
-import type { Place } from '../definition.ts';
+import { ConfigError, type ConfigProblem, EnsembleError, PluginError } from '../../../../core/kit/errors.ts';
+import { DirectoryInUseError } from '../../../ensemble/storage/errors.ts';
+import type { SpanIds } from '../../../kit/active-span.ts';
+import { fromPlainError, type PlainError, toPlainError } from '../../../kit/bus/plain-error.ts';
+import type { Log, LogLine } from '../../../kit/logger.ts';
+import type { RunningPorts } from '../../assembly/parts/part.ts';
+import { RuntimeConnectionError } from '../../calls/link/http-link.ts';
+import type { Place } from '../define-app/definition.ts';
+import type { ReadyReport } from '../start-runtime.ts';
 
 export interface ThreadPlan {
   /** The path of the module that defines the app. */
@@ -33,7 +33,7 @@ export interface ThreadData extends ThreadPlan {
   readonly mainCalls: MessagePort;
 }
 
-/** What the host waits for during a shutdown. See ../shutdown.ts. */
+/** What the host waits for during a shutdown. See define-app/shutdown.ts. */
 export interface HostNeeds {
   readonly hasReaders: boolean;
   readonly hasRequests: boolean;

@@ -8,16 +8,16 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { isError, messageOf } from '../../../../../core/kit/errors.ts';
-import { backoffMs } from '../../../../../core/kit/retry.ts';
-import { inSpan } from '../../../../kit/active-span.ts';
-import { monotonicMs } from '../../../../kit/clock.ts';
-import { forwardLog, isHostLog, type Log, writeLog } from '../../../../kit/logger.ts';
-import { startOwnTimer } from '../../../../kit/own-handles.ts';
-import { raceAbort } from '../../../../kit/race-abort.ts';
-import type { RunningConfig } from '../../../../pipelines/base/config/pipeline-config.ts';
-import type { Succession } from '../../join/succession.ts';
-import type { AppOptions, Place } from '../definition.ts';
+import { isError, messageOf } from '../../../../core/kit/errors.ts';
+import { backoffMs } from '../../../../core/kit/retry.ts';
+import { inSpan } from '../../../kit/active-span.ts';
+import { monotonicMs } from '../../../kit/clock.ts';
+import { forwardLog, isHostLog, type Log, writeLog } from '../../../kit/logger.ts';
+import { startOwnTimer } from '../../../kit/own-handles.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
+import type { RunningConfig } from '../../../pipelines/base/config/pipeline-config.ts';
+import type { AppOptions, Place } from '../define-app/definition.ts';
+import type { Succession } from '../join/succession.ts';
 import { appModuleOf } from './app-module.ts';
 import type { HostNeeds, MainCalls, Notice } from './messages.ts';
 import { describeDeath, ThreadHandle } from './thread-handle.ts';

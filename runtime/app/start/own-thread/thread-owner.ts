@@ -1,25 +1,25 @@
 /** On the app's own thread: imports the module, and runs its app as any process does. The main thread says when it ends. */
 
 import { pathToFileURL } from 'node:url';
-import { failureOf } from '../../../../../core/events/results/failure.ts';
-import type { PluginLog } from '../../../../../core/hooks/steps.ts';
-import { messageOf } from '../../../../../core/kit/errors.ts';
-import { plainFields } from '../../../../../core/kit/log-fields.ts';
-import { logFailure, throttledLog } from '../../../../events/shared/pipeline-log.ts';
-import { pipelineSeams, throttling } from '../../../../events/shared/seams.ts';
-import { settlesWithin } from '../../../../events/topics/consume/open-consumers.ts';
-import { activeSpan } from '../../../../kit/active-span.ts';
-import type { ControlLink } from '../../../../kit/bus/control.ts';
-import { importAll } from '../../../../kit/default-export.ts';
-import { LogThrottle } from '../../../../kit/log-throttle.ts';
-import { createLog, type Log, relayLog } from '../../../../kit/logger.ts';
-import { importingHandler } from '../../../../kit/plugin-phases.ts';
-import { RuntimeConnectionError } from '../../../calls/link/http-link.ts';
-import type { JoinedRuntime } from '../../join/joined-runtime.ts';
-import { readHandler } from '../app-config.ts';
-import { type AppHost, type Definition, type OwnThread, wantsOwnThread } from '../definition.ts';
-import { hostOf, parentsApp, SharedApp } from '../shared-app.ts';
-import { hasWork, Shutdown } from '../shutdown.ts';
+import { failureOf } from '../../../../core/events/results/failure.ts';
+import type { PluginLog } from '../../../../core/hooks/steps.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
+import { plainFields } from '../../../../core/kit/log-fields.ts';
+import { logFailure, throttledLog } from '../../../events/shared/pipeline-log.ts';
+import { pipelineSeams, throttling } from '../../../events/shared/seams.ts';
+import { settlesWithin } from '../../../events/topics/consume/open-consumers.ts';
+import { activeSpan } from '../../../kit/active-span.ts';
+import type { ControlLink } from '../../../kit/bus/control.ts';
+import { importAll } from '../../../kit/default-export.ts';
+import { LogThrottle } from '../../../kit/log-throttle.ts';
+import { createLog, type Log, relayLog } from '../../../kit/logger.ts';
+import { importingHandler } from '../../../kit/plugin-phases.ts';
+import { RuntimeConnectionError } from '../../calls/link/http-link.ts';
+import { readHandler } from '../define-app/app-config.ts';
+import { type AppHost, type Definition, type OwnThread, wantsOwnThread } from '../define-app/definition.ts';
+import { hostOf, parentsApp, SharedApp } from '../define-app/shared-app.ts';
+import { hasWork, Shutdown } from '../define-app/shutdown.ts';
+import type { JoinedRuntime } from '../join/joined-runtime.ts';
 import { refusal } from './app-module.ts';
 import {
   type HostNeeds,

@@ -1,11 +1,11 @@
 /** On the main thread: one worker thread that runs the app, from its start to its exit. */
 
 import { MessageChannel, Worker } from 'node:worker_threads';
-import { messageOf } from '../../../../../core/kit/errors.ts';
-import { settlesWithin } from '../../../../events/topics/consume/open-consumers.ts';
-import { ControlDownError, type ControlLink, exposeControl, openControl } from '../../../../kit/bus/control.ts';
-import { guardOutput, keepOutputFlowing } from '../../../../kit/logger.ts';
-import { ownThread } from '../../../../kit/own-handles.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
+import { settlesWithin } from '../../../events/topics/consume/open-consumers.ts';
+import { ControlDownError, type ControlLink, exposeControl, openControl } from '../../../kit/bus/control.ts';
+import { guardOutput, keepOutputFlowing } from '../../../kit/logger.ts';
+import { ownThread } from '../../../kit/own-handles.ts';
 import {
   fromStartFailure,
   type MainCalls,
@@ -30,7 +30,7 @@ export class ThreadHandle {
     const ports = { threadCalls: toThread.port2, mainCalls: toMain.port2 };
     const facts = { isAppThread: true, argv: process.argv, release: import.meta.packDigest } as const;
     guardOutput('stderr');
-    const worker = new Worker(new URL('./app-thread.js', import.meta.url), {
+    const worker = new Worker(entryOfThread(), {
       name: 'app',
       workerData: { ...plan, ...ports, ...facts } satisfies ThreadData,
       transferList: Object.values(ports),
@@ -84,6 +84,13 @@ export class ThreadHandle {
     const cause = await this.ended;
     throw new Error(describeDeath(cause), { cause });
   }
+}
+
+/** A thread inherits the process's flags, and with `--input-type`, Node.js refuses a file as its entry. */
+function entryOfThread(): URL {
+  const file = new URL('./app-thread.js', import.meta.url);
+  if (!process.execArgv.some((flag) => flag.startsWith('--input-type'))) return file;
+  return new URL(`data:text/javascript,${encodeURIComponent(`import ${JSON.stringify(file)};`)}`);
 }
 
 export function describeDeath(cause: unknown): string {
