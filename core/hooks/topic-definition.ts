@@ -8,6 +8,7 @@
 import { type CloudEvent, EventFormatError, type EventInit, isRecord } from '../events/envelope/envelope.ts';
 import { jsonChangeIn } from '../events/envelope/json-change.ts';
 import { markPublished } from '../events/envelope/shared-ids.ts';
+import { peekData } from '../events/envelope/text-data.ts';
 import { propertiesOf } from '../kit/properties.ts';
 import type { StandardIssue, StandardSchema } from '../kit/standard-schema.ts';
 
@@ -147,7 +148,7 @@ export function readEvent({ name, schema }: TopicDefinition, event: CloudEvent):
 export function writeEvent<Event extends { readonly data?: unknown }>(topic: TopicRef, event: Event): Maybe<Event> {
   // Non-objects are rejected later, as on every topic.
   if (!isTopicDefinition(topic) || !isRecord(event)) return event;
-  const { data: given } = event;
+  const given = peekData(event);
   return andThen(writeValue(topic.name, topic.schema, 'data', given), (data) =>
     data === given ? event : { ...event, data },
   );

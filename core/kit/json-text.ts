@@ -7,6 +7,8 @@
 
 const STRING = '"[^"\\\\]*(?:\\\\.[^"\\\\]*)*"';
 const LONG_NUMBER = new RegExp(`${STRING}|(?<![\\d.eE+-])-?\\d{16,}(?:\\.0+)?(?![\\d.eE])`, 'gs');
+/** It passes over most digits in strings, and over those of fractions. */
+const MAY_HAVE_LONG_NUMBER = /(?:^|[\s:,[-])\d{16}/;
 const COMMENT = new RegExp(`${STRING}|//[^\\r\\n]*|/\\*.*?\\*/`, 'gs');
 const LAST_COMMA = new RegExp(`${STRING}|(?<=[^\\s,[{:]\\s*),(?=\\s*[\\]}])`, 'gs');
 
@@ -33,7 +35,9 @@ export function parseJson(text: string, line?: number): unknown {
 /** Parses JSON that was accepted earlier, without a depth limit. @throws SyntaxError from JSON.parse */
 export function parseStoredJson(text: string): unknown {
   const value: unknown = JSON.parse(text);
-  return /\d{16}/.test(text) ? JSON.parse(text.replace(LONG_NUMBER, asText)) : value;
+  if (!MAY_HAVE_LONG_NUMBER.test(text)) return value;
+  const quoted = text.replace(LONG_NUMBER, asText);
+  return quoted === text ? value : JSON.parse(quoted);
 }
 
 function isDeeper(value: unknown, levels: number): boolean {

@@ -1,8 +1,9 @@
 /** The inputs of the table in phases.ts: everything that can happen to a job's key. This file also turns an event into its input. */
 
+import { dataTextOf, peekData, withoutText } from '../../core/events/envelope/text-data.ts';
 import type { CloudEvent, Delivery, TaskOutcome } from '../../core/hooks/index.ts';
 import { type Cancel, type Command, commandOfEvent, dueAtMsOf, isCommand } from '../runs/commands.ts';
-import { runIdOf } from '../runs/ids.ts';
+import { digestOfJson, runIdOf } from '../runs/ids.ts';
 import { isOwned } from '../runs/owner.ts';
 import { plainSizeOf } from '../runs/plain-json.ts';
 import { copyOf, type SchemaOutput } from '../runs/values.ts';
@@ -71,12 +72,14 @@ export function startOf(
   { pipeline, nowMs, ifOpen }: Reading,
   { caller = null, output }: { readonly caller?: string | null; readonly output?: SchemaOutput | undefined } = {},
 ): StartInput {
-  const { data: _, ...event } = delivery.event;
+  const { data: _, ...event } = withoutText(delivery.event);
   const { partition, offset } = delivery;
-  const value = dataOf(delivery.event);
+  const json = dataTextOf(delivery.event);
+  const data =
+    json === undefined ? { value: dataOf(delivery.event), output } : { json, output, digest: digestOfJson(json) };
   return {
     type: 'start',
-    start: { id: runIdOf(pipeline, delivery), partition, offset, event, data: { value, output } },
+    start: { id: runIdOf(pipeline, delivery), partition, offset, event, data },
     dueAtMs: dueAtMsOf(delivery, nowMs),
     ifOpen: ifOpenIn(event) ?? ifOpen,
     caller,
@@ -84,7 +87,9 @@ export function startOf(
 }
 
 /** The event's data as the job will find it in its record. Only a topic in memory, a schema or an operator gives us more than JSON. */
-export function dataOf({ data }: CloudEvent): unknown {
+export function dataOf(event: CloudEvent): unknown {
+  if (dataTextOf(event) !== undefined) return peekData(event);
+  const { data } = event;
   return Number.isNaN(plainSizeOf(data)) ? copyOf(data) : data;
 }
 

@@ -1,7 +1,8 @@
 /** Data, results and checkpoints above 8 KB are entries, so that a change of phase does not write them again. */
 
+import { textEntry } from '../../core/events/envelope/text-data.ts';
 import type { Entries, ViewedKey } from '../../core/hooks/index.ts';
-import { digestOf } from '../runs/ids.ts';
+import { digestOfJson } from '../runs/ids.ts';
 import { plainSizeOf } from '../runs/plain-json.ts';
 import type { JobRecord, Loaded, Next, Value } from './record.ts';
 import type { StoredRecord } from './stored.ts';
@@ -14,25 +15,30 @@ const SMALL_BYTES = 32 << 10;
  * @param before  the record before its change
  * @returns the entries to write, and null for those that it no longer needs
  */
-export function moveLargeValues(record: JobRecord, before: Loaded): Record<string, Value | null> {
+export function moveLargeValues(record: JobRecord, before: Loaded): Record<string, object | null> {
   if (before.oldEntries === undefined && isInline(before.record) && isSmall(record, before.record)) return {};
   return moveValues(record, before);
 }
 
 /** A function of its own, because its closures would make every small job allocate. */
-function moveValues(record: JobRecord, before: Loaded): Record<string, Value | null> {
+function moveValues(record: JobRecord, before: Loaded): Record<string, object | null> {
   // A job that was just converted has stored none of its values in this form.
   const stored = before.oldEntries === undefined ? valuesIn(before.record) : [];
-  const entries: Record<string, Value | null> = { ...before.oldEntries };
+  const entries: Record<string, object | null> = { ...before.oldEntries };
   const move = (name: string, given: Value): Value => {
     if (given.entry !== undefined) return { entry: given.entry, chars: given.chars, digest: given.digest };
-    if (stored.includes(given) || plainSizeOf(given) <= INLINE_CHARS_MAX) return given;
-    const chars = JSON.stringify(given).length;
-    if (chars <= INLINE_CHARS_MAX) return given;
+    if (stored.includes(given) || isSurelySmall(given)) return given;
+    const json: string | undefined = given.json ?? JSON.stringify(given.value);
+    const text = entryJsonOf(json, given);
+    if (given.json === undefined && text.length <= INLINE_CHARS_MAX) return given;
     const entry = `${name}/${record.order}`;
-    entries[entry] = given;
+    entries[entry] = textEntry(text);
     const isOfStart = name === 'data' || name === 'next';
-    return { entry, chars, digest: isOfStart ? digestOf(given.value) : undefined };
+    return {
+      entry,
+      chars: text.length,
+      digest: isOfStart ? (given.digest ?? digestOfJson(json ?? 'null')) : undefined,
+    };
   };
   const moveData = (name: string, one: Next | undefined): void => {
     if (one !== undefined) one.start = { ...one.start, data: move(name, one.start.data) };
@@ -48,6 +54,12 @@ function moveValues(record: JobRecord, before: Loaded): Record<string, Value | n
   return entries;
 }
 
+/** The JSON of `{ value, output }`, for a value that is encoded already. */
+function entryJsonOf(json: string | undefined, { output }: Value): string {
+  if (json === undefined) return JSON.stringify({ output });
+  return output === undefined ? `{"value":${json}}` : `{"value":${json},"output":${JSON.stringify(output)}}`;
+}
+
 /** The usual job has only its data and its result, and no entry for them. */
 function isInline(record: JobRecord | undefined): boolean {
   const job = record?.job;
@@ -61,7 +73,11 @@ function isSmall(record: JobRecord, before: JobRecord | undefined): boolean {
 }
 
 function fits(given: Value | undefined, stored: Value | undefined): boolean {
-  return given === undefined || given === stored || plainSizeOf(given) <= INLINE_CHARS_MAX;
+  return given === undefined || given === stored || isSurelySmall(given);
+}
+
+function isSurelySmall(given: Value): boolean {
+  return given.json === undefined && plainSizeOf(given) <= INLINE_CHARS_MAX;
 }
 
 /** Estimates the memory of a call. Parsed JSON takes about three times its text, and an attempt has a copy of each value. */
@@ -87,5 +103,6 @@ export async function readValue(given: Value, entries: Entries): Promise<Value> 
 
 /** Like `readValue`, for a view, whose entries are synchronous. */
 export function valueIn(given: Value | undefined, { entries }: Pick<ViewedKey, 'entries'>): unknown {
+  if (given?.json !== undefined) return JSON.parse(given.json);
   return (given?.entry === undefined ? given : entries.get<Value>(given.entry))?.value;
 }

@@ -91,6 +91,8 @@ export interface Start extends StartPlace {
 /** JSON: in the record, or in an entry that has `value` and `output`. */
 export interface Value {
   readonly value?: unknown;
+  /** Set instead of `value`, with `digest`, for large data that is still text. The commit moves it to an entry. */
+  readonly json?: string;
   /** What the `input` schema has made of it, unless that is the same. */
   readonly output?: SchemaOutput | undefined;
   readonly entry?: string | undefined;

@@ -91,9 +91,10 @@ export function isCommandFor({ event, replyId }: Delivery, pipelineNames: readon
 
 /** @param cancelOn  the type of another event that cancels the run */
 export function commandOfEvent(at: Delivery, cancelOn: string | undefined): Command | null {
-  const { type, data } = at.event;
-  if (type === COMMANDS.retry) return { type: 'retry', conditions: propertiesOf(data) };
-  if (type === COMMANDS.cancel) return { type: 'cancel', why: cancelText(), conditions: propertiesOf(data), at };
+  const { type } = at.event;
+  if (type === COMMANDS.retry) return { type: 'retry', conditions: propertiesOf(at.event.data) };
+  if (type === COMMANDS.cancel)
+    return { type: 'cancel', why: cancelText(), conditions: propertiesOf(at.event.data), at };
   return type === cancelOn ? { type: 'cancel', why: cancelText(type), conditions: {} } : null;
 }
 

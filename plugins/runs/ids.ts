@@ -5,6 +5,7 @@
 
 import * as crypto from 'node:crypto';
 import { unescape as unescaped } from 'node:querystring';
+import { withoutText } from '../../core/events/envelope/text-data.ts';
 import { type CloudEvent, type Delivery, emitIdOf } from '../../core/hooks/index.ts';
 import { CHOSEN_KEY } from './owner.ts';
 import type { WorkflowRun } from './run-state.ts';
@@ -20,7 +21,7 @@ export function runIdOf(pipeline: string, { topic, key, event }: Delivery): stri
   // A call may be sent again after its failed job is forgotten.
   const id = event.workflowcall === undefined ? event.id : String(event.redriveof ?? event.id);
   // A child takes its id from its parent's call. A copy of that event does not.
-  const ofCall = emitIdOf({ ...event, id }, topic) === id ? event.workflowstep : undefined;
+  const ofCall = emitIdOf({ ...withoutText(event), id }, topic) === id ? event.workflowstep : undefined;
   // The key of a `child` depends on when its parent began.
   const ownKey = event.workflowowned !== undefined && ofCall !== undefined ? '' : key;
   return digestOf(pipeline, ownKey ?? '', event.source, ofCall ?? id);
@@ -75,7 +76,15 @@ export function parentOf(event: CloudEvent | undefined): WorkflowRun['parent'] {
 }
 
 export function digestOf(...parts: readonly unknown[]): string {
-  const text = JSON.stringify(parts);
+  return hashOf(JSON.stringify(parts));
+}
+
+/** The same as `digestOf` for the value that has this JSON. */
+export function digestOfJson(json: string): string {
+  return hashOf(`[${json}]`);
+}
+
+function hashOf(text: string): string {
   // `hash` is several times faster, and missing before Node.js 20.12.
   return (crypto.hash?.('sha256', text) ?? crypto.createHash('sha256').update(text).digest('hex')).slice(0, 24);
 }

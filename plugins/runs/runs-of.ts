@@ -18,8 +18,6 @@ import {
   checkPrefix,
   checkSelection,
   checkStartOptions,
-  checkStartSize,
-  jsonOf,
   type ListOptions,
   type RetryRunOptions,
   type RunSelection,
@@ -41,6 +39,7 @@ import { checkKey, eventOf, type ResultOptions, RunQueries, type RunsRuntime, WO
 import type { RunChange, RunCounts, RunPhase, WorkflowRun } from './run-state.ts';
 import { cancelledStatuses } from './selected.ts';
 import { commandAll } from './selections.ts';
+import { type KeptEvent, keepEvent, keepStart } from './start-data.ts';
 
 const ENDS = ['done', 'failed', 'cancelled'] as const;
 
@@ -76,9 +75,14 @@ interface TopologyMethods {
   watchResult?(run: { readonly pipeline: string; readonly key: string }, result: Promise<unknown>): void;
 }
 
+/** A runtime has this method if its calls pass no transport, which would turn all data into JSON. */
+interface DirectMethods {
+  keepsInstances?(topic: string): boolean;
+}
+
 /** Starts, reads and changes runs. `runsOf` returns a `RunsHandle`, which has all of this and more. */
 export class Runs<Data = unknown, Result = unknown> {
-  readonly #runtime: RunsRuntime & TopologyMethods & AbsentMethods;
+  readonly #runtime: RunsRuntime & TopologyMethods & DirectMethods & AbsentMethods;
   readonly #queries: RunQueries;
   readonly #definition: Definition;
   readonly #pipeline: string;
@@ -112,14 +116,12 @@ export class Runs<Data = unknown, Result = unknown> {
   ): Promise<{ readonly key: string }> {
     const { startOn: type = 'start', runs } = this.#definition;
     checkStartOptions(options, runs?.isJob);
-    // A schema refuses all that JSON cannot hold.
-    if (runs?.input === undefined) refusePromise('start', data);
-    const json = jsonOf(data);
-    checkStartSize(json);
     const givenId = checkedId('start', options.id);
     const { key = keyFor(givenId) } = options;
     const id = givenId ?? this.#newId();
-    const stored = this.#store(this.#startTopic, { ...eventOf(key, type, data), id, ...attributesOf(options) }, json);
+    const event = { ...eventOf(key, type, data), id, ...attributesOf(options) };
+    const destination = { hasInput: runs?.input !== undefined, keepsInstances: this.#keepsInstances };
+    const stored = this.#store(this.#startTopic, keepStart(event, destination));
     const onSettled = options.key === undefined ? undefined : this.#noteStoring(key);
     try {
       await stored;
@@ -131,22 +133,21 @@ export class Runs<Data = unknown, Result = unknown> {
     return { key };
   }
 
+  readonly #keepsInstances = (): boolean => this.#runtime.keepsInstances?.(this.#topic) === true;
+
   #newId(): string {
     return this.#runtime.newEventId?.() ?? newId();
   }
 
-  /**
-   * @param json  the data as it was in the call. By the second publish, the caller may have changed its object
-   * @param mayAwait  whether the event may wait for a worker that nobody has seen yet
-   */
-  async #store(topic: TopicRef, event: EventInit, json?: string, mayAwait?: () => Promise<boolean>): Promise<void> {
+  /** @param mayAwait  whether the event may wait for a worker that nobody has seen yet */
+  async #store(topic: TopicRef, { event, again }: KeptEvent, mayAwait?: () => Promise<boolean>): Promise<void> {
     try {
       await this.#runtime.publish(topic, event);
     } catch (error) {
       if (propertiesOf(error).name !== 'RangeError' || (await mayAwait?.()) === false) throw error;
       // No worker has this pipeline yet. These attributes ask the runtime to create its topic.
       const awaited = { awaitedby: this.#pipeline, ...(this.#definition.runs?.isJob && { awaitedkeepms: WEEK_MS }) };
-      await this.#runtime.publish(topic, { ...event, ...(json && { data: JSON.parse(json) }), ...awaited });
+      await this.#runtime.publish(topic, { ...again(), ...awaited });
     }
   }
 
@@ -230,7 +231,7 @@ export class Runs<Data = unknown, Result = unknown> {
 
   /** Stores an event or a cancel. Unlike a start, it may wait for a missing pipeline only if other work already does. */
   #storeForRun(event: EventInit): Promise<void> {
-    return this.#store(this.#topic, event, jsonOf(event.data), () => this.#queries.isAwaited());
+    return this.#store(this.#topic, keepEvent(event), () => this.#queries.isAwaited());
   }
 
   /** Cancels the key's earlier starts: a job that has not begun never does. It is stored also while no worker runs, and does not wait for the undo. */
@@ -264,7 +265,9 @@ export class Runs<Data = unknown, Result = unknown> {
     // A run that was selected as waiting may begin in a worker that arrives meanwhile.
     const keepRunning = which.keepRunning || (phase !== undefined && phase !== 'held');
     const data = { keepRunning, undo, to: { pipeline: this.#pipeline } };
-    return this.#absent(error).cancel(which, (key) => this.#store(this.#topic, eventOf(key, COMMANDS.cancel, data)));
+    return this.#absent(error).cancel(which, (key) =>
+      this.#store(this.#topic, keepEvent(eventOf(key, COMMANDS.cancel, data))),
+    );
   }
 
   /**

@@ -171,9 +171,14 @@ export class Pipelines {
     return this.#running.publish(topic, events);
   }
 
-  /** @internal Copies the events of a call (E376). A schema may encode instances in its own way. */
+  /** @internal Copies the events of a call (E376). */
   copyFor<Events>(topic: string, events: Events): Events {
-    return copyGiven(events, this.isInMemory(topic) || this.schemaOf(topic)?.encodes ? 'shared' : 'as JSON');
+    return copyGiven(events, this.keepsInstances(topic) ? 'shared' : 'as JSON');
+  }
+
+  /** @internal A topic in memory carries instances as they are, and a schema may encode them in its own way. */
+  keepsInstances(topic: string): boolean {
+    return this.isInMemory(topic) || this.schemaOf(topic)?.encodes === true;
   }
 
   /** @internal The id that `publish` would give the next event. */

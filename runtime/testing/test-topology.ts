@@ -299,6 +299,11 @@ export class TestTopology extends CoordinatedOperations {
     return this.#parts.pipelines.newEventId();
   }
 
+  /** @internal For the handle of a job or a workflow, which otherwise turns large data into text. */
+  protected keepsInstances(topic: string): boolean {
+    return this.#parts.pipelines.keepsInstances(topic);
+  }
+
   /** @internal For such a handle, whose `result` must not wait in silence. */
   protected watchResult(run: AwaitedRun, result: Promise<unknown>): void {
     void this.#parts.reports.watch(this, run, result);

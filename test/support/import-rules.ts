@@ -119,6 +119,8 @@ const RUNS = [
   'core/kit/resolve-settings.ts',
   'core/events/entries/run-kind.ts',
   'core/events/entries/run-listing.ts',
+  'core/events/envelope/data-copy.ts',
+  'core/events/envelope/text-data.ts',
   'plugins/runs/',
 ];
 

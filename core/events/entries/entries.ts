@@ -2,6 +2,7 @@
 
 import { losslessJson, type OnDropped } from '../../kit/lossless-json.ts';
 import { hasFields } from '../envelope/envelope.ts';
+import { entryTextOf } from '../envelope/text-data.ts';
 
 /** Of a value's JSON. It leaves room around a task's result of 4 MiB. */
 export const ENTRY_BYTES_MAX = 4_500_000;
@@ -73,7 +74,7 @@ function textOf(name: string, value: unknown, onDropped: OnDropped): string | nu
   // A name is part of a record's key, which is UTF-8.
   if (!name.isWellFormed())
     throw new TypeError(`entries: the name ${JSON.stringify(name)} has half of a surrogate pair`);
-  const text: string | undefined = losslessJson(value, 'entries', onDropped);
+  const text: string | undefined = entryTextOf(value) ?? losslessJson(value, 'entries', onDropped);
   if (text === undefined) throw new TypeError(`entries hold JSON, and ${JSON.stringify(name)} is a ${typeof value}`);
   return text === 'null' ? null : text;
 }

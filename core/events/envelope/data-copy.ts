@@ -8,6 +8,7 @@
  */
 
 import { type CloudEvent, isRecord } from './envelope.ts';
+import { dataTextOf, keepingText } from './text-data.ts';
 
 /** What becomes of the instances of your classes. Nobody else can copy one, so a topic in memory carries it as it is. */
 export type Instances = 'shared' | 'as JSON';
@@ -18,6 +19,7 @@ const TREE_DEPTH_MAX = 16;
 const DEPTH_MAX = 1000;
 
 export function copyForHandler(event: CloudEvent): CloudEvent {
+  if (dataTextOf(event) !== undefined) return keepingText(event, copyForHandler);
   const { data } = event;
   const copy = { ...event };
   if (typeof data === 'object' && data !== null) copy.data = copyData(data, 'shared');
@@ -28,6 +30,7 @@ export function copyForHandler(event: CloudEvent): CloudEvent {
 export function copyGiven<Events>(events: Events, instances: Instances = 'as JSON'): Events {
   if (Array.isArray(events)) return events.map((event) => copyGiven(event, instances)) as Events;
   if (!isRecord(events) || !Object.hasOwn(events, 'type')) return events;
+  if (dataTextOf(events) !== undefined) return keepingText(events, (event) => copyGiven(event, instances));
   const copy: Record<string, unknown> = { ...events };
   for (const name in copy) if (typeof copy[name] === 'object') copy[name] = copyData(copy[name], instances);
   // An event of the CloudEvents SDK has its JSON form from its class.

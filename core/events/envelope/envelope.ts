@@ -8,6 +8,7 @@
  */
 
 import { RECORD } from './carried-record.ts';
+import { dataTextOf, withoutText, withTextData } from './text-data.ts';
 
 export interface CloudEvent {
   readonly specversion: '1.0';
@@ -116,6 +117,8 @@ export function withoutNulls<Value extends object>(event: Value): Value {
 export function completeEvent(value: unknown, { id, source, time }: EventDefaults): CloudEvent {
   if (value instanceof UndecodedEvent) throw new EventFormatError([value.reason]);
   if (!isRecord(value)) throw new EventFormatError([`expected an object, found ${describe(value)}`]);
+  const text = dataTextOf(value);
+  if (text !== undefined) return withTextData(completeEvent(withoutText(value), { id, source, time }), text);
   // A record that is passed on stays as it came, even if it has no time.
   if (RECORD in value && value.id !== undefined) return checked({ specversion: '1.0', source, ...value }, value);
   return checked({ specversion: '1.0', id, source, time, ...value }, value);

@@ -14,6 +14,7 @@ import { parseJson } from '../../kit/json-text.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import { encodingOf, utf8In } from '../../kit/saved-text.ts';
 import { type CloudEvent, parseEvent, withoutNulls } from './envelope.ts';
+import { dataTextOf, withoutText } from './text-data.ts';
 
 /** The key, the value and the headers of a Kafka record. */
 export interface KafkaRecord {
@@ -54,6 +55,8 @@ export const LEADING_ATTRIBUTES: readonly string[] = ['specversion', 'id', 'sour
 
 /** Encodes the event as a Kafka record in binary mode. */
 export function writeKafkaRecord(event: CloudEvent): KafkaRecord {
+  const json = dataTextOf(event);
+  if (json !== undefined) return { ...writeKafkaRecord(withoutText(event)), value: Buffer.from(json) };
   const value = recordValue(event, kindOf(event, usualKindOf(event.datacontenttype)));
   const texts = headerTextsOf(event, value === null ? null : dataTypeOf(event));
   return {

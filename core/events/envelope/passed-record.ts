@@ -38,6 +38,7 @@ import {
   usualKindOf,
   writeKafkaRecord,
 } from './kafka-binding.ts';
+import { canStayText, isUsualStart, TEXT_CHARS_MIN, withTextData } from './text-data.ts';
 
 /** A record that is about to be written. */
 export interface OutgoingRecord extends RawRecord {
@@ -56,7 +57,15 @@ const BUILT_TYPE = 'record';
  */
 export function eventOfRecord(record: RawRecord, place: RecordLocation): CloudEvent {
   const event = viewOf(record, place);
-  return isWrittenAs(event, record) ? event : carry(event, pack(record, place));
+  if (!isWrittenAs(event, record)) return carry(event, pack(record, place));
+  return record.value !== null && record.value.length > TEXT_CHARS_MIN ? withTextOfStart(event, record.value) : event;
+}
+
+/** Lets a start keep its text instead of its parsed data (E377). @param value  the bytes that writing the event would give */
+export function withTextOfStart(event: CloudEvent, value: Buffer | null): CloudEvent {
+  if (value === null || !isUsualStart(event) || typeof event.data !== 'object') return event;
+  const text = value.toString();
+  return canStayText(text) ? withTextData(event, text) : event;
 }
 
 /** The record that a topic stores for the event. @throws TypeError for data that JSON cannot express */

@@ -9,6 +9,7 @@ import { RECORD } from '../envelope/carried-record.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import { kindOf, recordValue, type UsualKind, usualKindOf } from '../envelope/kafka-binding.ts';
 import { recordToWrite } from '../envelope/passed-record.ts';
+import { dataTextOf, withoutText } from '../envelope/text-data.ts';
 import { HeaderWriter } from './header-writer.ts';
 import { NOT_PLAIN, putJson } from './json-value.ts';
 
@@ -36,18 +37,20 @@ export class EventBatchWriter {
    * @throws BatchTooLargeError
    * @throws TypeError for data that JSON cannot say
    */
-  add(event: CloudEvent, timeMs: number): void {
-    if (RECORD in event) return this.#addPassed(event, timeMs);
+  add(given: CloudEvent, timeMs: number): void {
+    if (RECORD in given) return this.#addPassed(given, timeMs);
+    const json = dataTextOf(given);
+    const event = json === undefined ? given : withoutText(given);
     const buffer = this.#buffer;
     const { partitionkey, datacontenttype: contentType } = event;
     if (contentType !== this.#usual.contentType) this.#usual = { contentType, kind: usualKindOf(contentType) };
     const kind = kindOf(event, this.#usual.kind);
     const keyAt = buffer.beginRecord(timeMs, buffer.count);
     const valueAt = partitionkey === undefined ? buffer.putBytes(keyAt, null) : buffer.putText(keyAt, partitionkey);
-    let at = kind === 'json' ? putJson(buffer, valueAt, event.data) : NOT_PLAIN;
+    let at = kind === 'json' && json === undefined ? putJson(buffer, valueAt, event.data) : NOT_PLAIN;
     let dataType = kind === this.#usual.kind ? null : kind;
     if (at === NOT_PLAIN) {
-      const value = recordValue(event, kind);
+      const value = json ?? recordValue(event, kind);
       at = typeof value === 'string' ? buffer.putText(valueAt, value) : buffer.putBytes(valueAt, value);
       if (value === null) dataType = null;
     }

@@ -7,6 +7,7 @@
 
 import { RECORD } from '../envelope/carried-record.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
+import { dataTextOf, withoutText, withTextData } from '../envelope/text-data.ts';
 
 declare global {
   interface String {
@@ -28,6 +29,8 @@ export function copyEvents(events: readonly CloudEvent[]): readonly CloudEvent[]
 
 function copyEvent(event: CloudEvent): CloudEvent | null {
   if (event.datacontenttype !== undefined || event.data_base64 !== undefined || RECORD in event) return null;
+  const text = dataTextOf(event);
+  if (text !== undefined) return copyEvent(withoutText(event)) && withTextData(event, text);
   const { data } = event;
   for (const name in event) {
     const value = event[name];

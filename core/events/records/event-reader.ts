@@ -19,7 +19,8 @@ import {
   typesIn,
   typesOf,
 } from '../envelope/kafka-binding.ts';
-import { eventOfRecord } from '../envelope/passed-record.ts';
+import { eventOfRecord, withTextOfStart } from '../envelope/passed-record.ts';
+import { TEXT_CHARS_MIN } from '../envelope/text-data.ts';
 import { isStringified } from './json-spelling.ts';
 import type { RecordView } from './record-view.ts';
 
@@ -119,7 +120,8 @@ function usualEvent(record: RecordView, place: RecordOrigin): CloudEvent | null 
   const event = parseEvent(fields);
   if (remarks.isExact) {
     const dataType = dataTypeOf(event, usual);
-    if (types === null ? dataType === null : remarks.types === typesOf(event, dataType)) return event;
+    const hasSameTypes = types === null ? dataType === null : remarks.types === typesOf(event, dataType);
+    if (hasSameTypes) return record.valueSize > TEXT_CHARS_MIN ? withTextOfStart(event, record.value) : event;
   }
   const content = { bytes: record.body.bytes, from: record.keyBegin, to: record.end };
   return carry(event, packContent(content, placeOf(record, place)));

@@ -232,8 +232,10 @@ export function timerDelivery(firing: Delivery, pipeline: string, record: string
 }
 
 /** The timer of a firing or of its redrive; null for any other event. */
-export function timerIn({ type, data }: CloudEvent): KeyTimer | null {
-  if (type !== TIMER_EVENT || !isRecord(data)) return null;
+export function timerIn(event: CloudEvent): KeyTimer | null {
+  if (event.type !== TIMER_EVENT) return null;
+  const { data } = event;
+  if (!isRecord(data)) return null;
   const { name, atMs } = data;
   return typeof name === 'string' && typeof atMs === 'number' ? timerOf([name, atMs, data.data]) : null;
 }

@@ -18,6 +18,14 @@ import { ownString } from '../../kit/own-string.ts';
 import type { Delivery } from '../contracts.ts';
 import type { CloudEvent, EventInit } from '../envelope/envelope.ts';
 import { recordJsonOf, withRecordJson } from '../envelope/record-json.ts';
+import {
+  canStayText,
+  dataTextOf,
+  TEXT_CHARS_MIN,
+  withoutText,
+  withTextData,
+  withTextIn,
+} from '../envelope/text-data.ts';
 import { outlivesSeeks, type SeeksBack } from '../groups/seeks-back.ts';
 import type { Rank } from '../tenants/lane.ts';
 import { fullDeliveryOf, isShort, shortDeliveryOf } from './short-delivery.ts';
@@ -142,6 +150,12 @@ export type StoreRecord =
 
 /** @throws TypeError, RangeError for an event that JSON cannot express */
 export function waitingText({ dueMs, as, seek, rank }: WaitingHead, pulled: Delivery): string {
+  const json = dataTextOf(pulled.event);
+  if (json !== undefined) {
+    // The data comes last, where `deliveryIn` can find its end.
+    const { data, ...attributes } = withoutText(pulled.event);
+    return withTextIn(waitingText({ dueMs, as, seek, rank }, { ...pulled, event: { ...attributes, data } }), json);
+  }
   const record = recordJsonOf(pulled.event) ?? null;
   const short = rank !== undefined && record === null ? shortDeliveryOf(pulled) : null;
   const delivery = short ?? { ...pulled, assignment: undefined };
@@ -195,6 +209,27 @@ export function isCleared(
 }
 
 export function deliveryIn(text: string): Delivery {
+  const range = text.length > TEXT_CHARS_MIN ? dataRangeIn(text) : null;
+  const json = range === null ? '' : text.slice(range.from, range.to);
+  if (range === null || !canStayText(json)) return parseDelivery(text);
+  const delivery = parseDelivery(`${text.slice(0, range.from)}{}${text.slice(range.to)}`);
+  return { ...delivery, event: withTextData(delivery.event, json) };
+}
+
+/** The end of a short delivery whose last member is an object or a list. Only `data` can be one. */
+const AFTER_DATA = /(?<=[\]}])\}\],null,\d,\d+\]$/;
+const AFTER_DATA_CHARS_MAX = 40;
+const BEFORE_DATA = /[{,]"data":/;
+
+/** Where a waiting event has its data. Null if only parsing can tell. */
+function dataRangeIn(text: string): { readonly from: number; readonly to: number } | null {
+  const after = AFTER_DATA.exec(text.slice(-AFTER_DATA_CHARS_MAX));
+  const before = after && BEFORE_DATA.exec(text);
+  if (after === null || before === null) return null;
+  return { from: before.index + before[0].length, to: text.length - after[0].length };
+}
+
+function parseDelivery(text: string): Delivery {
   const [, , , delivery, record = null] = JSON.parse(text);
   if (isShort(delivery)) return fullDeliveryOf(delivery);
   return record === null ? delivery : { ...delivery, event: withRecordJson(delivery.event, record) };

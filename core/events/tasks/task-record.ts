@@ -243,8 +243,10 @@ export function taskEvent({ id, key, name, ref, dueMs, failure, lineage }: Store
 }
 
 /** The task of such an event, or of its redrive; null for any other event. */
-export function taskOfEvent({ type, data, id, redriveof }: CloudEvent): Pick<StoredTask, 'ref' | 'id' | 'name'> | null {
-  if (type !== TASK_EVENT || !isRecord(data) || typeof data.ref !== 'string' || !isTaskNote(data.ref)) return null;
+export function taskOfEvent(event: CloudEvent): Pick<StoredTask, 'ref' | 'id' | 'name'> | null {
+  if (event.type !== TASK_EVENT) return null;
+  const { data, id, redriveof } = event;
+  if (!isRecord(data) || typeof data.ref !== 'string' || !isTaskNote(data.ref)) return null;
   return { ref: data.ref, id: String(redriveof ?? id), name: String(data.name) };
 }
 

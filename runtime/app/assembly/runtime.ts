@@ -95,7 +95,7 @@ export class Runtime extends CoordinatedOperations {
   /** @internal Present with `backup.acknowledge`. Every call that changes data awaits it before it responds (E146). */
   readonly untilBackedUp: ((timeoutMs?: number) => Promise<void>) | undefined;
   /** @internal */
-  readonly publishes = new PublishQueue((topic, events) => this.store(topic, events));
+  readonly publishes = new PublishQueue((topic, events) => this.store(topic, events), 'runtime');
   readonly #parts: RuntimeParts;
   readonly #deleted: AbortSignal | undefined;
   readonly #keepsBacklog: boolean;
@@ -232,6 +232,11 @@ export class Runtime extends CoordinatedOperations {
 
   #copyFor<Events>(topic: TopicRef, events: Events): Events {
     return this.#parts.pipelines.running?.copyFor(topicName(topic), events) ?? copyGiven(events);
+  }
+
+  /** @internal For the handle of a job or a workflow, which otherwise turns large data into text. */
+  protected keepsInstances(topic: string): boolean {
+    return this.#parts.pipelines.running?.keepsInstances(topic) === true;
   }
 
   /** @internal For a publish that has passed a queue. */

@@ -5,6 +5,7 @@ import { type BatchHeader, nextOffsetOf, readBatchHeader } from '../../../core/e
 import { carriedBy, type RawRecord } from '../../../core/events/envelope/carried-record.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { recordBytesOf, recordToWrite } from '../../../core/events/envelope/passed-record.ts';
+import { dataTextOf } from '../../../core/events/envelope/text-data.ts';
 import { EventBatchWriter } from '../../../core/events/records/event-batch-writer.ts';
 import { eventIn, type RecordOrigin, rawRecordIn } from '../../../core/events/records/event-reader.ts';
 import { type RecordView, recordsIn } from '../../../core/events/records/record-view.ts';
@@ -206,6 +207,8 @@ function committedOnly(
 export function eventBytes(event: CloudEvent): number {
   const carried = carriedBy(event);
   if (carried !== undefined) return passedBytes(event, carried.size);
+  const text = dataTextOf(event);
+  if (text !== undefined) return ATTRIBUTES_BYTES + checkedBytes(Buffer.byteLength(text));
   const { data, data_base64: base64 } = event;
   const bytes = ATTRIBUTES_BYTES + (base64 === undefined ? valueBytes(data, 0) : base64.length);
   return bytes < LARGE_BYTES ? bytes : checkedBytes(Buffer.byteLength(base64 ?? JSON.stringify(data)));

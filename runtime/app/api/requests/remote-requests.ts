@@ -1,7 +1,14 @@
 /** The requests that carry the events of `connectRuntime`: publishes, requests, observers and consumers. */
 
-import { type CloudEvent, isRecord } from '../../../../core/events/envelope/envelope.ts';
+import { type CloudEvent, type EventInit, isRecord } from '../../../../core/events/envelope/envelope.ts';
 import { recordsJsonOf, withRecordJson } from '../../../../core/events/envelope/record-json.ts';
+import {
+  canStayText,
+  isUsualStart,
+  jsonCharsOf,
+  TEXT_CHARS_MIN,
+  withTextData,
+} from '../../../../core/events/envelope/text-data.ts';
 import type { FollowedPiece, FollowPosition } from '../../../../core/hooks/followed-topic.ts';
 import { derived, json, list, number, oneOf, optional, text } from '../../../../core/kit/fields.ts';
 import { parseJson } from '../../../../core/kit/json-text.ts';
@@ -173,7 +180,8 @@ async function publishCalls({ topic: name, calls, records, firstSentMs }: Publis
     // A record may be stored without its event's id, so a repeat could store it twice.
     if (missingOf !== undefined && Array.isArray(records[at])) return null;
     return await outcomeOf(() => {
-      const given = eventsIn(call, records[at]);
+      const parsed = eventsIn(call, records[at]);
+      const given = Array.isArray(records[at]) ? parsed : parsed.map(encodeLargeStart);
       return host.publishes.store(name, missingOf?.(given) ?? given);
     });
   };
@@ -181,6 +189,13 @@ async function publishCalls({ topic: name, calls, records, firstSentMs }: Publis
   if (host.untilBackedUp === undefined) return stored;
   context.onStored?.();
   return await Promise.all(stored.map((outcome) => outcome && outcomeOf(() => valueIn(outcome)?.response)));
+}
+
+/** The topic and the job both need the JSON of a start's data, so we write it once for both (E377). */
+function encodeLargeStart(event: EventInit): EventInit {
+  const isLargeStart = isUsualStart(event) && jsonCharsOf(event.data) > TEXT_CHARS_MIN;
+  const json = isLargeStart ? JSON.stringify(event.data) : '';
+  return canStayText(json) ? withTextData(event, json) : event;
 }
 
 /** During a stop, the sender may be a running handler on a pool thread. Other events wait for the next process. */

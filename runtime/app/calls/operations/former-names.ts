@@ -25,8 +25,8 @@ export function withFormerName<Params>(params: Params, error: unknown, all: Pipe
 
 /** The cancel of a run names its pipeline in its data, and the worker that reads it later may know only the former name. */
 export function withFormerAddress<Event>(event: Event, all: PipelineNames): Event {
-  const { type, data } = propertiesOf(event);
-  if (!isRunCancel({ type })) return event;
+  if (!isRunCancel({ type: propertiesOf(event).type })) return event;
+  const { data } = propertiesOf(event);
   const { pipeline } = propertiesOf(propertiesOf(data).to);
   const formerly = formerNameOf(pipeline, all);
   return formerly === undefined ? event : { ...event, data: { ...propertiesOf(data), to: { pipeline, formerly } } };

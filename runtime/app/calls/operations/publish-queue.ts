@@ -2,18 +2,30 @@
  * Keeps a burst of publishes within the memory budget (E375). A call on its way takes kilobytes, and one that waits here takes little
  * more than its events. Each topic has its own line, so a full topic holds up no other.
  *
+ * It also lets a program's burst through in pieces, so that the host's requests get in between them (E374). A piece does not wait for
+ * the previous one to be stored, so a slow disk or network does not lower the rate.
+ *
  * A publish passes one queue in its process: that of the object whose `publish` was called. The objects behind it offer `store`.
  */
 
 import { AsyncResource } from 'node:async_hooks';
+import { copyGiven } from '../../../../core/events/envelope/data-copy.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { dataTextOf } from '../../../../core/events/envelope/text-data.ts';
 import type { TopicRef } from '../../../../core/hooks/topic-definition.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
+import { largeBytesOf } from '../../../../core/kit/large-bytes.ts';
 import { HIGH_USE, type WorkAccount } from '../../../../core/kit/memory-budget.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { takeTurn } from '../../../kit/take-turn.ts';
 import { memoryUse, threadBudget } from '../../../kit/thread-memory.ts';
 
 const BYTES = { call: 8 << 10, event: 1 << 10 } as const;
+/** How many copies of its data a call has on its way. */
+const COPIES = 3;
+/** A piece has up to 256 KiB of data, or 128 calls. */
+const PIECE_BYTES = 256 << 10;
+const PIECE_SHARE_MIN = PIECE_BYTES / 128;
 
 /** A publish that no later call has to wait for. If it has a `response`, its caller still waits for that, as for the backup (E146). */
 export type Stored = { readonly response: Promise<void> } | undefined;
@@ -26,10 +38,19 @@ export function storedUntil(response: Promise<void>): Stored {
 type Events = EventInit | readonly EventInit[];
 type Store = (topic: TopicRef, events: Events) => Promise<Stored>;
 
+/** Whose calls a queue takes. A runtime's are copies already, and it has accepted them, so they wait only for memory. */
+type Caller = 'program' | 'runtime';
+
+interface Size {
+  /** The memory that a call takes on its way. */
+  readonly bytes: number;
+  readonly pieceShare: number;
+}
+
 interface Call {
   readonly topic: TopicRef;
   readonly events: Events;
-  readonly bytes: number;
+  readonly size: Size;
   readonly resolve: (stored: Promise<Stored>) => void;
   /** The caller's, which may have a trace. */
   readonly context: AsyncResource;
@@ -42,6 +63,9 @@ interface Line {
   readonly waiting: Fifo<Call | (() => void)>;
   /** What the waiting calls will take on their way. */
   waitingBytes: number;
+  /** What the current piece can still take. */
+  pieceRoom: number;
+  awaitsTurn: boolean;
   /** Shared, because an error for each call would fill the heap too. */
   refusal: Promise<never> | null;
 }
@@ -50,11 +74,12 @@ export class PublishQueue {
   readonly #lines = new Map<string, Line>();
   readonly #store: Store;
   readonly #copy: (events: Events) => Events;
+  readonly #pieceBytes: number;
 
-  /** @param copy  for a call that has to wait, unless its events are copies already */
-  constructor(store: Store, copy: (events: Events) => Events = (events) => events) {
+  constructor(store: Store, caller: Caller) {
     this.#store = store;
-    this.#copy = copy;
+    this.#copy = caller === 'program' ? copyGiven : (events) => events;
+    this.#pieceBytes = caller === 'program' ? PIECE_BYTES : Infinity;
   }
 
   publish(topic: TopicRef, events: Events): Promise<void> {
@@ -63,20 +88,29 @@ export class PublishQueue {
 
   /** Stores them now, or once earlier calls have made room. Rejects with the code `TOO_MANY_PUBLISHES` if it cannot even wait. */
   store(ref: TopicRef, events: Events): Promise<Stored> {
-    // An invalid topic is refused later.
-    const topic = typeof ref === 'string' ? ref : String(propertiesOf(ref).name);
+    const topic = nameOf(ref);
     const line = this.#lines.get(topic) ?? this.#open(topic);
-    if (line.waiting.size === 0 && line.memory.room > 0) return this.#send(line, ref, events);
+    if (line.waiting.size === 0 && hasRoom(line)) return this.#send(line, ref, events, sizeOf(events));
     // The host may be what fills the memory, so a short line is never refused.
     const isLong = line.waitingBytes > threadBudget.workBytesMax;
     if (line.refusal === null && isLong && memoryUse().share > HIGH_USE) line.refusal = refusalOf(line);
     if (line.refusal !== null) return line.refusal;
     return new Promise((resolve) => {
       const copy = this.#copy(events);
-      const bytes = BYTES.call + bytesOf(copy);
-      line.waitingBytes += bytes;
-      line.waiting.push({ topic: ref, events: copy, bytes, resolve, context: new AsyncResource('publish') });
+      const size = sizeOf(copy);
+      line.waitingBytes += size.bytes;
+      line.waiting.push({ topic: ref, events: copy, size, resolve, context: new AsyncResource('publish') });
+      this.#planNextPiece(line);
     });
+  }
+
+  /** Sends the publishes that wait only for a turn, so that a request does not overtake them. */
+  flush(topic: TopicRef): void {
+    const line = this.#lines.get(nameOf(topic));
+    if (line === undefined) return;
+    line.pieceRoom = Infinity;
+    this.#continue(line);
+    line.pieceRoom = this.#pieceBytes;
   }
 
   /** Keeps another call in order: it is made once the publishes that wait now are on their way. @param topic  default: all */
@@ -99,46 +133,79 @@ export class PublishQueue {
       memory: threadBudget.workAccount(),
       waiting: new Fifo(),
       waitingBytes: 0,
+      pieceRoom: this.#pieceBytes,
+      awaitsTurn: false,
       refusal: null,
     };
     this.#lines.set(topic, line);
     return line;
   }
 
-  async #send(line: Line, topic: TopicRef, events: Events): Promise<Stored> {
-    const bytes = BYTES.call + bytesOf(events);
+  async #send(line: Line, topic: TopicRef, events: Events, { bytes, pieceShare }: Size): Promise<Stored> {
     line.memory.bytes += bytes;
+    line.pieceRoom -= pieceShare;
     try {
       return await this.#store(topic, events);
     } finally {
       line.memory.bytes -= bytes;
+      // Many calls are stored at once. If each let a waiting one through, the pieces would grow.
+      if (line.waiting.size === 0) line.pieceRoom = Math.min(this.#pieceBytes, line.pieceRoom + pieceShare);
       this.#continue(line);
     }
   }
 
   #continue(line: Line): void {
     line.refusal = null;
-    while (line.memory.room > 0) {
+    while (hasRoom(line)) {
       const call = line.waiting.shift();
       if (call === undefined) break;
       if (typeof call === 'function') call();
       else {
-        line.waitingBytes -= call.bytes;
-        call.resolve(call.context.runInAsyncScope(() => this.#send(line, call.topic, call.events)));
+        line.waitingBytes -= call.size.bytes;
+        call.resolve(call.context.runInAsyncScope(() => this.#send(line, call.topic, call.events, call.size)));
       }
     }
-    if (line.memory.bytes === 0) this.#lines.delete(line.topic);
+    if (line.waiting.size > 0) this.#planNextPiece(line);
+    else if (line.memory.bytes === 0) this.#lines.delete(line.topic);
   }
+
+  #planNextPiece(line: Line): void {
+    if (line.pieceRoom > 0 || line.awaitsTurn) return;
+    line.awaitsTurn = true;
+    void takeTurn().then(() => {
+      line.awaitsTurn = false;
+      line.pieceRoom = this.#pieceBytes;
+      if (line.waiting.size > 0) this.#continue(line);
+    });
+  }
+}
+
+/** While calls wait, one is always on its way, because a shutdown waits only for those. */
+function hasRoom({ memory, pieceRoom }: Line): boolean {
+  return memory.room > 0 && (pieceRoom > 0 || memory.bytes === 0);
+}
+
+/** An invalid topic is refused later. */
+function nameOf(topic: TopicRef): string {
+  return typeof topic === 'string' ? topic : String(propertiesOf(topic).name);
 }
 
 function responseOf(stored: Stored): Promise<void> | undefined {
   return stored?.response;
 }
 
-function bytesOf(events: unknown): number {
-  if (Array.isArray(events)) return events.reduce((sum: number, event) => sum + bytesOf(event), 0);
-  const { data } = propertiesOf(events);
-  return BYTES.event + (typeof data === 'string' || data instanceof Uint8Array ? 3 * data.length : 0);
+function sizeOf(events: Events): Size {
+  const list: readonly unknown[] = Array.isArray(events) ? events : [events];
+  let dataBytes = 0;
+  for (const event of list) dataBytes += dataBytesOf(event);
+  const bytes = BYTES.call + list.length * BYTES.event + COPIES * dataBytes;
+  return { bytes, pieceShare: Math.max(PIECE_SHARE_MIN, dataBytes) };
+}
+
+/** A small object counts as nothing, because `BYTES` covers it. */
+function dataBytesOf(event: unknown): number {
+  const data = dataTextOf(event) ?? propertiesOf(event).data ?? propertiesOf(event).data_base64;
+  return typeof data === 'string' || data instanceof Uint8Array ? data.length : largeBytesOf(data);
 }
 
 function refusalOf({ topic, waiting }: Line): Promise<never> {

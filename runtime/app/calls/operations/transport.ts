@@ -52,6 +52,8 @@ export interface RequestLimits {
 export interface PublishCall {
   /** The call's events, encoded as a JSON array. */
   readonly json: string;
+  /** Set for a single event whose data is text. `json` then has a stand-in: see `withTextIn`. */
+  readonly text: string | undefined;
   /** The Kafka records that the events carry, as JSON. */
   readonly records: string | undefined;
   readonly count: number;

@@ -5,6 +5,7 @@
  * The last parameter of each method is for a call that this process's own runtime has begun, and has left open in its stop.
  */
 
+import { withTextIn } from '../../../../core/events/envelope/text-data.ts';
 import { stringifyData } from '../../../../core/kit/deep-data.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import { type HttpLink, RuntimeConnectionError } from '../link/http-link.ts';
@@ -65,7 +66,8 @@ export class HttpTransport implements Transport {
 
 /** `records` is left out unless it is needed, because earlier versions refuse it. */
 function fieldsOf(topic: string, calls: readonly PublishCall[]): string {
-  const fields = `"topic":${JSON.stringify(topic)},"calls":[${calls.map(({ json }) => json).join()}]`;
+  const lists = calls.map(({ json, text }) => (text === undefined ? json : withTextIn(json, text)));
+  const fields = `"topic":${JSON.stringify(topic)},"calls":[${lists.join()}]`;
   if (calls.every(({ records }) => records === undefined)) return fields;
   return `${fields},"records":[${calls.map(({ records = 'null' }) => records).join()}]`;
 }

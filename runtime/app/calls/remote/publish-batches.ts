@@ -6,6 +6,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { recordsJsonOf } from '../../../../core/events/envelope/record-json.ts';
+import { dataTextOf, withoutText } from '../../../../core/events/envelope/text-data.ts';
 import { stringifyData } from '../../../../core/kit/deep-data.ts';
 import type { Stored } from '../operations/publish-queue.ts';
 import type { PublishCall, Transport } from '../operations/transport.ts';
@@ -14,19 +15,20 @@ import type { PublishCall, Transport } from '../operations/transport.ts';
 const CALL_BYTES_MAX = 7 << 20;
 const BATCH_BYTES_MAX = 1 << 20;
 
-type Encoded = Pick<PublishCall, 'json' | 'records' | 'count' | 'bytes'>;
+type Encoded = Pick<PublishCall, 'json' | 'text' | 'records' | 'count' | 'bytes'>;
 
 /** @throws TypeError or RangeError for events that no call can carry */
 export function encodeEvents(events: readonly EventInit[]): Encoded {
-  const json = stringifyData(events);
+  const text = events.length === 1 ? dataTextOf(events[0]) : undefined;
+  const json = stringifyData(text === undefined ? events : events.map(withoutText));
   const carried = recordsJsonOf(events);
   const records = carried && JSON.stringify(carried);
-  const bytes = Buffer.byteLength(json) + Buffer.byteLength(records ?? '');
+  const bytes = Buffer.byteLength(json) + Buffer.byteLength(text ?? '') + Buffer.byteLength(records ?? '');
   if (bytes > CALL_BYTES_MAX)
     throw new RangeError(
       `these events take ${bytes} bytes, and a remote publish takes ${CALL_BYTES_MAX} at most: send fewer at once`,
     );
-  return { json, records, count: events.length, bytes };
+  return { json, text, records, count: events.length, bytes };
 }
 
 export class PublishBatches {
@@ -38,10 +40,10 @@ export class PublishBatches {
     this.#transport = transport;
   }
 
-  publish(topic: string, { json, records, count, bytes }: Encoded): Promise<Stored> {
+  publish(topic: string, { json, text, records, count, bytes }: Encoded): Promise<Stored> {
     return new Promise((resolve, reject) => {
       const context = new AsyncResource('publish');
-      this.#add(topic, { json, records, count, bytes, context, resolve, reject });
+      this.#add(topic, { json, text, records, count, bytes, context, resolve, reject });
     });
   }
 

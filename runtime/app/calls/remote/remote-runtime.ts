@@ -7,6 +7,7 @@ import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import { copyGiven } from '../../../../core/events/envelope/data-copy.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { recordJsonOf, withRecordsJson } from '../../../../core/events/envelope/record-json.ts';
+import { keepingText } from '../../../../core/events/envelope/text-data.ts';
 import {
   checkTimeout,
   REQUEST_TIMEOUT_MS,
@@ -136,7 +137,7 @@ export class RemoteRuntime extends CoordinatedOperations {
   readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
   /** Resolves once the process knows all subscriptions, so that a subscriber sees what its program publishes next. Null if it does. */
   #subscribed: Promise<void> | null = null;
-  readonly #publishes = new PublishQueue((topic, events) => this.store(topic, events), copyGiven);
+  readonly #publishes = new PublishQueue((topic, events) => this.store(topic, events), 'program');
   /** The publishes that have left their queue, and have no response yet. */
   readonly #publishing = new TransientSet<Promise<Stored>>();
   readonly #members = new Set<RemoteMember>();
@@ -201,6 +202,7 @@ export class RemoteRuntime extends CoordinatedOperations {
     const { timeoutMs = Math.min(TIMEOUT_MAX_MS, Math.max(REQUEST_TIMEOUT_MS, this.#link.connectTimeoutMs)) } = options;
     checkTimeout(timeoutMs);
     const limits = { calledMs: monotonicMs(), timeoutMs, signal, after: this.#subscribed };
+    this.#publishes.flush(topic);
     const checked = await writeEvent(topic, copyGiven(event));
     const [written = checked] = this.#traced([checked]);
     // Such a request is repeated for the next process, which must not handle it again.
@@ -430,5 +432,6 @@ export class RemoteRuntime extends CoordinatedOperations {
 /** Gives each event its id and time. If the owner dies, the next one can then tell which events of a repeat are stored already. */
 function identified(events: readonly EventInit[]): readonly EventInit[] {
   const now = new Date(wallMs()).toISOString();
-  return events.map((event) => merged(event, { id: event?.id ?? randomUUID(), time: event?.time ?? now }));
+  const identify = (event: EventInit) => merged(event, { id: event?.id ?? randomUUID(), time: event?.time ?? now });
+  return events.map((event) => keepingText(event, identify));
 }

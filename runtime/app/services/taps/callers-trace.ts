@@ -4,6 +4,7 @@
  */
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { keepingText } from '../../../../core/events/envelope/text-data.ts';
 import { traceOf } from '../../../../core/events/envelope/trace-context.ts';
 import { activeSpan } from '../../../kit/active-span.ts';
 
@@ -14,6 +15,7 @@ export function withCallersTrace(events: readonly EventInit[]): readonly EventIn
   const { traceId, spanId, traceFlags, tracestate } = span;
   const traceparent = `00-${traceId}-${spanId}-${traceFlags & 1 ? '01' : '00'}`;
   const trace = traceOf({ traceparent, tracestate });
+  const traced = (event: EventInit): EventInit => ({ ...event, ...trace });
   // An invalid event stays as it is, for the message of its refusal.
-  return events.map((event) => (event?.type && event.traceparent === undefined ? { ...event, ...trace } : event));
+  return events.map((event) => (event?.type && event.traceparent === undefined ? keepingText(event, traced) : event));
 }

@@ -1,6 +1,7 @@
 /** Warns, once for each topic and kind of value, when a durable topic without a definition stores data that JSON cannot hold. */
 
 import { jsonLossesIn } from '../../../../core/events/envelope/json-change.ts';
+import { withoutText } from '../../../../core/events/envelope/text-data.ts';
 import type { Log } from '../../../kit/logger.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 
@@ -37,7 +38,8 @@ export function jsonWarnings(
       if (count < CHECKED_OF_TYPE) counts.set(type, count + 1);
       else usualType = type;
       if (count === CHECKED_OF_TYPE && event !== events[0]) continue;
-      for (const [kind, text] of jsonLossesIn(event.data, 'data')) {
+      // Data becomes text only if it loses nothing.
+      for (const [kind, text] of jsonLossesIn(withoutText(event).data, 'data')) {
         if (found.has(kind) || found.size === TYPES_MAX) continue;
         found.add(kind);
         if (storesJson(topic)) log('warn', `topic ${topic} loses data of its ${type} events: ${text}. ${ADVICE}`);

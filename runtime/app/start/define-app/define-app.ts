@@ -100,7 +100,7 @@ export class App extends CoordinatedOperations {
   readonly #definition: Definition;
   readonly #publishes = new PublishQueue(
     (topic, events) => this.#with((runtime) => runtime.store(topic, events)),
-    copyGiven,
+    'program',
   );
   readonly #subscriptions: AppSubscriptions;
   #hookCalls: StartHookCalls | null = null;
@@ -187,6 +187,7 @@ export class App extends CoordinatedOperations {
     event: EventInitOf<Topic>,
     options: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
+    this.#publishes.flush(topic);
     const kept = this.#mayWait ? copyGiven(event) : event;
     return await this.guardCall(() =>
       requestAfterStart({ ...options }, (started) => this.#with((runtime) => runtime.request(topic, kept, started()))),

@@ -7,7 +7,9 @@
  */
 
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
+import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { withRecordJson } from '../../../../core/events/envelope/record-json.ts';
+import { withTextData } from '../../../../core/events/envelope/text-data.ts';
 import { stringifyData } from '../../../../core/kit/deep-data.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { JSON_LEVELS_MAX } from '../../../../core/kit/json-text.ts';
@@ -129,8 +131,7 @@ export class OwnTransport implements Transport {
     const sentMs = wallMs();
     const turn = this.#sharedTurn();
     try {
-      const events = eventsIn(parse(call.json), call.records && JSON.parse(call.records));
-      const stored = await this.#track(this.#runtime.store(topic, events));
+      const stored = await this.#track(this.#runtime.store(topic, eventsOf(call)));
       await turn;
       call.resolve(stored && storedUntil(this.#backedUp(stored.response, { topic, call, sentMs })));
     } catch (error) {
@@ -190,6 +191,11 @@ export class OwnTransport implements Transport {
     for (const fail of this.#open) fail(new RuntimeConnectionError('CONNECTION_LOST', why));
     this.#closed.abort(new Error(why));
   }
+}
+
+function eventsOf({ json, text, records }: PublishCall): readonly EventInit[] {
+  const events = eventsIn(parse(json), records && JSON.parse(records));
+  return text === undefined ? events : events.map((event) => withTextData(event, text));
 }
 
 function isCutOff(error: unknown): boolean {

@@ -2,6 +2,7 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { dataTextOf, withoutText, withTextData } from '../../../../core/events/envelope/text-data.ts';
 import { hasUsualFields } from '../../../../core/events/state/short-delivery.ts';
 
 export interface FlatDeliveries {
@@ -41,6 +42,25 @@ export function flatten(deliveries: readonly Delivery[]): FlatDeliveries | null 
     ? deliveries.map(({ replyId }) => replyId)
     : [];
   return { topic, topicId, events, keys, replyIds, numbers };
+}
+
+/** For each delivery, its data if that is text. Structured clone would parse the text, and then copy the result. */
+export type DataTexts = readonly (string | undefined)[] | null;
+
+export function splitTexts(all: Delivery[]): { deliveries: Delivery[]; texts: DataTexts } {
+  if (all.every(({ event }) => dataTextOf(event) === undefined)) return { deliveries: all, texts: null };
+  return {
+    deliveries: all.map((delivery) => ({ ...delivery, event: withoutText(delivery.event) })),
+    texts: all.map(({ event }) => dataTextOf(event)),
+  };
+}
+
+export function joinTexts(deliveries: Delivery[], texts: DataTexts): Delivery[] {
+  if (texts === null) return deliveries;
+  return deliveries.map((delivery, at) => {
+    const text = texts[at];
+    return text === undefined ? delivery : { ...delivery, event: withTextData(delivery.event, text) };
+  });
 }
 
 export function unflatten({ topic, topicId, events, keys, replyIds, numbers }: FlatDeliveries): Delivery[] {

@@ -29,7 +29,7 @@ import { ownHandle } from '../../../kit/own-handles.ts';
 import { periodicChecks } from '../../../kit/periodic-checks.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
 import { faultIn } from '../plugins/handler-file.ts';
-import { flatten } from './flat-deliveries.ts';
+import { flatten, splitTexts } from './flat-deliveries.ts';
 import { type HandlerOrigin, type HandlerTask, RELEASE, type ThreadMessage } from './handler-thread.ts';
 import { PulseWatch } from './pulse-watch.ts';
 import type { ThreadEnd } from './sent-runs.ts';
@@ -249,12 +249,13 @@ class PoolThread implements HandlerThread {
     if (message.type !== 'ping') periodicChecks.noteWork();
     if (message.type === 'start task' || message.type === 'tasks') this.#pulseWatch?.onTask();
     if (message.type !== 'runs') return this.#port.postMessage(message);
-    const { deliveries } = message;
+    const { deliveries, texts } = splitTexts(message.deliveries);
     const flat = flatten(deliveries);
     this.#port.postMessage({
       ...message,
       deliveries: flat === null ? deliveries : [],
       flat,
+      texts,
       carried: packRecords(deliveries),
     });
   }

@@ -37,7 +37,7 @@ import { completeOlderView } from '../plugins/older-runs.ts';
 import type { PluginSource } from '../plugins/plugin-code.ts';
 import { PluginLoader } from '../plugins/plugin-loader.ts';
 import { type LoadedHandler, unitOf } from './call-handler.ts';
-import { unflatten } from './flat-deliveries.ts';
+import { joinTexts, unflatten } from './flat-deliveries.ts';
 import { emittedIn, SharedTable, type SlotMessage, type SlotReport } from './shared-table.ts';
 import { Slots } from './slots.ts';
 import { HandlerWatches, relayedZnodes } from './watches.ts';
@@ -173,8 +173,8 @@ function serve(loaded: LoadedHandler, { origin, enter, port, outbox, table }: Ha
       return void closed.then((failure) => outbox.send({ type: 'closed', failure }));
     }
     if (message.type !== 'runs') return slots.take(message);
-    const { flat = null, carried = null } = message;
-    const deliveries = flat === null ? message.deliveries : unflatten(flat);
+    const { flat = null, texts = null, carried = null } = message;
+    const deliveries = joinTexts(flat === null ? message.deliveries : unflatten(flat), texts);
     unpackRecords(deliveries, carried);
     largeBytes += largeBytesIn(carried);
     slots.take({ ...message, deliveries, flat: null });

@@ -15,7 +15,7 @@ import type { Delivery, EmittedEvent, HandlerResult } from '../../../../core/eve
 import type { PackedRecords } from '../../../../core/events/envelope/carried-record.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { WatchedCalls } from './call-watch.ts';
-import type { FlatDeliveries } from './flat-deliveries.ts';
+import type { DataTexts, FlatDeliveries } from './flat-deliveries.ts';
 import type { MainRequest, MainResponse } from './main-calls.ts';
 import type { TaskMessage } from './task-calls.ts';
 
@@ -35,6 +35,7 @@ export interface RunsMessage {
   readonly carried?: PackedRecords;
   /** Between threads: takes the place of `deliveries`, unless it is null. */
   readonly flat?: FlatDeliveries | null;
+  readonly texts?: DataTexts;
 }
 
 export type SlotMessage =

@@ -1,0 +1,135 @@
+/** A job's large data becomes text in the call, and stays text until `run` (E377). */
+
+import { defineJob, type Runs, runsOf } from '../../plugins/workflow/index.ts';
+import { defineApp, joinRuntime } from '../../runtime/app/index.ts';
+import { testTopology } from '../../runtime/app/testing.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+
+const t = suite('scenario/large data', { timeoutMs: 120_000 });
+const { parse, stringify } = JSON;
+const ROWS = Array.from({ length: 300 }, (_, id) => ({
+  id,
+  card: '4111111111111111',
+  title: 'Thé "$&"',
+  at: new Date(id),
+}));
+
+const closers: (() => unknown)[] = [];
+t.after.each(async () => {
+  Object.assign(JSON, { parse, stringify });
+  for (const close of closers.splice(0).reverse()) await close();
+});
+
+function opened<One extends { close(): unknown }>(one: One): One {
+  closers.push(() => one.close());
+  return one;
+}
+
+function newOptions() {
+  const directory = makeTemporaryDirectory('large-data');
+  closers.push(directory.remove);
+  return { config: { ensemble: { dataDir: directory.path } }, env: {}, log() {} };
+}
+
+function callersOf({ stack = '' }: Error): string {
+  return (
+    stack
+      .match(/[\w-]+\.[jt]s:\d+/g)
+      ?.slice(2)
+      .join(' < ') ?? ''
+  );
+}
+
+/** For each page, where its data was encoded or parsed. */
+function watchJson(): Map<string, string[]> {
+  const passes = new Map<string, string[]>();
+  const note = (text: string | undefined): void => {
+    for (const [page] of String(text).matchAll(/<page \d+>/g))
+      passes.set(page, [...(passes.get(page) ?? []), callersOf(new Error())]);
+  };
+  JSON.parse = (text, revive) => {
+    note(text);
+    return parse(text, revive);
+  };
+  JSON.stringify = (...args: unknown[]) => {
+    const text = Reflect.apply(stringify, JSON, args);
+    note(text);
+    return text;
+  };
+  return passes;
+}
+
+const pageOf = (number: number) => ({ page: `<page ${number}>`, rows: ROWS });
+let onRun = (_data: unknown): void => {};
+const save = defineJob({ name: 'save', run: ({ data }) => onRun(data) });
+
+/** It reads no run meanwhile, because a read may have to decode the events that the pipeline has not reached. */
+async function assertPasses(jobs: Runs, { count, most }: { count: number; most: number }, settle = async () => {}) {
+  await jobs.result((await jobs.start(null)).key);
+  const arrived = new Set<string>();
+  const allHaveRun = new Promise<void>((resolve) => {
+    onRun = (data) => void (arrived.add(stringify(data)).size === count && resolve());
+  });
+  const pages = Array.from({ length: count }, (_, number) => pageOf(number));
+  const passes = watchJson();
+  await Promise.all(pages.map((page) => jobs.start(page)));
+  await settle();
+  await allHaveRun;
+  assert.ok(pages.every((page) => arrived.has(stringify(page))));
+  assert.is(passes.size, count);
+  for (const stacks of passes.values()) assert.ok(stacks.length <= most, stacks.join('\n'));
+}
+
+t("an app encodes or parses a job's data at most three times, also in a burst", async () => {
+  const app = opened(defineApp({ handlers: [save], signals: false, ...newOptions() }));
+  await assertPasses(runsOf(app, save), { count: 1, most: 3 });
+  await assertPasses(runsOf(app, save), { count: 100, most: 3 });
+});
+
+t("a guest's start is parsed and encoded once more, when it reaches the owner", async () => {
+  const options = newOptions();
+  await opened(defineApp({ handlers: [save], signals: false, ...options })).start();
+  const guest = opened(await joinRuntime({ ...options, pipelines: false }));
+  await assertPasses(runsOf(guest, save), { count: 3, most: 5 });
+});
+
+t('a test topology keeps the text too', async () => {
+  const topology = opened(await testTopology({ handlers: [save] }));
+  await assertPasses(runsOf(topology, save), { count: 30, most: 3 }, () => topology.advance(1000));
+});
+
+t('large data is shown before its start is handled, and is recognized when the start is repeated', async () => {
+  const lines: string[] = [];
+  const log = (_: string, text: string) => void lines.push(text);
+  const app = opened(defineApp({ handlers: [save], signals: false, ...newOptions(), log }));
+  const jobs = runsOf(app, save);
+  await app.pause('save');
+  await jobs.start(pageOf(1), { key: 'k', id: 'once' });
+  assert.equal((await jobs.get('k'))?.event?.data, parse(stringify(pageOf(1))));
+  await app.resume('save');
+  await app.publish('save', { type: 'start', partitionkey: 'k', id: 'once', data: pageOf(1) });
+  await app.catchUp('save');
+  assert.not.match(lines.join(), 'with other data');
+  await jobs.start(pageOf(2), { key: 'k', id: 'once' });
+  await jobs.start({ rows: ROWS, tags: new Set() });
+  await app.catchUp('save');
+  assert.match(lines.join(), 'with other data');
+  assert.match(lines.join(), 'data.tags: JSON cannot hold this Set');
+  assert.match(
+    await jobs.start({ rows: ROWS, user: Promise.resolve() }).then(String, String),
+    'a promise as data.user',
+  );
+});
+
+t("the schema of input checks large data, and run gets the schema's output", async () => {
+  const validate = (value: unknown) =>
+    Array.isArray(value) ? { value: { count: value.length } } : { issues: [{ message: 'expected rows' }] };
+  const input = { '~standard': { version: 1, vendor: 'test', validate } } as const;
+  const count = defineJob({ name: 'count', input, run: ({ data }) => data });
+  const jobs: Runs = runsOf(opened(await testTopology({ handlers: [count] })), count);
+  assert.equal(await jobs.result((await jobs.start(ROWS)).key), { count: ROWS.length });
+  assert.match(await jobs.start(pageOf(1)).then(String, String), 'expected rows');
+});
+
+t.run();
