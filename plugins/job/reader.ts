@@ -13,7 +13,8 @@ import { loadViewed } from './load.ts';
 import { takes } from './phases.ts';
 import { type JobRecord, labelsOf, TASKS, taskNameOf } from './record.ts';
 import { latestRun, startsOf } from './repeats.ts';
-import { outcomeOf } from './replies.ts';
+import { outcomeOf, outcomeOfJob } from './replies.ts';
+import { isStoredRecord, recordOf } from './stored.ts';
 import type { Rules } from './turn.ts';
 import { committedRecord, show } from './view.ts';
 
@@ -29,6 +30,7 @@ export function readerOf(rules: Rules): RunReader {
     },
     standingOf,
     outcomeOf: (key, wanted) => committedOutcome(committedRecord(rules, key), wanted),
+    resultIn,
     startsOf: (key) => startsOf(loadViewed(key).record ?? {}),
     startPlaceOf: (key) => loadViewed(key).record?.job?.start,
     retriedBy: (key) => loadViewed(key).record?.retriedBy,
@@ -47,6 +49,17 @@ export function readerOf(rules: Rules): RunReader {
       };
     },
   };
+}
+
+/** Only `done` is told in this way: a label may have retried a failed job, and a large result is in an entry. */
+function resultIn(state: unknown, key: string, { run, start }: WantedRun): RunOutcome | undefined {
+  const job = isStoredRecord(state) ? recordOf(state, key).job : undefined;
+  if (job?.phase !== 'done' || job.result?.entry !== undefined) return undefined;
+  const { source, id } = job.start.event;
+  const isAwaited = run === undefined ? source === start?.source && id === start.id : run === job.number;
+  if (!isAwaited) return undefined;
+  const { entry: _, ...outcome } = outcomeOfJob(job);
+  return outcome;
 }
 
 function committedOutcome(record: JobRecord | undefined, { run, start }: WantedRun): RunOutcome | number {

@@ -49,7 +49,7 @@ export function withStart(
 
 export function findStart(key: KeyStarts, start: StartId): KnownStart | undefined {
   if (key.event !== undefined && isSameStart(key.event, start)) return { run: key.number ?? 0 };
-  return findInList(key.starts, identityOf(start));
+  return key.starts && findInList(key.starts, identityOf(start));
 }
 
 export function findIdentity({ starts, event, number = 0 }: KeyStarts, identity: string): KnownStart | undefined {

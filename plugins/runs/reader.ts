@@ -42,14 +42,14 @@ export interface WantedRun {
   readonly isNamed?: true;
 }
 
-export interface RunReader extends Pick<RunKind, 'standingOf'> {
+export interface RunReader extends Pick<RunKind, 'standingOf' | 'resultIn'> {
   readonly startOn: string;
   readonly cancelOn?: string | undefined;
   /** The run with its `phase`, as it will be once these events are handled. It shows an end only if that is certain. */
   current(key: CurrentKey, events: readonly Delivery[]): WorkflowRun | undefined;
   /** From what is committed. A start that the key may have forgotten counts as its latest. @returns only the number of a replaced run */
   outcomeOf(key: CurrentKey, wanted: WantedRun): RunOutcome | number;
-  /** What a wait for this open run depends on. Without it, each change of the key leads to a read. */
+  /** What a wait for this open run depends on. Without it or `resultIn`, each change of the key leads to a read. */
   endDependsOn?(key: CurrentKey, run: number): Reading['dependsOn'];
   /** The starts that the key has handled. */
   startsOf(key: CurrentKey): KeyStarts;
@@ -90,6 +90,7 @@ export function readsOf(reader: RunReader) {
   return {
     runOf: (key) => currentRun(reader, key),
     standingOf: reader.standingOf,
+    ...(reader.resultIn && { resultIn: reader.resultIn }),
     listing: (key) => listingOf(reader, key),
     select: (key, decision: DecidedSelection & Selection) => selectedBy(decision, reader, key),
     isSparedButOlder: (key, command) => isSparedButOlder(command, reader, key),
@@ -120,7 +121,7 @@ function read(reader: RunReader, key: CurrentKey, query: RunQuery): Reading {
     case 'position':
       return { value: positionOf(currentRun(reader, key), reader.retryVersionOf?.(key)) };
     case 'result':
-      return readResult(reader, key, query.wanted);
+      return withAwaited(readResult(reader, key, query.wanted), key);
     case 'cancel': {
       // Behind a backlog the cancel counts all the same, so the caller need not wait for it.
       const waits = !key.isBehind && eventsOf(key).some(({ event }) => event.type === COMMANDS.cancel);
@@ -194,6 +195,12 @@ function readResult(reader: RunReader, key: CurrentKey, asked: WantedRun | undef
   const isUnhandled = starts.some(({ source, id }) => source === wanted.start?.source && id === wanted.start.id);
   if (isUnhandled) return stillOpen({ status: 'open', run: 0, wanted });
   return readOutcome(reader, key, wanted);
+}
+
+/** An unhandled start names its run only on a new key. Otherwise the committed run may be an expired one with the same start. */
+function withAwaited(reading: Reading, { state }: CurrentKey): Reading {
+  const { wanted }: { readonly wanted?: WantedRun } = propertiesOf(reading.next);
+  return wanted?.run !== undefined || state === undefined ? Object.assign(reading, { awaits: wanted }) : reading;
 }
 
 function isOlderStart(reader: RunReader, key: CurrentKey, start: StartId): boolean {

@@ -2,11 +2,13 @@
 
 import { setMaxListeners } from 'node:events';
 
+type Follower = Pick<AbortController, 'abort'>;
+
 /**
  * The controllers of the `withAnySignal` calls in progress. They share one listener, which avoids Node.js's leak
  * warning.
  */
-const followers = new WeakMap<AbortSignal, Set<AbortController>>();
+const followers = new WeakMap<AbortSignal, Set<Follower>>();
 /** Keeps the sources of a signal alive as long as the signal itself. */
 const sources = new WeakMap<AbortSignal, readonly AbortSignal[]>();
 
@@ -40,14 +42,24 @@ export async function withAnySignal<Result>(
   }
 }
 
-function follow(signal: AbortSignal, controller: AbortController): void {
+/** Like `withAnySignal`, for a caller that needs no signal of its own, which is costly to create. @returns a function that stops it */
+export function onAnyAbort(signals: readonly (AbortSignal | undefined)[], abort: () => void): () => void {
+  const follower = { abort };
+  const given = signals.filter((signal) => signal !== undefined);
+  for (const signal of given) follow(signal, follower);
+  return () => {
+    for (const signal of given) unfollow(signal, follower);
+  };
+}
+
+function follow(signal: AbortSignal, controller: Follower): void {
   if (signal.aborted) return controller.abort(signal.reason);
   const others = followers.get(signal) ?? new Set();
   if (others.size === 0) signal.addEventListener('abort', abortFollowers);
   followers.set(signal, others.add(controller));
 }
 
-function unfollow(signal: AbortSignal, controller: AbortController): void {
+function unfollow(signal: AbortSignal, controller: Follower): void {
   const others = followers.get(signal);
   if (others?.delete(controller) === true && others.size === 0) signal.removeEventListener('abort', abortFollowers);
 }

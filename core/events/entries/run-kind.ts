@@ -38,6 +38,17 @@ export interface RunKind {
   select(key: CurrentKey, decision: DecidedSelection): object | undefined;
   /** Whether the run began after this cancel by its offset, but before it by the clock. */
   isSparedButOlder(key: CurrentKey, command: Delivery): boolean;
+  /**
+   * The response for a caller that waits for this run, if the committed state alone shows that it is done. Otherwise the caller reads the
+   * key as usual. A kind that has this method writes its key's state whenever a run ends.
+   */
+  resultIn?(state: unknown, key: string, run: AwaitedRun): object | undefined;
+}
+
+/** A run by its number, or else by a start that has led to it. */
+export interface AwaitedRun {
+  readonly run?: number | undefined;
+  readonly start?: { readonly source: string; readonly id: string } | undefined;
 }
 
 /** How the log and the status name a task. Users of jobs and workflows know nothing of tasks. */

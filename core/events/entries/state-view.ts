@@ -6,7 +6,7 @@ import type { Labels } from '../labels/labels.ts';
 import { type KeyChange, labelsTextOf } from '../state/key-record.ts';
 import type { StoreRecord } from '../state/record-format.ts';
 import { isTaskNote, namesIn } from '../tasks/task-record.ts';
-import type { RunKind } from './run-kind.ts';
+import type { AwaitedRun, RunKind } from './run-kind.ts';
 import { keyOfEntryRecord } from './stored-entries.ts';
 import type { CurrentKey, ViewedKey } from './viewed-key.ts';
 
@@ -18,6 +18,8 @@ export interface Reading {
   readonly next?: unknown;
   /** @internal With `next`: the response stays the same while the key keeps this label `status`, and nothing writes this entry. */
   readonly dependsOn?: { readonly status: string; readonly entry: string } | undefined;
+  /** @internal With `next`: the run whose end is the final response. See `RunKind.resultIn`. */
+  readonly awaits?: AwaitedRun | undefined;
 }
 
 /** Translates between what a handler stores and what programs see. Its methods are synchronous, and run on the main thread. */

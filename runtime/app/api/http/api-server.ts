@@ -19,6 +19,7 @@ import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { UnreadResponses } from '../../../kit/unread-responses.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { CALLER_HEADER, MOUNTED_PAGE } from '../../calls/link/messages.ts';
+import { isBatchRoute } from '../../calls/link/request-batches.ts';
 import { type Admission, admit, type PageHead, type Refusal } from './admission.ts';
 import { answerCall, apiRefusal, describeProblem, openApi, statusOf } from './api-calls.ts';
 import { withoutPrefix } from './proxy-prefix.ts';
@@ -102,7 +103,7 @@ export class ApiServer {
     const closed = new Promise((resolve) => server.close(resolve));
     this.#isClosing = true;
     const isCall = ({ headersSent, writableEnded, req }: http.ServerResponse): boolean =>
-      !headersSent || writableEnded || req.url === `${API}runtime.requests`;
+      !headersSent || writableEnded || isBatchRoute(req.url?.slice(API.length) ?? '');
     const endMs = monotonicMs() + LAST_CALLS_MS;
     while ((this.#waiting.size > 0 || [...this.#open].some(isCall)) && monotonicMs() < endMs) await pause(1);
     server.closeAllConnections();

@@ -14,6 +14,7 @@ import { derived, json, list, number, oneOf, optional, text } from '../../../../
 import { parseJson } from '../../../../core/kit/json-text.ts';
 import {
   type AdminContext,
+  type AdminHandler,
   type AdminRequestGroup,
   answered,
   streamed,
@@ -44,7 +45,7 @@ import { batchOf, count, eventInit, eventsIn, place } from '../../calls/operatio
 import type { Stored } from '../../calls/operations/publish-queue.ts';
 import { LATE_START } from '../../services/observers/external-topics.ts';
 import { endOf } from '../../services/observers/log-observers.ts';
-import { onceStarted, takesCall } from './operation-requests.ts';
+import { OPERATION_REQUESTS, onceStarted, takesCall } from './operation-requests.ts';
 import { RelayedMember } from './relayed-member.ts';
 import { missingSince } from './repeated-publish.ts';
 import { batchesOf, withHeartbeats } from './streams.ts';
@@ -137,11 +138,17 @@ export const REMOTE_REQUESTS = onceStarted(REQUESTS);
 
 /** Only on the socket for the guests of `joinRuntime`. See link/request-batches.ts. */
 export const GUEST_REQUESTS = {
-  'runtime.requests': streamed('traffic', { requests: list(json()) }, async function* ({ requests }, context) {
+  'runtime.requests': batched('traffic', REQUESTS['runtime.request']),
+  'runtime.peeksUntil': batched('read', OPERATION_REQUESTS['runtime.peekUntil']),
+} satisfies AdminRequestGroup<Runtime>;
+
+/** Makes several calls of one route, and sends each response once it is ready. */
+function batched(access: 'traffic' | 'read', route: AdminHandler<Runtime> | undefined): AdminHandler<Runtime> {
+  return streamed(access, { requests: list(json()) }, async function* ({ requests }, context: Context) {
     const answer = async (body: unknown): Promise<unknown> => {
       const params = parseJson(String(body));
-      const one = REQUESTS['runtime.request'].answer(isRecord(params) ? params : {}, context);
-      return one.type === 'value' ? await one.value : null;
+      const one = route?.answer(isRecord(params) ? params : {}, context);
+      return one?.type === 'value' ? await one.value : null;
     };
     const ready: RepliesPiece[number][] = [];
     let wake = (): void => {};
@@ -157,8 +164,8 @@ export const GUEST_REQUESTS = {
       left -= ready.length;
       yield { piece: ready.splice(0) };
     }
-  }),
-} satisfies AdminRequestGroup<Runtime>;
+  });
+}
 
 interface PublishCalls {
   readonly topic: string;

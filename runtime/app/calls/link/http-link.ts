@@ -22,6 +22,7 @@ import { monotonicMs } from '../../../kit/clock.ts';
 import { ownHandle } from '../../../kit/own-handles.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
+import { takeTurn } from '../../../kit/take-turn.ts';
 import { OPERATIONS, routeOf } from '../operations/table.ts';
 import type { RequestLimits } from '../operations/transport.ts';
 import {
@@ -36,7 +37,7 @@ import {
   type StreamPiece,
   THIS_PROCESS,
 } from './messages.ts';
-import { RequestBatches } from './request-batches.ts';
+import { BATCH_ROUTES, isBatchRoute, RequestBatches } from './request-batches.ts';
 
 const BACKOFF = { delayMs: 50, maxDelayMs: 1000 };
 const SILENCE_MS = 4 * HEARTBEAT_MS;
@@ -161,7 +162,7 @@ export class HttpLink {
   /** How many responses of the small pool wait for the backup. */
   #awaitingBackup = 0;
   /** Only for guests: a proxy could hold a reply back until the slowest of its batch has come. */
-  #batches: RequestBatches | null = null;
+  readonly #batches = new Map<string, RequestBatches>();
 
   constructor(options: LinkOptions) {
     this.#options = options;
@@ -351,16 +352,21 @@ export class HttpLink {
   }
 
   async #attempt(call: Call, agent: http.Agent, signal: AbortSignal): Promise<unknown> {
-    const direct = this.direct?.isOpen === true ? this.direct : null;
-    if (direct !== null || (this.isJoined && call.name === 'runtime.request')) {
-      call.isSent = true;
-      const sent =
-        direct?.call(call.name, call.body, signal, call.onStored).then(JSON.parse) ??
-        this.#openBatches().send(call.body, signal);
-      return await sent.catch((error: unknown) => {
-        throw error === this.#closing.signal.reason ? this.#lost(error) : error;
-      });
+    if (this.direct?.isOpen === true)
+      return await this.#responseTo(
+        call,
+        this.direct.call(call.name, call.body, signal, call.onStored).then(JSON.parse),
+      );
+    const batches = this.#batchesOf(call.name);
+    try {
+      if (batches !== undefined) return await this.#responseTo(call, batches.send(call.body, signal));
+    } catch (error) {
+      // An owner of an earlier release takes waits only one by one.
+      if (propertiesOf(propertiesOf(error).cause).code !== 'UNKNOWN_REQUEST') throw error;
+      call.isSent = false;
     }
+    // Each wait opens a connection, and thousands may begin at once.
+    if (call.name === 'runtime.peekUntil') await takeTurn();
     const response = await this.#post(call, { agent, signal });
     if (response.headers[STORED_HEADER] !== undefined) {
       call.onStored?.();
@@ -369,11 +375,24 @@ export class HttpLink {
     return JSON.parse(await text(response).catch((error: unknown) => this.#lost(error)));
   }
 
-  #openBatches(): RequestBatches {
-    this.#batches ??= new RequestBatches((body, onPiece, signal) =>
-      this.#read('runtime.requests', body, { onPiece, signal }, { agent: this.#agents.requests }),
-    );
-    return this.#batches;
+  /** For a call that has no connection of its own, and counts as sent at once. */
+  #responseTo(call: Call, response: Promise<unknown>): Promise<unknown> {
+    call.isSent = true;
+    return response.catch((error: unknown) => {
+      throw error === this.#closing.signal.reason ? this.#lost(error) : error;
+    });
+  }
+
+  #batchesOf(name: string): RequestBatches | undefined {
+    const route = this.isJoined ? BATCH_ROUTES.get(name) : undefined;
+    if (route !== undefined && !this.#batches.has(name)) {
+      const connection = { agent: this.#agents.requests };
+      const batches = new RequestBatches((body, onPiece, signal) =>
+        this.#read(route, body, { onPiece, signal }, connection),
+      );
+      this.#batches.set(name, batches);
+    }
+    return this.#batches.get(name);
   }
 
   /**
@@ -428,7 +447,7 @@ export class HttpLink {
       if (message.piece !== undefined && !signal.aborted) onPiece(message.piece);
     };
     // A batch may have been opened just before the takeover.
-    if (this.direct?.isOpen === true && name !== 'runtime.requests') {
+    if (this.direct?.isOpen === true && !isBatchRoute(name)) {
       await this.direct.read(name, body, onLine, signal);
       return this.#lost('the stream ended');
     }

@@ -2,13 +2,24 @@
  * Sends the requests that a guest makes in one turn of the event loop as one call, whose replies come back as they are ready.
  *
  * With a connection each, a burst reaches the owner one request at a time, because Node.js accepts one connection per turn. Each
- * request then pays for a commit of its own.
+ * request then pays for a commit of its own. Waits for results travel in the same way, because opening thousands of connections
+ * would block the caller's thread.
  *
  * `connectRuntime` does not batch, because proxies may buffer the stream of replies.
  */
 
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { RepliesPiece } from './messages.ts';
+
+/** For each call that a guest batches, the route of its batches. */
+export const BATCH_ROUTES = new Map([
+  ['runtime.request', 'runtime.requests'],
+  ['runtime.peekUntil', 'runtime.peeksUntil'],
+]);
+
+export function isBatchRoute(name: string): boolean {
+  return [...BATCH_ROUTES.values()].includes(name);
+}
 
 const COUNT_MAX = 128;
 const CHARACTERS_MAX = 1 << 20;
@@ -34,7 +45,7 @@ export class RequestBatches {
     this.#exchange = exchange;
   }
 
-  /** @returns what `runtime.request` would respond */
+  /** @returns the response that the call would get by itself */
   async send(body: string, signal: AbortSignal): Promise<unknown> {
     const batch = this.#batchFor(body);
     const answer = new Promise((resolve, reject) => batch.callers.push({ resolve, reject }));

@@ -51,8 +51,11 @@ export interface KeySelection {
   readonly limit: number;
 }
 
-/** Why a key may have changed. `work`: a call or a task of it has begun or ended. `loaded`: its store is new, or has been loaded. */
-export type Touch = StoreRecord | 'published' | 'work' | 'loaded';
+/**
+ * Why a key may have changed. `finished`: an event has left its queue. `task`: a task of it has begun, or is due again. `loaded`: its store
+ * is new, or has been loaded.
+ */
+export type Touch = StoreRecord | 'published' | 'finished' | 'task' | 'loaded';
 
 type ShowKey = (records: KeyStore, key: string, record: KeyRecord) => unknown;
 
@@ -127,7 +130,7 @@ export class KeyStates {
     };
     this.#store = store;
     this.#view = view;
-    store.touch = (key, why) => this.#touch(key, why ?? 'work');
+    store.touch = (key, why) => this.#touch(key, why ?? 'task');
     store.isObserved = (key) => this.#comparers.size > 0 || this.#watchers.has(key);
     this.#listenToCommits();
     this.#stopListening();

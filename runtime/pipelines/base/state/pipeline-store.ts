@@ -58,7 +58,7 @@ export class PipelineStore {
   /** Called before each committed record. It is set only while somebody compares keys with what they were. */
   onApplying: ((record: StoreRecord) => void) | null = null;
   /** Call it when a key has changed without a record: an event of it has come or gone, or a task of it has begun. */
-  touch: (key: string, why?: 'published') => void = () => {};
+  touch: (key: string, why?: 'published' | 'finished') => void = () => {};
   /** Whether a program follows the key's commits. */
   isObserved: (key: string) => boolean = () => false;
   /** Call it before you show a program the records of a key, or of all keys. It commits the results that eager tasks hold back. */

@@ -80,24 +80,35 @@ export class UnhandledEvents {
     key: string,
     use: (unread: UnreadEvents, records: KeyStore, events: readonly Delivery[]) => Result,
   ): Promise<{ readonly result: Result } | null> {
-    const { subscription, scheduler, store, topic } = this.#options.intake;
+    const { scheduler, store } = this.#options.intake;
     const partition = this.#partition(this.partitionOf(key));
-    if (!partition.isOwn || !subscription.hasOffsets || topic.propagator.external !== undefined) return null;
-    const next = Math.max(scheduler.timers.nextOf(partition.number), partition.position?.offset ?? 0);
+    const next = this.#likelyEndOf(partition);
     // The store may have the result of such an event already: see `read`.
     const isCommitting = scheduler.queuedOf(key, 1)[0]?.status === 'committing';
-    partition.lookAhead.passTo(next);
-    if (isCommitting || partition.lookAhead.size > 0) return null;
+    if (next === null || isCommitting) return null;
     const unread = { key, partition, deliveries: [] };
     const read = store.mirror.attempt(() => {
       const events = this.#willBeHandled(this.queuedOf(key));
       return { result: store.mirror.read((records) => use(unread, records, events)) };
     });
+    return read !== undefined && (await this.#endsAt(partition, next)) ? read : null;
+  }
+
+  /** How far the pipeline has read a partition. Null if it is known to have more, or if asking for its end would cost a request. */
+  #likelyEndOf({ number, isOwn, position, lookAhead }: Partition): number | null {
+    const { subscription, scheduler, topic } = this.#options.intake;
+    if (!isOwn || !subscription.hasOffsets || topic.propagator.external !== undefined) return null;
+    const next = Math.max(scheduler.timers.nextOf(number), position?.offset ?? 0);
+    lookAhead.passTo(next);
+    return lookAhead.size > 0 ? null : next;
+  }
+
+  async #endsAt({ number }: Partition, offset: number): Promise<boolean> {
     try {
-      return read !== undefined && (await subscription.offsetsOf(partition.number)).end <= next ? read : null;
+      return (await this.#options.intake.subscription.offsetsOf(number)).end <= offset;
     } catch {
       // The partition has just been assigned again.
-      return null;
+      return false;
     }
   }
 
@@ -111,7 +122,9 @@ export class UnhandledEvents {
     if (!store.isShared) await intake.loaded();
     else await intake.untilGrown();
     const partition = this.#partition(this.partitionOf(key));
-    if (!(await this.#passSettled(partition))) return { key, partition, deliveries: [] };
+    const next = this.#likelyEndOf(partition);
+    const isAllRead = next !== null && (await this.#endsAt(partition, next));
+    if (isAllRead || !(await this.#passSettled(partition))) return { key, partition, deliveries: [] };
     const found = await partition.lookAhead.eventsOf(key, EVENTS_MAX);
     const deliveries = found.flatMap((one) => this.#deliveryOf(partition, one) ?? []);
     return { key, partition, deliveries: deliveries.length === 0 ? deliveries : await topic.read(deliveries) };

@@ -3,18 +3,21 @@
  * handled yet, and how far its tasks have come (E400). Nothing here writes.
  */
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { AwaitedRun } from '../../../../core/events/entries/run-kind.ts';
 import { outdates, type Reading, type StateView } from '../../../../core/events/entries/state-view.ts';
 import { type CurrentKey, committedKey } from '../../../../core/events/entries/viewed-key.ts';
 import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
 import { RequestError } from '../../../../core/events/results/reply.ts';
+import { parseState } from '../../../../core/events/state/key-record.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import { keyNoteRange } from '../../../../core/events/state/record-format.ts';
 import type { StatePage, StatePageRequest } from '../../../../core/events/state/state-pages.ts';
 import { namesIn, type TaskStage } from '../../../../core/events/tasks/task-record.ts';
 import { systemTimer } from '../../../events/shared/seams.ts';
 import { Observable } from '../../../kit/rxjs.ts';
-import { withAnySignal } from '../../../kit/shared-abort.ts';
+import { onAnyAbort } from '../../../kit/shared-abort.ts';
 import type { KeyStates, Touch } from '../../base/state/key-states.ts';
 import type { Whole } from '../../key-features/streams/follow-stream.ts';
 import { runningKeysOf } from '../../key-features/tasks/task-stage.ts';
@@ -52,12 +55,17 @@ interface Probe {
   hasUnhandled?: boolean;
   /** What the last response depends on, if the view has said so. */
   dependsOn?: Reading['dependsOn'];
+  /** The run that the caller waits for, if its commit can tell the result. */
+  awaits?: Reading['awaits'];
 }
 
 /** Whether the key has to be read again. Unhandled events always count, because a stop waits for those of a waiting caller. */
-function needsRead({ dependsOn, hasUnhandled }: Probe, touch: Touch): boolean {
-  if (dependsOn === undefined || hasUnhandled) return true;
-  return typeof touch === 'string' ? touch !== 'work' : outdates(touch, dependsOn);
+function needsRead({ dependsOn, awaits, hasUnhandled = false }: Probe, touch: Touch): boolean {
+  if (dependsOn === undefined && awaits === undefined) return true;
+  if (touch === 'task') return false;
+  if (hasUnhandled) return true;
+  if (typeof touch === 'string') return touch !== 'finished';
+  return dependsOn === undefined ? touch.type === 'key' : outdates(touch, dependsOn);
 }
 
 /** The reads of one pipeline. It costs nothing to create. */
@@ -77,41 +85,55 @@ export class Peeks {
     return (await this.#read({ key }, (current) => this.#answer(current, query))).value;
   }
 
-  /** Reads again at each change, until the view has no `next` query, the time is up, or the pipelines stop. */
-  until(key: string, query: unknown, { waitMs, signal }: WaitOptions): Promise<Waited> {
-    const waiting = withAnySignal([this.#running.ended.signal, signal], (over) =>
-      this.#until(key, query, waitMs, over),
-    );
-    return waiting.finally(this.#states.awaitEnd(key));
+  /**
+   * Reads again at each change, until the view has no `next` query, the time is up, or the pipelines stop. A wait for a job usually reads
+   * once, to pick its run. The commit that ends the job then tells the result.
+   */
+  until(key: string, query: unknown, options: WaitOptions): Promise<Waited> {
+    return this.#until(key, query, options).finally(this.#states.awaitEnd(key));
   }
 
-  async #until(key: string, query: unknown, waitMs: number, signal: AbortSignal): Promise<Waited> {
+  async #until(key: string, query: unknown, { waitMs, signal }: WaitOptions): Promise<Waited> {
     const { services } = this.#running;
     const { clock, startTimer = systemTimer } = services.seams;
     const sinceMs = clock.elapsedMs();
     const probe: Probe = { key };
     const caller = services.requests.addWaiter(this.#config.name);
     const changes = this.#changesOf(probe);
-    if (signal.aborted) changes.end();
-    signal.addEventListener('abort', changes.end);
+    const stopListening = onAnyAbort([this.#running.ended.signal, signal], changes.end);
     const stopTimer = startTimer(waitMs, changes.end);
     try {
       for (let asked = query; ; ) {
-        const { value, next } = await this.#read(probe, (current) => {
+        const { value, next, awaits } = await this.#read(probe, (current) => {
           const reading = this.#answer(current, asked);
           // Set during the read, so that it covers exactly the changes after it.
           probe.dependsOn = reading.dependsOn;
           return reading;
         });
+        // Not during the read, which may be discarded: the next one could pick a later run.
+        probe.awaits = this.#states.view?.runs?.resultIn && awaits;
         caller.waitsForEvents(probe.hasUnhandled === true);
         if (next === undefined || !(await changes.next())) return { value, waitedMs: clock.elapsedMs() - sinceMs };
+        const told = probe.awaits && (await this.#committedResult(key, probe.awaits));
+        if (told !== undefined) return { value: told, waitedMs: clock.elapsedMs() - sinceMs };
         asked = next;
       }
     } finally {
       stopTimer();
+      stopListening();
       changes.end();
       caller.end();
     }
+  }
+
+  /** It needs no unhandled events, because none of them can change a result that is committed. */
+  async #committedResult(key: string, run: AwaitedRun): Promise<object | undefined> {
+    // We are woken in the middle of a commit. The caller's next call, such as `counts`, must see all of it.
+    await nextTurn();
+    const resultIn = (records: KeyStore) =>
+      this.#states.view?.runs?.resultIn?.(parseState(records.key(key)?.text ?? null), key, run);
+    // If the store has closed, the usual read waits for the next one, or says why none will come.
+    return await this.#states.query(resultIn, 'local').catch(() => undefined);
   }
 
   /** Emits the response to the query, and again whenever it changes, for `Runtime.peek$`. */
@@ -290,9 +312,9 @@ export class Peeks {
   }
 
   #answer(key: CurrentKey, query: unknown): Reading {
-    const { value, next, dependsOn } = this.#reader()(key, query);
+    const { value, next, dependsOn, awaits } = this.#reader()(key, query);
     // We copy the value as JSON, so that a call has the same result in every process.
-    return { value: value === undefined ? undefined : JSON.parse(JSON.stringify(value)), next, dependsOn };
+    return { value: value === undefined ? undefined : JSON.parse(JSON.stringify(value)), next, dependsOn, awaits };
   }
 
   #reader(): NonNullable<StateView['read']> {

@@ -450,7 +450,7 @@ export class Sink implements IntakeReader {
     if (key === null) return;
     this.bars.onFinished(key);
     this.runs?.decisions.onFinished(delivery);
-    this.intake.store.touch(key);
+    this.intake.store.touch(key, 'finished');
   }
 
   /** Takes a new `concurrency` and new `limits`, and interrupts nothing. */
