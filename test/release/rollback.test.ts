@@ -66,6 +66,9 @@ function countCalls(): ReadonlyMap<string, number> {
 const untilPhase = (runs: Phased, key: string, phase: string) =>
   eventually(async () => (await runs.get(key))?.phase === phase);
 
+/** It stays text on its way into an entry. */
+const LARGE_DATA = { rows: Array(1000).fill('Thé "vert"') };
+
 async function openJobs({ mails, reports }: Web): Promise<void> {
   const jobs = [
     ['done', 'done', {}, {}],
@@ -80,6 +83,7 @@ async function openJobs({ mails, reports }: Web): Promise<void> {
   }
   await eventually(() => countCalls().has(`mail ${deploys}/running`));
   await reports.pause();
+  await reports.start(LARGE_DATA, { key: `large-${deploys}` });
   await reports.start('first', { key: `${deploys}`, id: `once-${deploys}` });
 }
 
@@ -110,6 +114,7 @@ async function finishJobs({ mails, reports }: Web): Promise<void> {
   await reports.start('repeated', { key: `${last}`, id: `once-${last}` });
   await reports.resume();
   assert.is(await reports.result(`${last}`), 'first');
+  assert.equal(await reports.result(`large-${last}`), LARGE_DATA);
 }
 
 async function openRuns({ app, orders, children }: Web): Promise<void> {
