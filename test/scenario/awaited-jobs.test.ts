@@ -22,20 +22,22 @@ function opened<One extends { close(): unknown }>(one: One): One {
   return one;
 }
 
-/** Lets a job run while its caller waits. @returns its result, and how often its key was previewed meanwhile */
+/** Lets a job run while its caller waits. @returns its result, and how often its key was previewed after the first time */
 async function awaitJob(data: string) {
   const topology = opened(await testTopology({ handlers: [echo] }));
   const jobs = runsOf(topology, echo);
   const { key } = await jobs.start(data, { delayMs: 1 });
   await topology.catchUp('echo');
   const { prototype } = UnhandledEvents;
-  const { queuedOf } = prototype;
+  const { read } = prototype;
   let previews = 0;
-  closers.push(() => Object.assign(prototype, { queuedOf }));
-  prototype.queuedOf = function (asked) {
-    previews += 1;
-    return queuedOf.call(this, asked);
-  };
+  closers.push(() => Object.assign(prototype, { read }));
+  prototype.read = new Proxy(read, {
+    apply(original, self, args) {
+      previews += 1;
+      return Reflect.apply(original, self, args);
+    },
+  });
   return { result: await jobs.result(key), previews };
 }
 
@@ -43,9 +45,7 @@ t('the commit tells a result without a preview, unless the result is in an entry
   const page = '.'.repeat(10_000);
   const [small, large] = [await awaitJob('tea'), await awaitJob(page)];
   assert.equal([small.result, large.result], ['tea', page]);
-  // One preview picks the run, and one may see the end of its delay.
-  assert.ok(small.previews <= 2, `${small.previews} previews`);
-  assert.is(large.previews, small.previews + 1);
+  assert.equal([small.previews, large.previews], [0, 1]);
 });
 
 t("a guest's waits travel together, and each ends by itself", async () => {
