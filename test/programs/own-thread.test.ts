@@ -184,7 +184,7 @@ t('isolateApps and hot reloads reach the thread, and an evaluation without an ed
     `const cleanUp = (await import('threadkeeper/testing')).isolateApps();
     const edit = (old, text) => fs.writeFileSync('app.mjs', fs.readFileSync('app.mjs', 'utf8').replace(old, text));
     const first = await onThread('threadId');
-    app.watch('/setting').subscribe((value) => lines.push(value));
+    app.watch('/setting').subscribe(({ data }) => lines.push(String(data)));
     assert.equal(await (await import('./app.mjs?same')).onThread('threadId'), first);
     edit("'v1'", "'v2'");
     assert.equal(await (await import('./app.mjs?edited')).onThread("app.set('/setting', 'on').then(() => version)"), 'v2');
