@@ -113,6 +113,7 @@ const MESSAGE_READERS: Readonly<Record<string, string>> = {
   'core/events/envelope/json-change.ts': 'errors of V8',
   'core/events/results/redrive.ts': "the user's own filter",
   'core/events/results/unknown-pipeline.ts': 'earlier releases send no code',
+  'core/hooks/context-log.ts': 'groups similar lines, whatever the wording, and fills their placeholders',
   'core/kit/config-problems.ts': "an issue of a Standard Schema or a plugin's field has only a message",
   'core/kit/deep-data.ts': 'errors of V8',
   'core/kit/errors.ts': 'stored dead letters have only the whole message',
@@ -125,7 +126,6 @@ const MESSAGE_READERS: Readonly<Record<string, string>> = {
   'runtime/pipelines/base/handler/handler-pool.ts': 'errors of Node.js and Piscina',
   'runtime/events/registry/parse-schema.ts': 'errors of V8',
   'runtime/events/shared/owner-errors.ts': "Kafka's protocol has no other field for our code",
-  'runtime/events/shared/pipeline-log.ts': 'groups similar lines, whatever the wording',
   'runtime/kit/default-export.ts': 'errors of Node.js',
   'runtime/kit/typescript-modules.ts': 'errors of Node.js',
 };

@@ -168,12 +168,21 @@ function isSparedButOlder(command: Delivery, reader: RunReader, key: CurrentKey)
   return cancel?.type === 'cancel' && isOlder && isLater(reader.startPlaceOf(key), cancel);
 }
 
+/** A retry does not end the backoff of a job's `onFailure`. Only a run with a failed attempt needs a look at its tasks. */
+function hasBackoff(key: CurrentKey, run: WorkflowRun | undefined): boolean {
+  if (run?.status !== 'running' || (run.isJob && run.undoing !== undefined)) return false;
+  return run.steps.some((step) => (step.undo ?? step).error !== undefined) && key.hasBackoff?.(key.nowMs) === true;
+}
+
 function listingOf(reader: RunReader, key: CurrentKey): Listing | undefined {
   const listed = reader.listed(key);
   if (listed === undefined) return undefined;
   const run = reader.current(key, []);
   return {
-    row: rowOf(key.key, run, listed.labels, listed.actions),
+    row: rowOf(key.key, run, listed.labels, {
+      ...listed.actions,
+      canRetry: listed.actions.canRetry || hasBackoff(key, run),
+    }),
     position: positionOf(run, reader.retryVersionOf?.(key)),
   };
 }

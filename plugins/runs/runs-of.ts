@@ -37,7 +37,7 @@ import { removeRuns } from './removal.ts';
 import { keyFor, newId, withKeyAndId } from './repeatable.ts';
 import { checkKey, eventOf, type ResultOptions, RunQueries, type RunsRuntime, WORKER_WAIT_MS } from './run-queries.ts';
 import type { RunChange, RunCounts, RunPhase, WorkflowRun } from './run-state.ts';
-import { cancelledStatuses } from './selected.ts';
+import { cancelledStatuses, endsBackoffs, retriedStatuses, retryOfKey } from './selected.ts';
 import { commandAll } from './selections.ts';
 import { type KeptEvent, keepEvent, keepStart } from './start-data.ts';
 
@@ -285,12 +285,15 @@ export class Runs<Data = unknown, Result = unknown> {
     if (typeof which !== 'string') {
       checkSelection('retry', which, []);
       checkPrefix('retry', which);
-      // A run with the wrong version is held only once it continues. Running ones come first, because a retry makes more of them.
-      const usual = version === undefined ? ['failed', 'held'] : ['running', 'held'];
-      const endsBackoff = this.#definition.runs?.isJob && which.phase === 'delayed';
-      return await commandAll(this.#queries, COMMANDS.retry, { ...which, version, endsBackoff }, usual);
+      const endsBackoff = endsBackoffs(this.#definition.runs?.isJob, which);
+      return await commandAll(
+        this.#queries,
+        COMMANDS.retry,
+        { ...which, version, endsBackoff },
+        retriedStatuses(version),
+      );
     }
-    if (await this.#queries.request(which, COMMANDS.retry, { version, endsBackoff: version === undefined })) return 1;
+    if (await this.#queries.request(which, COMMANDS.retry, retryOfKey(version))) return 1;
     const run = await this.get(which);
     const name = this.#queries.nameOf(which);
     if (run === undefined) throw new RangeError(`${name} has no run`);

@@ -54,6 +54,22 @@ export function endedStatusesOf({ status, phase }: RunFilter): readonly string[]
   return ENDED_STATUSES.filter((ended) => (status ?? ended) === ended && (phase ?? ended) === ended);
 }
 
+/** What a retry covers by default. A run with the wrong version is held only once it continues. */
+export function retriedStatuses(version: number | undefined): readonly string[] {
+  // Running ones come first, because a retry makes more of them.
+  return version === undefined ? ['failed', 'held'] : ['running', 'held'];
+}
+
+/** Whether the retry of a selection ends backoffs (E471). You have to name their phase, so that a retry of all spares a service that is down. */
+export function endsBackoffs(isJob: boolean | undefined, { phase }: RunFilter): boolean | undefined {
+  return isJob && phase === 'delayed';
+}
+
+/** The retry of a run that you name also ends its backoff, unless it is only meant to change the version. */
+export function retryOfKey(version: number | undefined): Conditions {
+  return { version, endsBackoff: version === undefined };
+}
+
 export function hasLabels({ where }: Selection, status: string | undefined, hasProblem: boolean): boolean {
   return where.some((one) => (one.status ?? status) === status && (!one.problem || hasProblem));
 }

@@ -273,11 +273,9 @@ function declareState(events: Command, run: RunCommand): void {
 }
 
 function declareRuns(events: Command, run: RunCommand): void {
-  const runs = events.command('runs').description('list, count, retry and cancel the runs of a workflow or job');
+  const runs = events.command('runs').description('inspect and manage the runs of a workflow or job');
   const ofRuns = (name: string, description: string): Command =>
-    askingCommand(runs, name, description)
-      .argument('<PIPELINE>', 'name of a pipeline whose handler is a workflow')
-      .option('--prefix <P>', 'only runs whose key starts with P');
+    runsCommand(runs, name, description).option('--prefix <P>', 'only runs whose key starts with P');
   const statuses = ['running', 'held', 'failed', 'done', 'cancelled', 'not-started'];
   const problems = 'only runs that need attention: not those in which run itself threw a NonRetryableError';
   ofRuns('list', 'list runs in key order, with what each waits for or why it is held or has failed')
@@ -290,22 +288,36 @@ function declareRuns(events: Command, run: RunCommand): void {
     .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100)
     .addHelpText('after', examples('threadkeeper events runs list orders --status failed'))
     .action(run(async () => (await import('./events/runs.ts')).printRuns));
-  ofRuns('count', 'count runs by status').action(run(async () => (await import('./events/runs.ts')).countRuns));
+  ofRuns('count', 'count runs by status or phase')
+    .addOption(new Option('--by <WHAT>', 'what to count by (default: status)').choices(['status', 'phase']))
+    .action(run(async () => (await import('./events/runs.ts')).countRuns));
   ofRuns('retry', 'continue held runs, failed jobs, and failed runs without a version')
     .addOption(
-      new Option('--key <K>', 'only this run; it may also be one that waits for a redrive').conflicts([
+      new Option('--key <K>', 'only this run; it may also be in a backoff, or wait for a redrive').conflicts([
+        'phase',
         'prefix',
         'problems',
         'all',
       ]),
     )
     .option('--problems', problems)
+    .addOption(
+      new Option('--phase <PHASE>', 'only runs in this phase; delayed ends the backoffs of jobs').choices(PHASES),
+    )
     .option('--all', 'all of those')
+    .option(
+      '--with-version <N>',
+      'first give open runs this version, if their steps fit',
+      wholeNumber({ min: 1, max: Number.MAX_SAFE_INTEGER }),
+    )
     .addHelpText('after', examples('threadkeeper events runs retry orders --prefix acme/'))
     .action(run(async () => (await import('./events/runs.ts')).retryRuns));
   ofRuns('cancel', 'stop runs and undo their steps; without --key, it shows their count and asks first')
-    .addOption(new Option('--key <K>', 'only this run').conflicts(['prefix', 'status', 'all']))
+    .addOption(new Option('--key <K>', 'only this run').conflicts(['prefix', 'status', 'phase', 'all']))
     .addOption(new Option('--status <STATUS>', 'only runs with this status').choices(['running', 'held', 'failed']))
+    .addOption(new Option('--phase <PHASE>', 'only runs in this phase').choices(PHASES))
+    .option('--keep-running', 'spare the jobs and runs that are running')
+    .option('--no-undo', 'undo no steps')
     .option('--all', 'all runs that have not ended, and failed ones without a version')
     .option('-y, --yes', 'do not ask for confirmation')
     .addHelpText('after', examples('threadkeeper events runs cancel orders --prefix acme/ --status held'))
@@ -320,6 +332,47 @@ function declareRuns(events: Command, run: RunCommand): void {
   ofRuns('upgrade', 'label the runs of data format 6, so that status, the metrics and the web page count them').action(
     run(async () => (await import('./events/runs.ts')).upgradeRuns),
   );
+  declareRunCalls(runs, run);
+}
+
+function declareRunCalls(runs: Command, run: RunCommand): void {
+  const ofEvent = (name: string, description: string): Command =>
+    runsCommand(runs, name, description)
+      .option('--data <JSON>', 'its data', jsonData)
+      .option('--id <ID>', 'a repeat with the same id counts once');
+  ofEvent('start', 'start a job or a run, unless its key has one')
+    .option('--key <K>', 'its key (default: a new one)')
+    .option('--replace', "replace the key's ended run")
+    .addHelpText('after', examples(`threadkeeper events runs start mail --data '{"to":"ada"}'`))
+    .action(run(async () => (await import('./events/one-run.ts')).startRun));
+  runsCommand(runs, 'get', 'print a run as JSON, with its steps and its result')
+    .requiredOption('--key <K>', 'key of the run')
+    .action(run(async () => (await import('./events/one-run.ts')).printRun));
+  ofEvent('send', "store an event for a run's waitFor")
+    .requiredOption('--key <K>', 'key of the run')
+    .requiredOption('--type <TYPE>', 'type of the event')
+    .action(run(async () => (await import('./events/one-run.ts')).sendToRun));
+  runsCommand(runs, 'pause', 'let no job or step begin; starts, cancels and reads continue').action(
+    run(async () => (await import('./events/runs.ts')).pauseRuns),
+  );
+  runsCommand(runs, 'resume', 'end a pause').action(
+    run(async () => (await import('./events/pipelines.ts')).resumePipeline),
+  );
+}
+
+function runsCommand(runs: Command, name: string, description: string): Command {
+  return askingCommand(runs, name, description).argument(
+    '<PIPELINE>',
+    'name of a pipeline whose handler is a job or a workflow',
+  );
+}
+
+function jsonData(text: string): { readonly data: unknown } {
+  try {
+    return { data: JSON.parse(text) };
+  } catch (error) {
+    throw new InvalidArgumentError(`expected JSON: ${messageOf(error)}`);
+  }
 }
 
 function declareDeadLetters(events: Command, run: RunCommand): void {

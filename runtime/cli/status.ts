@@ -10,6 +10,8 @@ import {
   combineFlows,
   discardLines,
   noteLines,
+  type Queue,
+  queueOf,
 } from '../app/services/health/combined-flows.ts';
 import { findingsOf } from '../app/services/health/findings.ts';
 import type { ProcessStatus } from '../app/services/health/process-reports.ts';
@@ -126,7 +128,7 @@ function formatProcesses(processes: readonly ProcessStatus[]): readonly string[]
 /** The status of a pipeline that runs only in this process. */
 function alone(pipeline: PipelineStatus): CombinedFlow {
   const notes = [...noteLines(pipeline), ...discardLines(pipeline.name, [pipeline])];
-  return { ...pipeline, handlerMs: callMsOf(pipeline), notes };
+  return { ...pipeline, handlerMs: callMsOf(pipeline), queue: queueOf([pipeline]), notes };
 }
 
 const FLOW_KEYS = [
@@ -147,9 +149,26 @@ function formatMemory(memory: MemoryStatus | undefined): readonly string[] {
 function formatFlows(pipelines: readonly CombinedFlow[]): readonly string[] {
   const flows = pipelines.map((pipeline) => FLOW_KEYS.map((key) => String(pipeline[key])));
   const notes = pipelines.flatMap(({ notes }) => notes);
-  return flows.length === 0
-    ? []
-    : ['', formatTable(FLOW_HEADS, flows), ...formatWork(pipelines), ...formatCalls(pipelines), ...notes];
+  if (flows.length === 0) return [];
+  const handlers = pipelines.filter(({ queue }) => queue === undefined);
+  const queues = [...formatQueues(pipelines, 'job'), ...formatQueues(pipelines, 'run')];
+  return ['', formatTable(FLOW_HEADS, flows), ...queues, ...formatWork(handlers), ...formatCalls(handlers), ...notes];
+}
+
+const QUEUE_HEADS = {
+  job: ['jobs of', 'state', 'running', 'waiting', 'delayed', 'held', 'failed'],
+  run: ['steps of', 'state', 'running', 'waiting', 'delayed', 'held runs', 'failed runs'],
+};
+
+function formatQueues(pipelines: readonly CombinedFlow[], noun: Queue['noun']): readonly string[] {
+  const rows: string[][] = [];
+  for (const { name, state, slots, work, queue } of pipelines) {
+    if (queue?.noun !== noun) continue;
+    const counts = [work.waiting, work.delayed, queue.held, queue.failed].map(String);
+    const times = [work.oldestWaitingMs, queue.attemptMs].map(formatDuration);
+    rows.push([name, queue.isPaused ? 'paused' : state, `${queue.running} of ${slots}`, ...counts, ...times]);
+  }
+  return rows.length === 0 ? [] : ['', formatTable([...QUEUE_HEADS[noun], 'longest wait', 'per attempt'], rows)];
 }
 
 /** Events and tasks alike. A process of an older release reports none. */

@@ -63,7 +63,7 @@ export function Part({ name: key, part, hasStream }: PartProps & { readonly hasS
       )}
       {/* A run's timers are the plugin's. Firing one would time out whichever wait is next. */}
       {run === null && timers.length > 0 && <Timers name={key} part={part} />}
-      {hasTasks && <Tasks pipeline={pipeline} name={key} areSteps={run !== null} />}
+      {hasTasks && <Tasks pipeline={pipeline} name={key} areSteps={run !== null} isJob={run?.isJob === true} />}
       {hasStream && <Stream pipeline={pipeline} name={key} />}
       <RunLog part={part} />
       {run === null && entries}

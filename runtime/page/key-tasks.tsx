@@ -21,26 +21,28 @@ interface TasksProps {
   readonly name: string;
   /** Whether the tasks are the steps of a run. */
   readonly areSteps: boolean;
+  readonly isJob: boolean;
 }
 
-export function Tasks({ pipeline, name: key, areSteps }: TasksProps): JSX.Element {
+export function Tasks({ pipeline, name: key, areSteps, isJob }: TasksProps): JSX.Element {
   const { items, problem, again, pager } = usePages<KeyTask>(
     'keys.tasks',
     { pipeline, key, limit: PAGE },
     { everyMs: 1000 },
   );
+  const nameOf = areSteps ? stepOf : String;
   const abort = (name: string) => () =>
     ask('pipelines.setState', { pipeline, key, tasks: { [name]: null } }).then(again);
   return (
     <section class="block" aria-label={`Tasks in ${pipeline}`}>
-      <h4>{areSteps ? 'Steps in progress' : 'Tasks'}</h4>
+      <h4>{areSteps ? 'In progress' : 'Tasks'}</h4>
       <Problem text={problem} />
       <ul class="list tasks">
         {items?.map((task) => {
           const { id, name, status, attempt, failure, isAborted, request } = task;
           const [label, tone] = isAborted ? (['Aborting', 'warn'] as const) : STATUSES[status];
           const isChild = areSteps && /#child\d+$/.test(name);
-          const shown = areSteps ? stepOf(name) : name;
+          const shown = isJob && name === 'run' ? 'This job' : nameOf(name);
           return (
             <li key={id}>
               <Icon name={request === undefined ? 'generator' : 'sessions'} />
@@ -58,8 +60,10 @@ export function Tasks({ pipeline, name: key, areSteps }: TasksProps): JSX.Elemen
               </div>
               {!isAborted && (status === 'running' || status === 'waiting') && (
                 <Repair label="Abort" kind="danger" act={abort(name)}>
-                  {areSteps ? 'Step' : 'Task'} <b>{shown}</b> ends as cancelled, and its result is discarded.
-                  {areSteps && ' It fails, which may fail the run and undo its steps.'}
+                  {!isJob && (areSteps ? 'Step ' : 'Task ')}
+                  <b>{shown}</b> ends as cancelled, and its result is discarded.
+                  {areSteps &&
+                    (isJob ? ' It counts as failed.' : ' It fails, which may fail the run and undo its steps.')}
                   {request !== undefined &&
                     (isChild ? ' Its child is cancelled first.' : ' Its request may still be handled.')}
                 </Repair>

@@ -19,6 +19,10 @@ type ActionName = keyof typeof ACTIONS;
 /** What a dialog needs to know of a run. */
 type Affected = Pick<ListedRun, 'phase' | 'undos' | 'undoCounts' | 'isJob' | 'isChild' | 'retryVersion'>;
 
+const ONLY_BACKOFFS =
+  ' It is for jobs that wait after a failed attempt. For runs of a workflow, select them in the list.';
+const ONLY_PROBLEMS =
+  ' It leaves out runs that ended themselves with a NonRetryableError. To end backoffs, show the delayed runs first.';
 const STORED_TEXT = 'The pipeline is paused, so the cancel is stored. It acts once you resume the pipeline.';
 
 /** @returns how many runs it has changed, and for how many a paused pipeline has stored it */
@@ -94,10 +98,14 @@ export function RunActions({ pipeline, run, isInList = false, onDone }: OneProps
 }
 
 function RetryEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.Element {
-  const ended = runs.filter(({ phase }) => phase !== 'held');
+  const ended = runs.filter(({ phase }) => phase === 'failed');
+  const held = runs.filter(({ phase }) => phase === 'held');
   return (
     <>
-      {ended.length < runs.length && (
+      {ended.length + held.length < runs.length && (
+        <p>The wait after a failed attempt ends, and the next attempt begins as soon as it has a slot.</p>
+      )}
+      {held.length > 0 && (
         <p>A held run continues where it is held, with the deployed code. Its finished steps don't run again.</p>
       )}
       {ended.some(({ isJob }) => isJob) && <p>A failed job runs again, and gets all its attempts.</p>}
@@ -332,7 +340,7 @@ function Confirmation(props: ManyProps): JSX.Element {
           {action === 'retry' &&
             version === undefined &&
             ticked === null &&
-            ' It leaves out runs that ended themselves with a NonRetryableError.'}
+            (filter.phase === 'delayed' ? ONLY_BACKOFFS : ONLY_PROBLEMS)}
         </p>
         {keys.length > 0 && (version === undefined ? <Effect runs={runs} /> : <VersionEffect version={version} />)}
         {verb === 'Cancel' && <ParentEffect runs={runs} />}

@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { StartResponse } from '#runtime/app/api/requests/run-start.js';
+import type { StartResponse } from '#runtime/app/api/requests/run-calls.js';
 import { ask } from './api.js';
 import { KeyLink } from './key-search.js';
 import { parseData } from './publish.js';

@@ -2,9 +2,11 @@
 
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import type { PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
 import type { ListedRun } from '#runtime/app/api/requests/listed-runs.js';
 import type { RunCounts } from '#runtime/app/api/requests/run-requests.js';
 import type { Groups } from '#runtime/app/api/requests/run-search.js';
+import { ask } from './api.js';
 import { Findings } from './health.js';
 import { KeyLink } from './key-search.js';
 import { usePages } from './pages.js';
@@ -13,7 +15,8 @@ import { go, linkTo, type ViewProps } from './route.js';
 import { ChangeMany, RunActions } from './run-actions.js';
 import { NOT_STARTED, PhaseBadge, PhaseTiles, stepText, useOverviews } from './run-phases.js';
 import { StartRun } from './run-start.js';
-import { countText, durationText, Field, Heading, Loading, Problem, Table, When } from './widgets.js';
+import { NextStarts } from './schedules.js';
+import { Action, countText, durationText, Field, Heading, Loading, Problem, Table, When } from './widgets.js';
 
 const PAGE = 50;
 const REPEAT = { everyMs: 2000 };
@@ -33,7 +36,7 @@ type Filter = Readonly<Record<'pipeline' | 'prefix' | 'step' | 'error' | 'order'
   readonly until: string;
 };
 
-export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
+export function RunsView({ params, dashboard, refresh }: ViewProps): JSX.Element {
   const { answer: withRuns, problem } = useAnswer<readonly string[]>('runs.pipelines', {}, REPEAT);
   // A worker of an older release refuses this request, and cannot start runs either.
   const startable = useAnswer<readonly string[]>('runs.startable', {}, REPEAT).answer ?? [];
@@ -59,6 +62,7 @@ export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
   return (
     <>
       <Heading title="Runs">
+        {card !== undefined && <PauseQueue card={card} onDone={refresh} />}
         {pipeline !== undefined && startable.includes(pipeline) && <StartRun pipeline={pipeline} />}
       </Heading>
       {isPaused && (
@@ -67,6 +71,7 @@ export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
           .
         </p>
       )}
+      {pipeline !== undefined && <NextStarts pipeline={pipeline} />}
       {holdUps.length > 0 && (
         <div class="card summary">
           <Findings findings={holdUps} linkable={dashboard?.pipelines} />
@@ -83,6 +88,14 @@ export function RunsView({ params, dashboard }: ViewProps): JSX.Element {
       )}
     </>
   );
+}
+
+/** Like a handle's `pause`: no job or step begins, but starts, cancels and retries are still handled. */
+function PauseQueue({ card, onDone }: { readonly card: PipelineCard; readonly onDone: () => void }): JSX.Element {
+  const { name: pipeline, state, tasks } = card;
+  if (state === 'paused' || tasks?.isPaused)
+    return <Action act={() => ask('pipelines.resume', { pipeline }).then(onDone)}>Resume queue</Action>;
+  return <Action act={() => ask('pipelines.pause', { pipeline, only: 'tasks' }).then(onDone)}>Pause queue</Action>;
 }
 
 function Runs({ names, filter }: { readonly names: readonly string[]; readonly filter: Filter }): JSX.Element {

@@ -88,7 +88,7 @@ t('on Kafka, a growth and a rolling deploy interrupt no job and no step', async 
   const { failure } = await play({ seed: 1, mix, steps }, (line) => lines.push(line));
   assert.is(failure?.message, undefined);
   assert.match(lines.join('\n'), /no partition of topic mail.*events grow mail --partitions/);
-  assert.match(lines.join('\n'), /partition \d moves, and \d+ of its tasks keep running here/);
+  assert.match(lines.join('\n'), /partition \d moves, and \d+ of its (jobs|steps|tasks) keep running here/);
 });
 
 t('a call that outlasts a handover holds its key, although the clocks differ by 40 seconds', async () => {

@@ -161,7 +161,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   events('registry', ['shared']),
   events('store', []),
   // They ask a run's view, and know nothing of how it is stored.
-  ...['listed-runs', 'run-requests', 'run-search', 'run-start', 'run-wake'].map((name) =>
+  ...['listed-runs', 'run-requests', 'run-search', 'run-calls', 'run-wake'].map((name) =>
     appFile(`api/requests/${name}.ts`, 'plugins/runs/'),
   ),
   // No definition brings the view of a queue that the code lacks.

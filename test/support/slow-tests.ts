@@ -55,6 +55,7 @@ export const SLOW: readonly string[] = [
   'scenario/true-reads',
   'unit/plugins/workflow/model-queue',
   'scenario/restore',
+  'scenario/operator-calls',
   'scenario/own-znodes',
   'scenario/propagator-contract',
   'scenario/recipes-own-ensemble',

@@ -59,6 +59,11 @@ export function labelOfTask(
   return runs?.labelOfTask(name, key) ?? `task ${JSON.stringify(name)} of key ${JSON.stringify(key)}`;
 }
 
+export function wordForTasks(runs: RunKind | undefined): 'jobs' | 'steps' | 'tasks' {
+  if (runs === undefined) return 'tasks';
+  return runs.startRules.isJob ? 'jobs' : 'steps';
+}
+
 /** What their results can do with a task, beyond a `TaskSetting`. */
 export interface RunTaskSetting {
   /** Lets a task in a backoff run now. It keeps its attempts and its checkpoint. */

@@ -15,7 +15,7 @@ export const PHASES = ['waiting', 'delayed', 'running', 'suspended', 'held', 'do
 
 /** The commands that a run takes now. */
 export interface RunActions {
-  /** True for a run that is held or waits for a redrive, for a failed job, and for a failed run without a `version`. */
+  /** True for a run that is held, in a backoff or waits for a redrive, for a failed job, and for a failed run without a `version`. */
   readonly canRetry: boolean;
   readonly canCancel: boolean;
   /** It is open, and may be in its undo already. */

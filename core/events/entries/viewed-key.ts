@@ -4,9 +4,12 @@ import type { Delivery } from '../contracts.ts';
 import type { Labels } from '../labels/labels.ts';
 import { type KeyRecord, parseKeyRecord } from '../state/key-record.ts';
 import type { KeyStore } from '../state/key-store.ts';
-import { refRange, type TaskStage, taskIn } from '../tasks/task-record.ts';
+import { keyNoteRange } from '../state/record-format.ts';
+import { isInBackoff, refRange, type TaskStage, taskIn } from '../tasks/task-record.ts';
 import type { EntriesOptions, Entry } from './entries.ts';
 import { StoredEntries } from './stored-entries.ts';
+
+const TASKS_READ_MAX = 1000;
 
 /** A key as a view reads it. Use it only during the call, and don't catch what `entries` throws. */
 export interface ViewedKey {
@@ -21,6 +24,8 @@ export interface ViewedKey {
   };
   /** The key's committed task of this name, until `onTask` has handled it. */
   task(name: string): ViewedTask | undefined;
+  /** @internal Whether one of its tasks waits because an attempt has failed. */
+  hasBackoff?(nowMs: number): boolean;
 }
 
 /** The attempts of a task. Times are in milliseconds since 1970. */
@@ -53,11 +58,25 @@ export interface CurrentKey extends ViewedKey {
 export function viewedKey(key: string, { state, labels = {} }: KeyRecord, stored: StoredEntries): ViewedKey {
   const get = (name: string) => JSON.parse(stored.text(name) ?? 'null') ?? undefined;
   const list = (options: EntriesOptions = {}) => stored.names(options).map((name) => ({ name, value: get(name) }));
-  return { key, state, labels, entries: { get, list }, task: (name) => viewedTask(stored.records, key, name) };
+  return {
+    key,
+    state,
+    labels,
+    entries: { get, list },
+    task: (name) => viewedTask(stored.records, key, name),
+    hasBackoff: (nowMs) => hasBackoff(stored.records, key, nowMs),
+  };
 }
 
 export function committedKey(records: KeyStore, key: string): ViewedKey {
   return viewedKey(key, parseKeyRecord(records.key(key)?.text ?? null), new StoredEntries(records, key));
+}
+
+function hasBackoff(records: KeyStore, key: string, nowMs: number): boolean {
+  return records.noteNames({ ...keyNoteRange('j', key), limit: TASKS_READ_MAX }).some((ref) => {
+    const task = taskIn(records.note(ref));
+    return task !== null && isInBackoff(task, nowMs);
+  });
 }
 
 function viewedTask(records: KeyStore, key: string, name: string): ViewedTask | undefined {

@@ -61,12 +61,6 @@ export function isLeftover(task: StoredTask, load: PartitionLoad): boolean {
   return task.load !== load.id && task.dueMs <= load.atMs;
 }
 
-/** Whether the task waits for its next attempt because the last one has failed (E471). */
-export function isInBackoff(task: StoredTask, nowMs: number): boolean {
-  if (task.status !== 'ready' || task.isAborted || task.request !== undefined) return false;
-  return task.attempt > 1 && !task.isWaiting && task.dueMs > nowMs && task.dueMs !== task.lingersMs;
-}
-
 /** A failure that the runtime has found. The attempt may have taken effect. */
 export function attemptFailure(code: string, message: string, retryable = true): AttemptEnd {
   const error = { name: 'Error', message, code };

@@ -123,6 +123,12 @@ export interface StoredTask extends NewTask, TaskProgress {
   readonly load: string;
 }
 
+/** Whether the task waits for its next attempt because the last one has failed (E471). */
+export function isInBackoff(task: StoredTask, nowMs: number): boolean {
+  if (task.status !== 'ready' || task.isAborted || task.request !== undefined) return false;
+  return task.attempt > 1 && !task.isWaiting && task.dueMs > nowMs && task.dueMs !== task.lingersMs;
+}
+
 /** An error as plain data. */
 export interface PlainError {
   readonly name: string;

@@ -1,4 +1,4 @@
-/** `threadkeeper events runs`: lists, counts, retries, cancels, removes and upgrades the runs of a workflow. */
+/** `threadkeeper events runs`: lists, counts, retries, cancels, removes, pauses and upgrades the runs of a workflow or a job. */
 
 import { ENDED_STATUSES } from '../../../core/events/entries/run-kind.ts';
 import type { PageRequest } from '../../../core/events/state/state-pages.ts';
@@ -6,7 +6,7 @@ import { isCancelledWithAll, type RunPhase, type RunRow } from '../../app/api/re
 import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
 import { wallMs } from '../../kit/clock.ts';
-import { type AskFlags, ask, asking, UsageError } from '../base/asking.ts';
+import { type AskFlags, ask, asking, printAnswer, UsageError } from '../base/asking.ts';
 import { confirm } from '../base/confirm.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { formatTable, printable } from '../base/printing.ts';
@@ -18,7 +18,7 @@ interface Selection {
   readonly status?: string;
   readonly prefix?: string | undefined;
   readonly problems?: true | undefined;
-  readonly phase?: RunPhase;
+  readonly phase?: RunPhase | undefined;
   readonly after?: string;
   readonly reverse?: true;
 }
@@ -45,50 +45,73 @@ export async function printRuns(
   });
 }
 
-export async function countRuns(pipeline: string, { clientPort, json, prefix }: AskFlags & Selection): Promise<number> {
+export async function countRuns(
+  pipeline: string,
+  { clientPort, json, prefix, by = 'status' }: AskFlags & Selection & { readonly by?: 'status' | 'phase' },
+): Promise<number> {
   return await asking(clientPort, async (client) => {
-    const { byStatus, unlabeled } = await ask(client, 'runs.count', { pipeline, prefix });
-    const counts = new Map(unlabeled > 0 ? [] : Object.entries(byStatus));
-    for await (const { status } of unlabeled > 0 ? runsOf(client, pipeline, { prefix }) : [])
-      counts.set(status, (counts.get(status) ?? 0) + 1);
+    const counts = await (by === 'phase' ? countPhases : countStatuses)(client, pipeline, prefix);
     const rows = [...counts].sort().map(([status, count]) => [printable(status), String(count)]);
-    console.log(json ? JSON.stringify(Object.fromEntries(counts), null, 2) : formatTable(['status', 'runs'], rows));
+    console.log(json ? JSON.stringify(Object.fromEntries(counts), null, 2) : formatTable([by, 'runs'], rows));
     return ExitCode.ok;
   });
 }
 
+async function countStatuses(client: AdminClient, pipeline: string, prefix: string | undefined) {
+  const { byStatus, unlabeled } = await ask(client, 'runs.count', { pipeline, prefix });
+  const counts = new Map(unlabeled > 0 ? [] : Object.entries(byStatus));
+  for await (const { status } of unlabeled > 0 ? runsOf(client, pipeline, { prefix }) : [])
+    counts.set(status, (counts.get(status) ?? 0) + 1);
+  return counts;
+}
+
+async function countPhases(client: AdminClient, pipeline: string, prefix: string | undefined) {
+  checkLabels('--by phase', pipeline, await ask(client, 'runs.count', { pipeline }));
+  const [overview] = await ask(client, 'runs.overview', { pipeline, prefix });
+  return new Map<string, number>(Object.entries(overview?.byPhase ?? {}));
+}
+
+export async function pauseRuns(pipeline: string, flags: AskFlags): Promise<number> {
+  const request = { name: 'pipelines.pause', params: { pipeline, only: 'tasks' } } as const;
+  return await printAnswer(flags, request, () => `${pipeline} is paused: no job or step begins until you resume it`);
+}
+
 export async function retryRuns(
   pipeline: string,
-  {
-    clientPort,
-    json,
-    key,
-    prefix,
-    problems,
-    all,
-  }: AskFlags & Selection & { readonly key?: string; readonly all?: true },
+  flags: ChangeFlags & { readonly withVersion?: number },
 ): Promise<number> {
+  const { clientPort, json, key, prefix, phase, problems, all, withVersion: version } = flags;
   return await asking(clientPort, async (client) => {
     // An empty prefix is probably a script's unset variable.
-    if (!key && !prefix && !all && !(problems && prefix === undefined))
-      throw new UsageError('choose the runs with --problems, --key, --prefix or --all');
+    if (!key && !prefix && !all && !((problems || phase) && prefix === undefined))
+      throw new UsageError('choose the runs with --problems, --phase, --key, --prefix or --all');
+    if (!key && (phase || version))
+      checkLabels(phase ? '--phase' : '--with-version', pipeline, await ask(client, 'runs.count', { pipeline }));
     // Failed runs go first, because a held run may fail after its retry.
     const selections = problems ? [{ prefix, problems }] : ['failed', 'held'].map((status) => ({ prefix, status }));
+    const which = {
+      pipeline,
+      prefix,
+      phase,
+      problems: problems === true,
+      ...(version && { version, onlyAdvised: false }),
+    };
     let [retried, stuck] = [0, 0];
-    for await (const { status } of key || problems ? [] : runsOf(client, pipeline, { prefix, problems: true }))
+    for await (const { status } of key || problems || phase ? [] : runsOf(client, pipeline, { prefix, problems: true }))
       if (status === 'running') stuck += 1;
     try {
-      if (!key && (await hasAllLabels(client, pipeline)))
-        ({ retried } = await ask(client, 'runs.retryAll', { pipeline, prefix, problems: problems === true }));
+      if (!key && (await hasAllLabels(client, pipeline))) ({ retried } = await ask(client, 'runs.retryAll', which));
       else
         for await (const keys of key ? [[key]] : keysOf(client, pipeline, selections))
-          retried += (await ask(client, 'runs.retry', { pipeline, keys })).retried;
+          retried += (await ask(client, 'runs.retry', { pipeline, keys, version })).retried;
     } catch (error) {
       if (retried > 0) console.error(`at least ${retried} runs were retried before this error`);
       throw error;
     }
-    if (key && retried === 0)
-      throw new Error(`key ${printable(key)} of ${pipeline} has no failed run that can be retried, and no held one`);
+    const wanted = version
+      ? `open run that can change to version ${version}`
+      : 'failed run that can be retried, no held one, and none in a backoff';
+    if (key && retried === 0) throw new Error(`key ${printable(key)} of ${pipeline} has no ${wanted}`);
     const text = `retried ${retried} ${retried === 1 ? 'run' : 'runs'} of ${pipeline}`;
     console.log(json ? JSON.stringify({ pipeline, retried }) : text);
     if (stuck > 0)
@@ -102,26 +125,31 @@ export async function retryRuns(
 type ChangeFlags = AskFlags & Selection & { readonly key?: string; readonly all?: true; readonly yes?: true };
 
 /** An empty prefix is probably a script's unset variable. */
-function checkChoice({ key, prefix, status, all }: ChangeFlags): void {
-  if (key || prefix || all || (status && prefix === undefined)) return;
+function checkChoice({ key, prefix, status, phase, all }: ChangeFlags): void {
+  if (key || prefix || all || ((status || phase) && prefix === undefined)) return;
   throw new UsageError('choose the runs with --key, --prefix, --status or --all');
 }
 
-export async function cancelRuns(pipeline: string, flags: ChangeFlags): Promise<number> {
-  const { key, prefix, status, yes } = flags;
+export async function cancelRuns(
+  pipeline: string,
+  flags: ChangeFlags & { readonly undo: boolean; readonly keepRunning?: true },
+): Promise<number> {
+  const { key, prefix, status, phase, undo, keepRunning, yes } = flags;
   return await asking(flags.clientPort, async (client) => {
     checkChoice(flags);
     // A key may get another run while you read the question.
-    const filter = { pipeline, status, untilMs: key ? null : wallMs() };
+    const filter = { pipeline, status, phase, keepRunning, ...(!undo && { undo }), untilMs: key ? null : wallMs() };
     const keys = key ? [key] : [];
     const canDecide = !key && (await hasAllLabels(client, pipeline));
     for await (const run of key ? [] : runsOf(client, pipeline, flags)) {
-      if (isCancelledWithAll(run, status)) keys.push(run.key);
+      if (isCancelledWithAll(run, status ?? phase) || (!undo && run.canSkipUndo)) keys.push(run.key);
       // Jobs keep beginning while we count, and only the question needs their number.
       if (yes && canDecide && keys.length > CHANGES_AT_ONCE) break;
     }
     const runs = (count: number): string => `${count} ${count === 1 ? 'run' : 'runs'} of ${pipeline}`;
-    if (!key && !yes && keys.length > 0 && !(await confirm(`Cancel and undo ${runs(keys.length)}?`)))
+    const counted = `${keepRunning ? 'up to ' : ''}${runs(keys.length)}`;
+    const question = undo ? `Cancel and undo ${counted}?` : `Cancel ${counted} without undo?`;
+    if (!key && !yes && keys.length > 0 && !(await confirm(question)))
       throw new Error('nothing was cancelled: answer yes, or add --yes');
     let [cancelled, stored] = [0, 0];
     try {
@@ -189,6 +217,13 @@ export async function upgradeRuns(
   });
 }
 
+function checkLabels(flag: string, pipeline: string, { unlabeled }: { readonly unlabeled: number }): void {
+  if (unlabeled === 0) return;
+  throw new Error(
+    `${flag} would miss ${unlabeled} older runs. First run: threadkeeper events runs upgrade ${pipeline}`,
+  );
+}
+
 /** A decision finds runs by their labels, which those of data format 6 lack. */
 async function hasAllLabels(client: AdminClient, pipeline: string): Promise<boolean> {
   return (await ask(client, 'runs.count', { pipeline })).unlabeled === 0;
@@ -215,10 +250,7 @@ async function* runsOf(
   pageMax = Infinity,
 ): AsyncGenerator<RunRow> {
   const { unlabeled } = await ask(client, 'runs.count', { pipeline });
-  if (unlabeled > 0 && phase !== undefined)
-    throw new Error(
-      `--phase would miss ${unlabeled} older runs. First run: threadkeeper events runs upgrade ${pipeline}`,
-    );
+  if (phase !== undefined) checkLabels('--phase', pipeline, { unlabeled });
   const filter = { pipeline, phase, reverse, ...(unlabeled > 0 ? {} : { status, problems }) };
   const pageOf = (page: PageRequest) =>
     ask(client, 'runs.list', { ...filter, ...page, limit: Math.min(page.limit, pageMax) });

@@ -11,9 +11,9 @@ import { type BATCH_REQUESTS, OPERATION_REQUESTS } from './operation-requests.ts
 import { PIPELINE_REQUESTS } from './pipeline-requests.ts';
 import { PROCESS_REQUESTS, REPLICA_REQUESTS } from './process-requests.ts';
 import { REMOTE_REQUESTS } from './remote-requests.ts';
+import { RUN_CALL_REQUESTS } from './run-calls.ts';
 import { RUN_REQUESTS } from './run-requests.ts';
 import { RUN_SEARCH_REQUESTS } from './run-search.ts';
-import { RUN_START_REQUESTS } from './run-start.ts';
 import { RUN_WAKE_REQUESTS } from './run-wake.ts';
 import { SESSION_REQUESTS } from './session-requests.ts';
 import { ZNODE_REQUESTS } from './znode-requests.ts';
@@ -27,6 +27,7 @@ export type CommandRequests = typeof REPLICA_REQUESTS &
   typeof KEY_REQUESTS &
   typeof RUN_REQUESTS &
   typeof RUN_SEARCH_REQUESTS &
+  typeof RUN_CALL_REQUESTS &
   typeof RUN_WAKE_REQUESTS &
   typeof CONFIG_REQUESTS &
   typeof BACKUP_REQUESTS &
@@ -44,7 +45,7 @@ export function adminRequests(...more: readonly AdminRequestGroup<Runtime>[]): A
     KEY_REQUESTS,
     RUN_REQUESTS,
     RUN_SEARCH_REQUESTS,
-    RUN_START_REQUESTS,
+    RUN_CALL_REQUESTS,
     RUN_WAKE_REQUESTS,
     CONFIG_REQUESTS,
     BACKUP_REQUESTS,

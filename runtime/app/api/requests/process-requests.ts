@@ -32,6 +32,8 @@ export interface Overview extends RuntimeStatus {
 
 export interface Schedule {
   readonly pipeline: string;
+  /** The key of its events or jobs, if they share one. */
+  readonly key?: string;
   readonly schedule: string;
   readonly timezone: string;
   /** Milliseconds since 1970. Empty: it never fires again. */
@@ -91,6 +93,7 @@ async function overviewOf(host: Runtime): Promise<Overview> {
 function schedulesOf(config: PipelineConfig): readonly Schedule[] {
   return cronSchedulesOf(config).map((one) => ({
     pipeline: config.name,
+    ...(one.key !== null && { key: one.key }),
     schedule: one.schedule,
     timezone: one.timezone,
     due: timesAfter(one, wallMs(), DUE_MAX),

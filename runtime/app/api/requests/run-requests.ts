@@ -13,14 +13,17 @@ import {
   cancelledStatuses,
   conditionsOf,
   endedStatusesOf,
+  endsBackoffs,
   hasLabels,
   labelsOf,
+  retriedStatuses,
+  retryOfKey,
   type Selection,
 } from '../../../../plugins/runs/selected.ts';
 import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { page, peeksOf, removeRuns } from '../../calls/operations/table.ts';
-import { type ListedRun, listingsOf, storedKeyOf } from './listed-runs.ts';
+import { type ListedRun, listingsOf, runKindOf, storedKeyOf } from './listed-runs.ts';
 import { FILTER, firstRun, hasRuns, matchingRuns } from './run-search.ts';
 
 export interface RunCounts {
@@ -33,6 +36,7 @@ const pipeline = text();
 const version = optional(number({ min: 1, whole: true }));
 /** With the filter that has found the keys, a change spares the runs that have left it since. */
 const CHANGE = { pipeline, keys: list(text()), ...FILTER };
+const CANCEL_OPTIONS = { undo: flag(true), keepRunning: flag(false) };
 const CHANGE_ALL = { pipeline, prefix: page.prefix, ...FILTER };
 
 export const RUN_REQUESTS = {
@@ -65,10 +69,15 @@ export const RUN_REQUESTS = {
   /** Counts the runs that have taken their cancels. A paused pipeline takes them later, so it counts those as `stored`. */
   'runs.cancel': answered(
     'change',
-    { ...CHANGE, undo: flag(true) },
-    async ({ undo, ...params }, { host }): Promise<{ readonly cancelled: number; readonly stored?: number }> => {
+    { ...CHANGE, ...CANCEL_OPTIONS },
+    async (
+      { undo, keepRunning, ...params },
+      { host },
+    ): Promise<{ readonly cancelled: number; readonly stored?: number }> => {
       const runs = (await chosenRuns(host, params)).filter((run) => run.canCancel || (!undo && run.canSkipUndo));
-      const commands = new Map(runs.map((run) => [run.key, conditionsOf({ ...params, undo }, run.status)]));
+      const commands = new Map(
+        runs.map((run) => [run.key, conditionsOf({ ...params, undo, keepRunning }, run.status)]),
+      );
       const { pipeline, status, phase, step } = params;
       const { state, topic, discarded } = await host.statusOf(pipeline);
       // Only a pipeline with operators has `discarded`. They may drop a published cancel.
@@ -82,16 +91,18 @@ export const RUN_REQUESTS = {
       return { cancelled: (await send(host, pipeline, 'cancel', commands)).size };
     },
   ),
-  /** Counts the runs that have taken their retries. With `version`, held runs get that first. */
+  /** Counts the runs that have taken their retries. With `version`, open runs get that first. */
   'runs.retry': answered('change', { ...CHANGE, version }, async ({ version, ...params }, { host }) => {
     const { pipeline } = params;
     const events = host.pipelines.deadLetters(pipeline).map(({ event }) => propertiesOf(event));
-    const runs = (await chosenRuns(host, params)).filter((run) => run.canRetry);
+    const runs = (await chosenRuns(host, params)).filter(
+      (run) => run.canRetry || (version !== null && run.status === 'running'),
+    );
     const retried = await send(
       host,
       pipeline,
       'retry',
-      new Map(runs.map(({ key }) => [key, { version: version ?? undefined }])),
+      new Map(runs.map(({ key }) => [key, retryOfKey(version ?? undefined)])),
     );
     // A retry voids a stopped run's dead letter, which must not keep asking for a redrive.
     const voided = events.filter(({ type, partitionkey }) => type === TIMER_EVENT && retried.has(partitionkey));
@@ -101,7 +112,7 @@ export const RUN_REQUESTS = {
   /** Like `runs.cancel`, for all runs that match now. */
   'runs.cancelAll': answered(
     'change',
-    CHANGE_ALL,
+    { ...CHANGE_ALL, ...CANCEL_OPTIONS },
     async (
       { pipeline, prefix, ...filter },
       { host },
@@ -116,14 +127,19 @@ export const RUN_REQUESTS = {
       return isStored ? { cancelled: 0, stored: count } : { cancelled: count };
     },
   ),
-  /** Like `runs.retry`, for all runs that match now. With `problems`, it spares those that have refused their work. */
+  /**
+   * Like `runs.retry`, for all runs that match now. With `problems`, it spares those that have refused their work. With `onlyAdvised`, a
+   * `version` is only for the runs whose holds advise it.
+   */
   'runs.retryAll': answered(
     'change',
-    { ...CHANGE_ALL, version, problems: flag(true) },
-    async ({ pipeline, prefix, version, problems, ...given }, { host }) => {
-      const filter = { ...given, ...(version !== null && { version, retryVersion: version }) };
-      const labels = problems ? { ...labelsOf(filter), problem: true as const } : labelsOf(filter);
-      const where = labels ? [labels] : [{ status: 'failed' }, { status: 'held' }];
+    { ...CHANGE_ALL, version, problems: flag(true), onlyAdvised: flag(true) },
+    async ({ pipeline, prefix, version, problems, onlyAdvised, ...given }, { host }) => {
+      const endsBackoff = endsBackoffs(runKindOf(host, pipeline)?.startRules.isJob, given);
+      const versions = version === null ? {} : { version, ...(onlyAdvised && { retryVersion: version }) };
+      const filter = { ...given, ...versions, endsBackoff };
+      const labels = problems && !endsBackoff ? { ...labelsOf(filter), problem: true as const } : labelsOf(filter);
+      const where = labels ? [labels] : retriedStatuses(version ?? undefined).map((status) => ({ status }));
       const stopped = await stoppedByLetters(host, pipeline, { prefix, where, filter }, given);
       const { count } = await decide(host, pipeline, 'retry', { prefix, where, filter });
       if (stopped.size > 0) await host.pipelines.discardVoidTimers(pipeline, stopped);

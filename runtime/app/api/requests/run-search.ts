@@ -14,7 +14,7 @@ import { flag, number, oneOf, optional, text, type ValuesOf } from '../../../../
 import { countWork } from '../../../../plugins/runs/counts.ts';
 import { causeOf } from '../../../../plugins/runs/position.ts';
 import { PHASES, type RunPhase } from '../../../../plugins/runs/run-state.ts';
-import { hasPosition, isInTime } from '../../../../plugins/runs/selected.ts';
+import { endsBackoffs, hasPosition, isInTime } from '../../../../plugins/runs/selected.ts';
 import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
@@ -87,7 +87,8 @@ export const RUN_SEARCH_REQUESTS = {
     { pipeline, to: oneOf(['retry', 'cancel', 'remove']), ...FILTER, ...page },
     async ({ pipeline, to, prefix, after, limit, ...given }, { host }) => {
       const filter = { ...given, untilMs: Math.min(given.untilMs ?? Infinity, wallMs()) };
-      const where = { ...labelsOf(filter), ...(to === 'retry' && { problem: true as const }) };
+      const needsProblem = to === 'retry' && !endsBackoffs(runKindOf(host, pipeline)?.startRules.isJob, filter);
+      const where = { ...labelsOf(filter), ...(needsProblem && { problem: true as const }) };
       const request = { prefix, after, limit, where, phase: filter.phase ?? undefined };
       const { entries, next } = await peeksOf(pipeline, host).lists.keys(request);
       const chosen = (await matchingRuns(host, pipeline, entries, filter)).filter((run) =>

@@ -19,6 +19,29 @@ export interface CombinedFlow
   readonly state: string;
   readonly generator: string;
   readonly notes: readonly string[];
+  readonly queue?: Queue | undefined;
+}
+
+/** A job or a workflow. Its handler's own calls are bookkeeping, so these counts are of its attempts and its runs. */
+export interface Queue extends Readonly<Record<'running' | 'held' | 'failed', number>> {
+  readonly noun: 'job' | 'run';
+  readonly isPaused: boolean;
+  readonly attemptMs: number | null;
+}
+
+/** Undefined for other handlers. @param flows  one pipeline in all processes */
+export function queueOf(flows: readonly PipelineStatus[]): Queue | undefined {
+  const noun = flows.map(({ signs }) => signs?.runNoun).find(Boolean);
+  if (noun === undefined) return undefined;
+  const sum = (of: (flow: PipelineStatus) => number | undefined) => flows.reduce((all, one) => all + (of(one) ?? 0), 0);
+  return {
+    noun,
+    isPaused: flows.some(({ tasks }) => tasks?.isPaused),
+    running: sum(({ tasks }) => tasks?.running),
+    held: sum(({ heldKeys }) => heldKeys),
+    failed: sum(({ failedKeys }) => failedKeys),
+    attemptMs: largest(flows.map(({ tasks }) => tasks?.callMs ?? null)),
+  };
 }
 
 /** In the order in which the processes list them. */
@@ -35,6 +58,7 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
       name,
       topic: same[0]?.topic ?? '',
       work,
+      queue: queueOf(same),
       oldestMs: largest(same.map(({ oldestMs }) => oldestMs)),
       handlerMs: largest(same.map(callMsOf)),
       state: unique(same.map(({ state }) => state)),
@@ -99,24 +123,29 @@ export function sumCounts(flows: readonly PipelineStatus[]): Pick<PipelineStatus
 }
 
 /** What explains a wait or a count, although nobody has to act on it. Everything else is a finding. */
-export function noteLines(
-  { name, stall, lateTimers, failedKeys = 0, tenants = [], partitionProblem, tasks, limiters = [] }: PipelineStatus,
-  where = '',
-): readonly string[] {
+export function noteLines(flow: PipelineStatus, where = ''): readonly string[] {
+  const { name, stall, lateTimers, failedKeys = 0, tenants = [], partitionProblem, tasks, limiters = [], signs } = flow;
   const lines = lateTimers ? [`${name}${where}: ${lateTimers.detail}`] : [];
-  if (tasks !== undefined && tasks.running + tasks.waiting + tasks.ended + tasks.failed + (tasks.requests ?? 0) > 0) {
-    const requests = tasks.requests === undefined ? '' : `${tasks.requests} open requests, `;
-    const waiting = `${tasks.waiting + tasks.ended} waiting${tasks.reason === null ? '' : `: ${tasks.reason}`}`;
-    lines.push(`${name}${where}: tasks: ${tasks.running} running, ${tasks.failed} failed, ${requests}${waiting}`);
-  }
+  const ofTasks = tasksNote(flow);
+  if (ofTasks !== null) lines.push(`${name}${where}: ${ofTasks}`);
   if (tasks?.lastRetry) lines.push(`${name}${where}: ${tasks.lastRetry.detail}`);
   for (const tenant of tenants.slice(0, TENANTS_MAX)) lines.push(`${name}${where}: ${describeTenant(tenant)}`);
   if (partitionProblem !== undefined) lines.push(`${name}${where}: ${partitionProblem}`);
   for (const { detail } of limiters) if (detail !== null) lines.push(`${name}${where}: ${detail}`);
-  if (failedKeys > 0)
+  if (failedKeys > 0 && signs?.runNoun === undefined)
     lines.push(`${name}${where}: ${failedKeys === 1 ? '1 key has' : `${failedKeys} keys have`} the status failed`);
   if (stall?.cause === 'slots-busy') lines.push(`${name}${where}: ${stall.detail} (slots-busy)`);
   return lines;
+}
+
+function tasksNote({ tasks, signs }: PipelineStatus): string | null {
+  if (tasks === undefined) return null;
+  // A queue's counts are in its table.
+  if (signs?.runNoun) return tasks.reason && `waiting ${signs.runNoun === 'job' ? 'jobs' : 'steps'}: ${tasks.reason}`;
+  if (tasks.running + tasks.waiting + tasks.ended + tasks.failed + (tasks.requests ?? 0) === 0) return null;
+  const requests = tasks.requests === undefined ? '' : `${tasks.requests} open requests, `;
+  const waiting = `${tasks.waiting + tasks.ended} waiting${tasks.reason === null ? '' : `: ${tasks.reason}`}`;
+  return `tasks: ${tasks.running} running, ${tasks.failed} failed, ${requests}${waiting}`;
 }
 
 /** A line such as `clicks: its operators discarded 7 events: 6 lines, 1 too-early`; none if they discarded nothing. */

@@ -4,7 +4,6 @@
  */
 
 import type { CallWrite } from '../../../../core/events/scheduling/call-note.ts';
-import { isInBackoff } from '../../../../core/events/scheduling/task-retry.ts';
 import { NEVER } from '../../../../core/events/state/record-format.ts';
 import type { RequestEnd } from '../../../../core/events/task-requests/task-reply.ts';
 import { raisedTo, withoutPriority } from '../../../../core/events/tasks/lineage.ts';
@@ -12,6 +11,7 @@ import {
   type EndedTask,
   endText,
   firstRef,
+  isInBackoff,
   isOpen,
   type NewTask,
   nextRef,

@@ -3,8 +3,8 @@
  * tell.
  */
 
-import { isInBackoff, isLeftover } from '../../../../core/events/scheduling/task-retry.ts';
-import { firstRef, refRange, type StoredTask } from '../../../../core/events/tasks/task-record.ts';
+import { isLeftover } from '../../../../core/events/scheduling/task-retry.ts';
+import { firstRef, isInBackoff, refRange, type StoredTask } from '../../../../core/events/tasks/task-record.ts';
 import type { TaskStage } from '../../../../core/hooks/key-access.ts';
 import type { TaskIntake } from './task-records.ts';
 import type { Tasks } from './tasks.ts';

@@ -60,14 +60,15 @@ export function taskStatusOf(
   };
 }
 
-function reasonToWait({ attempts, outcomes, queue, order, isPaused: arePaused }: Tasks, sink: SinkFacts): string {
+function reasonToWait({ attempts, outcomes, queue, order, word, isPaused: arePaused }: Tasks, sink: SinkFacts): string {
   if (sink.isPaused) return 'the pipeline is paused';
-  if (arePaused) return 'its tasks are paused';
+  if (arePaused) return `its ${word} are paused`;
   if (attempts.suspects.reason !== null) return attempts.suspects.reason;
   if (order.problem !== null) return order.problem;
   if (attempts.gateProblem !== null) return attempts.gateProblem;
   if (attempts.diskProblem !== null) return attempts.diskProblem;
   if (sink.decisionHoldUp !== null) return sink.decisionHoldUp;
   if (outcomes.isFull || outcomes.isBehind) return 'earlier outcomes are not committed yet';
-  return queue.heldBy === null ? 'they wait for a retry, or for a task that they replace' : HELD_BY[queue.heldBy];
+  if (queue.heldBy !== null) return HELD_BY[queue.heldBy];
+  return `they wait for a retry, or for ${word === 'tasks' ? 'a task that they replace' : 'an aborted attempt to end'}`;
 }

@@ -11,6 +11,7 @@
  * A task is stored as a *note*, which is a named record in the state topic. Its `ref` is that name, and its `home` is that partition.
  */
 
+import { wordForTasks } from '../../../../core/events/entries/run-kind.ts';
 import type { StateView } from '../../../../core/events/entries/state-view.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
@@ -214,6 +215,11 @@ export class Tasks implements LeavingTasks {
     return this.attempts.size + this.outcomes.held + this.#detached.size === 0;
   }
 
+  /** What messages call them. */
+  get word(): string {
+    return wordForTasks(this.#options.view?.runs);
+  }
+
   /** Takes what has come due in the store. Call it before `Scheduler.wake`. @param mayEnd  whether waiting tasks may end */
   takeDue(now: Instant, mayEnd: boolean): void {
     this.#nextMs = Infinity;
@@ -296,7 +302,7 @@ export class Tasks implements LeavingTasks {
     const { seams, onChange } = this.#options;
     const count = this.attempts.size;
     if (count > 0 && !this.isStopped)
-      seams.log.warn(`${count} running tasks are interrupted, which costs no attempt: ${reason}`);
+      seams.log.warn(`${count} running ${this.word} are interrupted, which costs no attempt: ${reason}`);
     this.attempts.abortWhere(() => true, 'interrupted', reason);
     onChange();
   }
@@ -333,7 +339,7 @@ export class Tasks implements LeavingTasks {
   leaveBehind(partition: number): void {
     const { seams, onChange } = this.#options;
     const count = this.attempts.detach(this.#isIn(partition));
-    if (count > 0) seams.log.info(`partition ${partition} moves, and ${count} of its tasks keep running here`);
+    if (count > 0) seams.log.info(`partition ${partition} moves, and ${count} of its ${this.word} keep running here`);
     onChange();
   }
 
@@ -341,7 +347,8 @@ export class Tasks implements LeavingTasks {
     this.eager.storeAll();
     const isLost = ({ home, ref }: StoredTask): boolean => !this.#isOwn(home) && !this.#detached.has(ref);
     const count = this.attempts.running.filter((task) => isLost(task) && this.attempts.isBusyAsOwner(task.ref)).length;
-    if (count > 0) this.#options.seams.log.warn(`${count} running tasks are aborted, and may run again: ${reason}`);
+    if (count > 0)
+      this.#options.seams.log.warn(`${count} running ${this.word} are aborted, and may run again: ${reason}`);
     this.#revoke(isLost, reason);
   }
 

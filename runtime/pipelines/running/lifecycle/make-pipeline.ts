@@ -5,6 +5,7 @@
  * what it got, even if a later pipeline fails. Source and sink are made separately, because a reload can replace each alone.
  */
 
+import { wordForTasks } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { flowOf, isReader } from '../../../../core/events/plan/config-shape.ts';
@@ -124,7 +125,11 @@ export async function makePipeline(checked: CheckedPipeline, services: PipelineS
 }
 
 /** A pipeline without stages. */
-export function emptyPipeline({ config }: CheckedPipeline, topic: Topic, services: PipelineServices): Pipeline {
+export function emptyPipeline(
+  { config, handler }: CheckedPipeline,
+  topic: Topic,
+  services: PipelineServices,
+): Pipeline {
   const { name, storedName } = config;
   const { hooks, seams, topics, pauses } = logsFor(name, services);
   const letters = new DeadLetters({ pipeline: storedName, hooks, topics, seams, topic: null });
@@ -133,7 +138,9 @@ export function emptyPipeline({ config }: CheckedPipeline, topic: Topic, service
     pipeline.pause();
     seams.log.warn(`it starts paused, as it was left. To resume it: threadkeeper events resume ${name}`);
   } else if (pauses.has(storedName, { only: 'tasks' }))
-    seams.log.warn(`its tasks are still paused. To resume them: threadkeeper events resume ${name}`);
+    seams.log.warn(
+      `its ${wordForTasks(handler?.view?.runs)} are still paused. To resume them: threadkeeper events resume ${name}`,
+    );
   return pipeline;
 }
 

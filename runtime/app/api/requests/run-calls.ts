@@ -1,4 +1,4 @@
-/** Starts a run for the web page, through a handle. Unlike a handle, it leaves a key's earlier run alone, and says that it has one. */
+/** Starts a run, reads it and sends it an event, for the web page and the command line. Each request calls a handle. */
 
 import type { StartRules } from '../../../../core/events/entries/run-kind.ts';
 import { EventDataError } from '../../../../core/hooks/index.ts';
@@ -25,15 +25,15 @@ const START = {
   replace: flag(false),
 };
 
-export const RUN_START_REQUESTS = {
+const RUN = { pipeline: text(), key: text() };
+const SEND = { ...RUN, type: text(), id: optional(text()), event: START.event };
+
+export const RUN_CALL_REQUESTS = {
+  /** Unlike a handle, it leaves a key's earlier run alone, and says that it has one. */
   'runs.start': answered('change', START, async (params, { host }): Promise<StartResponse> => {
     const { pipeline, id, event, replace } = params;
     const key = params.key ?? keyFor(id);
-    const { topic } = await host.statusOf(pipeline);
-    const rules = runKindOf(host, pipeline)?.startRules;
-    if (!rules) throw new RangeError(`pipeline ${pipeline} has no runs: its handler is not a workflow or a job`);
-    const { Runs } = await import('../../../../plugins/runs/runs-of.ts');
-    const runs = new Runs(host, { startOn: rules.startOn, runs: rules }, { pipeline, topic });
+    const { runs, rules } = await handleOf(host, pipeline);
 
     const before = otherRun(await runs.get(key), id, rules);
     if (before !== undefined && !(replace && before.canReplace)) return { key, existing: before };
@@ -42,7 +42,25 @@ export const RUN_START_REQUESTS = {
     const existing = otherRun(await runs.get(key), id, rules);
     return { key, ...(existing && { existing }) };
   }),
+  'runs.get': answered('read', RUN, async ({ pipeline, key }, { host }) => {
+    const { runs } = await handleOf(host, pipeline);
+    return { run: await runs.get(key) };
+  }),
+  'runs.send': answered('change', SEND, async ({ pipeline, key, type, id, event }, { host }) => {
+    const { runs } = await handleOf(host, pipeline);
+    await runs.send(key, type, event.data, id === null ? {} : { id });
+    return { pipeline, key };
+  }),
 } satisfies AdminRequestGroup<Runtime>;
+
+async function handleOf(host: Runtime, pipeline: string) {
+  const { topic } = await host.statusOf(pipeline);
+  const rules = runKindOf(host, pipeline)?.startRules;
+  if (!rules) throw new RangeError(`pipeline ${pipeline} has no runs: its handler is not a workflow or a job`);
+  const { Runs } = await import('../../../../plugins/runs/runs-of.ts');
+  const runs = new Runs(host, { startOn: rules.startOn, runs: rules }, { pipeline, topic });
+  return { runs, rules };
+}
 
 /** The form has an input, and no topic. Each fault gets a line. */
 function explainRefusal(error: unknown): never {
