@@ -7,8 +7,8 @@ import { kindOf, storyOf } from './story.ts';
 
 const t = suite('world/few seeds');
 
-/** A broker, a backlog and a continuous backup each multiply the cost of a seed. */
-const DEAR = ['move', 'backlog', 'continuous-backup'];
+/** A broker, a backlog, a mass expiry and a continuous backup each multiply the cost of a seed. */
+const DEAR = ['move', 'backlog', 'mass-expiry', 'continuous-backup'];
 
 function isCheapWithFault({ mix, steps }: Story): boolean {
   const hasFault = steps.some(({ kind }) => kindOf(kind).type === 'fault');

@@ -6,7 +6,7 @@
 import { Prng } from '../simulation/prng.ts';
 import { pipelinesOf } from './app/program.ts';
 import type { Mix, Step, StepKind, Story } from './contracts.ts';
-import { SITES, STEP_KINDS } from './tables.ts';
+import { SITES, STEP_KINDS, WOVEN_KINDS } from './tables.ts';
 
 /** A step on Kafka costs several times as much. */
 const STEPS = { min: 20, max: 120, maxOnKafka: 60 };
@@ -33,7 +33,8 @@ export function storyOf(seed: number): Story {
   const chance = new Prng(seed);
   const site = pickByWeight(chance, Object.keys(SITES), (name) => SITES[name]?.weight);
   const some = (type: StepKind['type']): string[] => {
-    const [all, share] = [kindsAt(site, type), chance.pick([0.2, 0.5, 0.8])];
+    const all = kindsAt(site, type).filter((name) => !(name in WOVEN_KINDS));
+    const share = chance.pick([0.2, 0.5, 0.8]);
     const kept = all.length === 0 ? null : chance.pick(all);
     return all.filter((name) => chance.chance(share) || name === kept);
   };
@@ -42,7 +43,21 @@ export function storyOf(seed: number): Story {
   while (pipelinesOf({ site, kinds: work, settings: 0 }).length === 0) work = some('work');
   const kinds = [...work, ...some('operation'), ...some('fault')];
   const mix: Mix = { site, kinds, settings: chance.next(), threads: chance.pick(THREADS) };
-  return { seed, mix, steps: pickSteps(chance, mix) };
+  const story = { seed, mix, steps: pickSteps(chance, mix) };
+  return seed % 2 === 0 ? story : withWovenSteps(chance, story);
+}
+
+/** Adds each woven kind once or twice, just before an operation or a fault. All other steps keep their times. */
+function withWovenSteps(chance: Prng, story: Story): Story {
+  const kinds = Object.keys(WOVEN_KINDS);
+  const mix = { ...story.mix, kinds: [...story.mix.kinds, ...kinds] };
+  const steps = [...story.steps];
+  for (const kind of [...kinds, chance.pick(kinds)]) {
+    const troubles = steps.filter((step) => kindOf(step.kind).type !== 'work');
+    const next = chance.pick(troubles.length > 0 ? troubles : steps);
+    steps.splice(steps.indexOf(next), 0, { kind, afterMs: 0, args: kindOf(kind).pick(chance, mix) });
+  }
+  return { ...story, mix, steps };
 }
 
 /** Bursts of steps, with a few breaks in which timers, retries and schedules come due. */

@@ -9,10 +9,14 @@ import { WEB_OPERATIONS } from './operations/web.ts';
 import { KAFKA_SITE } from './sites/kafka.ts';
 import { LOG_SITE } from './sites/log.ts';
 import { OUTAGES_OF_BACKENDS } from './sites/outages.ts';
+import { CLEANUP_STEPS } from './work/cleanup-steps.ts';
 import { WORK } from './work/index.ts';
 import { SPLITS } from './work/splits.ts';
 
 export { createAuditor } from './work/index.ts';
+
+/** They are woven into the finished stories of odd seeds. So a new one here shifts no other step, and leaves even seeds as they are. */
+export const WOVEN_KINDS: StepKinds = { ...CLEANUP_STEPS };
 
 export const STEP_KINDS: StepKinds = {
   ...WORK,
@@ -23,6 +27,7 @@ export const STEP_KINDS: StepKinds = {
   ...WEB_OPERATIONS,
   ...FAULTS,
   ...OUTAGES_OF_BACKENDS,
+  ...WOVEN_KINDS,
 };
 
 export const SITES: Readonly<Record<string, SiteKind>> = { log: LOG_SITE, kafka: KAFKA_SITE };

@@ -17,6 +17,7 @@ import type {
   Survey,
   Trouble,
 } from '../../world/auditor/history.ts';
+import { KEEP_MS } from '../../world/auditor/history.ts';
 import { describeLeniency, leniencyOf } from '../../world/auditor/leniency.ts';
 
 const key = 'acme/ada';
@@ -110,6 +111,20 @@ class Script {
 
   order(id: string, more: Partial<Order> = {}): void {
     this.call('start', { ...WORK, ...ORDER, id, ...more }, { pipeline: 'order' });
+  }
+
+  add(id: string, delayMs = 0): void {
+    this.call('add', { id, delayMs }, { pipeline: 'memo' });
+  }
+
+  look(ids: string, isLast = false): void {
+    this.call('look', { isLast }, { pipeline: 'memo', value: [...ids].map((id) => runOf(id, 'done')) });
+  }
+
+  addAndRemove(count: number): void {
+    this.add('a');
+    this.look('a');
+    this.call('remove', {}, { pipeline: 'memo', value: count });
   }
 
   /** Starts jobs whose keys are their ids. */
@@ -885,6 +900,41 @@ const CASES: Record<string, Record<string, Case>> = {
       s.work('a', 'run', { pipeline: 'tick' });
       s.next(isBroken ? 40_000 : 20_000);
       s.work('b', 'run', { pipeline: 'tick' });
+    },
+  },
+  'a run goes only by its expiry, or by a removal after its end': {
+    'an early expiry'(s, isWrong) {
+      s.add('a');
+      s.next(isWrong ? KEEP_MS - 100 : KEEP_MS);
+      s.look('');
+    },
+    'an expiry that deletes the next run of its key'(s, isWrong) {
+      s.add('a');
+      s.next(KEEP_MS);
+      s.add('b');
+      s.look(isWrong ? '' : 'b');
+    },
+    'the removal of an open run'(s, isWrong) {
+      s.add('a', isWrong ? 5000 : 0);
+      s.call('remove', {}, { pipeline: 'memo', outcome: 'unknown' });
+      s.look('');
+    },
+  },
+  'a removed run stays gone': {
+    'a run that comes back'(s, isWrong) {
+      s.addAndRemove(1);
+      s.look(isWrong ? 'a' : '');
+    },
+  },
+  'a removal counts the runs that it has deleted': {
+    'too few': (s, isWrong) => s.addAndRemove(isWrong ? 0 : 1),
+    'too many': (s, isWrong) => s.addAndRemove(isWrong ? 2 : 1),
+  },
+  'every ended run expires': {
+    'a run that stays'(s, isWrong) {
+      s.add('a');
+      s.next(KEEP_MS);
+      s.look(isWrong ? 'a' : '', true);
     },
   },
 };

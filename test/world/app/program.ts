@@ -7,7 +7,7 @@
 
 import type { AppConfiguration } from 'threadkeeper';
 import type { Plugin, StandardSchema } from 'threadkeeper/plugin';
-import type { RunPlugin, Runs } from 'threadkeeper/workflow';
+import type { RunPlugin, RunsHandle } from 'threadkeeper/workflow';
 import { Prng } from '../../simulation/prng.ts';
 import type { Result } from '../auditor/history.ts';
 import { type Host, libraryOf, type Mix, type Program, type Release } from '../contracts.ts';
@@ -15,7 +15,16 @@ import { APP_MODULE } from '../machine/contracts.ts';
 import { defineLedger, defineMirror } from './ledger.ts';
 import type { Perform } from './outside.ts';
 import { defineBill, definePlan, defineReceipt } from './plans.ts';
-import { defineLabel, defineOrder, definePing, defineQueue, defineShipping, defineTick } from './runs.ts';
+import {
+  defineDraft,
+  defineLabel,
+  defineMemo,
+  defineOrder,
+  definePing,
+  defineQueue,
+  defineShipping,
+  defineTick,
+} from './runs.ts';
 
 export const VERSION_MAX = 3;
 
@@ -59,6 +68,8 @@ const HANDLERS: Readonly<Record<string, Row>> = {
   plan: { kinds: ['rounds', 'keyed-child'], define: definePlan },
   bill: { kinds: ['keyed-child'], define: defineBill },
   receipt: { kinds: ['keyed-child'], define: defineReceipt },
+  memo: { kinds: ['remove', 'mass-expiry'], define: defineMemo },
+  draft: { kinds: ['remove', 'mass-expiry'], define: defineDraft },
 };
 
 export function pipelinesOf({ kinds }: Mix, version = VERSION_MAX): string[] {
@@ -72,7 +83,7 @@ export interface Shop extends Program {
   /** A pipeline's name in this release. */
   nameOf(pipeline: string): string;
   /** Also for a job that this release can only start. */
-  runs(pipeline: string): Runs<unknown, Result>;
+  runs(pipeline: string): RunsHandle<unknown, Result>;
   /** Sends what the web page sends for one of its buttons. */
   ask(name: string, params: object): Promise<unknown>;
 }

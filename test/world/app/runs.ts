@@ -2,6 +2,7 @@
 
 import type { LiveContext, StepCall } from 'threadkeeper/workflow';
 import {
+  KEEP_MS,
   type Order,
   type OrderPart,
   PICKERS,
@@ -66,6 +67,20 @@ export function defineTick({ host, perform, named }: Parts) {
       await perform({ id, waitMs: 1500, mishap: 'none' }, { pipeline: 'tick', key, part: 'run', signal, token });
       return { id };
     },
+  });
+}
+
+export function defineMemo({ host, named }: Parts) {
+  return host.library.workflow.defineJob({ ...named('memo'), keepMs: KEEP_MS, run: ({ data }) => data });
+}
+
+export function defineDraft({ host, named }: Parts) {
+  return host.library.workflow.defineWorkflow({
+    ...named('draft'),
+    version: 1,
+    restart: true,
+    keepMs: KEEP_MS,
+    run: ({ data }, { step }) => step('write', () => data),
   });
 }
 

@@ -4,6 +4,7 @@
  */
 
 import { CALM_RULES } from './calm.ts';
+import { CLEANUP_RULES } from './cleanup.ts';
 import type { History, Rules, Suspicion } from './history.ts';
 import { LEDGER_RULES } from './ledger.ts';
 import { OPERATION_RULES } from './operations.ts';
@@ -27,6 +28,7 @@ export const RULES: Rules = {
   ...RESTART_RULES,
   ...REPEAT_RULES,
   ...CALM_RULES,
+  ...CLEANUP_RULES,
 };
 
 export type Finding = Suspicion & { readonly rule: string };

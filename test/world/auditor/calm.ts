@@ -53,6 +53,8 @@ const REJECTIONS: readonly Rejection[] = [
       'resume',
       'seek',
       'erase',
+      'look',
+      'remove',
     ],
     says: /no process runs pipelines/,
   },

@@ -77,6 +77,10 @@ export function billKeyOf({ billKeyPer }: Partial<Pick<Plan, 'billKeyPer'>>, pla
 export const WORKFLOWS: readonly unknown[] = ['order', 'plan', 'shipping', 'bill'];
 export const CHILDREN: readonly string[] = ['shipping', 'label', 'bill', 'receipt'];
 
+/** A job and a workflow whose ended runs are kept only for `KEEP_MS`. */
+export const SHORT_LIVED: readonly string[] = ['memo', 'draft'];
+export const KEEP_MS = 8000;
+
 /** The data of any start, with its options. */
 type Start = Work &
   Partial<Omit<Order, 'child'> & Omit<Plan, 'child'>> & {
@@ -164,6 +168,11 @@ export interface Calls {
   get: [Nothing, Run | undefined];
   list: [Nothing, readonly Run[]];
   result: [Nothing, Ending];
+  /** A start of a run of `SHORT_LIVED`. */
+  add: [{ readonly id: string; readonly delayMs: number }, unknown];
+  /** A list of such runs. The last one comes when all have had time to expire. */
+  look: [{ readonly isLast: boolean }, readonly Run[]];
+  remove: [Nothing, number];
 }
 
 export interface Target {

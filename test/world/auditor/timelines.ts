@@ -7,7 +7,7 @@ import type { Attempt, Call, History, Span } from './history.ts';
 import { withTriesJoined } from './tries.ts';
 
 /** With `acknowledge` (docs/backups.md). */
-const WAIT_FOR_BACKUP = ['post', 'start', 'cancel', 'retry', 'drop', 'erase', 'pause', 'resume'];
+const WAIT_FOR_BACKUP = ['post', 'start', 'cancel', 'retry', 'drop', 'erase', 'pause', 'resume', 'add', 'remove'];
 
 /** One timeline that ends at each restore, and one that ends with the story. */
 export function timelinesOf(history: History): History[] {

@@ -14,10 +14,12 @@ import {
   type Run,
   type RunViews,
   SCHEDULE_MS,
+  SHORT_LIVED,
   type Survey,
   WORKFLOWS,
 } from '../auditor/history.ts';
 import { Violation } from '../contracts.ts';
+import { look } from './cleanup-steps.ts';
 import { consume } from './consumer.ts';
 import { all, awaitEnding, fieldsOf, getRun, listRuns, readLines } from './reads.ts';
 import type { Recorder } from './recorder.ts';
@@ -43,6 +45,7 @@ export async function finish(recorder: Recorder): Promise<void> {
   const consuming =
     mix.kinds.includes('consume') && consume(recorder, 0, 10, new Promise((resolve) => (stopConsuming = resolve)));
   await waitForSchedule(recorder);
+  await waitForExpiry(recorder);
   if (recorder.history.parks) await releaseAll(recorder);
   await survey(recorder, false);
   recorder.outside.repairAll();
@@ -89,6 +92,15 @@ async function waitForSchedule(recorder: Recorder): Promise<void> {
   const since = recorder.stamp();
   const hasTicked = () => attempts.some(({ pipeline, began }) => pipeline === 'tick' && began > since);
   if (hasSchedule) await waitUntil(recorder, 4 * SCHEDULE_MS + jumpedMs(recorder), hasTicked);
+}
+
+async function waitForExpiry(recorder: Recorder): Promise<void> {
+  for (const pipeline of restingPipelines(recorder).filter((one) => SHORT_LIVED.includes(one))) {
+    const everything = { recorder, via: 0, pipeline, prefix: '' };
+    const isEmpty = async () => (await look(everything)).value?.length === 0;
+    await waitUntil(recorder, PATIENCE_MS + jumpedMs(recorder), isEmpty);
+    await look(everything, true);
+  }
 }
 
 export function release(recorder: Recorder, via: number): Promise<unknown> {

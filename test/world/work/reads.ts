@@ -44,8 +44,8 @@ export async function getRun(shop: Shop, pipeline: string, key: string): Promise
   return run && runOf(key, run);
 }
 
-export async function listRuns(shop: Shop, pipeline: string): Promise<Run[]> {
-  return (await all(shop.runs(pipeline).list())).map(({ key, run }) => runOf(key, run));
+export async function listRuns(shop: Shop, pipeline: string, prefix = ''): Promise<Run[]> {
+  return (await all(shop.runs(pipeline).list({ prefix }))).map(({ key, run }) => runOf(key, run));
 }
 
 export async function awaitEnding(shop: Shop, pipeline: string, key: string, timeoutMs: number): Promise<Ending> {
