@@ -52,6 +52,8 @@ async function readByPhase({ flows }: Web): Promise<void> {
 
 async function tryNewCalls({ jobs }: Web): Promise<void> {
   await assert.rejects(collect(jobs.list({ reverse: true })), /does not know list.*upgrade the worker/);
+  for (const which of ['guest/done', {}])
+    await assert.rejects(jobs.remove(which), /does not know remove.*upgrade the worker/);
   assert.equal(await collect(jobs.list({ reverse: false })), await collect(jobs.list()));
 }
 

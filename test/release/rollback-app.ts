@@ -7,6 +7,8 @@ import { entryFile } from '../support/releases.ts';
 
 /** A line for each call of a job or a step, in the app's folder. */
 export const CALLS_FILE = 'calls.log';
+/** Of reports and orders. It is longer than a mail's backoff. */
+export const KEEP_MS = 2 * 3_600_000;
 const CALLS_BEFORE_KILL = 100;
 
 export interface Deploy {
@@ -18,6 +20,8 @@ export interface Deploy {
   readonly child: { readonly name: string; readonly formerly?: string };
   /** The worker retries all failed mails, and is killed when the first of them have run. */
   readonly diesInRetry?: boolean;
+  /** How far the worker's clock is ahead. */
+  readonly aheadMs?: number;
 }
 
 /** A mail hangs or fails up to the deploy with this number. */
@@ -47,12 +51,13 @@ export async function appOf(deploy: Deploy, options: Parameters<typeof import('t
       return deploy.number;
     },
   });
-  const report = defineJob({ name: 'report', run: ({ data }) => data });
+  const report = defineJob({ name: 'report', keepMs: KEEP_MS, run: ({ data }) => data });
   const childNamed = (name: string) =>
     defineWorkflow({ name, version: 1, run: async (_, { waitFor }) => (await waitFor('fetched')).data });
   const parcel = childNamed(deploy.child.name);
   const order = defineWorkflow({
     name: 'order',
+    keepMs: KEEP_MS,
     version: 1,
     async run({ partitionkey: key = '' }, { step, child }) {
       await step('charge', () => note(`charge ${key}`), { undo: () => note(`refund ${key}`) });
@@ -72,6 +77,8 @@ export async function appOf(deploy: Deploy, options: Parameters<typeof import('t
 const [, program, json = ''] = process.argv;
 if (program === import.meta.filename) {
   const deploy: Deploy = JSON.parse(json);
+  const { now } = Date;
+  Date.now = () => now() + (deploy.aheadMs ?? 0);
   const pipelines = [deploy.child, { name: 'mail', handler: { stopTimeoutMs: 500 } }];
   const { app, mails } = await appOf(deploy, { config: { ensemble: { ui: { port: deploy.port } }, pipelines } });
   await app.start();

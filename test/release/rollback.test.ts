@@ -13,7 +13,7 @@ import { builtRelease, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
-import { appOf, CALLS_FILE, type Deploy } from './rollback-app.ts';
+import { appOf, CALLS_FILE, type Deploy, KEEP_MS } from './rollback-app.ts';
 
 const t = suite('release/rollback', { timeoutMs: 400_000 });
 const main = join(import.meta.dirname, 'rollback-app.js');
@@ -148,6 +148,51 @@ for (const how of ['stop', 'kill'] as const)
       await end(how);
     }
   });
+
+/** Leaves ended runs, a mail in its first backoff, and a mail that has had no attempt. */
+async function leaveWorkForLater(web: Web): Promise<void> {
+  const { mails, reports } = web;
+  const keys = Array.from({ length: 120 }, (_, at) => `${deploys}/${at}`);
+  await Promise.all(keys.map((key) => reports.start(null, { key })));
+  await eventually(async () => (await reports.counts()).done > keys.length);
+  await openRuns(web);
+  await finishRuns(web, { of: deploys });
+  await mails.start({ failsUntil: 9 }, { key: `${deploys}/tried`, attempts: 2 });
+  await untilPhase(mails, `${deploys}/tried`, 'delayed');
+  await mails.pause();
+  await mails.start({ failsUntil: 9 }, { key: `${deploys}/untried`, attempts: 2 });
+  await web.app.catchUp('mail');
+}
+
+async function expireAndRetry({ app, mails, reports, orders }: Web): Promise<void> {
+  const last = deploys - 1;
+  await eventually(async () => (await reports.counts()).done === 1 && (await collect(orders.list())).length === 0);
+  assert.equal(await collect(app.entries('order', `${last}/kept`)), []);
+  await mails.resume();
+  await untilPhase(mails, `${last}/untried`, 'delayed');
+  assert.is(await mails.retry(`${last}/untried`), 1);
+  for (const key of [`${last}/tried`, `${last}/untried`]) {
+    await assert.rejects(mails.result(key), /is failed: down/);
+    assert.is(countCalls().get(`mail ${key}`), 2);
+  }
+}
+
+t(
+  'each release deletes the expired runs of the other, continues its retries, and finds removed runs gone',
+  async () => {
+    for (const age of ['old', 'new', 'old', 'new'] as const) {
+      const web = await deploy(age, { aheadMs: deploys * 2 * KEEP_MS });
+      // Its last job has expired, so the id is new again.
+      await web.reports.start(deploys, { key: 'again', id: 'once' });
+      assert.is(await web.reports.result('again'), deploys);
+      if (deploys > 2) assert.is(await web.mails.get('1/tried'), undefined);
+      if (deploys > 1) await expireAndRetry(web);
+      if (deploys === 2) assert.is(await web.mails.remove({ phase: 'failed' }), 2);
+      if (deploys < 4) await leaveWorkForLater(web);
+      await end(age === 'new' ? 'kill' : 'stop');
+    }
+  },
+);
 
 t('the last release continues the runs of a workflow that this build has renamed', async () => {
   await openRuns(await deploy('old'));

@@ -105,6 +105,7 @@ export const SLOW: readonly string[] = [
   'simulation/shared-pipeline',
   'world/more-seeds',
   'world/admin-page',
+  'world/expiry-cost',
   'world/job-cost',
   'world/seams',
   'world/splits',

@@ -12,6 +12,7 @@ import {
   KEEP_MS,
   mayBeBetween,
   nameOf,
+  overlap,
   possible,
   type Rules,
   type Span,
@@ -38,7 +39,15 @@ function mayBeGone(history: History, add: Call<'add'>, read: Span): boolean {
 function doneBefore(history: History, removal: Acknowledged<'remove'>): Call<'add'>[] {
   const seen = acknowledged(history, 'look').flatMap((look) => (isBefore(look, removal) ? look.value : []));
   const ids = new Set(seen.filter(({ phase }) => phase === 'done').map(({ id }) => id));
-  return possible(history, 'add').filter((add) => covers(removal, add) && ids.has(add.given.id));
+  return possible(history, 'add').filter(
+    (add) => covers(removal, add) && ids.has(add.given.id) && !mayLookLater(history, add, removal),
+  );
+}
+
+/** Whether the run's time or offset may fall within the call, so that it is spared (docs/reference/jobs.md). */
+function mayLookLater(history: History, add: Call<'add'>, removal: Span): boolean {
+  const life = between(add, removal);
+  return jumpedIn(history, life) > 0 || history.moves.some((move) => overlap(move, life));
 }
 
 export const CLEANUP_RULES: Rules = {
