@@ -16,9 +16,17 @@ export class FailedRuns implements CommitPart {
   /** When each key's run has failed, the oldest first. */
   readonly #failedMs = new Map<string, number>();
 
-  constructor(store: Pick<PipelineStore, 'keys' | 'mirror'>, clock: Clock) {
+  constructor(store: Pick<PipelineStore, 'keys' | 'mirror' | 'listen'>, clock: Clock, closing: AbortSignal) {
     this.#store = store;
     this.#clock = clock;
+    // An expiry, a removal and an erase delete a run without a call of its handler.
+    const stopListening = store.listen({
+      onRecord: (record) => {
+        if (record.type !== 'key' || record.text !== null || !this.#failedMs.has(record.key)) return;
+        if (this.#latest(record.key) === null) this.#failedMs.delete(record.key);
+      },
+    });
+    closing.addEventListener('abort', stopListening);
   }
 
   countOf(): number {
@@ -44,7 +52,7 @@ export class FailedRuns implements CommitPart {
     for (const key of [...this.#failedMs.keys()].reverse()) {
       const error = errorIn(this.#latest(key));
       if (error !== undefined) return { count: this.#failedMs.size, error };
-      // The run was removed or erased without a call of its handler.
+      // Its commit was refused, or another process has changed it since.
       this.#failedMs.delete(key);
     }
     return undefined;

@@ -138,6 +138,14 @@ t('remove spares a child for as long as its parent needs it', async () => {
   assert.is(await jobs.remove({}), 1);
 });
 
+t('a removed job no longer counts as a recent failure', async () => {
+  const jobs = await open(job);
+  for (const key of ['first', 'second'])
+    await assert.rejects(jobs.result((await jobs.start('down', { key })).key), /down/);
+  await jobs.remove('first');
+  assert.is((await topology.statusOf('work')).signs?.failedRuns?.count, 1);
+});
+
 t('remove refuses a choice that may be a mistake', async () => {
   const jobs = await open(job);
   await fill(jobs, 'k', 1);
