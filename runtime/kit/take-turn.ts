@@ -1,34 +1,100 @@
-/** Lets the host's requests in between the pieces of long work that never waits, however many callers have such work (E374). */
+/**
+ * Decides when our work lets the host's requests in (E374). All work of a thread shares a few milliseconds in each turn of the event
+ * loop, however many pipelines and callers there are. Work that finds them used up waits, and continues in order.
+ *
+ *     a long loop                    if (isTurnOver(clock)) await takeTurn(clock);
+ *     callers that wake together     await takeTurn(clock);
+ *     a loop that may never wait     `EndlessLoop`
+ *     work that cannot stop midway   core/kit/piece-size.ts says how much of it fits
+ *
+ * Pass the pipeline's clock if you have one. On a virtual clock no turn is ever over, so the order of a test's calls does not depend on
+ * the machine's speed.
+ */
 
 import { nextTick } from 'node:process';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { clearImmediate, setImmediate } from 'node:timers';
 import { Fifo } from '../../core/kit/fifo.ts';
 import { preciseMs } from './clock.ts';
 
-const SLICE_MS = 10;
+/** How long our work may take in one turn. The piece that crosses this limit still finishes. */
+export const TURN_MS = 4;
+/** On a thread whose turns are long anyway, waiting work gets this share of the time since its last turn. Otherwise it would starve. */
+const BUSY_THREAD = { share: 0.5, turnMsMax: 50 };
+const ROUNDS_MAX = 32;
+
+interface Clock {
+  readonly isVirtual?: boolean | undefined;
+}
 
 const waiting = new Fifo<() => void>();
 let isServing = false;
+/** Null until somebody asks in this turn, so an idle thread sets no immediates. */
+let turnEndMs: number | null = null;
+let nextTurn: NodeJS.Immediate | undefined;
 
-/** Await it before each piece. Callers continue one after another, and the event loop gets a turn every few milliseconds. */
-export function takeTurn(): Promise<void> {
+/** Whether our time in this turn of the event loop is used up. That time begins with the first call. */
+export function isTurnOver(clock?: Clock): boolean {
+  if (clock?.isVirtual) return false;
+  if (turnEndMs !== null) return preciseMs() >= turnEndMs;
+  beginTurn(TURN_MS);
+  return false;
+}
+
+function beginTurn(ms: number): void {
+  turnEndMs = preciseMs() + ms;
+  nextTurn = setImmediate(onNextTurn);
+}
+
+/** Resolves once the earlier callers have done their pieces, and a turn has time left. */
+export function takeTurn(clock?: Clock): Promise<void> {
+  if (clock?.isVirtual) return afterMicrotasks();
   return new Promise((resolve) => {
     waiting.push(resolve);
-    if (!isServing) void serve();
+    if (!isServing && !isTurnOver()) void serve();
   });
+}
+
+/** Waiting work goes first. Otherwise a busy pipeline could use up every turn. */
+function onNextTurn(): void {
+  const shareMs = (preciseMs() - (turnEndMs ?? Infinity)) * BUSY_THREAD.share;
+  turnEndMs = null;
+  if (waiting.size === 0) return;
+  beginTurn(Math.max(TURN_MS, Math.min(shareMs, BUSY_THREAD.turnMsMax)));
+  void serve();
 }
 
 async function serve(): Promise<void> {
   isServing = true;
-  for (let endMs = preciseMs() + SLICE_MS; waiting.size > 0; ) {
-    if (preciseMs() >= endMs) {
-      await nextTurn();
-      endMs = preciseMs() + SLICE_MS;
-    }
+  do {
     waiting.shift()?.();
-    // A tick that a microtask requests comes after all other microtasks, so the piece is over by then.
-    await Promise.resolve();
-    await new Promise((resolve) => nextTick(resolve));
-  }
+    await afterMicrotasks();
+  } while (waiting.size > 0 && !isTurnOver());
   isServing = false;
+  if (waiting.size === 0) return;
+  // What the pieces have scheduled goes before the next ones.
+  clearImmediate(nextTurn);
+  nextTurn = setImmediate(onNextTurn);
+}
+
+/** A tick that a microtask requests comes after all other microtasks, so a piece is over by then. */
+async function afterMicrotasks(): Promise<void> {
+  await Promise.resolve();
+  await new Promise((resolve) => nextTick(resolve));
+}
+
+/** Paces a loop that may never wait. A test's clock stands still during such a loop, so it also yields after a number of rounds. */
+export class EndlessLoop {
+  readonly #clock: Clock;
+  #rounds = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Call it once in each round. @returns what to wait for, or null */
+  nextRound(): Promise<void> | null {
+    this.#rounds += 1;
+    if (this.#rounds % ROUNDS_MAX === 0) return new Promise((resolve) => setImmediate(resolve));
+    return isTurnOver(this.#clock) ? takeTurn() : null;
+  }
 }

@@ -14,13 +14,13 @@ const t = suite('world/job cost');
 const JOBS = 300;
 const WORLD_MS_MAX = 600_000;
 
-async function simulate<Result>(program: (thread: Thread) => Promise<Result>): Promise<Result> {
+async function simulate<Result>(program: (thread: Thread, clock: WorldClock) => Promise<Result>): Promise<Result> {
   const clock = new WorldClock(new Prng(1));
   const results: Result[] = [];
   const errors: unknown[] = [];
   const fail = (...why: unknown[]): void => void errors.push(...why);
   const thread = new WorldComputer('host', { clock, network: new Network(clock), syncMs: 0.5, fail }).spawn();
-  thread.later(0, () => program(thread).then((result) => results.push(result), fail));
+  thread.later(0, () => program(thread, clock).then((result) => results.push(result), fail));
   await clock.run(() => results.length + errors.length > 0 || clock.nowMs > WORLD_MS_MAX, fail);
   thread.kill();
   assert.ok(results[0] !== undefined, errors.join(': ') || 'the program hangs');
@@ -53,6 +53,10 @@ async function writtenBy(name: LoadName, thread: Thread) {
   await run(queue, addJobs, () => {});
   await thread.sleep(5000);
   assert.is((await jobs.counts()).done, JOBS);
+  return writtenOn(thread);
+}
+
+function writtenOn(thread: Thread) {
   const { readFileSync } = thread.load<typeof import('node:fs')>('node:fs');
   const segments = thread.computer.disk.find('example.com').filter((path) => /mail\.state.*\.log$/.test(path));
   return countWritten(segments.map((path) => readFileSync(path)));
@@ -64,6 +68,68 @@ for (const name of ['flowing', 'paused', 'single', 'awaited'] as const)
     const { floor } = loadOf(name);
     assert.ok(records >= JOBS && records <= JOBS * (floor?.records ?? 0), `${records / JOBS} records`);
     assert.ok(bytes <= JOBS * (floor?.bytes ?? Infinity), `${bytes / JOBS} bytes`);
+  });
+
+/** Starts an app with a job type for each function. */
+async function queuesOf(thread: Thread, runs: readonly (() => unknown)[]) {
+  const { threadkeeper, workflow } = libraryOf(thread);
+  const handlers = runs.map((run, type) => workflow.defineJob({ name: `type-${type}-mail`, run }));
+  const app = threadkeeper.defineApp({ handlers, signals: false });
+  await app.start();
+  await thread.sleep(1000);
+  return { app, queues: handlers.map((job) => workflow.runsOf(app, job)) };
+}
+
+function addAtOnce(queue: { start(data: JobData): Promise<unknown> } | undefined, count: number): Promise<unknown> {
+  return Promise.all(Array.from({ length: count }, (_, number) => queue?.start({ to: 'ada@example.com', number })));
+}
+
+/** A job that computes for half a millisecond. */
+function shortJob(clock: WorldClock): () => void {
+  return () => {
+    clock.nowMs += 0.5;
+  };
+}
+
+t('among 30 types that keep their thread busy, a short job takes at most 1.5 records', async () => {
+  const [types, jobsOfType] = [30, 40];
+  const records = await simulate(async (thread, clock) => {
+    const { queues } = await queuesOf(thread, Array(types).fill(shortJob(clock)));
+    await Promise.all(queues.map((queue) => addAtOnce(queue, jobsOfType)));
+    await thread.sleep(3000);
+    for (const queue of queues) assert.is((await queue.counts()).done, jobsOfType);
+    return writtenOn(thread).records / (types * jobsOfType);
+  });
+  assert.ok(records >= 1 && records <= 1.5, `${records} records`);
+});
+
+t('a flood of short jobs does not keep the starts of a slow type unstored', async () => {
+  const seen = await simulate(async (thread, clock) => {
+    const { app, queues } = await queuesOf(thread, [() => thread.sleep(60_000), shortJob(clock)]);
+    await Promise.all([addAtOnce(queues[0], 30), addAtOnce(queues[1], 600)]);
+    await thread.sleep(200);
+    return { slow: await app.statusOf('type-0-mail'), short: await app.statusOf('type-1-mail') };
+  });
+  assert.ok(seen.short.inFlight > 0, 'the flood is over');
+  assert.is(seen.slow.keys, 20);
+});
+
+for (const [when, isPaused, priority, isHandled] of [
+  ['waits until a bulk add is over, if no job can begin', true, undefined, false],
+  ['keeps up with a bulk add, if jobs can begin', false, undefined, true],
+  ['keeps up with a bulk add, once that has an urgent start', true, 1, true],
+] as const)
+  t(`handling ${when}`, async () => {
+    const stored = await simulate(async (thread) => {
+      const { app, queues } = await queuesOf(thread, [() => {}]);
+      const storedAfter = (ms: number) => thread.sleep(ms).then(async () => (await app.statusOf('type-0-mail')).keys);
+      if (isPaused) await queues[0]?.pause();
+      await thread.sleep(1000);
+      for (let batch = 0; batch < 5; batch += 1) await addAtOnce(queues[0], 100);
+      await queues[0]?.start(null, { priority });
+      return { during: await storedAfter(60), after: await storedAfter(100) };
+    });
+    assert.equal([stored.during === 501, stored.after], [isHandled, 501]);
   });
 
 t.run();

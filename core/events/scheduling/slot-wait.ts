@@ -2,24 +2,59 @@
  * Decides for how long eager starts may wait for a slot without being stored (E195).
  *
  * Such a start uses one of the pipeline's credits, and so keeps later events unread. That is worth it only while slots become free
- * quickly. So each task that begins adds to a budget of time, and waiting uses it up.
+ * quickly. So each task that begins adds to a budget of time, and the pipeline's own calls use it up. Waiting for a thread that other
+ * pipelines keep busy is free: storing the starts would only give that thread more work.
  */
 
-/** So the budget lasts while 200 tasks begin per second. */
+/** So the budget lasts while 200 tasks begin for each second in which calls run. */
 const MS_PER_TASK = 5;
 const BUDGET_MS = { withFreeSlot: 25, max: 1000 };
-/** We look this often. If more time has passed, the thread was held up, and storing the starts would only give it more work. */
+/** We look this often. If more time has passed, the thread was held up, and the calls are not to blame. */
 const LOOK_MS = 10;
 /** Tasks that block the thread look like a busy machine. This bounds the wait behind them. */
 const WAIT_MAX_MS = 10_000;
 
+/** Adds up the time in which at least one call runs. */
+export class BusyTime {
+  #running = 0;
+  #sinceMs = 0;
+  #earlierMs = 0;
+
+  onStart(elapsedMs: number): void {
+    if (this.#running === 0) this.#sinceMs = elapsedMs;
+    this.#running += 1;
+  }
+
+  onEnd(elapsedMs: number): void {
+    this.#running -= 1;
+    if (this.#running === 0) this.#earlierMs += elapsedMs - this.#sinceMs;
+  }
+
+  totalMs(elapsedMs: number): number {
+    return this.#earlierMs + (this.#running === 0 ? 0 : Math.max(0, elapsedMs - this.#sinceMs));
+  }
+}
+
+export interface WaitCauses {
+  /** See `BusyTime`. */
+  busyMs(elapsedMs: number): number;
+  /** Whether tasks cannot begin even with a free slot, as when memory is short. All such time counts. */
+  isHeldUp(): boolean;
+}
+
 export class SlotWait {
+  readonly #causes: WaitCauses;
   #budgetMs = 0;
   #lookedMs = 0;
+  #busyMs = 0;
+
+  constructor(causes: WaitCauses) {
+    this.#causes = causes;
+  }
 
   /** The elapsed time at which to call `allows` again. */
   get nextMs(): number {
-    return this.#lookedMs + Math.min(this.#budgetMs, LOOK_MS);
+    return this.#lookedMs + Math.min(Math.ceil(this.#budgetMs), LOOK_MS);
   }
 
   /** A start begins to wait, and no other does. */
@@ -41,8 +76,10 @@ export class SlotWait {
 
   #spend(elapsedMs: number): void {
     if (elapsedMs <= this.#lookedMs) return;
-    const passedMs = Math.min(Math.ceil(elapsedMs) - this.#lookedMs, LOOK_MS);
-    this.#budgetMs = Math.max(0, this.#budgetMs - passedMs);
+    const busyMs = this.#causes.busyMs(elapsedMs);
+    const spentMs = this.#causes.isHeldUp() ? elapsedMs - this.#lookedMs : Math.max(0, busyMs - this.#busyMs);
+    this.#budgetMs = Math.max(0, this.#budgetMs - Math.min(spentMs, LOOK_MS));
     this.#lookedMs = Math.ceil(elapsedMs);
+    this.#busyMs = busyMs;
   }
 }

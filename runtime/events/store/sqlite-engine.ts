@@ -15,8 +15,8 @@ import { messageOf } from '../../../core/kit/errors.ts';
 import { SHORT_KEEP_MS } from '../../../core/kit/memory-budget.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
-import { preciseMs } from '../../kit/clock.ts';
 import { spaceAt } from '../../kit/free-space.ts';
+import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
 import { threadBudget } from '../../kit/thread-memory.ts';
 import type { Engine } from './disk-store.ts';
 import { connect, resultCodeOf, type Statement } from './sqlite-connection.ts';
@@ -29,9 +29,8 @@ export class StoreLockedError extends Error {
 export const STORE_FILE = 'store.sqlite';
 /** The copy that a purge writes. */
 const NEXT_FILE = 'next.sqlite';
-/** How long a write may hold the event loop, and how many records a purge copies in about that time. */
-const TURN_MS = 4;
-const COPIES_PER_TURN = 2000;
+/** How many records a purge copies with one statement. */
+const COPIES_AT_ONCE = 500;
 /** Few, because a record may have a megabyte. */
 const MOVES_AT_ONCE = 8;
 /** A call of the library costs more than a small row. */
@@ -165,14 +164,11 @@ export class SqliteEngine implements Engine {
       this.#checkRoom(records);
       this.#writeFailure = null;
       this.#database.exec('BEGIN');
-      let turnEndMs = 0;
+      await nextTurn();
       const rows: unknown[] = [];
       // In order, so that each page of the file is written once.
       for (const id of Float64Array.from(records.keys()).sort()) {
-        if (preciseMs() >= turnEndMs) {
-          await nextTurn();
-          turnEndMs = preciseMs() + TURN_MS;
-        }
+        if (isTurnOver()) await takeTurn();
         if (this.#writeFailure !== null) throw this.#writeFailure;
         const text = records.get(id);
         if (text === null) remove.run(id);
@@ -327,10 +323,10 @@ export class SqliteEngine implements Engine {
         CREATE TABLE next.${TABLE}`);
       const copy = database.prepare(
         `INSERT INTO next.records SELECT * FROM store.records
-         WHERE id > (SELECT coalesce(max(id), -1) FROM next.records) ORDER BY id LIMIT ${mode === 'copy' ? COPIES_PER_TURN : MOVES_AT_ONCE}`,
+         WHERE id > (SELECT coalesce(max(id), -1) FROM next.records) ORDER BY id LIMIT ${mode === 'copy' ? COPIES_AT_ONCE : MOVES_AT_ONCE}`,
       );
       if (mode === 'move') await this.#move(copy);
-      else while (copy.run().changes > 0) await nextTurn();
+      else while (copy.run().changes > 0) await takeTurn();
     } finally {
       this.#readMoved = null;
       database.exec('DETACH next');

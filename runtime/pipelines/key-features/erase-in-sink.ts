@@ -12,6 +12,7 @@ import type { Backlog } from '../../../core/events/scheduling/fair/backlog.ts';
 import type { DroppedEvent } from '../../../core/events/scheduling/scheduler.ts';
 import { deliveryIn, type StoreRecord, type WaitingEvent } from '../../../core/events/state/record-format.ts';
 import { isTaskNote, valueIn } from '../../../core/events/tasks/task-record.ts';
+import type { Clock } from '../../../core/hooks/steps.ts';
 import { takeTurn } from '../../kit/take-turn.ts';
 import type { HandlerRunner } from '../base/handler/handler-runner.ts';
 import { removalOf } from '../base/state/pipeline-store.ts';
@@ -53,6 +54,7 @@ interface SinkParts {
   readonly executor: Pick<Executor, 'commitResult'>;
   readonly commits: Commits;
   readonly view: StateView | undefined;
+  readonly clock: Clock;
   readonly signal: AbortSignal;
   readonly onDropped: (deliveries: readonly Delivery[]) => void;
   /** Lets the sink act, and resolves at its next change. */
@@ -99,7 +101,7 @@ export async function eraseInSink(keys: KeySelection, parts: SinkParts): Promise
       executor.commitResult(outcome, onSettled);
     }
     if (pending === 0 && isClean) return;
-    do await (pending > 0 || isBusy ? nextChange() : takeTurn());
+    do await (pending > 0 || isBusy ? nextChange() : takeTurn(parts.clock));
     while (pending > 0 && !signal.aborted);
   }
 }

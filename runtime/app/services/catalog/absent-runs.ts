@@ -5,7 +5,6 @@
  * Nothing is handled, because only the real definition can check a start or undo a step.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { CurrentKey } from '../../../../core/events/entries/viewed-key.ts';
 import { EraseMarks } from '../../../../core/events/erase/erase-marks.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
@@ -24,6 +23,7 @@ import type { WorkflowRun } from '../../../../plugins/runs/run-state.ts';
 import { readerOf as workflowReaderOf } from '../../../../plugins/workflow/reader.ts';
 import { erasedKeyHash } from '../../../events/shared/erased-key-hash.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import { findAbsent } from './absent-pipelines.ts';
 import { readCatalog } from './catalog-znodes.ts';
@@ -32,7 +32,6 @@ import type { StoredTopics } from './stored-topics.ts';
 
 const WINDOW_BYTES = 24 << 20;
 const RESPONSE_CHARS = 4 << 20;
-const KEYS_PER_TURN = 250;
 /** One at a time, so that many callers need no more memory than one. */
 const scans = new SerialQueue();
 
@@ -112,11 +111,10 @@ export class AbsentRuns {
     const { window, erased } = await this.#scan(found, request);
     const reader = readerFor(request);
     const common = { pipeline: found.storedName, pipelineNames: found.names, nowMs: this.#seams.clock.now() };
-    let [count, chars] = [0, 0];
+    let chars = 0;
     for (const stored of window.keys()) {
       const { key } = stored;
-      count += 1;
-      if (count % KEYS_PER_TURN === 0) await nextTurn();
+      if (isTurnOver()) await takeTurn();
       const unhandled = stored.unhandled.filter((one) => !erased.cover(one));
       const current: CurrentKey = { ...stored, ...common, unhandled, isBehind: true, stageOf: () => 'waiting' };
       const run = currentRun(reader, current);

@@ -281,7 +281,7 @@ function callWithState(
 /** Gives a call its key's state, and whatever else the handler has declared. */
 function withKeyAccess(
   handling: Call,
-  { declares, callMain }: LoadedHandler,
+  { declares, callMain, clock }: LoadedHandler,
   key: string,
   state: unknown,
   { labels }: KeyRecord,
@@ -291,7 +291,7 @@ function withKeyAccess(
   if (declares === undefined) return own;
   if (declares.labels) own.labels = { ...labels };
   if (callMain === undefined) return own;
-  if (declares.entries) own.entries = entriesOf(key, callMain);
+  if (declares.entries) own.entries = entriesOf(key, callMain, clock);
   if (declares.tasks) {
     own.stageOf = (name) => callMain(TASK_STAGE, { key, name });
     own.areTasksPaused = () => callMain(TASKS_PAUSED, null);

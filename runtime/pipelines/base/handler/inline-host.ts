@@ -4,6 +4,7 @@
  */
 
 import { copyForHandler } from '../../../../core/events/envelope/data-copy.ts';
+import type { BusyTime } from '../../../../core/events/scheduling/slot-wait.ts';
 import type { EnterContexts } from '../../../events/shared/attempt.ts';
 import type { StartTimer } from '../../../events/shared/seams.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
@@ -13,7 +14,7 @@ import type { HandlerHost, HandlerThread, ThreadEvents } from './slot-runner.ts'
 import { Slots } from './slots.ts';
 import type { HandlerWatches } from './watches.ts';
 
-/** After so many messages the event loop gets a turn, in case nothing ever waits: timers that set themselves, for instance. */
+/** The slots yield by time, but a test's clock stands still. So the event loop also gets a turn after this many messages. */
 const MESSAGES_PER_TURN = 64;
 
 interface InlineOptions {
@@ -36,6 +37,10 @@ export class InlineHost implements HandlerHost {
 
   constructor(options: InlineOptions) {
     this.#options = options;
+  }
+
+  get taskTime(): BusyTime | undefined {
+    return this.#slots?.taskTime;
   }
 
   /** @throws TypeError as `unitOf` */

@@ -6,6 +6,7 @@ import { RefusedError } from '../../../../core/events/results/failure.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import type { StateChange } from '../../../../core/events/state/set-state.ts';
 import type { Entries, TaskStage } from '../../../../core/hooks/key-access.ts';
+import type { Clock } from '../../../../core/hooks/steps.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
 import { takeTurn } from '../../../kit/take-turn.ts';
 import type { CallMain, MainCall, MainServices } from './main-calls.ts';
@@ -24,7 +25,7 @@ export const RESOLVE_CHANGE: MainCall<{ key: string; record: string | null; chan
 
 const SLOW_TO_PARSE_CHARS = 64 << 10;
 
-export function entriesOf(key: string, callMain: CallMain): Entries {
+export function entriesOf(key: string, callMain: CallMain, clock?: Clock): Entries {
   return {
     async get(name) {
       if (typeof name !== 'string') throw new TypeError(`expected a string as the name, found ${typeof name}`);
@@ -34,11 +35,11 @@ export function entriesOf(key: string, callMain: CallMain): Entries {
       const reverse = options.reverse === true;
       const entries: Entry<Value>[] = [];
       const texts = listPages(async (page) => {
-        if (entries.length > 0) await takeTurn();
+        if (entries.length > 0) await takeTurn(clock);
         return await callMain(LIST_ENTRIES, { ...page, after: page.after ?? undefined, key, reverse });
       }, options);
       for await (const { name, value } of texts) {
-        if (value.length >= SLOW_TO_PARSE_CHARS) await takeTurn();
+        if (value.length >= SLOW_TO_PARSE_CHARS) await takeTurn(clock);
         entries.push({ name, value: JSON.parse(value) });
       }
       return entries;

@@ -2,6 +2,7 @@
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
+import type { BusyTime } from '../../../../core/events/scheduling/slot-wait.ts';
 import { type AttemptEnd, attemptFailure, isSuspect } from '../../../../core/events/scheduling/task-retry.ts';
 import type { AttemptSettings, StoredTask } from '../../../../core/events/tasks/task-record.ts';
 import type { AttemptInfo } from '../../../../core/hooks/attempts.ts';
@@ -31,6 +32,8 @@ interface SentTasksOptions {
   readonly limits: HandlingLimits;
   /** Whether the handler runs on the main thread, where closing the runner does not end its calls. */
   readonly isInline: boolean;
+  /** See `HandlerHost`. */
+  readonly taskTime?: () => BusyTime | undefined;
   /** The thread for a task of the key; null if none takes it now. */
   readonly placeOf: (key: string, record: string | null) => TaskPlace | null;
   /** Why no thread can take any task; null if one can. */

@@ -14,6 +14,7 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import { CONCURRENCY_MAX, type HandlingLimits, NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import type { BusyTime } from '../../../../core/events/scheduling/slot-wait.ts';
 import type { AttemptInfo } from '../../../../core/hooks/attempts.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { asError } from '../../../../core/kit/errors.ts';
@@ -65,6 +66,8 @@ export interface ThreadEvents {
 /** Where a handler runs: on pool threads, or on this one. */
 export interface HandlerHost {
   readonly isInline?: boolean;
+  /** How long its tasks have really run. Only a host on this thread knows that. */
+  readonly taskTime?: BusyTime | undefined;
   start(table: SharedTable, events: ThreadEvents): HandlerThread;
   /** Loads the handler without keeping a thread for it. Null: start its threads instead. */
   tryLoad?(): Promise<'event' | 'batch' | null>;
@@ -152,6 +155,7 @@ export class SlotRunner implements HandlerRunner {
       slots: threads * concurrency,
       limits,
       isInline: host.isInline === true,
+      taskTime: () => host.taskTime,
       placeOf: (key, record) => this.#placeOf(key, record),
       threadProblem: () => this.#threadProblem,
       contextsOf,

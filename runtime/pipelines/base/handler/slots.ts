@@ -11,6 +11,7 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { type Failure, failureOf, timeoutFailure } from '../../../../core/events/results/failure.ts';
 import type { CheckedResult, WarnOnce } from '../../../../core/events/results/handler-result.ts';
 import { plainErrorOf } from '../../../../core/events/results/task-changes.ts';
+import type { BusyTime } from '../../../../core/events/scheduling/slot-wait.ts';
 import type { RunHost } from '../../../../core/hooks/run-host.ts';
 import type { Handling } from '../../../../core/hooks/steps.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
@@ -18,6 +19,7 @@ import { TransientMap } from '../../../../core/kit/transient-map.ts';
 import { Attempt, type Caller, type Ending, type EnterContexts } from '../../../events/shared/attempt.ts';
 import { type StartTimer, systemClock } from '../../../events/shared/seams.ts';
 import { preciseMs } from '../../../kit/clock.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { callBatch, callEvent, handlingOf, type LoadedHandler, unitOf } from './call-handler.ts';
 import { CallWatch, type WatchedCalls } from './call-watch.ts';
 import { MainCaller } from './main-calls.ts';
@@ -26,8 +28,8 @@ import { TaskCalls } from './task-calls.ts';
 
 /** A call that takes longer has waited for something, or has done real work. */
 const INSTANT_MS = 0.5;
-/** After instant calls have taken this long together, the event loop gets a turn. */
-const TURN_MS = 4;
+/** Calls may take this long together even if the turn is over, so that a few events need not wait behind other pipelines' floods. */
+const SHARE_MS = 1;
 /** Results of instant calls are reported after this time, or this many. */
 const REPORT_MS = 2;
 const REPORT_ENTRIES = 256;
@@ -101,8 +103,9 @@ export class Slots {
   #reports = 0;
   #firstEntryMs = 0;
   #mustReport = false;
-  /** The duration of the calls since the event loop last got its turn. */
+  /** The duration of the calls since the slots last got a turn. */
   #workedMs = 0;
+  #waitsForTurn = false;
   #turn: NodeJS.Immediate | null = null;
   #isClosed = false;
 
@@ -126,6 +129,10 @@ export class Slots {
       this.#warn('tasks', 'it has runTask, but its tasks never start: declare tasks: true in defineHandler');
     // In whole milliseconds, an instant call would look slow whenever the clock ticks.
     this.#now = clock === systemClock ? preciseMs : () => clock.elapsedMs();
+  }
+
+  get taskTime(): BusyTime {
+    return this.#tasks.time;
   }
 
   take(message: SlotMessage): void {
@@ -208,7 +215,7 @@ export class Slots {
   }
 
   #fill(): void {
-    while (this.#busy < this.#count && !this.#mustReport && !this.#isClosed) {
+    while (this.#busy < this.#count && !this.#mustReport && !this.#waitsForTurn && !this.#isClosed) {
       const run = this.#queue.shift();
       if (run === undefined) break;
       if (!this.#options.table.claim(run.row, run.runId)) continue;
@@ -223,8 +230,21 @@ export class Slots {
 
   readonly #onTurn = (): void => {
     this.#turn = null;
-    this.#workedMs = 0;
     this.#report();
+    if (this.#waitsForTurn) return;
+    this.#waitsForTurn = this.#mustYield;
+    if (this.#waitsForTurn) void takeTurn().then(this.#resume);
+    else this.#resume();
+  };
+
+  get #mustYield(): boolean {
+    return isTurnOver(this.#options.loaded.clock) && this.#workedMs > SHARE_MS;
+  }
+
+  readonly #resume = (): void => {
+    if (this.#isClosed) return;
+    this.#waitsForTurn = false;
+    this.#workedMs = 0;
     const resuming = this.#resuming;
     this.#resuming = [];
     for (const run of resuming) this.#continue(run, this.#now());
@@ -358,7 +378,7 @@ export class Slots {
     this.#times.totalMs += tookMs;
     if (run.waitingSinceMs !== null) this.#times.waitedMs += nowMs - run.waitingSinceMs;
     this.#workedMs += tookMs;
-    if (tookMs > INSTANT_MS || this.#workedMs > TURN_MS) this.#mustReport = true;
+    if (tookMs > INSTANT_MS || this.#mustYield) this.#mustReport = true;
     return nowMs;
   }
 

@@ -7,6 +7,7 @@
 
 import { failureOf, RefusedError } from '../../../../core/events/results/failure.ts';
 import { plainErrorOf, taskValueText } from '../../../../core/events/results/task-changes.ts';
+import { BusyTime } from '../../../../core/events/scheduling/slot-wait.ts';
 import {
   type AttemptEnd,
   adopts,
@@ -94,6 +95,7 @@ const INTERRUPTED: AttemptEnd = { type: 'interrupted' };
 const burst = new TaskBurst();
 
 export class TaskCalls {
+  readonly time = new BusyTime();
   readonly #options: TaskCallsOptions;
   readonly #main: MainCaller;
   readonly #writeLine: WriteLine;
@@ -155,6 +157,7 @@ export class TaskCalls {
     if (message.hasWritten) this.#writesOf(attempt).reset();
     this.#attempts.set(message.callId, attempt);
     this.#activity.onStart();
+    this.time.onStart(this.#options.loaded.clock.elapsedMs());
     this.#options.table.enterTask(ticket);
     attempt.run(message.contexts);
   }
@@ -178,7 +181,7 @@ export class TaskCalls {
   }
 
   #invoke(attempt: TaskAttempt): unknown {
-    const { handler, declares, get } = this.#options.loaded;
+    const { handler, declares, get, clock } = this.#options.loaded;
     if (handler.runTask === undefined) throw new RefusedError('the handler has no runTask');
     const { task, resumed } = attempt.work.message;
     const { id, name, key } = task;
@@ -187,7 +190,7 @@ export class TaskCalls {
       signal: attempt.signal,
       attempt: task.attempt,
       state: attempt.work.state,
-      entries: declares?.entries ? entriesOf(key, this.#main.call) : UNDECLARED_ENTRIES,
+      entries: declares?.entries ? entriesOf(key, this.#main.call, clock) : UNDECLARED_ENTRIES,
       resumed: valueIn(resumed),
       checkpoint: (value) => this.#writesOf(attempt).checkpoint(value),
       write: (chunk) => this.#writesOf(attempt).write(chunk),
@@ -230,6 +233,7 @@ export class TaskCalls {
   #onEnd({ message: { callId }, writes, watch }: TaskCall, ending: Ending<unknown>): void {
     this.#attempts.delete(callId);
     this.#activity.onEnd();
+    this.time.onEnd(this.#options.loaded.clock.elapsedMs());
     const end = endOf(ending);
     if (ending.type === 'threw') watch?.threw(ending.error);
     // What a call throws after its abort is not the cause.

@@ -56,7 +56,7 @@ const SAVE = {
   everyMs: 5000,
   usefulBytes: () => Math.min(72 * MIB, threadBudget.workBytesMax / 2),
   atShare: 1 / 3,
-  pieceBytes: MIB / 2,
+  pieceBytes: MIB / 8,
 };
 /** A quiet process that shares the topic reads it this often. Otherwise its next read could not rule out missed tombstones. */
 const REFRESH_MS = 3_600_000;
@@ -438,7 +438,7 @@ export class StateMirror {
     const { phases } = this.#records;
     for (phases.repairSome(); phases.needsRepair; phases.repairSome()) {
       if (this.#hasUnsaved(1)) await this.#write();
-      await takeTurn();
+      await takeTurn(this.#options.seams.clock);
       signal.throwIfAborted();
     }
   }
@@ -569,7 +569,7 @@ export class StateMirror {
     // Commits may add changes meanwhile, so the number of pieces is fixed.
     let pieces = Math.floor(this.#store.unsavedBytes / SAVE.pieceBytes);
     while (pieces-- > 0 && this.#store.prepareSave?.(SAVE.pieceBytes) === true) {
-      await takeTurn();
+      await takeTurn(this.#options.seams.clock);
       // A failed read may have interrupted a change, which must not be saved.
       if (this.#repair !== null) return;
     }

@@ -26,11 +26,13 @@ import { NEVER, type StoreRecord } from '../../../../core/events/state/record-fo
 import { invariant } from '../../../../core/kit/assert.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
+import { PieceSize } from '../../../../core/kit/piece-size.ts';
 import { SerialQueues } from '../../../../core/kit/serial-queue.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
+import { TURN_MS } from '../../../kit/take-turn.ts';
 import { runsExpensiveChecks } from '../../../kit/test-checks.ts';
 import type { TopicEvents } from '../../base/effects/transaction.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
@@ -57,7 +59,8 @@ import { type IndexIntake, IndexMoves } from './index-moves.ts';
 
 /** A transaction changes at most this many znodes, unless a single commit has more. All effects on one znode become one write. */
 const GROUP_ZNODES_MAX = 500;
-const GROUP_COMMITS_MAX = 4096;
+/** Between these bounds, the time that a transaction takes of this thread decides how many commits it has. */
+const GROUP_COMMITS = { min: 64, max: 4096 };
 
 export interface Replies {
   /** The name by which requests address this pipeline. */
@@ -114,6 +117,7 @@ export class Committer implements Commits, HeldCommits {
   readonly #options: CommitterOptions;
   readonly #parts: CommitParts;
   readonly #queue = new Fifo<Commit>();
+  readonly #groupSize = new PieceSize(GROUP_COMMITS.min);
   /** Orders each key's publishes that happen outside the transaction. Later commits of the key wait for them; other keys do not. */
   readonly #publishing = new SerialQueues<unknown>();
   /** How many times each commit was rejected and tried again. */
@@ -245,7 +249,9 @@ export class Committer implements Commits, HeldCommits {
       if (!isFitting && group.length > 0) break;
       group.push(next);
       this.#queue.shift();
-      if (!isFitting || group.length === GROUP_COMMITS_MAX) break;
+      if (!isFitting || group.length === GROUP_COMMITS.max) break;
+      // Commits of one key stay together, because the last one often replaces the records of the others.
+      if (group.length >= this.#groupSize.max && this.#queue.peek()?.events[0]?.queue !== next.events[0]?.queue) break;
     }
     return group;
   }
@@ -317,7 +323,7 @@ export class Committer implements Commits, HeldCommits {
   }
 
   async #apply(group: readonly Commit[]): Promise<void> {
-    const { writer, intake, room } = this.#options;
+    const { writer, intake, room, seams } = this.#options;
     const { kind, mirror } = intake.store;
     for (const commit of group) requireResults(commit);
     if (this.#checksOrder) checkOrder(group);
@@ -334,8 +340,12 @@ export class Committer implements Commits, HeldCommits {
       intake.dropReassigned();
       return !group.some(isDiscarded) && draft.conditions.every((holds) => holds());
     };
-    const write = (stored: readonly TopicEvents[]): Promise<void> =>
-      writer.apply(znodes, { publishes: [...publishes, ...stored], settles, guards: [...guards], isCurrent });
+    const times = { sentMs: 0, writtenMs: 0 };
+    const write = async (stored: readonly TopicEvents[]): Promise<void> => {
+      times.sentMs = seams.clock.elapsedMs();
+      await writer.apply(znodes, { publishes: [...publishes, ...stored], settles, guards: [...guards], isCurrent });
+      times.writtenMs = seams.clock.elapsedMs();
+    };
     const release = room.claim(group, records);
     this.#publishes = publishes;
     try {
@@ -348,6 +358,16 @@ export class Committer implements Commits, HeldCommits {
     if (!isStored && records.length > 0) mirror.apply(records);
     if (!hasOffsets) this.settle(draft.settles);
     this.#conclude(group, draft.emission.later, hasOffsets);
+    this.#resizeGroups(group.length, times);
+  }
+
+  /**
+   * The store takes a transaction in one piece, and the host's requests wait meanwhile (E374). With a slow disk or broker, small
+   * transactions would leave this thread idle, so a piece may also take half as long as its write.
+   */
+  #resizeGroups(commits: number, { sentMs, writtenMs }: Record<'sentMs' | 'writtenMs', number>): void {
+    const tookMs = this.#options.seams.clock.elapsedMs() - writtenMs;
+    this.#groupSize.onDone(commits, { tookMs, allowedMs: Math.max(TURN_MS, (writtenMs - sentMs) / 2) });
   }
 
   /** Waits for as long as a topic is unavailable. If the transaction then fails, these events are published again. */

@@ -3,22 +3,21 @@
  * another partition. Each transaction proves that the partition is still assigned as it was.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { forwardedId, HOME_NOTES, type HomeNote, homeNoteOf } from '../../../../core/events/state/key-homes.ts';
 import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
+import type { Clock } from '../../../../core/hooks/steps.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { retry } from '../../../kit/retry.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
 import type { PipelineStore } from '../../base/state/pipeline-store.ts';
 
 const CHARS_MAX = 2 << 20;
 const RECORDS_MAX = 1000;
-/** After so many records of a search, the event loop gets a turn. */
-const RECORDS_PER_TURN = 1000;
 
 /** Partitions, each with the number of its assignment. */
 export type Assigned = ReadonlyMap<number, number>;
@@ -87,7 +86,7 @@ export class HomeWriter {
   async move(assigned: Assigned, moves: Iterable<readonly StoreRecord[]>): Promise<number> {
     const records: StoreRecord[] = [];
     let [chars, count] = [0, 0];
-    for await (const move of withRecords(moves)) {
+    for await (const move of withRecords(moves, this.#options.seams.clock)) {
       records.push(...move);
       count += 1;
       chars += move.at(-1)?.text?.length ?? 0;
@@ -162,10 +161,12 @@ export class HomeWriter {
 }
 
 /** Leaves out the empty moves. */
-export async function* withRecords(moves: Iterable<readonly StoreRecord[]>): AsyncGenerator<readonly StoreRecord[]> {
-  let seen = 0;
+export async function* withRecords(
+  moves: Iterable<readonly StoreRecord[]>,
+  clock: Clock,
+): AsyncGenerator<readonly StoreRecord[]> {
   for (const move of moves) {
     if (move.length > 0) yield move;
-    if (++seen % RECORDS_PER_TURN === 0) await nextTurn();
+    if (isTurnOver(clock)) await takeTurn(clock);
   }
 }

@@ -124,7 +124,8 @@ export class Homes {
     this.stopIfGrown(shape.partitions);
     await store.mirror.catchUp('takeover');
     const notes = await this.#writer.notes();
-    const hasStrays = notes.size === 0 && !(await withRecords(this.#moves(shape, notes)).next()).done;
+    const hasStrays =
+      notes.size === 0 && !(await withRecords(this.#moves(shape, notes), this.#options.seams.clock).next()).done;
     const step = nextHomeStep({ shape, notes, own: [...own.keys()], hasStrays });
     if (step.type === 'run') {
       this.#partitions = shape.partitions;

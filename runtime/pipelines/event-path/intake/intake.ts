@@ -12,7 +12,6 @@
  * A *credit* is room for one such delivery. A key's *home* is the partition that has its records, and a *note* is a named record there.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
@@ -28,9 +27,11 @@ import type { KeyAddress } from '../../../../core/events/scheduling/timers.ts';
 import type { Note, WaitingEvent } from '../../../../core/events/state/record-format.ts';
 import { InvariantViolation } from '../../../../core/kit/assert.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
+import { PieceSize } from '../../../../core/kit/piece-size.ts';
 import { instantOf, type Seams } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
+import { EndlessLoop, TURN_MS } from '../../../kit/take-turn.ts';
 import { reportToTests } from '../../../kit/test-checks.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
 import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
@@ -45,8 +46,8 @@ import { Homes } from './homes.ts';
 import { KeyGate } from './key-gate.ts';
 import { StoreFeed } from './store-feed.ts';
 
-/** After this many pulls the event loop gets a turn, in case neither propagator nor handler ever waits. */
-const PULLS_PER_TURN = 32;
+/** However long events take to decode, a pull may have this many. */
+const PULL_EVENTS_MIN = 32;
 /** After a pull has failed. */
 const PULL_AGAIN_MS = 5000;
 /** The store counts as loaded once it catches up within this time, or has tried so often. */
@@ -91,7 +92,7 @@ export interface IntakeReader {
   readonly isPaused: boolean;
   /** Finished events whose offsets are not committed yet. */
   readonly settling: number;
-  readonly tasks: LeavingTasks | null;
+  readonly tasks: (LeavingTasks & { readonly leavesStartsUnread: boolean }) | null;
   readonly lingering: LeavingEvents;
   /** A partition is about to move. */
   onLeaving(): void;
@@ -150,6 +151,9 @@ export class Intake {
   #arriving: readonly Delivery[] = [];
   /** Erased deliveries that were dropped since the last offer. */
   #dropped: readonly Delivery[] = [];
+  readonly #pullSize = new PieceSize(PULL_EVENTS_MIN);
+  /** How long the last pull has kept this thread busy. */
+  #pullMs = 0;
   #isPulling = false;
   #pullProblem: string | null = null;
   #onRoom: (() => void) | null = null;
@@ -347,7 +351,7 @@ export class Intake {
 
   /** Whether nothing will arrive unless the propagator gets more, or the sink makes room. */
   get isAtRest(): boolean {
-    return this.#isPulling || this.#room === 0 || this.#pullProblem !== null;
+    return this.#isPulling || this.#room === 0 || this.#pullProblem !== null || this.#leavesStartsUnread;
   }
 
   /** Whether the scheduler has everything that was loaded or pulled. */
@@ -692,7 +696,11 @@ export class Intake {
     if (this.#room === 0) return false;
     // Other processes wait until these partitions are emptied, so pulling continues during a pause.
     if (this.#sharedHomes?.isEmptying) return true;
-    return this.#reader !== null && !this.#reader.isPaused && !this.#isOverdue;
+    return this.#reader !== null && !this.#reader.isPaused && !this.#leavesStartsUnread && !this.#isOverdue;
+  }
+
+  get #leavesStartsUnread(): boolean {
+    return this.#reader?.tasks?.leavesStartsUnread === true;
   }
 
   /** Whether new deliveries would overtake stored events that are due. */
@@ -702,14 +710,15 @@ export class Intake {
   }
 
   async #pull(): Promise<void> {
-    for (let pulls = 1; !this.#closing.signal.aborted; ) {
+    const loop = new EndlessLoop(this.#options.seams.clock);
+    while (!this.#closing.signal.aborted) {
       if (!this.#mayPull) {
         await new Promise<void>((resolve) => (this.#onRoom = resolve));
         continue;
       }
       if (!(await this.#takeDeliveries())) return;
-      pulls += 1;
-      if (pulls % PULLS_PER_TURN === 0) await nextTurn();
+      const turn = loop.nextRound();
+      if (turn !== null) await turn;
     }
   }
 
@@ -732,6 +741,8 @@ export class Intake {
     this.scheduler.offer(this.#admit(arrived), now);
     if (this.#dropped.length > 0) this.#passDropped();
     this.#marks.onRead();
+    const tookMs = this.#pullMs + this.#options.seams.clock.elapsedMs() - now.elapsedMs;
+    this.#pullSize.onDone(arrived.length, { tookMs, allowedMs: TURN_MS });
     this.#reader?.onChange();
     return true;
   }
@@ -779,7 +790,7 @@ export class Intake {
     try {
       this.#isPulling = true;
       this.#pullProblem = null;
-      const pulled = await this.subscription.pull(this.#room);
+      const pulled = await this.#pullPiece();
       if (pulled === null) return null;
       this.#arriving = pulled;
       return this.topic.schema === null ? pulled : await this.topic.read(pulled);
@@ -792,6 +803,15 @@ export class Intake {
     }
     await seams.clock.wait(PULL_AGAIN_MS, this.#closing.signal).catch(() => {}); // closed
     return [];
+  }
+
+  /** Asks for as many events as this thread can decode and queue within a turn. */
+  #pullPiece(): ReturnType<CompleteSubscription['pull']> {
+    const { clock } = this.#options.seams;
+    const beganMs = clock.elapsedMs();
+    const pulling = this.subscription.pull(Math.min(this.#room, this.#pullSize.max));
+    this.#pullMs = clock.elapsedMs() - beganMs;
+    return pulling;
   }
 
   /** Without the deliveries whose partition was reassigned while they were on their way. */

@@ -6,7 +6,6 @@
  * twice, but are never lost.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, completeEvent, UndecodedEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { Yielded } from '../../../../core/events/envelope/yielded.ts';
@@ -18,12 +17,10 @@ import { messageOf, PluginError } from '../../../../core/kit/errors.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { isRetryable } from '../../../kit/retry.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
+import { EndlessLoop } from '../../../kit/take-turn.ts';
 import type { RemoveUnacceptable, Topic } from '../../base/topics/topic.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import type { Pump } from './pump.ts';
-
-/** After this many batches the event loop gets a turn, in case the generator never waits. */
-const BATCHES_PER_TURN = 32;
 
 interface SourceOptions {
   readonly pipeline: string;
@@ -49,13 +46,14 @@ export class Source {
   #pause = new AbortController();
   #hasRefusedInPause = false;
   #generated = 0;
-  #batches = 0;
+  readonly #loop: EndlessLoop;
   readonly #ids: CountedIds;
   /** Dead letters that are not written yet. */
   #unwrittenLetters: DeadLetter[] = [];
 
   constructor(options: SourceOptions) {
     this.#options = options;
+    this.#loop = new EndlessLoop(options.seams.clock);
     this.#ids = new CountedIds(`${options.run}-`);
   }
 
@@ -111,8 +109,8 @@ export class Source {
       } else if (pump === null) await this.#publish({ events, checkpoint });
       else pump.offer({ events, checkpoint });
     }
-    this.#batches += 1;
-    if (this.#batches % BATCHES_PER_TURN === 0) await nextTurn();
+    const turn = this.#loop.nextRound();
+    if (turn !== null) await turn;
   }
 
   /** Publishes what `store` has given to a pump. */

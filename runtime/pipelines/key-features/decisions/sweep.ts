@@ -19,13 +19,14 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import { ownString } from '../../../../core/kit/own-string.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { instantOf, type Seams } from '../../../events/shared/seams.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import { latestTask, stageOf } from '../tasks/task-stage.ts';
 import type { Tasks } from '../tasks/tasks.ts';
 import { hasBacklog } from '../unhandled/stored-backlog.ts';
 import type { TaskBars } from '../unhandled/task-bars.ts';
 
-/** The event loop gets a turn after so many keys. */
+/** A page ends earlier if the turn is over. */
 const PAGE_KEYS = 64;
 /** With so many uncommitted commands, the next page waits. */
 const OPEN_MAX = 192;
@@ -99,6 +100,7 @@ export class Sweep {
     await this.#catchUp();
     while (!this.#hasVisitedAll) {
       await this.#until(() => this.#open.size < OPEN_MAX + intake.scheduler.counts.parked && !isPausedOrErasing());
+      if (isTurnOver(seams.clock)) await takeTurn();
       await intake.store.mirror.whenReady(() => this.#visitPage());
       onChange();
       await seams.clock.wait(0, this.signal);
@@ -223,6 +225,7 @@ export class Sweep {
     for (const key of keys) {
       if (!this.#early.delete(key)) this.#visit(key);
       this.#after = key;
+      if (isTurnOver(this.#options.seams.clock)) return;
     }
     this.#hasVisitedAll = keys.length < PAGE_KEYS;
   }

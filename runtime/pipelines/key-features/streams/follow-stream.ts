@@ -70,7 +70,7 @@ export function followStream(
       due.status = whole !== undefined;
       while (!subscriber.closed) {
         if (due.added) {
-          await takeTurn();
+          await takeTurn(clock);
           due.added = false;
           const page = await keys.query((records) => readStream(records, reader), 'local');
           reader = emit(page);

@@ -16,7 +16,7 @@
  *     the end of its hold                    see `HOLD_MS` and slot-wait.ts
  */
 
-import { SlotWait } from '../../../../core/events/scheduling/slot-wait.ts';
+import { SlotWait, type WaitCauses } from '../../../../core/events/scheduling/slot-wait.ts';
 import { dueMsOf } from '../../../../core/events/state/key-record.ts';
 import { type ReadyEntry, rankOf } from '../../../../core/events/tasks/task-index.ts';
 import type { StoredTask, TaskChange } from '../../../../core/events/tasks/task-record.ts';
@@ -46,7 +46,7 @@ export interface EagerSeams extends Seams {
   readonly holdsCommits?: boolean;
 }
 
-interface EagerStartsOptions {
+interface EagerStartsOptions extends WaitCauses {
   readonly intake: TaskIntake;
   readonly records: TaskRecords;
   readonly commits: HeldCommits;
@@ -67,7 +67,7 @@ export class EagerStarts implements CommitPart {
    */
   readonly #storedBegun = new TransientMap<Commit, StoredTask>();
   readonly #storedWaiting = new TransientSet<Commit>();
-  readonly #slotWait = new SlotWait();
+  readonly #slotWait: SlotWait;
   /** No hold in `#begun` ends before this elapsed time. */
   #firstEndMs = Infinity;
   /** The commits that reads have released, and the functions that let those reads continue. */
@@ -78,6 +78,12 @@ export class EagerStarts implements CommitPart {
 
   constructor(options: EagerStartsOptions) {
     this.#options = options;
+    this.#slotWait = new SlotWait(options);
+  }
+
+  /** The elapsed time since which the oldest held start has waited for a slot; null if none waits. */
+  get waitingSinceMs(): number | null {
+    return this.#waiting.first?.sinceMs ?? null;
   }
 
   /** Tasks that wait or have begun, and that the store does not count yet. */

@@ -24,6 +24,7 @@ import { errorFrom } from '../../../../core/events/results/task-changes.ts';
 import type { CallEnd, CallWrite } from '../../../../core/events/scheduling/call-note.ts';
 import { FailureStreaks } from '../../../../core/events/scheduling/failure-streaks.ts';
 import type { EventRetryPolicy } from '../../../../core/events/scheduling/poison.ts';
+import { BusyTime } from '../../../../core/events/scheduling/slot-wait.ts';
 import type { TaskQueue } from '../../../../core/events/scheduling/task-queue.ts';
 import {
   type AttemptEnd,
@@ -127,6 +128,7 @@ export class TaskAttempts {
   readonly #updating = new Set<{ readonly task: StoredTask }>();
   /** Each function releases the disk space that a write has claimed. We call them at the close, since the last commits may never settle. */
   readonly #claims = new Set<() => void>();
+  readonly #slotTime = new BusyTime();
   #detachedCount = 0;
   #waitingWrites = 0;
   #lastCallId = 0;
@@ -161,6 +163,16 @@ export class TaskAttempts {
     const task = this.#lastRetried;
     if (task === null || this.#options.intake.partitionOf(task.home) === null) return null;
     return { detail: `${this.#labelOf(task)} is retried: ${task.failure}`, isUnavailable: task.outage !== undefined };
+  }
+
+  /** For how long calls have run so far. On the main thread, a task with a slot may still wait behind other pipelines' tasks. */
+  busyMs(elapsedMs: number): number {
+    return (this.#options.sent.options.taskTime?.() ?? this.#slotTime).totalMs(elapsedMs);
+  }
+
+  /** Whether tasks cannot begin even with a free slot. */
+  get isHeldUp(): boolean {
+    return (this.gateProblem ?? this.suspects.reason ?? this.#options.order.problem ?? this.diskProblem) !== null;
   }
 
   isBusy(ref: string): boolean {
@@ -273,6 +285,7 @@ export class TaskAttempts {
     this.#byCall.set(attempt.callId, attempt);
     this.#byRef.set(task.ref, attempt);
     queue.onStarted(task, elapsedMs);
+    this.#slotTime.onStart(elapsedMs);
     intake.store.touch(task.key);
     this.#options.gate.onTaskStarted(task, elapsedMs);
     if (admission.type === 'run') return void this.#unsent.add(attempt);
@@ -429,6 +442,7 @@ export class TaskAttempts {
     this.#unsent.delete(attempt);
     this.suspects.onEnded(task);
     queue.onEnded(task);
+    this.#slotTime.onEnd(seams.clock.elapsedMs());
     if (attempt.isRunning) this.#countCall(seams.clock.elapsedMs() - attempt.startedElapsedMs);
     this.#options.gate.onTaskEnded(task, end.type === 'returned' ? end.result.length : null);
     if (end.type === 'failed') queue.onFailed(task, end.failure, seams.clock.elapsedMs());

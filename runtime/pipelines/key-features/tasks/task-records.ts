@@ -57,6 +57,7 @@ export type TaskIntake = StoreView &
     | 'pipeline'
     | 'scheduler'
     | 'topic'
+    | 'isStarted'
     | 'guard'
     | 'crashGuard'
     | 'partitionOf'

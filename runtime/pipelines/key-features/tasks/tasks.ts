@@ -51,6 +51,7 @@ import { ResumeOrder } from './resume-order.ts';
 import { TaskAttempts } from './task-attempts.ts';
 import { TaskOutcomes } from './task-outcomes.ts';
 import { type TaskIntake, TaskRecords } from './task-records.ts';
+import { UnreadStarts } from './unread-starts.ts';
 
 /** How many entries of a partition it takes at a time. */
 const TAKE_MAX = 512;
@@ -95,6 +96,7 @@ export class Tasks implements LeavingTasks {
   readonly #options: TasksOptions;
   readonly #records: TaskRecords;
   readonly #shortcut: OutcomeShortcut;
+  readonly #unread: UnreadStarts;
   readonly #detached: DetachedCalls;
   readonly #awaited: AwaitedCalls;
   readonly #backoffs: BackoffShift;
@@ -112,9 +114,8 @@ export class Tasks implements LeavingTasks {
     const { intake, sent, commits, seams, signal } = options;
     const records = new TaskRecords(intake, commits, new StreamWriter(intake, options.hasStreamReader));
     const { clock } = seams;
-    const isRunning = (ref: string): boolean => this.attempts.startOf(ref) !== undefined;
     const { unhandled } = options.bars;
-    const eager = new EagerStarts({ ...options, records, isRunning, freeSlots: () => queue.freeSlots });
+    const eager = this.#newEagerStarts(options, records);
     const shortcut = new OutcomeShortcut({ ...options, unhandled });
     const order = new ResumeOrder({ ...options, unhandled, hasSlot: (key) => queue.hasSlot(key) });
     const isCommitDeferred = (task: StoredTask): boolean => eager.isCommitDeferred(task);
@@ -141,6 +142,7 @@ export class Tasks implements LeavingTasks {
     this.eager = eager;
     this.order = order;
     this.#shortcut = shortcut;
+    this.#unread = new UnreadStarts({ ...options, eager });
     eager.onUndoneTask = ({ ref }) => this.#revoke((task) => task.ref === ref, 'its start was not committed');
     this.queue = queue;
     this.outcomes = outcomes;
@@ -161,6 +163,17 @@ export class Tasks implements LeavingTasks {
       onLoaded: () => this.startOver(),
     });
     signal.addEventListener('abort', stop, { once: true });
+  }
+
+  #newEagerStarts(options: TasksOptions, records: TaskRecords): EagerStarts {
+    return new EagerStarts({
+      ...options,
+      records,
+      isRunning: (ref) => this.attempts.startOf(ref) !== undefined,
+      freeSlots: () => this.queue.freeSlots,
+      busyMs: (elapsedMs) => this.attempts.busyMs(elapsedMs),
+      isHeldUp: () => this.attempts.isHeldUp,
+    });
   }
 
   /** Null makes the queue forget the key, until `#follow` finds its tasks again. */
@@ -241,6 +254,18 @@ export class Tasks implements LeavingTasks {
     } else this.eager.storeAll();
     this.#shortcut.step();
     this.outcomes.commitHeld(elapsedMs, mayStart);
+    this.#unread.step(elapsedMs, { canBegin: !this.isPaused && this.queue.freeSlots > 0 });
+  }
+
+  /** The cancel of a selection waits for the starts before it. */
+  get leavesStartsUnread(): boolean {
+    return this.#unread.isOn && this.#options.bars.awaitsDecision === null;
+  }
+
+  /** Somebody is about to read committed records. See `EagerStarts.reveal`. */
+  reveal(key: string | null): Promise<void> | undefined {
+    this.#unread.onNeeded();
+    return this.eager.reveal(key);
   }
 
   /**
@@ -262,7 +287,8 @@ export class Tasks implements LeavingTasks {
   /** Milliseconds until it has something to do. */
   waitMs({ elapsedMs }: Instant): number {
     const { queue, outcomes, eager, order } = this;
-    return Math.max(0, Math.min(this.#nextMs, queue.nextMs, outcomes.nextMs, eager.nextMs, order.nextMs) - elapsedMs);
+    const partsMs = Math.min(queue.nextMs, outcomes.nextMs, eager.nextMs, order.nextMs, this.#unread.nextMs);
+    return Math.max(0, Math.min(this.#nextMs, partsMs) - elapsedMs);
   }
 
   find(outcome: PendingEvent): EndedTask | null {

@@ -74,7 +74,7 @@ export class Removal {
     try {
       this.#checkMayContinue();
       const cutoff = await this.#catchUp();
-      for (let after: string | null = null; ; await takeTurn()) {
+      for (let after: string | null = null; ; await takeTurn(this.#running.services.seams.clock)) {
         const keys: readonly string[] = await this.#states.query((records) => pageAfter(after, which, records));
         if (keys.length === 0) return this.#count;
         await this.#removePage(await this.#select(keys), cutoff);

@@ -78,7 +78,7 @@ export class RunLists {
         search.step(records.labels, finder.filter(request.where, phase)),
       );
       if (found !== null) return found;
-      await takeTurn();
+      await takeTurn(this.#options.clock);
       signal.throwIfAborted();
     }
   }
@@ -87,7 +87,7 @@ export class RunLists {
   async counts(prefix: string): Promise<PhaseCounts> {
     const activity = await this.#options.activity('all');
     let counts: PhaseCounts | undefined;
-    for (let after: string | undefined; ; await takeTurn()) {
+    for (let after: string | undefined; ; await takeTurn(this.#options.clock)) {
       const range = pageRange({ prefix, after, limit: COUNTED_AT_ONCE });
       const page = await this.#step(activity, ({ records: { phases, labels }, finder }) => {
         const keys = prefix === '' ? phases.keysIn('unsure', range) : labels.candidates({ status: true }, range);
@@ -122,7 +122,8 @@ export class RunLists {
         return { result: use({ records, finder: new RunFinder(records, present), runOf }) };
       });
       if (done !== null) return done.result;
-      while (!(await states.query(({ phases }) => phases.catchUp(clock.now()), 'local'))) await takeTurn();
+      while (!(await states.query(({ phases }) => phases.catchUp(clock.now()), 'local')))
+        await takeTurn(this.#options.clock);
     }
   }
 

@@ -260,7 +260,7 @@ export class Erasure {
     if (prefix === null) return;
     for (const store of this.#sinks.map(({ intake }) => intake.store)) {
       const pageOf = async (page: PageRequest) => {
-        if (page.after !== null) await takeTurn();
+        if (page.after !== null) await takeTurn(this.#options.services.seams.clock);
         const entries = await store.query(() => store.mirror.read((records) => records.keyNames(pageRange(page))));
         return { entries, next: entries[page.limit - 1] ?? null };
       };

@@ -416,7 +416,7 @@ export class Sink implements IntakeReader {
       expiryTimer: this.runs?.expiryTimer,
     });
     if (this.#options.view !== undefined) this.#followKeys();
-    this.intake.store.reveal = (key) => (this.isRunning ? this.tasks?.eager.reveal(key) : undefined);
+    this.intake.store.reveal = (key) => (this.isRunning ? this.tasks?.reveal(key) : undefined);
     // A pause may have come during the reload that has created this sink.
     this.tasks?.followPause();
     if (runner.tick !== undefined) void this.#keepTicking();
@@ -552,6 +552,7 @@ export class Sink implements IntakeReader {
         commits: this.#committer,
         view: this.#options.view,
         signal: this.#closing.signal,
+        clock: this.#options.seams.clock,
         onDropped: (deliveries) => this.#onErased(deliveries),
         nextChange: () => {
           this.onChange();

@@ -56,7 +56,7 @@ export class WorkMeter {
       (intake.problem ?? intake.store.topic.problem ?? intake.store.mirror.problem) !== null;
     while (sink.isRunning && isLoading() && !isStuck() && !late.aborted) await pause(LOAD_POLL_MS);
     if (isStuck()) return;
-    while (sink.isRunning && !late.aborted && !this.#dueRuns().isComplete) await takeTurn();
+    while (sink.isRunning && !late.aborted && !this.#dueRuns().isComplete) await takeTurn(this.#options.clock);
     // The response to an earlier request may lack the caller's events.
     await this.#asking;
     this.#askLag();

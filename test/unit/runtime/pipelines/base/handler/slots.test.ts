@@ -8,6 +8,7 @@ import { SharedTable, type SlotReport } from '../../../../../../runtime/pipeline
 import { Slots } from '../../../../../../runtime/pipelines/base/handler/slots.ts';
 import { HandlerRig, range } from '../../../../../support/handler-rig.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
+import { withThreadTime } from '../../../../../support/thread-time.ts';
 
 const t = suite('runtime/pipelines/base/handler/slots');
 t.after.each(() => HandlerRig.closeAll());
@@ -281,17 +282,20 @@ function runInstantly(clock: Clock, handle: () => undefined, report: (report: Sl
 
 t('instant calls give the event loop a turn after 4 ms, and a slower call at once', async () => {
   for (const [callMs, callsPerTurn] of [
-    [0.125, 33],
-    [1, 1],
+    [0.125, [33, 32]],
+    [1, [1, 1]],
   ] as const) {
-    let calls = 0;
-    const slots = runInstantly({ ...systemClock, elapsedMs: () => calls * callMs }, () => {
-      calls += 1;
+    await withThreadTime(async (work) => {
+      let calls = 0;
+      const slots = runInstantly(systemClock, () => {
+        calls += 1;
+        work(callMs);
+      });
+      const first = calls;
+      await nextTurn();
+      assert.equal([first, calls - first], callsPerTurn);
+      await slots.close();
     });
-    assert.is(calls, callsPerTurn);
-    await nextTurn();
-    assert.is(calls, 2 * callsPerTurn);
-    slots.close();
   }
 });
 

@@ -1,0 +1,23 @@
+/**
+ * Learns how many items fit into a piece of work that cannot stop midway, such as a commit (E374). An item may take a microsecond or a
+ * millisecond, so no fixed number suits all pipelines. While pieces take no time, as on a test's clock, there is no limit.
+ */
+
+export class PieceSize {
+  /** The most items that the next piece should have. */
+  max = Infinity;
+  readonly #min: number;
+
+  /** @param min  below this size, the fixed cost of a piece would outweigh its items */
+  constructor(min: number) {
+    this.#min = min;
+  }
+
+  /** The size changes by a factor of two at most, because a garbage collection can make any piece look slow. */
+  onDone(items: number, { tookMs, allowedMs }: { readonly tookMs: number; readonly allowedMs: number }): void {
+    if (items < this.#min) return;
+    const fitting = Math.floor((items * allowedMs) / tookMs);
+    if (tookMs > allowedMs) this.max = Math.max(this.#min, Math.floor(items / 2), fitting);
+    else this.max = Math.max(this.max, Math.min(2 * items, fitting));
+  }
+}
