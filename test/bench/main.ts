@@ -8,6 +8,7 @@ import { eraseBench } from './erase-bench.ts';
 import { eventsBench } from './events-bench.ts';
 import { handlersBench } from './handlers-bench.ts';
 import { hashingBench } from './hashing-bench.ts';
+import { hostBench } from './host-bench.ts';
 import { jobCostBench } from './job-cost-bench.ts';
 import { jobsBench } from './jobs-bench.ts';
 import { kafkaBench } from './kafka-bench.ts';
@@ -38,6 +39,7 @@ const BENCHES = {
   handlers: handlersBench,
   jobs: jobsBench,
   'job-cost': jobCostBench,
+  host: hostBench,
   hashing: hashingBench,
   keys: keysBench,
   commits: commitsBench,

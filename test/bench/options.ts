@@ -23,6 +23,9 @@ export interface BenchOptions {
   readonly znodes: number;
   /** Stored before the restarts of `keys`. */
   readonly keys: number;
+  /** The backlogs of `host`, and where its app runs. */
+  readonly sizes: readonly number[];
+  readonly thread: 'both' | 'main' | 'own';
   /** Another built checkout, which runs as a side. */
   readonly baseline: string | undefined;
 }
@@ -49,6 +52,8 @@ export const HELP = `npm run bench -- <name> [options]
   jobs        five loads of jobs beside BullMQ (needs Debian's redis-server), with memory and disk; the records of each job and their floors.
               --only flowing, paused, single, awaited or waiting, or several, separated by |
   job-cost    counts for one short job, with their floors: --only json, heap, records, busy, step or code
+  host        what a queue costs its web server, beside BullMQ: five counts with their floors, the route's p99, rates and memory.
+              --only flowing, add, poll, drain, empty, large, awaited, single, expiry or types, or several, separated by |
   hashing     a job that only computes, on 0, 1 and 2 worker threads: jobs per second, and how long the host's requests wait meanwhile
   commits     syncs, messages between threads and time for each request and step, beside OpenWorkflow (installed into --dir on demand)
   entries     a key with 10,000 entries, and labels among 1,000,000 keys (--quick: 300 and 20,000)
@@ -82,8 +87,10 @@ export const HELP = `npm run bench -- <name> [options]
   --warmup S           seconds before them (2; zookeeper, kafka: 20)
   --only TEXT          only rows whose name contains TEXT (zookeeper, handlers, keys, events: one of several, separated by |; handlers: $ ends a name)
   --sides WHICH        both, ours or theirs (both)
-  --baseline DIR       memory, start, keys, commits, kafka-commits, jobs, job-cost: another built checkout, as one more side. handlers: instead of BullMQ, at full load
+  --baseline DIR       memory, start, keys, commits, kafka-commits, jobs, job-cost, host: another built checkout, as one more side. handlers: instead of BullMQ, at full load
   --keys N             keys: how many are stored for restarts and scattered requests (200000); a tenth as many timers, half as many workflows
+  --sizes N,N          host: the jobs in the backlog (20000,200000; --quick: 2000). Below 20000, its other loads shrink too
+  --thread WHICH       host: our app on the main thread, with ownThread, or both: main, own or both (both)
   --no-life            without the leader's death and the memory of many znodes
   --record             write the tables into test/bench/RESULTS.md as well
   --dir DIR            where data directories go (/var/tmp); must be a disk
@@ -118,6 +125,8 @@ export function parseOptions(args: readonly string[]): BenchOptions {
     outstanding: positive('outstanding', values.outstanding, 100),
     znodes: positive('znodes', values.znodes, isQuick ? 10_000 : 100_000),
     keys: positive('keys', values.keys, isQuick ? 5000 : 200_000),
+    sizes: (values.sizes ?? (isQuick ? '2000' : '20000,200000')).split(',').map((size) => positive('sizes', size, 0)),
+    thread: oneOf('thread', values.thread ?? 'both', ['both', 'main', 'own'] as const),
     baseline: values.baseline,
   };
 }
@@ -142,6 +151,8 @@ function parse(args: readonly string[]) {
         outstanding: { type: 'string' },
         znodes: { type: 'string' },
         keys: { type: 'string' },
+        sizes: { type: 'string' },
+        thread: { type: 'string' },
         baseline: { type: 'string' },
       },
     });

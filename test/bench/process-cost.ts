@@ -20,6 +20,11 @@ export function cpuSeconds(pids: readonly number[]): number {
   return ticks / TICKS_PER_SECOND;
 }
 
+/** CPU time of the calling thread so far. */
+export function threadCpuMs(): number {
+  return Number.parseInt(readFileSync('/proc/thread-self/schedstat', 'latin1'), 10) / 1e6;
+}
+
 /** CPU time of the whole machine so far, without idling and without waiting for the disk. */
 export function machineCpuSeconds(): number {
   const [, user, nice, system, , , irq, softirq] = readFileSync('/proc/stat', 'latin1').split(/\s+/, 8).map(Number);

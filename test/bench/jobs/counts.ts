@@ -4,6 +4,7 @@ import type { HeapProfiler } from 'node:inspector';
 import { Session } from 'node:inspector/promises';
 import { Worker } from 'node:worker_threads';
 import type { JobQueue } from './loads.ts';
+import { observeJson } from './observe-json.ts';
 import { importFrom, openOurs } from './ours.ts';
 
 const WARM_UP_JOBS = 4000;
@@ -33,23 +34,6 @@ async function overWarmJobs(meter: Meter): Promise<number[]> {
   const figures = await read();
   await queue.close();
   return figures;
-}
-
-/** Call it before the product loads, because some modules keep the functions. */
-function observeJson(onText: (text: string) => void): void {
-  JSON.parse = new Proxy(JSON.parse, {
-    apply(parse, self, args) {
-      onText(String(args[0]));
-      return Reflect.apply(parse, self, args);
-    },
-  });
-  JSON.stringify = new Proxy(JSON.stringify, {
-    apply(stringify, self, args) {
-      const text: string | undefined = Reflect.apply(stringify, self, args);
-      onText(text ?? '');
-      return text;
-    },
-  });
 }
 
 function countJson(): Promise<number[]> {

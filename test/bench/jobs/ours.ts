@@ -49,7 +49,7 @@ export async function openOurs(checkout: string, worker: Worker, directory: stri
   };
 }
 
-function* readSegments(directory: string, topic: string): Iterable<Buffer> {
+export function* readSegments(directory: string, topic: string): Iterable<Buffer> {
   for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }))
     if (name.includes(topic) && name.endsWith('.log')) yield readFileSync(join(directory, name));
 }

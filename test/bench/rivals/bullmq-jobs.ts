@@ -1,11 +1,14 @@
-/** BullMQ as a side of the `jobs` benchmark. It keeps its finished jobs, on a Redis that syncs before each response. */
+/** BullMQ as a side of the `jobs` and `host` benchmarks. It keeps its finished jobs, on a Redis that syncs before each response. */
 
 import { Queue, QueueEvents, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
+import { type HostQueue, PAGE_JOBS } from '../host/contracts.ts';
 import { type JobData, type JobQueue, runJob, type Worker as Settings } from '../jobs/loads.ts';
 import { startRedis } from './redis-server.ts';
 
-export async function openBullMqJobs(settings: Settings, directory: string): Promise<JobQueue> {
+const PHASES = ['waiting', 'active', 'delayed', 'completed', 'failed'] as const;
+
+export async function openBullMqJobs(settings: Settings, directory: string): Promise<JobQueue & HostQueue> {
   const server = await startRedis(directory);
   const connection = new Redis(server.port, { maxRetriesPerRequest: null });
   // Until the server listens; ioredis tries again by itself.
@@ -42,6 +45,8 @@ export async function openBullMqJobs(settings: Settings, directory: string): Pro
     resume: () => queue.resume(),
     empty: () => queue.drain(),
     begun: () => begun,
+    done: async () => done,
+    poll: () => Promise.all([queue.getJobCounts(), ...PHASES.map((phase) => queue.getJobs(phase, 0, PAGE_JOBS - 1))]),
     async untilDone(count) {
       while (done < count) await new Promise<void>((resolve) => (onDone = resolve));
     },
