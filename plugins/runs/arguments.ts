@@ -132,7 +132,9 @@ export function checkedId(method: string, id: unknown): string | undefined {
 }
 
 export function checkStartSize(json: string | undefined): void {
-  const bytes = Buffer.byteLength(json ?? '');
+  // A character takes at most three bytes, so most data needs no count.
+  if (json === undefined || 3 * json.length <= START_MAX.dataBytes) return;
+  const bytes = Buffer.byteLength(json);
   if (bytes > START_MAX.dataBytes)
     throw new RangeError(
       `start needs data of up to ${START_MAX.dataBytes} bytes as JSON, found ${bytes}: store it elsewhere, and pass its address`,

@@ -113,6 +113,8 @@ export function jsonCharsOf(value: unknown, depth = 0): number {
   if (typeof value === 'string') return value.length + '""'.length;
   if (typeof value === 'boolean' || value === null || Number.isFinite(value)) return SCALAR_CHARS;
   if (typeof value !== 'object' || depth === DEPTH_MAX) return Number.NaN;
+  // A `toJSON` or a `then` of a plain object is one of its fields, so the walk finds it.
+  if (Object.getPrototypeOf(value) === Object.prototype) return charsOfFields(value, depth + 1);
   const { toJSON, then } = value as { toJSON?: unknown; then?: unknown };
   if (typeof toJSON === 'function') {
     const form: unknown = toJSON.call(value, '');
