@@ -54,12 +54,17 @@ export function takeTurn(clock?: Clock): Promise<void> {
   });
 }
 
+/** How long work may take that has waited since this time of `preciseMs`. See `BUSY_THREAD`. */
+export function shareSince(sinceMs: number): number {
+  return Math.min((preciseMs() - sinceMs) * BUSY_THREAD.share, BUSY_THREAD.turnMsMax);
+}
+
 /** Waiting work goes first. Otherwise a busy pipeline could use up every turn. */
 function onNextTurn(): void {
-  const shareMs = (preciseMs() - (turnEndMs ?? Infinity)) * BUSY_THREAD.share;
+  const shareMs = shareSince(turnEndMs ?? Infinity);
   turnEndMs = null;
   if (waiting.size === 0) return;
-  beginTurn(Math.max(TURN_MS, Math.min(shareMs, BUSY_THREAD.turnMsMax)));
+  beginTurn(Math.max(TURN_MS, shareMs));
   void serve();
 }
 

@@ -8,8 +8,9 @@
 import { setImmediate } from 'node:timers';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { preciseMs } from '../../../kit/clock.ts';
+import { shareSince } from '../../../kit/take-turn.ts';
 
-/** Tasks share a turn until they have taken this long together. */
+/** Tasks share a turn until they have taken this long together. If they have waited behind other work, instant ones get longer. */
 const TURN_MS = 1;
 const TURN_TASKS_MAX = 64;
 /**
@@ -29,6 +30,10 @@ export class TaskBurst {
   /** Starts that have their immediates. */
   #planned = 0;
   #workedMs = 0;
+  /** When this turn's first start was planned; null once it has run. */
+  #plannedAtMs: number | null = null;
+  #turnMs = TURN_MS;
+  #longestMs = 0;
   #current: Start | null = null;
   #currentSinceMs = 0;
   #reports: (() => void)[] = [];
@@ -49,15 +54,22 @@ export class TaskBurst {
    * or waits for I/O.
    */
   #plan(): void {
-    const wanted = this.#workedMs < TURN_MS ? Math.min(this.#queue.size, TURN_TASKS_MAX) : 0;
+    const wanted = this.#hasTime ? Math.min(this.#queue.size, TURN_TASKS_MAX) : 0;
+    if (this.#planned === 0 && wanted > 0) this.#plannedAtMs = preciseMs();
     for (; this.#planned < wanted; this.#planned += 1) {
       setImmediate(this.#start);
       setImmediate(this.#onStarted);
     }
   }
 
+  get #hasTime(): boolean {
+    return this.#workedMs < this.#turnMs && this.#longestMs < TURN_MS;
+  }
+
   readonly #start = (): void => {
-    const next = this.#workedMs < TURN_MS ? this.#queue.shift() : undefined;
+    if (this.#plannedAtMs !== null) this.#turnMs = Math.max(TURN_MS, shareSince(this.#plannedAtMs));
+    this.#plannedAtMs = null;
+    const next = this.#hasTime ? this.#queue.shift() : undefined;
     if (next === undefined) return;
     this.#current = next;
     this.#currentSinceMs = preciseMs();
@@ -69,9 +81,10 @@ export class TaskBurst {
     this.#current?.onTimed?.(ms);
     this.#current = null;
     this.#workedMs += ms;
+    this.#longestMs = Math.max(this.#longestMs, ms);
     this.#planned -= 1;
-    if (this.#planned > 0 && this.#workedMs < TURN_MS) return;
-    if (this.#planned === 0) this.#rest(Math.min(REST.turnsMax, Math.floor(this.#workedMs / REST.ms)));
+    if (this.#planned > 0 && this.#hasTime) return;
+    if (this.#planned === 0) this.#rest(Math.min(REST.turnsMax, Math.floor(this.#longestMs / REST.ms)));
     for (const send of this.#reports.splice(0)) send();
   };
 
@@ -79,6 +92,7 @@ export class TaskBurst {
   #rest(turns: number): void {
     if (turns > 0) return void setImmediate(() => this.#rest(turns - 1));
     this.#workedMs = 0;
+    this.#longestMs = 0;
     this.#plan();
   }
 }

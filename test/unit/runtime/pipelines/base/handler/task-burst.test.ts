@@ -1,8 +1,10 @@
 /** Which tasks share a report and a turn of the event loop. */
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { TaskBurst } from '../../../../../../runtime/pipelines/base/handler/task-burst.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
+import { withThreadTime } from '../../../../../support/thread-time.ts';
 
 const t = suite('pipeline/task burst');
 
@@ -42,6 +44,27 @@ t('more tasks than fit into a turn all start, in order, and are all reported', a
   for (const n of all) burst.add(() => burst.report(() => reported.push(n)));
   await eventually(() => reported.length === all.length);
   assert.equal(reported, all);
+});
+
+t('instant tasks get 1 ms of a turn, or half of the time that they have waited behind other work', async () => {
+  for (const [otherMs, expected] of [
+    [0, 4],
+    [10, 20],
+  ] as const) {
+    await withThreadTime(async (work) => {
+      const burst = new TaskBurst();
+      let started = 0;
+      const start = (): void => {
+        started += 1;
+        work(0.25);
+      };
+      for (let task = 0; task < 30; task += 1) burst.add(start);
+      work(otherMs);
+      await nextTurn();
+      assert.is(started, expected);
+      while (started < 30) await nextTurn();
+    });
+  }
 });
 
 t.run();
