@@ -2,30 +2,14 @@
 
 import { type JobData, type LoadName, loadOf } from '../bench/jobs/loads.ts';
 import { countWritten } from '../bench/jobs/ours.ts';
-import { Prng } from '../simulation/prng.ts';
 import { assert, suite } from '../support/suite.ts';
 import { libraryOf } from './contracts.ts';
-import { WorldClock } from './machine/clock.ts';
-import { WorldComputer } from './machine/computer.ts';
+import type { WorldClock } from './machine/clock.ts';
 import type { Thread } from './machine/contracts.ts';
-import { Network } from './machine/network.ts';
+import { simulate } from './simulate.ts';
 
 const t = suite('world/job cost');
 const JOBS = 300;
-const WORLD_MS_MAX = 600_000;
-
-async function simulate<Result>(program: (thread: Thread, clock: WorldClock) => Promise<Result>): Promise<Result> {
-  const clock = new WorldClock(new Prng(1));
-  const results: Result[] = [];
-  const errors: unknown[] = [];
-  const fail = (...why: unknown[]): void => void errors.push(...why);
-  const thread = new WorldComputer('host', { clock, network: new Network(clock), syncMs: 0.5, fail }).spawn();
-  thread.later(0, () => program(thread, clock).then((result) => results.push(result), fail));
-  await clock.run(() => results.length + errors.length > 0 || clock.nowMs > WORLD_MS_MAX, fail);
-  thread.kill();
-  assert.ok(results[0] !== undefined, errors.join(': ') || 'the program hangs');
-  return results[0];
-}
 
 async function addJobs(callers: number, add: (data: JobData) => Promise<unknown>): Promise<void> {
   let added = 0;

@@ -9,13 +9,15 @@ import { Network } from './machine/network.ts';
 
 const WORLD_MS_MAX = 600_000;
 
-export async function simulate<Result>(program: (thread: Thread) => Promise<Result>): Promise<Result> {
+export async function simulate<Result>(
+  program: (thread: Thread, clock: WorldClock) => Promise<Result>,
+): Promise<Result> {
   const clock = new WorldClock(new Prng(1));
   const results: Result[] = [];
   const errors: unknown[] = [];
   const fail = (...why: unknown[]): void => void errors.push(...why);
   const thread = new WorldComputer('host', { clock, network: new Network(clock), syncMs: 0.5, fail }).spawn();
-  thread.later(0, () => program(thread).then((result) => results.push(result), fail));
+  thread.later(0, () => program(thread, clock).then((result) => results.push(result), fail));
   await clock.run(() => results.length + errors.length > 0 || clock.nowMs > WORLD_MS_MAX, fail);
   thread.kill();
   assert.ok(results[0] !== undefined, errors.join(': ') || 'the program hangs');
