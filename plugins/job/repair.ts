@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, NonRetryableError, type StateView, type ViewedKey } from '../../core/hooks/index.ts';
 import { isShownRefusal } from '../runs/refused-start.ts';
-import { issueInRun } from '../runs/run-schema.ts';
+import { parseRun } from '../runs/run-schema.ts';
 import type { WorkflowRun } from '../runs/run-state.ts';
 import { jobOfRun } from './from-run.ts';
 import { moveLargeValues, valueIn } from './large-values.ts';
@@ -22,7 +22,7 @@ export function storeRepair(shown: unknown, key: ViewedKey, rules: Rules): Retur
   const loaded = loadViewed(key);
   const before = loaded.record ?? { queue: rules.name, order: 0 };
   if (shown === null) return { ...REMOVED, ...abortLostTask(before.job, undefined) };
-  const record = edited(before, checkedRun(shown), key);
+  const record = edited(before, parseRun(shown), key);
   const entries = moveLargeValues(record, loaded);
   return {
     // A view does not know whether its pipeline is shared, so it leaves the short form to the key's next turn.
@@ -38,14 +38,6 @@ export function storeRepair(shown: unknown, key: ViewedKey, rules: Rules): Retur
 function abortLostTask(old: Job | undefined, job: Job | undefined) {
   if (old?.task === undefined || old.task === job?.task) return undefined;
   return { tasks: { [taskNameOf(old)]: null } };
-}
-
-function checkedRun(shown: unknown): WorkflowRun {
-  const issue = issueInRun(shown);
-  if (issue === null) return shown as WorkflowRun;
-  throw new NonRetryableError(
-    `the new state does not match the handler's schema: ${issue.path.join('.')}: ${issue.message}`,
-  );
 }
 
 function edited(before: JobRecord, run: WorkflowRun, key: ViewedKey): JobRecord {

@@ -1,7 +1,8 @@
 /** Checks that a key's state is a run that the handler can continue, because `setState` or another handler may have written it. */
 
-import type { StandardSchema } from '../../core/hooks/index.ts';
+import { NonRetryableError, type StandardSchema } from '../../core/hooks/index.ts';
 import { propertiesOf } from './errors.ts';
+import type { WorkflowRun } from './run-state.ts';
 
 interface Issue {
   readonly path: readonly PropertyKey[];
@@ -77,6 +78,13 @@ export function issueInRun(run: unknown): Issue | null {
   if (issue !== null) return issue;
   const { status } = propertiesOf(run);
   return status === 'running' || status === 'held' ? runningRun(run) : null;
+}
+
+export function parseRun(shown: unknown): WorkflowRun {
+  const issue = issueInRun(shown);
+  if (issue === null) return shown as WorkflowRun;
+  const found = `${issue.path.join('.')}: ${issue.message}`;
+  throw new NonRetryableError(`the new state does not match the handler's schema: ${found}`);
 }
 
 /** Up to data format 6, the state was the whole run. */

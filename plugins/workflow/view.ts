@@ -1,9 +1,8 @@
 /** How `stateOf` and `setState` see a workflow's key: as one `WorkflowRun`. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { NonRetryableError, type StateView } from '../../core/hooks/index.ts';
-import { issueInRun } from '../runs/run-schema.ts';
-import type { WorkflowRun } from '../runs/run-state.ts';
+import type { StateView } from '../../core/hooks/index.ts';
+import { parseRun } from '../runs/run-schema.ts';
 import { heapBytesOf } from '../runs/values.ts';
 import { editOptionsFor, isWholeRun } from './earlier-releases/formats.ts';
 import { isRetried } from './earlier-releases/label-retry.ts';
@@ -38,13 +37,6 @@ export const RUN_VIEW: StateView = {
     return { ...changes, timers: { continue: { afterMs: 0 } } };
   },
 };
-
-function parseRun(shown: unknown): WorkflowRun {
-  const issue = issueInRun(shown);
-  if (issue === null) return shown as WorkflowRun;
-  const found = `${issue.path.join('.')}: ${issue.message}`;
-  throw new NonRetryableError(`the new state does not match the handler's schema: ${found}`);
-}
 
 /** The fields whose change needs a turn. */
 function progressOf({ status, undoing, dueAtMs }: RunHead) {
