@@ -108,7 +108,7 @@ function writeSummary({ leftOut, write }: Quiet): void {
   inEmptyContext(() => write(` (${leftOut} ${leftOut === 1 ? 'line' : 'lines'} like this left out)`));
 }
 
-function backgroundTimer(ms: number, onTime: () => void): () => void {
+export function backgroundTimer(ms: number, onTime: () => void): () => void {
   const timer = setTimeout(onTime, ms).unref();
   return () => clearTimeout(timer);
 }

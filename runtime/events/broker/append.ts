@@ -83,11 +83,12 @@ function refused({ partition, log }: PartitionHome, error: unknown): PartitionAn
 }
 
 function failed(index: number, errorCode: number, error: Error | null): PartitionAnswer {
-  return { index, errorCode, baseOffset: -1, errorMessage: error === null ? null : messageOf(error) };
+  const errorMessage = error === null ? null : `${codeOf(error)}: ${error.message}`;
+  return { index, errorCode, baseOffset: -1, errorMessage };
 }
 
 /** Marks errors of the system, such as a missing file descriptor: no event has caused them. */
-function messageOf(error: Error): string {
-  const own = 'code' in error && typeof error.code === 'string' ? error.code : 'OWNER_ERROR';
-  return `${'syscall' in error ? 'OWNER_SYSTEM' : own}: ${error.message}`;
+export function codeOf(error: Error): string {
+  if ('syscall' in error) return 'OWNER_SYSTEM';
+  return 'code' in error && typeof error.code === 'string' ? error.code : 'OWNER_ERROR';
 }

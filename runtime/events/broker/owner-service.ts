@@ -11,6 +11,7 @@ import { JuteReader } from '../../../core/kit/jute-reader.ts';
 import type { JuteWriter } from '../../../core/kit/jute-writer.ts';
 import type { Link } from '../../kit/bus/message-bus.ts';
 import { type Answer, type RequestContext, type ServeRequest, serversOf } from '../shared/api-handlers.ts';
+import { codeOf } from './append.ts';
 import { Broker, type BrokerOptions, type EraseRequest, type OpenRequest } from './broker.ts';
 import type { ExtentReport } from './extent-news.ts';
 import { removeHeld, replayHeld, replayJournals } from './journal-replay.ts';
@@ -294,10 +295,4 @@ export class OwnerService {
     writer.writeString(failure.message);
     this.#link.endFrame();
   }
-}
-
-/** Marks errors of the system, such as a missing file descriptor: no event has caused them. */
-function codeOf(error: Error): string {
-  if ('syscall' in error) return 'OWNER_SYSTEM';
-  return 'code' in error && typeof error.code === 'string' ? error.code : 'OWNER_ERROR';
 }

@@ -22,6 +22,7 @@ import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { loadCallContexts } from '../../../events/shared/call-contexts.ts';
 import { namedLog } from '../../../events/shared/pipeline-log.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
+import { backgroundTimer } from '../../../kit/log-throttle.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
 import { poolHost } from '../handler/handler-pool.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
@@ -305,17 +306,12 @@ export function lostStateWarning(topic: string): string {
   return `topic ${topic} is in memory, so a restart loses the handler's state and timers: use the propagator log`;
 }
 
-/** An abandoned start must not keep the process alive. */
-function backgroundTimer(ms: number, onTime: () => void): () => void {
-  const timer = setTimeout(onTime, ms).unref();
-  return () => clearTimeout(timer);
-}
-
 /** Creates a step on this thread. @throws PluginError when `create` throws */
 export async function makeStep<Step>(
   step: CheckedStep<Step>,
   kind: StepKind,
   context: StepContext,
+  // An abandoned start must not keep the process alive.
   startTimer = backgroundTimer,
 ): Promise<Step> {
   const log = namedLog(context.log, `${kind} ${step.name}`);
