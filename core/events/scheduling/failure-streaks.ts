@@ -11,6 +11,8 @@ const ERROR_CHARS_MAX = 300;
 /** If no attempt has ended this long after the last retry was due, the work has probably moved or is cancelled. */
 const FORGET_MS = 30 * 60_000;
 
+export const ERASED_MESSAGE = '(an erase has removed the message)';
+
 export interface FailureStreak {
   readonly attempts: number;
   /** Whether more than one event or task has failed. */
@@ -73,6 +75,11 @@ export class FailureStreaks {
   /** The work gets no further attempt. */
   onGone(id: string): void {
     if (this.#streaks.size > 0) for (const { retried } of this.#streaks.values()) retried.delete(id);
+  }
+
+  /** The counts stay, because an erase ends no outage. */
+  eraseMessages(): void {
+    for (const { last } of this.#streaks.values()) last.error = ERASED_MESSAGE;
   }
 
   list(elapsedMs: number): readonly FailureStreak[] {

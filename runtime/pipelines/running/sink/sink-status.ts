@@ -1,3 +1,4 @@
+import { ERASED_MESSAGE, type FailureStreaks } from '../../../../core/events/scheduling/failure-streaks.ts';
 import { withGap } from '../../../../core/events/scheduling/fair/gap.ts';
 import { describeTenant, type TenantStatus } from '../../../../core/events/scheduling/fair/waiting-tenants.ts';
 import type { ParkedKey } from '../../../../core/events/scheduling/scheduler.ts';
@@ -158,11 +159,20 @@ export class SinkReport {
     };
   }
 
+  /** Forgets the last errors of all keys, because that of a batch or of an operator's output may quote any key's data. */
+  eraseMessages(): void {
+    this.#parts.executor.outage &&= ERASED_MESSAGE;
+    for (const streaks of this.#allStreaks()) streaks.eraseMessages();
+  }
+
+  #allStreaks(): readonly FailureStreaks[] {
+    const { executor, runner } = this.#parts;
+    return [this.#sink.tasks?.attempts, runner.load.inner, executor].flatMap((caller) => caller?.streaks ?? []);
+  }
+
   #signs(): HealthSigns {
-    const { executor, runner, seams } = this.#parts;
-    const { tasks, runs } = this.#sink;
-    const callers = [tasks?.attempts, runner.load.inner, executor];
-    const streaks = callers.flatMap((one) => one?.streaks.list(seams.clock.elapsedMs()) ?? []);
+    const { runs } = this.#sink;
+    const streaks = this.#allStreaks().flatMap((one) => one.list(this.#parts.seams.clock.elapsedMs()));
     const failedRuns = runs?.failed.recent;
     return { streaks, ...(runs && { runNoun: runs.noun }), ...(failedRuns && { failedRuns }) };
   }

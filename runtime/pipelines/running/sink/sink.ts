@@ -561,6 +561,7 @@ export class Sink implements IntakeReader {
       });
       if (this.intake.halted !== null) throw this.intake.halted;
       this.#options.replies.onErased(keys);
+      this.report.eraseMessages();
     } finally {
       this.#isErasingEntries = false;
       this.#disk.room.forget();

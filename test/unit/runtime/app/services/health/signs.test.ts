@@ -1,6 +1,6 @@
 /** Findings that depend on what a pipeline remembers, on virtual time. */
 
-import { NonRetryableError } from '../../../../../../core/hooks/index.ts';
+import { NonRetryableError, UnavailableError } from '../../../../../../core/hooks/index.ts';
 import { defineJob, defineWorkflow, runsOf } from '../../../../../../plugins/workflow/index.ts';
 import { findingsOf } from '../../../../../../runtime/app/services/health/findings.ts';
 import { type TestTopology, testTopology } from '../../../../../../runtime/app/testing.ts';
@@ -96,6 +96,40 @@ t('ended jobs that expire in a pause are no overdue work', async () => {
   await jobs.result((await jobs.start(null)).key);
   await topology.pause('mail');
   assert.is(await foundAfter(30), '');
+});
+
+async function assertErasesMessage(): Promise<void> {
+  await topology.advance(MINUTE_MS);
+  assert.match(JSON.stringify(topology.status()), 'secret of ada');
+  await topology.erase('ada');
+  assert.not.match(JSON.stringify(topology.status()), 'secret of ada');
+}
+
+t("an erase removes a job's error from the status, and the outage stays a finding", async () => {
+  const jobs = await open({ retry, run: ({ data }) => Promise.reject(new Error(`secret of ${data}`)) });
+  for (const key of [...'12345', 'ada']) await jobs.start(key, { key }).then(() => topology.advance(1000));
+  await assertErasesMessage();
+  assert.match(await foundAfter(1), /^attempts-failing: 6 attempts .*an erase has removed/);
+  assert.match(await foundAfter(10), /^attempts-failing: .*secret of \d$/);
+});
+
+for (const operators of [[], [{ use: 'dedupe' }]])
+  t(`an erase removes the error of an event after ${operators.length} operators`, async () => {
+    const handler = { use: () => Promise.reject(new Error('secret of ada')) };
+    topology = await testTopology({ pipelines: [{ name: 'bill', topic: 'orders', operators, handler }] });
+    await topology.publish('orders', { type: 'order', partitionkey: 'ada' });
+    await assertErasesMessage();
+  });
+
+t('an erase removes the error of an unavailable target, while other keys still wait for it', async () => {
+  let failing = '';
+  const use = () => Promise.reject(new UnavailableError(`secret of ${failing}`, { retryAfterMs: 2 * MINUTE_MS }));
+  topology = await testTopology({ pipelines: [{ name: 'bill', topic: 'orders', handler: { use } }] });
+  for (failing of ['bob', 'ada']) {
+    await topology.publish('orders', { type: 'order', partitionkey: failing });
+    await topology.advance(1000);
+  }
+  await assertErasesMessage();
 });
 
 t.run();
