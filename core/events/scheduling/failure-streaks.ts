@@ -7,7 +7,8 @@ import { type Failure, withCauses } from '../results/failure.ts';
 
 const NAMES_MAX = 32;
 const RETRIES_MAX = 100;
-const ERROR_CHARS_MAX = 300;
+/** How much of an error a finding quotes. */
+export const ERROR_CHARS_MAX = 300;
 /** If no attempt has ended this long after the last retry was due, the work has probably moved or is cancelled. */
 const FORGET_MS = 30 * 60_000;
 

@@ -1,7 +1,10 @@
 /** Remembers which runs have failed lately, for the findings. The store counts failed runs too, but keeps them for days. */
 
+import type { RunKind } from '../../../core/events/entries/run-kind.ts';
 import { type Labels, PROBLEM_LABEL } from '../../../core/events/labels/labels.ts';
-import { labelsTextOf } from '../../../core/events/state/key-record.ts';
+import { failureOf, withCauses } from '../../../core/events/results/failure.ts';
+import { ERROR_CHARS_MAX } from '../../../core/events/scheduling/failure-streaks.ts';
+import { labelsTextOf, parseState } from '../../../core/events/state/key-record.ts';
 import type { Clock } from '../../../core/hooks/steps.ts';
 import { type HealthSigns, RECENT_FAILURES } from '../base/pipeline-status.ts';
 import type { PipelineStore } from '../base/state/pipeline-store.ts';
@@ -12,12 +15,19 @@ const MARK = `"${PROBLEM_LABEL}":`;
 /** This part compares a result with the key's latest record. So list it before `keyRecords`, which replaces that record. */
 export class FailedRuns implements CommitPart {
   readonly #store: Pick<PipelineStore, 'keys' | 'mirror'>;
+  readonly #kind: RunKind;
   readonly #clock: Clock;
   /** When each key's run has failed, the oldest first. */
   readonly #failedMs = new Map<string, number>();
 
-  constructor(store: Pick<PipelineStore, 'keys' | 'mirror' | 'listen'>, clock: Clock, closing: AbortSignal) {
+  constructor(
+    store: Pick<PipelineStore, 'keys' | 'mirror' | 'listen'>,
+    kind: RunKind,
+    clock: Clock,
+    closing: AbortSignal,
+  ) {
     this.#store = store;
+    this.#kind = kind;
     this.#clock = clock;
     // An expiry, a removal and an erase delete a run without a call of its handler.
     const stopListening = store.listen({
@@ -50,12 +60,21 @@ export class FailedRuns implements CommitPart {
   get recent(): HealthSigns['failedRuns'] {
     this.#dropOld();
     for (const key of [...this.#failedMs.keys()].reverse()) {
-      const error = errorIn(this.#latest(key));
+      const error = this.#errorOf(key);
       if (error !== undefined) return { count: this.#failedMs.size, error };
       // Its commit was refused, or another process has changed it since.
       this.#failedMs.delete(key);
     }
     return undefined;
+  }
+
+  /** The label has only the error's own message. Its causes are in the run. */
+  #errorOf(key: string): string | undefined {
+    const record = this.#latest(key);
+    const message = errorIn(record);
+    if (message === undefined) return undefined;
+    const { stack } = failureOf(this.#kind.problemOf(parseState(record), key));
+    return withCauses(message, stack).slice(0, ERROR_CHARS_MAX);
   }
 
   #dropOld(): void {

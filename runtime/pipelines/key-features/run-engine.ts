@@ -28,7 +28,7 @@ export class RunEngine {
   constructor(options: RunEngineOptions) {
     const { kind, tasks, isPaused } = options;
     this.noun = kind.startRules.isJob ? 'job' : 'run';
-    this.failed = new FailedRuns(options.intake.store, options.seams.clock, options.signal);
+    this.failed = new FailedRuns(options.intake.store, kind, options.seams.clock, options.signal);
     const keepTimes = new KeepTimes({ ...options, expiry: kind.expiry });
     const deleter = new RunDeleter(options);
     this.removals = new OwnRemovals({ ...options, deleter });

@@ -98,6 +98,23 @@ t('ended jobs that expire in a pause are no overdue work', async () => {
   assert.is(await foundAfter(30), '');
 });
 
+t("the finding of a failed job or run names its error's cause", async () => {
+  const call = () => Promise.reject(new TypeError('fetch failed', { cause: new Error('connect ECONNREFUSED') }));
+  const mail = defineJob({ name: 'mail', retry: { attempts: 1 }, run: call });
+  const refuse = () => call().catch((cause) => Promise.reject(new NonRetryableError('no charge', { cause })));
+  const order = defineWorkflow({ name: 'order', version: 1, run: (_, { step }) => step('charge', refuse) });
+  topology = await testTopology({ handlers: [mail, order], propagator: 'log' });
+  await runsOf(topology, mail).start(null);
+  await runsOf(topology, order).start(null);
+  const found = await foundAfter(1);
+  assert.match(found, /^runs-failed: 1 job .*error: TypeError: fetch failed, caused by connect ECONNREFUSED$/m, found);
+  assert.match(
+    found,
+    /^runs-failed: 1 run .*no charge, caused by TypeError: fetch failed, caused by connect ECONNREFUSED$/m,
+    found,
+  );
+});
+
 async function assertErasesMessage(): Promise<void> {
   await topology.advance(MINUTE_MS);
   assert.match(JSON.stringify(topology.status()), 'secret of ada');
