@@ -7,6 +7,12 @@ import { callSites, evaluatingModule } from './call-sites.ts';
 
 export type GetZnode = (znode: string | { readonly path: string }) => Promise<unknown>;
 
+/** How the app's previous thread has ended. */
+export interface ThreadDeath {
+  readonly cause: string;
+  readonly agoMs: number;
+}
+
 interface PluginPhases {
   /** Set once a handler thread begins to import its handler, or the app's own thread its module. */
   handlerFile: 'importing' | 'imported' | null;
@@ -14,6 +20,8 @@ interface PluginPhases {
   handlerGet?: GetZnode;
   /** Whether this is the thread of an app with `ownThread`. */
   isOwnThread?: boolean;
+  /** Set on such a thread if an earlier one has died. */
+  lastDeath?: () => ThreadDeath;
   /** The data directories whose start is in the hook `init` or `start`. */
   readonly starting: Set<string>;
 }

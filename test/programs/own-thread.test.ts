@@ -109,6 +109,8 @@ t('a thread that dies is replaced, also after a failed try, and the main thread 
       assert.equal(await onThread("app.lock('/lock', () => 'taken', { timeoutMs: 500 }).catch(({ name }) => name)"), 'TimeoutError');
       signal.throwIfAborted();
     });
+    const died = (await app.status()).findings.find(({ code }) => code === 'thread-died');
+    assert.match(died.detail, /^the app's thread died [0-9]+ [a-z]+ ago: it exited with code 3$/);
     await onThread('void app.stop()');`,
   );
   assert.match(running.stderr, /nothing awaited it.*forgotten/);

@@ -167,6 +167,13 @@ export const FINDING_KINDS = {
     means: 'A plugin reports `failing`, or its hook `health` throws.',
     advice: 'Fix what the plugin reports.',
   },
+  'thread-died': {
+    level: 'warn',
+    label: 'Thread died',
+    means: "With `ownThread`, the app's thread has died in the last 15 minutes, and a new one has replaced it.",
+    advice:
+      'Look in the log for an uncaught exception, a full heap or a call of `process.exit()`. Work that was running may have run twice.',
+  },
   'held-runs': {
     level: 'warn',
     label: 'Held runs',

@@ -13,6 +13,7 @@ import type { PipelinesReport } from '../../../ensemble/admin/metrics/runtime-re
 import { longestOfEachGroup, type StuckGroup } from '../../../events/topics/consume/stuck-groups.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { periodicChecks } from '../../../kit/periodic-checks.ts';
+import { phases } from '../../../kit/plugin-phases.ts';
 import type { PipelinesStatus } from '../../../pipelines/base/pipeline-status.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { ContinuousBackup } from '../../data/continuous-backup/continuous-backup.ts';
@@ -87,7 +88,8 @@ export class HealthPart implements Part {
       ...(stuckGroups.length > 0 && { stuckGroups }),
       plugins,
     };
-    return { ...status, findings: findingsOf({ ...status, ...this.#quorum(), lacksWorker }) };
+    const threadDeath = phases.lastDeath?.();
+    return { ...status, findings: findingsOf({ ...status, ...this.#quorum(), lacksWorker, threadDeath }) };
   }
 
   /** For the metrics and `/readyz`. */
@@ -105,6 +107,7 @@ export class HealthPart implements Part {
       ...this.#slowFacts,
       pipelines,
       stuckGroups: this.#stuckGroups,
+      threadDeath: phases.lastDeath?.(),
       leftBehind: catalog?.lastFindings() ?? [],
       configProblem: this.#uses.processes.all && (liveConfig?.condition.problem ?? null),
     });

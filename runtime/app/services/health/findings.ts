@@ -10,6 +10,8 @@ import type { BackupStatus, DamagedPartition, DiskStatus } from '../../../ensemb
 import { lossAdvice } from '../../../events/shared/loss-advice.ts';
 import { describeInvalid } from '../../../events/shared/znode-values.ts';
 import { describeStuck } from '../../../events/topics/consume/stuck-groups.ts';
+import type { ThreadDeath } from '../../../kit/plugin-phases.ts';
+import { RECENT_FAILURES } from '../../../pipelines/base/pipeline-status.ts';
 import { describeConnection } from '../ensemble/connection.ts';
 import { findingsOfPipeline } from './pipeline-findings.ts';
 import type { ProcessReport } from './process-reports.ts';
@@ -22,6 +24,8 @@ export interface HealthFacts extends Omit<RuntimeStatus, 'replicas' | 'findings'
   readonly lacksWorker?: boolean;
   /** Without `processes`: why this process does not have the latest configuration. */
   readonly configProblem?: string | null;
+  /** That of this process, with `ownThread`. */
+  readonly threadDeath?: ThreadDeath | undefined;
 }
 
 /** The worst first. Empty: all is well. */
@@ -51,12 +55,13 @@ function* ofEnsemble({ connection, quorum }: HealthFacts): Iterable<Finding> {
 
 /** Each process is judged by its own partitions, as its metrics are. */
 function* ofProcesses(facts: HealthFacts): Iterable<Finding> {
-  const { processes = [], pipelines, plugins, awaitsWorker, lacksWorker, configProblem } = facts;
+  const { processes = [], pipelines, plugins, awaitsWorker, lacksWorker, configProblem, threadDeath } = facts;
   if (configProblem) yield finding('old-configuration', configProblem);
   if (awaitsWorker || lacksWorker)
     yield finding('no-worker', 'no process runs the pipelines, so new work is stored until a worker joins');
   const isAlone = processes.length <= 1;
-  if (isAlone) yield* ofReport({ ...pipelines, plugins });
+  if (isAlone)
+    yield* ofReport({ ...pipelines, plugins, threadDeath: processes[0]?.report?.threadDeath ?? threadDeath });
   for (const { name, report } of processes) {
     if (report === null) yield finding('process-silent', `process ${name} does not respond`);
     else if (report.config.problem !== null) yield finding('old-configuration', `${name}: ${report.config.problem}`);
@@ -69,7 +74,10 @@ function* ofReport({
   pipelines,
   topics,
   plugins = [],
-}: Pick<ProcessReport, 'pipelines' | 'topics' | 'plugins'>): Iterable<Finding> {
+  threadDeath,
+}: Pick<ProcessReport, 'pipelines' | 'topics' | 'plugins' | 'threadDeath'>): Iterable<Finding> {
+  if (threadDeath !== undefined && threadDeath.agoMs < RECENT_FAILURES.ms)
+    yield finding('thread-died', `the app's thread died ${spanText(threadDeath.agoMs)} ago: ${threadDeath.cause}`);
   yield* pipelines.flatMap(findingsOfPipeline);
   for (const { name, registryProblem, writeProblem } of topics) {
     if (writeProblem !== undefined)

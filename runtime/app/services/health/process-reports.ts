@@ -2,6 +2,7 @@
 
 import type { PluginHealth } from '../../../../core/hooks/plugin-hooks.ts';
 import type { StuckGroup } from '../../../events/topics/consume/stuck-groups.ts';
+import { phases, type ThreadDeath } from '../../../kit/plugin-phases.ts';
 import type { PipelinesStatus } from '../../../pipelines/base/pipeline-status.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { ConfigCondition, LiveConfig } from '../../config/live/live-config.ts';
@@ -14,6 +15,8 @@ export interface ProcessReport extends PipelinesStatus {
   readonly plugins: readonly PluginHealth[];
   /** @internal Absent in older releases. */
   readonly stuckGroups?: readonly StuckGroup[];
+  /** @internal */
+  readonly threadDeath?: ThreadDeath | undefined;
 }
 
 /** A process and its report. */
@@ -30,7 +33,13 @@ export async function reportOf(
   const lags = await Promise.all(
     status.pipelines.map(async ({ name }) => [name, await pipelines.lag(name).catch(() => null)] as const),
   );
-  return { ...status, lags: Object.fromEntries(lags), config: liveConfig.condition, plugins: await pipelines.health() };
+  return {
+    ...status,
+    lags: Object.fromEntries(lags),
+    config: liveConfig.condition,
+    plugins: await pipelines.health(),
+    ...(phases.lastDeath && { threadDeath: phases.lastDeath() }),
+  };
 }
 
 /** A report with only the status of one pipeline, if this process has it. */

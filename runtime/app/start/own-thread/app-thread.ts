@@ -2,6 +2,7 @@
 
 import { parentPort, workerData } from 'node:worker_threads';
 import { exposeControl, openControl } from '../../../kit/bus/control.ts';
+import { machineMs } from '../../../kit/clock.ts';
 import { phases } from '../../../kit/plugin-phases.ts';
 import { collectAtRest } from '../../../kit/resting-garbage.ts';
 import { apps } from '../define-app/definition.ts';
@@ -15,6 +16,8 @@ if (data.release !== import.meta.packDigest)
 // The module may read its options from the arguments, and a handler's `file` is compared with the program.
 process.argv = [...data.argv];
 phases.isOwnThread = true;
+const { lastDeath } = data;
+if (lastDeath !== null) phases.lastDeath = () => ({ cause: lastDeath.cause, agoMs: machineMs() - lastDeath.atMs });
 
 const owner = new ThreadOwner(data, openControl<MainCalls>(data.mainCalls), (notice) =>
   parentPort?.postMessage(notice),

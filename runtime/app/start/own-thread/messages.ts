@@ -21,6 +21,8 @@ export interface ThreadPlan {
   readonly relaysLog: boolean;
   /** Set if the process is already shutting down. */
   readonly needs: HostNeeds | null;
+  /** For the finding `thread-died`. Its time is by `machineMs`, which all threads share. */
+  readonly lastDeath: { readonly cause: string; readonly atMs: number } | null;
 }
 
 export interface ThreadData extends ThreadPlan {

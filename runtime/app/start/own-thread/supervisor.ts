@@ -11,7 +11,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { isError, messageOf } from '../../../../core/kit/errors.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { inSpan } from '../../../kit/active-span.ts';
-import { monotonicMs } from '../../../kit/clock.ts';
+import { machineMs, monotonicMs } from '../../../kit/clock.ts';
 import { forwardLog, isHostLog, type Log, writeLog } from '../../../kit/logger.ts';
 import { startOwnTimer } from '../../../kit/own-handles.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -19,7 +19,7 @@ import type { RunningConfig } from '../../../pipelines/base/config/pipeline-conf
 import type { AppOptions, Place } from '../define-app/definition.ts';
 import type { Succession } from '../join/succession.ts';
 import { appModuleOf } from './app-module.ts';
-import type { HostNeeds, MainCalls, Notice } from './messages.ts';
+import type { HostNeeds, MainCalls, Notice, ThreadPlan } from './messages.ts';
 import { describeDeath, ThreadHandle } from './thread-handle.ts';
 
 const BACKOFF = { delayMs: 250, maxDelayMs: 10_000 };
@@ -28,6 +28,7 @@ const STABLE_MS = 60_000;
 /** With a short `stopTimeoutMs`, a stop's own work could otherwise count as a blocked thread. */
 const BLOCKED_MS_MIN = 5000;
 const WIND_DOWN_POLL_MS = 10;
+const CAUSE_CHARS_MAX = 300;
 
 export interface SupervisedApp {
   readonly succession: Succession;
@@ -48,6 +49,7 @@ export class Supervisor {
   #supervising: Promise<unknown> = Promise.resolve();
   #hasTopicInMemory = false;
   #wantsStandby = false;
+  #lastDeath: ThreadPlan['lastDeath'] = null;
   #needs: (() => HostNeeds) | null = null;
 
   constructor(app: SupervisedApp) {
@@ -145,6 +147,7 @@ export class Supervisor {
       if (running === null) this.#log('info', 'a new thread runs the app');
       const cause = await raceAbort(thread.ended, signal);
       [this.#thread, this.#state] = [null, 'starting'];
+      this.#lastDeath = { cause: String(messageOf(cause)).slice(0, CAUSE_CHARS_MAX), atMs: machineMs() };
       return { text: describeDeath(cause), cause, hasRun: true };
     } catch (cause) {
       signal.throwIfAborted();
@@ -163,6 +166,7 @@ export class Supervisor {
         joinedAt: succession.dataDir,
         relaysLog: isHostLog(succession.log),
         needs: this.#needs?.() ?? null,
+        lastDeath: this.#lastDeath,
       };
       const thread = new ThreadHandle(plan, this.#callbacks(thrown), (notice) => this.#onNotice(notice));
       this.#thread = thread;

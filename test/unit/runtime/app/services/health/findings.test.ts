@@ -28,6 +28,8 @@ function backlog(waiting: number, minutes: number, handlerMs: number): Partial<P
 
 const CASES: readonly (readonly [string, codes: string, Partial<PipelineStatus>, Partial<HealthFacts>?])[] = [
   ['an idle pipeline', '', {}],
+  ['a recent death of the thread', 'thread-died', {}, { threadDeath: { cause: 'oops', agoMs: 14 * MINUTE_MS } }],
+  ['an old death of the thread', '', {}, { threadDeath: { cause: 'oops', agoMs: 15 * MINUTE_MS } }],
   ['busy slots', '', { stall: BUSY }],
   ['a failed generator behind busy slots', 'source-failed', { stall: BUSY, generator: 'failed' }],
   ['two problems', 'partition-blocked problem-keys', { problemKeys: 2, stoppedPartitions: [1] }],
