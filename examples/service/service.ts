@@ -94,7 +94,7 @@ const { OWN_THREAD, ROLE, WORKER_URL, WORKER_PASSWORD } = process.env;
 export const app = defineApp({
   handlers: [quota, hash],
   plugins: [samples, pager],
-  ownThread: OWN_THREAD ? import.meta.url : undefined,
+  ownThread: OWN_THREAD ? import.meta.url : false,
   pipelines: ROLE !== 'web',
   remote: { url: WORKER_URL, password: WORKER_PASSWORD },
 });

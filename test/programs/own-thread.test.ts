@@ -253,6 +253,20 @@ t('a start that cannot work says why, and remote and pipelines: false start no t
   await passes(appWith(), main, others);
 });
 
+t('undefined gets a warning only where a bundler may have lost import.meta.url', async () => {
+  await passes(
+    appWith(),
+    `fs.writeFileSync('bundle.cjs', 'exports.call = (define, options) => define(options);');
+    const { call } = await import('./bundle.cjs');
+    const log = (level, text) => lines.push(level + ': ' + text);
+    defineApp({ log, ownThread: undefined });
+    for (const options of [{}, { ownThread: false }, { ownThread: undefined, pipelines: false }]) call(defineApp, { log, ...options });
+    assert.deepEqual(lines, []);
+    call(defineApp, { log, ownThread: undefined });
+    assert.match(lines.join(), /^warn: ownThread is undefined.*pass __filename.*pass false$/);`,
+  );
+});
+
 t('a script that is no file can use the app', async () => {
   project = makePageProject({ text: '', files: new Map([['app.mjs', IMPORTS + appWith(IN_MEMORY)]]) });
   const main = "import { app, onThread } from './app.mjs'; console.log(await onThread('isMainThread')); app.stop();";

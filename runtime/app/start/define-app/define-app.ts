@@ -49,7 +49,7 @@ import { type AppHost, type AppOptions, type AppStartOptions, apps, type Definit
 import { StartHookCalls } from './start-hooks.ts';
 import { requestAfterStart } from './start-wait.ts';
 import { AppSubscriptions, endAt } from './subscriptions.ts';
-import { unknownOptionWarnings } from './unknown-options.ts';
+import { lostThreadWarnings, unknownOptionWarnings } from './unknown-options.ts';
 
 const FRAMEWORK_COMMAND =
   /[\\/](?:\.bin|node_modules)[\\/](?:next|vite|astro|nitro|nitropack|nuxt|nuxi|@nuxt)(?:[\\/]|$)/;
@@ -91,7 +91,9 @@ export function defineApp(
   }
   const definition = { options, number: ++apps().evaluations, evaluatedMs: wallMs() };
   // A handler thread would only repeat the main thread's warnings.
-  if (phases.handlerFile === null) for (const text of unknownOptionWarnings(given)) logOf(definition)('warn', text);
+  if (phases.handlerFile === null)
+    for (const text of [...unknownOptionWarnings(given), ...lostThreadWarnings(options)])
+      logOf(definition)('warn', text);
   return new App(apps().ownThread?.adopt(definition) ?? definition);
 }
 

@@ -29,9 +29,9 @@ export interface AppOptions extends JoinOptions {
     | undefined;
   /**
    * Pass `import.meta.url`, or `__filename`, to run the app on a worker thread, which imports this module again. Your server's thread
-   * then only makes calls. It has no effect with `remote` or `pipelines: false`. Default: the app runs on the main thread.
+   * then only makes calls. It has no effect with `remote` or `pipelines: false`. Default false: the app runs on the main thread.
    */
-  readonly ownThread?: string | URL | undefined;
+  readonly ownThread?: string | URL | false | undefined;
   /** Set it to false if the app should listen to no signal. Then call `stop` yourself. Default true. */
   readonly signals?: boolean | undefined;
 }
@@ -124,8 +124,12 @@ export function apps(): Apps {
   return scope[APPS];
 }
 
-export function wantsOwnThread({ ownThread, remote, pipelines }: AppOptions): boolean {
-  return Boolean(ownThread) && !remote?.url && pipelines !== false;
+export function wantsOwnThread(options: AppOptions): boolean {
+  return Boolean(options.ownThread) && runsPipelines(options);
+}
+
+export function runsPipelines({ remote, pipelines }: AppOptions): boolean {
+  return !remote?.url && pipelines !== false;
 }
 
 export function logOf({ options }: Definition): Log {

@@ -1,7 +1,8 @@
-/** The warnings for options that `defineApp` does not have. It ignores them, so data or jobs would otherwise go missing in silence. */
+/** The warnings for options that `defineApp` ignores. Data, jobs or the app's thread would otherwise go missing in silence. */
 
 import { nearestName } from '../../../../core/kit/nearest-name.ts';
-import type { AppOptions } from './definition.ts';
+import { callSites } from '../../../kit/call-sites.ts';
+import { type AppOptions, runsPipelines } from './definition.ts';
 
 const KNOWN = Object.keys({
   handlers: true,
@@ -35,6 +36,18 @@ const PLACES: readonly (readonly [names: readonly string[], advice: (name: strin
 export function unknownOptionWarnings(options: object): readonly string[] {
   const unknown = Object.entries(options).filter(([name, value]) => value !== undefined && !KNOWN.includes(name));
   return unknown.map(([name]) => `defineApp ignores the unknown option ${name}: ${adviceFor(name)}`);
+}
+
+/** The frames before it are `callSites`, `lostThreadWarnings` and `defineApp`. */
+const CALLER_FRAME = 3;
+
+/** An ES module always has `import.meta.url`, so its `undefined` is deliberate. Only `defineApp` itself may call this. */
+export function lostThreadWarnings(options: AppOptions): readonly string[] {
+  if (!('ownThread' in options) || options.ownThread !== undefined || !runsPipelines(options)) return [];
+  if (callSites()[CALLER_FRAME]?.getFileName()?.startsWith('file:')) return [];
+  return [
+    'ownThread is undefined, so the app runs on the main thread. CommonJS has no import.meta.url: pass __filename, and keep that module out of your bundle. If you want no thread, pass false',
+  ];
 }
 
 function adviceFor(name: string): string {
