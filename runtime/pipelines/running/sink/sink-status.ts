@@ -1,3 +1,5 @@
+/** What a sink reports of itself: its counts, its stall, and the signs for the findings. */
+
 import { ERASED_MESSAGE, type FailureStreaks } from '../../../../core/events/scheduling/failure-streaks.ts';
 import { withGap } from '../../../../core/events/scheduling/fair/gap.ts';
 import { describeTenant, type TenantStatus } from '../../../../core/events/scheduling/fair/waiting-tenants.ts';
