@@ -105,9 +105,12 @@ t('counts and the first page read at most twice the records with a larger backlo
   const readsWith = async (count: number): Promise<number> => {
     for (; waiting < count; waiting += 1000) await fill(jobs, 1000);
     await app.catchUp('job');
-    reads = 0;
-    assert.is((await jobs.counts()).waiting, count);
-    await jobs.list({ status: 'running' })[Symbol.asyncIterator]().next();
+    // The first poll also updates the index, for the last few jobs. How many those are depends on the commits.
+    for (let poll = 0; poll < 2; poll += 1) {
+      reads = 0;
+      assert.is((await jobs.counts()).waiting, count);
+      await jobs.list({ status: 'running' })[Symbol.asyncIterator]().next();
+    }
     return reads;
   };
   await jobs.pause();

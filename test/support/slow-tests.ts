@@ -88,6 +88,7 @@ export const SLOW: readonly string[] = [
   'simulation/replica',
   'simulation/tenants',
   'unit/core/ensemble/tree/snapshot',
+  'unit/plugins/job/removal',
   'unit/plugins/job/selections',
   'unit/plugins/operators/against-model',
   'unit/plugins/workflow/lists',

@@ -15,7 +15,7 @@ import { historyOf } from '../storage/replica-place.ts';
 import type { WordRequest } from './four-letter/word-detector.ts';
 import type { HttpServer } from './http/http-server.ts';
 import { LoopDelays } from './loop-delays.ts';
-import { MainReports } from './main-reports.ts';
+import type { MainReports } from './main-reports.ts';
 import type { LatestReport, RuntimeReport } from './metrics/runtime-report.ts';
 import type { LinkFacts, ListeningPorts, LoopGauge, ReplicaView } from './replica-view.ts';
 
@@ -117,10 +117,11 @@ export class ReplicaAdmin {
     return { utilization: () => performance.eventLoopUtilization(), delays: this.#delays };
   }
 
-  #askRuntime(): Promise<LatestReport> {
+  async #askRuntime(): Promise<LatestReport> {
+    const { MainReports } = await import('./main-reports.ts');
     const { askReport, data, log } = this.#options;
     this.#reports ??= new MainReports({ askReport, warn: (text) => data.reportsProcess && log('warn', text) });
-    return this.#reports.latest();
+    return await this.#reports.latest();
   }
 }
 
