@@ -31,7 +31,8 @@ export class RunEngine {
     this.failed = new FailedRuns(options.intake.store, kind, options.seams.clock, options.signal);
     const keepTimes = new KeepTimes({ ...options, expiry: kind.expiry });
     const deleter = new RunDeleter(options);
-    this.removals = new OwnRemovals({ ...options, deleter });
+    const awaitsCommand = (key: string): boolean => this.preview(key, []).length > 0;
+    this.removals = new OwnRemovals({ ...options, deleter, awaitsCommand });
     this.expiryTimer = kind.expiry.timer;
     this.decisions = new Decisions({ ...options, isPausedOrErasing: () => isPaused() || tasks.isErasing });
     this.parts = [keepTimes, this.decisions];

@@ -8,6 +8,8 @@ import type { RunDeleter, RunDeleterOptions } from './run-deleter.ts';
 
 interface OwnRemovalsOptions extends RunDeleterOptions {
   readonly deleter: RunDeleter;
+  /** Whether the retry or cancel of a selection covers the key's run, and has yet to reach it. */
+  readonly awaitsCommand: (key: string) => boolean;
   /** Aborted when the sink closes. */
   readonly signal: AbortSignal;
   readonly onChange: () => void;
@@ -39,7 +41,7 @@ export class OwnRemovals {
 
   /** Returns the run to delete, or why there is none. */
   #find(key: string, cutoff: RemovalCutoff): KeyAddress | RemovalFate {
-    const { intake, kind, deleter, seams } = this.#options;
+    const { intake, kind, deleter, awaitsCommand, seams } = this.#options;
     const { scheduler, store } = intake;
     const home = store.mirror.read((records) => records.key(key)?.partition);
     // Only the owner's store is sure to be up to date.
@@ -48,7 +50,7 @@ export class OwnRemovals {
     const partition = deleter.partitionOf(home);
     if (partition === null) return 'elsewhere';
     const endedAtMs = deleter.endedAtMsOf(key);
-    if (endedAtMs === undefined) return 'spared';
+    if (endedAtMs === undefined || awaitsCommand(key)) return 'spared';
     const run = store.mirror.read((records) => {
       const viewed = committedKey(records, key);
       return { ...kind.expiry.originOf(viewed), status: viewed.labels.status, endedAtMs };

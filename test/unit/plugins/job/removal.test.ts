@@ -119,6 +119,18 @@ t('remove spares the jobs that start after it, also under a selected key', async
   assert.equal(await keysLeft(), ['k0', 'k99', 'new']);
 });
 
+t('remove spares a run that the command of a selection has yet to reach', async () => {
+  const runs = await open(workflow);
+  await Promise.all([fill(runs, 'a', 1, 'bad'), fill(runs, 'b', 1, 'bad')]);
+  await topology.advance(1000);
+  await topology.pause('work');
+  assert.is(await runs.cancel({ prefix: 'a', status: 'failed' }), 1);
+  assert.equal([await runs.remove({ status: 'failed' }), await keysLeft()], [1, ['a0']]);
+  await topology.resume('work');
+  await topology.advance(1000);
+  assert.is(await runs.remove({}), 1);
+});
+
 t('remove spares a child for as long as its parent needs it', async () => {
   const parent = defineWorkflow({
     name: 'parent',
