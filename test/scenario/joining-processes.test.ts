@@ -141,14 +141,15 @@ t('a new process is not ready, and takes no partition, until it has loaded its k
     const { partitionProblem } = await b.app.statusOf('work');
     assert.match(String(partitionProblem), /takes partitions once it has loaded/);
     assert.is(hasStarted, false);
-    assert.is(await readiness(), 'not ok: start: it is loading the keys of work\n');
+    // While this thread is busy, the port responds from an earlier report.
+    await eventually(async () => (await readiness()) === 'not ok: start: it is loading the keys of work\n');
     assert.is(await workersOf(a), 'a');
     assert.is((await a.app.statusOf('work')).partitions?.own, 4);
   } finally {
     load();
   }
   await started;
-  assert.is(await readiness(), 'ok\n');
+  await eventually(async () => (await readiness()) === 'ok\n');
   await eventually(async () => (await workersOf(a)) === 'a,b', PATIENT);
 });
 

@@ -98,7 +98,14 @@ function samplesOfTrouble(runtime: Runtime): readonly Sample[] {
   const disk = { state: 'low', freeBytes: 1, totalBytes: 10, problem: 'a test', largest } as const;
   const families = [
     ...connectedFamilies(
-      { pipelines, topics: [], findings: [finding('no-worker', 'a test'), finding('backlog', 'a test')] },
+      {
+        replicas: [],
+        ageMs: 0,
+        silentMs: 0,
+        pipelines,
+        topics: [],
+        findings: [finding('no-worker', 'a test'), finding('backlog', 'a test')],
+      },
       true,
     ),
     ...backupFamilies({

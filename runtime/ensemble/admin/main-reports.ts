@@ -1,5 +1,5 @@
 /**
- * Asks the main thread for its report, on a replica's thread. While the main thread is busy, its last report stands in, because a gap
+ * Asks the main thread for its report, from an admin port's thread. While the main thread is busy, its last report stands in, because a gap
  * in a series would restart the wait of every alert.
  */
 
@@ -10,7 +10,7 @@ import type { LatestReport, RuntimeReport } from './metrics/runtime-report.ts';
 
 const REPORT_WITHIN_MS = 250;
 
-interface MainReportsOptions {
+export interface MainReportsOptions {
   /** The response arrives by `onReport`. */
   readonly askReport: () => void;
   readonly warn: (text: string) => void;
@@ -30,11 +30,7 @@ export class MainReports {
   }
 
   async latest(): Promise<LatestReport> {
-    if (this.#askedMs === null) {
-      this.#askedMs = monotonicMs();
-      this.#options.askReport();
-    }
-    await this.#untilReported();
+    await this.untilAnswered(REPORT_WITHIN_MS);
     const nowMs = monotonicMs();
     const silentMs = nowMs - (this.#askedMs ?? nowMs);
     const blocked = silentMs >= BLOCKED_MS ? [blockedMainThread(silentMs)] : [];
@@ -54,14 +50,19 @@ export class MainReports {
     for (const end of this.#waiting) end();
   }
 
-  #untilReported(): Promise<void> {
+  /** Asks for a report, unless a request is open. @param withinMs  default: no limit */
+  untilAnswered(withinMs?: number): Promise<void> {
+    if (this.#askedMs === null) {
+      this.#askedMs = monotonicMs();
+      this.#options.askReport();
+    }
     return new Promise((resolve) => {
       const end = (): void => {
         clearTimeout(timer);
         this.#waiting.delete(end);
         resolve();
       };
-      const timer = setTimeout(end, REPORT_WITHIN_MS);
+      const timer = withinMs === undefined ? undefined : setTimeout(end, withinMs);
       this.#waiting.add(end);
     });
   }

@@ -10,7 +10,6 @@ import { socketTransport } from '../../../client/connection/socket-transport.ts'
 import { type ClientOptions, ObservableClient, type SessionState, type SessionTicket } from '../../../client/index.ts';
 import { lastingClient } from '../../../client/lasting-client.ts';
 import { DEFAULTS } from '../../../client/options.ts';
-import type { HttpServer } from '../../../ensemble/admin/http/http-server.ts';
 import { NO_PIPELINES, type PipelinesReport } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
 import { seedZnodes } from '../../../events/shared/client-znodes.ts';
@@ -56,7 +55,7 @@ export class ConnectedEnsemble {
   #cancelLog = (): void => {};
   #cancelRetry = (): void => {};
   readonly #closing = sharedAbort();
-  #pages: readonly HttpServer[] = [];
+  #closePorts: (() => Promise<unknown>) | undefined;
   #describePipelines = (): PipelinesReport => NO_PIPELINES;
 
   constructor(options: ConnectedEnsembleOptions) {
@@ -118,9 +117,12 @@ export class ConnectedEnsemble {
   /** Opens the configured HTTP ports for health and metrics. @throws the system's error if a port cannot be opened */
   async openPages(config: EnsembleConfig): Promise<void> {
     if (config.adminPort === null && config.metricsPort === null) return;
-    const { openConnectedPages } = await import('./connected-pages.ts');
-    const view = () => ({ connection: this.connection, pipelines: this.#describePipelines() });
-    this.#pages = await openConnectedPages(config, view);
+    const { openAdminPorts } = await import('./admin-ports.ts');
+    const view = () => {
+      const report = this.#describePipelines();
+      return { connection: this.connection, pipelines: report === NO_PIPELINES ? null : report };
+    };
+    this.#closePorts = await openAdminPorts(config, view, this.#options.log);
   }
 
   /** Idempotent. */
@@ -128,7 +130,7 @@ export class ConnectedEnsemble {
     this.#closing.abort(runtimeClosedError());
     this.#cancelLog();
     this.#cancelRetry();
-    await Promise.all([this.#client.close(), ...this.#pages.map((server) => server.close())]);
+    await Promise.all([this.#client.close(), this.#closePorts?.()]);
   }
 
   #warnOfOtherTimeout({ sessionTimeoutMs: grantedMs }: ObservableClient): void {

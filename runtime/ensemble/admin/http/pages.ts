@@ -12,8 +12,9 @@ import {
 import { SNAPSHOT_COMMANDS } from '../commands/snapshot-commands.ts';
 import { type Json, jsonPieces } from '../java-text.ts';
 import { PROMETHEUS_CONTENT_TYPE, prometheusText } from '../metrics/prometheus.ts';
+import type { LatestReport } from '../metrics/runtime-report.ts';
 import { NOT_SERVING, type ReplicaView, serverState } from '../replica-view.ts';
-import { findingChecks, HEALTH_CHECKS, type HealthCheck, health, mainThreadCheck } from './health.ts';
+import { findingChecks, HEALTH_CHECKS, type HealthCheck, health, LIVE, mainThreadCheck } from './health.ts';
 
 export interface PageRequest {
   readonly method: 'GET' | 'POST';
@@ -48,11 +49,15 @@ export const findAdminPage: FindReplicaPage = async (view, request) => {
   const checks = HEALTH_CHECKS.get(path);
   if (checks === undefined || method !== 'GET') return await findMetricsPage(view, request);
   if (path === '/readyz') return healthPage(view, [...checks, ...findingChecks(await view.askRuntime())], request);
-  const stuckMs = request.query.get('stuckMs');
-  if (stuckMs === null) return healthPage(view, checks, request);
-  if (!/^[1-9]\d{0,9}$/.test(stuckMs)) return INVALID_STUCK_MS;
-  return healthPage(view, [...checks, mainThreadCheck(await view.askRuntime(), Number(stuckMs))], request);
+  return request.query.has('stuckMs') ? stuckPage(await view.askRuntime(), request) : healthPage(view, checks, request);
 };
+
+/** The response to `/livez?stuckMs=`. */
+export function stuckPage(report: LatestReport, request: PageRequest): Page {
+  const stuckMs = request.query.get('stuckMs') ?? '';
+  if (!/^[1-9]\d{0,9}$/.test(stuckMs)) return INVALID_STUCK_MS;
+  return healthPage(null, [...LIVE, mainThreadCheck(report, Number(stuckMs))], request);
+}
 
 export const findMetricsPage: FindReplicaPage = async (view, { path, method }) => {
   if (path !== '/metrics' || method !== 'GET') return null;

@@ -21,7 +21,6 @@ import {
   type EventLogReport,
   type Histogram,
   type LatestReport,
-  type PipelinesReport,
   type RuntimeReport,
 } from './runtime-report.ts';
 import { METRICS, type Metric } from './zookeeper-metrics.ts';
@@ -119,10 +118,10 @@ function* ownFamilies(view: ReplicaView, runtime: LatestReport | null): Generato
 }
 
 /** The metrics of a process without replicas. @param isConnected  whether it can reach its ensemble */
-export function* connectedFamilies(runtime: PipelinesReport, isConnected: boolean): Generator<Family, void, undefined> {
+export function* connectedFamilies(runtime: LatestReport, isConnected: boolean): Generator<Family, void, undefined> {
   yield gauge('threadkeeper_connected', 'Whether a server of the external ensemble is reachable', isConnected ? 1 : 0);
   yield* processFamilies();
-  yield* runtimeFamilies({ replicas: [], ageMs: 0, silentMs: 0, ...runtime });
+  yield* runtimeFamilies(runtime);
   if (runtime.storeDisk !== undefined) yield* familiesOf(DISK, [runtime.storeDisk], () => ({}));
   if (runtime.brokerLags?.length) yield* lagFamilies(runtime.brokerLags);
 }
