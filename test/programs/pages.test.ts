@@ -46,9 +46,8 @@ for (const { path, page } of pages) {
   const programs = blocksOf(page, /^[jt]s$/).filter(({ code }) => /^import .* from 'threadkeeper/m.test(code));
   // Modules, tests and programs with an rc file are files of a project: see first-pages.test.ts, guides.test.ts and install/shop.test.ts.
   const saved = PROJECTS.includes(path) ? [...page.files.values()] : [];
-  const own = programs.filter(
-    ({ code }) => !saved.includes(code) && !/^export default|node:test|await start\(\)|defineApp\(\)/m.test(code),
-  );
+  const ofProject = /^export default|^import .* from '\.\/|node:test|await start\(\)|defineApp\(\)/m;
+  const own = programs.filter(({ code }) => !saved.includes(code) && !ofProject.test(code));
   for (const { code, line } of own) {
     t(`${path}:${line}: the program does what the page says`, async () => {
       // Programs that connect to servers find them; others start their own.
