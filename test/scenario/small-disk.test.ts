@@ -307,7 +307,7 @@ for (const kind of ['write', 'checkpoint'] as const)
     }
     await reach(runtime, 'tight');
     await jobs.resume();
-    await eventually(() => lines.some((line) => /key "[ab]" waits for space/.test(line)));
+    await eventually(() => lines.some((line) => /job "[ab]" waits for space/.test(line)));
     const [first = ''] = signals.keys();
     const second = first === 'a' ? 'b' : 'a';
     await runtime.erase(first);
