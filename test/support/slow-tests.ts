@@ -108,6 +108,7 @@ export const SLOW: readonly string[] = [
   'world/admin-page',
   'world/expiry-cost',
   'world/job-cost',
+  'world/job-types',
   'world/seams',
   'world/splits',
 ];
