@@ -53,7 +53,8 @@ export const HELP = `npm run soak -- <name> [options]
   interop        a hundred thousand znodes in directories that we and Apache ZooKeeper take from each other; our client
                  against ensembles of ours of every size, storage and carrier; outages of a minute; exactly-once effects over
                  Apache Kafka through a hundred kills of the process, and twenty of the broker; a million events that move there
-                 and back; MirrorMaker; our test ensembles in Vitest, Jest and Python's unittest
+                 and back; MirrorMaker; our test ensembles in Vitest, Jest and Python's unittest; the agent and Next.js examples;
+                 continuous backups to SeaweedFS
 
   frames         malformed input, made from a seed: every reader of foreign bytes, the frame decoder, whole replicas, our
                  client's decoder, and a running ensemble with neighbours, over sockets

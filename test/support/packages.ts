@@ -30,11 +30,9 @@ const PRODUCT = dependenciesOf('.', ['dependencies', 'optionalDependencies']);
 
 /** What each test file installs. Add yours if it calls a package manager. */
 export const INSTALLS: Readonly<Record<string, Partial<Record<Manager, readonly string[]>>>> = {
-  'install/agent.test.ts': { npm: example('agent') },
   'install/api-reference.test.ts': { npm: TYPEDOC },
   'install/install.test.ts': { npm: PRODUCT },
   'install/jobs.test.ts': { npm: example('jobs') },
-  'install/next.test.ts': { npm: [...example('next'), ...dependenciesOf('examples/service', ['dependencies'])] },
   'install/order-workflow.test.ts': { npm: example('order-workflow') },
   'install/service.test.ts': { npm: example('service') },
   'install/shop.test.ts': { npm: example('shop') },
@@ -48,6 +46,8 @@ export const INSTALLS: Readonly<Record<string, Partial<Record<Manager, readonly 
   'interop/pm2.test.ts': { npm: [PM2] },
   'interop/service.test.ts': { npm: [...example('service'), KAFKA_CLIENT] },
   'page/shop.test.ts': { npm: example('shop') },
+  'soak/agent.test.ts': { npm: example('agent') },
+  'soak/next.test.ts': { npm: [...example('next'), ...dependenciesOf('examples/service', ['dependencies'])] },
   'soak/test-runners.test.ts': { npm: TEST_RUNNERS },
 };
 

@@ -25,11 +25,8 @@ const DEFAULT_TIMEOUT_MS = 600_000;
  */
 export const LONGEST: readonly string[] = [
   'install/install',
-  'install/agent',
-  'install/next',
   'world/more-seeds',
   'interop/kafka-propagator',
-  'interop/continuous-backup',
   'interop/apache-ensemble',
   'interop/kafka-downtime',
   'interop/kafka/clients',

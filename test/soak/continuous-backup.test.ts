@@ -5,6 +5,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Bucket } from '../../runtime/app/data/continuous-backup/bucket.ts';
+import { BUCKET, CREDENTIALS, type Seaweed, startSeaweed } from '../interop/seaweedfs.ts';
 import { Bank } from '../kills/bank.ts';
 import { OutsideWorld } from '../kills/outside-world.ts';
 import { Prng } from '../simulation/prng.ts';
@@ -12,9 +13,8 @@ import { type FaultyStore, type StoreFault, startFaultyStore } from '../support/
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
-import { BUCKET, CREDENTIALS, type Seaweed, startSeaweed } from './seaweedfs.ts';
 
-const t = suite('interop/continuous backup', { timeoutMs: 1_200_000 });
+const t = suite('soak/continuous backup', { timeoutMs: 1_200_000 });
 
 const KILLS = Number(process.env.KILLS ?? 20);
 /** For the kills. One starts in half the time of three. */

@@ -6,7 +6,7 @@ import { filesOnPage, tryFramework } from '../platforms/frameworks.ts';
 import { tryService } from '../platforms/service-hosts.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('install/next', { timeoutMs: 1_400_000 });
+const t = suite('soak/next', { timeoutMs: 1_400_000 });
 
 t('the manual shows its glue, which has at most 10 lines besides imports', () => {
   const files = filesOnPage('Next.js');

@@ -8,7 +8,7 @@ import { makeShop } from '../support/installed-shop.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('install/agent', { timeoutMs: 900_000 });
+const t = suite('soak/agent', { timeoutMs: 900_000 });
 
 const { project, run, install, remove } = makeShop('agent');
 t.before(install);
@@ -60,7 +60,7 @@ t('its own tests pass', async () => {
 
 t('in a browser, the screen ends with the stored answer after a reload, a stop, a deploy and a retry', async () => {
   if (executablePath === undefined)
-    return console.log('install/agent: skipped the browser, there is no Chromium (apt-get install chromium)');
+    return console.log('soak/agent: skipped the browser, there is no Chromium (apt-get install chromium)');
   assert.match(await run('env', `CHROMIUM=${executablePath}`, 'npm', 'run', 'test:browser'), /pass 5\n/);
 });
 
