@@ -51,7 +51,7 @@ export function readerOf(rules: Rules): RunReader {
   };
 }
 
-/** Only `done` is told in this way: a label may have retried a failed job, and a large result is in an entry. */
+/** This reports only `done`: a label may have retried a failed job, and a large result is in an entry. */
 function resultIn(state: unknown, key: string, { run, start }: WantedRun): RunOutcome | undefined {
   const job = isStoredRecord(state) ? recordOf(state, key).job : undefined;
   if (job?.phase !== 'done' || job.result?.entry !== undefined) return undefined;

@@ -140,8 +140,7 @@ t('a stop does not start on a backlog that is too long to reach the request behi
   await eventually(() => calls > 2);
   const before = calls;
   assert.equal(await Promise.all([runtime.stop(), reply]), [true, 'closed']);
-  // A stop that worked through the backlog would start 600 events within its timeout.
-  assert.ok(calls - before < 300, `${calls - before} more events were started`);
+  assert.ok(calls - before < 20, `${calls - before} more events were started`);
 });
 
 for (const propagator of ['log', 'memory']) {

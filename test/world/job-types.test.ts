@@ -59,7 +59,7 @@ t('a job type that is not used has no files, and shares the syncs of a start', a
 
 t('job types whose first jobs start together take about five syncs each, and at most one after a restart', async () => {
   const cost = await costOfType(TYPES);
-  assert.ok(cost.first < 5.5 && cost.restart <= 1, JSON.stringify(cost));
+  assert.ok(cost.first < 5.1 && cost.restart <= 1, JSON.stringify(cost));
   assert.ok(cost.first > 2, "the count includes the replica's thread, which syncs the folders of two topics");
 });
 

@@ -1,7 +1,7 @@
 /**
  * Lets the large data of a start stay JSON text, from the call until `run` needs it (E377).
  *
- * Such an event looks like any other: its `data` is a getter, which parses the text. Whoever has read the data may change it, so the
+ * Such an event looks like any other: its `data` is a getter, which parses the text. A reader may change the data, so the
  * event is an ordinary one from then on. Code that does not know this file is therefore correct, and only pays for a parse. A spread
  * reads the data too. So on the path of a job, use `keepingText` to copy an event, and `withoutText` to look at its attributes.
  */

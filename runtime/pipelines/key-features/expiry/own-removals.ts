@@ -39,7 +39,7 @@ export class OwnRemovals {
     });
   }
 
-  /** Returns the run to delete, or why there is none. */
+  /** Returns the run to delete, or the reason to skip this key. */
   #find(key: string, cutoff: RemovalCutoff): KeyAddress | RemovalFate {
     const { intake, kind, deleter, awaitsCommand, seams } = this.#options;
     const { scheduler, store } = intake;
