@@ -28,6 +28,14 @@ export interface StartOptions {
   readonly ifOpen?: 'update' | 'reschedule' | 'ignore' | undefined;
 }
 
+/** The options of `send`. `Data` is what the workflow starts with. */
+export interface SendOptions<Data = unknown> {
+  /** An idempotency key, of up to 500 characters. Another event with the same key, type and `id` changes nothing. Default: a new id. */
+  readonly id?: string | undefined;
+  /** If the key has no open run, the event starts one with this data and these options, and that run gets it. */
+  readonly start?: (Pick<StartOptions, 'delayMs' | 'priority'> & { readonly data: Data }) | undefined;
+}
+
 /** Selects runs. The status `running` includes those that are waiting, delayed or suspended. */
 export interface RunSelection {
   /** `cancel`, `retry` and `remove` refuse `prefix: undefined`, which would select every key. */

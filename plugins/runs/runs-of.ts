@@ -23,6 +23,7 @@ import {
   type RunSelection,
   type RunStreamOptions,
   refusePromise,
+  type SendOptions,
   type StartOptions,
   withoutUndo,
 } from './arguments.ts';
@@ -214,10 +215,10 @@ export class Runs<Data = unknown, Result = unknown> {
    * the error has the `key` and the `id` with which to repeat the call.
    * @throws TypeError if the data has a promise
    */
-  send(key: string, type: string, data: unknown, options: Pick<StartOptions, 'id'> | undefined): Promise<void>;
+  send(key: string, type: string, data: unknown, options: SendOptions<Data> | undefined): Promise<void>;
   /** Stores an event for the run's `waitFor`, with a new id. */
   send(key: string, type: string, data?: unknown): Promise<void>;
-  async send(key: string, type: string, data?: unknown, options: Pick<StartOptions, 'id'> = {}): Promise<void> {
+  async send(key: string, type: string, data?: unknown, options: SendOptions<Data> = {}): Promise<void> {
     // A bound `send` may be passed to `map`, which gives it an index.
     if (typeof options !== 'number') check('send', options, ['id']);
     refusePromise('send', data);

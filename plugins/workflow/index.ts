@@ -8,6 +8,7 @@ export type {
   RetryRunOptions,
   RunSelection,
   RunStreamOptions,
+  SendOptions,
   StartOptions,
 } from '../runs/arguments.ts';
 export type { StepCall, StepContext, StepRetry, Stored } from '../runs/context.ts';
