@@ -14,24 +14,24 @@ t.after(() => directory.remove());
 t('the log names a damaged segment once, and then counts', async () => {
   const lines: string[] = [];
   const compacted = { propagator: { use: 'log', options: { cleanup: 'compact', segmentBytes: 4096 } } };
-  const topics = { a: compacted, b: compacted, c: compacted };
-  const config = { ensemble: { dataDir: directory.path }, topics };
+  const config = { ensemble: { dataDir: directory.path }, topics: { rows: compacted } };
   const app = defineApp({ config, log: (_, text) => void lines.push(text) });
-  const segmentOf = (topic: string) => join(directory.path, 'events', topic, '0', '00000000000000000000.log');
-  const linesOf = (topic: string) => lines.filter((line) => line.includes(`${segmentOf(topic)} is not compacted`));
-  const publish = (topic: string) => app.publish(topic, { type: 'row', partitionkey: 'k', data: 'x'.repeat(3000) });
+  const segmentAt = (offset: number) =>
+    join(directory.path, 'events/rows/0', `${String(offset).padStart(20, '0')}.log`);
+  const linesOf = (segment: string) => lines.filter((line) => line.includes(`${segment} is not compacted`));
+  const beginSegment = () => app.publish('rows', { type: 'row', partitionkey: 'k', data: 'x'.repeat(3000) });
   try {
-    // The line of each further topic shows that another round has begun.
-    for (const topic of Object.keys(topics)) {
-      await publish(topic);
-      writeFileSync(segmentOf(topic), readFileSync(segmentOf(topic)).fill('y', 1000, 1001));
-      await publish(topic);
-      await eventually(() => linesOf(topic).length > 0);
+    await beginSegment();
+    // A pass reads only the segments that were full when it began. So the second line shows that the first segment was read again.
+    for (const segment of [segmentAt(0), segmentAt(1)]) {
+      writeFileSync(segment, readFileSync(segment).fill('y', 1000, 1001));
+      await beginSegment();
+      await eventually(() => linesOf(segment).length > 0);
     }
   } finally {
     await app.close();
   }
-  const [, ...later] = linesOf('a');
+  const [, ...later] = linesOf(segmentAt(0));
   assert.ok(later.length > 0 && later.every((line) => line.endsWith('like this left out)')), later.join('\n'));
 });
 
