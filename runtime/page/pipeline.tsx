@@ -37,6 +37,9 @@ export function PipelineView({
   const { name, state } = pipeline;
   const hasRuns = withRuns?.includes(name) === true;
   const findings = [...dashboard.findings, ...pipeline.findings];
+  // A spare process is no finding, because nobody must act on it.
+  const hasSpareProcess =
+    pipeline.partitionProblem !== undefined && findings.every(({ code }) => code !== 'partitions-wait');
   const isRunning = state === 'running' && !pipeline.tasks?.isPaused;
   const toggle = () => ask(isRunning ? 'pipelines.pause' : 'pipelines.resume', { pipeline: name }).then(refresh);
   return (
@@ -51,6 +54,7 @@ export function PipelineView({
           <Findings findings={findings} />
         </div>
       )}
+      {hasSpareProcess && <p class="quiet">One process reports: {pipeline.partitionProblem}</p>}
       {hasRuns && <RunTiles pipeline={name} />}
       <Tiles pipeline={pipeline} hasRuns={hasRuns} />
       {isReader(pipeline) && <HistoryCharts pipeline={name} />}

@@ -116,7 +116,8 @@ t('a process without a partition warns, in its log and on the page', async () =>
   try {
     await Promise.all([first.start(), second.start()]);
     await eventually(() => lines.some((line) => /^warn .*has no partition of topic narrow/.test(line)));
-    await eventually(async () => JSON.stringify(await api(first, 'dashboard')).includes('has no partition'));
+    for (const app of [first, second])
+      await eventually(async () => JSON.stringify(await api(app, 'dashboard')).includes('has no partition'));
   } finally {
     await Promise.all([first.stop(), second.stop()]);
   }

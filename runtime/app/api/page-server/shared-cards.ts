@@ -8,8 +8,10 @@ export function mergeCard(own: PipelineCard, others: readonly PipelineCard[]): P
   if (all.length === 1) return own;
   const sum = (of: 'lag' | 'rate'): number | null =>
     all.every((one) => one[of] === null) ? null : all.reduce((total, one) => total + (one[of] ?? 0), 0);
+  const partitionProblem = all.find((one) => one.partitionProblem !== undefined)?.partitionProblem;
   return {
     ...own,
+    ...(partitionProblem && { partitionProblem }),
     ...sumCounts(all),
     problemKeys: all.reduce((total, { problemKeys = 0 }) => total + problemKeys, 0),
     lag: sum('lag'),
