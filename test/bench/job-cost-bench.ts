@@ -15,7 +15,6 @@ const METHOD = [
   '- `defineJob` with its defaults, on the main thread, with 60 bytes of data and 100 callers. The job returns at once',
   "- JSON is what passes `JSON.parse` and `JSON.stringify`. Allocations are from V8's sampling heap profiler, with collected objects",
   '- A function counts if it runs at least once for every 100 jobs, by precise coverage of the main thread',
-  '- A floor is the most that a job may take',
 ].join('\n');
 
 const ROWS = {

@@ -1,4 +1,4 @@
-/** Five loads of jobs beside BullMQ: speed, processor time, memory and disk, and the records that each job of ours takes. */
+/** Six loads of jobs beside BullMQ: speed, processor time, memory and disk, and the records that each job of ours takes. */
 
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -18,7 +18,6 @@ const LOAD = [
   '- `defineJob` and `defineApp` with their defaults, on the main thread. The callers are in the same process',
   '- BullMQ keeps its finished jobs, and its Redis has `appendfsync always`. Processor time and memory include Redis',
   '- The concurrency is 10, unless the row says otherwise. 4,000 jobs warm each side up',
-  '- A floor is the most that a job may take',
 ].join('\n');
 
 /** By side: the figures of all its runs. */

@@ -163,5 +163,5 @@ function tableOf(columns: readonly Column[]): string {
     ...columns.map(({ cells }) => cells[row as Row]?.map(show).join('; ') ?? '–'),
     target,
   ]);
-  return markdownTable([['', ...columns.map(({ name }) => name), ''], ...rows]);
+  return markdownTable([['', ...columns.map(({ name }) => name), 'floor or aim'], ...rows]);
 }

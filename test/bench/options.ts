@@ -49,8 +49,8 @@ export const HELP = `npm run bench -- <name> [options]
   memory      memory, the start and idle wake-ups of an app with jobs, beside BullMQ, with their floors. Needs a C compiler.
               --only memory or start; --quick: without wake-ups and 200,000 jobs
   handlers    handlers that return at once or wait, beside BullMQ (needs Debian's redis-server); behind delayed events; with state
-  jobs        five loads of jobs beside BullMQ (needs Debian's redis-server), with memory and disk; the records of each job and their floors.
-              --only flowing, paused, single, awaited or waiting, or several, separated by |
+  jobs        six loads of jobs beside BullMQ (needs Debian's redis-server), with memory and disk; the records of each job and their floors.
+              --only flowing, wide, paused, single, awaited or waiting, or several, separated by |
   job-cost    counts for one short job, with their floors: --only json, heap, records, busy, step or code
   host        what a queue costs its web server, beside BullMQ: five counts with their floors, the route's p99, rates and memory.
               --only flowing, add, poll, drain, empty, large, awaited, single, expiry or types, or several, separated by |
@@ -92,13 +92,14 @@ export const HELP = `npm run bench -- <name> [options]
   --sizes N,N          host: the jobs in the backlog (20000,200000; --quick: 2000). Below 20000, its other loads shrink too
   --thread WHICH       host: our app on the main thread, with ownThread, or both: main, own or both (both)
   --no-life            without the leader's death and the memory of many znodes
-  --record             write the tables into test/bench/RESULTS.md as well
+  --record             write the tables into test/bench/RESULTS.md as well, without their floors and aims
   --dir DIR            where data directories go (/var/tmp); must be a disk
   --znodes N           among which local-reads chooses at random (100000)
   --work KIND --connections C --outstanding D      the load of profile (set 10 100)
                        events: C publishes of 100 events under way (10)
 
 The sides take turns; each start is on an empty directory; figures are medians with [least–most] over the starts.
+A floor is the highest count allowed. An aim with × is relative to the rival.
 Full results go to test/bench/results/<name>.json.
 `;
 

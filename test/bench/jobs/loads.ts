@@ -67,6 +67,14 @@ export const LOADS = {
     floor: { records: 1.5, bytes: 1200 },
     run: (queue, callers) => callers(100, queue.add),
   },
+  wide: {
+    concurrency: 100,
+    waitMs: 0,
+    jobs: 16_000,
+    rows: ['100 callers add while the worker runs 100 at once, per second'],
+    floor: { records: 1.5, bytes: 1200 },
+    run: (queue, callers) => callers(100, queue.add),
+  },
   paused: {
     ...INSTANT,
     jobs: 10_000,
