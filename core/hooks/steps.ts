@@ -79,6 +79,15 @@ export interface StepContext {
    * - `replies`: read immediately, so a short retention is enough.
    */
   readonly purpose?: 'events' | 'letters' | 'state' | 'replies';
+  /** @internal At a start, a propagator reports here what its broker lacks, also if its own topic does not open. */
+  readonly survey?: {
+    /** The topics that this topic's pipelines open later. */
+    readonly ownTopics: readonly { readonly name: string; readonly purpose: 'state' | 'letters' | 'replies' }[];
+    /** The topic does not exist, and cannot be created. */
+    onMissing(name: string, text: string): void;
+    /** A topic is empty, and would lose records. */
+    onUnfit(text: string): void;
+  };
   /** The directory of the configuration file. Resolve relative paths in options against it. */
   readonly directory: string;
   readonly log: PluginLog;
@@ -628,8 +637,6 @@ export interface ExternalTopic {
   hasTopic?(name: string, signal: AbortSignal): Promise<boolean>;
   /** @internal Rejects if an app with another ensemble reads in this group. Does not wait for an unavailable broker. */
   checkGroup?(group: string, signal: AbortSignal): Promise<void>;
-  /** @internal Rejects if that topic of a pipeline is empty, and would lose records. Does not wait for an unavailable broker. */
-  checkOwnTopic?(name: string, purpose: 'state' | 'letters' | 'replies'): Promise<void>;
   /** Joins a consumer group. The member closes with the propagator. */
   join(
     group: string,

@@ -654,10 +654,13 @@ export class Scheduler {
   }
 
   /** Takes poison events out to be given up, as if they were running. The events behind them then continue. */
-  takeParked(selection: ParkedSelection): readonly { readonly event: PendingEvent; readonly letter: DeadLetter }[] {
-    return this.#selectParked(selection).filter(({ event }) => {
+  takeParked(
+    selection: ParkedSelection,
+    matches = (_letter: DeadLetter) => true,
+  ): readonly { readonly event: PendingEvent; readonly letter: DeadLetter }[] {
+    return this.#selectParked(selection).filter(({ event, letter }) => {
       const queue = queueOf(event);
-      if (queue.active > 0 || queue.cursor !== event) return false;
+      if (!matches(letter) || queue.active > 0 || queue.cursor !== event) return false;
       queue.active = 1;
       queue.cursor = event.next;
       this.#unpark(event);

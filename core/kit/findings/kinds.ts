@@ -104,6 +104,13 @@ export const FINDING_KINDS = {
     advice:
       'Find it with `threadkeeper events parked PIPELINE`. Fix the cause, and run `threadkeeper events release PIPELINE`.',
   },
+  'letters-wait': {
+    level: 'bad',
+    label: 'Dead letters wait',
+    means: 'The topic for dead letters cannot be created, so failed events block their keys.',
+    advice:
+      "Create the topic, and the events continue. If it needs a limited retention, also declare it in `topics`. To drop failed events instead, set `onPoison: 'skip'`.",
+  },
   'consumer-failing': {
     level: 'bad',
     label: 'Consumer failing',

@@ -1,9 +1,12 @@
 /**
  * Assigns partitions within a group: evenly, and with as few moves as possible. The client's own assigner is not sticky, and ignores which
  * topic a member reads, although one group may read several.
+ *
+ * If the partitions don't divide evenly, some members get one more. With one partition, that member gets all the work.
  */
 
 import type { GroupPartitionsAssigner } from '@platformatic/kafka';
+import { ringHash } from 'threadkeeper/plugin';
 
 /** What a member says when it joins. */
 interface Claim {
@@ -28,7 +31,22 @@ export function protocolOf(claim: () => Claim) {
   };
 }
 
-export const assignBySubscription: GroupPartitionsAssigner = (_own, members, _topics, metadata) => {
+/** The members with the highest ranks get the larger shares. */
+type Rank = (topic: string, memberId: string, claim: Claim) => number;
+
+/** For consumers: members that had more get the larger shares, so a spare member takes nothing away. */
+export const assignBySubscription: GroupPartitionsAssigner = (...group) =>
+  assign((_topic, _id, { partitions }) => partitions.length, group);
+
+/**
+ * For pipelines, where the first process would otherwise keep every job type that has one partition. By a hash, each topic
+ * prefers other processes. It needs nothing in the claims, so it also ranks members of earlier releases.
+ * A member keeps its rank while others come and go.
+ */
+export const assignSpread: GroupPartitionsAssigner = (...group) =>
+  assign((topic, id) => ringHash(`${topic} ${id}`), group);
+
+function assign(rank: Rank, [, members, , metadata]: Parameters<GroupPartitionsAssigner>) {
   const all = [...members].sort(([a], [b]) => (a < b ? -1 : 1));
   const assigned = all.map(([memberId]) => ({ memberId, assignments: new Map() }));
   for (const topic of new Set(all.flatMap(([, { topics = [] }]) => topics))) {
@@ -36,25 +54,24 @@ export const assignBySubscription: GroupPartitionsAssigner = (_own, members, _to
     const claims = readers.map(([id, member]) => [id, claimIn(member.metadata)] as const);
     const count = Math.max(metadata.topics.get(topic)?.partitionsCount ?? 0, ...claims.map(([, one]) => one.count));
     const staying = claims.filter(([, { givesWay }]) => !givesWay);
-    const shares = share(new Map(staying.length > 0 ? staying : claims), count);
+    const ranked = (staying.length > 0 ? staying : claims).sort((a, b) => rank(topic, ...b) - rank(topic, ...a));
+    const shares = share(new Map(ranked), count);
     for (const { memberId, assignments } of assigned)
       if (readers.some(([id]) => id === memberId))
         assignments.set(topic, { topic, partitions: shares.get(memberId) ?? [] });
   }
   return assigned;
-};
+}
 
-/** Members that had more get the larger shares. */
+/** The first members get the larger shares. */
 function share(claims: ReadonlyMap<string, Claim>, count: number): ReadonlyMap<string, readonly number[]> {
   const free = new Set(Array.from({ length: count }, (_, partition) => partition));
-  const shares = [...claims]
-    .sort(([, a], [, b]) => b.partitions.length - a.partitions.length)
-    .map(([id, { partitions }], at) => ({
-      id,
-      had: partitions,
-      size: Math.ceil((count - at) / claims.size),
-      has: new Set<number>(),
-    }));
+  const shares = [...claims].map(([id, { partitions }], at) => ({
+    id,
+    had: partitions,
+    size: Math.ceil((count - at) / claims.size),
+    has: new Set<number>(),
+  }));
   const fill = ({ size, has }: (typeof shares)[number], from: Iterable<number>): void => {
     for (const partition of from) if (has.size < size && free.delete(partition)) has.add(partition);
   };

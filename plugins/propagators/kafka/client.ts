@@ -34,8 +34,10 @@ import { readFetchResponse } from './fetch-response.ts';
 import { type KafkaOptions, saslOptions, tlsOptions } from './options.ts';
 
 export { isCopy } from './copy-format.ts';
+export { createWithTimings } from './create-topic.ts';
 export { DECODED_BYTES_MAX, type FetchResponse, unpackBatches } from './fetch-response.ts';
-export { faultsOf } from './own-topics.ts';
+export { kafkaCode } from './kafka-code.ts';
+export { faultsOf, TIMINGS } from './own-topics.ts';
 
 const CONNECT_TIMEOUT_MS = 5000;
 const METADATA_AGE_MS = 10_000;
@@ -54,9 +56,6 @@ const NEWEST: Readonly<Record<string, { readonly version: number }>> = {
   // Version 1 of the client expects a field that later responses do not have.
   ListTransactions: listTransactionsV0.api,
 };
-
-/** Errors that come with another one, which names the cause. */
-const VAGUE = new Set(['UNKNOWN_SERVER_ERROR', 'OPERATION_NOT_ATTEMPTED']);
 
 export type KafkaAccess = Pick<KafkaOptions, 'brokers' | 'tls' | 'sasl'>;
 type Own<Options> = Options extends unknown
@@ -151,15 +150,6 @@ export async function callBroker<Request extends unknown[], Response>(
   }
   const connection = await client.connections.get(broker);
   return await (await apiOf<Request, Response>(client, name)).async(connection, ...request);
-}
-
-/** Kafka's name of the error, which the client may have wrapped; null for other errors. */
-export function kafkaCode(error: unknown): string | null {
-  if (typeof error !== 'object' || error === null) return null;
-  if ('apiId' in error && typeof error.apiId === 'string') return error.apiId;
-  const inner: readonly unknown[] = 'errors' in error && Array.isArray(error.errors) ? error.errors : [];
-  const codes = ['cause' in error ? error.cause : null, ...inner].flatMap((one) => kafkaCode(one) ?? []);
-  return codes.find((code) => !VAGUE.has(code)) ?? codes[0] ?? null;
 }
 
 function apiOf<Request extends unknown[], Response>(client: Base, name: string): Promise<API<Request, Response>> {

@@ -50,6 +50,7 @@ const INTERNAL_REPLICAS = 3;
 const INTERNAL_SETTINGS =
   'transaction.state.log.replication.factor, transaction.state.log.min.isr and offsets.topic.replication.factor';
 const TOPIC_RESOURCE = 2;
+const BROKER_MESSAGE_MAX = 500;
 
 export interface TopicLayout {
   /** Kafka's id of the cluster. */
@@ -241,6 +242,11 @@ export class KafkaCluster {
     return [...(await this.#client.metadata({ topics: [] })).brokers.keys()];
   }
 
+  /** The node that creates topics. */
+  async controller(): Promise<number> {
+    return (await this.#client.metadata({ topics: [] })).controllerId;
+  }
+
   /** The node that coordinates a transactional id. */
   async coordinatorOf(transactionalId: string): Promise<number> {
     const known = this.#coordinators.get(transactionalId);
@@ -354,7 +360,9 @@ export class KafkaCluster {
       const cause = `with fewer than ${INTERNAL_REPLICAS} brokers, Kafka cannot create its transaction log or its offsets topic by default`;
       return `it has no coordinator (${code}). If this lasts, set the brokers' ${INTERNAL_SETTINGS} to 1: ${cause}`;
     }
-    return isRefusal(code) ? `it refuses (${code}): ${REFUSALS[code]}` : reasonOf(error);
+    if (!isRefusal(code)) return reasonOf(error);
+    const said = brokerMessageIn(error);
+    return `it refuses (${code}): ${REFUSALS[code]}${said === undefined ? '' : `. The broker says: ${said}`}`;
   }
 
   refusal(text: string): KafkaRefusal {
@@ -397,6 +405,15 @@ export function isUnknownTopic(error: unknown): boolean {
 
 export function isRefusal(code: string | null): code is string {
   return code !== null && Object.hasOwn(REFUSALS, code);
+}
+
+/** The broker's own words, such as the rule of its policy. The client's message has only a general text for the code. */
+function brokerMessageIn(error: unknown): string | undefined {
+  if (!isError(error)) return undefined;
+  if ('serverErrorMessage' in error && error.serverErrorMessage)
+    return String(error.serverErrorMessage).slice(0, BROKER_MESSAGE_MAX);
+  const inner: readonly unknown[] = 'errors' in error && Array.isArray(error.errors) ? error.errors : [error.cause];
+  return inner.map(brokerMessageIn).find((said) => said !== undefined);
 }
 
 function reasonOf(error: unknown): string {

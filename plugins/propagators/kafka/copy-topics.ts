@@ -10,13 +10,10 @@ import type { produceV9 } from '@platformatic/kafka';
 import { isRefusal, type KafkaCluster, KafkaRefusal, kafkaCode } from './cluster.ts';
 import { pieceRecords } from './copy-format.ts';
 import type { KafkaOptions } from './options.ts';
-import { COMMITS_TOPIC, createCommand, OWN_TOPICS, type OwnPurpose } from './own-topics.ts';
+import { COMMITS_TOPIC, createCommand, OWN_TOPICS, type OwnPurpose, TIMINGS } from './own-topics.ts';
 import { ALL_REPLICAS, WRITE_TIMEOUT_MS } from './produce-requests.ts';
 import { IdempotentProducer, KafkaWriter } from './producer.ts';
-import { findOrCreate } from './topic-checks.ts';
-
-/** A copy is needed for milliseconds, and Kafka compacts only closed segments. */
-const SHORT_SEGMENTS = { 'segment.ms': '600000' };
+import { findOrCreate, newTopicOf } from './topic-checks.ts';
 
 export interface CopyTopic {
   readonly cluster: KafkaCluster;
@@ -59,16 +56,15 @@ export class CopyTopics {
   async #openShared(): Promise<boolean> {
     const shared = this.#sharedTopic();
     const { cluster } = shared;
-    const settings = { ...SHORT_SEGMENTS, ...this.#options.settings, ...OWN_TOPICS.commits.settings };
     try {
       cluster.forgetLeaders();
-      await findOrCreate(cluster, { ...this.#options, ...OWN_TOPICS.commits, settings }, 'commits');
+      await findOrCreate(cluster, newTopicOf(this.#options, 'commits'), 'commits');
       await tryWriting(shared);
       return true;
     } catch (error) {
       if (!(error instanceof KafkaRefusal) && !isRefusal(kafkaCode(error))) throw error;
       const risk = `if a process dies in a commit and stays down, retention or compaction can delete that commit's events`;
-      const command = createCommand(cluster, { ...OWN_TOPICS.commits.settings, ...SHORT_SEGMENTS });
+      const command = createCommand(cluster, { ...OWN_TOPICS.commits.settings, ...TIMINGS.commits });
       const cause = `They get no copy in topic ${cluster.topic} (${cluster.explain(error)})`;
       cluster.reportRisk(
         `topic ${this.#own.cluster.topic}: ${risk}. ${cause}. Fix that, and restart. If it is missing, run: ${command}`,

@@ -5,7 +5,7 @@
 
 import type { Admin, Consumer, offsetCommitV9, offsetFetchV9 } from '@platformatic/kafka';
 import type { BrokerGroups, BrokerMember, ExternalMember, TopicPlace } from 'threadkeeper/plugin';
-import { assignBySubscription, protocolOf } from './assigner.ts';
+import { assignBySubscription, assignSpread, protocolOf } from './assigner.ts';
 import { callBroker } from './client.ts';
 import { type KafkaCluster, leadersOf, RECENT, type TopicLayout } from './cluster.ts';
 import type { KafkaOptions } from './options.ts';
@@ -23,6 +23,8 @@ const TELL_MS = 500;
 export interface GroupOptions extends Pick<KafkaOptions, 'prefetchBytes' | 'unsettledBytesMax' | 'sessionTimeoutMs'> {
   readonly group: string;
   readonly from: TopicPlace;
+  /** True for a pipeline that several processes may share: see assigner.ts. */
+  readonly spreads?: boolean;
   /** The member has left. */
   readonly onClosed: () => void;
   /** Resolves once the topic exists. */
@@ -273,7 +275,7 @@ class GroupSupply {
       sessionTimeout,
       heartbeatInterval: Math.min(HEARTBEAT_MS, sessionTimeout / 3),
       rebalanceTimeout: REBALANCE_TIMEOUT_MS,
-      partitionAssigner: assignBySubscription,
+      partitionAssigner: this.#options.spreads ? assignSpread : assignBySubscription,
       protocols: [
         protocolOf(() => ({ partitions: this.#assigned, count: this.#partitions, givesWay: this.#givesWay })),
       ],

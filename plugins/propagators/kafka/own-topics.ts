@@ -3,7 +3,7 @@
  * default configs deletes its records after seven days. A start and `events move` both ask these rules.
  */
 
-type Configs = Readonly<Record<string, string>>;
+export type Configs = Readonly<Record<string, string>>;
 
 const HOUR_MS = 3_600_000;
 /** A store of keys that has read its topic within this time trusts that it has missed no tombstone. */
@@ -17,13 +17,21 @@ export const OWN_TOPICS = {
   state: { partitions: 1, settings: { 'cleanup.policy': 'compact' } },
   commits: { partitions: 1, settings: { 'cleanup.policy': 'compact' } },
   letters: { settings: { 'cleanup.policy': 'delete', 'retention.ms': '-1', 'retention.bytes': '-1' } },
-  replies: {
-    partitions: 1,
-    settings: { 'cleanup.policy': 'delete', 'retention.ms': '3600000', 'segment.ms': '600000' },
-  },
+  replies: { partitions: 1, settings: { 'cleanup.policy': 'delete', 'retention.ms': '3600000' } },
 } as const;
 
 export type OwnPurpose = keyof typeof OWN_TOPICS;
+
+/**
+ * Kafka compacts and deletes only closed segments, and by default closes one after a week. A new process would have to read that week's
+ * history of the state. A cluster may refuse these configs: see create-topic.ts.
+ */
+export const TIMINGS: Readonly<Record<OwnPurpose, Configs>> = {
+  state: { 'segment.ms': String(HOUR_MS), 'max.compaction.lag.ms': String(6 * HOUR_MS) },
+  commits: { 'segment.ms': '600000' },
+  letters: {},
+  replies: { 'segment.ms': '600000' },
+};
 
 const CONTENTS: Readonly<Record<OwnPurpose, string>> = {
   state: 'state, timers, jobs, runs and waiting events',
@@ -65,6 +73,13 @@ export function faultsOf(facts: TopicFacts): readonly TopicFault[] {
 export function createCommand(facts: Pick<TopicFacts, 'topic' | 'broker'>, configs: Configs): string {
   const flags = pairsOf(configs).map((pair) => `--config ${pair}`);
   return `${topicsCommand(facts)} --create --partitions 1 ${flags.join(' ')}`;
+}
+
+/** What such a topic is for, and how an administrator has to create it. */
+export function needsOf(purpose: OwnPurpose): string {
+  const needs = OWN_TOPICS[purpose];
+  const partitions = 'partitions' in needs ? ['one partition'] : [];
+  return `${CONTENTS[purpose]} (${[...partitions, ...pairsOf(needs.settings)].join(', ')})`;
 }
 
 export function pairsOf(configs: Configs): readonly string[] {

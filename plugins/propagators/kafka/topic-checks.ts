@@ -4,8 +4,17 @@
  */
 
 import { isUnknownTopic, type KafkaCluster, type TopicLayout } from './cluster.ts';
+import { createWithTimings } from './create-topic.ts';
 import type { KafkaOptions } from './options.ts';
-import { faultsOf, OWN_TOPICS, type OwnPurpose, pairsOf, type TopicFault } from './own-topics.ts';
+import {
+  type Configs,
+  faultsOf,
+  OWN_TOPICS,
+  type OwnPurpose,
+  pairsOf,
+  TIMINGS,
+  type TopicFault,
+} from './own-topics.ts';
 import { offsetsAt, oldestTimeOf } from './reading.ts';
 
 interface Findings {
@@ -14,10 +23,21 @@ interface Findings {
   readonly hasHiddenConfigs: boolean;
 }
 
+/** The propagator's options, with what a topic gets if we create it. */
+export interface NewTopic extends KafkaOptions {
+  readonly timings: Configs;
+}
+
+export function newTopicOf(options: KafkaOptions, purpose: OwnPurpose | 'events'): NewTopic {
+  if (purpose === 'events') return { ...options, timings: {} };
+  const needs = OWN_TOPICS[purpose];
+  return { ...options, ...needs, settings: { ...options.settings, ...needs.settings }, timings: TIMINGS[purpose] };
+}
+
 /** @param purpose  null for a user's topic @throws KafkaRefusal; the client's error */
 export async function findOrCreate(
   cluster: KafkaCluster,
-  options: KafkaOptions,
+  options: NewTopic,
   purpose: OwnPurpose | null,
 ): Promise<TopicLayout> {
   try {
@@ -28,7 +48,11 @@ export async function findOrCreate(
     if (!isUnknownTopic(error)) throw error;
   }
   if (!options.create) throw cluster.refusal('the topic does not exist: create it, or set the option create to true');
-  await cluster.createTopic(options);
+  const refused = await createWithTimings(options, (settings) => cluster.createTopic({ ...options, settings }));
+  if (refused.length > 0)
+    cluster.context.log.info(
+      `topic ${cluster.topic}: the cluster refuses our ${refused.join(' and ')}, so its own default decides how soon old records are removed`,
+    );
   return await cluster.layout();
 }
 
@@ -39,7 +63,7 @@ export async function checkAtStart(cluster: KafkaCluster, purpose: OwnPurpose): 
 
 async function checkOpened(cluster: KafkaCluster, purpose: OwnPurpose): Promise<void> {
   const findings = await inspect(cluster, purpose);
-  // Without their topic, a running app would keep its dead letters only in memory, which is worse.
+  // Failed events wait for this topic, and the cluster may allow no better one.
   if (purpose !== 'letters') refuseIfEmpty(cluster, findings);
   for (const { text } of findings.faults) cluster.reportRisk(`topic ${cluster.topic}: ${text}`);
   if (!findings.hasHiddenConfigs) return;

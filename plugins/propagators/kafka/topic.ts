@@ -14,7 +14,7 @@ import {
   type TopicCursor,
   type TransactionPart,
 } from 'threadkeeper/plugin';
-import { KafkaCluster, KafkaRefusal, type TopicLayout } from './cluster.ts';
+import { isRefusal, KafkaCluster, KafkaRefusal, kafkaCode, type TopicLayout } from './cluster.ts';
 import { CommitCopies } from './commit-copies.ts';
 import { CopyTopics } from './copy-topics.ts';
 import { openCursor, scanFrom } from './cursor.ts';
@@ -23,11 +23,12 @@ import { Followers } from './followers.ts';
 import { type GroupOptions, joinGroup } from './group.ts';
 import type { KafkaOptions } from './options.ts';
 import { readEnsembleId, refuseOtherApps } from './other-apps.ts';
-import { OWN_TOPICS, type OwnPurpose } from './own-topics.ts';
+import type { OwnPurpose } from './own-topics.ts';
 import { IdempotentProducer, KafkaWriter } from './producer.ts';
 import { offsetsAt } from './reading.ts';
 import { StateUndo } from './state-undo.ts';
-import { checkAtStart, findOrCreate } from './topic-checks.ts';
+import { findOrCreate, type NewTopic, newTopicOf } from './topic-checks.ts';
+import { surveyTopics } from './topic-survey.ts';
 import { KafkaTransactions } from './transactions.ts';
 
 const BATCH_MAX = 1000;
@@ -45,15 +46,21 @@ export async function openKafkaTopic(
   groups: BrokerGroups,
 ): Promise<Propagator> {
   const { purpose = 'events' } = context;
-  const kept = purpose === 'events' ? null : OWN_TOPICS[purpose];
-  const settings = { ...options.settings, ...kept?.settings };
-  const topic = new KafkaTopic({ ...options, ...kept, settings }, context, groups);
+  // A restore needs the earlier state, which compaction removes: see state-undo.ts.
+  const needsHistory = purpose === 'state' && groups.restore !== undefined;
+  const topic = new KafkaTopic(
+    { ...newTopicOf(options, purpose), ...(needsHistory && { timings: {} }) },
+    context,
+    groups,
+  );
   try {
     await topic.opened;
   } catch (error) {
+    if (error instanceof KafkaRefusal) await topic.survey(options, error);
     await topic.close();
     throw error;
   }
+  await topic.survey(options);
   return topic;
 }
 
@@ -84,12 +91,11 @@ class KafkaTopic implements Propagator {
       return await cluster.withRetries('the topic', () => cluster.hasTopic(cluster.prefix + name), { signal });
     },
     checkGroup: (group, signal) => this.#checkGroup(group, signal),
-    checkOwnTopic: (name, purpose) => this.#checkOwnTopic(name, purpose),
     // A program may take any number of events before it settles one.
     join: (group, { from, prefetchBytes = this.#options.prefetchBytes }) =>
       this.#join({ group, from, prefetchBytes, unsettledBytesMax: Number.POSITIVE_INFINITY }),
   };
-  readonly #options: KafkaOptions;
+  readonly #options: NewTopic;
   readonly #cluster: KafkaCluster;
   readonly #groups: BrokerGroups;
   readonly #whenOpen: Promise<TopicLayout>;
@@ -104,8 +110,9 @@ class KafkaTopic implements Propagator {
   /** Events get their partitions in the order of the calls. */
   readonly #publishes = new SerialQueue();
   #hasTakenOver = false;
+  #hasReachedBrokers = false;
 
-  constructor(options: KafkaOptions, context: StepContext, groups: BrokerGroups) {
+  constructor(options: NewTopic, context: StepContext, groups: BrokerGroups) {
     this.#options = options;
     this.#groups = groups;
     this.#cluster = new KafkaCluster(options, context, groups);
@@ -128,6 +135,11 @@ class KafkaTopic implements Propagator {
     const parts = { cluster: this.#cluster, transactions: this.#transactions, znodes, restore };
     const scan = () => this.#scan(this.#cluster.signal);
     this.#undo = new StateUndo({ ...parts, afterRestore: options.afterRestore, scan });
+  }
+
+  /** Does nothing if the brokers have not responded. */
+  async survey(options: KafkaOptions, refusal?: KafkaRefusal): Promise<void> {
+    if (this.#hasReachedBrokers) await surveyTopics(this.#cluster, options, refusal);
   }
 
   async publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
@@ -191,7 +203,7 @@ class KafkaTopic implements Propagator {
   }
 
   subscribe(group: string, from: 'start' | 'end' = this.#options.from): Subscription {
-    return this.#join({ group, from }).member;
+    return this.#join({ group, from, spreads: this.#cluster.context.neighbours !== undefined }).member;
   }
 
   async close(): Promise<void> {
@@ -213,19 +225,6 @@ class KafkaTopic implements Propagator {
     });
   }
 
-  async #checkOwnTopic(name: string, purpose: OwnPurpose): Promise<void> {
-    const cluster = this.#cluster;
-    if (cluster.partitionCount === null) return;
-    try {
-      if (!(await cluster.hasTopic(cluster.prefix + name))) return;
-      const own = cluster.beside(name);
-      await checkAtStart(own, purpose).finally(() => own.close());
-    } catch (error) {
-      // A start does not wait for the brokers. The topic is checked again when it is opened.
-      if (error instanceof KafkaRefusal) throw error;
-    }
-  }
-
   #join(options: Pick<GroupOptions, 'group' | 'from'> & Partial<GroupOptions>): ExternalMember {
     const onClosed = (): void => void this.#subscriptions.delete(joined.member);
     const joined = joinGroup(this.#cluster, this.#groups, {
@@ -241,6 +240,11 @@ class KafkaTopic implements Propagator {
   async #open(): Promise<TopicLayout> {
     const cluster = this.#cluster;
     await cluster.checkVersions();
-    return await findOrCreate(cluster, this.#options, ownPurposeOf(cluster.context));
+    this.#hasReachedBrokers = true;
+    const purpose = ownPurposeOf(cluster.context);
+    return await findOrCreate(cluster, this.#options, purpose).catch((error: unknown) => {
+      // If we kept trying, all commits of the pipeline would wait behind the dead letter.
+      throw purpose === 'letters' && isRefusal(kafkaCode(error)) ? cluster.refusal(cluster.explain(error)) : error;
+    });
   }
 }

@@ -102,6 +102,8 @@ export class KafkaTopic implements MoveSide {
   #own: { readonly replicas: number; readonly configs: Readonly<Record<string, string>> } | null = null;
   /** With the brokers' defaults. */
   #configs: Readonly<Record<string, string>> = {};
+  /** What it gets if we create it, as far as the cluster allows. */
+  #timings: Readonly<Record<string, string>> = {};
   readonly #address: string;
   /** Whether every partition has a leader. */
   #isServed = false;
@@ -167,8 +169,9 @@ export class KafkaTopic implements MoveSide {
     return true;
   }
 
-  /** Call it after `find`. @throws RangeError if the topic would lose what a pipeline keeps in it */
-  checkFor(purpose: 'state' | 'letters'): void {
+  /** Call it between `find` and `create`. @throws RangeError if the topic would lose what a pipeline keeps in it */
+  useFor(purpose: 'state' | 'letters'): void {
+    this.#timings = this.#client.TIMINGS[purpose];
     const { partitions } = this.settings;
     const facts = { purpose, topic: this.topicThere, broker: this.#address, partitions, configs: this.#configs };
     const fault = this.#client.faultsOf(facts).find(({ isSevere }) => isSevere);
@@ -177,19 +180,21 @@ export class KafkaTopic implements MoveSide {
 
   /** With as many partitions and the same deletion as the other side. */
   async create({ partitions, retentionMs, retentionBytes, cleanup }: MoveSide['settings']): Promise<void> {
-    const configs = {
+    const settings = {
       ...this.#own?.configs,
       'cleanup.policy': cleanup === 'both' ? 'compact,delete' : cleanup,
       'retention.ms': String(retentionMs ?? -1),
       'retention.bytes': String(retentionBytes ?? -1),
       'message.timestamp.type': 'CreateTime',
     };
-    await this.#admin.createTopics({
-      topics: [this.topicThere],
-      partitions,
-      replicas: this.#own?.replicas ?? -1,
-      configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
-    });
+    await this.#client.createWithTimings({ settings, timings: this.#timings }, (configs) =>
+      this.#admin.createTopics({
+        topics: [this.topicThere],
+        partitions,
+        replicas: this.#own?.replicas ?? -1,
+        configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
+      }),
+    );
     // The brokers learn of the new topic one after another.
     for (let look = 1; !(await this.find()) || this.settings.partitions < partitions || !this.#isServed; look += 1) {
       if (look === VISIBLE_LOOKS) throw new Error(`${this.name} was created and has no partitions: repeat the move`);

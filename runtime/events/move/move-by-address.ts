@@ -122,7 +122,7 @@ export async function routeToKafka({ topic, address, log }: RouteOptions): Promi
     targetPartitions: target.settings.partitions,
     async open() {
       const purpose = purposeOf(topic, source.settings);
-      if (purpose !== null) target.checkFor(purpose);
+      if (purpose !== null) target.useFor(purpose);
       const path = copiedPath(topic);
       const copied = await log.znodes.read(path);
       await target.begin(source, copied === null ? null : parseCopied(path, copied.data));

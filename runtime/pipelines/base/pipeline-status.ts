@@ -108,6 +108,8 @@ export interface HealthSigns {
   readonly failedRuns?: { readonly count: number; readonly error: string };
   /** The error of the last dead letter. */
   readonly letterError?: string;
+  /** Dead letters have no topic. `keys` counts the parked keys that wait for it, and leaves out batches of operators. */
+  readonly waitingLetters?: { readonly keys: number; readonly cause: string };
   readonly heldSchedules?: readonly HeldSchedule[];
   /** In a pause: how long ago a schedule was first due. */
   readonly missedTimeAgoMs?: number;

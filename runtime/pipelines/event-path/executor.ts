@@ -50,7 +50,8 @@ import {
   type DroppedCommit,
 } from './commit/commit.ts';
 import type { EventSuspects } from './crashes/event-suspects.ts';
-import { letterOf } from './dead-letters/dead-letters.ts';
+import { letterOf, NoLettersTopicError } from './dead-letters/dead-letters.ts';
+import type { WaitingLetters } from './dead-letters/waiting-letters.ts';
 import type { Duplicates } from './duplicates.ts';
 import { EventReports } from './event-reports.ts';
 import type { TimelineWriter } from './timeline-writer.ts';
@@ -67,7 +68,7 @@ type Observer = () => ((events: readonly CloudEvent[]) => void) | null;
 
 interface GiveUpOptions {
   /** The caller of a request gets this reason. By default, it says what became of the event. */
-  readonly reason?: RefusalReason;
+  readonly reason?: RefusalReason | undefined;
   readonly onSettled?: () => void;
 }
 
@@ -117,6 +118,8 @@ interface ExecutorOptions {
     holdIfRunning(event: PendingEvent): boolean;
     onTimedOut(events: readonly PendingEvent[], returned: Promise<void>): void;
   };
+  /** Keeps events whose dead letters have no topic. After operators, their executor does this. */
+  readonly waitingLetters?: () => WaitingLetters;
   /** The hooks `handling` and `handled`. */
   readonly observers: { readonly starting: Observer; readonly handled: Observer } | null;
   /** Each attempt is reported to these hooks. */
@@ -474,6 +477,7 @@ export class Executor implements RunSource, CommitListener {
     this.#undo(commit, isFenced ? 'fenced' : 'refused');
     const failure = failureOf(error);
     if (isFenced) this.#onFenced(commit.events);
+    else if (error instanceof NoLettersTopicError) this.#awaitLettersTopic(commit, error);
     else if ('givenUp' in commit) this.#onFailureFailed(commit.events, commit.givenUp, failure);
     else if (commit.events.length > 0) this.#fail(commit.events, failure);
     else
@@ -629,12 +633,31 @@ export class Executor implements RunSource, CommitListener {
           : this.#withoutTimer(event, givenUp.fate === 'skipped' ? 'gone' : 'dead'),
         givenUp,
         hasResult,
+        reason,
         onSettled: () => {
           release();
           onSettled?.();
         },
       }),
     );
+  }
+
+  /** The event gets no further attempt. But the result of `onFailure` was discarded with the commit, so we ask for that again. */
+  #awaitLettersTopic(commit: Commit, { message }: Error): void {
+    const waiting = this.#options.waitingLetters?.();
+    const [event] = commit.events;
+    const text = 'a failed event and those behind it wait until its dead letter can be stored';
+    logFailure(this.#options.seams.log, { kind: 'waiting letter', key: event?.delivery.key, text }, { message });
+    if (commit.type !== 'given-up' || event === undefined) {
+      waiting?.addBatch(this.#hold(commit.events));
+      return this.#putBack(commit.events);
+    }
+    if (event.isCancelled) return this.#putBack([event]);
+    const { givenUp, hasResult, reason } = commit;
+    this.#reports?.end(event, 'aborted');
+    waiting?.park(event, givenUp.letter, () => {
+      if (!hasResult || !this.#askOnFailure(event, givenUp)) this.#giveUp(event, givenUp, { reason });
+    });
   }
 
   /**

@@ -28,6 +28,7 @@ export interface LinkedFinding extends Finding {
 const LINKS: Readonly<Record<string, Pick<LinkedFinding, 'tab' | 'phase'>>> = {
   'target-away': { tab: 'retrying' },
   'partition-blocked': { tab: 'parked' },
+  'letters-wait': { tab: 'parked' },
   parked: { tab: 'parked' },
   'dead-letters': { tab: 'failed' },
   'problem-keys': { tab: 'problems' },

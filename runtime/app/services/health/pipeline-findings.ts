@@ -70,9 +70,14 @@ function* ofFailedEvents({
   problemKeys = 0,
   signs,
 }: PipelineStatus): Problems {
+  const waiting = signs?.waitingLetters;
+  if (waiting !== undefined) {
+    const blocked = waiting.keys === 0 ? 'the work behind them' : countText(waiting.keys, 'key');
+    yield ['letters-wait', `failed events block ${blocked}, because ${waiting.cause}`];
+  }
   if (stoppedPartitions.length > 0)
     yield ['partition-blocked', `a failed event blocks partition ${stoppedPartitions.join(', ')}`];
-  else if (parked > 0)
+  else if (parked > 0 && parkedKeys !== waiting?.keys)
     yield ['parked', `failed events block ${countText(parkedKeys, 'key')}, with ${countText(parked, 'event')} waiting`];
   const letters = work.failed - problemKeys;
   if (letters > 0)

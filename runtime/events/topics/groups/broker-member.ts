@@ -57,6 +57,8 @@ interface BrokerMemberOptions extends BrokerMembership {
   readonly processes: GroupProcesses | undefined;
   /** Whether that member is in this process, and still has the partition. */
   readonly isHeldHere: (member: string, partition: number) => boolean;
+  /** Whether no group has given this process a partition. */
+  readonly isProcessIdle: () => boolean;
   readonly seams: Seams;
 }
 
@@ -155,6 +157,7 @@ export function openBrokerGroups(
         znodes,
         processes,
         isHeldHere,
+        isProcessIdle: () => [...open.values()].every(({ isSpare }) => isSpare),
         seams,
       });
       open.set(name, member);
@@ -532,10 +535,15 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
     }
   }
 
+  /** Whether the group has given all its partitions to other members. */
+  get isSpare(): boolean {
+    return this.#wasAssigned && this.#assigned.size === 0 && !this.#givesWay;
+  }
+
+  /** Pipelines with few partitions spread over the processes, so a spare member is a problem only if all in its process are. */
   get #notice(): string | null {
-    const { topic } = this.#options;
-    if (this.#wasAssigned && this.#assigned.size === 0 && !this.#givesWay)
-      return `this process has no partition of topic ${topic}, so it gets no work. Each process needs one: run "threadkeeper events grow ${topic} --partitions N"`;
+    if (this.isSpare)
+      return this.#options.isProcessIdle() ? this.#spareText('it gets no work. Each process needs one') : null;
     const awaited = [...this.#previous.awaited];
     const processes = [...new Set(awaited.map(([, { process }]) => process))].join(', ');
     return awaited.length === 0
@@ -543,12 +551,19 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
       : `partitions ${awaited.map(([one]) => one).join(', ')} wait until ${processes} has finished their running work`;
   }
 
+  #spareText(consequence: string): string {
+    const { topic } = this.#options;
+    return `this process has no partition of topic ${topic}, so ${consequence}: run "threadkeeper events grow ${topic} --partitions N"`;
+  }
+
   /** Only for pipelines: a program's spare consumers are its own choice. */
   #logNotice(): void {
-    const { seams, group } = this.#options;
-    const notice = this.#finish === null ? null : this.#notice;
+    if (this.#finish === null) return;
+    const { seams, group, isProcessIdle } = this.#options;
+    const worksElsewhere = this.isSpare && !isProcessIdle();
+    const notice = worksElsewhere ? this.#spareText('others do that work. If they need help') : this.#notice;
     if (notice !== null && notice !== this.#loggedNotice)
-      seams.log[this.#assigned.size === 0 ? 'warn' : 'info'](`group ${group}: ${notice}`);
+      seams.log[this.isSpare && !worksElsewhere ? 'warn' : 'info'](`group ${group}: ${notice}`);
     this.#loggedNotice = notice;
   }
 

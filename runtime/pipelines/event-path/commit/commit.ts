@@ -1,7 +1,7 @@
 /** The kinds of commits, and the interface through which a feature adds its records to them. */
 
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
-import type { RepliedResult } from '../../../../core/events/results/reply.ts';
+import type { RefusalReason, RepliedResult } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
 import type { OperatorBatch } from '../../base/handler/outcome.ts';
@@ -34,6 +34,8 @@ interface GivenUpCommit extends CommitBase {
   readonly givenUp: GivenUp;
   /** Whether it has the result of `onFailure`. If that is refused, the event is given up without it. */
   readonly hasResult: boolean;
+  /** What the caller of a request is told. */
+  readonly reason?: RefusalReason;
 }
 
 /** Work ends without changing its key. */

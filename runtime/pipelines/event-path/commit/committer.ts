@@ -39,7 +39,7 @@ import type { TransactionWriter } from '../../base/effects/transaction-writer.ts
 import { whyNoStore } from '../../base/plugins/propagator-features.ts';
 import { publishWithRetries, type Topic } from '../../base/topics/topic.ts';
 import { type DurableEvents, NO_EMISSION, type TopicEvent, type Topics } from '../../base/topics/topics.ts';
-import type { DeadLetters } from '../dead-letters/dead-letters.ts';
+import { type DeadLetters, NoLettersTopicError } from '../dead-letters/dead-letters.ts';
 import type { Intake } from '../intake/intake.ts';
 import {
   addressOf,
@@ -304,7 +304,8 @@ export class Committer implements Commits, HeldCommits {
       );
       return listener().onDiscarded(this.#undo(commit));
     }
-    if (!isRetried(commit) || error instanceof FencedError) return listener().onRefused(this.#undo(commit), error);
+    if (!isRetried(commit) || error instanceof FencedError || error instanceof NoLettersTopicError)
+      return listener().onRefused(this.#undo(commit), error);
     const refusals = (this.#refusals.get(commit) ?? 0) + 1;
     this.#refusals.set(commit, refusals);
     const what =

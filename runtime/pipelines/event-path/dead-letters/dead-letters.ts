@@ -3,7 +3,7 @@
  * dead letters: the configured one, or on a durable topic `<pipeline>.dead-letters`, which the first dead letter creates.
  *
  * If that topic is durable, the committer stores a handler's dead letters with their offsets, or before them (`forTransaction`).
- * `write` is for all others.
+ * If it cannot be created, their events wait (waiting-letters.ts). `write` is for all others.
  */
 
 import type { DeadLetter, Delivery, FailureCause } from '../../../../core/events/contracts.ts';
@@ -17,9 +17,9 @@ import type { Failure } from '../../../../core/events/results/failure.ts';
 import { staysOpen } from '../../../../core/events/results/reply.ts';
 import { noticeLine } from '../../../../core/hooks/context-log.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
-import { PluginError } from '../../../../core/kit/errors.ts';
+import { messageOf, PluginError } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { writerOf } from '../../../events/shared/pipeline-log.ts';
+import { logFailure, writerOf } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { StepName } from '../../base/handler/outcome.ts';
 import type { OwnTopic } from '../../base/topics/own-topic.ts';
@@ -27,6 +27,11 @@ import { publishWithRetries, type Topic } from '../../base/topics/topic.ts';
 import type { DurableEvents, Topics } from '../../base/topics/topics.ts';
 
 export const DEAD_LETTERS_MAX = 1000;
+/** The pause between two tries to create the topic. */
+export const CREATE_AGAIN_MS = 5000;
+
+/** A commit has a dead letter, and the topic for it cannot be created. */
+export class NoLettersTopicError extends Error {}
 
 interface DeadLettersOptions {
   readonly pipeline: string;
@@ -46,8 +51,8 @@ export class DeadLetters {
   /** During a `recount`: the identities of the new ones. */
   #added: Set<string> | null = null;
   #place: LettersTopic;
-  /** Why the pipeline's own topic was given up. */
-  #creationFault: string | null = null;
+  /** Why the pipeline's own topic could not be created, and the elapsed time of that try. */
+  #refusal: { readonly text: string; readonly atMs: number } | null = null;
   readonly #options: DeadLettersOptions;
   #letters: DeadLetter[] = [];
   #count = 0;
@@ -70,12 +75,21 @@ export class DeadLetters {
   /** Changes the topic for later dead letters. Those in memory stay. */
   redirect(topic: LettersTopic): void {
     this.#place = topic;
-    this.#creationFault = null;
+    this.#refusal = null;
   }
 
-  /** What a transaction has to publish for these letters; nothing if the topic is in memory. Call `add` after the commit. */
+  /** Why the last try to create the topic has failed. Null once the topic is open. */
+  get creationFault(): string | null {
+    return this.topic === null ? (this.#refusal?.text ?? null) : null;
+  }
+
+  /**
+   * What a transaction has to publish for these letters; nothing if the topic is in memory. Call `add` after the commit.
+   * @throws NoLettersTopicError
+   */
   async forTransaction(lost: readonly DeadLetter[]): Promise<readonly DurableEvents[]> {
     const topic = await this.#open();
+    if (this.creationFault !== null) throw new NoLettersTopicError(this.creationFault);
     return topic?.isDurable === true ? [{ topic, events: lost.map((letter) => this.eventOf(letter)) }] : [];
   }
 
@@ -90,10 +104,10 @@ export class DeadLetters {
     const events = topic === null ? [] : lost.map((letter) => this.eventOf(letter));
     const warn = (message: string): void => {
       if (wholeOrFail) throw notStored(lost[0], message);
-      seams.log.warn(`dead letters are kept in memory only: ${message}`);
+      logFailure(seams.log, { kind: 'letters in memory', text: 'dead letters are kept in memory only' }, { message });
     };
+    if (lost.length > 0 && this.creationFault !== null) warn(this.creationFault);
     if (wholeOrFail) {
-      if (topic === null && this.#creationFault !== null) throw notStored(lost[0], this.#creationFault);
       const cut = events.findIndex(({ data }) => propertiesOf(data).event === null);
       if (cut >= 0) throw notStored(lost[cut], `it is too large for topic ${topic?.name}`);
     }
@@ -130,19 +144,28 @@ export class DeadLetters {
     return holding({ event: null, cause: letter.cause }, letter.cause);
   }
 
-  /** Creates the pipeline's own topic when it is first needed. Never rejects. */
+  /** Creates the pipeline's own topic when it is first needed, unless that has just failed. Never rejects. */
   async #open(): Promise<Topic | null> {
-    const place = this.#place;
-    if (place === null || !('current' in place) || place.current !== null) return this.topic;
-    await place.create().catch((error: unknown) => {
-      if (this.#place !== place) return;
-      this.#place = null;
-      this.#creationFault = `topic ${place.name} cannot be created: ${String(error)}`;
-      this.#options.seams.log.warn(
-        `dead letters are kept in memory only, and a restart loses them. Topic ${place.name} cannot be created: ${String(error)}`,
-      );
-    });
+    const sinceRefusalMs = this.#options.seams.clock.elapsedMs() - (this.#refusal?.atMs ?? -Infinity);
+    if (this.topic === null && sinceRefusalMs >= CREATE_AGAIN_MS) await this.create();
     return this.topic;
+  }
+
+  /** Tries to create or open the pipeline's own topic. Never rejects: see `creationFault`. */
+  async create(): Promise<void> {
+    const { topics, seams } = this.#options;
+    const place = this.#place;
+    if (place === null || !('current' in place)) return;
+    try {
+      await place.create();
+    } catch (error) {
+      if (this.#place !== place) return await this.create();
+      const text = `topic ${place.name} cannot be created: ${messageOf(error instanceof PluginError ? error.cause : error)}`;
+      this.#refusal = { text, atMs: seams.clock.elapsedMs() };
+      // It was opened during an outage, and the broker has refused it since. The next try needs a new propagator.
+      if (topics.get(place.name)?.propagator.external !== undefined && propertiesOf(error).retryable === false)
+        await topics.remove(place.name).catch(() => {}); // It is forgotten in any case.
+    }
   }
 
   /** Opens and returns the topic, or returns null if it does not exist. */

@@ -16,6 +16,7 @@ import {
 } from '../../base/config/check-pipelines.ts';
 import { Topic } from '../../base/topics/topic.ts';
 import { contextOf, logsFor, type PipelineServices } from './make-pipeline.ts';
+import { reportTopicProblems, type TopicProblem } from './topic-problems.ts';
 
 /** Each topic waits for several disk syncs. Opened together, they share them. */
 const OPENED_AT_ONCE = 128;
@@ -28,21 +29,27 @@ export async function openTopics(
 ): Promise<readonly string[]> {
   const openAll = async (topics: readonly CheckedTopic[]): Promise<void> => {
     const missing = topics.filter(({ name }) => services.topics.get(name) === undefined);
+    const problems: TopicProblem[] = [];
+    const failures: unknown[] = [];
+    const open = (topic: CheckedTopic) => openTopic(topic, services, surveyOf(topic, checked, problems));
     for (let at = 0; at < missing.length; at += OPENED_AT_ONCE) {
-      const some = missing.slice(at, at + OPENED_AT_ONCE);
-      const outcomes = await Promise.allSettled(some.map((topic) => openTopic(topic, services)));
-      for (const outcome of outcomes) {
-        if (outcome.status === 'rejected') continue;
-        services.topics.add(outcome.value);
-        opened.push(outcome.value.name);
+      for (const outcome of await Promise.allSettled(missing.slice(at, at + OPENED_AT_ONCE).map(open))) {
+        if (outcome.status === 'rejected') failures.push(outcome.reason);
+        else {
+          services.topics.add(outcome.value);
+          opened.push(outcome.value.name);
+        }
       }
-      for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+      // Only missing topics are a reason to look at the rest.
+      if (failures.length > problems.length) break;
     }
+    if (problems.length > 0) reportTopicProblems(problems, services.seams.log);
+    if (failures.length > 0) throw failures[0];
   };
   await openAll(checked.topics);
   // Before anything is written: the topics may be those of another app.
   const readers = checked.pipelines.filter(({ config }) => isReader(config) && opened.includes(config.topic));
-  await Promise.all(readers.map((reader) => checkOnBroker(reader, services)));
+  await Promise.all(readers.map((reader) => checkGroup(reader, services)));
   for (const pipeline of checked.pipelines) warnOfLostLetters(pipeline, services);
   const stateful = checked.pipelines.filter((one) => needsChangeLog(one, services));
   await openAll(stateful.map((one) => needed(one, stateTopicOf(one.config.storedName), 'state')));
@@ -81,18 +88,31 @@ function warnOfLostLetters({ config }: CheckedPipeline, services: PipelineServic
   );
 }
 
-/** A pipeline opens its own topics on demand, which is too late to refuse one. */
-async function checkOnBroker({ config }: CheckedPipeline, { topics, closing }: PipelineServices): Promise<void> {
-  const { topic, storedName, handling } = config;
-  const { external } = topics.named(topic).propagator;
-  await external?.checkGroup?.(storedName, closing);
-  const own = [
-    [stateTopicOf(storedName), 'state'],
-    [handling.deadLetter?.topic ?? deadLetterTopicOf(storedName), 'letters'],
-    [replyTopicOf(storedName), 'replies'],
-  ] as const;
-  // One that is already open is named in the configuration, so its settings are the user's choice.
-  for (const [name, purpose] of own) if (topics.get(name) === undefined) await external?.checkOwnTopic?.(name, purpose);
+async function checkGroup({ config }: CheckedPipeline, { topics, closing }: PipelineServices): Promise<void> {
+  await topics.named(config.topic).propagator.external?.checkGroup?.(config.storedName, closing);
+}
+
+type Survey = NonNullable<StepContext['survey']>;
+
+/** A pipeline opens its own topics on demand, which is too late to refuse one. So the propagator of its topic looks at them now. */
+function surveyOf({ name, propagator }: CheckedTopic, checked: CheckedConfig, problems: TopicProblem[]): Survey {
+  const readers = checked.pipelines.filter(({ config }) => config.topic === name && isReader(config));
+  const stateful = readers.filter((one) => one.handler?.hasState || hasOperatorState(one));
+  const required = new Set([name, ...stateful.map(({ config }) => stateTopicOf(config.storedName))]);
+  return {
+    // The settings of a topic that the configuration names are the user's choice.
+    ownTopics: readers.flatMap(ownTopicsOf).filter((own) => !checked.topics.some((one) => one.name === own.name)),
+    onMissing: (topic, text) => void problems.push({ text, propagator, refusesStart: required.has(topic) }),
+    onUnfit: (text) => void problems.push({ text, propagator, refusesStart: true }),
+  };
+}
+
+function ownTopicsOf({ config: { storedName, handling } }: CheckedPipeline): Survey['ownTopics'] {
+  return [
+    { name: stateTopicOf(storedName), purpose: 'state' },
+    { name: handling.deadLetter?.topic ?? deadLetterTopicOf(storedName), purpose: 'letters' },
+    { name: replyTopicOf(storedName), purpose: 'replies' },
+  ];
 }
 
 /** Opens a topic that a pipeline needs for itself, or finds it open. */
@@ -111,13 +131,17 @@ export async function openOwnTopic(
   return faster ?? opened;
 }
 
-async function openTopic(needed: CheckedTopic, services: PipelineServices): Promise<Topic> {
+async function openTopic(needed: CheckedTopic, services: PipelineServices, survey?: Survey): Promise<Topic> {
   const { name, propagator, use } = needed;
   let health: PluginHealth | null = null;
   const report = (given: HealthReport): void => {
     health = given.state === 'ok' ? null : { ...given, plugin: use };
   };
-  const made = await makeStep(propagator, 'propagator', { ...contextOfTopic(needed, services), report });
+  const made = await makeStep(propagator, 'propagator', {
+    ...contextOfTopic(needed, services),
+    report,
+    ...(survey && { survey }),
+  });
   return new Topic(name, made, {
     onPublished: (events) => services.onPublished(name, events),
     warn: (text) => services.seams.log.warn(text),
@@ -143,12 +167,13 @@ export function contextOfTopic(
 }
 
 /** Whether the pipeline has operators with state, and a propagator that can store it in transactions. */
-export function needsChangeLog(
-  { config, operators }: CheckedPipeline,
-  { topics }: Pick<PipelineServices, 'topics'>,
-): boolean {
-  const { canPrepare, propagator } = topics.named(config.topic);
-  return canPrepare && propagator.canScan && operators.some(({ recipe }) => recipe.stateless !== true);
+export function needsChangeLog(pipeline: CheckedPipeline, { topics }: Pick<PipelineServices, 'topics'>): boolean {
+  const { canPrepare, propagator } = topics.named(pipeline.config.topic);
+  return canPrepare && propagator.canScan && hasOperatorState(pipeline);
+}
+
+function hasOperatorState({ operators }: CheckedPipeline): boolean {
+  return operators.some(({ recipe }) => recipe.stateless !== true);
 }
 
 function needed({ config, propagator }: CheckedPipeline, name: string, purpose: CheckedTopic['purpose']): CheckedTopic {

@@ -16,6 +16,7 @@ import type { HandlerRunner } from '../../base/handler/handler-runner.ts';
 import type { StartGate } from '../../base/memory/start-gate.ts';
 import type { HealthSigns, SinkStatus } from '../../base/pipeline-status.ts';
 import type { Committer } from '../../event-path/commit/committer.ts';
+import type { WaitingLetters } from '../../event-path/dead-letters/waiting-letters.ts';
 import type { Executor } from '../../event-path/executor.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import type { Limiters } from '../../event-path/limiters.ts';
@@ -39,6 +40,7 @@ interface ReportedSink {
   readonly runs: RunEngine | null;
   readonly work: WorkMeter;
   readonly lingering: LingeringEvents;
+  readonly waitingLetters: WaitingLetters | null;
   readonly limits: HandlingConfig['limits'];
   readonly inFlight: number;
   readonly isAttached: boolean;
@@ -176,7 +178,13 @@ export class SinkReport {
     const { runs } = this.#sink;
     const streaks = this.#allStreaks().flatMap((one) => one.list(this.#parts.seams.clock.elapsedMs()));
     const failedRuns = runs?.failed.recent;
-    return { streaks, ...(runs && { runNoun: runs.noun }), ...(failedRuns && { failedRuns }) };
+    const waitingLetters = this.#sink.waitingLetters?.sign;
+    return {
+      streaks,
+      ...(waitingLetters && { waitingLetters }),
+      ...(runs && { runNoun: runs.noun }),
+      ...(failedRuns && { failedRuns }),
+    };
   }
 
   /** Null unless timers are due and have not fired. */

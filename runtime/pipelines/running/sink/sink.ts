@@ -38,6 +38,7 @@ import type { Topics } from '../../base/topics/topics.ts';
 import { Committer, type Replies } from '../../event-path/commit/committer.ts';
 import { keyRecords } from '../../event-path/commit/key-records.ts';
 import type { DeadLetters } from '../../event-path/dead-letters/dead-letters.ts';
+import { WaitingLetters } from '../../event-path/dead-letters/waiting-letters.ts';
 import { Duplicates } from '../../event-path/duplicates.ts';
 import { Executor, type ReleaseMode } from '../../event-path/executor.ts';
 import type { Intake, IntakeReader } from '../../event-path/intake/intake.ts';
@@ -133,6 +134,8 @@ export class Sink implements IntakeReader {
   /** Null unless the handler is a job or a workflow. */
   readonly runs: RunEngine | null;
   readonly report: SinkReport;
+  /** Null until a dead letter finds no topic. */
+  waitingLetters: WaitingLetters | null = null;
   isAttached = false;
   isPaused = false;
   #options: SinkOptions;
@@ -305,6 +308,7 @@ export class Sink implements IntakeReader {
       timeline,
       tasks: this.tasks ?? undefined,
       lingering: this.lingering,
+      waitingLetters: () => (this.waitingLetters ??= this.#newWaitingLetters(onChange)),
       batchWait: this.batchWait,
       isWithdrawn: withdrawalCheck(peers, this.tasks === null ? 'all' : 'redriven', onChange),
       hooks,
@@ -312,6 +316,15 @@ export class Sink implements IntakeReader {
       observers: { starting: observer(hooks.handling), handled: observer(hooks.handled) },
       seams,
       onChange,
+    });
+  }
+
+  #newWaitingLetters(onChange: () => void): WaitingLetters {
+    return new WaitingLetters({
+      ...this.#partOptions(onChange),
+      scheduler: this.#scheduler,
+      isPaused: () => this.isPaused,
+      onError: (error) => void this.intake.haltIfBug(error), // otherwise it has closed
     });
   }
 
@@ -833,7 +846,8 @@ export class Sink implements IntakeReader {
     const { signal } = this.#closing;
     while (!signal.aborted) {
       await this.#options.seams.clock.wait(TICK_MS, signal).catch(() => {}); // closed
-      if (this.#tick === 'waiting') this.#tick = 'due';
+      // A tick whose dead letter has no topic would otherwise call the handler again each second.
+      if (this.#tick === 'waiting' && !this.waitingLetters?.hasBatches) this.#tick = 'due';
       this.onChange();
     }
   }

@@ -1,6 +1,6 @@
 /** Which member of a Kafka group gets which partitions. */
 
-import { assignBySubscription, protocolOf } from '../../../../plugins/propagators/kafka/assigner.ts';
+import { assignBySubscription, assignSpread, protocolOf } from '../../../../plugins/propagators/kafka/assigner.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';
 
@@ -41,6 +41,26 @@ t('a member that gives way has partitions only if all members do', () => {
     protocolOf(() => ({ partitions: [partition], count: 2, givesWay: true })).metadata;
   assert.is(assign([leaving(1), [0]], 2), ' 01');
   assert.is(assign([leaving(1), leaving(0)], 2), '1 0');
+});
+
+/** The owners of 30 topics with one partition each, which the first process has had so far. */
+function spread(processes: readonly string[], leaving = ''): readonly (string | undefined)[] {
+  return Array.from({ length: 30 }, (_, type) => {
+    const topic = `job-${type}`;
+    const members = processes.map((id, at) => {
+      const { metadata } = protocolOf(() => ({ partitions: at === 0 ? [0] : [], count: 1, givesWay: id === leaving }));
+      return [id, { topics: [topic], metadata }] as const;
+    });
+    const assigned = assignSpread('', unchecked(new Map(members)), new Set(), unchecked({ topics: new Map() }));
+    return assigned.find(({ assignments }) => assignments.get(topic)?.partitions.length === 1)?.memberId;
+  });
+}
+
+t('pipelines with one partition spread, and move only to a process that joins or from one that leaves', () => {
+  const [three, four] = [spread(['a', 'b', 'c']), spread(['a', 'b', 'c', 'd'])];
+  for (const id of 'abc') assert.ok(three.filter((owner) => owner === id).length >= 5, three.join(''));
+  assert.equal(new Set(four.filter((owner, type) => owner !== three[type])), new Set(['d']));
+  assert.equal(spread(['a', 'b', 'c', 'd'], 'd'), three);
 });
 
 t.run();
