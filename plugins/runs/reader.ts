@@ -45,6 +45,8 @@ export interface WantedRun {
 export interface RunReader extends Pick<RunKind, 'standingOf' | 'resultIn'> {
   readonly startOn: string;
   readonly cancelOn?: string | undefined;
+  /** Its runs take events with `waitFor`. `current` cannot preview those. */
+  readonly takesEvents?: true;
   /** The run with its `phase`, as it will be once these events are handled. It shows an end only if that is certain. */
   current(key: CurrentKey, events: readonly Delivery[]): WorkflowRun | undefined;
   /** From what is committed. A start that the key may have forgotten counts as its latest. @returns only the number of a replaced run */
@@ -65,9 +67,26 @@ export interface RunReader extends Pick<RunKind, 'standingOf' | 'resultIn'> {
 
 /** What a handle sends to `peek`. It may be in a process of an older release. */
 export type RunQuery =
-  | { readonly type: 'run' | 'phase' | 'position' | 'cancel' }
+  | ({ readonly type: 'run' } & EventWait)
+  | { readonly type: 'phase' | 'position' | 'cancel' }
   | { readonly type: 'result'; readonly wanted?: WantedRun | undefined }
   | { readonly type: 'changes'; readonly since?: Progress };
+
+export type EventPlace = Pick<Delivery, 'partition' | 'offset'>;
+
+/** What `get` adds to the query `run`. An older worker ignores it, and responds with the run. */
+interface EventWait {
+  /** Asks for a `RunBeforeEvents` if there is an event to wait for. */
+  readonly namesUnhandled?: true;
+  /** Waits until this event is handled. */
+  readonly after?: EventPlace;
+}
+
+export interface RunBeforeEvents {
+  readonly run?: WorkflowRun | undefined;
+  /** The last event for a `waitFor` that the run does not reflect yet. */
+  readonly unhandled?: EventPlace;
+}
 
 /** The response to the query `result`. Pass `wanted` again to wait for the same run. */
 export interface AwaitedOutcome extends RunOutcome {
@@ -113,7 +132,7 @@ export function currentRun(reader: RunReader, key: CurrentKey): WorkflowRun | un
 function read(reader: RunReader, key: CurrentKey, query: RunQuery): Reading {
   switch (query.type) {
     case 'run':
-      return { value: currentRun(reader, key) };
+      return readRun(reader, key, query);
     case 'phase': {
       const run = currentRun(reader, key);
       return { value: run && { status: run.status, phase: run.phase } };
@@ -134,6 +153,23 @@ function read(reader: RunReader, key: CurrentKey, query: RunQuery): Reading {
     default:
       throw new RangeError(`a job or a workflow has no query ${JSON.stringify(propertiesOf(query).type)}`);
   }
+}
+
+/** The first read picks the event to wait for, so that later ones cannot prolong the wait. */
+function readRun(reader: RunReader, key: CurrentKey, query: RunQuery & EventWait): Reading {
+  const run = currentRun(reader, key);
+  if (!reader.takesEvents || key.isBehind) return { value: run };
+  const sent = key.unhandled.filter(({ event }) => isForWait(reader, event));
+  const last = sent.at(-1);
+  if (query.namesUnhandled && last !== undefined)
+    return { value: { run, unhandled: { partition: last.partition, offset: last.offset } } satisfies RunBeforeEvents };
+  const { after } = query;
+  const waits = sent.some(({ partition, offset }) => partition === after?.partition && offset === after.offset);
+  return { value: run, next: waits ? query : undefined };
+}
+
+function isForWait(reader: RunReader, event: CloudEvent): boolean {
+  return event.type !== reader.startOn && !isCommand(event) && !isCancel(reader, event);
 }
 
 /** Most selections need only the run's labels. */

@@ -10,7 +10,7 @@ import type { Entry, EventInit, TopicRef } from '../../core/hooks/index.ts';
 import { COMMANDS, type RunOutcome } from './commands.ts';
 import { propertiesOf } from './errors.ts';
 import { isUnknownCall } from './older-worker.ts';
-import type { AwaitedOutcome, RunQuery, WantedRun } from './reader.ts';
+import type { AwaitedOutcome, EventPlace, RunBeforeEvents, RunQuery, WantedRun } from './reader.ts';
 import type { RunChange, RunCounts, WorkflowRun } from './run-state.ts';
 
 /** What `runsOf` needs. An app, any other runtime and a test topology have it. */
@@ -103,9 +103,24 @@ export class RunQueries {
   }
 
   async run(key: string): Promise<WorkflowRun | undefined> {
+    return (await this.#peekRun(key, { type: 'run' })) as WorkflowRun | undefined;
+  }
+
+  async runBeforeEvents(key: string): Promise<RunBeforeEvents> {
+    const found = await this.#peekRun(key, { type: 'run', namesUnhandled: true });
+    const isRun = propertiesOf(found).unhandled === undefined;
+    return (isRun ? { run: found } : found) as RunBeforeEvents;
+  }
+
+  /** Waits up to `waitMs` for the event that `runBeforeEvents` has named. */
+  async runAfter(key: string, after: EventPlace, options: WaitOptions): Promise<Pick<RunBeforeEvents, 'run'>> {
+    const waited = await this.#peeking?.peekUntil(this.pipeline, storedKey(key), { type: 'run', after }, options);
+    return { run: waited?.value as WorkflowRun | undefined };
+  }
+
+  async #peekRun(key: string, query: RunQuery): Promise<unknown> {
     return await this.#either(
-      async (runtime) =>
-        (await runtime.peek(this.pipeline, storedKey(key), { type: 'run' })) as WorkflowRun | undefined,
+      (runtime) => runtime.peek(this.pipeline, storedKey(key), query),
       async () => started(await this.runtime.stateOf<WorkflowRun>(this.pipeline, key)),
     );
   }

@@ -32,6 +32,7 @@ import { COMMANDS } from './commands.ts';
 import { countByPhase, countWork } from './counts.ts';
 import { type RunPlugin, WEEK_MS } from './definition.ts';
 import { propertiesOf } from './errors.ts';
+import { freshRun } from './fresh-run.ts';
 import { listRuns } from './lists.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
 import { removeRuns } from './removal.ts';
@@ -41,12 +42,19 @@ import type { RunChange, RunCounts, RunPhase, WorkflowRun } from './run-state.ts
 import { cancelledStatuses, endsBackoffs, retriedStatuses, retryOfKey } from './selected.ts';
 import { commandAll } from './selections.ts';
 import { type KeptEvent, keepEvent, keepStart } from './start-data.ts';
+import { type EventSchemas, type SentData, topicForEvent } from './typed-events.ts';
 
 const ENDS = ['done', 'failed', 'cancelled'] as const;
 
-type Definition = Pick<RunPlugin, 'startOn' | 'runs'>;
+type Definition = Pick<RunPlugin, 'startOn' | 'runs'> & { readonly events?: EventSchemas };
 type End = StreamEnd<(typeof ENDS)[number]>;
 
+/** Returns the handle for the runs of a workflow with `events`. Its `send` takes only those. */
+export function runsOf<Data, Result, Events extends EventSchemas>(
+  runtime: RunsRuntime,
+  definition: RunPlugin<Data, Result> & { readonly events: Events },
+  names?: { readonly pipeline?: string; readonly topic?: string },
+): TypedRuns<Events, Data, Result>;
 /**
  * Returns the handle for the runs of a workflow or a job. It opens nothing.
  *
@@ -56,6 +64,11 @@ type End = StreamEnd<(typeof ENDS)[number]>;
  *
  * @param names  if its pipeline or topic is not named as `defineApp` would
  */
+export function runsOf<Data, Result>(
+  runtime: RunsRuntime,
+  definition: RunPlugin<Data, Result>,
+  names?: { readonly pipeline?: string; readonly topic?: string },
+): RunsHandle<Data, Result>;
 export function runsOf<Data, Result>(
   runtime: RunsRuntime,
   definition: RunPlugin<Data, Result>,
@@ -180,9 +193,15 @@ export class Runs<Data = unknown, Result = unknown> {
     return (await result.catch(this.#explain)) as Result;
   }
 
-  /** Returns the key's run, or undefined if it has none. It reflects each `start`, `cancel` and `retry` that has resolved. */
+  /**
+   * Returns the key's run, or undefined if it has none. It reflects each `start`, `cancel` and `retry` that has resolved. After a `send`,
+   * it waits up to a second for the run to take the event, unless the pipeline is paused or has a backlog.
+   */
   async get(key: string): Promise<WorkflowRun<Result> | undefined> {
-    return (await this.#queries.run(key).catch(this.#explain)) as WorkflowRun<Result> | undefined;
+    // A topology's `send` has already handled all that it can, and a wait would move its clock.
+    const isTopology = this.#runtime.watchResult !== undefined;
+    const run = isTopology ? this.#queries.run(key) : freshRun(this.#queries, key);
+    return (await run.catch(this.#explain)) as WorkflowRun<Result> | undefined;
   }
 
   readonly #explain = async (error: unknown): Promise<never> => {
@@ -214,6 +233,7 @@ export class Runs<Data = unknown, Result = unknown> {
    * Stores an event for the run's `waitFor`. Another event with the same key, type and `id` changes nothing. If the outcome is unknown,
    * the error has the `key` and the `id` with which to repeat the call.
    * @throws TypeError if the data has a promise
+   * @throws RangeError if the workflow has `events` without this type; EventDataError if the data does not match its schema there
    */
   send(key: string, type: string, data: unknown, options: SendOptions<Data> | undefined): Promise<void>;
   /** Stores an event for the run's `waitFor`, with a new id. */
@@ -221,18 +241,19 @@ export class Runs<Data = unknown, Result = unknown> {
   async send(key: string, type: string, data?: unknown, options: SendOptions<Data> = {}): Promise<void> {
     // A bound `send` may be passed to `map`, which gives it an index.
     if (typeof options !== 'number') check('send', options, ['id']);
+    const topic = topicForEvent(this.#topic, this.#definition.events, type);
     refusePromise('send', data);
     const id = checkedId('send', options.id) ?? this.#newId();
     try {
-      await this.#storeForRun({ ...eventOf(key, type, data), id });
+      await this.#storeForRun({ ...eventOf(key, type, data), id }, topic);
     } catch (error) {
       throw withKeyAndId(error, { key, id });
     }
   }
 
   /** Stores an event or a cancel. Unlike a start, it may wait for a missing pipeline only if other work already does. */
-  #storeForRun(event: EventInit): Promise<void> {
-    return this.#store(this.#topic, keepEvent(event), () => this.#queries.isAwaited());
+  #storeForRun(event: EventInit, topic: TopicRef = this.#topic): Promise<void> {
+    return this.#store(topic, keepEvent(event), () => this.#queries.isAwaited());
   }
 
   /** Cancels the key's earlier starts: a job that has not begun never does. It is stored also while no worker runs, and does not wait for the undo. */
@@ -397,6 +418,23 @@ export class RunsHandle<Data = unknown, Result = unknown> extends Runs<Data, Res
   async remove(which: string | RunSelection): Promise<number> {
     return await removeRuns(this.#runtime, this.#pipeline, which);
   }
+}
+
+/** What `runsOf` returns for a workflow with `events`. */
+export interface TypedRuns<Events extends EventSchemas, Data = unknown, Result = unknown>
+  extends RunsHandle<Data, Result> {
+  /** Like `Runs.send`, for one of the workflow's `events`. */
+  send<Type extends keyof Events & string>(
+    key: string,
+    type: Type,
+    data: SentData<Events[Type]>,
+    options?: SendOptions<Data>,
+  ): Promise<void>;
+  /** You can leave the data out if its schema accepts `undefined`. */
+  send<Type extends keyof Events & string>(
+    key: string,
+    type: Type & (undefined extends SentData<Events[Type]> ? unknown : never),
+  ): Promise<void>;
 }
 
 /** As numbers, attributes have only 32 bits. So the delay and the attempts travel as strings. */

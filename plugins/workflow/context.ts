@@ -3,6 +3,7 @@
 import type { CloudEvent, EventInitOf, PluginLog, ReplyOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
 import type { Logging, StepCall, StepContext, StepRetry, Stored, WithGet } from '../runs/context.ts';
 import type { RunPlugin } from '../runs/definition.ts';
+import type { EventSchemas, ReceivedData } from '../runs/typed-events.ts';
 
 /** The options of `step`. */
 export interface StepOptions<Result = unknown> extends StepRetry {
@@ -49,7 +50,7 @@ export interface WaitOptions<Data = unknown> {
   readonly timeoutMs?: number | undefined;
   /** Takes only an event whose `data` has these fields, with equal values. */
   readonly match?: Readonly<Record<string, unknown>> | undefined;
-  /** Checks and types the event's `data`. An event that fails it is refused, and the wait continues. */
+  /** Checks and types the event's `data`. An event that fails it is refused, and the wait continues. Default: the one in `events`. */
   readonly schema?: StandardSchema<unknown, Data> | undefined;
 }
 
@@ -118,7 +119,7 @@ export type RaceResult<Branches extends Readonly<Record<string, () => unknown>>>
   [Name in keyof Branches]: { readonly winner: Name; readonly value: Awaited<ReturnType<Branches[Name]>> };
 }[keyof Branches];
 
-/** The second argument of `run`. New members go here, because the fakes in users' tests implement the exported types. */
+/** The second argument of `run`, for your helper functions. `Data` is what `continueAsNew` takes. */
 export interface ProvidedContext<Options = undefined, Data = unknown> extends LiveContext<Options, Logging> {
   /** Writes to the app's log, with the pipeline and the run's key. It is quiet in replays. */
   readonly log: Logging['log'];
@@ -127,6 +128,21 @@ export interface ProvidedContext<Options = undefined, Data = unknown> extends Li
    * events. Its steps are dropped, and can no longer be undone.
    */
   continueAsNew(...data: undefined extends Data ? [data?: Data] : [data: Data]): never;
+}
+
+/** The second argument of `run` in a workflow with `events`. */
+export interface TypedContext<Events extends EventSchemas, Options = undefined, Data = unknown>
+  extends ProvidedContext<Options, Data> {
+  /** Resolves with the key's next event of this type, even if that came before the call. */
+  waitFor<Type extends keyof Events & string, Received = ReceivedData<Events[Type]>>(
+    type: Type,
+    options?: WaitOptions<Received> & { readonly timeoutMs?: undefined },
+  ): Promise<CloudEvent & { readonly data: NoInfer<Received> }>;
+  /** Resolves with the key's next event of this type, or with `undefined` after `timeoutMs`. */
+  waitFor<Type extends keyof Events & string, Received = ReceivedData<Events[Type]>>(
+    type: Type,
+    options: WaitOptions<Received>,
+  ): Promise<(CloudEvent & { readonly data: NoInfer<Received> }) | undefined>;
 }
 
 /** A `FullContext` with `child`, whose steps and undos can read live configuration with `get`. */

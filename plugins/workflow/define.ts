@@ -17,7 +17,15 @@ import {
   type WithLiveOnFailure,
 } from '../runs/definition.ts';
 import { RUN_SCHEMA } from '../runs/run-schema.ts';
-import type { FullContext, LiveContext, ProvidedContext, RunContext, WorkflowContext } from './context.ts';
+import { type EventSchemas, faultInEvents, type IfDeclared } from '../runs/typed-events.ts';
+import type {
+  FullContext,
+  LiveContext,
+  ProvidedContext,
+  RunContext,
+  TypedContext,
+  WorkflowContext,
+} from './context.ts';
 import { WorkflowHandler } from './handler.ts';
 import { expiryOf } from './life/expiry.ts';
 import { readerOf } from './reader.ts';
@@ -42,16 +50,20 @@ export interface WorkflowSettings<
   run(event: StartEvent<NoInfer<Topic>, NoInfer<Input>>, context: FullContext<NoInfer<Options>>): Promise<Result>;
 }
 
-/** The argument of `defineWorkflow`. */
+/** The argument of `defineWorkflow`. The compiler infers its type parameters. */
 export interface WorkflowOptions<
   Topic extends TopicRef = string,
   Options = undefined,
   Input = undefined,
   Result = unknown,
   Context = LiveContext<Options>,
+  Events = EventSchemas,
+  Annotated = unknown,
 > extends Omit<WorkflowSettings<Topic, Options, Input, Result>, 'run'> {
+  /** A schema for each type of event that a run takes. They type and check `send` and `waitFor`. Default: any type, with any data. */
+  readonly events?: Events;
   /** Called again from the top after a restart or a deploy, so effects, time and randomness belong in steps. */
-  run(event: StartEvent<NoInfer<Topic>, NoInfer<Input>>, context: Context): Promise<Result>;
+  run(event: StartEvent<NoInfer<Topic>, NoInfer<Input>> & Annotated, context: Context): Promise<Result>;
 }
 
 /** A definition whose `run` needs no more than a `RunContext`. A test can call it with its own `WorkflowContext`. */
@@ -68,6 +80,40 @@ export interface WorkflowDefinition<Topic extends TopicRef = string, Options = u
 }
 
 /**
+ * The annotation `{ data: Order }` types the data of a start. An annotation with a whole `CloudEvent` does not, because existing programs
+ * have it and start their runs with any data. `Spec`, its `specversion`, tells the two apart.
+ */
+type IsAnnotated<Data, Spec> = unknown extends Spec ? (unknown extends Data ? false : true) : false;
+
+/** A schema overrules the annotation. With one object for all conditions, a false one decides even if another is still generic. */
+type IfAnnotated<Topic, Input, Data, Spec, Then, Else> = {
+  topic: Topic;
+  input: Input;
+  isAnnotated: IsAnnotated<Data, Spec>;
+} extends { topic: string; input: undefined; isAnnotated: true }
+  ? Then
+  : Else;
+
+/** The compiler infers `Data` and `Spec` from here. */
+type Annotation<Topic, Input, Data, Spec> = IfAnnotated<
+  Topic,
+  Input,
+  Data,
+  Spec,
+  { readonly data: Data; readonly specversion?: Spec },
+  unknown
+>;
+
+/** Lets the annotation stand in for `input`. */
+type TypedInput<Topic, Input, Data, Spec> = IfAnnotated<Topic, Input, Data, Spec, NoInfer<StandardSchema<Data>>, Input>;
+
+type ContextOf<Events extends EventSchemas, Options, Data> = IfDeclared<
+  Events,
+  TypedContext<Events, Options, Data>,
+  ProvidedContext<Options, Data>
+>;
+
+/**
  * Defines a handler that runs an async function for each key, and continues it after waits, restarts and deploys.
  *
  *     export default defineWorkflow({
@@ -78,12 +124,17 @@ export interface WorkflowDefinition<Topic extends TopicRef = string, Options = u
  *         await step('mail', ({ id }) => sendTips(key, id));
  *       },
  *     });
+ *
+ * For types without a schema, annotate the event: `run({ data }: { data: Order }, { step })`. Nothing then checks the data at run time.
  */
 export function defineWorkflow<
   Topic extends TopicRef = string,
   Options = undefined,
   Input extends StandardSchema | undefined = undefined,
   Result extends ReplyInitOf<Topic> = ReplyInitOf<Topic>,
+  Events extends EventSchemas = EventSchemas,
+  Data = unknown,
+  Spec = unknown,
 >(
   definition: WithLiveOnFailure<
     WorkflowOptions<
@@ -91,14 +142,21 @@ export function defineWorkflow<
       Options,
       Input,
       Result,
-      ProvidedContext<NoInfer<Options>, StartData<NoInfer<Topic>, NoInfer<Input>>>
+      ContextOf<
+        NoInfer<Events>,
+        NoInfer<Options>,
+        StartData<NoInfer<Topic>, NoInfer<TypedInput<Topic, Input, Data, Spec>>>
+      >,
+      Events,
+      Annotation<Topic, Input, Data, Spec>
     >,
     Topic,
-    Input
+    TypedInput<Topic, Input, Data, Spec>
   >,
-): RunPlugin<StartData<Topic, Input>, Stored<Result>> {
-  const { name, startOn = 'start', cancelOn, keepMs = WEEK_MS, retry = {}, version, restart } = definition;
-  const fault = faultInSettings(definition) ?? faultInKeepMs(keepMs) ?? faultIn(definition);
+): RunPlugin<StartData<Topic, TypedInput<Topic, Input, Data, Spec>>, Stored<Result>> &
+  IfDeclared<Events, { readonly events: Events }, unknown> {
+  const { name, startOn = 'start', cancelOn, keepMs = WEEK_MS, retry = {}, version, restart, events } = definition;
+  const fault = faultInSettings(definition) ?? faultInKeepMs(keepMs) ?? faultInEvents(events) ?? faultIn(definition);
   if (fault !== null) throw new TypeError(`workflow ${name} ${fault}`);
   // The handler passes the output of the schema, so the casts are safe.
   const workflow = (given: Options, setup: RunSetup): Workflow => ({
@@ -110,8 +168,9 @@ export function defineWorkflow<
     retry: withConfigured(retry, setup),
     version,
     restart,
+    events,
     onFailure: definition.onFailure && ((error, event, call) => definition.onFailure?.(error, event as never, call)),
-    run: (event, context) => definition.run(event as never, { options: given, ...context }),
+    run: (event, context) => definition.run(event as never, { options: given, ...context } as never),
   });
   const settings = { name, startOn, cancelOn, version, restart };
   const handler = {
@@ -120,14 +179,16 @@ export function defineWorkflow<
     create: (given: Options, context: HandlerContext & RunSetup) =>
       new WorkflowHandler(workflow(given, context), context),
   };
-  return runPluginOf(definition, handler, {
+  const plugin = runPluginOf(definition, handler, {
     settings,
-    moreOptions: ['version', 'cancelOn', 'restart'],
+    moreOptions: ['version', 'cancelOn', 'restart', 'events'],
     view: RUN_VIEW,
     reader: readerOf(settings),
     expiry: expiryOf(definition.keepMs),
     ...attemptsOf(name),
   });
+  // The compiler cannot resolve the conditions in the return type.
+  return Object.assign(plugin, events && { events }) as never;
 }
 
 function faultIn({

@@ -26,16 +26,19 @@ export type {
   UndoRecord,
   WorkflowRun,
 } from '../runs/run-state.ts';
-export { type Runs, type RunsHandle, runsOf } from '../runs/runs-of.ts';
+export { type Runs, type RunsHandle, runsOf, type TypedRuns } from '../runs/runs-of.ts';
+export type { EventSchemas } from '../runs/typed-events.ts';
 export {
   type CallOptions,
   type ChildOptions,
   type FullContext,
   type LiveContext,
+  type ProvidedContext,
   type RaceResult,
   type RunContext,
   StepError,
   type StepOptions,
+  type TypedContext,
   type WaitOptions,
   type WorkflowContext,
 } from './context.ts';

@@ -31,6 +31,7 @@ export function readerOf(workflow: Definition): RunReader {
   return {
     startOn: workflow.startOn,
     cancelOn: workflow.cancelOn,
+    takesEvents: true,
     current(key, events) {
       const news = withoutRepeatedCancels(workflow, key, events);
       const run = news.reduce((before, one) => preview(workflow, key, before, one), committedRun(key));

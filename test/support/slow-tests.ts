@@ -29,6 +29,7 @@ export const SLOW: readonly string[] = [
   'scenario/event-log-failover',
   'scenario/four-letter-words',
   'scenario/generator-contract',
+  'scenario/get-after-send',
   'scenario/graceful-stop',
   'scenario/handler-settings',
   'scenario/large-data',

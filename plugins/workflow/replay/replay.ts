@@ -15,6 +15,7 @@ import { faultInName } from '../../runs/options.ts';
 import { copyOfParsed } from '../../runs/plain-json.ts';
 import { idOf, labelOf, type StepName } from '../../runs/run-state.ts';
 import { type Branch, noteAwake, scopes, type Warn } from '../../runs/scope.ts';
+import type { EventSchemas } from '../../runs/typed-events.ts';
 import { check, copyOf, type Outcome, readOutput, type SchemaOutput, writeOutput } from '../../runs/values.ts';
 import type { ProvidedContext } from '../context.ts';
 import { AwaitedPromise, PromiseUse } from '../old-rules/awaited.ts';
@@ -33,6 +34,7 @@ export interface Workflow {
   readonly retry: StepRetry;
   readonly input: StandardSchema | undefined;
   readonly reply: StandardSchema | undefined;
+  readonly events?: EventSchemas | undefined;
   readonly version?: number | undefined;
   readonly restart?: boolean | undefined;
   readonly onFailure?: ((error: Error, event: CloudEvent, call: Provided<StepCall>) => unknown) | undefined;

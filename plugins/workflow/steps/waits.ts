@@ -10,6 +10,7 @@ import { type CloudEvent, parseTime, type Timer } from '../../../core/hooks/inde
 import { messageOf } from '../../runs/errors.ts';
 import { faultInNumbers, faultInOptions } from '../../runs/options.ts';
 import { labelOf } from '../../runs/run-state.ts';
+import { schemaOfEvent } from '../../runs/typed-events.ts';
 import { asStored, check, copyOf, type Outcome, sizeOf, writeOutput } from '../../runs/values.ts';
 import type { WaitOptions } from '../context.ts';
 import { RacedWait, type SimilarWaits } from '../old-rules/lost-waits.ts';
@@ -94,7 +95,7 @@ export class Wait extends Request {
     super(replay, 'waitFor', type);
     this.timeoutMs = timeoutMs;
     this.match = sortedFields(copyOf(match));
-    this.#schema = schema;
+    this.#schema = schema ?? schemaOfEvent(replay.services.workflow.events, type);
   }
 
   override nthAfter(before: Request | undefined): number | undefined {
@@ -105,10 +106,18 @@ export class Wait extends Request {
   }
 
   begin(run: Run): void {
+    this.#warnIfUndeclared();
     const { timeoutMs } = this;
     const deadline = timeoutMs !== undefined && { dueAtMs: Math.ceil(run.nowMs + Math.max(0, timeoutMs)) };
     const match = this.#shownMatch();
     run.begin(this, { ...deadline, ...(match && { match }) });
+  }
+
+  /** It may be a typo. But the event can still be published, so the run is not held. */
+  #warnIfUndeclared(): void {
+    const { workflow, warn } = this.replay.services;
+    if (workflow.events === undefined || schemaOfEvent(workflow.events, this.name) !== undefined) return;
+    warn('undeclared event', `the type of ${labelOf(this)} is not in the workflow's events, so send refuses it`);
   }
 
   #shownMatch(): StoredStep['match'] {

@@ -1,4 +1,4 @@
-/** Compiles users' programs against the built package: `usage.ts`, as it is and once for each mistake, and `fakes.ts`. */
+/** Compiles users' programs against the built package: `usage.ts` and `workflows.ts`, as they are and once for each mistake, and `fakes.ts`. */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -35,6 +35,19 @@ const MISTAKES: Readonly<Record<string, readonly [string, string]>> = {
   'emit-from-batch': ['count: data.lines.length', 'count: data.lines'],
 };
 
+const WORKFLOW_MISTAKES: typeof MISTAKES = {
+  'send-misspelt-type': ["'ada', 'comment'", "'ada', 'coment'"],
+  'send-output-for-input': ["'2030-01-01'", 'new Date()'],
+  'send-no-data': [", '2030-01-01'", ''],
+  'send-wrong-start': ['month: 4', "month: 'April'"],
+  'wait-misspelt-type': ["waitFor('comment'", "waitFor('coment'"],
+  'wait-input-for-output': ['data.getTime()', 'data.trim()'],
+  'wait-timeout-ignored': ['comment?.data', 'comment.data'],
+  'start-wrong-data': ['month: 1', "month: 'January'"],
+  'round-wrong-in-helper': ['month: 2', "month: 'February'"],
+  'round-wrong-data': ['month: 3', "month: 'March'"],
+};
+
 /** Compiles the programs in one run, as a project that has installed the package. @returns what the compiler printed */
 function compile(programs: Readonly<Record<string, string>>): string {
   const folder = mkdtempSync(join(tmpdir(), 'threadkeeper-types-'));
@@ -57,21 +70,25 @@ function compile(programs: Readonly<Record<string, string>>): string {
 
 const sourceOf = (name: string): string => readFileSync(join(root, 'test/programs/types', name), 'utf8');
 
+function withMistakes(file: string, mistakes: typeof MISTAKES): Record<string, string> {
+  const source = sourceOf(`${file}.ts`);
+  const programs = { [file]: source };
+  for (const [name, [correct, wrong]] of Object.entries(mistakes)) {
+    assert.is(source.split(correct).length, 2, `${name} replaces one place`);
+    programs[name] = source.replace(correct, wrong);
+  }
+  return programs;
+}
+
 const types = suite('programs/types');
 
-types('correct use of typed topics compiles, and each mistake does not', () => {
-  const usage = sourceOf('usage.ts');
-  const programs: Record<string, string> = { correct: usage };
-  for (const [name, [correct, wrong]] of Object.entries(MISTAKES)) {
-    assert.is(usage.split(correct).length, 2, `${name} replaces one place`);
-    programs[name] = usage.replace(correct, wrong);
-  }
-  const printed = compile(programs);
+types('correct use of typed topics and workflows compiles, and each mistake does not', () => {
+  const printed = compile({ ...withMistakes('usage', MISTAKES), ...withMistakes('workflows', WORKFLOW_MISTAKES) });
   // Codes below 2000 are syntax errors, which would hide all others.
   const refused = new Set(
     Array.from(printed.matchAll(/^(\S+)\.mts\(\d+,\d+\): error TS[2-9]\d+/gm), ([, name]) => name),
   );
-  assert.equal([...refused].sort(), Object.keys(MISTAKES).sort(), printed);
+  assert.equal([...refused].sort(), Object.keys({ ...MISTAKES, ...WORKFLOW_MISTAKES }).sort(), printed);
 });
 
 types('the fakes of runtimes and contexts that compiled with an earlier release still compile', () => {

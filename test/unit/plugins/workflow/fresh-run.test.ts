@@ -1,0 +1,81 @@
+/** How long `get` waits for a sent event, on a virtual clock. A topology's own `get` never waits, so these tests call the parts. */
+
+import { freshRun } from '../../../../plugins/runs/fresh-run.ts';
+import { RunQueries } from '../../../../plugins/runs/run-queries.ts';
+import { defineWorkflow, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
+import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
+import { assert, suite } from '../../../support/suite.ts';
+
+const t = suite('plugins/workflow, get after send');
+
+const board = defineWorkflow({
+  name: 'board',
+  version: 1,
+  async run(_event, { waitFor, show }) {
+    show('empty');
+    for (;;) show((await waitFor('note')).data);
+  },
+});
+
+let topology: TestTopology;
+let boards: Runs;
+let queries: RunQueries;
+t.before.each(async () => {
+  topology = await testTopology({ handlers: [board] });
+  boards = runsOf(topology, board);
+  queries = new RunQueries(topology, { pipeline: 'board', topic: 'board' });
+  await boards.start(null, { key: 'k' });
+});
+t.after.each(() => topology.close());
+
+async function waitedMsOf(
+  read: () => Promise<{ readonly shown?: unknown } | undefined>,
+  shown: string,
+): Promise<number> {
+  const sinceMs = topology.clock.now();
+  assert.is((await read())?.shown, shown);
+  return topology.clock.now() - sinceMs;
+}
+
+async function sendStuck(): Promise<void> {
+  topology.fail('board', { at: 'handler', with: 'hang' });
+  await boards.send('k', 'note', 'stuck');
+}
+
+t('it gives up within a second if the event is stuck', async () => {
+  await sendStuck();
+  assert.ok((await waitedMsOf(() => freshRun(queries, 'k'), 'empty')) <= 1000);
+});
+
+t('it waits for the events from before the call, and not for later ones', async () => {
+  topology.fail('board', { at: 'handler' });
+  await boards.send('k', 'note', 'retried');
+  const { unhandled } = await queries.runBeforeEvents('k');
+  if (unhandled === undefined) throw new Error('the read has missed the event');
+  const read = async () => (await queries.runAfter('k', unhandled, { waitMs: 900 })).run;
+  assert.ok((await waitedMsOf(read, 'retried')) < 900);
+  await sendStuck();
+  assert.is(await waitedMsOf(read, 'retried'), 0);
+});
+
+t('it does not wait in a pause, or for a start', async () => {
+  topology.fail('board', { at: 'handler' });
+  await boards.start(null, { key: 'new' });
+  assert.is((await queries.runBeforeEvents('new')).unhandled, undefined);
+  await topology.pause('board');
+  await boards.send('k', 'note', 'paused');
+  assert.is(await waitedMsOf(() => freshRun(queries, 'k'), 'empty'), 0);
+});
+
+t('it returns its first read if the worker goes away during the wait', async () => {
+  await sendStuck();
+  queries.runAfter = () => Promise.reject(new Error('the runtime closes'));
+  assert.is((await freshRun(queries, 'k'))?.shown, 'empty');
+});
+
+t("a topology's get does not move the clock", async () => {
+  await sendStuck();
+  assert.is(await waitedMsOf(() => boards.get('k'), 'empty'), 0);
+});
+
+t.run();
