@@ -84,7 +84,7 @@ t("the error has the broker's own words, and the check creates nothing", async (
 
 t('a start warns if the policy refuses the topics that it may need later', async () => {
   await Promise.all([create('d'), create('d.state', { 'cleanup.policy': 'compact' })]);
-  broker.kafka.fail('createTopics', { error: POLICY_VIOLATION, times: 3 });
+  broker.failKafkaRequest('createTopics', { error: POLICY_VIOLATION, times: 3 });
   await begin(['d']);
   const warning = lines.find((line) => line.includes('POLICY_VIOLATION'));
   assert.is(topicsIn(warning), 'd.dead-letters d.replies threadkeeper.commits');

@@ -39,6 +39,7 @@ export const SLOW: readonly string[] = [
   'scenario/joining-processes',
   'scenario/forgotten-job',
   'scenario/kafka-clients',
+  'scenario/kafka-missing-topics',
   'scenario/kafka-observables',
   'scenario/kafka-port-topics',
   'scenario/kafka-several-apps',

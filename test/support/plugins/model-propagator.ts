@@ -14,9 +14,17 @@ interface World {
   readonly disks: Map<string, ModelDisk>;
   readonly topics: Map<string, ModelTopic>;
   readonly refused: Set<string>;
+  /** Topics that cannot be created. */
+  readonly forbidden: Set<string>;
 }
 
-export const world: World = { znodes: new MapZnodes(), disks: new Map(), topics: new Map(), refused: new Set() };
+export const world: World = {
+  znodes: new MapZnodes(),
+  disks: new Map(),
+  topics: new Map(),
+  refused: new Set(),
+  forbidden: new Set(),
+};
 
 /** An empty world. */
 export function newWorld(): MapZnodes {
@@ -24,6 +32,7 @@ export function newWorld(): MapZnodes {
   world.disks.clear();
   world.topics.clear();
   world.refused.clear();
+  world.forbidden.clear();
   return world.znodes;
 }
 
@@ -56,6 +65,7 @@ export default definePropagator({
   name: 'model',
   options: fields({ partitions: number({ min: 1, whole: true, otherwise: 1 }), scans: flag(true) }),
   create: ({ partitions, scans }, { topic }) => {
+    if (world.forbidden.has(topic)) throw new Error('the policy forbids it');
     const disk = world.disks.get(topic) ?? [];
     world.disks.set(topic, disk);
     const model = new RefusingTopic({ topic, znodes: world.znodes, disk, partitions });

@@ -78,4 +78,19 @@ t('a partition that no member has taken yet has the position at which its first 
   await member.close();
 });
 
+t('a process warns only if none of its groups gives it a partition', async () => {
+  const warnings: string[] = [];
+  const log = { info() {}, warn: (text: string) => void warnings.push(text) };
+  const groups = openBrokerGroups(withChildren(new MapZnodes()), { ...SYSTEM_SEAMS, log }, NEVER);
+  const [billing, mail] = [groups.join(MEMBERSHIP), groups.join({ ...MEMBERSHIP, group: 'mail' })];
+  for (const member of [billing, mail]) member.handovers?.onLeaving(async () => {});
+  await billing.assign([]);
+  await mail.assign([0]);
+  assert.equal([warnings, billing.handovers?.notice()], [[], null]);
+  await mail.assign([]);
+  assert.is(warnings.length, 1);
+  assert.match(String(billing.handovers?.notice()), /no partition of topic orders, so it gets no work/);
+  await Promise.all([billing.close(), mail.close()]);
+});
+
 t.run();
