@@ -58,7 +58,7 @@ import type { EraseRole } from './operations/maintenance/erase.ts';
 import type { Readers } from './operations/maintenance/grow.ts';
 import { type HoldOptions, Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
 import type { ReloadOptions, ReloadOutcome } from './operations/reload/reload.ts';
-import { type Admission, admitted, NO_CATALOG } from './running/lifecycle/catalog-access.ts';
+import { type Admission, admitted, NO_CATALOG, type RequestRedrive } from './running/lifecycle/catalog-access.ts';
 import { Lifecycle } from './running/lifecycle/lifecycle.ts';
 import type { MapIndex, PauseOptions } from './running/lifecycle/pauses.ts';
 import type { Pipeline } from './running/lifecycle/pipeline.ts';
@@ -381,6 +381,11 @@ export class Pipelines {
   /** Sends the events of dead letters to their pipeline again. Rejects if the pipeline already has a redrive in progress. */
   redrive(options: RedriveOptions): Promise<RedriveReport> {
     return this.#maintenance.redrive(options);
+  }
+
+  /** @internal For a caller in another pool. */
+  redriveRequests({ replier, replyIds, discards }: RequestRedrive): Promise<void> {
+    return this.#maintenance.redriveRequests(replier, new Set(replyIds), discards);
   }
 
   /** @internal Discards the dead letters of timers that were set again, by their events' ids. Logs a failure, and never rejects. */

@@ -85,9 +85,9 @@ t('each version keeps its own settings, without an error, through a new handler 
   assert.match(await back.command('events', 'forget', 'mail', '--yes'), /^0 /);
   assert.equal(await leftBehind(), [undefined, undefined]);
 
-  // The newer image returns, and `strict` protects its handler again.
+  // The newer image returns. While it runs, its handler is not missing, not even under `strict`.
   await sendMail(image(3, ['orders', 'mail']).app);
-  assert.match(await image(4, ['orders'], { strict: true }).app.start().then(String, String), /events forget mail/);
+  assert.is((await image(4, ['orders'], { strict: true }).app.status()).leftBehind, undefined);
 });
 
 t('what you apply holds for processes of the same image that start later', async () => {

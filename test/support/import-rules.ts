@@ -166,6 +166,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   ),
   // No definition brings the view of a queue that the code lacks.
   appFile('services/catalog/absent-runs.ts', 'plugins/runs/', 'plugins/job/reader.ts', 'plugins/workflow/reader.ts'),
+  appFile('services/catalog/app-pipelines.ts', 'plugins/workflow/life/expiry.ts'),
   // It starts the app's own thread, which runs another one of it.
   appFile('start/define-app/shared-app.ts', 'runtime/app/start/own-thread/'),
   ...APP_RULES,

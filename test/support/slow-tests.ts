@@ -54,6 +54,7 @@ export const SLOW: readonly string[] = [
   'scenario/old-addresses',
   'scenario/open-tasks',
   'scenario/operators',
+  'scenario/pools',
   'scenario/true-reads',
   'unit/plugins/workflow/model-queue',
   'scenario/restore',

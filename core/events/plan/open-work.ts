@@ -70,19 +70,26 @@ export function hasWork(work: OpenWork): boolean {
   return Object.values(work).some((count) => count > 0);
 }
 
-/** @param hasRun  whether the pipeline has ever run here */
-export function waitingFor(pipeline: string, work: OpenWork, { hasRun }: { readonly hasRun: boolean }): Mismatch {
+interface Absence {
+  /** Whether the pipeline has ever run here. */
+  readonly hasRun: boolean;
+  /** Its last process has left, and no deploy has removed it. */
+  readonly isStopped?: boolean | undefined;
+}
+
+export function waitingFor(pipeline: string, work: OpenWork, { hasRun, isStopped }: Absence): Mismatch {
   const parts = (Object.keys(NOUNS) as Kind[]).flatMap((kind) => {
     const count = work[kind] ?? 0;
     const isCut = count >= (kind === 'unhandled' ? COUNTED_MAX : STORE_COUNTED_MAX);
     return count === 0 ? [] : `${isCut ? 'at least ' : ''}${count} ${NOUNS[kind][count === 1 ? 0 : 1]}`;
   });
+  const why = isStopped ? 'no running process has' : 'is missing from the code';
   const discard = hasRun ? `. To discard it, run "threadkeeper events forget ${pipeline}"` : '';
   return {
     code: 'left-behind',
     pipeline,
     key: 'pipelines',
-    problem: `work waits for ${pipeline}, which ${hasRun ? 'is missing from the code' : 'no worker has had yet'}: ${parts.join(', ')}`,
+    problem: `work waits for ${pipeline}, which ${hasRun ? why : 'no worker has had yet'}: ${parts.join(', ')}`,
     fix: `It continues once a worker has ${pipeline} among its handlers${discard}`,
     hasWaitingWork: hasWork({ ...work, keys: 0, entries: 0 }),
   };

@@ -33,12 +33,15 @@ export function expiryOf(keepMs = Infinity): RunExpiry {
       const { partition, offset, event } = entries.get<StoredStart>('start') ?? {};
       return { partition, offset, parent: parentOf(event) };
     },
-    childrenNeededBy({ state, entries }) {
-      if (!isHead(state) || hasEnded(state)) return [];
-      const { steps } = new Run(state, entries.list());
-      return [...steps.values()].filter(({ status }) => status === 'pending').flatMap(({ child }) => child?.key ?? []);
-    },
+    childrenNeededBy,
   };
+}
+
+/** It needs no definition, so a pool that runs only the children can ask too. */
+export function childrenNeededBy({ state, entries }: ViewedKey): readonly string[] {
+  if (!isHead(state) || hasEnded(state)) return [];
+  const { steps } = new Run(state, entries.list());
+  return [...steps.values()].filter(({ status }) => status === 'pending').flatMap(({ child }) => child?.key ?? []);
 }
 
 function endedAtMsOf({ state, labels, entries }: ViewedKey): number | undefined {

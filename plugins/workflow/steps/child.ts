@@ -69,6 +69,7 @@ function faultInKey({ key }: ChildOptions): string | null {
 
 class Child extends Call {
   readonly #chosenKey: string | undefined;
+  readonly #pipeline: string;
 
   constructor(replay: Replay, name: string, definition: RunPlugin, data: unknown, options: ChildOptions) {
     const { topic = definition.readsTopic ?? definition.name, key, ...others } = options;
@@ -84,6 +85,12 @@ class Child extends Call {
       'child',
     );
     this.#chosenKey = key;
+    this.#pipeline = definition.name;
+  }
+
+  /** On Kafka, a child may start before any worker has it. Only the definition then has its name. The attribute is not stored. */
+  protected override addressed(event: EventInit, suffix?: string): EmittedEvent {
+    return super.addressed(this.#pipeline === this.topicName ? event : { ...event, awaitedby: this.#pipeline }, suffix);
   }
 
   override start(run: Run, record: StoredStep): void {

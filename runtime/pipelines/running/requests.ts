@@ -119,11 +119,7 @@ export class Requests {
    * @throws RangeError if no pipeline qualifies, or the choice is ambiguous
    */
   replierOf(topic: string, wanted: string | undefined, preferred?: string): CheckedPipeline {
-    const all = this.#options.pipelines();
-    const handling = all.filter(
-      ({ config: { storedName, topic: own, to }, handler }) =>
-        own === topic && (handler !== null || to === handlerPipelineOf(storedName)),
-    );
+    const handling = this.handling(topic);
     const name = wanted ?? preferred ?? '';
     const named = handling.find(({ config }) => config.name === name || config.formerNames.includes(name));
     const found = named ?? (wanted === undefined && handling.length === 1 ? handling[0] : undefined);
@@ -132,6 +128,15 @@ export class Requests {
     if (handling.length === 0) throw new RangeError(`no pipeline handles topic ${topic}, so nothing can reply`);
     if (wanted !== undefined) throw notPipelineOfTopic(wanted, topic, `${names} do`);
     throw new RangeError(`several pipelines handle topic ${topic} (${names}): choose one with the option pipeline`);
+  }
+
+  /** The pipelines of this process that can reply for a topic. */
+  handling(topic: string): readonly CheckedPipeline[] {
+    const all = this.#options.pipelines();
+    return all.filter(
+      ({ config: { storedName, topic: own, to }, handler }) =>
+        own === topic && (handler !== null || to === handlerPipelineOf(storedName)),
+    );
   }
 
   /** The stored name of the pipeline that replies to a task's request. Throws like `replierOf`. */

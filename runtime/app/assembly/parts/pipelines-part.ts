@@ -11,7 +11,9 @@ import type { LoadedConfig } from '../../config/load.ts';
 import type { ContinuousBackup } from '../../data/continuous-backup/continuous-backup.ts';
 import { restoreOf, storeDirectoryOf } from '../../data/directory/data-directories.ts';
 import { listSecrets } from '../../data/directory/handler-list.ts';
+import type { OtherProcesses } from '../../services/catalog/app-pipelines.ts';
 import type { PipelineCatalog } from '../../services/catalog/pipeline-catalog.ts';
+import type { Processes } from '../../services/processes/processes.ts';
 import { AttemptCounts } from '../../services/taps/attempt-counts.ts';
 import { withCallersTrace } from '../../services/taps/callers-trace.ts';
 import { jsonWarnings, storesJson } from '../../services/taps/json-warnings.ts';
@@ -172,7 +174,7 @@ export class PipelinesPart implements Part {
       directory,
       znodes: ensemble.znodes,
       wantsPipelines: role.runsPipelines,
-      isShared: processes.membership !== null,
+      others: processes.membership && othersOf(processes.membership),
       isApp: adjust !== undefined,
       heldFor: () => this.running?.heldFor ?? null,
       eventLog: eventLog.opener,
@@ -212,6 +214,16 @@ export class PipelinesPart implements Part {
       ...(backup && { backup: backup.status }),
     }));
   }
+}
+
+function othersOf(membership: Processes): OtherProcesses {
+  return {
+    onGone: membership.names.neighbours.onGone,
+    async redrive(names, redrive) {
+      const { redriveElsewhere } = await import('../../services/processes/request-redrives.ts');
+      await redriveElsewhere(membership.calls, names, redrive);
+    },
+  };
 }
 
 /** A command cannot load the plugins that an app passes as objects. */

@@ -6,7 +6,7 @@
 
 import { createHash } from 'node:crypto';
 import { type DeclaredSecrets, secretsIn } from '../../../../core/events/plan/declared-secrets.ts';
-import { fillIn, type Path, redact, textOf } from '../../../../core/events/plan/redaction.ts';
+import { fillIn, HIDDEN, type Path, redact, textOf } from '../../../../core/events/plan/redaction.ts';
 import { canonicalJson } from '../../../../core/kit/json-text.ts';
 import type { LoadedConfig } from '../load.ts';
 
@@ -41,6 +41,15 @@ export const DEPLOY_COMMENTS = { start: 'start', reload: 'hot reload' } as const
 
 export function isDeploy({ comment }: EntryHead): boolean {
   return comment === DEPLOY_COMMENTS.start || comment === DEPLOY_COMMENTS.reload;
+}
+
+/** The pipelines whose handlers an app has passed: as objects, or as files, which it turns into URLs. */
+export function handlersIn({ config }: Pick<ConfigEntry, 'config'>): readonly string[] {
+  return Object.entries(asObject(asObject(config).pipelines)).flatMap(([name, pipeline]) => {
+    const { use } = asObject(asObject(pipeline).handler);
+    const isPassed = typeof use === 'string' ? use === HIDDEN || use.startsWith('file:') : use !== undefined;
+    return isPassed ? name : [];
+  });
 }
 
 type StoredPart = Pick<ConfigEntry, 'config' | 'hidden' | 'checksums' | 'digest'>;

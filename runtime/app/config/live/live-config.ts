@@ -11,7 +11,8 @@
  * because a plugin is missing on its machine, keeps its configuration and logs the reason. Where authentication is configured, a stored
  * configuration is loaded only if nobody else could have written it.
  *
- * An app's settings belong to its code. So its processes follow what you apply, but not what another version has started with.
+ * An app's settings belong to its code. So its processes follow what you apply, but not what another version has started with, or
+ * what you apply to another pool.
  */
 
 import { resolve } from 'node:path';
@@ -39,6 +40,7 @@ import {
   DEPLOY_COMMENTS,
   type EntryHead,
   entryOf,
+  handlersIn,
   isDeploy,
   isEntryOf,
   parseEntry,
@@ -314,6 +316,8 @@ export class LiveConfig {
           'info',
           `another version of the app has started with configuration ${number}; this process keeps its own`,
         );
+      if (await this.#isOfOtherPool(entry))
+        return log('info', `configuration ${number} is for processes with other handlers; this process keeps its own`);
       const wanted = await this.#followed(entry);
       const plan = await this.#planned(wanted);
       if (plan.steps.length > 0) await this.#reload(wanted, plan);
@@ -328,6 +332,16 @@ export class LiveConfig {
     } finally {
       this.#applying = null;
     }
+  }
+
+  /** Whether it differs from this process in a handler that some process has started with. Following it would move jobs, or reset settings. */
+  async #isOfOtherPool(entry: ConfigEntry): Promise<boolean> {
+    if (this.#adjust === undefined) return false;
+    const [own, applied] = [handlersIn(entryOf(this.#sections)), handlersIn(entry)];
+    const different = [...own, ...applied].filter((name) => own.includes(name) !== applied.includes(name));
+    if (different.length === 0) return false;
+    const deployed = (await this.#history.entries()).filter(isDeploy).flatMap(handlersIn);
+    return different.some((name) => deployed.includes(name));
   }
 
   /** Taken from the file of this process if both are the same, because the file also has the secrets. */

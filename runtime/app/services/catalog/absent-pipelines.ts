@@ -1,6 +1,6 @@
 /**
- * Where work waits without a reader: for removed pipelines, for those that only a web process knows, and in topics that their pipeline
- * has left.
+ * Where work waits without a reader: for removed pipelines, for those of a stopped pool, for those that only a web process knows, and in
+ * topics that their pipeline has left.
  */
 
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
@@ -10,6 +10,7 @@ import { FORGOTTEN_PATH, forgottenIn } from '../../../../core/events/task-reques
 import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
 import { readMoves } from '../../../events/move/stored-moves.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
+import { PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';
 import { listAwaited } from './awaited-topics.ts';
 import { readCatalog } from './catalog-znodes.ts';
 
@@ -19,11 +20,14 @@ export interface AbsentPipeline {
   readonly place: Place;
   /** Whether it has ever read in this place. */
   readonly hasRun: boolean;
+  /** No deploy has removed it, but the last process of its pool has left. */
+  readonly isStopped?: boolean;
   /** Its entry, if it runs and reads another topic. */
   readonly elsewhere?: CatalogEntry | undefined;
 }
 
 interface Absences {
+  readonly entries: readonly CatalogEntry[];
   readonly absent: readonly AbsentPipeline[];
   /** The pipelines that run, once for each topic that they have left. */
   readonly departed: readonly AbsentPipeline[];
@@ -63,7 +67,22 @@ export async function findAbsent(znodes: EventZnodes): Promise<Absences> {
     hasRun: true,
     elsewhere: entry,
   }));
-  return { absent, departed, arrived };
+  return { entries, absent, departed, arrived };
+}
+
+/** The pipelines that the processes on an external ensemble run. */
+export async function livePipelines(znodes: EventZnodes): Promise<readonly string[]> {
+  const paths = (await znodes.children(PROCESSES_PATH)).map((name) => `${PROCESSES_PATH}/${name}`);
+  return (await znodes.readMany(paths)).flatMap((one) => (one && parseFacts('', one.data)?.pipelines) ?? []);
+}
+
+/** The pipelines on Kafka that the app has, apart from these. */
+export function stoppedBeside(running: readonly string[], entries: readonly CatalogEntry[]): readonly AbsentPipeline[] {
+  return entries.flatMap((entry) => {
+    const { name, storedName, place } = entry;
+    if (place?.propagator !== 'kafka' || running.some((one) => hasName(entry, one))) return [];
+    return { name, storedName, place, hasRun: true, isStopped: true };
+  });
 }
 
 async function findAbandoned(znodes: EventZnodes, entries: readonly CatalogEntry[]): Promise<readonly FormerTopic[]> {
@@ -72,10 +91,14 @@ async function findAbandoned(znodes: EventZnodes, entries: readonly CatalogEntry
   return abandonedTopics(entries, forgottenIn(Buffer.from(stored?.data ?? []).toString()));
 }
 
-/** The event log can list its topics, but Kafka also has those of other programs. Some of these may not exist. */
-export async function absentTopicsOnKafka(znodes: EventZnodes): Promise<readonly string[]> {
-  const { absent } = await findAbsent(znodes);
-  return absent
+/**
+ * The event log can list its topics, but Kafka also has those of other programs. Some of these may not exist.
+ * @param own  this process's pipelines, if the app may have other pools
+ */
+export async function absentTopicsOnKafka(znodes: EventZnodes, own?: readonly string[]): Promise<readonly string[]> {
+  const { entries, absent } = await findAbsent(znodes);
+  const stopped = own === undefined ? [] : stoppedBeside([...own, ...(await livePipelines(znodes))], entries);
+  return [...absent, ...stopped]
     .filter(({ place }) => place.propagator === 'kafka')
     .flatMap(({ storedName, place, hasRun }) =>
       hasRun ? [place.topic, stateTopicOf(storedName), deadLetterTopicOf(storedName)] : [place.topic],

@@ -51,7 +51,7 @@ export class AwaitedTopics {
 
   /** For a topic that the configuration does not have. @returns false if the events are not for an awaited pipeline */
   async publish(topic: string, events: readonly EventInit[]): Promise<boolean> {
-    const { znodes, eventLog, propagator, heldFor, seams, signal } = this.#options;
+    const { eventLog, propagator, heldFor, seams, signal } = this.#options;
     const { awaitedby: pipeline, awaitedkeepms: keepHandledMs } = propertiesOf(events[0]);
     const step = propagator();
     const isAsked = typeof pipeline === 'string' && (step?.use === 'kafka' || step?.use === 'log');
@@ -72,8 +72,12 @@ export class AwaitedTopics {
       );
     }
     // Only now, because Kafka may create the topic late, and a record without a topic is dropped.
-    if (isAsked) await znodes.ensure(pathOf(topic), jsonBytes({ pipeline, propagator: step.use }));
+    if (isAsked) await this.record({ topic, pipeline, propagator: step.use });
     return true;
+  }
+
+  async record({ topic, pipeline, propagator }: AwaitedTopic): Promise<void> {
+    await this.#options.znodes.ensure(pathOf(topic), jsonBytes({ pipeline, propagator }));
   }
 
   /** A pipeline reads it now, or it was deleted. */

@@ -17,6 +17,7 @@ import {
 } from '../../../../core/events/plan/catalog.ts';
 import { fieldOf, isReader, topicsOf } from '../../../../core/events/plan/config-shape.ts';
 import { type Mismatch, mismatchesOf, movedRemoved, newPipelinesIn } from '../../../../core/events/plan/mismatches.ts';
+import { ofOtherPools, type PoolFacts } from '../../../../core/events/plan/pools.ts';
 import { type Field, flag, number, object, optional, text } from '../../../../core/kit/fields.ts';
 import { readMoves } from '../../../events/move/stored-moves.ts';
 import { type Config, plainName } from '../../../pipelines/base/config/pipeline-config.ts';
@@ -55,6 +56,15 @@ export interface Comparison {
 export interface CatalogComparison extends Comparison {
   readonly catalog: StoredCatalog;
   readonly changes: readonly CatalogChange[];
+  /** The entries of other pools, which stay as they are. */
+  readonly kept: readonly CatalogEntry[];
+}
+
+interface Stored {
+  readonly znodes: CatalogReader;
+  readonly inspector: Inspector;
+  /** Absent unless other processes may have other pipelines. */
+  readonly poolFacts?: (() => Promise<PoolFacts>) | undefined;
 }
 
 export function wantedBy(config: Config): readonly WantedPipeline[] {
@@ -80,11 +90,13 @@ export function wantedBy(config: Config): readonly WantedPipeline[] {
 
 export async function compareWithStored(
   wanted: readonly WantedPipeline[],
-  { znodes, inspector }: { readonly znodes: CatalogReader; readonly inspector: Inspector },
+  { znodes, inspector, poolFacts }: Stored,
 ): Promise<CatalogComparison> {
   const catalog = await readCatalog(znodes);
-  const { changes: uncounted, problems } = changeCatalog(catalog.entries, wanted);
-  if (problems.length > 0) return { catalog, changes: [], problems, mismatches: [] };
+  const { changes: all, problems } = changeCatalog(catalog.entries, wanted);
+  if (problems.length > 0) return { catalog, changes: [], kept: [], problems, mismatches: [] };
+  const kept = poolFacts && all.some((one) => one.wanted === null) ? ofOtherPools(all, await poolFacts()) : [];
+  const uncounted = all.filter(({ before }) => before === null || !kept.includes(before));
   const moves = await readMoves(znodes);
   const changes: CatalogChange[] = [];
   for (const { before, after, wanted: pipeline } of uncounted) {
@@ -105,7 +117,9 @@ export async function compareWithStored(
     const known = pipeline === null || partitions === null ? pipeline : { ...pipeline, partitions };
     changes.push({ before, after: { ...after, earlier }, wanted: known });
   }
-  return { catalog, changes, problems, mismatches: mismatchesOf(changes, await unfinishedIn(changes, inspector)) };
+  // Among pools, a removal beside an addition is no sign of a rename: the first start of each pool looks like that.
+  const unfinished = poolFacts ? [] : await unfinishedIn(changes, inspector);
+  return { catalog, changes, kept, problems, mismatches: mismatchesOf(changes, unfinished) };
 }
 
 /** It reads whole state topics, so it asks only if a removal could be a rename. */

@@ -50,6 +50,7 @@ import { storeDirectoryOf } from '../../data/directory/data-directories.ts';
 import { PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';
 import { absentTopicsOnKafka } from './absent-pipelines.ts';
 import type { AbsentRuns } from './absent-runs.ts';
+import { AppPipelines, type OtherProcesses, readPoolFacts } from './app-pipelines.ts';
 import { AwaitedTopics } from './awaited-topics.ts';
 import { CATALOG_PATH, pipelinesIn, readCatalog, writeCatalog } from './catalog-znodes.ts';
 import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
@@ -68,8 +69,8 @@ interface CatalogOptions extends Omit<StoredTopicsOptions, 'kafkaFor' | 'seams'>
   readonly config: Config;
   readonly sections: ConfigSections;
   readonly wantsPipelines: boolean;
-  /** Whether other processes run the same configuration. */
-  readonly isShared: boolean;
+  /** Null unless this process shares its pipelines with others. */
+  readonly others: OtherProcesses | null;
   readonly isApp: boolean;
   /** Why a move has stopped the pipelines; null if none has. */
   readonly heldFor: () => string | null;
@@ -89,6 +90,8 @@ export interface Forgotten {
 export class PipelineCatalog implements CatalogAccess {
   /** What the running configuration leaves behind. */
   leftBehind: readonly Mismatch[] = [];
+  /** Only an app's processes can have different pipelines. All others follow one configuration. */
+  readonly pools: AppPipelines | undefined;
   /** Null without an event log. */
   readonly #unread: UnreadTopics | null;
   readonly #options: CatalogOptions & { readonly seams: Seams };
@@ -139,7 +142,29 @@ export class PipelineCatalog implements CatalogAccess {
       signal,
       awaited: this.#awaited,
       isApp: options.isApp,
+      ownPool: () => this.#ownPool,
     });
+    if (options.isApp && options.others !== null) this.pools = this.#joinPools(options.others);
+  }
+
+  #joinPools(others: OtherProcesses): AppPipelines {
+    const { znodes, seams } = this.#options;
+    const { signal } = this.#closing;
+    others.onGone(() => this.#waiting.onProcessGone());
+    return new AppPipelines({
+      znodes: new EventZnodes(znodes, seams, signal),
+      others,
+      awaited: this.#awaited,
+      topics: () => this.#topics(this.#config, signal),
+      onAwaited: () => this.#waiting.look(),
+    });
+  }
+
+  /** The pipelines that this process runs. Undefined unless the app may have other pools. */
+  get #ownPool(): readonly string[] | undefined {
+    const { isApp, eventLog, wantsPipelines } = this.#options;
+    if (!isApp || eventLog !== null) return undefined;
+    return wantsPipelines ? this.#config.pipelines.map(({ name }) => name) : [];
   }
 
   /** For the status: `leftBehind`, the work that waits for absent pipelines, and the topics of forgotten ones that still get events. */
@@ -152,7 +177,7 @@ export class PipelineCatalog implements CatalogAccess {
   /** Lets those findings end that have no timer of their own. */
   async checkFindings(): Promise<void> {
     // In an outage, the read waits for the ensemble. The caller must not.
-    if (this.#options.isShared)
+    if (this.#options.others !== null)
       this.#dropping ??= Promise.allSettled([this.dropForgotten()]).then(() => (this.#dropping = null));
     if (this.#unread?.findings().length) await this.#unread.refresh();
   }
@@ -189,7 +214,7 @@ export class PipelineCatalog implements CatalogAccess {
   }
 
   absentTopicsOnKafka(): Promise<readonly string[]> {
-    return absentTopicsOnKafka(this.#znodes);
+    return absentTopicsOnKafka(this.#znodes, this.#ownPool);
   }
 
   close(): Promise<void> {
@@ -208,7 +233,7 @@ export class PipelineCatalog implements CatalogAccess {
     if (occasion === 'start' && (await this.#isExempt()))
       return { ...ADMITTED, record: () => this.#followStoredRenames() };
     const wanted = wantedBy(config);
-    const compare = () => this.#compare(wanted, config);
+    const compare = () => this.#compare(wanted, config, occasion === 'reload' ? this.#ownPool : []);
     const isEarlier = occasion === 'start' && (await this.#hasRunBefore());
     // A machine that returns with an old file follows the others a moment later. A rolled-back app does not follow, and must start.
     if (isEarlier && !this.#options.isApp) return ADMITTED;
@@ -218,7 +243,7 @@ export class PipelineCatalog implements CatalogAccess {
       let compared = first;
       while (!(await this.#write(compared))) compared = await compare();
       this.#config = config;
-      await this.#followRenames(compared.changes.map(({ after }) => after));
+      await this.#followRenames([...compared.changes.map(({ after }) => after), ...compared.kept]);
       this.#report(compared.mismatches);
       await this.#watchUnread();
     };
@@ -257,11 +282,13 @@ export class PipelineCatalog implements CatalogAccess {
     for (const text of mismatches.map(textOfMismatch)) if (!known.has(text)) this.#options.seams.log.warn(text);
   }
 
-  /** Takes the pipelines that another process has forgotten out of `leftBehind`. */
+  /** Takes the pipelines that another process has forgotten, or has brought back, out of `leftBehind`. */
   async dropForgotten(): Promise<void> {
     if (this.leftBehind.length === 0) return;
     const { entries } = await readCatalog(this.#znodes);
-    this.leftBehind = this.leftBehind.filter(({ pipeline }) => entries.some((entry) => hasName(entry, pipeline)));
+    const own = this.#ownPool;
+    const left = entries.filter((entry) => entry.place === null || (own?.some((name) => hasName(entry, name)) ?? true));
+    this.leftBehind = this.leftBehind.filter(({ pipeline }) => left.some((entry) => hasName(entry, pipeline)));
   }
 
   /** For `config lint`. */
@@ -392,16 +419,26 @@ export class PipelineCatalog implements CatalogAccess {
 
   /** Whether several processes have run the configuration of the start, and another one since. */
   async #hasRunBefore(): Promise<boolean> {
-    const { isShared, isApp, sections } = this.#options;
-    if (!isShared) return false;
+    const { others, isApp, sections } = this.#options;
+    if (others === null) return false;
     const history = await new ConfigHistory(this.#znodes).entries().catch(() => []);
     const matches = history.map((entry) => isEntryOf(entry, sections));
     // The first process of a rollback has recorded it again.
     return (isApp ? matches.lastIndexOf(true) : matches.indexOf(true)) > 0;
   }
 
-  async #compare(wanted: readonly WantedPipeline[], config: Config): Promise<CatalogComparison> {
-    const compared = await compareWithStored(wanted, { znodes: this.#znodes, inspector: this.#inspector(config) });
+  /** @param replaced  the pipelines of the configuration that a reload replaces */
+  async #compare(
+    wanted: readonly WantedPipeline[],
+    config: Config,
+    replaced: readonly string[] = [],
+  ): Promise<CatalogComparison> {
+    const poolFacts = this.#ownPool && (() => readPoolFacts(this.#znodes, replaced));
+    const compared = await compareWithStored(wanted, {
+      znodes: this.#znodes,
+      inspector: this.#inspector(config),
+      poolFacts,
+    });
     const joining = compared.changes.filter(({ after: { storedName, topic, place } }) => {
       const isRunning = this.#config.pipelines.some(
         (one) => one.storedName === storedName && one.topic === topic && isReader(one),
@@ -411,9 +448,12 @@ export class PipelineCatalog implements CatalogAccess {
     return { ...compared, mismatches: [...compared.mismatches, ...joining.map(sharedGroup)] };
   }
 
-  async #write({ catalog, changes }: CatalogComparison): Promise<boolean> {
+  async #write({ catalog, changes, kept }: CatalogComparison): Promise<boolean> {
     const settled = changes.map(({ before, after }) => ({ before, after: inUseRemoved(after) }));
-    return await writeCatalog(this.#znodes, catalog, settled);
+    return await writeCatalog(this.#znodes, catalog, [
+      ...settled,
+      ...kept.map((entry) => ({ before: entry, after: entry })),
+    ]);
   }
 
   async #topics(config: Config, signal: AbortSignal): Promise<StoredTopics> {

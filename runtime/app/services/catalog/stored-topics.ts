@@ -34,8 +34,8 @@ export interface StoredTopic {
   /** Brings those znodes up to date. Absent if they always are. */
   saveOffsets?(group: string): Promise<void>;
   scan(): AsyncIterable<readonly CloudEvent[]>;
-  /** The committed events from these offsets to the present end. */
-  readFrom(offsets: readonly number[]): AsyncIterable<readonly Delivery[]>;
+  /** The committed events from these offsets to the present end. @param written  on Kafka: waits for open transactions below these */
+  readFrom(offsets: readonly number[], written?: ReadonlyMap<number, number>): AsyncIterable<readonly Delivery[]>;
   deleteGroup(group: string): Promise<void>;
   delete(): Promise<void>;
 }
@@ -200,10 +200,13 @@ export class StoredTopics {
         partitions: end.offsets.length,
         offsetsPath,
         scan: () => scan(signal),
-        async *readFrom(offsets) {
+        async *readFrom(offsets, written) {
+          const ends = end.offsets.map((offset, partition) => Math.max(offset, written?.get(partition) ?? 0));
           // With the id that a pipeline sees, to which the marks of erases and cancels refer.
-          for await (const deliveries of until(external.follow({ ...end, offsets }, signal), end.offsets))
+          for await (const deliveries of until(external.follow({ ...end, offsets }, signal), ends))
             yield deliveries.map((one) => ({ ...one, topicId: broker }));
+          // An abort ends the pieces early, which must not look like the topic's end.
+          signal.throwIfAborted();
         },
         deleteGroup: async (group) => {
           // Kafka has a copy of the offsets, where a new group of this name would start.

@@ -1,7 +1,8 @@
 /**
- * Reports how much work waits for pipelines that no process runs: those that are missing from an app's code, and those that only a web
- * process knows so far (awaited-topics.ts). It also reports events in a topic that their pipeline does not read (E121). It counts after
- * a start, for the status, and once per minute while there are such pipelines or topics.
+ * Reports how much work waits for pipelines that no process runs: those that are missing from an app's code, those of a stopped pool
+ * (E125), and those that only a sender knows so far (awaited-topics.ts). It also reports events in a topic that their pipeline does not
+ * read (E121). It counts after a start, when a process leaves, for the status, and once per minute while there are such pipelines or
+ * topics.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
@@ -12,8 +13,7 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
-import { PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';
-import { type AbsentPipeline, findAbsent } from './absent-pipelines.ts';
+import { type AbsentPipeline, findAbsent, livePipelines, stoppedBeside } from './absent-pipelines.ts';
 import type { AwaitedTopics } from './awaited-topics.ts';
 import type { StoredTopics } from './stored-topics.ts';
 
@@ -28,6 +28,8 @@ interface WaitingWorkOptions {
   readonly awaited: AwaitedTopics;
   /** Only an app's pipelines are expected to return. */
   readonly isApp: boolean;
+  /** The pipelines that this process runs. Undefined unless the app may have other pools. */
+  readonly ownPool: () => readonly string[] | undefined;
   readonly topics: () => Promise<StoredTopics>;
   readonly seams: Seams;
   readonly signal: AbortSignal;
@@ -41,6 +43,8 @@ interface Count {
   readonly isConsumed: boolean;
   readonly finding: Mismatch | null;
   readonly validUntilMs: number;
+  /** `#departures` when it began. */
+  readonly departures: number;
 }
 
 export class WaitingWork {
@@ -49,6 +53,8 @@ export class WaitingWork {
   /** By pipeline and topic. */
   #counts = new Map<string, Count>();
   #isWatching = false;
+  /** How many processes have left. Each may have worked on a pipeline since its last count. */
+  #departures = 0;
   #timer: NodeJS.Timeout | undefined;
   #problem: string | null = null;
 
@@ -64,6 +70,11 @@ export class WaitingWork {
     if (this.#looks.size < 2) void this.#looks.run(() => this.#look());
   }
 
+  onProcessGone(): void {
+    this.#departures += 1;
+    this.look();
+  }
+
   /** The log gets a line for the first event that waits. */
   onPublished(topic: string, { isAwaited }: { readonly isAwaited: boolean }): void {
     const count = [...this.#counts.values()].find((one) => one.topic === topic);
@@ -71,7 +82,8 @@ export class WaitingWork {
   }
 
   async refresh(): Promise<void> {
-    if (!this.#isWatching) return;
+    // Another process may have added a pipeline to the app.
+    if (!this.#isWatching && this.#options.ownPool() === undefined) return;
     this.look();
     await Promise.race([this.#looks.settled(), pause(STATUS_WAIT_MS, null, { ref: false })]);
   }
@@ -103,24 +115,27 @@ export class WaitingWork {
 
   /** @returns also whether later looks are needed: a pipeline that another process runs is absent once that has ended */
   async #findAbsent(): Promise<{ readonly absent: readonly AbsentPipeline[]; readonly isNeeded: boolean }> {
-    const { znodes, awaited, isApp } = this.#options;
-    const { absent, departed, arrived } = await findAbsent(znodes);
+    const { znodes, awaited, isApp, ownPool } = this.#options;
+    const { entries, absent, departed, arrived } = await findAbsent(znodes);
     for (const topic of arrived) await awaited.forget(topic);
     const found = absent.filter(({ hasRun }) => isApp || !hasRun).concat(departed);
-    if (found.length === 0) return { absent: [], isNeeded: false };
-    const paths = (await znodes.children(PROCESSES_PATH)).map((name) => `${PROCESSES_PATH}/${name}`);
-    const running = (await znodes.readMany(paths)).flatMap((one) => (one && parseFacts('', one.data)?.pipelines) ?? []);
-    return {
-      absent: found.filter(({ name, elsewhere }) => elsewhere !== undefined || !running.includes(name)),
-      isNeeded: true,
-    };
+    const own = ownPool();
+    const hasOtherPools = own !== undefined && stoppedBeside(own, entries).length > 0;
+    if (found.length === 0 && !hasOtherPools) return { absent: [], isNeeded: false };
+    const running = [...(own ?? []), ...(await livePipelines(znodes))];
+    const unread = found.filter(({ name, elsewhere }) => elsewhere !== undefined || !running.includes(name));
+    // Without any worker, the finding `no-worker` says it all, and a web process need not read every state topic.
+    const stopped = hasOtherPools && running.length > 0 ? stoppedBeside(running, entries) : [];
+    return { absent: [...unread, ...stopped], isNeeded: true };
   }
 
   /** @returns null if its topic is out of reach, or gone */
   async #count(absent: AbsentPipeline, last: Count | undefined): Promise<Count | null> {
     const { storedName, place, hasRun, elsewhere } = absent;
     const { seams, awaited } = this.#options;
-    if (last !== undefined && seams.clock.elapsedMs() < last.validUntilMs) return last;
+    const departures = this.#departures;
+    const known = last?.departures === departures ? last : undefined;
+    if (known !== undefined && seams.clock.elapsedMs() < known.validUntilMs) return known;
     const [topics, { countStoredWork, countUnhandled }] = await Promise.all([
       this.#options.topics(),
       import('./leftovers.ts'),
@@ -130,7 +145,7 @@ export class WaitingWork {
     const unhandled = isConsumed ? 0 : await countUnhandled(topics, storedName, place);
     if (unhandled === null && !hasRun) return await awaited.forget(place.topic).then(() => null);
     const stored =
-      elsewhere === undefined ? (last?.stored ?? (await countStoredWork(topics, storedName, place))) : null;
+      elsewhere === undefined ? (known?.stored ?? (await countStoredWork(topics, storedName, place))) : null;
     const work = { ...stored, unhandled: unhandled ?? 0 };
     const finding = hasWork(work) ? findingOf(absent, work) : null;
     if (finding !== null && last?.finding == null) seams.log.warn(textOfMismatch(finding));
@@ -140,6 +155,7 @@ export class WaitingWork {
       stored,
       isConsumed,
       finding,
+      departures,
       validUntilMs: isCostly ? seams.clock.elapsedMs() + COSTLY.keepMs : 0,
     };
   }
@@ -150,7 +166,7 @@ async function isLeftToConsumers({ place, hasRun, elsewhere }: AbsentPipeline, t
   return await topics.hasOtherGroup(place, elsewhere.storedName);
 }
 
-function findingOf({ name, place, hasRun, elsewhere }: AbsentPipeline, work: OpenWork): Mismatch {
-  if (elsewhere === undefined) return waitingFor(name, work, { hasRun });
+function findingOf({ name, place, hasRun, isStopped, elsewhere }: AbsentPipeline, work: OpenWork): Mismatch {
+  if (elsewhere === undefined) return waitingFor(name, work, { hasRun, isStopped });
   return strayEvents(elsewhere, { topic: place.topic, unhandled: work.unhandled ?? 0, hasRun });
 }

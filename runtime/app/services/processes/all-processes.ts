@@ -18,6 +18,7 @@ import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts'
 import type { RemovalPage, RunOwners } from '../../../pipelines/operations/keys/removal.ts';
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
 import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
+import type { RequestRedrive } from '../../../pipelines/running/lifecycle/catalog-access.ts';
 import { withOthersWork } from '../health/combined-flows.ts';
 import { FlowSampler } from '../health/flow-sampler.ts';
 import { ownCards } from '../health/pipeline-cards.ts';
@@ -68,6 +69,7 @@ function responsesOf(
     awaitedRuns: (page: RemovalPage) => host.pipelines.keys.awaitedAmong(page),
     removeRuns: ({ cutoff, ...page }: RemovalPage & { readonly cutoff: RemovalCutoff }) =>
       host.pipelines.keys.removeOwn(page, cutoff),
+    redriveRequests: (redrive: RequestRedrive) => host.pipelines.redriveRequests(redrive),
     release: (options: ReleaseOptions) => host.pipelines.release(options),
   };
 }

@@ -73,7 +73,8 @@ export function adjustFor({ handlers, plugins }: AppParts, plain: LoadedConfig):
     if (!isRecord(content) || !isRecord(ensemble) || !Array.isArray(pipelines)) return content;
     // A process without handlers may share its rc file with the worker.
     const isProducer = handlers.length === 0 && pipelines.every(isOnlyOptions);
-    const all = isProducer ? [] : withHandlers(pipelines, handlers).map(withIdleThreads);
+    const own = pipelines.filter((entry) => !isOfOtherPool(entry, handlers, plain));
+    const all = isProducer ? [] : withHandlers(own, handlers).map(withIdleThreads);
     return {
       ...others,
       propagator,
@@ -82,6 +83,20 @@ export function adjustFor({ handlers, plugins }: AppParts, plain: LoadedConfig):
       ...(plugins.length > 0 && { plugins: withPlugins(others.plugins ?? [], plugins) }),
     };
   };
+}
+
+/** On an external ensemble, pools with different handlers may share their rc file. */
+function isOfOtherPool(entry: unknown, handlers: readonly AppHandler[], { config }: LoadedConfig): boolean {
+  const { name } = propertiesOf(entry);
+  return config.ensemble.connect !== null && isOnlyOptions(entry) && !handlers.some((one) => one.name === name);
+}
+
+/** A misspelled name looks like another pool's, so a worker says which entries it leaves out. */
+export function otherPoolWarnings(content: unknown, handlers: readonly AppHandler[], plain: LoadedConfig): string[] {
+  const entries = [propertiesOf(content).pipelines].flat().filter((entry) => isOfOtherPool(entry, handlers, plain));
+  if (handlers.length === 0 || entries.length === 0) return [];
+  const names = entries.map((entry) => propertiesOf(entry).name).join(', ');
+  return [`pipelines: the settings of ${names} have no effect in this process, which has no such handler`];
 }
 
 /** Whether the entry is incomplete without the handler of its name. */

@@ -39,7 +39,7 @@ import { HELD_UP_MS, JoinedRuntime } from '../join/joined-runtime.ts';
 import { type GuestThread, hasPipelines, linkToOwner, type Start, Succession } from '../join/succession.ts';
 import type { Supervisor } from '../own-thread/supervisor.ts';
 import { loadForStart, loadOptionsOf, type ReadyReport, warnOfIgnoredDataDir } from '../start-runtime.ts';
-import { type AppParts, adjustFor, readHandler, readPlugins } from './app-config.ts';
+import { type AppParts, adjustFor, otherPoolWarnings, readHandler, readPlugins } from './app-config.ts';
 import { type AppHost, type AppStartOptions, apps, type Definition, type Place, wantsOwnThread } from './definition.ts';
 import { guestHooks } from './guest-hooks.ts';
 import { isolatedContent, isolatedOptions, warnIfTest } from './in-tests.ts';
@@ -437,7 +437,11 @@ export class SharedApp implements AppHost {
 async function loadApp(definition: Definition, { testDir }: Place): Promise<LoadedApp> {
   const options = testDir === null ? definition.options : isolatedOptions(definition.options, testDir);
   const isolate = (content: unknown): unknown => (testDir === null ? content : isolatedContent(content));
-  const { loaded: plain } = await inspectConfig({ ...loadOptionsOf(options), adjust: isolate });
+  let written: unknown;
+  const { loaded: plain } = await inspectConfig({
+    ...loadOptionsOf(options),
+    adjust: (found) => (written = isolate(found)),
+  });
   if (plain.file !== null && kindOfFile(plain.file) === 'zoo.cfg')
     throw new TypeError(`defineApp needs an rc file or none, and ${plain.file} is a zoo.cfg`);
   const handlers = await Promise.all((options.handlers ?? []).map((one) => readHandler(one, plain.directory)));
@@ -451,11 +455,12 @@ async function loadApp(definition: Definition, { testDir }: Place): Promise<Load
   };
   const plugins = readPlugins(options.plugins);
   const adjust = adjustFor({ handlers, plugins }, plain);
-  const start = await loadForStart({ ...options, onReady }, (content) => adjust(isolate(content)));
+  const { loaded, start } = await loadForStart({ ...options, onReady }, (content) => adjust(isolate(content)));
+  const warnings = [...loaded.warnings, ...otherPoolWarnings(written, handlers, plain)];
   const threadModule = wantsOwnThread(options)
     ? (await import('../own-thread/app-module.ts')).appModuleOf(options.ownThread)
     : null;
-  const app = { ...start, definition, handlers, plugins, threadModule };
+  const app = { loaded: { ...loaded, warnings }, start, definition, handlers, plugins, threadModule };
   return app;
 }
 

@@ -76,6 +76,8 @@ export interface CheckedConfig {
   readonly pipelines: readonly CheckedPipeline[];
   /** Every topic that the configuration names. */
   readonly topics: readonly CheckedTopic[];
+  /** The top-level propagator. */
+  readonly common?: Pick<CheckedTopic, 'use' | 'propagator'>;
 }
 
 export interface CheckedTopic {
@@ -153,7 +155,7 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
   };
   // A program may pass `reload` a configuration that it has built without these two.
   const { propagator: common = null, topics: declared = {} } = config;
-  if (common !== null) await checkPropagator(common, 'propagator');
+  const topLevel = common && (await checkPropagator(common, 'propagator'));
   for (const { propagator, key } of Object.values(declared)) await checkPropagator(propagator, key);
   const checked: CheckedPipeline[] = [];
   for (const [index, pipeline] of config.pipelines.entries()) {
@@ -197,7 +199,8 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
   const distinct = new Map(problems.map((problem) => [JSON.stringify(problem), problem]));
   if (distinct.size > 0) throw new ConfigError([...distinct.values()]);
   const pipelines = checked.map(withFlows).map((one, _, all) => withScheduleWarnings(withSiblings(one, all), all));
-  return { pipelines, topics: checkedTopics(appliedConfig(config, { pipelines }), checked, propagators) };
+  const topics = checkedTopics(appliedConfig(config, { pipelines }), checked, propagators);
+  return { pipelines, topics, ...(topLevel && { common: { use: common.use, propagator: topLevel } }) };
 }
 
 /** Adds to the pipeline's configuration what its steps declare. */

@@ -86,6 +86,8 @@ interface CommitterOptions {
   readonly replies: Replies;
   readonly room: DiskRoom;
   readonly parts: readonly CommitPart[];
+  /** Opens the topics of other pools that the group sends to. Null if there can be none. */
+  readonly lookUpTopics: ((group: readonly Commit[]) => Promise<void>) | null;
   /** Turns the events of a result's request tasks into requests. If it throws, the commit is refused. */
   readonly address: (commit: Commit) => void;
   /** Decides whether a new commit waits for `release`. The parts get the commit at once in either case. */
@@ -389,6 +391,7 @@ export class Committer implements Commits, HeldCommits {
   async #compose(group: readonly Commit[]): Promise<Composed> {
     const { topics, letters, pipeline, intake } = this.#options;
     const [znodes, emitted, lost]: [ZnodeEffect[], EmittedEvent[], DeadLetter[]] = [[], [], []];
+    if (this.#options.lookUpTopics !== null) await this.#options.lookUpTopics(group);
     for (const commit of group) {
       if (commit.result.tasks !== undefined) this.#options.address(commit);
       append(znodes, commit.result.znodes);

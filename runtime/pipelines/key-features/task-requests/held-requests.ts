@@ -25,7 +25,7 @@ const REPORT_RECORDS = 8;
 interface HeldRequestsOptions {
   readonly intake: Pick<Intake, 'pipeline'>;
   readonly tasks: Pick<Tasks, 'attempts' | 'records'>;
-  readonly peers: Pick<RequestPeers, 'redrive' | 'stagesOf'>;
+  readonly peers: Pick<RequestPeers, 'redrive' | 'stagesOf' | 'otherPools'>;
   readonly lookFor: (taskId: string) => void;
   readonly seams: Seams;
   /** Aborted when the sink closes. */
@@ -100,9 +100,10 @@ export class HeldRequests {
       problem = messageOf(error);
     };
     const redrive = async (): Promise<void> => {
-      await peers.redrive(replier, replyIds, discards);
+      const mirrored = peers.otherPools?.repliersOf(replier).map((peer) => peer.intake) ?? [];
+      await (mirrored.length > 0 ? peers.otherPools : peers)?.redrive(replier, replyIds, discards);
       // Another process may have redriven them.
-      for (const { store } of peers.stagesOf(replier)) await store.query(() => {});
+      for (const { store } of [...peers.stagesOf(replier), ...mirrored]) await store.query(() => {});
     };
     await retry(redrive, { time: seams, signal, passes: () => true, onFailure });
   }

@@ -17,7 +17,7 @@ import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import { openRequests } from './open-requests.ts';
-import type { RequestPeers, Stage } from './request-peers.ts';
+import type { PoolPeers, RequestPeers, Stage } from './request-peers.ts';
 import type { StoredReplies } from './stored-replies.ts';
 
 /** Between searches, and between looks at a topic that is not read to its end yet. */
@@ -32,7 +32,7 @@ const ERROR = {
 
 interface LostRequestsOptions {
   readonly intake: Pick<Intake, 'store' | 'pipeline'>;
-  readonly peers: Pick<RequestPeers, 'stagesOf'>;
+  readonly peers: Pick<RequestPeers, 'stagesOf' | 'otherPools'>;
   readonly replies: Pick<StoredReplies, 'refuse'>;
   readonly isPaused: () => boolean;
   readonly seams: Seams;
@@ -42,6 +42,7 @@ interface LostRequestsOptions {
 
 /** The requests that a search has not found yet, by task id. */
 type Missing = Map<string, SentRequest>;
+type WithStore = Pick<Stage, 'store'>;
 
 export class LostRequests {
   readonly #options: LostRequestsOptions;
@@ -95,13 +96,14 @@ export class LostRequests {
   }
 
   async #search(replier: string): Promise<void> {
-    const { intake, peers, replies, isPaused, seams } = this.#options;
+    const { peers } = this.#options;
     const stages = peers.stagesOf(replier);
+    if (stages.length === 0 && peers.otherPools !== null) return await this.#searchOtherPool(replier, peers.otherPools);
     if (stages.length === 0 || stages.some(({ store }) => store.kind !== 'durable')) return;
     const holds = stages.map((stage) => stage.stillOwns([...stage.subscription.assignments().keys()]));
     const isCurrent = (): boolean =>
       stages.every((stage, at) => peers.stagesOf(replier)[at] === stage && holds[at]?.());
-    const missing = await this.#unanswered(replier, stages);
+    const missing = await this.#unanswered(replier, stages, stages[0]?.topic.name);
     for (const stage of stages) {
       if (missing.size > 0) await this.#passTopic(stage, missing, { isFirst: stage === stages[0], isCurrent });
       // This usually leaves none, and saves reading the waiting events.
@@ -109,22 +111,52 @@ export class LostRequests {
       if (missing.size > 0) await this.#dropWaiting(stage, missing);
     }
     if (missing.size > 0) await this.#dropAnswered(stages, missing);
+    if (isCurrent()) await this.#cancel(replier, missing);
+  }
+
+  /** That pool may be stopped for days. So this reads the unsettled events, instead of waiting until they are settled. */
+  async #searchOtherPool(replier: string, pools: PoolPeers): Promise<void> {
+    const mirrored = pools.repliersOf(replier).map(({ intake }) => intake);
+    if (mirrored.length === 0) return;
+    const missing = await this.#unanswered(replier, mirrored);
+    if (missing.size === 0) return;
+    const stages = (await pools.isSplit(replier)) ? mirrored : mirrored.slice(0, 1);
+    for (const stage of stages) {
+      // A split handler reads the topic of its own name.
+      const topics = Array.from(missing.values(), ({ topic }) => (stage === stages[0] ? topic : stage.pipeline));
+      for (const topic of new Set(topics))
+        await pools.readUnsettled({ storedName: stage.pipeline, topic }, ({ event }) => {
+          this.#reads += 1;
+          for (const id of taskIdsIn(String(event.replyid))) missing.delete(id);
+        });
+      // Its last process may have died in a commit, and no other has finished that.
+      if (missing.size > 0) await stage.store.mirror.catchUp('takeover');
+      if (missing.size > 0) await this.#dropAnswered(stages, missing);
+      if (missing.size > 0) await this.#dropWaiting(stage, missing);
+    }
+    if (missing.size > 0) await this.#dropAnswered(mirrored, missing);
+    await this.#cancel(replier, missing);
+  }
+
+  async #cancel(replier: string, missing: Missing): Promise<void> {
+    const { intake, replies, isPaused, seams } = this.#options;
     // A stop and a move pause the pipeline, and expect no more commits.
-    if (missing.size === 0 || isPaused() || !isCurrent()) return;
+    if (missing.size === 0 || isPaused()) return;
     seams.log.warn(`${missing.size} requests to pipeline ${replier} are cancelled. For each, ${ERROR.message}`);
     const ids = [...missing.keys()].map((taskId) => taskReplyId({ caller: intake.pipeline, taskId }));
     await replies.refuse(ids.map((id) => ({ id, error: ERROR })));
     this.searchSoon();
   }
 
-  async #unanswered(replier: string, stages: readonly Stage[]): Promise<Missing> {
+  /** @param topic  default: any that the replier has had */
+  async #unanswered(replier: string, stages: readonly WithStore[], topic?: string): Promise<Missing> {
     const missing: Missing = new Map();
     const after = this.#after.get(replier);
     this.#after.delete(replier);
     for await (const page of openRequests(this.#options.intake.store, after)) {
       this.#reads += page.length;
       for (const { id, request } of page) {
-        const isToStage = request.pipeline === replier && request.topic === stages[0]?.topic.name;
+        const isToStage = request.pipeline === replier && request.topic === (topic ?? request.topic);
         if (!isToStage || request.partitions === undefined) continue;
         if (!stages.some((stage) => stage.store.mirror.attempt(() => this.#isAnswered(stage, id))))
           missing.set(id, request);
@@ -160,7 +192,7 @@ export class LostRequests {
     }
   }
 
-  async #dropWaiting({ store }: Stage, missing: Missing): Promise<void> {
+  async #dropWaiting({ store }: WithStore, missing: Missing): Promise<void> {
     const { mirror } = store;
     const drop = ({ text }: { readonly text: string | null }): void => {
       this.#reads += 1;
@@ -186,8 +218,8 @@ export class LostRequests {
     }
   }
 
-  async #dropAnswered(stages: readonly Stage[], missing: Missing): Promise<void> {
-    const dropIn = async ({ store }: Pick<Stage, 'store'>, isFound: (id: string) => boolean): Promise<void> => {
+  async #dropAnswered(stages: readonly WithStore[], missing: Missing): Promise<void> {
+    const dropIn = async ({ store }: WithStore, isFound: (id: string) => boolean): Promise<void> => {
       await store.mirror.settled();
       await store.query(() => {
         for (const id of missing.keys()) if (isFound(id)) missing.delete(id);
@@ -198,7 +230,7 @@ export class LostRequests {
     await dropIn(intake, (id) => intake.store.mirror.read(({ tasks }) => tasks.refOfRequest(id)) === null);
   }
 
-  #isAnswered({ store }: Pick<Stage, 'store'>, taskId: string): boolean {
+  #isAnswered({ store }: WithStore, taskId: string): boolean {
     const address = { caller: this.#options.intake.pipeline, taskId };
     return store.noteOf(replyNoteOf(address, 'receipt')) !== null || store.noteOf(replyNoteOf(address)) !== null;
   }

@@ -42,7 +42,7 @@ import { redrivesPath } from '../../event-path/dead-letters/resend.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import { valueRecordsOf } from '../tasks/task-records.ts';
 import { openRequests } from './open-requests.ts';
-import type { RequestPeers } from './request-peers.ts';
+import type { ReadablePeer, RequestPeers } from './request-peers.ts';
 
 const PAGE = 500;
 /** Each open request adds this to the pause between sweeps of receipts. */
@@ -56,7 +56,7 @@ const SWEEP = { delayMs: 1000, maxDelayMs: 3_600_000 };
 
 interface StoredRepliesOptions {
   readonly intake: Pick<Intake, 'store' | 'pipeline' | 'partitionOf'>;
-  readonly peers: RequestPeers;
+  readonly peers: Pick<RequestPeers, 'all' | 'isKnown' | 'otherPools'>;
   readonly commits: Pick<Commits, 'add'>;
   readonly isPaused: () => boolean;
   readonly seams: Seams;
@@ -225,9 +225,13 @@ export class StoredReplies implements CommitPart {
   }
 
   async #sweepOf(name: string, kind: ReplyNoteKind): Promise<void> {
-    const caller = this.#callerNamed(name);
-    // A removed pipeline may come back.
-    if (caller === undefined && (await this.#options.peers.isKnown(name))) return;
+    const { peers } = this.#options;
+    let caller: ReadablePeer | undefined = this.#callerNamed(name);
+    if (caller === undefined && (await peers.isKnown(name))) {
+      caller = peers.otherPools?.peerOf(name);
+      // A removed pipeline may come back.
+      if (caller === undefined) return;
+    }
     for (let last: TaskAddress | undefined = { caller: name, taskId: '' }; last !== undefined; ) {
       const after: TaskAddress = last;
       const page = await this.#read((records) => notesAfter(records, kind, after, this.#page));

@@ -37,7 +37,7 @@ import type { Tasks } from '../tasks/tasks.ts';
 import { HeldRequests } from './held-requests.ts';
 import { LostRequests } from './lost-requests.ts';
 import { OldRequests } from './old-requests.ts';
-import type { RequestPeer, RequestPeers } from './request-peers.ts';
+import type { ReadablePeer, RequestPeers } from './request-peers.ts';
 import type { StoredReplies } from './stored-replies.ts';
 
 /** Beyond so many, replies wait for a sweep. */
@@ -84,8 +84,23 @@ export class TaskRequests {
   /** Why requests may never get their replies, or null. */
   get problem(): string | null {
     const missing = this.#awaited.find((name) => this.#repliersNamed(name).length === 0);
-    if (missing === undefined) return this.#old?.problem ?? null;
+    if (missing === undefined) return this.#mirrorProblem ?? this.#old?.problem ?? null;
     return `requests wait for the removed pipeline ${missing}: add it again, or run "threadkeeper events forget"`;
+  }
+
+  /** A pipeline that runs here reports the problems of its own store. */
+  get #mirrorProblem(): string | null {
+    for (const { intake } of this.#mirrored) {
+      const { problem, loading } = intake.store.mirror;
+      if (problem !== null) return `the replies of pipeline ${intake.pipeline} cannot be read: ${problem}`;
+      if (loading !== null) return `the replies of pipeline ${intake.pipeline} are being loaded`;
+    }
+    return null;
+  }
+
+  /** The awaited pipelines that other pools run. */
+  get #mirrored(): readonly ReadablePeer[] {
+    return this.#awaited.flatMap((name) => this.#options.peers.otherPools?.repliersOf(name) ?? []);
   }
 
   /** Only the main thread knows which pipeline replies. Idempotent. @throws RefusedError that names the task */
@@ -113,9 +128,11 @@ export class TaskRequests {
     const { unsent, ...task } = change.task;
     const emitted = unsent && events[unsent.eventIndex];
     if (unsent === undefined || emitted === undefined) return change;
-    const [{ event }, caller] = [emitted, intake.pipeline];
+    const { awaitedby: _, ...event } = emitted.event;
+    const caller = intake.pipeline;
     const topic = topics.currentName(emitted.topic);
-    const pipeline = peers.replierOf(topic, unsent.pipeline);
+    const pipeline =
+      peers.otherPools?.replierOf(emitted.topic, unsent.pipeline) ?? peers.replierOf(topic, unsent.pipeline);
     if (task.timeoutMs === undefined && !topics.named(topic).canPrepare)
       throw new RangeError(
         `topic ${topic} can lose the event, because its propagator has no prepare. So the task needs a timeoutMs. Or use the propagator log`,
@@ -166,8 +183,9 @@ export class TaskRequests {
   onLoaded(): void {
     const { peers, seams } = this.#options;
     if (this.#awaited.length === 0) return;
-    for (const { replies } of peers.all()) replies.sweep();
-    if (this.problem !== null) seams.log.warn(this.problem);
+    for (const { replies } of [...peers.all(), ...this.#mirrored]) replies.sweep();
+    // A mirror logs its own problems.
+    if (this.problem !== null && this.#mirrorProblem === null) seams.log.warn(this.problem);
   }
 
   /** Call it whenever a pipeline has loaded partitions. */
@@ -263,7 +281,9 @@ export class TaskRequests {
     return [...new Set(taskCountsOf(this.#options.intake).requests?.map(([name]) => name))];
   }
 
-  #repliersNamed(name: string): readonly RequestPeer[] {
-    return this.#options.peers.all().filter(({ replyTopic }) => replyTopic === replyTopicOf(name));
+  #repliersNamed(name: string): readonly ReadablePeer[] {
+    const { peers } = this.#options;
+    const here = peers.all().filter(({ replyTopic }) => replyTopic === replyTopicOf(name));
+    return here.length > 0 ? here : (peers.otherPools?.repliersOf(name) ?? []);
   }
 }

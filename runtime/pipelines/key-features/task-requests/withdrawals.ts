@@ -38,7 +38,7 @@ export type IsWithdrawn = (delivery: Delivery) => boolean | undefined;
  * @param onLoaded  called when it is worth asking again
  */
 export function withdrawalCheck(
-  peers: Pick<RequestPeers, 'all'>,
+  peers: Pick<RequestPeers, 'all' | 'otherPools'>,
   checked: 'all' | 'redriven',
   onLoaded: () => void,
 ): IsWithdrawn {
@@ -46,7 +46,8 @@ export function withdrawalCheck(
   return ({ event, replyId = '' }) => {
     if (checked === 'redriven' && event.redriveof === undefined) return false;
     const name = event.withdrawid === undefined ? undefined : addressInId(replyId)?.caller;
-    const caller = name === undefined ? undefined : peers.all().find(({ intake }) => intake.pipeline === name);
+    if (name === undefined) return false;
+    const caller = peers.all().find(({ intake }) => intake.pipeline === name) ?? peers.otherPools?.peerOf(name);
     if (caller === undefined) return false;
     const { store } = caller.intake;
     caller.replies.follow();

@@ -31,8 +31,12 @@ export class NeededChildren {
   async #read({ pipeline, key }: Parent): Promise<ReadonlySet<string> | 'all'> {
     const { services } = this.#running;
     const states = [...services.keyStates.values()].find(({ storedName }) => storedName === pipeline);
-    // A workflow that a deploy has left out may come back with its open runs.
-    if (states === undefined) return (await peersOf(services).isKnown(pipeline)) ? 'all' : new Set();
+    if (states === undefined) {
+      if (!(await peersOf(services).isKnown(pipeline))) return new Set();
+      const needed = await services.otherPools?.childrenNeededBy(pipeline, key);
+      // A workflow that a deploy has left out may come back with its open runs.
+      return needed === undefined ? 'all' : new Set(needed);
+    }
     return new Set(
       await states.query((records) => states.view?.runs?.expiry.childrenNeededBy(committedKey(records, key))),
     );

@@ -86,7 +86,7 @@ export interface ErasureOptions {
   readonly config: Config;
   readonly checked: readonly CheckedPipeline[];
   readonly running: ReadonlyMap<string, Pipeline>;
-  readonly services: Pick<PipelineServices, 'topics' | 'znodes' | 'openTopic' | 'seams' | 'closing'>;
+  readonly services: Pick<PipelineServices, 'topics' | 'znodes' | 'openTopic' | 'otherPools' | 'seams' | 'closing'>;
   readonly discardLetters: (pipeline: string, keys: KeySelection) => Promise<unknown>;
 }
 
@@ -159,6 +159,7 @@ export class Erasure {
     });
     for (const { intake } of this.#sinks) await this.#wait(intake.store.mirror.purge());
     for (const storedName of intent.pipelines) await local.clearUnusedStores(storedName);
+    await this.#purgeMirrors();
     if (this.#isLeader) await this.#wait(this.#discardExternalLetters());
     const result = await this.#eraseTopics(ends, 'erase');
     const copies = await local.copiesLeft(services.closing);
@@ -168,6 +169,14 @@ export class Erasure {
       `erase finished: keys=${result.found?.count ?? intent.keys.length} records=${records} topics=${result.topics.length}`,
     );
     return { ...result, left: [...copies, ...result.left] };
+  }
+
+  /** This process, or an earlier one on its disk, may have mirrored the pipelines of other pools. */
+  async #purgeMirrors(): Promise<void> {
+    const { otherPools } = this.#options.services;
+    if (otherPools === null) return;
+    await this.#wait(otherPools.purge());
+    for (const { storedName } of await otherPools.list()) await this.#options.local.clearUnusedStores(storedName);
   }
 
   get #isLeader(): boolean {
@@ -222,12 +231,14 @@ export class Erasure {
 
   /** The events of these requests are gone, or the addresses for their replies. So only their callers can still find them. */
   async #refuseRequests(): Promise<void> {
-    const { intent, running } = this.#options;
+    const { intent, running, services } = this.#options;
     const isErased = ({ key, pipeline, topic }: SentRequest): boolean =>
       key !== null && this.#keys.has(key) && (intent.pipelines.includes(pipeline) || this.#topics.has(topic));
     for (const sink of [...running.values()].flatMap(({ stages }) => stages.sink?.sink ?? [])) {
       const mayWait = sink.tasks !== null || sink.report.status().tasks !== undefined;
       if (mayWait) await sink.replies.refuseOwn(isErased, 'its key was erased');
+      // Another pool erases its keys only if it runs, so a search has to find out which requests are gone.
+      if (services.otherPools !== null) sink.requests?.follow();
     }
   }
 
@@ -302,7 +313,7 @@ export class Erasure {
       left.push(...erased.left);
       for (const key of erased.keys) this.#found.add(key);
     }
-    const known = [...names, ...(await catalog.absentTopicsOnKafka())];
+    const known = [...names, ...(await catalog.absentTopicsOnKafka()), ...(await this.#openTopics())];
     left.push(...(await this.#keylessReplies(names)), ...this.#leftInPipelines(), ...this.#leftInTopics(known), COPIES);
     const result = { pipelines: this.#configs.map(({ name }) => name), topics, left };
     if (prefix !== undefined) {
@@ -391,9 +402,21 @@ export class Erasure {
     return left;
   }
 
+  /** Without those of other pools. A pool that runs speaks for itself, and the catalog names the topics of a stopped one. */
+  async #openTopics(): Promise<readonly string[]> {
+    const { topics, otherPools } = this.#options.services;
+    const theirs = ((await otherPools?.list()) ?? []).flatMap(({ storedName, topic }) => [
+      topic,
+      stateTopicOf(storedName),
+    ]);
+    return topics
+      .all()
+      .flatMap(durableName)
+      .filter((name) => !theirs.includes(name));
+  }
+
   #leftInTopics(known: readonly string[]): readonly NotErased[] {
-    const all = new Set([...known, ...this.#options.services.topics.all().flatMap(durableName)]);
-    const others = [...all].filter((name) => !this.#topics.has(name)).sort();
+    const others = [...new Set(known)].filter((name) => !this.#topics.has(name)).sort();
     const left = this.#external().map((topic): NotErased => {
       const hasTombstones = this.#isCompacted(topic) || this.#topics.get(topic)?.type === 'state';
       const until = hasTombstones

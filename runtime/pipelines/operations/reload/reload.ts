@@ -222,6 +222,7 @@ export class Reload {
     }
     const wanted = new Set([
       ...checked.topics.map(({ name }) => name),
+      ...(services.otherPools?.topics ?? []),
       ...checked.pipelines.flatMap(({ config }) => [
         stateTopicOf(config.storedName),
         deadLetterTopicOf(config.storedName),

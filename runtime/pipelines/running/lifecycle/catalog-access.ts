@@ -1,6 +1,9 @@
 /** What the pipelines need of the catalog, which knows the names and places that earlier configurations had (runtime/app/services/catalog). */
 
-import type { NameProblem } from '../../../../core/events/plan/catalog.ts';
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { RunExpiry } from '../../../../core/events/entries/run-kind.ts';
+import type { CatalogEntry, NameProblem } from '../../../../core/events/plan/catalog.ts';
+import type { Replier } from '../../../../core/events/plan/pools.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import type { Config } from '../../base/config/pipeline-config.ts';
 
@@ -13,6 +16,33 @@ export interface CatalogAccess {
   currentTopic(topic: string): string;
   /** The topics on Kafka that pipelines have which the configuration lacks. */
   absentTopicsOnKafka(): Promise<readonly string[]>;
+  /** @internal Only for an app's worker on an external ensemble. */
+  readonly pools?: PoolAccess | undefined;
+}
+
+/** The pipelines that the app has, whichever pool runs them. */
+export interface PoolAccess extends Pick<RunExpiry, 'childrenNeededBy'> {
+  entries(): Promise<readonly CatalogEntry[]>;
+  /** The pipeline for which a topic was created before any worker had it. */
+  awaitedOn(topic: string): Promise<string | undefined>;
+  /** Records such a topic. */
+  expect(replier: Replier): Promise<void>;
+  /** Visits the events that the pipeline has not settled, at least up to these ends. */
+  readUnsettled(
+    replier: Replier,
+    ends: ReadonlyMap<number, number>,
+    visit: (delivery: Delivery) => void,
+  ): Promise<void>;
+  /** @throws Error unless a live process has done it */
+  redrive(redrive: RequestRedrive): Promise<void>;
+}
+
+/** Redrives or discards the dead letters of some requests. It is JSON. */
+export interface RequestRedrive {
+  /** A stored name. */
+  readonly replier: string;
+  readonly replyIds: readonly unknown[];
+  readonly discards: boolean;
 }
 
 export interface Admission {

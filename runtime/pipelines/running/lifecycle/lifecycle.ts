@@ -190,6 +190,7 @@ export class Lifecycle {
     await lock.untilReleased();
     for (const keys of services.keyStates.values()) keys.close();
     for (const pipeline of this.#running.all()) await pipeline.close();
+    await this.#running.otherPools?.close();
     await services.topics.close();
     await services.hooks.run('stop', this.#info());
     // Node.js reports what the stop has rejected at the end of this turn.

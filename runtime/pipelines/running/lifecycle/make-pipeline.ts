@@ -99,6 +99,7 @@ export interface PipelineServices {
   readonly onPublished: (topic: string, events: readonly CloudEvent[]) => void;
   readonly requests: Requests;
   readonly redriveRequests: RequestPeers['redrive'];
+  readonly otherPools: RequestPeers['otherPools'];
   /** The key states of the pipelines whose handler has state, by name. */
   readonly keyStates: Map<string, KeyStates>;
   readonly pauses: Pauses;
@@ -466,7 +467,7 @@ export function checkLimits(checked: CheckedPipeline, intake: Intake, { seams }:
   for (const text of [warning ?? [], checked.handler?.warnings ?? []].flat()) seams.log.warn(text);
 }
 
-export function peersOf({ requests, redriveRequests, znodes, watch }: PipelineServices): RequestPeers {
+export function peersOf({ requests, redriveRequests, otherPools, znodes, watch }: PipelineServices): RequestPeers {
   return {
     all: () => requests.sinks(),
     stagesOf: (pipeline) => requests.sinksOf(pipeline).map(({ intake }) => intake),
@@ -474,6 +475,7 @@ export function peersOf({ requests, redriveRequests, znodes, watch }: PipelineSe
     redrive: redriveRequests,
     isKnown: async (pipeline) => (await znodes.read(`/threadkeeper/pipelines/${pipeline}`)) !== null,
     watch,
+    otherPools,
   };
 }
 

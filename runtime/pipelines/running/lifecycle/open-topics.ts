@@ -116,14 +116,19 @@ function ownTopicsOf({ config: { storedName, handling } }: CheckedPipeline): Sur
 }
 
 /** Opens a topic that a pipeline needs for itself, or finds it open. */
-export async function openOwnTopic(
+export function openOwnTopic(
   topic: Pick<CheckedTopic, 'name' | 'purpose'> & { readonly of: CheckedPipeline },
   services: PipelineServices,
 ): Promise<Topic> {
+  return openOnDemand(needed(topic.of, topic.name, topic.purpose), services);
+}
+
+/** Opens a topic that the configuration does not name, or finds it open. */
+export async function openOnDemand(topic: CheckedTopic, services: PipelineServices): Promise<Topic> {
   const { topics, closing } = services;
   const known = topics.get(topic.name);
   if (known !== undefined) return known;
-  const opened = await openTopic(needed(topic.of, topic.name, topic.purpose), services);
+  const opened = await openTopic(topic, services);
   const faster = topics.get(topic.name);
   if (faster === undefined && !closing.aborted) topics.add(opened);
   else await opened.close();

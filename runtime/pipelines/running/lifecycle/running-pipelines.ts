@@ -33,6 +33,7 @@ import { type CatalogAccess, NO_CATALOG } from './catalog-access.ts';
 import { hasCalls } from './end-pipelines.ts';
 import type { PipelineServices } from './make-pipeline.ts';
 import { openOwnTopic } from './open-topics.ts';
+import { OtherPools } from './other-pools.ts';
 import { Pauses } from './pauses.ts';
 import type { Pipeline } from './pipeline.ts';
 import { PipelineLock } from './pipeline-lock.ts';
@@ -79,6 +80,7 @@ export class RunningPipelines {
   readonly wrapHandler: WrapHandler | undefined;
   readonly services: PipelineServices & { readonly discards: DiscardsByPipeline };
   readonly lock: PipelineLock;
+  readonly otherPools: OtherPools | null;
   /** A reload changes these three together. */
   config: Config;
   checked: CheckedConfig = { pipelines: [], topics: [] };
@@ -112,7 +114,9 @@ export class RunningPipelines {
     this.config = options.config;
     const run = Math.floor(seams.random() * 2 ** 48).toString(36);
     const { directory, znodes, eventLog = null, brokerGroups = null, tree = null, config, sharing = null } = options;
-    const currentName = (topic: string): string => this.catalog.currentTopic(topic);
+    const otherPools = this.catalog.pools === undefined ? null : new OtherPools(this.catalog.pools, this);
+    this.otherPools = otherPools;
+    const currentName = (topic: string): string => this.catalog.currentTopic(otherPools?.currentTopic(topic) ?? topic);
     const topics = new Topics({ run, clock: seams.clock, log: seams.log, isForRun: this.#isForRun, currentName });
     const limiters = new Limiters(seams, this.closing.signal);
     limiters.configure(config.limiters);
@@ -137,6 +141,7 @@ export class RunningPipelines {
       },
       topics,
       redriveRequests,
+      otherPools,
       requests: new Requests({
         pipelines: () => this.checked.pipelines,
         openTopic: (of, name) => this.services.openTopic(of, name, 'replies'),

@@ -49,6 +49,7 @@ import { ErasedUnread } from '../../key-features/erased-unread.ts';
 import { KeyEntries } from '../../key-features/key-entries.ts';
 import { problemLabels } from '../../key-features/problem-labels.ts';
 import { RunEngine } from '../../key-features/run-engine.ts';
+import { lookUpTopics } from '../../key-features/task-requests/look-up-topics.ts';
 import type { RequestPeers } from '../../key-features/task-requests/request-peers.ts';
 import { StoredReplies } from '../../key-features/task-requests/stored-replies.ts';
 import { TaskRequests } from '../../key-features/task-requests/task-requests.ts';
@@ -248,10 +249,12 @@ export class Sink implements IntakeReader {
       this.replies,
       timeline,
     ];
+    const { otherPools } = common.peers;
     return new Committer({
       ...common,
       room: this.#disk.room,
       parts,
+      lookUpTopics: otherPools && ((group) => lookUpTopics(group, otherPools, common.view?.runs)),
       address: (commit) => this.requests?.address(commit),
       holds: (commit) => this.tasks?.eager.holds(commit) === true,
       listener: () => this.#executor,
