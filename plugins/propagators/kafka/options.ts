@@ -35,7 +35,7 @@ export const options = fields({
       key: optional(text()),
     }),
   ),
-  /** Log in with SASL: `mechanism` (default `SCRAM-SHA-512`), `username`, and `password` or `passwordFile`. `OAUTHBEARER` takes a `tokenFile` instead, which is read for each login. */
+  /** Log in with SASL: `mechanism` (default `SCRAM-SHA-512`), `username`, and `password` or `passwordFile`. `OAUTHBEARER` takes a `tokenFile` instead. Both files are read for each login. */
   sasl: optional(
     object({
       mechanism: oneOf(['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'], 'SCRAM-SHA-512'),
@@ -99,7 +99,7 @@ type Sasl = NonNullable<KafkaOptions['sasl']>;
 interface Login {
   readonly mechanism: Sasl['mechanism'];
   readonly username?: string;
-  readonly password?: string;
+  readonly password?: string | (() => string);
   readonly token?: () => string;
 }
 
@@ -109,15 +109,18 @@ export function saslOptions(
 ): Login {
   if (mechanism === 'OAUTHBEARER') {
     if (tokenFile === null) throw new Error('sasl: OAUTHBEARER needs a token: set tokenFile');
-    // Tokens expire, and another program renews the file.
-    const token = (): string => secretIn(resolve(directory, tokenFile), 'token');
-    token();
-    return { mechanism, token };
+    return { mechanism, token: readerOf(resolve(directory, tokenFile), 'token') };
   }
   if (username === null) throw new Error(`sasl: ${mechanism} needs a user: set username`);
   if (password !== null) return { mechanism, username, password };
   if (passwordFile === null) throw new Error(`sasl: user ${username} has no password: set password or passwordFile`);
-  return { mechanism, username, password: secretIn(resolve(directory, passwordFile), 'password') };
+  return { mechanism, username, password: readerOf(resolve(directory, passwordFile), 'password') };
+}
+
+/** Each login reads the file, because another program may rotate it. @throws Error if it cannot be used now */
+function readerOf(path: string, kind: 'password' | 'token'): () => string {
+  secretIn(path, kind);
+  return () => secretIn(path, kind);
 }
 
 function secretIn(path: string, kind: 'password' | 'token'): string {

@@ -80,7 +80,8 @@ propagator('certificates and passwords are read as they were saved, and unusable
   assert.throws(() => tlsOptions(tls, directory.path), /tls\.ca: expected a file in PEM, found another kind: ca/);
   for (const saved of ['größe \r\n', Buffer.from('\ufeffgröße\r\n', 'utf16le')]) {
     put('password', saved);
-    assert.is(saslOptions(sasl, directory.path).password, 'größe');
+    const { password } = saslOptions(sasl, directory.path);
+    assert.is(typeof password === 'function' && password(), 'größe');
   }
   put('password', Buffer.from('größe', 'latin1'));
   assert.throws(() => saslOptions(sasl, directory.path), /password: expected text in UTF-8/);
