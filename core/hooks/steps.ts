@@ -299,6 +299,12 @@ export interface Propagator {
    */
   scanFrom?(start: ScanStart, signal: AbortSignal): Promise<AsyncIterable<ScannedEvents> | null>;
   /**
+   * Resolves once `scanFrom` may find events from this offset on, with the offset after those. It can keep them for that scan, while
+   * a `cursor` would read them a second time.
+   * @internal
+   */
+  untilEventsFrom?(offset: number, signal: AbortSignal): Promise<number>;
+  /**
    * Reads one partition from an offset to its present end, without a group. If absent, reads of a job or a run miss the events that
    * its pipeline has not pulled yet.
    */

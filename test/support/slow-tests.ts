@@ -40,6 +40,7 @@ export const SLOW: readonly string[] = [
   'scenario/forgotten-job',
   'scenario/kafka-clients',
   'scenario/kafka-missing-topics',
+  'scenario/kafka-connections',
   'scenario/kafka-observables',
   'scenario/kafka-port-topics',
   'scenario/kafka-several-apps',
@@ -112,6 +113,7 @@ export const SLOW: readonly string[] = [
   'world/expiry-cost',
   'world/job-cost',
   'world/job-types',
+  'world/kafka-cost',
   'world/seams',
   'world/splits',
 ];

@@ -58,11 +58,11 @@ export class BrokerWatch {
   }
 
   /** Asks the brokers in order. The next one starts when this one has failed, or is slow. */
-  async firstToRespond(): Promise<Connection> {
+  async firstToRespond(client: Base): Promise<Connection> {
     const brokers = new Map([...this.#last, ...this.#configured, ...this.#listed].map((one) => [addressOf(one), one]));
     const attempts: Promise<readonly [Broker, Connection]>[] = [];
     for (const broker of brokers.values()) {
-      const attempt = this.#probe(broker);
+      const attempt = this.#probe(client, broker);
       attempts.push(attempt);
       const hasResponded = await new Promise<boolean>((resolve) => {
         const timer = setTimeout(resolve, PATIENCE_MS, false);
@@ -82,8 +82,8 @@ export class BrokerWatch {
     return connection;
   }
 
-  async #probe(broker: Broker): Promise<readonly [Broker, Connection]> {
-    const connection = await this.#client.connections.get(broker);
+  async #probe(client: Base, broker: Broker): Promise<readonly [Broker, Connection]> {
+    const connection = await client.connections.get(broker);
     return await new Promise((resolve, reject) => {
       const write = (done: Done<unknown>) => apiVersionsV3.api(connection, 'threadkeeper', '1', done);
       this.send(connection, write, (error) => (error ? reject(error) : resolve([broker, connection])));

@@ -40,7 +40,7 @@ export { kafkaCode } from './kafka-code.ts';
 export { faultsOf, TIMINGS } from './own-topics.ts';
 
 const CONNECT_TIMEOUT_MS = 5000;
-const METADATA_AGE_MS = 10_000;
+export const METADATA_AGE_MS = 10_000;
 /** `BrokerWatch` times requests out. After a timeout of its own, version 1 of the client cannot read the connection any more. */
 const NO_TIMEOUT_MS = ownDelay(2 ** 31 - 2);
 /** The first version that names topics by id. */
@@ -64,7 +64,10 @@ type Own<Options> = Options extends unknown
 
 export class KafkaClients {
   readonly brokers: readonly string[];
+  /** Equal for the same brokers, certificates and login. It contains secrets. */
+  readonly identity: string;
   readonly #options: BaseOptions;
+  readonly #watches = new WeakMap<Base, BrokerWatch>();
 
   /**
    * @param directory  for relative paths of files
@@ -87,10 +90,16 @@ export class KafkaClients {
       ...(tls === null ? {} : { tls: tlsOptions(tls, directory), tlsServerName }),
       ...(sasl === null ? {} : { sasl: saslOptions(sasl, directory) }),
     };
+    this.identity = JSON.stringify([brokers, this.#options.tls, sasl, directory]);
   }
 
   admin(options: Own<BaseOptions> = {}): Admin {
     return this.#adapt(new Admin({ ...this.#options, ...options }));
+  }
+
+  /** A client with its own connections. It learns from `main` which brokers there are. */
+  beside(main: Admin): Admin {
+    return this.#adapt(new Admin(this.#options), [], this.#watches.get(main));
   }
 
   consumer(options: Own<ConsumerOptions<Buffer, Buffer, Buffer, Buffer>> & { heartbeatInterval: number }): Consumer {
@@ -102,11 +111,10 @@ export class KafkaClients {
     return this.#adapt(new Producer({ ...this.#options, ...options }));
   }
 
-  #adapt<Client extends Base>(client: Client, timersMs: readonly number[] = []): Client {
-    const watch = new BrokerWatch(
-      client,
-      this.brokers.map((address) => parseBroker(address)),
-    );
+  #adapt<Client extends Base>(client: Client, timersMs: readonly number[] = [], shared?: BrokerWatch): Client {
+    const configured = this.brokers.map((address) => parseBroker(address));
+    const watch = shared ?? new BrokerWatch(client, configured);
+    this.#watches.set(client, watch);
     const getApi = client[kGetApi].bind(client) as (name: string, done: Done<Api & { version: number }>) => void;
     trackConnections(client);
     client.connections.on('connect', ({ connection }) => markAsOwn(connection.socket, [NO_TIMEOUT_MS, ...timersMs]));
@@ -116,7 +124,7 @@ export class KafkaClients {
       },
       // The client would take the first broker that accepts a connection, and a frozen one does.
       [kGetBootstrapConnection](done: Done<Connection>): void {
-        watch.firstToRespond().then((connection) => done(null, connection), done);
+        watch.firstToRespond(client).then((connection) => done(null, connection), done);
       },
       // Version 1 would end the process with a TypeError.
       [kGetConnection](broker: Broker | undefined, done: Done<Connection>): void {
@@ -152,7 +160,22 @@ export async function callBroker<Request extends unknown[], Response>(
   return await (await apiOf<Request, Response>(client, name)).async(connection, ...request);
 }
 
-function apiOf<Request extends unknown[], Response>(client: Base, name: string): Promise<API<Request, Response>> {
+/** Asks the first broker that responds. The errors of single topics are part of the result. */
+export async function readMetadata(client: Base, topics: string[]): Promise<metadataV12.MetadataResponse> {
+  const api = await apiOf<metadataV12.MetadataRequest, metadataV12.MetadataResponse>(client, 'Metadata');
+  const connection = await new Promise<Connection>((resolve, reject) => {
+    client[kGetBootstrapConnection]((error, found) => (found === undefined ? reject(error) : resolve(found)));
+  });
+  return await api.async(connection, topics, false, false).catch((error: unknown) => {
+    if (error instanceof ResponseError) return error.response;
+    throw error;
+  });
+}
+
+export function apiOf<Request extends unknown[], Response>(
+  client: Base,
+  name: string,
+): Promise<API<Request, Response>> {
   return new Promise((resolve, reject) => {
     client[kGetApi]<Request, Response>(name, (error, found) => (found === undefined ? reject(error) : resolve(found)));
   });
@@ -175,8 +198,8 @@ function tolerant(done: Done<unknown>, watch: BrokerWatch): Done<unknown> {
   return (error, response) => {
     const metadata: metadataV12.MetadataResponse | undefined =
       error instanceof ResponseError ? error.response : response;
+    if (metadata) watch.onMetadata(metadata.brokers);
     if (!metadata || metadata.topics.some(({ errorCode }) => errorCode !== 0)) return done(error, response);
-    watch.onMetadata(metadata.brokers);
     done(null, metadata);
   };
 }

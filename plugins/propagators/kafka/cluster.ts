@@ -1,6 +1,6 @@
 /**
- * A connection to a Kafka cluster, for one topic: finds leaders and coordinators, and waits while brokers are
- * unavailable.
+ * One topic's view of a Kafka cluster: finds leaders and coordinators, and waits while brokers are unavailable. It shares
+ * its connections and metadata with the app's other topics (link/cluster-link.ts).
  *
  * `@platformatic/kafka` implements the protocol. Its own retries are disabled, because they are bounded, silent and
  * cannot be cancelled. Here a failure is retried until it succeeds (`withRetries`), and logged once. That includes
@@ -10,8 +10,11 @@
 
 import type { Admin, describeGroupsV5 } from '@platformatic/kafka';
 import { type BrokerGroups, backoffMs, isError, type StepContext } from 'threadkeeper/plugin';
-import { callBroker, KafkaClients, kafkaCode, versionFault } from './client.ts';
-import type { Unpacking } from './fetch-response.ts';
+import { KafkaClients, kafkaCode, METADATA_AGE_MS } from './client.ts';
+import type { FetchedPartition, Unpacking } from './fetch-response.ts';
+import { ClusterLink } from './link/cluster-link.ts';
+import type { TopicFetch } from './link/joined-fetch.ts';
+import { type TopicLayout, UnknownTopicError } from './link/metadata-cache.ts';
 import type { KafkaOptions } from './options.ts';
 
 /** By Kafka's error code. The client package's text for INVALID_PARTITIONS speaks of a number below 1. */
@@ -20,7 +23,7 @@ const GROWTH_REFUSALS: Readonly<Record<string, string>> = {
   INVALID_PARTITIONS: 'it has got at least that many partitions meanwhile',
 };
 
-export { kafkaCode };
+export { kafkaCode, type TopicLayout };
 
 const BACKOFF = { delayMs: 5, maxDelayMs: 2000 };
 /** Shorter waits are not reported: a leader that moves is ordinary. */
@@ -51,14 +54,6 @@ const INTERNAL_SETTINGS =
   'transaction.state.log.replication.factor, transaction.state.log.min.isr and offsets.topic.replication.factor';
 const TOPIC_RESOURCE = 2;
 const BROKER_MESSAGE_MAX = 500;
-
-export interface TopicLayout {
-  /** Kafka's id of the cluster. */
-  readonly cluster: string;
-  /** Changes when a topic is deleted and recreated. */
-  readonly topicId: string;
-  readonly partitions: readonly { readonly leader: number }[];
-}
 
 /** The parent of the znodes that belong to a topic. */
 export function znodesOf({ cluster, topicId }: TopicLayout): string {
@@ -101,8 +96,9 @@ export class KafkaCluster {
   /** An address for the commands that messages suggest. */
   readonly broker: string;
   readonly #options: KafkaOptions;
-  readonly #client: Admin;
-  #waitingClient: Admin | null = null;
+  readonly #link: ClusterLink;
+  /** Rejects each request that is under way. */
+  readonly #requests = new Set<(reason: unknown) => void>();
   readonly #brokers: string;
   readonly #closing = new AbortController();
   /** By transactional id, until something fails. */
@@ -130,7 +126,9 @@ export class KafkaCluster {
     this.#brokers = this.clients.brokers.join(', ');
     this.broker = this.clients.brokers[0] ?? '';
     this.#options = options;
-    this.#client = this.clients.admin();
+    // All topics of an app have the same signal.
+    this.#link = ClusterLink.acquire(context.signal, this.clients);
+    this.forgetLeaders();
   }
 
   /** Connects to another topic for this one. Its waits and risks count as this one's, and it closes with this one at the latest. */
@@ -167,27 +165,27 @@ export class KafkaCluster {
 
   /** @throws KafkaRefusal if the brokers are too old */
   async checkVersions(): Promise<void> {
-    const fault = await versionFault(this.#client);
+    const fault = await this.#whileOpen(() => this.#link.versionFault());
     if (fault !== null) throw this.refusal(fault);
   }
 
   /** The partitions and their leaders. @param age  default: up to ten seconds */
   async layout(age: { readonly metadataMaxAge?: number; readonly forceUpdate?: boolean } = {}): Promise<TopicLayout> {
-    const { topic } = this;
-    const metadata = await this.#client.metadata({ topics: [topic], ...age });
-    const found = metadata.topics.get(topic);
-    if (found === undefined) throw new Error(`Kafka returned nothing about topic ${topic}`);
-    this.partitionCount = Math.max(found.partitions.length, found.id === this.topicId ? (this.partitionCount ?? 0) : 0);
-    this.topicId = found.id;
+    const { metadata } = this.#link;
+    if (age.forceUpdate) metadata.forget(this.topic);
+    const layout = await this.#whileOpen(() => metadata.layout(this.topic, age.metadataMaxAge ?? METADATA_AGE_MS));
+    const { topicId, partitions } = layout;
+    this.partitionCount = Math.max(partitions.length, topicId === this.topicId ? (this.partitionCount ?? 0) : 0);
+    this.topicId = topicId;
     this.#brokerCount = metadata.brokers.size;
-    return { cluster: metadata.id, topicId: found.id, partitions: found.partitions };
+    return layout;
   }
 
   /** The topic's configs, with the brokers' defaults. Null if the ACLs hide them. */
   async configs(): Promise<Readonly<Record<string, string>> | null> {
     const resources = [{ resourceType: TOPIC_RESOURCE, resourceName: this.topic, configurationKeys: null } as const];
     try {
-      const [described] = await this.#client.describeConfigs({ resources });
+      const [described] = await this.#admin((client) => client.describeConfigs({ resources }));
       const configs = described?.configs ?? [];
       return Object.fromEntries(configs.flatMap(({ name, value }) => (value == null ? [] : [[name, value]])));
     } catch (error) {
@@ -199,7 +197,8 @@ export class KafkaCluster {
   /** False also for a topic that the user may not see. */
   async hasTopic(name: string): Promise<boolean> {
     try {
-      return (await this.#client.metadata({ topics: [name], forceUpdate: true })).topics.has(name);
+      await this.#whileOpen(() => this.#link.metadata.lookUp(name));
+      return true;
     } catch (error) {
       const code = kafkaCode(error);
       if (isUnknownTopic(error) || code === 'TOPIC_AUTHORIZATION_FAILED' || code === 'INVALID_TOPIC_EXCEPTION')
@@ -210,48 +209,65 @@ export class KafkaCluster {
 
   async createTopic({ partitions, replicas, settings }: Pick<KafkaOptions, 'partitions' | 'replicas' | 'settings'>) {
     const configs = Object.entries(settings).map(([name, value]) => ({ name, value }));
-    await this.#client
-      .createTopics({ topics: [this.topic], partitions: partitions ?? -1, replicas: replicas ?? -1, configs })
-      .catch((error: unknown) => {
-        if (kafkaCode(error) !== 'TOPIC_ALREADY_EXISTS') throw error;
-      });
-    this.#client.clearMetadata();
+    await this.#admin((client) =>
+      client.createTopics({ topics: [this.topic], partitions: partitions ?? -1, replicas: replicas ?? -1, configs }),
+    ).catch((error: unknown) => {
+      if (kafkaCode(error) !== 'TOPIC_ALREADY_EXISTS') throw error;
+    });
+    this.forgetLeaders();
   }
 
   /** @throws KafkaRefusal */
   async addPartitions(count: number): Promise<void> {
-    await this.#client
-      .createPartitions({ topics: [{ name: this.topic, count, assignments: null }] })
-      .catch((error: unknown) => {
-        throw this.refusal(`cannot grow: ${GROWTH_REFUSALS[kafkaCode(error) ?? ''] ?? reasonOf(error)}`);
-      });
-    this.#client.clearMetadata();
+    await this.#admin((client) =>
+      client.createPartitions({ topics: [{ name: this.topic, count, assignments: null }] }),
+    ).catch((error: unknown) => {
+      throw this.refusal(`cannot grow: ${GROWTH_REFUSALS[kafkaCode(error) ?? ''] ?? reasonOf(error)}`);
+    });
+    this.forgetLeaders();
   }
 
-  readonly call: Call = (name, node, request) => callBroker(this.#client, name, node, request);
+  readonly call: Call = (name, node, request) =>
+    this.#whileOpen(() => this.#link.call(name, node, request, this.signal));
 
-  /** For a fetch that waits for new events. A broker serves a connection's requests one by one, so it would hold up each step of a commit. */
-  readonly waitingCall: Call = async (name, node, request) => {
-    this.signal.throwIfAborted();
-    this.#waitingClient ??= this.clients.admin();
-    return await callBroker(this.#waitingClient, name, node, request);
-  };
+  /** The errors of single partitions are part of the result. */
+  fetch(node: number, fetch: TopicFetch): Promise<readonly FetchedPartition[]> {
+    return this.#whileOpen(() => this.#link.fetch(node, fetch, this.signal));
+  }
+
+  #admin<Result>(request: (client: Admin) => Promise<Result>): Promise<Result> {
+    return this.#whileOpen(() => this.#link.admin(request, this.signal));
+  }
+
+  /** The connections may outlive this topic, so its close has to end its requests. */
+  #whileOpen<Result>(request: () => Promise<Result>): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      this.signal.throwIfAborted();
+      void request()
+        .then(resolve, reject)
+        .then(() => this.#requests.delete(reject));
+      this.#requests.add(reject);
+    });
+  }
 
   /** All brokers. */
   async nodes(): Promise<readonly number[]> {
-    return [...(await this.#client.metadata({ topics: [] })).brokers.keys()];
+    const { brokers } = await this.#whileOpen(() => this.#link.metadata.renewBrokers());
+    return brokers.map(({ nodeId }) => nodeId);
   }
 
   /** The node that creates topics. */
   async controller(): Promise<number> {
-    return (await this.#client.metadata({ topics: [] })).controllerId;
+    return (await this.#whileOpen(() => this.#link.metadata.renewBrokers())).controllerId;
   }
 
   /** The node that coordinates a transactional id. */
   async coordinatorOf(transactionalId: string): Promise<number> {
     const known = this.#coordinators.get(transactionalId);
     if (known !== undefined) return known;
-    const [found] = await this.#client.findCoordinator({ keyType: TRANSACTION, keys: [transactionalId] });
+    const [found] = await this.#admin((client) =>
+      client.findCoordinator({ keyType: TRANSACTION, keys: [transactionalId] }),
+    );
     if (found === undefined) throw new Error(`Kafka returned no coordinator for ${transactionalId}`);
     this.#coordinators.set(transactionalId, found.nodeId);
     return found.nodeId;
@@ -259,7 +275,7 @@ export class KafkaCluster {
 
   /** A group that does not exist has no members. */
   async describeGroup(groupId: string) {
-    const [found] = await this.#client.findCoordinator({ keyType: GROUP, keys: [groupId] });
+    const [found] = await this.#admin((client) => client.findCoordinator({ keyType: GROUP, keys: [groupId] }));
     const coordinator = found?.nodeId ?? -1;
     const request: describeGroupsV5.DescribeGroupsRequest = [[groupId], false];
     const { groups } = await this.call<typeof request, describeGroupsV5.DescribeGroupsResponse>(
@@ -348,8 +364,7 @@ export class KafkaCluster {
 
   /** The next request looks up leaders and coordinators again. */
   forgetLeaders(): void {
-    this.#waitingClient?.clearMetadata();
-    this.#client.clearMetadata();
+    this.#link.metadata.forget(this.topic);
     this.#coordinators.clear();
   }
 
@@ -370,9 +385,11 @@ export class KafkaCluster {
   }
 
   async close(): Promise<void> {
+    if (this.signal.aborted) return;
     this.#closing.abort(new Error(`topic ${this.topic} was closed`));
-    const others = this.#others.filter(({ signal }) => !signal.aborted);
-    await Promise.all([this.#client, this.#waitingClient, ...others].map((one) => one?.close()));
+    for (const reject of this.#requests) reject(this.signal.reason);
+    this.forgetLeaders();
+    await Promise.all([this.#link.release(), ...this.#others.map((other) => other.close())]);
   }
 }
 
@@ -398,9 +415,8 @@ export function silence(waitedMs: number): string {
   return `no response for ${Math.round(waitedMs / 1000)} s`;
 }
 
-/** The client replaces Kafka's error by one of its own. */
 export function isUnknownTopic(error: unknown): boolean {
-  return isError(error) && error.message.startsWith('Unknown topic');
+  return error instanceof UnknownTopicError;
 }
 
 export function isRefusal(code: string | null): code is string {

@@ -47,7 +47,8 @@ export class CopyTopics {
     return await this.#own.cluster.withRetries('a transaction', async () => {
       if ((await this.#own.cluster.layout()).topicId === topicId) return this.#own;
       const { cluster } = this.#sharedTopic();
-      const isThere = (await cluster.hasTopic(cluster.topic)) && (await cluster.layout()).topicId === topicId;
+      const isThere =
+        (await cluster.hasTopic(cluster.topic)) && (await cluster.layout({ forceUpdate: true })).topicId === topicId;
       return isThere ? this.#shared : null;
     });
   }

@@ -7,7 +7,7 @@ import { eventsIn, fetchBatches, offsetsAt, type ReadBatches } from './reading.t
 
 /** How long the broker holds a fetch: while an open transaction keeps the reader from the end, and while nothing new comes. */
 const REST_WAIT_MS = 50;
-const MORE_WAIT_MS = 500;
+export const MORE_WAIT_MS = 500;
 const WHAT = 'reading';
 
 interface CursorOptions {
@@ -29,7 +29,7 @@ export async function openCursor(cluster: KafkaCluster, options: CursorOptions):
   ): Promise<readonly ReadBatches[]> => {
     signal.throwIfAborted();
     const limits = { maxWaitMs, bytesMax, unpacking: cluster.unpacking };
-    const once = async () => await fetchBatches(cluster.waitingCall, await cluster.layout(), wanted, limits);
+    const once = async () => await fetchBatches(cluster, await cluster.layout(), wanted, limits);
     return cluster.withRetries(WHAT, once, { signal });
   };
   return {
@@ -56,13 +56,15 @@ export async function openCursor(cluster: KafkaCluster, options: CursorOptions):
 }
 
 /** The copy of a commit comes before its records. A reader that woke up for it would only wait for the open transaction. */
-function hasNews(topic: string, { batches }: ReadBatches): boolean {
+export function hasNews(topic: string, { batches }: ReadBatches): boolean {
   return batches.some(({ batch }) => batch.records.some(({ key }) => !isCopy(topic, key)));
 }
 
-interface ScanOptions extends Pick<CursorOptions, 'bytesMax' | 'signal'> {
+interface ScanOptions {
   readonly partition: number;
   readonly offset: number;
+  readonly signal: AbortSignal;
+  readonly fetch: (from: number, maxWaitMs: number) => Promise<ReadBatches>;
   /** Also gets the aborted batches. */
   readonly onRead?: (read: ReadBatches) => void;
 }
@@ -70,20 +72,18 @@ interface ScanOptions extends Pick<CursorOptions, 'bytesMax' | 'signal'> {
 /** Reads a partition from an offset. A negative offset counts from the partition's end. */
 export async function* scanFrom(
   cluster: KafkaCluster,
-  { partition, offset, bytesMax, signal, onRead }: ScanOptions,
+  { partition, offset, fetch, signal, onRead }: ScanOptions,
 ): AsyncGenerator<ScannedEvents> {
   const offsetAt = async (place: 'start' | 'written end'): Promise<number> =>
     (await cluster.withRetries(WHAT, () => offsetsAt(cluster, [partition], place), { signal })).get(partition) ?? 0;
   const [start, end] = await Promise.all([offsetAt('start'), offsetAt('written end')]);
-  const limits = { maxWaitMs: REST_WAIT_MS, bytesMax, unpacking: cluster.unpacking };
+  let maxWaitMs = 0;
   for (let next = Math.max(start, offset < 0 ? end + offset : offset); next < end; ) {
-    signal.throwIfAborted();
-    const once = async () =>
-      await fetchBatches(cluster.call, await cluster.layout(), new Map([[partition, next]]), limits);
-    for (const read of await cluster.withRetries(WHAT, once, { signal })) {
-      next = read.next;
-      onRead?.(read);
-      yield { events: eventsIn(cluster.context.topic, read).events, next, end };
-    }
+    const read = await cluster.withRetries(WHAT, () => fetch(next, maxWaitMs), { signal });
+    // The records exist, so only an open transaction is a reason to wait.
+    maxWaitMs = read.next > next ? 0 : REST_WAIT_MS;
+    next = read.next;
+    onRead?.(read);
+    yield { events: eventsIn(cluster.context.topic, read).events, next, end };
   }
 }

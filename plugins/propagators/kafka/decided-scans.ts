@@ -9,6 +9,7 @@ import type { ScannedEvents } from 'threadkeeper/plugin';
 import type { KafkaCluster } from './cluster.ts';
 import { scanFrom } from './cursor.ts';
 import type { ReadBatches } from './reading.ts';
+import type { StateReads } from './state-reads.ts';
 import type { KafkaTransactions } from './transactions.ts';
 
 /** A process that cannot reach ZooKeeper for this long, while we can, has lost its partitions. It then commits nothing for them. */
@@ -17,21 +18,24 @@ const DOUBT_MS = 60_000;
 export class DecidedScans {
   readonly #cluster: KafkaCluster;
   readonly #transactions: KafkaTransactions;
+  readonly #reads: StateReads;
   /** The producers whose last batch is aborted, each with the elapsed time at which we stop asking. */
   readonly #doubts = new Map<bigint, number>();
 
-  constructor(cluster: KafkaCluster, transactions: KafkaTransactions) {
+  constructor(cluster: KafkaCluster, transactions: KafkaTransactions, reads: StateReads) {
+    this.#reads = reads;
     this.#cluster = cluster;
     this.#transactions = transactions;
   }
 
-  async *from(offset: number, bytesMax: number, signal: AbortSignal): AsyncGenerator<ScannedEvents> {
+  async *from(offset: number, signal: AbortSignal): AsyncGenerator<ScannedEvents> {
     let next = offset;
     const onRead = (read: ReadBatches): void => {
       next = read.next;
       this.#note(read);
     };
-    const scan = () => scanFrom(this.#cluster, { partition: 0, offset: next, bytesMax, signal, onRead });
+    const fetch = (from: number, maxWaitMs: number) => this.#reads.take(from, maxWaitMs);
+    const scan = () => scanFrom(this.#cluster, { partition: 0, offset: next, fetch, signal, onRead });
     yield* scan();
     if (this.#doubts.size === 0) return;
     await unlessAborted(() => this.#finishDoubted(), signal);

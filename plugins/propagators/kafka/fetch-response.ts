@@ -33,7 +33,7 @@ export interface FetchedPartition extends Omit<fetchV17.FetchResponsePartition, 
 }
 
 export interface FetchResponse extends Omit<fetchV17.FetchResponse, 'responses'> {
-  readonly responses: readonly { readonly partitions: readonly FetchedPartition[] }[];
+  readonly responses: readonly { readonly topicId: string; readonly partitions: readonly FetchedPartition[] }[];
 }
 
 export interface Unpacking {

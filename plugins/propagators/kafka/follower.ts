@@ -1,8 +1,6 @@
 /**
  * Follows a Kafka topic from a place on, without a group. Each broker has one fetch under way, and a partition that fails is retried
  * by itself, so neither holds up the others.
- *
- * A follower needs its own connections: a broker answers one request at a time on each, and holds a fetch until events come.
  */
 
 import { type Delivery, type FollowedPiece, type FollowPosition, keyOf } from 'threadkeeper/plugin';
@@ -105,7 +103,7 @@ export class Follower {
     const { unpacking } = this.#cluster;
     const limits = { maxWaitMs: WAIT_MS, bytesMax: this.#bytesMax, unpacking, errors: new Map() };
     // Each partition without a result is tried again by itself, and that reports the cause.
-    const steps = await fetchBatches(this.#cluster.call, layout, wanted, limits)
+    const steps = await fetchBatches(this.#cluster, layout, wanted, limits)
       .then((reads) => reads.map((read) => this.#stepOf(layout, read)))
       .catch((): Step[] => []);
     this.#busyBrokers.delete(leader);
@@ -130,7 +128,7 @@ export class Follower {
     try {
       const bytesMax = Math.ceil(this.#bytesMax / layout.partitions.length);
       const limits = { maxWaitMs: 0, bytesMax, unpacking: cluster.unpacking };
-      const [read] = await fetchBatches(cluster.call, layout, new Map([[partition, from]]), limits);
+      const [read] = await fetchBatches(cluster, layout, new Map([[partition, from]]), limits);
       return read === undefined ? nothing : this.#stepOf(layout, read);
     } catch (error) {
       if (kafkaCode(error) !== 'OFFSET_OUT_OF_RANGE') throw error;

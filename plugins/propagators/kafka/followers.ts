@@ -82,5 +82,5 @@ export class Followers {
 }
 
 async function disconnect(cluster: KafkaCluster): Promise<void> {
-  if (!cluster.signal.aborted) await cluster.close().catch(() => {}); // nothing is read any more
+  await cluster.close().catch(() => {}); // nothing is read any more
 }

@@ -3,7 +3,7 @@
  * lag. The group's offsets are in znodes (`BrokerGroups`), and are copied to Kafka for its tools.
  */
 
-import type { Admin, Consumer, offsetCommitV9, offsetFetchV9 } from '@platformatic/kafka';
+import type { Consumer, offsetCommitV9, offsetFetchV9 } from '@platformatic/kafka';
 import type { BrokerGroups, BrokerMember, ExternalMember, TopicPlace } from 'threadkeeper/plugin';
 import { assignBySubscription, assignSpread, protocolOf } from './assigner.ts';
 import { callBroker } from './client.ts';
@@ -70,8 +70,6 @@ class GroupSupply {
   /** Resolves once it is certain that no other app is in the group. Null before the first join. */
   #admitted: Promise<void> | null = null;
   #hasWarned = false;
-  /** A broker serves a connection's requests one by one, so on the member's own, a rebalance would hold up all reading. */
-  readonly #fetcher: Admin;
   /** Null until it has joined. */
   #consumer: Consumer | null = null;
   /** After a failure the member joins with its old id. Otherwise the group would wait until that one's session ends. */
@@ -84,7 +82,6 @@ class GroupSupply {
   constructor(cluster: KafkaCluster, groups: BrokerGroups, options: GroupOptions) {
     this.#cluster = cluster;
     this.#options = options;
-    this.#fetcher = cluster.clients.admin();
     this.#groups = groups;
     this.#groupId = cluster.prefix + options.group;
     const { group, whenOpen } = options;
@@ -315,7 +312,7 @@ class GroupSupply {
       this.#data = data;
       this.#untold.clear();
     } else if (layout.partitions.length <= this.#partitions) {
-      this.#reader.fetch((...request) => callBroker(this.#fetcher, ...request), layout);
+      this.#reader.fetch(layout);
       if (!this.#closing.signal.aborted) await new Promise<void>((resolve) => (this.#wake = resolve));
       return;
     }
@@ -424,7 +421,7 @@ class GroupSupply {
   async #close(): Promise<void> {
     this.#closing.abort(new Error(`group ${this.#options.group} was left`));
     await this.#tell();
-    await Promise.all([this.#leave(), this.#fetcher.close().catch(() => {})]);
+    await this.#leave();
     this.#options.onClosed();
   }
 }

@@ -1,7 +1,7 @@
 /** Fetches the partitions of a group member. Each broker has its own request, and a partition that fails holds up no other. */
 
 import type { BrokerMember } from 'threadkeeper/plugin';
-import { type Call, type KafkaCluster, kafkaCode, leadersOf, silence, type TopicLayout } from './cluster.ts';
+import { type KafkaCluster, kafkaCode, leadersOf, silence, type TopicLayout } from './cluster.ts';
 import { eventsIn, fetchPacked, offsetsAt } from './reading.ts';
 
 /** How long a broker may wait for the first event; shorter while a partition is left out that may have room again soon. */
@@ -61,7 +61,7 @@ export class PartitionReader {
   }
 
   /** Starts a request to each idle broker that leads a partition with room. */
-  fetch(call: Call, layout: TopicLayout): void {
+  fetch(layout: TopicLayout): void {
     const wanted = this.#member.wanted();
     const maxWaitMs = wanted.size === this.#member.assignments?.().size ? WAIT_MS : SHORT_WAIT_MS;
     const nowMs = this.#cluster.context.clock.elapsedMs();
@@ -71,7 +71,7 @@ export class PartitionReader {
       this.#busy.set(leader, nowMs);
       const offsets = new Map(partitions.map((partition) => [partition, wanted.get(partition) ?? 0]));
       const bytesMax = Math.ceil((this.#options.bytesMax * partitions.length) / due.length);
-      this.#fetchFrom(call, layout, offsets, { leader, maxWaitMs, bytesMax })
+      this.#fetchFrom(layout, offsets, { leader, maxWaitMs, bytesMax })
         .catch((error: unknown) => {
           for (const partition of partitions) this.#fail(partition, error);
         })
@@ -83,14 +83,14 @@ export class PartitionReader {
   }
 
   async #fetchFrom(
-    call: Call,
     layout: TopicLayout,
     offsets: ReadonlyMap<number, number>,
     { leader, ...limits }: { readonly leader: number; readonly maxWaitMs: number; readonly bytesMax: number },
   ): Promise<void> {
     const { topic, context, unpacking } = this.#cluster;
     const errors = new Map<number, unknown>();
-    const unpack = await fetchPacked(call, layout, offsets, { ...limits, unpacking, errors });
+    const unpack = await fetchPacked(this.#cluster, layout, offsets, { ...limits, unpacking, errors });
+    if (this.#options.signal.aborted) return;
     this.#busy.set(leader, RESPONDED);
     // Another broker's response may have taken the room. This one stays packed until it is its turn.
     while (this.#member.wanted().size === 0) {

@@ -6,17 +6,18 @@
  * Source: Kafka `CompletedFetch`; KIP-98.
  */
 
-import {
-  type fetchV17,
-  type listOffsetsV9,
-  ProtocolError,
-  type RecordsBatch,
-  ResponseError,
-} from '@platformatic/kafka';
+import { type fetchV17, type listOffsetsV9, ProtocolError, type RecordsBatch } from '@platformatic/kafka';
 import { type CloudEvent, eventOfRecord, type ReadEvents, type TopicPlace } from 'threadkeeper/plugin';
-import { type Call, type KafkaCluster, kafkaCode, leadersOf, type TopicLayout } from './cluster.ts';
+import { type KafkaCluster, kafkaCode, leadersOf, type TopicLayout } from './cluster.ts';
 import { isCopy } from './copy-format.ts';
-import { DECODED_BYTES_MAX, type FetchResponse, recordBytes, type Unpacking, unpackBatches } from './fetch-response.ts';
+import {
+  DECODED_BYTES_MAX,
+  type FetchedPartition,
+  recordBytes,
+  type Unpacking,
+  unpackBatches,
+} from './fetch-response.ts';
+import { READ_COMMITTED } from './link/joined-fetch.ts';
 
 /** The last header of what `events move` has copied. It belongs to the move, not to the record. */
 const MOVED_FROM = 'threadkeeper-offset';
@@ -25,7 +26,6 @@ export const MOVED_EVENTS = new WeakSet<CloudEvent>();
 const LOG_APPEND_TIME = 1 << 3;
 const TRANSACTIONAL = 1 << 4;
 const CONTROL = 1 << 5;
-const READ_COMMITTED = 1;
 const CONSUMER = -1;
 const EARLIEST = -2n;
 const LATEST = -1n;
@@ -53,48 +53,46 @@ export interface ReadBatches {
 
 /** Fetches the batches of partitions from an offset each, with concurrent requests to their brokers. */
 export async function fetchBatches(
-  call: Call,
+  cluster: KafkaCluster,
   layout: TopicLayout,
   wanted: ReadonlyMap<number, number>,
   limits: FetchLimits,
 ): Promise<readonly ReadBatches[]> {
-  return (await fetchPacked(call, layout, wanted, limits))();
+  return (await fetchPacked(cluster, layout, wanted, limits))();
+}
+
+type PartitionFetch = Pick<ReadBatches, 'partition' | 'from'> & Pick<FetchLimits, 'maxWaitMs' | 'bytesMax'>;
+
+export async function fetchPartition(cluster: KafkaCluster, fetch: PartitionFetch): Promise<ReadBatches> {
+  const { partition, from, maxWaitMs, bytesMax } = fetch;
+  const limits = { maxWaitMs, bytesMax, unpacking: cluster.unpacking };
+  const [read] = await fetchBatches(cluster, await cluster.layout(), new Map([[partition, from]]), limits);
+  return read ?? { partition, from, batches: [], next: from };
 }
 
 /** As `fetchBatches`. @returns a function that unpacks them */
 export async function fetchPacked(
-  call: Call,
+  cluster: KafkaCluster,
   layout: TopicLayout,
   wanted: ReadonlyMap<number, number>,
   limits: FetchLimits,
 ): Promise<() => readonly ReadBatches[]> {
-  const { maxWaitMs, bytesMax, errors } = limits;
-  const partitionMaxBytes = Math.max(64 << 10, Math.floor(bytesMax / Math.max(1, wanted.size)));
-  const fetches = Array.from(leadersOf(layout, wanted.keys()), async ([leader, indexes]) => {
-    const partitions = indexes.map((partition) => {
-      const fetchOffset = BigInt(wanted.get(partition) ?? 0);
-      return { partition, currentLeaderEpoch: -1, fetchOffset, lastFetchedEpoch: -1, partitionMaxBytes };
-    });
-    const topics = [{ topicId: layout.topicId, partitions }];
-    const request: fetchV17.FetchRequest = [maxWaitMs, 1, bytesMax, READ_COMMITTED, 0, -1, topics, [], ''];
-    return await call<fetchV17.FetchRequest, FetchResponse>('Fetch', leader, request).catch(
-      (error: unknown): FetchResponse => {
-        if (errors === undefined || !(error instanceof ResponseError) || error.response.errorCode !== 0) throw error;
-        return error.response;
-      },
-    );
+  const { maxWaitMs, bytesMax } = limits;
+  const partitionBytesMax = Math.max(64 << 10, Math.floor(bytesMax / Math.max(1, wanted.size)));
+  const fetches = Array.from(leadersOf(layout, wanted.keys()), ([leader, partitions]) => {
+    const offsets = new Map(partitions.map((partition) => [partition, wanted.get(partition) ?? 0]));
+    return cluster.fetch(leader, { topicId: layout.topicId, offsets, maxWaitMs, bytesMax, partitionBytesMax });
   });
   const responses = await Promise.all(fetches);
   return () => responses.flatMap((response) => unpackResponse(response, wanted, limits));
 }
 
 function unpackResponse(
-  { responses }: FetchResponse,
+  answers: readonly FetchedPartition[],
   wanted: ReadonlyMap<number, number>,
   { unpacking, isWhole = false, errors }: FetchLimits,
 ): ReadBatches[] {
   const budget = { bytes: DECODED_BYTES_MAX };
-  const answers = responses.flatMap(({ partitions }) => partitions);
   return answers.flatMap((answer) => {
     const from = wanted.get(answer.partitionIndex) ?? 0;
     try {
@@ -123,7 +121,7 @@ export async function batchAt(
     const layout = await cluster.layout();
     if (layout.topicId !== topicId) return 'deleted';
     try {
-      return (await fetchBatches(cluster.call, layout, new Map([[partition, offset]]), limits))[0];
+      return (await fetchBatches(cluster, layout, new Map([[partition, offset]]), limits))[0];
     } catch (error) {
       if (kafkaCode(error) === 'OFFSET_OUT_OF_RANGE') return 'expired';
       throw error;

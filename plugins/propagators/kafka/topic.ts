@@ -25,7 +25,8 @@ import type { KafkaOptions } from './options.ts';
 import { readEnsembleId, refuseOtherApps } from './other-apps.ts';
 import type { OwnPurpose } from './own-topics.ts';
 import { IdempotentProducer, KafkaWriter } from './producer.ts';
-import { offsetsAt } from './reading.ts';
+import { fetchPartition, offsetsAt } from './reading.ts';
+import { StateReads } from './state-reads.ts';
 import { StateUndo } from './state-undo.ts';
 import { findOrCreate, type NewTopic, newTopicOf } from './topic-checks.ts';
 import { surveyTopics } from './topic-survey.ts';
@@ -102,6 +103,7 @@ class KafkaTopic implements Propagator {
   readonly #writer: KafkaWriter;
   readonly #producer: IdempotentProducer;
   readonly #transactions: KafkaTransactions;
+  readonly #reads: StateReads;
   readonly #scans: DecidedScans;
   /** Only for a state topic whose ensemble can be restored. */
   readonly #undo: StateUndo | null = null;
@@ -130,7 +132,8 @@ class KafkaTopic implements Propagator {
     const copyTopics = new CopyTopics(this.#cluster, options, ownPurposeOf(context));
     const copies = new CommitCopies(this.#cluster, copyTopics, znodes);
     this.#transactions = new KafkaTransactions(this.#cluster, { writer: this.#writer, copies, znodes }, this.#whenOpen);
-    this.#scans = new DecidedScans(this.#cluster, this.#transactions);
+    this.#reads = new StateReads(this.#cluster, options.prefetchBytes);
+    this.#scans = new DecidedScans(this.#cluster, this.#transactions, this.#reads);
     if (context.purpose !== 'state' || restore === undefined) return;
     const parts = { cluster: this.#cluster, transactions: this.#transactions, znodes, restore };
     const scan = () => this.#scan(this.#cluster.signal);
@@ -179,11 +182,17 @@ class KafkaTopic implements Propagator {
     // The first read takes over too. A process that runs alone applies no record that arrives after its store has loaded.
     if (isTakeover || !this.#hasTakenOver) await this.#transactions.finishOthers();
     this.#hasTakenOver = true;
-    return this.#scans.from(offset, this.#options.prefetchBytes, signal);
+    return this.#scans.from(offset, signal);
+  }
+
+  untilEventsFrom(offset: number, signal: AbortSignal): Promise<number> {
+    return this.#reads.untilEventsFrom(offset, signal);
   }
 
   scanPartition(partition: number, offset: number, signal: AbortSignal): AsyncIterable<ScannedEvents> {
-    return scanFrom(this.#cluster, { partition, offset, bytesMax: SCAN_BYTES, signal });
+    const fetch = (from: number, maxWaitMs: number) =>
+      fetchPartition(this.#cluster, { partition, from, maxWaitMs, bytesMax: SCAN_BYTES });
+    return scanFrom(this.#cluster, { partition, offset, fetch, signal });
   }
 
   async writtenEnds(): Promise<ReadonlyMap<number, number>> {

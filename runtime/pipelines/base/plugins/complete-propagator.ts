@@ -24,6 +24,7 @@ export function completePropagator(given: AppendingPropagator) {
     canAppend: given.append !== undefined,
     canScan: given.scan !== undefined,
     canScanPartition: given.scanPartition !== undefined,
+    canWaitForEvents: given.untilEventsFrom !== undefined,
     hasWrittenEnds: given.writtenEnds !== undefined,
     hasCursor: given.cursor !== undefined,
     hasPartitionCount: given.partitionCount !== undefined,
@@ -39,6 +40,8 @@ export function completePropagator(given: AppendingPropagator) {
     append: (events: readonly CloudEvent[]) => given.append?.(events) ?? null,
     scan: (signal: AbortSignal) => given.scan?.(signal) ?? [],
     scanFrom: (start: ScanStart, signal: AbortSignal) => given.scanFrom?.(start, signal) ?? Promise.resolve(null),
+    untilEventsFrom: (offset: number, signal: AbortSignal) =>
+      given.untilEventsFrom?.(offset, signal) ?? missing('untilEventsFrom'),
     scanPartition: (partition: number, from: number, signal: AbortSignal) =>
       given.scanPartition?.(partition, from, signal) ?? missing('scanPartition'),
     cursor: (from: 'start' | 'end', signal: AbortSignal) => given.cursor?.(from, signal) ?? missing('cursor'),

@@ -19,6 +19,8 @@ export class StateTopic {
   hasOffsets = true;
   readonly #topics: Topics;
   readonly #seams: Seams;
+  /** The offset after the events that a scan has read, or is about to read. */
+  #next = 0;
 
   constructor(own: OwnTopic, { topics, seams }: { readonly topics: Topics; readonly seams: Seams }) {
     this.own = own;
@@ -39,7 +41,7 @@ export class StateTopic {
     const propagator = this.own.current?.propagator;
     const chunks = (await propagator?.scanFrom(start, signal)) ?? null;
     this.hasOffsets = chunks !== null;
-    if (chunks !== null) return yield* chunks;
+    if (chunks !== null) return yield* this.#track(chunks, offset);
     let next = 0;
     for await (const some of propagator?.scan(signal) ?? []) {
       const events = some.map((event) => ({ offset: next++, event })).filter((one) => one.offset >= offset);
@@ -47,10 +49,25 @@ export class StateTopic {
     }
   }
 
-  /** Calls `onMore` at first, and whenever the topic may have new events. Resolves at once if its propagator has no `cursor`. */
+  async *#track(chunks: AsyncIterable<ScannedChunk>, offset: number): AsyncGenerator<ScannedChunk> {
+    this.#next = Math.max(0, offset);
+    for await (const chunk of chunks) {
+      this.#next = chunk.next;
+      yield chunk;
+    }
+  }
+
+  /**
+   * Calls `onMore` at first, and whenever the topic may have new events. Resolves at once if its propagator has no `cursor`.
+   * @param onMore  reads them with `scanFrom`
+   */
   async follow(signal: AbortSignal, onMore: () => Promise<void>): Promise<void> {
     const propagator = this.#topics.get(this.name)?.propagator;
     if (propagator?.hasCursor !== true) return;
+    while (propagator.canWaitForEvents && this.hasOffsets) {
+      await onMore();
+      if (this.hasOffsets) this.#next = await propagator.untilEventsFrom(this.#next, signal);
+    }
     const cursor = await propagator.cursor('end', signal);
     for (;;) {
       await onMore();

@@ -1,0 +1,111 @@
+import type { fetchV17 } from '@platformatic/kafka';
+import type { FetchResponse } from '../../../../plugins/propagators/kafka/fetch-response.ts';
+import { ClientPool } from '../../../../plugins/propagators/kafka/link/client-pool.ts';
+import { LongPolls, POLL_CONNECTIONS } from '../../../../plugins/propagators/kafka/link/long-polls.ts';
+import { MetadataCache } from '../../../../plugins/propagators/kafka/link/metadata-cache.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { assert, suite } from '../../../support/suite.ts';
+import { unchecked } from '../../../support/unchecked.ts';
+
+const t = suite('plugins/propagators/kafka: link');
+
+/** A broker that responds when the test says so. Each topic has one partition, which ends at offset 9. */
+function pollsAtBroker() {
+  const sent: { asked: string; maxWaitMs: number; respond(outcomes: Record<string, string | number>): void }[] = [];
+  const send = ([maxWaitMs, , , , , , topics]: fetchV17.FetchRequest) =>
+    new Promise<FetchResponse>((resolve) => {
+      const asked = topics.map(({ topicId, partitions }) => topicId + partitions.map((one) => one.fetchOffset)).join();
+      const partitionWith = (outcome: string | number = '') => {
+        const [errorCode, records] = typeof outcome === 'number' ? [outcome, ''] : [0, outcome];
+        return { partitionIndex: 0, errorCode, lastStableOffset: 9n, packed: Buffer.from(records) };
+      };
+      const respond = (outcomes: Record<string, string | number>): void => {
+        const responses = topics.map(({ topicId }) => ({ topicId, partitions: [partitionWith(outcomes[topicId])] }));
+        resolve(unchecked({ responses }));
+      };
+      sent.push({ asked, maxWaitMs, respond });
+    });
+  const polls = new LongPolls(send);
+  const fetch = async (topicId: string, offset: number) => {
+    const limits = { maxWaitMs: 250, bytesMax: 100, partitionBytesMax: 100 };
+    const [part] = await polls.fetch({ topicId, offsets: new Map([[0, offset]]), ...limits });
+    return part?.errorCode || String(part?.packed);
+  };
+  const request = async (index: number) => {
+    await eventually(() => sent.length > index);
+    const found = sent[index];
+    assert.ok(found);
+    return found;
+  };
+  return { fetch, request };
+}
+
+t('fetches share a request, each gets its own outcome, and one that got no room continues', async () => {
+  const { fetch, request } = pollsAtBroker();
+  const all = Promise.all([fetch('a', 1), fetch('b', 1), fetch('c', 1)]);
+  assert.is((await request(0)).asked, 'a1,b1,c1');
+  (await request(0)).respond({ a: 'of a', b: 29 });
+  assert.is((await request(1)).asked, 'c1');
+  (await request(1)).respond({ c: 'of c' });
+  assert.equal(await all, ['of a', 29, 'of c']);
+});
+
+t('readers of one partition share a request only at the same offset', async () => {
+  const { fetch, request } = pollsAtBroker();
+  const all = Promise.all([fetch('a', 1), fetch('a', 2), fetch('a', 1)]);
+  for (const { asked, respond } of [await request(0), await request(1)]) respond({ a: asked });
+  assert.equal(await all, ['a1', 'a2', 'a1']);
+});
+
+t('a later fetch does not wait for a long one, also when it takes the last connection', async () => {
+  const { fetch, request } = pollsAtBroker();
+  for (let index = 0; index < POLL_CONNECTIONS; index += 1) {
+    void fetch(`topic-${index}`, 9);
+    await request(index);
+  }
+  const last = await request(POLL_CONNECTIONS - 1);
+  assert.ok(last.maxWaitMs < 20);
+  void fetch('late', 9);
+  last.respond({});
+  assert.match((await request(POLL_CONNECTIONS)).asked, 'late9');
+});
+
+t('a slow request does not use up its pool, which shrinks again afterwards', async () => {
+  let open = 0;
+  const pool = new ClientPool(1, () => ({ number: ++open, close: async () => void open-- }));
+  let respond = (): void => {};
+  const slow = pool.use(() => new Promise<void>((resolve) => (respond = resolve)));
+  const used: number[] = [];
+  for (let call = 0; call < 3; call += 1) void pool.use(async ({ number }) => used.push(number));
+  await eventually(() => used.length === 3);
+  assert.equal(used, [2, 2, 2]);
+  respond();
+  await slow;
+  assert.is(open, 1);
+  await pool.close();
+  assert.is(open, 0);
+  await assert.rejects(
+    pool.use(async () => {}),
+    /closed/,
+  );
+});
+
+t('one request renews the metadata of all topics, and a deleted or forbidden one fails alone', async () => {
+  const asked: string[] = [];
+  const errors: Record<string, number> = {};
+  const cache = new MetadataCache(async (names) => {
+    asked.push(names.join());
+    const topics = names.map((name) => ({ name, topicId: name, errorCode: errors[name] ?? 0, partitions: [] }));
+    return unchecked({ brokers: [], clusterId: 'cluster', topics });
+  });
+  const outcomes = async (names: string[], ageMsMax: number) =>
+    (await Promise.allSettled(names.map((name) => cache.layout(name, ageMsMax)))).map(({ status }) => status);
+  await outcomes(['a', 'b', 'c', 'd'], Infinity);
+  Object.assign(errors, { b: 3, c: 29 });
+  assert.equal(await outcomes(['a', 'b', 'c'], -1), ['fulfilled', 'rejected', 'rejected']);
+  cache.forget('a');
+  await outcomes(['a', 'd'], Infinity);
+  assert.equal(asked, ['a,b,c,d', 'a,b,c,d', 'a']);
+});
+
+t.run();
