@@ -13,6 +13,7 @@ import { jobCostBench } from './job-cost-bench.ts';
 import { jobsBench } from './jobs-bench.ts';
 import { kafkaBench } from './kafka-bench.ts';
 import { kafkaCommitsBench } from './kafka-commits-bench.ts';
+import { kafkaCostBench } from './kafka-cost-bench.ts';
 import { keysBench } from './keys-bench.ts';
 import { localReadsBench } from './local-reads.ts';
 import { longRequestsBench } from './long-requests.ts';
@@ -53,6 +54,7 @@ const BENCHES = {
   events: eventsBench,
   kafka: kafkaBench,
   'kafka-commits': kafkaCommitsBench,
+  'kafka-cost': kafkaCostBench,
   topics: topicsBench,
   segments: segmentsBench,
   backup: backupBench,

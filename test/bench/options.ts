@@ -68,6 +68,7 @@ export const HELP = `npm run bench -- <name> [options]
   events      a pipeline from publish to handled: events per second and latency, by propagator, partitions, handler and size; operators;
               Redis Streams beside them, if Debian's redis-server is installed
   kafka-commits  requests per second of an app whose state and emitted events are on Apache Kafka
+  kafka-cost     connections, idle requests, bytes read and ZooKeeper writes of an app's processes on Apache Kafka
   kafka       Kafka's own performance tools against three replicas of ours and against Apache Kafka: records per second, latency, memory
   topics      durable topics of 8 partitions, each with a pipeline: first start, second start, status and metrics, end; files and memory
   segments    the log of one partition, on one thread: append, append and sync, read, decode; sizes and compressions
@@ -87,7 +88,7 @@ export const HELP = `npm run bench -- <name> [options]
   --warmup S           seconds before them (2; zookeeper, kafka: 20)
   --only TEXT          only rows whose name contains TEXT (zookeeper, handlers, keys, events: one of several, separated by |; handlers: $ ends a name)
   --sides WHICH        both, ours or theirs (both)
-  --baseline DIR       memory, start, keys, commits, kafka-commits, jobs, job-cost, host: another built checkout, as one more side. handlers: instead of BullMQ, at full load
+  --baseline DIR       memory, start, keys, commits, kafka-commits, kafka-cost, jobs, job-cost, host: another built checkout, as one more side. handlers: instead of BullMQ, at full load
   --keys N             keys: how many are stored for restarts and scattered requests (200000); a tenth as many timers, half as many workflows
   --sizes N,N          host: the jobs in the backlog (20000,200000; --quick: 2000). Below 20000, its other loads shrink too
   --thread WHICH       host: our app on the main thread, with ownThread, or both: main, own or both (both)
