@@ -1,5 +1,6 @@
 /**
- * What a handle does if the worker lacks its job or workflow: a deploy has removed it, or has not brought it yet (E441).
+ * What a handle does if the worker lacks its job or workflow: a deploy has removed it, or has not brought it yet (E441). On Kafka, it
+ * does the same while no worker of another pool responds.
  *
  * The handle sends the few settings that a read needs, and the worker reads the stored topics with them. A cancel is stored for each
  * selected key, as `cancel(key)` does.
@@ -40,10 +41,17 @@ export interface AbsentPage {
 
 type Names = Readonly<Record<'pipeline' | 'topic', string>>;
 
-/** Both resolve with null if the names are wrong, or nothing can be stored for them. */
+/** They resolve with null if the names are wrong, or nothing can be stored for them. */
 export interface AbsentMethods {
   peekAbsent?(request: Names & AbsentQuery & ReadSettings): Promise<unknown>;
+  peekAbsentKey?(request: Names & ReadSettings & { readonly key: string; readonly query: object }): Promise<unknown>;
   pauseAbsent?(request: Names & { readonly isPaused: boolean }): Promise<unknown>;
+}
+
+/** Whether the app has the pipeline, and only its workers are missing. Otherwise its name may be wrong. */
+export function lacksWorker(error: unknown): boolean {
+  const { code, workers } = propertiesOf(error);
+  return code === 'UNKNOWN_PIPELINE' && workers !== undefined;
 }
 
 export class AbsentQueue {
@@ -59,6 +67,12 @@ export class AbsentQueue {
     this.#names = names;
     this.#settings = settings;
     this.#error = error;
+  }
+
+  /** What a worker would respond to a query about this key. */
+  async peek(key: string, query: object): Promise<unknown> {
+    const request = { ...this.#names, ...this.#settings, key, query };
+    return propertiesOf(await this.#responseTo(this.#runtime.peekAbsentKey?.(request))).value;
   }
 
   async counts(): Promise<Record<RunPhase, number>> {

@@ -5,10 +5,12 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { RequestError } from '../../core/hooks/index.ts';
+import { lacksWorker } from './absent-queue.ts';
 import { errorOf, propertiesOf } from './errors.ts';
 import { HANDLE_SOURCE } from './ids.ts';
 import type { AwaitedOutcome, WantedRun } from './reader.ts';
 import { type ResultOptions, type RunQueries, WORKER_WAIT_MS } from './run-queries.ts';
+import { type ReadStored, StoredOutcome } from './stored-outcome.ts';
 
 /** How long the worker may wait before it responds. The first time is short, because a lost call has to pick its run again. */
 const WAIT_MS = { first: 250, later: 3_600_000 };
@@ -28,6 +30,7 @@ interface AwaitedKey {
   readonly startOn: string;
   /** Resolves once the key's last start is stored, if the caller has not awaited that start. It never rejects. */
   readonly storing: Promise<void> | undefined;
+  readonly readStored: ReadStored;
 }
 
 /** A worker's response that it lacks the pipeline, and the time from which such a response is final. */
@@ -54,11 +57,12 @@ export async function awaitResult(
 /** Asks until the run has ended, or the time is over. @returns the worker's last response, if it has given any */
 async function awaitOutcome(
   queries: RunQueries,
-  { key, id, storing }: AwaitedKey,
+  { key, id, storing, readStored }: AwaitedKey,
   timeoutMs: number,
   signal: AbortSignal | undefined,
 ): Promise<AwaitedOutcome | undefined> {
   let last: AwaitedOutcome | undefined;
+  let stored: StoredOutcome | undefined;
   let missing: MissingPipeline | undefined;
   const onError = async (error: unknown): Promise<undefined> => {
     if (propertiesOf(error).code !== 'UNKNOWN_PIPELINE') return await unlessAway(queries, error);
@@ -75,7 +79,14 @@ async function awaitOutcome(
     const limitMs = Math.max(leftMs + GRACE_MS, isFirst ? WORKER_WAIT_MS : 0);
     const ask = async (until?: AbortSignal) => {
       if (storing !== undefined) await storing;
-      return await queries.outcome(key, last?.wanted ?? namedStart(id), { waitMs, signal: until });
+      const wanted = last?.wanted ?? namedStart(id);
+      try {
+        return await queries.outcome(key, wanted, { waitMs, signal: until });
+      } catch (error) {
+        if (!lacksWorker(error)) throw error;
+        stored ??= new StoredOutcome(readStored);
+        return { value: await stored.read(error, wanted), waitedMs: 0 };
+      }
     };
     const response = await within(limitMs, signal, ask).catch(onError);
     if (response !== undefined) missing = undefined;
@@ -182,6 +193,9 @@ async function timeoutError(
   const text = `${queries.nameOf(key)} has not ended within ${timeoutMs} ms`;
   if (!hasResponded) return new RequestError('timeout', `${text}. No worker has responded`);
   // The worker may have stopped since its last response, so this read has a time limit.
-  const run = await within(WORKER_WAIT_MS, undefined, () => queries.run(key)).catch(() => {});
-  return new RequestError('timeout', run?.status === 'held' ? `${text}. It is held: ${run.error}` : text);
+  const cause = await within(WORKER_WAIT_MS, undefined, () => queries.run(key)).then(
+    (run) => (run?.status === 'held' ? `. It is held: ${run.error}` : ''),
+    (error: unknown) => (lacksWorker(error) ? '. No worker has responded' : ''),
+  );
+  return new RequestError('timeout', text + cause);
 }

@@ -9,7 +9,7 @@ import {
   type StreamHold,
   type TopicRef,
 } from '../../core/hooks/index.ts';
-import { type AbsentMethods, AbsentQueue } from './absent-queue.ts';
+import { type AbsentMethods, AbsentQueue, lacksWorker } from './absent-queue.ts';
 import {
   type CancelOptions,
   check,
@@ -37,7 +37,15 @@ import { listRuns } from './lists.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
 import { removeRuns } from './removal.ts';
 import { keyFor, newId, withKeyAndId } from './repeatable.ts';
-import { checkKey, eventOf, type ResultOptions, RunQueries, type RunsRuntime, WORKER_WAIT_MS } from './run-queries.ts';
+import {
+  checkKey,
+  eventOf,
+  type ResultOptions,
+  RunQueries,
+  type RunsRuntime,
+  storedKey,
+  WORKER_WAIT_MS,
+} from './run-queries.ts';
 import type { RunChange, RunCounts, RunPhase, WorkflowRun } from './run-state.ts';
 import { cancelledStatuses, endsBackoffs, retriedStatuses, retryOfKey } from './selected.ts';
 import { commandAll } from './selections.ts';
@@ -187,7 +195,8 @@ export class Runs<Data = unknown, Result = unknown> {
     checkKey(key);
     const id = checkedId('result', options.id);
     const awaited = { key, id, startOn: this.#definition.startOn ?? 'start', storing: this.#storing.get(key) };
-    const result = awaitResult(this.#queries, awaited, options);
+    const readStored = (error: unknown, query: object) => this.#absent(error).peek(storedKey(key), query);
+    const result = awaitResult(this.#queries, { ...awaited, readStored }, options);
     this.#runtime.watchResult?.({ pipeline: this.#queries.pipeline, key }, result);
     // `Result` is the type of what `run` has returned.
     return (await result.catch(this.#explain)) as Result;
@@ -201,12 +210,14 @@ export class Runs<Data = unknown, Result = unknown> {
     // A topology's `send` has already handled all that it can, and a wait would move its clock.
     const isTopology = this.#runtime.watchResult !== undefined;
     const run = isTopology ? this.#queries.run(key) : freshRun(this.#queries, key);
-    return (await run.catch(this.#explain)) as WorkflowRun<Result> | undefined;
+    const readStored = (error: unknown) =>
+      lacksWorker(error) ? this.#absent(error).peek(storedKey(key), { type: 'run' }) : this.#explain(error);
+    return (await run.catch(readStored)) as WorkflowRun<Result> | undefined;
   }
 
   readonly #explain = async (error: unknown): Promise<never> => {
     const { code, message } = propertiesOf(error);
-    if (code !== 'UNKNOWN_PIPELINE') throw error;
+    if (code !== 'UNKNOWN_PIPELINE' || lacksWorker(error)) throw error;
     const advice = (await this.#queries.isAwaited())
       ? 'Its starts are stored: ask again once a worker has it'
       : `Its starts go to topic ${this.#topic}. If a pipeline with another name runs them, name it: runsOf(app, definition, { pipeline })`;
@@ -276,6 +287,7 @@ export class Runs<Data = unknown, Result = unknown> {
     await this.#storeForRun(eventOf(which, COMMANDS.cancel, { ...options, to }));
     const notify = (signal?: AbortSignal) => this.#queries.afterCancel(which, fallback, signal);
     await within(WORKER_WAIT_MS, undefined, notify).catch(async (error: unknown) => {
+      if (lacksWorker(error)) return;
       // A RangeError means that no pipeline has this name. After any other error, the stored cancel still counts.
       if (propertiesOf(error).name === 'RangeError' && !(await this.#queries.isAwaited())) throw error;
     });

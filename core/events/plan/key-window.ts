@@ -21,6 +21,8 @@ const KEPT_SHARE = 0.75;
 export interface WindowRange {
   readonly prefix: string;
   readonly after: string | null;
+  /** If set, it takes only these keys. */
+  readonly only?: ReadonlySet<string> | undefined;
   /** Whether the keys descend. */
   readonly reverse?: boolean | undefined;
   /** A single key may take more. */
@@ -80,7 +82,8 @@ export class KeyWindow {
   }
 
   #takes(key: string): boolean {
-    const { prefix, after } = this.#range;
+    const { prefix, after, only } = this.#range;
+    if (only?.has(key) === false) return false;
     if (!key.startsWith(prefix) || (after !== null && !this.#isBefore(after, key))) return false;
     return this.last === null || !this.#isBefore(this.last, key);
   }

@@ -53,6 +53,7 @@ import {
   type ResultOf,
 } from '../calls/operations/table.ts';
 import type { ZnodeHost } from '../calls/operations/znode-host.ts';
+import type { LiveWorkers } from '../calls/relay/live-workers.ts';
 import type { LiveConfig } from '../config/live/live-config.ts';
 import type { LoadedConfig } from '../config/load.ts';
 import { sessionTimeoutOf } from '../config/session-timeout.ts';
@@ -266,7 +267,9 @@ export class Runtime extends CoordinatedOperations {
     const writing = writeEvent(topic, this.#copyFor(topic, event));
     const written = writing instanceof Promise ? await writing : writing;
     const name = topicName(topic);
-    const ask = () => backedUpReply(this.pipelines.ask(name, written, options), options, this.untilBackedUp);
+    const { workers } = this;
+    const here = () => backedUpReply(this.pipelines.ask(name, written, options), options, this.untilBackedUp);
+    const ask = workers?.isNeededFor(options.pipeline) ? () => workers.request(name, written, options, here) : here;
     return await readReply(topic, await this.publishes.after(ask, name));
   }
 
@@ -393,6 +396,11 @@ export class Runtime extends CoordinatedOperations {
   /** @internal Null: no other process shares the pipelines. */
   get allProcesses(): AllProcesses | null {
     return this.#parts.processes.all;
+  }
+
+  /** @internal Null: no other process can run a pipeline. */
+  get workers(): LiveWorkers | null {
+    return this.#parts.processes.workers;
   }
 
   /** @internal Used by backups. @throws RangeError with an external ensemble; BackupError with an in-memory one */

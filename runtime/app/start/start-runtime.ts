@@ -241,7 +241,8 @@ async function openElsewhere({ loaded, start, log }: RuntimeOpenOptions): Promis
     const addresses = { clientPorts: [], secureClientPorts: [], connectString, page: page.address };
     await start.onReady?.({ ...addresses, startMs, file: loaded.file, isWhole: false });
   };
-  return page.serve({ runtime, begun: runtime.begin(loaded, { ...start, whenReached, checkNeeds }) });
+  const openRelay = async () => new (await import('../api/sockets/relay-server.ts')).RelayServer(runtime, log);
+  return page.serve({ runtime, begun: runtime.begin(loaded, { ...start, whenReached, checkNeeds, openRelay }) });
 }
 
 /** How long requests wait for pipelines that are starting. A full disk can delay those for hours. */

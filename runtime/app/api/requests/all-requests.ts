@@ -8,6 +8,7 @@ import { EVENT_REQUESTS } from './event-requests.ts';
 import { KEY_REQUESTS } from './key-requests.ts';
 import { LOSS_REQUESTS } from './loss-requests.ts';
 import { type BATCH_REQUESTS, OPERATION_REQUESTS } from './operation-requests.ts';
+import { withOtherPools } from './other-pools.ts';
 import { PIPELINE_REQUESTS } from './pipeline-requests.ts';
 import { PROCESS_REQUESTS, REPLICA_REQUESTS } from './process-requests.ts';
 import { REMOTE_REQUESTS } from './remote-requests.ts';
@@ -34,25 +35,37 @@ export type CommandRequests = typeof REPLICA_REQUESTS &
   typeof LOSS_REQUESTS &
   typeof BATCH_REQUESTS;
 
+export const COMMON_REQUESTS: readonly AdminRequestGroup<Runtime>[] = [
+  REPLICA_REQUESTS,
+  PROCESS_REQUESTS,
+  ZNODE_REQUESTS,
+  EVENT_REQUESTS,
+  PIPELINE_REQUESTS,
+  KEY_REQUESTS,
+  RUN_REQUESTS,
+  RUN_SEARCH_REQUESTS,
+  RUN_CALL_REQUESTS,
+  RUN_WAKE_REQUESTS,
+  CONFIG_REQUESTS,
+  BACKUP_REQUESTS,
+  LOSS_REQUESTS,
+  OPERATION_REQUESTS,
+  REMOTE_REQUESTS,
+  SESSION_REQUESTS,
+];
+
 /** @param more  requests that only the caller's port has */
 export function adminRequests(...more: readonly AdminRequestGroup<Runtime>[]): AdminRequests<Runtime> {
-  return new AdminRequests([
-    REPLICA_REQUESTS,
-    PROCESS_REQUESTS,
-    ZNODE_REQUESTS,
-    EVENT_REQUESTS,
-    PIPELINE_REQUESTS,
-    KEY_REQUESTS,
-    RUN_REQUESTS,
-    RUN_SEARCH_REQUESTS,
-    RUN_CALL_REQUESTS,
-    RUN_WAKE_REQUESTS,
-    CONFIG_REQUESTS,
-    BACKUP_REQUESTS,
-    LOSS_REQUESTS,
-    OPERATION_REQUESTS,
-    REMOTE_REQUESTS,
-    SESSION_REQUESTS,
-    ...more,
-  ]);
+  return new AdminRequests([...COMMON_REQUESTS, ...more].map(forWholeApp));
+}
+
+function forWholeApp(group: AdminRequestGroup<Runtime>): AdminRequestGroup<Runtime> {
+  const entries = Object.entries(group).map(([route, handler]) => {
+    const answer: typeof handler.answer = (params, context) => {
+      const { workers } = context.host;
+      return (workers ? withOtherPools(workers, route, handler) : handler.answer)(params, context);
+    };
+    return [route, { ...handler, answer }];
+  });
+  return Object.fromEntries(entries);
 }

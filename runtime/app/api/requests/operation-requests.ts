@@ -49,7 +49,7 @@ export const BATCH_REQUESTS = {
 
 export const OPERATION_REQUESTS = onceStarted({
   ...Object.fromEntries(Object.entries(OPERATIONS).map(([name, one]) => [routeOf(name), operationRoute(one)])),
-  ...Object.fromEntries(Object.entries(FEEDS).map(([name, one]) => [routeOf(name), feedRoute(one)])),
+  ...Object.fromEntries(Object.entries(FEEDS).map(([name, one]) => [routeOf(name), feedRoute(name, one)])),
   ...BATCH_REQUESTS,
 });
 
@@ -65,12 +65,19 @@ function operationRoute({ access, params: shape, inStop, run }: Operation<Params
   });
 }
 
-function feedRoute({ params: shape, run, resume }: Feed<Params, unknown>): AdminHandler<Runtime> {
+function feedRoute(name: string, feed: Feed<Params, unknown>): AdminHandler<Runtime> {
+  const piecesWith = (items: readonly unknown[]): FeedPiece[] =>
+    feed.resume === undefined ? items.map((state) => ({ state })) : [{ items }];
   async function* piecesOf(params: Params, { host, signal }: Context): AsyncGenerator<FeedPiece> {
-    for await (const items of batchesOf(run(params, host), signal))
-      yield* resume === undefined ? items.map((state) => ({ state })) : [{ items }];
+    if (!host.workers?.isNeededFor(params.pipeline)) {
+      for await (const items of batchesOf(feed.run(params, host), signal)) yield* piecesWith(items);
+      return;
+    }
+    // The first piece lets the client publish again, so an empty batch is sent too.
+    for await (const batches of batchesOf(host.workers.follow(routeOf(name), feed, params), signal))
+      yield* batches.flatMap((items) => (items.length === 0 ? { items } : piecesWith(items)));
   }
-  return streamed('read', shape, (params, context) => withHeartbeats(piecesOf(params, context)));
+  return streamed('read', feed.params, (params, context) => withHeartbeats(piecesOf(params, context)));
 }
 
 /** Another route to an operation, for callers that don't wait for the next process. A refusal is an error of the request. */

@@ -5,6 +5,7 @@ import type { Config, RunningConfig } from '../../../pipelines/base/config/pipel
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { LoadedConfig } from '../../config/load.ts';
 import type { PipelinesHost } from '../../services/health/pipelines-host.ts';
+import type { Respond } from '../../services/processes/process-calls.ts';
 
 export interface Part {
   /** Runs once the earlier parts have started. */
@@ -45,6 +46,8 @@ export interface StartContext {
   readonly whenReached?: (signal: AbortSignal) => Promise<void>;
   /** Called with what the plugins declare, before events flow. It may refuse the start. */
   readonly checkNeeds?: (pipelines: Config['pipelines']) => void;
+  /** @internal Loads what responds to processes that lack one of our pipelines. */
+  readonly openRelay?: () => Promise<{ readonly respond: Respond }>;
 }
 
 /** Ports that open after the ensemble is ready. */

@@ -1,7 +1,9 @@
 /** Joins the other processes with the same configuration. A process with its own replicas runs alone. */
 
+import type { LiveWorkers } from '../../calls/relay/live-workers.ts';
 import type { ProcessStatus } from '../../services/health/process-reports.ts';
 import type { AllProcesses } from '../../services/processes/all-processes.ts';
+import type { Respond } from '../../services/processes/process-calls.ts';
 import type { Processes } from '../../services/processes/processes.ts';
 import type { EnsemblePart } from './ensemble-part.ts';
 import type { Part, PartContext, PartStart } from './part.ts';
@@ -20,6 +22,8 @@ export class ProcessesPart implements Part {
   /** Both are null if no other process can share the pipelines. */
   membership: Processes | null = null;
   all: AllProcesses | null = null;
+  /** Null with replicas in this process. A web process has it too, although it is no member. */
+  workers: LiveWorkers | null = null;
   readonly #context: PartContext;
   readonly #uses: Uses;
 
@@ -28,10 +32,12 @@ export class ProcessesPart implements Part {
     this.#uses = uses;
   }
 
-  async start({ host }: PartStart): Promise<void> {
+  async start({ options, host }: PartStart): Promise<void> {
     const { ensemble, role, topics, ports } = this.#uses;
     const { log, signal } = this.#context;
-    if (ensemble.here !== null || !role.runsPipelines) return;
+    if (ensemble.here !== null) return;
+    await this.#openWorkers();
+    if (!role.runsPipelines) return;
     const { Processes } = await import('../../services/processes/processes.ts');
     const { AllProcesses } = await import('../../services/processes/all-processes.ts');
     const all = new AllProcesses(host, {
@@ -44,12 +50,25 @@ export class ProcessesPart implements Part {
       connect: (options) => ensemble.client(options),
       name: role.config.ensemble.name,
       log,
-      respond: (...call) => all.respond(...call),
+      respond: responderOf(all, options),
     });
     this.all = all;
     this.membership = membership;
     ports.add(all);
     await membership.join(signal);
+  }
+
+  async #openWorkers(): Promise<void> {
+    const { ensemble, ports } = this.#uses;
+    const { LiveWorkers } = await import('../../calls/relay/live-workers.ts');
+    this.workers = new LiveWorkers({
+      client: ensemble.ownClient,
+      znodes: () => ensemble.znodes,
+      ownId: () => this.membership?.forGroups.ownId,
+      pipelines: this.#context.pipelines,
+      log: this.#context.log,
+    });
+    ports.add(this.workers);
   }
 
   async stop(): Promise<void> {
@@ -68,4 +87,13 @@ export class ProcessesPart implements Part {
   async status(): Promise<readonly ProcessStatus[]> {
     return (await this.all?.status().catch(() => null)) ?? [];
   }
+}
+
+function responderOf(all: AllProcesses, { openRelay }: PartStart['options']): Respond {
+  let relay: Promise<{ readonly respond: Respond }> | undefined;
+  return async (name, params, signal) => {
+    if (openRelay === undefined || !name.startsWith('relay')) return await all.respond(name, params, signal);
+    relay ??= openRelay();
+    return await (await relay).respond(name, params, signal);
+  };
 }

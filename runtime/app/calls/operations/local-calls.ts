@@ -3,9 +3,10 @@
  * programs rely on some of those, such as a number as a key. If it fails, its error names them. Otherwise the log does, once.
  */
 
-import type { Observable } from 'rxjs';
 import { type Fields, written } from '../../../../core/kit/fields.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { StandardIssue } from '../../../../core/kit/standard-schema.ts';
+import { Observable } from '../../../kit/rxjs.ts';
 import type { OperationHost } from './operation.ts';
 import {
   FEEDS,
@@ -15,6 +16,7 @@ import {
   type OperationName,
   type ParamsOf,
   type ResultOf,
+  routeOf,
 } from './table.ts';
 
 const WARNINGS_MAX = 100;
@@ -45,6 +47,8 @@ export class LocalCalls {
   }
 
   observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>, host: OperationHost): Observable<ItemOf<Name>> {
+    if (host.workers?.isNeededFor(propertiesOf(params).pipeline))
+      return itemsOf(host.workers.follow<ParamsOf<Name>, ItemOf<Name>>(routeOf(name), FEEDS[name], params));
     const issue = issueIn(params, FEEDS[name].params);
     try {
       const items$ = FEEDS[name].run(params, host);
@@ -60,6 +64,18 @@ export class LocalCalls {
     this.#warned.add(`${method} ${issue.path}`);
     this.#warn(`${method} was called with a ${describe(issue)}. A call from another process would fail`);
   }
+}
+
+function itemsOf<Item>(batches: Observable<readonly Item[]>): Observable<Item> {
+  return new Observable((subscriber) =>
+    batches.subscribe({
+      next(items) {
+        for (const item of items) subscriber.next(item);
+      },
+      error: (error) => subscriber.error(error),
+      complete: () => subscriber.complete(),
+    }),
+  );
 }
 
 function issueIn(params: unknown, shape: Fields): StandardIssue | undefined {

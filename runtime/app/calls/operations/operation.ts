@@ -15,6 +15,8 @@ export interface OperationHost {
   readonly pipelines: Pipelines;
   /** Present if other processes may share the pipelines. */
   readonly allProcesses?: AllProcesses | null;
+  /** @internal Present if other processes may run pipelines that this one lacks. */
+  readonly workers?: Workers | null;
   /** Present with `backup.acknowledge`. */
   readonly untilBackedUp?: (() => Promise<void>) | undefined;
   status(): Promise<RuntimeStatus>;
@@ -22,6 +24,24 @@ export interface OperationHost {
   znodeHost(): Promise<ZnodeHost>;
   /** @internal A test's pipelines store nothing for a job that they lack. */
   absentRuns?(): Promise<AbsentRuns>;
+}
+
+/** A request of the API for the pipeline that `params.pipeline` names. */
+export interface RelayedCall {
+  readonly route: string;
+  readonly params: Readonly<Record<string, unknown>>;
+  /** What it changes. If its worker leaves, another one gets it, unless it must run `once`. */
+  readonly effect: 'none' | 'repeatable' | 'once';
+  readonly signal: AbortSignal | undefined;
+}
+
+/** The processes that run the pipelines which this one lacks. See relay/live-workers.ts. */
+export interface Workers {
+  isNeededFor(pipeline: unknown): boolean;
+  /** @param here  responds instead if the app has no such pipeline, usually with an error */
+  ask<Result>(call: RelayedCall, here: () => Result | Promise<Result>): Promise<Result>;
+  /** Emits batches. The first one may be empty, and says that the subscription has begun. */
+  follow<Input, Item>(route: string, feed: Feed<Input, Item>, params: Input): Observable<readonly Item[]>;
 }
 
 /** A parameter that may be undefined can be left out. */
@@ -46,6 +66,8 @@ export interface Operation<Input, Result> {
   readonly isLong?: boolean;
   /** Its result is parsed from JSON for each call, so the owner's transport need not copy it again. */
   readonly returnsCopy?: boolean;
+  /** It stands in for a pipeline's workers, so it never goes to one of them. */
+  readonly needsNoWorker?: boolean;
   /**
    * The result is JSON.
    * @param signal  is aborted when a remote caller has gone
@@ -85,6 +107,34 @@ export function wait<Shape extends Fields, Result>(
 
 export function returningCopy<Input, Result>(operation: Operation<Input, Result>): Operation<Input, Result> {
   return { ...operation, returnsCopy: true };
+}
+
+export function withoutWorker<Input, Result>(operation: Operation<Input, Result>): Operation<Input, Result> {
+  return { ...operation, needsNoWorker: true };
+}
+
+export function routeOf(name: string): string {
+  return `runtime.${name}`;
+}
+
+/** Lets each operation go to a worker if this process lacks its pipeline. */
+export function inAnyProcess<Table extends Record<string, Operation<never, unknown>>>(table: Table): Table {
+  const entries = Object.entries(table).map(([name, one]) => [name, one.needsNoWorker ? one : relaying(name, one)]);
+  return Object.fromEntries(entries);
+}
+
+function relaying<Input, Result>(name: string, operation: Operation<Input, Result>): Operation<Input, Result> {
+  const { access, inStop, run } = operation;
+  const effectOfChange = inStop === 'repeats' ? 'repeatable' : 'once';
+  const effect = access === 'read' ? 'none' : effectOfChange;
+  return {
+    ...operation,
+    run(params, host, signal, onStored) {
+      if (!host.workers?.isNeededFor(propertiesOf(params).pipeline)) return run(params, host, signal, onStored);
+      const call = { route: routeOf(name), params: propertiesOf(params), effect, signal } as const;
+      return host.workers.ask(call, () => run(params, host, signal, onStored));
+    },
+  };
 }
 
 interface ChangeRules<Input, Result> extends Omit<Operation<Input, Result>, 'params' | 'access'> {

@@ -245,6 +245,11 @@ export abstract class Operations {
     return await this.perform('peekAbsent', request);
   }
 
+  /** @internal Like `peek`, while no worker responds. */
+  async peekAbsentKey(request: ParamsOf<'peekAbsentKey'>): Promise<unknown> {
+    return await this.perform('peekAbsentKey', request);
+  }
+
   /** @internal Pauses or resumes such runs. */
   async pauseAbsent(request: ParamsOf<'pauseAbsent'>): Promise<unknown> {
     return await this.perform('pauseAbsent', request);

@@ -28,7 +28,18 @@ import { observeLater } from '../../../kit/observe-later.ts';
 import type { Offsets } from '../../../pipelines/operations/keys/catch-up.ts';
 import type { Peeks } from '../../../pipelines/operations/keys/peeks.ts';
 import type { RemovalOptions, RunsToRemove } from '../../../pipelines/operations/keys/removal.ts';
-import { change, type Feed, feed, type Operation, type OperationHost, read, returningCopy, wait } from './operation.ts';
+import {
+  change,
+  type Feed,
+  feed,
+  inAnyProcess,
+  type Operation,
+  type OperationHost,
+  read,
+  returningCopy,
+  wait,
+  withoutWorker,
+} from './operation.ts';
 import { eventInit, given, letterFilter, letterLimit, maybe } from './param-fields.ts';
 import { runOwnersOf } from './run-owners.ts';
 
@@ -63,6 +74,8 @@ const absentQuery = {
   phase: maybe(text()),
   reverse: maybe(flag(false)),
   undo: maybe(flag(true)),
+};
+const readSettings = {
   name: text(),
   startOn: text(),
   ifOpen: maybe(oneOf(['update', 'reschedule', 'ignore'] as const)),
@@ -176,14 +189,25 @@ const operations = {
 
   peekRunCounts: read({ pipeline }, ({ pipeline }, host) => peeksOf(pipeline, host).lists.counts('')),
 
-  peekAbsent: wait(
-    { pipeline, topic: text(), ...absentQuery },
-    async (request, host, signal): Promise<unknown> => (await host.absentRuns?.())?.page(request, signal),
+  peekAbsent: withoutWorker(
+    wait(
+      { pipeline, topic: text(), ...absentQuery, ...readSettings },
+      async (request, host, signal): Promise<unknown> => (await host.absentRuns?.())?.page(request, signal),
+    ),
   ),
 
-  pauseAbsent: change(
-    { pipeline, topic: text(), isPaused: flag(true) },
-    { inStop: 'repeats', run: async (request, host) => (await host.absentRuns?.())?.pause(request) },
+  peekAbsentKey: withoutWorker(
+    wait(
+      { pipeline, topic: text(), key, query, ...readSettings },
+      async (request, host): Promise<unknown> => (await host.absentRuns?.())?.peek(request),
+    ),
+  ),
+
+  pauseAbsent: withoutWorker(
+    change(
+      { pipeline, topic: text(), isPaused: flag(true) },
+      { inStop: 'repeats', run: async (request, host) => (await host.absentRuns?.())?.pause(request) },
+    ),
   ),
 
   countStates: read({ pipeline, by: text(), prefix: maybe(page.prefix) }, ({ pipeline, ...options }, { pipelines }) =>
@@ -358,9 +382,7 @@ const feeds = {
 
 export function peeksOf(pipeline: string, { pipelines, allProcesses }: OperationHost): Peeks {
   if (!allProcesses) return pipelines.keys.peeksOf(pipeline);
-  return pipelines.keys.peeksOf(pipeline, async (key) =>
-    (await allProcesses.gather('stages', { pipeline, key })).flat(),
-  );
+  return pipelines.keys.peeksOf(pipeline, (key) => allProcesses.stages(pipeline, key));
 }
 
 export function removeRuns(
@@ -391,9 +413,8 @@ export type ResultOf<Name extends OperationName> =
 export type ItemOf<Name extends FeedName> = (typeof feeds)[Name] extends Feed<infer _, infer Item> ? Item : never;
 
 // With these types, `OPERATIONS[name].run(params)` is checked for a generic name too.
-export const OPERATIONS: { readonly [Name in OperationName]: Operation<ParamsOf<Name>, ResultOf<Name>> } = operations;
+export const OPERATIONS: { readonly [Name in OperationName]: Operation<ParamsOf<Name>, ResultOf<Name>> } =
+  inAnyProcess(operations);
 export const FEEDS: { readonly [Name in FeedName]: Feed<ParamsOf<Name>, ItemOf<Name>> } = feeds;
 
-export function routeOf(name: string): string {
-  return `runtime.${name}`;
-}
+export { routeOf } from './operation.ts';

@@ -50,6 +50,7 @@ import { withCallersTrace } from '../../services/taps/callers-trace.ts';
 import { jsonWarnings } from '../../services/taps/json-warnings.ts';
 import { CoordinatedOperations, LazyCoordinator } from '../coordination/coordinated-operations.ts';
 import type { ConfiguredPipelines, Coordinator } from '../coordination/coordinator.ts';
+import { FeedReader } from '../link/feed-reader.ts';
 import { HttpLink, type StreamSubscription } from '../link/http-link.ts';
 import type { EventsPiece, FeedPiece } from '../link/messages.ts';
 import { PublishQueue, type Stored } from '../operations/publish-queue.ts';
@@ -351,27 +352,14 @@ export class RemoteRuntime extends CoordinatedOperations {
 
   /** @internal */
   observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
-    const { subject, resume } = FEEDS[name];
     return new Observable((subscriber) => {
-      let next = params;
-      let last: string | null = null;
-      let isResumed = false;
-      const onItem = (item: ItemOf<Name>): void => {
-        next = resume?.(next, item) ?? next;
-        subscriber.next(item);
-      };
+      const reader = new FeedReader<ParamsOf<Name>, ItemOf<Name>>(FEEDS[name], params);
       return this.#follow<FeedPiece<ItemOf<Name>>>(routeOf(name), subscriber, {
-        subject: subject(params),
-        params: () => next,
-        onBreak: () => {
-          isResumed = true;
-        },
+        subject: FEEDS[name].subject(params),
+        params: () => reader.params,
+        onBreak: () => reader.onBreak(),
         onPiece: (piece) => {
-          if ('items' in piece) return piece.items.forEach(onItem);
-          const json = JSON.stringify(piece);
-          const isKnown = isResumed && json === last;
-          [last, isResumed] = [json, false];
-          if (!isKnown) onItem(piece.state);
+          for (const item of reader.itemsIn(piece)) subscriber.next(item);
         },
       });
     });

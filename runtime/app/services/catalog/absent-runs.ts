@@ -5,19 +5,21 @@
  * Nothing is handled, because only the real definition can check a start or undo a step.
  */
 
-import type { CurrentKey } from '../../../../core/events/entries/viewed-key.ts';
+import { type CurrentKey, committedKey } from '../../../../core/events/entries/viewed-key.ts';
 import { EraseMarks } from '../../../../core/events/erase/erase-marks.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { hasName, type TopicPlace } from '../../../../core/events/plan/catalog.ts';
 import { isReader, topicsOf } from '../../../../core/events/plan/config-shape.ts';
-import { KeyWindow } from '../../../../core/events/plan/key-window.ts';
+import { KeyWindow, type WindowRange } from '../../../../core/events/plan/key-window.ts';
+import { KeyStore } from '../../../../core/events/state/key-store.ts';
 import { readStoreEvent } from '../../../../core/events/state/record-format.ts';
+import { memoryStore } from '../../../../core/events/store/ordered-store.ts';
 import { checkName } from '../../../../core/events/topics/names.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { readerOf as jobReaderOf } from '../../../../plugins/job/reader.ts';
 import type { AbsentPage, ReadSettings } from '../../../../plugins/runs/absent-queue.ts';
 import { WEEK_MS } from '../../../../plugins/runs/definition.ts';
-import { currentRun } from '../../../../plugins/runs/reader.ts';
+import { currentRun, queriesOf } from '../../../../plugins/runs/reader.ts';
 import { isShownRefusal } from '../../../../plugins/runs/refused-start.ts';
 import type { WorkflowRun } from '../../../../plugins/runs/run-state.ts';
 import { readerOf as workflowReaderOf } from '../../../../plugins/workflow/reader.ts';
@@ -25,6 +27,7 @@ import { erasedKeyHash } from '../../../events/shared/erased-key-hash.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
+import { PAUSED_PATH } from '../../../pipelines/running/lifecycle/pauses.ts';
 import { findAbsent } from './absent-pipelines.ts';
 import { readCatalog } from './catalog-znodes.ts';
 import { readUnsettled } from './leftovers.ts';
@@ -34,6 +37,13 @@ const WINDOW_BYTES = 24 << 20;
 const RESPONSE_CHARS = 4 << 20;
 /** One at a time, so that many callers need no more memory than one. */
 const scans = new SerialQueue();
+/** For each runtime, by stored name: the scan for single keys that has not begun. Callers add their keys to it. */
+const nextScans = new WeakMap<Pipelines, Map<string, KeyScan>>();
+
+interface KeyScan {
+  readonly keys: Set<string>;
+  readonly found: Promise<{ readonly byKey: ReadonlyMap<string, CurrentKey>; readonly last: string | null }>;
+}
 
 type Names = Readonly<Record<'pipeline' | 'topic', string>>;
 
@@ -68,6 +78,7 @@ export class AbsentRuns {
   async pause({ isPaused, ...names }: Names & { readonly isPaused: boolean }): Promise<true | null> {
     const found = await this.#find(names);
     if (found === null) return null;
+    await this.#followPauses();
     await this.#pipelines.pauseStored(found.storedName, isPaused);
     if (isPaused)
       this.#seams.log.warn(`${names.pipeline} is missing from the code, and will be paused when it arrives`);
@@ -77,12 +88,57 @@ export class AbsentRuns {
   async page(request: PageRequest, signal?: AbortSignal): Promise<AbsentPage | null> {
     const found = await this.#find(request);
     if (found === null) return null;
+    await this.#followPauses();
     const page = { isPaused: this.#pipelines.hasStoredPause(found.storedName), counts: {}, runs: [], keys: [] };
     if (request.type === 'pause') return { ...page, next: null };
     return await scans.run(async () => {
       signal?.throwIfAborted();
       return { ...page, next: await this.#fill(page, found, request) };
     });
+  }
+
+  /** Responds to a handle's query about one key. */
+  async peek(request: Names & ReadSettings & { readonly key: string; readonly query?: unknown }) {
+    const found = await this.#find(request);
+    if (found === null) return null;
+    const current = await this.#readKey(found, request.key);
+    return { value: queriesOf(readerFor(request)).read?.(current, request.query).value };
+  }
+
+  async #readKey(found: Found, key: string): Promise<CurrentKey> {
+    for (;;) {
+      const scan = this.#nextScan(found);
+      scan.keys.add(key);
+      const { byKey, last } = await scan.found;
+      // The window was full before it got to this key.
+      if (last !== null && key > last) continue;
+      const empty = { ...committedKey(new KeyStore(memoryStore()), key), unhandled: [] };
+      return byKey.get(key) ?? { ...empty, ...this.#commonOf(found) };
+    }
+  }
+
+  #nextScan(found: Found): KeyScan {
+    const waiting = nextScans.get(this.#pipelines) ?? new Map<string, KeyScan>();
+    const keys = new Set<string>();
+    const read = async () => {
+      waiting.delete(found.storedName);
+      const { currentKeys, last } = await this.#scan(found, { prefix: '', after: null, only: keys });
+      return { byKey: new Map(Array.from(currentKeys, (one) => [one.key, one])), last };
+    };
+    const scan = waiting.get(found.storedName) ?? { keys, found: scans.run(read) };
+    nextScans.set(this.#pipelines, waiting.set(found.storedName, scan));
+    return scan;
+  }
+
+  /** Only workers watch the pauses, so a web process has those of its start. */
+  async #followPauses(): Promise<void> {
+    if (this.#pipelines.config.pipelines.length > 0) return;
+    this.#pipelines.followPauses((await this.#topics.znodes.read(PAUSED_PATH))?.data ?? null);
+  }
+
+  #commonOf({ storedName, names }: Found) {
+    const nowMs = this.#seams.clock.now();
+    return { pipeline: storedName, pipelineNames: names, nowMs, isBehind: true, stageOf: () => 'waiting' as const };
   }
 
   async #find({ pipeline, topic }: Names): Promise<Found | null> {
@@ -108,15 +164,13 @@ export class AbsentRuns {
 
   /** @returns where the next page begins */
   async #fill(page: Omit<AbsentPage, 'next'>, found: Found, request: PageRequest): Promise<string | null> {
-    const { window, erased } = await this.#scan(found, request);
+    const { prefix = '', after = null, reverse } = request;
+    const { currentKeys, last } = await this.#scan(found, { prefix, after, reverse });
     const reader = readerFor(request);
-    const common = { pipeline: found.storedName, pipelineNames: found.names, nowMs: this.#seams.clock.now() };
     let chars = 0;
-    for (const stored of window.keys()) {
-      const { key } = stored;
+    for (const current of currentKeys) {
+      const { key } = current;
       if (isTurnOver()) await takeTurn();
-      const unhandled = stored.unhandled.filter((one) => !erased.cover(one));
-      const current: CurrentKey = { ...stored, ...common, unhandled, isBehind: true, stageOf: () => 'waiting' };
       const run = currentRun(reader, current);
       if (run?.phase === undefined || !isSelected(run, request)) continue;
       page.counts[run.phase] = (page.counts[run.phase] ?? 0) + 1;
@@ -129,13 +183,14 @@ export class AbsentRuns {
       }
       if (chars >= RESPONSE_CHARS) return key;
     }
-    return window.last;
+    return last;
   }
 
-  async #scan({ storedName, place }: Found, { prefix = '', after = null, reverse }: PageRequest) {
+  async #scan(found: Found, range: Omit<WindowRange, 'bytesMax'>) {
+    const { storedName, place } = found;
     // Kafka still has the unread events of erased keys.
     const erased = new EraseMarks(erasedKeyHash);
-    const window = new KeyWindow({ prefix, after, reverse, bytesMax: WINDOW_BYTES });
+    const window = new KeyWindow({ ...range, bytesMax: WINDOW_BYTES });
     // The events come first. If a worker handles one meanwhile, its run is then among the records.
     await this.#topics.use(place, async (topic) => {
       const { deliveries } = await readUnsettled(this.#topics.znodes, topic, storedName);
@@ -149,7 +204,12 @@ export class AbsentRuns {
         }
       }
     });
-    return { window, erased };
+    const common = this.#commonOf(found);
+    function* currentKeys(): Generator<CurrentKey> {
+      for (const stored of window.keys())
+        yield { ...stored, ...common, unhandled: stored.unhandled.filter((one) => !erased.cover(one)) };
+    }
+    return { currentKeys: currentKeys(), last: window.last };
   }
 }
 

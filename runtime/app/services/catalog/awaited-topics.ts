@@ -19,6 +19,7 @@ import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { EventLog } from '../../../events/topics/event-log.ts';
 import type { StepConfig } from '../../../pipelines/base/config/pipeline-config.ts';
+import { readCatalog } from './catalog-znodes.ts';
 import type { StoredTopics } from './stored-topics.ts';
 
 const AWAITED_PATH = '/threadkeeper/awaited';
@@ -44,6 +45,8 @@ export class AwaitedTopics {
   readonly #options: AwaitedTopicsOptions;
   readonly #opening = new SerialQueue();
   readonly #onKafka = new Map<string, Propagator>();
+  /** Those of them that another pool reads. */
+  readonly #read = new Set<string>();
 
   constructor(options: AwaitedTopicsOptions) {
     this.#options = options;
@@ -55,6 +58,8 @@ export class AwaitedTopics {
     const { awaitedby: pipeline, awaitedkeepms: keepHandledMs } = propertiesOf(events[0]);
     const step = propagator();
     const isAsked = typeof pipeline === 'string' && (step?.use === 'kafka' || step?.use === 'log');
+    const mayBeOfPool = step?.use === 'kafka' && eventLog === null && !this.#onKafka.has(topic);
+    if (!isAsked && mayBeOfPool) await this.#opening.run(() => this.#openIfRead(topic, step));
     if (!isAsked && !this.#onKafka.has(topic)) return false;
     if (isAsked) checkName('group', pipeline);
     if (isAsked) await this.#opening.run(() => this.#open(topic, step, keepHandledMs));
@@ -82,12 +87,26 @@ export class AwaitedTopics {
 
   /** A pipeline reads it now, or it was deleted. */
   async forget(topic: string): Promise<void> {
+    if (this.#onKafka.has(topic)) this.#read.add(topic);
     await this.#options.znodes.removeTree(pathOf(topic));
+  }
+
+  isOfOtherPool(topic: string): boolean {
+    return this.#read.has(topic);
   }
 
   async close(): Promise<void> {
     await this.#opening.settled();
     await Promise.all(Array.from(this.#onKafka.values(), (propagator) => propagator.close()));
+  }
+
+  /** A topic that the catalog has is no typo, so its events need not ask for it. */
+  async #openIfRead(topic: string, step: StepConfig): Promise<void> {
+    if (this.#onKafka.has(topic)) return;
+    const { entries } = await readCatalog(this.#options.znodes);
+    if (!entries.some(({ place }) => place?.topic === topic && place.propagator === 'kafka')) return;
+    await this.#open(topic, step, undefined);
+    this.#read.add(topic);
   }
 
   async #open(topic: string, step: StepConfig, keepHandledMs: unknown): Promise<void> {

@@ -201,7 +201,7 @@ export class PipelineCatalog implements CatalogAccess {
       throw error;
     }
     this.#unread?.onPublished(topic);
-    this.#waiting.onPublished(topic, { isAwaited });
+    this.#waiting.onPublished(topic, { isAwaited: isAwaited && !this.#awaited.isOfOtherPool(topic) });
   }
 
   currentTopic(topic: string): string {

@@ -25,6 +25,8 @@ export interface ProcessFacts extends GeneratorHost {
   readonly pipelines?: readonly string[];
   /** @internal Encrypts calls to the process. Each session has its own key, and older releases have none. */
   readonly publicKey?: string;
+  /** @internal It has its own znode for calls, and takes those of processes that lack its pipelines. Older releases do neither. */
+  readonly hasInbox?: true;
 }
 
 export type OwnFacts = Omit<ProcessFacts, 'name' | 'generators'>;
@@ -105,6 +107,7 @@ export function parseFacts(name: string, data: Uint8Array | null): ProcessFacts 
     generators: generators.map(String),
     ...(Array.isArray(found.pipelines) && { pipelines: found.pipelines.map(String) }),
     ...(typeof found.publicKey === 'string' && { publicKey: found.publicKey }),
+    ...(found.hasInbox === true && { hasInbox: true }),
   };
 }
 

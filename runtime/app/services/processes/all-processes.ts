@@ -8,13 +8,16 @@ import type { TaskPage, TaskPageRequest } from '../../../../core/events/results/
 import type { RemovalCutoff } from '../../../../core/events/scheduling/removal.ts';
 import type { UnfinishedSelection } from '../../../../core/events/scheduling/unfinished.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
 import type { StuckGroup } from '../../../events/topics/consume/stuck-groups.ts';
 import type { Log } from '../../../kit/logger.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
 import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
+import type { KeyStage } from '../../../pipelines/operations/keys/peeks.ts';
 import type { RemovalPage, RunOwners } from '../../../pipelines/operations/keys/removal.ts';
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
 import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
@@ -23,6 +26,7 @@ import { withOthersWork } from '../health/combined-flows.ts';
 import { FlowSampler } from '../health/flow-sampler.ts';
 import { ownCards } from '../health/pipeline-cards.ts';
 import type { PipelinesHost } from '../health/pipelines-host.ts';
+import type { ProcessFacts } from '../health/process-facts.ts';
 import { type ProcessReport, type ProcessStatus, reportOf, reportOfOne } from '../health/process-reports.ts';
 import { type ProcessCalls, problemsIn, type Reply, valuesIn } from './process-calls.ts';
 import { SharedErase } from './shared-erase.ts';
@@ -123,7 +127,7 @@ export class AllProcesses {
 
   /** @throws Error while the ensemble is unreachable */
   async ask<Name extends keyof Responses>(
-    whom: 'all' | 'others',
+    whom: 'all' | 'others' | { readonly ownerOf: string },
     name: Name,
     params: Parameters<Responses[Name]>[0],
   ): Promise<readonly Reply<ValueOf<Name>>[]> {
@@ -131,7 +135,13 @@ export class AllProcesses {
     return await withAnySignal([], async (signal, end) => {
       const timer = setTimeout(() => end(new Error('the ensemble does not respond')), REPLY_WITHIN_MS);
       try {
-        const asked = (await calls.list(signal)).filter((one) => whom === 'all' || !calls.isOwn(one));
+        const pipeline = pipelineIn(name, params);
+        const [all, owner] = await Promise.all([
+          calls.list(signal),
+          typeof whom === 'object' ? raceAbort(this.#ownerOf(pipeline ?? '', whom.ownerOf), signal) : null,
+        ]);
+        const isConcerned = (one: ProcessFacts): boolean => (owner === null ? mayRun(one, pipeline) : one.id === owner);
+        const asked = all.filter((one) => (calls.isOwn(one) ? whom === 'all' : isConcerned(one)));
         const replies = await Promise.all(asked.map((one) => calls.call(one, name, params, signal)));
         // They come from `respond` in another process.
         return replies.filter(({ type }) => type !== 'gone') as Reply<ValueOf<Name>>[];
@@ -148,6 +158,16 @@ export class AllProcesses {
     params: Parameters<Responses[Name]>[0],
   ): Promise<ValueOf<Name>[]> {
     return valuesIn(await this.ask('others', name, params).catch(() => []));
+  }
+
+  /** See `OtherStages`. For a key, it asks only the owner of its partition, unless that is unknown. */
+  async stages(pipeline: string, key: string | null): Promise<readonly KeyStage[]> {
+    const asking = this.ask(key === null ? 'others' : { ownerOf: key }, 'stages', { pipeline, key });
+    return valuesIn(await asking.catch(() => [])).flat();
+  }
+
+  #ownerOf(pipeline: string, key: string): Promise<string | null> {
+    return this.#host.pipelines.keys.ownerOf(pipeline, key).catch(() => null);
   }
 
   async measureWork(only?: string): Promise<void> {
@@ -222,7 +242,19 @@ export class AllProcesses {
   }
 }
 
+/** The name of the pipeline that a call is about. A removal has only the stored name, which processes don't publish. */
+function pipelineIn(name: keyof Responses, params: unknown): string | null {
+  if (name === 'awaitedRuns' || name === 'removeRuns') return null;
+  const pipeline = typeof params === 'string' ? params : propertiesOf(params).pipeline;
+  return typeof pipeline === 'string' ? pipeline : null;
+}
+
+/** A process that is starting has not named its pipelines yet. */
+function mayRun({ pipelines }: ProcessFacts, pipeline: string | null): boolean {
+  return pipeline === null || pipelines === undefined || pipelines.includes(pipeline);
+}
+
 function processStatusOf(reply: Reply<ProcessReport>): ProcessStatus {
-  const { publicKey: _, pipelines: __, ...facts } = reply.process;
+  const { publicKey: _, pipelines: __, hasInbox: ___, ...facts } = reply.process;
   return { ...facts, report: reply.type === 'value' ? reply.value : null };
 }

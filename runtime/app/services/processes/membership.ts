@@ -77,15 +77,14 @@ export class Membership {
   constructor({ client, name, id, sealer, respond, closing, warn, onGone }: MembershipOptions) {
     this.client = client;
     this.name = name;
-    this.#facts = ownFacts(id, sealer.publicKey);
+    this.#facts = { ...ownFacts(id, sealer.publicKey), hasInbox: true };
     this.#warnOf = warn;
     this.#onGone = onGone;
     this.ended = sharedSignal(closing, sessionEnd(client), this.#removed.signal);
     this.calls = new ProcessCalls({
       client,
-      id,
       sealer,
-      respond,
+      callee: { id, respond },
       ended: this.ended,
       warn: (error) => this.#warn(error),
     });

@@ -1,9 +1,12 @@
 /**
  * How processes call each other, through the ensemble alone: none needs to reach another.
  *
- *     caller creates /threadkeeper/calls/<callee's id>@<uuid> ─▶ callee replaces its data with the reply ─▶ caller deletes it
+ *     caller creates /threadkeeper/calls/<callee's id>/@<random> ─▶ callee replaces its data with the reply ─▶ caller deletes it
  *
  * The znode is ephemeral, so a callee learns that its caller has given up or died. Both messages are encrypted (sealing.ts).
+ *
+ * Each process watches its own inbox, so a call wakes no other. Older releases have no inbox. Calls to and from them are named
+ * /threadkeeper/calls/<callee's id>@<random>.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -32,17 +35,27 @@ export type Reply<Value> = { readonly process: ProcessFacts } & (
 
 interface CallsOptions {
   readonly client: ObservableClient;
-  readonly id: string;
   readonly sealer: Sealer;
-  readonly respond: Respond;
+  /** Absent for a session that only makes calls. */
+  readonly callee?: { readonly id: string; readonly respond: Respond };
   /** The end of the membership. */
   readonly ended: AbortSignal;
   readonly warn: (error: unknown) => void;
 }
 
+/** The inbox is a container with an ephemeral child, so the ensemble deletes it after the process's last session. */
+export async function openInbox(client: ObservableClient, id: string): Promise<void> {
+  const inbox = `${CALLS_PATH}/${id}`;
+  await persist(client, () => client.create(inbox, null, { mode: 'container' })).catch(unlessExists);
+  await persist(client, () => client.create(`${inbox}/open-`, null, { mode: 'ephemeralSequential' }));
+}
+
+function unlessExists(error: unknown): void {
+  if (!isOutcome(error, 'NODE_EXISTS')) throw error;
+}
+
 export class ProcessCalls {
   readonly #options: CallsOptions;
-  readonly #serving = new Map<string, AbortController>();
 
   constructor(options: CallsOptions) {
     this.#options = options;
@@ -53,19 +66,14 @@ export class ProcessCalls {
   }
 
   isOwn({ id }: ProcessFacts): boolean {
-    return id === this.#options.id;
+    return id === this.#options.callee?.id;
   }
 
   /** Responds to calls until the membership ends. */
   serve(): void {
-    const { client, ended, warn } = this.#options;
-    const watch = client
-      .watchChildren$(CALLS_PATH)
-      .subscribe({ next: ({ children }) => this.#onCalls(children ?? []), error: warn });
-    void untilAborted(ended).then(() => {
-      watch.unsubscribe();
-      this.#onCalls([]);
-    });
+    const id = this.#options.callee?.id;
+    this.#serveIn(`${CALLS_PATH}/${id}`, '@');
+    this.#serveIn(CALLS_PATH, `${id}@`);
   }
 
   /** All processes that had joined before the call, sorted by name. @throws the signal's reason while the ensemble is unreachable */
@@ -90,7 +98,7 @@ export class ProcessCalls {
     if (process.publicKey === undefined) return failure('silent', 'runs an older Threadkeeper, which does not respond');
     try {
       const reply = this.isOwn(process)
-        ? { value: await raceAbort(this.#options.respond(name, params, signal), signal) }
+        ? { value: await raceAbort(this.#respond(name, params, signal), signal) }
         : await this.#send(process, this.#sealed({ name, params }, process.publicKey), signal);
       if (reply === null) return failure('gone', 'has left');
       const { value, error } = propertiesOf(reply);
@@ -103,19 +111,18 @@ export class ProcessCalls {
   }
 
   /** @returns null if the process has left */
-  async #send({ id, name, publicKey }: ProcessFacts, request: Buffer, signal: AbortSignal): Promise<unknown> {
+  async #send({ id, name, publicKey, hasInbox }: ProcessFacts, request: Buffer, signal: AbortSignal): Promise<unknown> {
     const { client, sealer, ended, warn } = this.#options;
-    const path = `${CALLS_PATH}/${id}@${randomUUID()}`;
-    const created = persist(client, () => client.create(path, request, { mode: 'ephemeral' }), signal).catch(
-      (error: unknown) => {
-        if (!isOutcome(error, 'NODE_EXISTS')) throw error;
-      },
-    );
+    // A short name, because the callee lists all its open calls at each change.
+    const path = `${CALLS_PATH}/${id}${hasInbox ? '/' : ''}@${randomUUID().slice(-12)}`;
+    const create = () => client.create(path, request, { mode: 'ephemeral' });
+    const created = unlessAbsent(persist(client, create, signal).catch(unlessExists));
     Promise.allSettled([created, untilAborted(signal)])
       .then(() => removeZnode(client, path))
       .catch(warn);
     return await withAnySignal([signal, ended], async (until, abort) => {
-      await raceAbort(created, until);
+      // The inbox has gone with its process.
+      if ((await raceAbort(created, until)) === null) return null;
       const isGone = ({ data }: ZnodeState): boolean => parseFacts(name, data)?.publicKey !== publicKey;
       return await Promise.race([
         this.#until(path, ({ stat }) => stat?.version !== 0, until).then(({ data }) => sealer.open(data).message),
@@ -134,28 +141,41 @@ export class ProcessCalls {
     return raceAbort(found, signal);
   }
 
-  #onCalls(calls: readonly string[]): void {
-    for (const [call, serving] of this.#serving) {
-      if (calls.includes(call)) continue;
-      this.#serving.delete(call);
-      serving.abort(new Error('the calling process has given up'));
-    }
-    for (const call of calls) {
-      if (!call.startsWith(`${this.#options.id}@`) || this.#serving.has(call)) continue;
-      const serving = sharedAbort();
-      this.#serving.set(call, serving);
-      unlessAbsent(this.#reply(`${CALLS_PATH}/${call}`, serving.signal)).catch(this.#options.warn);
-    }
+  #serveIn(parent: string, prefix: string): void {
+    const { client, ended, warn } = this.#options;
+    const serving = new Map<string, AbortController>();
+    const onCalls = (children: readonly string[] | null): void => {
+      const calls = new Set(children?.filter((child) => child.startsWith(prefix)));
+      for (const [call, open] of serving) {
+        if (calls.delete(call)) continue;
+        serving.delete(call);
+        open.abort(new Error('the calling process has given up'));
+      }
+      for (const call of calls) {
+        const open = sharedAbort();
+        serving.set(call, open);
+        unlessAbsent(this.#reply(`${parent}/${call}`, open.signal)).catch(warn);
+      }
+    };
+    const watch = client.watchChildren$(parent).subscribe({ next: ({ children }) => onCalls(children), error: warn });
+    void untilAborted(ended).then(() => {
+      watch.unsubscribe();
+      onCalls([]);
+    });
+  }
+
+  async #respond(...call: Parameters<Respond>): Promise<unknown> {
+    return await this.#options.callee?.respond(...call);
   }
 
   async #reply(path: string, signal: AbortSignal): Promise<void> {
-    const { client, sealer, respond } = this.#options;
+    const { client, sealer } = this.#options;
     const { message, sender } = sealer.open((await persist(client, () => client.getData(path))).data);
     const { name, params } = propertiesOf(message);
-    const reply = await respond(String(name), params, signal)
+    const reply = await this.#respond(String(name), params, signal)
       .then((value) => this.#sealed({ value }, sender))
       .catch((error: unknown) => this.#sealed({ error: messageOf(error) }, sender));
-    await persist(client, () => client.setData(path, reply));
+    if (!signal.aborted) await persist(client, () => client.setData(path, reply));
   }
 
   #sealed(message: object, receiver: string): Buffer {

@@ -29,7 +29,7 @@ import type { LiveConfig } from '../../config/live/live-config.ts';
 import { machineName, makeProcessId, ownFacts, PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';
 import { generatorName } from './generator-elections.ts';
 import { Membership, type SharedWork, sessionEnd, takeName } from './membership.ts';
-import { CALLS_PATH, type ProcessCalls, type Respond } from './process-calls.ts';
+import { CALLS_PATH, openInbox, type ProcessCalls, type Respond } from './process-calls.ts';
 import { Sealer } from './sealing.ts';
 
 /** After this time without a heartbeat, other processes take over. */
@@ -199,6 +199,7 @@ export class Processes {
     try {
       const znodes = { [PROCESSES_PATH]: '', [CALLS_PATH]: '', [PAUSED_PATH]: '[]' };
       await seedZnodes(() => client, znodes, sharedSignal(signal, sessionEnd(client)));
+      await openInbox(client, this.#id);
       this.#name = await takeName(client, this.#options.name ?? this.#machine, ownFacts(this.#id, sealer.publicKey));
     } catch (error) {
       await client.close();

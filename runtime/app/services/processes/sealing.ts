@@ -10,9 +10,12 @@ import { deflateRawSync, inflateRawSync } from 'node:zlib';
 const CIPHER = 'aes-256-gcm';
 const [PUBLIC_KEY_BYTES, NONCE_BYTES, TAG_BYTES] = [65, 12, 16];
 const OPENED_BYTES_MAX = 32 << 20;
+const SECRETS_MAX = 1000;
 
 export class Sealer {
   readonly #pair = createECDH('prime256v1');
+  /** By public key. Computing one costs far more than a short message. */
+  readonly #secrets = new Map<string, Buffer>();
   /** Base64. */
   readonly publicKey = this.#pair.generateKeys('base64');
 
@@ -37,6 +40,11 @@ export class Sealer {
   }
 
   #secretWith(other: string): Buffer {
-    return createHash('sha256').update(this.#pair.computeSecret(other, 'base64')).digest();
+    const known = this.#secrets.get(other);
+    if (known !== undefined) return known;
+    const secret = createHash('sha256').update(this.#pair.computeSecret(other, 'base64')).digest();
+    if (this.#secrets.size === SECRETS_MAX) this.#secrets.clear();
+    this.#secrets.set(other, secret);
+    return secret;
   }
 }

@@ -24,6 +24,7 @@ import { logsFor, writerOf } from '../../running/lifecycle/make-pipeline.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import { type CatchUpOptions, catchUp, type Offsets, ownOffsets } from './catch-up.ts';
 import { type Commanded, commandRuns } from './command-runs.ts';
+import { ownerOfKey, ownersUnlessOwn } from './key-owners.ts';
 import { type OtherStages, Peeks } from './peeks.ts';
 import { Removal, type RemovalOptions, type RemovalPage, type RunsToRemove } from './removal.ts';
 import { StateSetter } from './state-setter.ts';
@@ -70,6 +71,23 @@ export class KeyOperations {
 
   peeksOf(pipeline: string, others?: OtherStages): Peeks {
     return new Peeks(this.#running, this.statesOf(pipeline), others);
+  }
+
+  /** @internal See key-owners.ts. */
+  async ownerOf(pipeline: string, key: string): Promise<string | null> {
+    const sink = this.#handlingSink(pipeline);
+    return sink === undefined ? null : await ownerOfKey(sink, key);
+  }
+
+  /** @internal See key-owners.ts. */
+  async ownersUnlessOwn(pipeline: string, key: string, ownId: string | null): Promise<readonly (string | null)[]> {
+    const sink = this.#handlingSink(pipeline);
+    return sink === undefined ? [] : await ownersUnlessOwn(sink, key, ownId);
+  }
+
+  #handlingSink(pipeline: string) {
+    const handling = this.#running.services.requests.handlerNameOf(this.#running.configOf(pipeline));
+    return this.#running.named(handling).stages.sink?.sink;
   }
 
   /** @internal See `Runtime.stream`. */
