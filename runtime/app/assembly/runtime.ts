@@ -61,6 +61,7 @@ import type { MomentKeeper } from '../data/backup/moment.ts';
 import type { AbsentRuns } from '../services/catalog/absent-runs.ts';
 import type { Comparison } from '../services/catalog/comparison.ts';
 import type { Forgotten, PipelineCatalog } from '../services/catalog/pipeline-catalog.ts';
+import type { FormatRequest } from '../services/catalog/raise-format.ts';
 import type { EnsembleState, ReplicaConnections } from '../services/ensemble/ensemble.ts';
 import type { ProcessStatus } from '../services/health/process-reports.ts';
 import type { RuntimeStatus } from '../services/health/runtime-status.ts';
@@ -182,6 +183,11 @@ export class Runtime extends CoordinatedOperations {
   /** @internal */
   async absentRuns(): Promise<AbsentRuns> {
     return await this.#startedCatalog.absentRuns(this.pipelines);
+  }
+
+  /** @internal */
+  async storeFormat(request: FormatRequest): Promise<void> {
+    await this.#startedCatalog.raiseFormat(request, this);
   }
 
   /** @internal */

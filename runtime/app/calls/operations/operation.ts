@@ -5,6 +5,7 @@ import type { Fields, ValuesOf } from '../../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { AbsentRuns } from '../../services/catalog/absent-runs.ts';
+import type { FormatRequest } from '../../services/catalog/raise-format.ts';
 import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
 import type { AllProcesses } from '../../services/processes/all-processes.ts';
 import { withCurrentNames } from './former-names.ts';
@@ -24,6 +25,8 @@ export interface OperationHost {
   znodeHost(): Promise<ZnodeHost>;
   /** @internal A test's pipelines store nothing for a job that they lack. */
   absentRuns?(): Promise<AbsentRuns>;
+  /** @internal A test's data has no format. */
+  storeFormat?(request: FormatRequest): Promise<void>;
 }
 
 /** A request of the API for the pipeline that `params.pipeline` names. */

@@ -42,7 +42,7 @@ import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './tabl
 
 /** What the results of `defineApp`, `start`, `connectRuntime`, `joinRuntime` and `testTopology` share. Code that takes this type works with each. */
 export interface RuntimeOperations
-  extends Omit<Operations, `peek${string}` | 'pauseAbsent' | 'removeRuns' | `commandRun${string}`> {}
+  extends Omit<Operations, `peek${string}` | 'pauseAbsent' | 'removeRuns' | 'raiseFormat' | `commandRun${string}`> {}
 
 /** Only `runsOf` passes it. */
 type Holds = { readonly holds?: boolean | undefined };
@@ -253,6 +253,11 @@ export abstract class Operations {
   /** @internal Pauses or resumes such runs. */
   async pauseAbsent(request: ParamsOf<'pauseAbsent'>): Promise<unknown> {
     return await this.perform('pauseAbsent', request);
+  }
+
+  /** @internal For `runsOf`, before it stores what an older release would misread. */
+  async raiseFormat(request: ParamsOf<'raiseFormat'>): Promise<void> {
+    await this.perform('raiseFormat', request);
   }
 
   /**

@@ -3,6 +3,9 @@
  *
  * Data from before the catalog has only the history of configurations, which names its pipelines too. It is read until the catalog's
  * own znode has data, which is set after the last of those entries.
+ *
+ * From format 14 on, one more child names the data format (raise-format.ts). Earlier releases take it for a damaged entry, and don't
+ * start. Nothing else would stop them on an external ensemble.
  */
 
 import {
@@ -19,11 +22,13 @@ import { ConfigError } from '../../../../core/kit/errors.ts';
 import { flag, list, number, object, optional, text } from '../../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
+import { checkFormat } from '../../../events/topics/transactions/producer-ids.ts';
 import { HISTORY_PATH } from '../../config/live/config-history.ts';
 
 export const CATALOG_PATH = '/threadkeeper/catalog';
 /** How many znodes one request reads, or one transaction writes. */
 const AT_ONCE = 100;
+const FORMAT_NAME = /^@format-(\d+)-/;
 
 export type CatalogReader = Pick<EventZnodes, 'read' | 'readMany' | 'children'>;
 
@@ -53,12 +58,25 @@ export interface StoredCatalog {
 /** @throws EventZnodeError or ConfigError for a znode that is not an entry */
 export async function readCatalog(znodes: CatalogReader): Promise<StoredCatalog> {
   const root = await znodes.read(CATALOG_PATH);
-  const found = await readChildren(znodes, CATALOG_PATH, root === null ? [] : await znodes.children(CATALOG_PATH));
+  const names = root === null ? [] : await znodes.children(CATALOG_PATH);
+  checkFormat(formatAmong(names));
+  const pipelines = names.filter((name) => !FORMAT_NAME.test(name));
+  const found = await readChildren(znodes, CATALOG_PATH, pipelines);
   const stored = found.map(({ path, data, version }) => ({ entry: parseCatalogEntry(path, data), version }));
   const versions = new Map(stored.map(({ entry, version }) => [entry.storedName, version]));
   const isComplete = root !== null && root.data.length > 0;
   const older = isComplete ? [] : (await fromHistory(znodes)).filter(({ storedName }) => !versions.has(storedName));
   return { entries: [...stored.map(({ entry }) => entry), ...older], versions, isComplete };
+}
+
+/** The error of an earlier release shows this path, so its name says what to do. */
+export function formatPathOf(format: number): string {
+  return `${CATALOG_PATH}/@format-${format}-needs-a-newer-threadkeeper`;
+}
+
+/** @param names  the catalog's children. @returns 0 unless a feature has raised the format */
+export function formatAmong(names: readonly string[]): number {
+  return names.reduce((latest, name) => Math.max(latest, Number(FORMAT_NAME.exec(name)?.[1] ?? 0)), 0);
 }
 
 /** Writes the entries that differ. @returns false if another process has changed one of them: read the catalog again */

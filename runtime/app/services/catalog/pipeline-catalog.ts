@@ -55,6 +55,7 @@ import { AwaitedTopics } from './awaited-topics.ts';
 import { CATALOG_PATH, pipelinesIn, readCatalog, writeCatalog } from './catalog-znodes.ts';
 import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
 import { readPartitionCounts } from './partition-counts.ts';
+import type { FormatHost, FormatRequest } from './raise-format.ts';
 import { RenamedTopics } from './renamed-topics.ts';
 import type { StoredTopics, StoredTopicsOptions } from './stored-topics.ts';
 import { UnreadOnKafka } from './unread-on-kafka.ts';
@@ -211,6 +212,13 @@ export class PipelineCatalog implements CatalogAccess {
   async absentRuns(pipelines: Pipelines): Promise<AbsentRuns> {
     const { AbsentRuns } = await import('./absent-runs.ts');
     return new AbsentRuns(pipelines, await this.#topics(this.#config, this.#closing.signal), this.#options.seams);
+  }
+
+  async raiseFormat(request: FormatRequest, { hasWorkersData }: Pick<FormatHost, 'hasWorkersData'>): Promise<void> {
+    const { raiseFormat } = await import('./raise-format.ts');
+    const { seams } = this.#options;
+    const znodes = new EventZnodes(this.#options.znodes, seams, this.#closing.signal);
+    await raiseFormat(request, { znodes, log: seams.log, hasWorkersData });
   }
 
   absentTopicsOnKafka(): Promise<readonly string[]> {

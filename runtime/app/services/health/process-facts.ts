@@ -6,6 +6,7 @@ import { threadId } from 'node:worker_threads';
 import type { GeneratorHost } from '../../../../core/events/groups/generator-places.ts';
 import { hasCode } from '../../../../core/kit/errors.ts';
 import { readVersion } from '../../../ensemble/admin/server-version.ts';
+import { READABLE_FORMAT } from '../../../events/topics/transactions/producer-ids.ts';
 import { phases } from '../../../kit/plugin-phases.ts';
 
 export const PROCESSES_PATH = '/threadkeeper/processes';
@@ -29,7 +30,10 @@ export interface ProcessFacts extends GeneratorHost {
   readonly hasInbox?: true;
 }
 
-export type OwnFacts = Omit<ProcessFacts, 'name' | 'generators'>;
+export interface OwnFacts extends Omit<ProcessFacts, 'name' | 'generators'> {
+  /** The latest data format that the process can open. Releases up to format 13 don't say. */
+  readonly readableFormat?: number;
+}
 
 let ids = 0;
 
@@ -50,6 +54,7 @@ export function ownFacts(id: string, publicKey?: string): OwnFacts {
     id,
     address,
     version: readVersion(),
+    readableFormat: READABLE_FORMAT,
     pid: process.pid,
     pidSpace: pidSpace(),
     startedAt,

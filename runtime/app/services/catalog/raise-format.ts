@@ -1,0 +1,65 @@
+/** Raises the data format, just before a feature stores its first record (E122). From then on, older releases refuse to start. */
+
+import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
+import { jsonBytes, parseJsonZnode } from '../../../../core/events/topics/json-znode.ts';
+import { PRODUCER_IDS_PATH } from '../../../../core/events/topics/names.ts';
+import type { PluginLog } from '../../../../core/hooks/steps.ts';
+import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
+import { formatFieldsOf, READABLE_FORMAT } from '../../../events/topics/transactions/producer-ids.ts';
+import { PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';
+import { CATALOG_PATH, formatAmong, formatPathOf } from './catalog-znodes.ts';
+
+export interface FormatRequest {
+  readonly format: number;
+  /** What needs it, as the user has written it. */
+  readonly feature: string;
+}
+
+export interface FormatHost {
+  readonly znodes: EventZnodes;
+  readonly log: PluginLog;
+  /** Whether this process only stands in for a worker that has used the data. */
+  readonly hasWorkersData: boolean;
+}
+
+/** Idempotent. @throws RangeError with the code `WORKER_TOO_OLD` if a process could not read that format */
+export async function raiseFormat(request: FormatRequest, host: FormatHost): Promise<void> {
+  const { format, feature } = request;
+  const { znodes, log } = host;
+  if (format > READABLE_FORMAT) throw tooOld('the worker', request);
+  while (formatAmong(await znodes.children(CATALOG_PATH)) < format) {
+    await refuseOlderProcesses(request, znodes);
+    const ofEventLog = await raiseInEventLog(request, host);
+    await znodes.ensure(CATALOG_PATH);
+    const ofCatalog: ZnodeOp = { type: 'create', path: formatPathOf(format), data: jsonBytes({ format }) };
+    if ((await znodes.commit([...ofEventLog, ofCatalog])) === 'conflict') continue;
+    return log.info(`${feature} has raised the data format to ${format}, which older releases cannot open`);
+  }
+}
+
+async function refuseOlderProcesses(request: FormatRequest, znodes: EventZnodes): Promise<void> {
+  for (const name of await znodes.children(PROCESSES_PATH)) {
+    const path = `${PROCESSES_PATH}/${name}`;
+    const found = await znodes.read(path);
+    if (found === null || parseFacts(name, found.data) === null) continue;
+    const { readableFormat = 0 } = parseJsonZnode(path, found.data);
+    if (Number(readableFormat) < request.format) throw tooOld(`process ${name}`, request);
+  }
+}
+
+/** @returns no operation if the ensemble has no event log */
+async function raiseInEventLog(request: FormatRequest, { znodes, hasWorkersData }: FormatHost): Promise<ZnodeOp[]> {
+  const path = PRODUCER_IDS_PATH;
+  const found = await znodes.read(path);
+  if (found === null) return [];
+  const fields = parseJsonZnode(path, found.data);
+  const { workerReads = 0, free = fields.next } = fields;
+  if (hasWorkersData && Number(workerReads) < request.format) throw tooOld('the last worker', request);
+  const data = jsonBytes({ ...fields, free, ...formatFieldsOf(request.format) });
+  return [{ type: 'set', path, data, version: found.version }];
+}
+
+function tooOld(who: string, { feature }: FormatRequest): RangeError {
+  const message = `${who} has a release of Threadkeeper that does not know ${feature}: upgrade it first`;
+  return Object.assign(new RangeError(message), { code: 'WORKER_TOO_OLD' });
+}
