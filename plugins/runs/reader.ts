@@ -40,6 +40,8 @@ export interface WantedRun {
   readonly start?: StartId | undefined;
   /** The caller has named that start. So no other run may stand in for it, if it was dropped or is unknown. */
   readonly isNamed?: true;
+  /** An event has carried that start, so it leads to no run of its own if one is open. */
+  readonly isCarried?: true;
 }
 
 export interface RunReader extends Pick<RunKind, 'standingOf' | 'resultIn'> {
@@ -53,6 +55,8 @@ export interface RunReader extends Pick<RunKind, 'standingOf' | 'resultIn'> {
   outcomeOf(key: CurrentKey, wanted: WantedRun): RunOutcome | number;
   /** What a wait for this open run depends on. Without it or `resultIn`, each change of the key leads to a read. */
   endDependsOn?(key: CurrentKey, run: number): Reading['dependsOn'];
+  /** The start of a `send` with `start`. Undefined for any other event. */
+  carriedStartOf?(event: CloudEvent): CloudEvent | undefined;
   /** The starts that the key has handled. */
   startsOf(key: CurrentKey): KeyStarts;
   /** Where the start of the key's committed run was. */
@@ -226,7 +230,9 @@ function listingOf(reader: RunReader, key: CurrentKey): Listing | undefined {
 /** The first read picks the run, and later ones stay with it, whatever is started meanwhile. */
 function readResult(reader: RunReader, key: CurrentKey, asked: WantedRun | undefined): Reading {
   const events = eventsOf(key);
-  const starts = events.map(({ event }) => event).filter(({ type }) => type === reader.startOn);
+  const starts = events.flatMap(({ event }) =>
+    event.type === reader.startOn ? event : (reader.carriedStartOf?.(event) ?? []),
+  );
   if (asked?.isNamed && asked.start !== undefined) return readResultOfStart(reader, key, asked.start, starts);
   if (asked === undefined && events.some(({ event }) => isCancel(reader, event))) {
     const { status, error } = reader.current(key, events) ?? {};
@@ -236,7 +242,8 @@ function readResult(reader: RunReader, key: CurrentKey, asked: WantedRun | undef
   // A repeat of an older start must not lead back to that start's run. So we pick the run once the repeat is handled.
   const mayBeRepeat = asked === undefined && last !== undefined && isOlderStart(reader, key, last);
   if (mayBeRepeat) return stillOpen({ status: 'open', run: 0 });
-  const wanted = asked ?? { start: last && startIdOf(last) };
+  const isCarried = last !== undefined && !events.some(({ event }) => event === last);
+  const wanted: WantedRun = asked ?? { start: last && startIdOf(last), ...(isCarried && { isCarried }) };
   const isUnhandled = starts.some(({ source, id }) => source === wanted.start?.source && id === wanted.start.id);
   if (isUnhandled) return stillOpen({ status: 'open', run: 0, wanted });
   return readOutcome(reader, key, wanted);

@@ -49,6 +49,7 @@ import {
 import type { RunChange, RunCounts, RunPhase, WorkflowRun } from './run-state.ts';
 import { cancelledStatuses, endsBackoffs, retriedStatuses, retryOfKey } from './selected.ts';
 import { commandAll } from './selections.ts';
+import { storeInOrder, withCarriedStart } from './send-with-start.ts';
 import { type KeptEvent, keepEvent, keepStart } from './start-data.ts';
 import { type EventSchemas, type SentData, topicForEvent } from './typed-events.ts';
 
@@ -242,7 +243,7 @@ export class Runs<Data = unknown, Result = unknown> {
 
   /**
    * Stores an event for the run's `waitFor`. Another event with the same key, type and `id` changes nothing. If the outcome is unknown,
-   * the error has the `key` and the `id` with which to repeat the call.
+   * the error has the `key` and the `id` with which to repeat the call. With `start`, the event starts a run if none is open.
    * @throws TypeError if the data has a promise
    * @throws RangeError if the workflow has `events` without this type; EventDataError if the data does not match its schema there
    */
@@ -251,12 +252,14 @@ export class Runs<Data = unknown, Result = unknown> {
   send(key: string, type: string, data?: unknown): Promise<void>;
   async send(key: string, type: string, data?: unknown, options: SendOptions<Data> = {}): Promise<void> {
     // A bound `send` may be passed to `map`, which gives it an index.
-    if (typeof options !== 'number') check('send', options, ['id']);
+    if (typeof options !== 'number') check('send', options, ['id', 'start']);
     const topic = topicForEvent(this.#topic, this.#definition.events, type);
     refusePromise('send', data);
     const id = checkedId('send', options.id) ?? this.#newId();
     try {
-      await this.#storeForRun({ ...eventOf(key, type, data), id }, topic);
+      const event = { ...eventOf(key, type, data), id };
+      if (options.start === undefined) await this.#storeForRun(event, topic);
+      else await this.#storeWithStart(event, options.start, topic);
     } catch (error) {
       throw withKeyAndId(error, { key, id });
     }
@@ -264,7 +267,24 @@ export class Runs<Data = unknown, Result = unknown> {
 
   /** Stores an event or a cancel. Unlike a start, it may wait for a missing pipeline only if other work already does. */
   #storeForRun(event: EventInit, topic: TopicRef = this.#topic): Promise<void> {
-    return this.#store(topic, keepEvent(event), () => this.#queries.isAwaited());
+    return storeInOrder({ runtime: this.#runtime, key: event.partitionkey }, event, (ready) =>
+      this.#store(topic, keepEvent(ready), () => this.#queries.isAwaited()),
+    );
+  }
+
+  async #storeWithStart(given: EventInit, start: NonNullable<SendOptions['start']>, topic: TopicRef): Promise<void> {
+    const [runtime, key] = [this.#runtime, String(given.partitionkey)];
+    const event = withCarriedStart(given, start, {
+      runtime,
+      definition: this.#definition,
+      startTopic: this.#startTopic,
+    });
+    const onSettled = this.#noteStoring(key);
+    try {
+      await storeInOrder({ runtime, key }, event, (ready) => this.#store(topic, keepEvent(ready)));
+    } finally {
+      onSettled();
+    }
   }
 
   /** Cancels the key's earlier starts: a job that has not begun never does. It is stored also while no worker runs, and does not wait for the undo. */

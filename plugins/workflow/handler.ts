@@ -20,6 +20,7 @@ import {
 import type { RunHost } from '../../core/hooks/run-host.ts';
 import { applySettings, skipped } from '../runs/attempts.ts';
 import { BrokenInvariant } from '../runs/broken-invariant.ts';
+import { carriesStart } from '../runs/carried-start.ts';
 import { commandOfTimer, isCommand, isCommandFor } from '../runs/commands.ts';
 import type { Provided } from '../runs/context.ts';
 import { isOwned } from '../runs/owner.ts';
@@ -98,15 +99,21 @@ export class WorkflowHandler {
       reportIgnored(event, this.#warn.bind(this, call.key));
       return {};
     }
-    if (event.type === this.#workflow.startOn && !isOwned(event)) this.#explainOldRules();
+    if (this.#isStart(event, stateIn(call)) && !isOwned(event)) this.#explainOldRules();
     return await this.#turn(call, (turn) => takeEvent(turn, event, call));
+  }
+
+  #isStart(event: CloudEvent, state: StoredState | undefined): boolean {
+    return (
+      event.type === this.#workflow.startOn || (state?.status !== 'running' && carriesStart(event, this.#workflow))
+    );
   }
 
   /** Whether the run ignores the event, so that we need not load it. */
   #isTooLate(event: CloudEvent, state: StoredState | undefined): boolean {
     const { startOn, restart } = this.#workflow;
     if (state === undefined || !hasEnded(state)) return false;
-    if (event.type === startOn || isCommand(event)) return false;
+    if (event.type === startOn || isCommand(event) || carriesStart(event, this.#workflow)) return false;
     // With `restart`, the key also remembers an event that it ignores. Otherwise a repeat would reach its next run.
     return !restart && rowOf(state).event === 'ignore';
   }
@@ -216,10 +223,10 @@ export class WorkflowHandler {
   async #onFailedEvent(call: HandlerCall, error: unknown): Promise<FailureResult> {
     if (this.#skips(call)) return {};
     const { event } = call;
-    const { startOn, version } = this.#workflow;
+    const { version } = this.#workflow;
     // A turn changes the state that it is given.
     const state = copyOf(stateIn(call));
-    const isStart = event.type === startOn;
+    const isStart = this.#isStart(event, state);
     const keepsStart = version !== undefined || event.workflowcall !== undefined;
     const keepsEvent = isStart ? keepsStart : state?.status === 'running';
     if (!keepsEvent) return {};

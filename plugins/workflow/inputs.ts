@@ -2,6 +2,7 @@
 
 import type { Delivery, Handling, KeyAccess, TaskPause } from '../../core/hooks/index.ts';
 import type { RunHost } from '../../core/hooks/run-host.ts';
+import { carriesStart } from '../runs/carried-start.ts';
 import { COMMANDS, type Command, commandOfEvent, isCommand } from '../runs/commands.ts';
 import { propertiesOf } from '../runs/errors.ts';
 import { isOwned } from '../runs/owner.ts';
@@ -19,7 +20,9 @@ export type Input =
   /** Only handles of earlier releases send it. */
   | { readonly type: 'resultRequest'; readonly run: number | undefined }
   /** It is meant for a `waitFor`. */
-  | { readonly type: 'event' };
+  | { readonly type: 'event' }
+  /** The same, but it begins a run if it finds none. */
+  | { readonly type: 'eventWithStart' };
 
 export function inputOf(delivery: Delivery, { startOn, cancelOn }: Workflow, phase: Phase): Input {
   const { event } = delivery;
@@ -30,7 +33,7 @@ export function inputOf(delivery: Delivery, { startOn, cancelOn }: Workflow, pha
   }
   // Before the start, `cancelOn` is an early event.
   const command = commandOfEvent(delivery, phase === 'empty' ? undefined : cancelOn);
-  if (command === null) return { type: 'event' };
+  if (command === null) return { type: carriesStart(event, { startOn }) ? 'eventWithStart' : 'event' };
   if (isOwned(event)) return { type: 'parentCommand', command };
   return { type: isCommand(event) ? 'command' : 'cancelOn', command };
 }

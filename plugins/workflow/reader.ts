@@ -2,6 +2,7 @@
 
 import type { OpenRun, Standing } from '../../core/events/entries/run-kind.ts';
 import type { CloudEvent, CurrentKey, Delivery, Reading } from '../../core/hooks/index.ts';
+import { carriedStartOf, carriesStart } from '../runs/carried-start.ts';
 import { type Cancel, commandOfEvent, dueAtMsOf, isLater, type RunOutcome, storedAtMsOf } from '../runs/commands.ts';
 import { runIdOf } from '../runs/ids.ts';
 import { findStart, isComplete, type KeyStarts } from '../runs/known-starts.ts';
@@ -33,10 +34,11 @@ export function readerOf(workflow: Definition): RunReader {
     cancelOn: workflow.cancelOn,
     takesEvents: true,
     current(key, events) {
-      const news = withoutRepeatedCancels(workflow, key, events);
+      const news = withoutRepeats(workflow, key, events).map((one) => asStart(workflow, one));
       const run = news.reduce((before, one) => preview(workflow, key, before, one), committedRun(key));
       return run && { ...run, phase: phaseOf(run, key) };
     },
+    carriedStartOf: (event) => startIn(workflow, event),
     standingOf,
     outcomeOf: (key, wanted) => committedOutcome(workflow, key, wanted),
     endDependsOn,
@@ -56,11 +58,22 @@ function endDependsOn({ state, labels }: CurrentKey, run: number): Reading['depe
   return { status, entry: outcomeEntry(run) };
 }
 
-function withoutRepeatedCancels({ cancelOn }: Definition, key: CurrentKey, events: readonly Delivery[]) {
-  if (!events.some(({ event }) => event.type === cancelOn)) return events;
+function startIn(workflow: Definition, event: CloudEvent): CloudEvent | undefined {
+  return carriesStart(event, workflow) ? carriedStartOf(event) : undefined;
+}
+
+/** Of an event that carries a start, only the start can be previewed. */
+function asStart(workflow: Definition, delivery: Delivery): Delivery {
+  const event = startIn(workflow, delivery.event);
+  return event === undefined ? delivery : { ...delivery, event };
+}
+
+function withoutRepeats(workflow: Definition, key: CurrentKey, events: readonly Delivery[]) {
+  const isPreviewed = ({ event }: Delivery) => event.type === workflow.cancelOn || carriesStart(event, workflow);
+  if (!events.some(isPreviewed)) return events;
   const known = new KnownEvents();
   for (const { name, value } of key.entries.list<KnownEvent>({ prefix: KNOWN_EVENT_PREFIX })) known.load(name, value);
-  return events.filter(({ event, topic }) => event.type !== cancelOn || known.compare(event, topic) === 'new');
+  return events.filter((one) => !isPreviewed(one) || known.compare(one.event, one.topic) === 'new');
 }
 
 function retryVersionOf({ state }: CurrentKey): number | undefined {
@@ -181,14 +194,18 @@ function phaseOfStep(step: StepRecord, key: CurrentKey): RunPhase | undefined {
   return dueAtMs > key.nowMs ? 'delayed' : 'waiting';
 }
 
-function committedOutcome({ restart }: Definition, key: CurrentKey, { run, start }: WantedRun): RunOutcome | number {
+function committedOutcome(
+  { restart }: Definition,
+  key: CurrentKey,
+  { run, start, isCarried }: WantedRun,
+): RunOutcome | number {
   const stored = withHead(key);
   if (stored === undefined) return { status: 'missing', run: 0 };
   if (run !== undefined || start === undefined) return outcomeIn(stored, run);
   const known = startsOf(stored);
   const found = findStart(known, start);
   // Without `restart`, every start leads to the key's one run.
-  if (found === undefined && restart && knowsAllStarts(stored.head, known)) return lostOutcome(0);
+  if (found === undefined && restart && !isCarried && knowsAllStarts(stored.head, known)) return lostOutcome(0);
   return outcomeIn(stored, found?.run);
 }
 

@@ -50,7 +50,9 @@ async function readByPhase({ flows }: Web): Promise<void> {
   assert.equal([await keysIn('suspended'), await keysIn('waiting')], [['waiting'], []]);
 }
 
-async function tryNewCalls({ jobs }: Web): Promise<void> {
+async function tryNewCalls({ jobs, flows }: Web): Promise<void> {
+  const sending = flows.send('unsent', 'approved', 'ada', { start: { data: null } });
+  await assert.rejects(sending, /does not know send with start.*upgrade the worker/);
   await assert.rejects(collect(jobs.list({ reverse: true })), /does not know list.*upgrade the worker/);
   for (const which of ['guest/done', {}])
     await assert.rejects(jobs.remove(which), /does not know remove.*upgrade the worker/);

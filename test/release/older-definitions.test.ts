@@ -19,6 +19,7 @@ for (const [kind, definition] of Object.entries({
     const topology = await testTopology({ handlers: [definition] });
     try {
       const runs = runsOf(topology, definition);
+      await assert.rejects(runs.send('a', 'go', 1, { start: { data: null } }), /needs a workflow|an older copy/);
       await runs.pause();
       for (const key of ['a', 'b']) await runs.start(null, { key });
       assert.is(await runs.cancel({ prefix: 'a' }), 1);

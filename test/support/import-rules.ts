@@ -116,6 +116,7 @@ function appFile(name: string, ...more: string[]): ImportRule {
 const RUNS = [
   'core/hooks/index.ts',
   'core/hooks/run-host.ts',
+  'core/hooks/topic-definition.ts',
   'core/kit/resolve-settings.ts',
   'core/events/entries/run-kind.ts',
   'core/events/entries/run-listing.ts',

@@ -70,6 +70,19 @@ export interface RunTaskSetting {
   readonly endBackoff?: true;
   /** Removes a waiting task. Unlike an abort, this needs no second commit for an outcome. */
   readonly discard?: true;
+  /** For a request: the index of the result's event that it precedes. By default, it follows all of them. */
+  readonly sentBefore?: number;
+}
+
+/** What their results can have, beyond a handler's. */
+export interface RunResult {
+  /** Events that the key has accepted earlier, and that no run will read. The commit stores each as a dead letter. */
+  readonly unread?: readonly UnreadEvent[];
+}
+
+export interface UnreadEvent {
+  readonly event: Delivery['event'];
+  readonly why: string;
 }
 
 /** The error code of a task that its run no longer needs. */

@@ -15,6 +15,7 @@ import { merged } from '../../kit/merged.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import type { Delivery, HandlerResult } from '../contracts.ts';
 import type { EntryChanges } from '../entries/entries.ts';
+import type { RunResult } from '../entries/run-kind.ts';
 import { type CloudEvent, type EventInit, isRecord } from '../envelope/envelope.ts';
 import type { PlainError, TaskChange } from '../tasks/task-record.ts';
 import { replyTopicOf } from '../topics/names.ts';
@@ -90,7 +91,7 @@ export interface Reply {
 }
 
 /** A checked result, with the replies to its requests. */
-export interface RepliedResult extends HandlerResult {
+export interface RepliedResult extends HandlerResult, RunResult {
   readonly entries?: EntryChanges;
   readonly tasks?: readonly TaskChange[];
   readonly replies?: readonly Reply[];

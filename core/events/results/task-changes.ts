@@ -32,6 +32,7 @@ const CAUSES_MAX = 5;
 const ERROR_TEXT_MAX = 4000;
 
 const NAMES = ['data', 'timeoutMs', 'retry', 'limiter', 'eager', 'request'];
+const NAMES_OF_RUNS = ['resumes', 'sentBefore'];
 const OPTIONS = written({
   limiter: derived(textLike({ expected: 'the name of a limiter', pattern: /^[\w.-]+$/ })),
   timeoutMs: number({ min: 1, max: 86_400_000, otherwise: 1 }),
@@ -103,7 +104,8 @@ export function taskChangesOf(
 
 function checkNames(at: string, setting: Readonly<Record<string, unknown>>, from: 'handler' | 'setState'): void {
   for (const name of Object.keys(setting)) {
-    const isKnown = NAMES.includes(name) || name === 'resumes' || (name === 'progress' && from === 'setState');
+    const isKnown =
+      NAMES.includes(name) || NAMES_OF_RUNS.includes(name) || (name === 'progress' && from === 'setState');
     if (!isKnown && setting[name] !== undefined) throw new RefusedError(`${at}.${name}: ${unknownKey(name, NAMES)}`);
   }
 }

@@ -1,11 +1,13 @@
 /** The events that a key keeps until a `waitFor` takes them: how many, and for how long. */
 
-import type { CloudEvent } from '../../../core/hooks/index.ts';
+import type { CloudEvent, Delivery } from '../../../core/hooks/index.ts';
+import { carriesStart } from '../../runs/carried-start.ts';
+import { storedAtMsOf } from '../../runs/commands.ts';
 import { WEEK_MS } from '../../runs/definition.ts';
 import { UsageError } from '../../runs/errors.ts';
 import { copyOf } from '../../runs/values.ts';
 import type { StoredEvent } from '../stored/records.ts';
-import { RUN_MAX, type Run } from '../stored/run.ts';
+import { RUN_MAX } from '../stored/run.ts';
 import { clearRefusal, takeNumber } from '../stored/transitions.ts';
 import { proceed } from './proceed.ts';
 import type { Turn } from './turn.ts';
@@ -22,16 +24,16 @@ const NOT_STARTED_MAX: Limits = { events: 100, bytes: 4_000_000 };
 const CANCEL_KEEP_MS = 3_600_000;
 
 /** @throws UsageError if no wait takes the event, and the key has no room for it */
-export async function addEarlyEvent(turn: Turn, event: CloudEvent, storedAtMs: number): Promise<void> {
+export async function addEarlyEvent(turn: Turn, delivery: Delivery): Promise<void> {
   const { run } = turn;
-  const early = keepEvent(run, event, storedAtMs);
+  const early = keepEvent(turn, delivery);
   const max = run.phase === 'empty' ? NOT_STARTED_MAX : STARTED_MAX;
   turn.event = early;
   if (run.head.status === 'running') await proceed(turn);
   else if (run.phase === 'empty') expireEarlyEvents(turn);
   const isTaken = !run.early.has(early.number);
   if (isTaken) return;
-  reportKept(turn, event);
+  reportKept(turn, early.event);
   if (run.early.size > max.events || run.head.bytes > max.bytes) refuseEvent(turn, early, max);
 }
 
@@ -51,6 +53,8 @@ function reportKept(turn: Turn, event: CloudEvent): void {
   const { run, workflow, warn } = turn;
   const type = JSON.stringify(event.type);
   if (run.row.retry !== null) warn(`kept ${type}`, `event ${type} is kept for a retry: the run has failed`);
+  else if (run.row.event === 'ignore' && run.head.waitingChildren !== undefined && !carriesStart(event, workflow))
+    warn(`kept ${type}`, `event ${type} is kept only for a child that has asked for this key: the run has ended`);
   reportStrayCall(turn, event);
   if (event.type === workflow.cancelOn)
     warn('early cancel', `event ${type} finds no run: it cancels one that starts within an hour`);
@@ -71,8 +75,11 @@ function reportStrayCall({ run, workflow, warn }: Turn, { type, withdraws, workf
     );
 }
 
-export function keepEvent(run: Run, event: CloudEvent, storedAtMs: number): StoredEvent {
+export function keepEvent({ run, workflow }: Turn, delivery: Delivery): StoredEvent {
+  const { event, partition, offset } = delivery;
+  const storedAtMs = storedAtMsOf(delivery, run.nowMs);
   const early = { number: takeNumber(run.head), atMs: run.nowMs, storedAtMs, event: copyOf(event) };
+  if (carriesStart(event, workflow)) Object.assign(early, { partition, offset });
   run.addEarly(early);
   return early;
 }

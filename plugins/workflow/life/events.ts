@@ -1,7 +1,6 @@
 /** What a turn does with an event. */
 
 import type { CloudEvent } from '../../../core/hooks/index.ts';
-import { storedAtMsOf } from '../../runs/commands.ts';
 import { isOwned } from '../../runs/owner.ts';
 import { showsRefusal } from '../../runs/refused-start.ts';
 import { repliesForReplaced } from '../../runs/replaced-child.ts';
@@ -10,6 +9,7 @@ import type { Warn } from '../../runs/scope.ts';
 import { askForResult } from '../earlier-releases/result-requests.ts';
 import { type HandlerCall, inputOf } from '../inputs.ts';
 import { noteDecision, noteRefusal } from '../stored/transitions.ts';
+import { startIfNeeded } from './carried-starts.ts';
 import { endBackoffs, obey } from './commands.ts';
 import { addEarlyEvent, expireEarlyEvents, keepEvent } from './early-events.ts';
 import { forgetAfter } from './expiry.ts';
@@ -24,7 +24,7 @@ export async function takeEvent(turn: Turn, event: CloudEvent, call: HandlerCall
   if (run.phase === 'empty') expireEarlyEvents(turn);
   const isRecorded = await recordEvent(turn, event, call);
   if (isRecorded) await continueAfter(turn, event);
-  else await addEarlyEvent(turn, event, storedAtMsOf(call, run.nowMs));
+  else await addEarlyEvent(turn, call);
   rememberEvent(turn, event, call.topic);
 }
 
@@ -32,7 +32,7 @@ export async function takeEvent(turn: Turn, event: CloudEvent, call: HandlerCall
 export async function takeEventAlone(turn: Turn, event: CloudEvent, call: HandlerCall): Promise<void> {
   const { run, timers } = turn;
   const isRecorded = await recordEvent(turn, event, call);
-  if (!isRecorded) keepEvent(run, event, storedAtMsOf(call, run.nowMs));
+  if (!isRecorded) keepEvent(turn, call);
   rememberEvent(turn, event, call.topic);
   if (run.isStopped) return;
   timers.forget = null;
@@ -81,6 +81,9 @@ async function recordEvent(turn: Turn, event: CloudEvent, call: HandlerCall): Pr
     case 'resultRequest':
       await askForResult(turn, call.replyLater() ?? '', input.run, call.entries);
       return true;
+    case 'eventWithStart':
+      await startIfNeeded(turn, event, call);
+      return false;
     case 'event':
       if (run.row.event === 'keep' || keepsEventForNext(run)) return false;
       reportIgnored(event, warn);

@@ -14,9 +14,10 @@ import { conclude, dropForgotten } from './conclude.ts';
 import { forgetAfter } from './expiry.ts';
 import { awaitsOnFailure } from './on-failure.ts';
 import { beginNextRound } from './rounds.ts';
-import { awaitsReply, reportOutliving, reportUnread, stopStep } from './stop.ts';
+import { awaitsReply, reportOutliving, stopStep } from './stop.ts';
 import type { Turn } from './turn.ts';
 import { abortUndos, undoNext } from './undo.ts';
+import { reportUnread, settleUnread } from './unread-events.ts';
 
 /** Each stage returns whether it is complete, so that the next one may begin. */
 const STAGES = [passOnResults, stopPendingSteps, cancelCalls, undoSteps];
@@ -30,7 +31,7 @@ export async function finish(turn: Turn): Promise<void> {
   }
   const nextRound = turn.run.result?.nextRound;
   if (nextRound !== undefined) beginNextRound(turn, nextRound);
-  else if (!awaitsOnFailure(turn.cached)) end(turn);
+  else if (!awaitsOnFailure(turn.cached)) await end(turn);
 }
 
 /** The steps that an ending run waits for still continue `run`, but nothing new starts. */
@@ -105,10 +106,13 @@ async function undoSteps(turn: Turn): Promise<boolean> {
   return true;
 }
 
-function end(turn: Turn): void {
-  const { head, nowMs } = turn.run;
+async function end(turn: Turn): Promise<void> {
+  const { head, nowMs, early } = turn.run;
+  const isRewound = head.undoing !== undefined && head.retry === 'requested';
+  const isSettled = isRewound || early.size === 0 || (await settleUnread(turn));
+  if (!isSettled) return;
   endRun(head, nowMs);
-  if (head.status !== 'done' && head.retry === 'requested') {
+  if (isRewound) {
     applyRetry(turn, 'rewind');
     turn.wakeBy(nowMs);
     return;

@@ -10,34 +10,32 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { type CloudEvent, type Handling, RequestError } from '../../../core/hooks/index.ts';
+import { type CloudEvent, type Delivery, type Handling, RequestError } from '../../../core/hooks/index.ts';
 import { limitCallers } from '../../runs/callers.ts';
-import { cancelText, dueAtMsOf, storedAtMsOf } from '../../runs/commands.ts';
-import { causeOfRun, dataDigestOf, reusedIdWarning, runIdOf } from '../../runs/ids.ts';
+import { carriesStart } from '../../runs/carried-start.ts';
+import { cancelText, storedAtMsOf } from '../../runs/commands.ts';
+import { dataDigestOf, identityOf, reusedIdWarning } from '../../runs/ids.ts';
 import {
   DROP_REASONS,
   findOriginal,
   findStart,
   type KeyStarts,
   type KnownStart,
-  type KnownStarts,
   NEVER_HANDLED_MS,
-  withStart,
 } from '../../runs/known-starts.ts';
 import { hasChosenKey, isOwned, isSameChild, keyIsTaken } from '../../runs/owner.ts';
 import { hasEnded } from '../../runs/run-state.ts';
-import { check, copyOf, sizeOf, writeOutput } from '../../runs/values.ts';
+import { copyOf, sizeOf } from '../../runs/values.ts';
 import { parentIdOf } from '../steps/ids.ts';
-import type { NewStart, StoredEvent } from '../stored/records.ts';
+import type { NewStart } from '../stored/records.ts';
 import type { Run } from '../stored/run.ts';
-import { addBytes, beginRun, clearRefusal, setCallers, setOwner, takeNumber } from '../stored/transitions.ts';
+import { addBytes, beginRun, clearRefusal, noteWaitingChild, setCallers, setOwner } from '../stored/transitions.ts';
+import { checkedStart, remember, takeStart } from './accept-start.ts';
 import { applyRetry, cancelOpenRun } from './commands.ts';
-import { keepEvent, takeEarlyCancel } from './early-events.ts';
+import { takeEarlyCancel } from './early-events.ts';
 import { keepReplaced } from './results.ts';
 import type { Turn } from './turn.ts';
 
-/** How many events can wait for the key's next run. They must fit into one commit. */
-const NEXT_EVENTS_MAX = 20;
 const HAS_RUN = 'the key already has a run';
 const OTHER_DATA = DROP_REASONS.otherData;
 const DROPPED = "is dropped, and the key's result is that run's. If each start must run, give each its own key";
@@ -54,8 +52,7 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling)
   const caller = call.replyLater();
   clearRefusal(head);
   if (run.row.start === 'begin') {
-    begin(turn, await checked(turn, event, call));
-    if (takeEarlyCancel(turn, storedAtMsOf(call, run.nowMs))) cancelOpenRun(turn, cancelText(workflow.cancelOn));
+    await beginFirst(turn, call);
     return addCaller(turn, caller, event);
   }
   const starts = startsOf(run);
@@ -65,6 +62,7 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling)
     // A parent asks again and again, which must not push out the key's other ids.
     if (findStart(starts, event) === undefined)
       rememberDrop(run, event, caller, { run: head.number ?? 0, dropped: 'taken' });
+    if (hasChosenKey(event) && workflow.restart) noteWaitingChild(head, identityOf(event));
     if (hasChosenKey(event)) turn.replies.push(keyIsTaken(caller, hasEnded(head) ? 'ended' : 'open'));
     else refuse(turn, event, caller, DROP_REASONS.taken);
     return;
@@ -73,6 +71,13 @@ export async function recordStart(turn: Turn, event: CloudEvent, call: Handling)
   // A request gets its outcome as its reply.
   if (caller === null) rememberJoin(run, event, caller);
   join(turn, event, caller);
+}
+
+/** Begins the run of a key that has none. @throws UsageError if the event does not match `input` */
+export async function beginFirst(turn: Turn, start: Delivery): Promise<void> {
+  const { run, workflow } = turn;
+  begin(turn, await checkedStart(turn, start));
+  if (takeEarlyCancel(turn, storedAtMsOf(start, run.nowMs))) cancelOpenRun(turn, cancelText(workflow.cancelOn));
 }
 
 export function startsOf({ extras, start, head }: Run): KeyStarts {
@@ -108,7 +113,6 @@ function hasOtherData(run: Run, { atMs, digest }: KnownStart, event: CloudEvent)
 /** Handles a new start of a key that has a run. */
 async function restart(turn: Turn, event: CloudEvent, call: Handling, caller: string | null): Promise<void> {
   const { run } = turn;
-  const { head } = run;
   const { next } = run.extras;
   if (next !== undefined) return joinNext(turn, next, event, caller);
   const action = run.row.start;
@@ -117,8 +121,7 @@ async function restart(turn: Turn, event: CloudEvent, call: Handling, caller: st
     rememberJoin(run, event, caller);
     return join(turn, event, caller);
   }
-  const start = { ...(await checked(turn, event, call)), number: takeNumber(head) };
-  remember(run, event, { run: start.number });
+  const start = await takeStart(turn, call);
   if (action !== 'replace') return setNext(turn, start, caller);
   replace(turn, start);
   addCaller(turn, caller, event);
@@ -128,34 +131,26 @@ async function restart(turn: Turn, event: CloudEvent, call: Handling, caller: st
 export function beginNext(turn: Turn): boolean {
   const { next } = turn.run.extras;
   if (next === undefined || !hasEnded(turn.run.head)) return false;
-  const events = eventsForNext(turn.run);
   turn.run.setExtra('next', undefined);
   replace(turn, next);
-  for (const { event, storedAtMs } of events) keepEvent(turn.run, event, storedAtMs);
   return true;
 }
 
-export function keepsEventForNext(run: Run): boolean {
-  return run.extras.next !== undefined && eventsForNext(run).length < NEXT_EVENTS_MAX;
+/** Whether a start waits for the end of the key's run. */
+export function keepsEventForNext({ extras, head }: Run): boolean {
+  return extras.next !== undefined || head.waitingChildren !== undefined;
 }
 
-function eventsForNext({ early, extras }: Run): StoredEvent[] {
-  return [...early.values()].filter(({ number }) => number > (extras.next?.number ?? Infinity));
+/** A new run gets the unread events that have come after its start, and those that carry a start. @returns the number before them */
+function lastNumberBefore({ run, workflow }: Turn, { start, number = run.head.order }: NewStart): number {
+  const arrival = run.head.waitingChildren?.[identityOf(start.event)] ?? number;
+  const passing = [...run.early.values()].find(({ event }) => carriesStart(event, workflow));
+  return Math.min(arrival, (passing?.number ?? Infinity) - 1);
 }
 
-async function checked({ run, cached: { services } }: Turn, event: CloudEvent, call: Handling): Promise<NewStart> {
-  const stored = copyOf(event);
-  const outcome = await check(services.workflow.input, stored.data, 'the event that starts the run');
-  if ('error' in outcome) throw outcome.error;
-  const dueAtMs = dueAtMsOf(call, run.nowMs);
-  const { partition, offset } = call;
-  const start = { event: stored, partition, offset, output: writeOutput(stored.data, outcome.value) };
-  return { start, id: runIdOf(services.pipeline, call), cause: causeOfRun(call), dueAtMs, callers: [] };
-}
-
-function replace(turn: Turn, start: NewStart): void {
+export function replace(turn: Turn, start: NewStart): void {
   keepReplaced(turn);
-  turn.run.clear();
+  turn.run.clear(lastNumberBefore(turn, start));
   turn.hasReplaced = true;
   turn.timers.retry = null;
   begin(turn, start);
@@ -172,7 +167,7 @@ function begin({ run, cached, workflow }: Turn, newStart: NewStart): void {
   cached.startOver();
 }
 
-function setNext(turn: Turn, next: NewStart, caller: string | null): void {
+export function setNext(turn: Turn, next: NewStart, caller: string | null = null): void {
   const callers = caller === null ? next.callers : withCaller(turn, next.callers, caller);
   turn.run.setExtra('next', { ...next, callers });
 }
@@ -266,15 +261,4 @@ function rememberJoin(run: Run, event: CloudEvent, caller: string | null, next?:
 
 function rememberDrop(run: Run, event: CloudEvent, caller: string | null, fate: KnownStart): void {
   remember(run, event, { ...fate, atMs: caller === null ? run.nowMs : NEVER_HANDLED_MS });
-}
-
-function remember(run: Run, event: CloudEvent, fate: KnownStart): void {
-  const earlier = run.extras.starts ?? firstStartOf(run);
-  run.setExtra('starts', withStart(earlier, event, { atMs: run.nowMs, ...fate, digest: dataDigestOf(event.data) }));
-}
-
-function firstStartOf({ start, extras, nowMs }: Run): KnownStarts {
-  if (start === undefined) return [];
-  const { data } = extras.first ?? start.event;
-  return withStart([], start.event, { atMs: nowMs, run: 0, digest: dataDigestOf(data) });
 }

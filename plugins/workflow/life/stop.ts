@@ -2,7 +2,6 @@
 
 import { labelOf } from '../../runs/run-state.ts';
 import { cancelChild } from '../steps/send.ts';
-import { andMore } from '../stored/labels.ts';
 import { undoesSteps } from '../stored/phases.ts';
 import type { StoredStep } from '../stored/records.ts';
 import type { Run } from '../stored/run.ts';
@@ -54,17 +53,6 @@ export function reportOutliving({ run, warn }: Turn, record: StoredStep): void {
   if (getsCancel || record.hasUndo) return;
   const fix = 'Start a workflow or a job with child, which cancels it';
   warn('outlives', `${labelOf(record)} to ${record.child?.topic} goes on, although the run is undone. ${fix}`);
-}
-
-/** Call it when the run ends. Its events stay with it, and the key's next run gets only those that came after its own start. */
-export function reportUnread({ run, warn }: Turn): void {
-  // A retry may still read them.
-  if (run.row.event === 'keep') return;
-  const unread = [...run.early.values()].filter(({ number }) => number < (run.extras.next?.number ?? Infinity));
-  const [first] = unread;
-  if (first === undefined) return;
-  const events = andMore(JSON.stringify(first.event.type), unread.length - 1);
-  warn('unread', `it has ended without reading event ${events}: see its early events`);
 }
 
 function mayHaveEffect(run: Run, { isUncertain, heldIn, task, attempts, hasLost }: StoredStep): boolean {

@@ -12,6 +12,7 @@ import { lookForNewerCode } from './newer-runs.ts';
 import { proceed } from './proceed.ts';
 import type { Turn } from './turn.ts';
 import { tryHeldUndo } from './undo.ts';
+import { settleUnread } from './unread-events.ts';
 
 /** @param command  set if the timer is the older form of a cancel or a retry */
 export async function takeTimer(turn: Turn, timer: Timer, command: Command | null): Promise<void> {
@@ -22,6 +23,7 @@ export async function takeTimer(turn: Turn, timer: Timer, command: Command | nul
   if (head.status === 'not-started') return expireEarlyEvents(turn);
   if (head.status === 'running') return await proceed(turn);
   // A repair has ended the run.
+  if (!(await settleUnread(turn))) turn.timers.continue = { at: nowMs };
   const { endedAtMs = nowMs } = head;
   turn.timers.forget = forgetAfter(turn.workflow.keepMs, endedAtMs);
   turn.answer();

@@ -105,6 +105,16 @@ class Child extends Call {
     super.start(run, record);
   }
 
+  /** The child's start has to arrive first. Otherwise the key's last run would get the event, and ignore it. */
+  override beforeEmit(run: Run, { partitionkey }: EventInit): void {
+    const { record, replay } = this;
+    if (partitionkey === undefined || partitionkey !== this.#chosenKey) return;
+    if (record === undefined || isStartedChild(record) || replay.isOver || run.phase !== 'advancing') return;
+    this.start(run, record);
+    run.sendNow(record);
+    replay.update(this);
+  }
+
   /** It begins with the parent's key, and adds no slash, so it has the parent's tenant. */
   #newKey({ head }: Run): string {
     const { key } = this.replay.services;

@@ -108,7 +108,9 @@ export abstract class Send extends Request {
 
 class Emit extends Send {
   async begin(run: Run): Promise<void> {
-    run.emit(await this.checked());
+    const emitted = await this.checked();
+    for (const request of this.replay.unstarted) if (request instanceof Call) request.beforeEmit?.(run, emitted.event);
+    run.emit(emitted);
     run.end(run.begin(this), 'done');
   }
 }
@@ -147,6 +149,9 @@ export class Call extends Send {
     record.sentAs = digests.sentAs;
     this.#send(run, record);
   }
+
+  /** Called if `run` emits an event after this call, and the call is not sent yet. */
+  beforeEmit?(run: Run, event: EventInit): void;
 
   /** A held call still has its request, whose event is a dead letter. */
   #redrive(run: Run, record: StoredStep, { sent, sentAs }: Pick<StoredStep, 'sent' | 'sentAs'>): void {

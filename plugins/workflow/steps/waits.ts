@@ -7,6 +7,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, parseTime, type Timer } from '../../../core/hooks/index.ts';
+import { carriesStart, withoutCarriedStart } from '../../runs/carried-start.ts';
 import { messageOf } from '../../runs/errors.ts';
 import { faultInNumbers, faultInOptions } from '../../runs/options.ts';
 import { labelOf } from '../../runs/run-state.ts';
@@ -153,15 +154,17 @@ export class Wait extends Request {
   async take(run: Run, record: StoredStep, found: StoredEvent, current: StoredEvent | undefined): Promise<void> {
     const { event, number, storedAtMs } = found;
     const checked = await check(this.#schema, event.data, `event ${JSON.stringify(event.id)}`);
+    const needsLetter = carriesStart(event, this.replay.services.workflow) && run.early.has(number);
     run.removeEarly(found);
     this.replay.waiting.forget(found);
     if ('value' in checked) {
       this.raced.onTaken(found);
       const output = writeOutput(event.data, checked.value);
-      return run.end(record, 'done', { result: event, output, arrival: { number, storedAtMs } });
+      return run.end(record, 'done', { result: withoutCarriedStart(event), output, arrival: { number, storedAtMs } });
     }
     if (found === current) throw checked.error;
     this.raced.onRejected(found);
+    if (needsLetter) return run.giveUp(found, messageOf(checked.error));
     this.replay.services.warn('schema', `${labelOf(this)} drops an early event: ${messageOf(checked.error)}`);
   }
 

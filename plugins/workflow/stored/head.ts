@@ -38,8 +38,10 @@ export interface RunHead extends Refusal, Readonly<ShownFields> {
   readonly number?: number;
   /** Steps and events up to this number belong to a run that it has replaced. Each commit removes some. */
   readonly replacedUpTo?: number;
-  /** If set, it takes the place of `replacedUpTo` for events, because a new round keeps them. */
+  /** If set, it takes the place of `replacedUpTo` for events, because a new round or run may keep some. */
   readonly earlyReplacedUpTo?: number;
+  /** The children that have found the key taken by this run, each with the `order` of that time. They get the later events. */
+  readonly waitingChildren?: Readonly<Record<string, number>>;
   /** See result-requests.ts. */
   readonly asked?: { readonly waiting: Askers } | undefined;
   readonly kept?: KeptOutcomes | undefined;

@@ -10,6 +10,7 @@ import { isCommand } from '../../runs/commands.ts';
 import { dataDigestOf, digestOf, IDS_MAX } from '../../runs/ids.ts';
 
 export const KNOWN_EVENT_PREFIX = 'id/';
+const DEAD_PREFIX = 'dead/';
 const REDRIVE_SUFFIX = /~r\d+$/;
 
 export type KnownEvent = readonly [number: number, identity: string, digest: string, ofBytes?: string];
@@ -28,7 +29,8 @@ export class KnownEvents {
   compare(event: CloudEvent, topic: string): 'new' | 'repeat' | 'other data' {
     if (this.#entries.size === 0 || !countsOnce(event)) return 'new';
     const identity = identityOf(event);
-    const earlier = [...this.#entries.values()].filter((known) => known[1] === identity);
+    const asDead = event.redriveof === undefined ? DEAD_PREFIX + identity : null;
+    const earlier = [...this.#entries.values()].filter((known) => known[1] === identity || known[1] === asDead);
     if (earlier.length === 0) return 'new';
     const digests = digestsOf(event);
     if (earlier.some(([, , ...stored]) => stored.every((digest, at) => digest === digests[at]))) return 'repeat';
@@ -40,6 +42,17 @@ export class KnownEvents {
     if (!countsOnce(event) || this.compare(event, topic) !== 'new') return undefined;
     const name = KNOWN_EVENT_PREFIX + (this.#nextNumber % IDS_MAX);
     const known: KnownEvent = [this.#nextNumber, identityOf(event), ...digestsOf(event)];
+    this.load(name, known);
+    return [name, known];
+  }
+
+  /** An accepted event has become a dead letter. Its redrive counts, and a repeat still does not. @returns the entry to store */
+  noteDeadLetter(event: CloudEvent): readonly [name: string, KnownEvent] | undefined {
+    const identity = identityOf(event);
+    const found = [...this.#entries].find(([, known]) => known[1] === identity);
+    if (found === undefined) return undefined;
+    const [name, [number, , ...digests]] = found;
+    const known: KnownEvent = [number, DEAD_PREFIX + identity, ...digests];
     this.load(name, known);
     return [name, known];
   }
@@ -61,7 +74,7 @@ function isEmitted(event: CloudEvent, topic: string): boolean {
 }
 
 function identityOf({ type, source, id, redriveof, eventpart }: CloudEvent): string {
-  // A dead letter is not remembered. So its redrive counts, unless a repeat has taken effect meanwhile.
+  // An event that has failed is not remembered. So its redrive counts, unless a repeat has taken effect meanwhile.
   const firstId = redriveof === undefined ? id : id.replace(REDRIVE_SUFFIX, '');
   return eventpart === undefined ? digestOf(type, source, firstId) : digestOf(type, source, firstId, eventpart);
 }

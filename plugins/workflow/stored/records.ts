@@ -92,7 +92,8 @@ export interface ChildStop {
   hasFinished?: true;
 }
 
-export interface StoredEvent extends EarlyEvent {
+/** It has a partition and an offset only if it carries a start. */
+export interface StoredEvent extends EarlyEvent, StartPlace {
   readonly number: number;
   /** When its topic stored it. */
   readonly storedAtMs: number;

@@ -13,7 +13,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import type { RunTaskSetting } from '../../../core/events/entries/run-kind.ts';
+import type { RunTaskSetting, UnreadEvent } from '../../../core/events/entries/run-kind.ts';
 import type { EmittedEvent, Entry, TaskSetting } from '../../../core/hooks/index.ts';
 import { recordIn } from '../../runs/errors.ts';
 import type { KnownStarts } from '../../runs/known-starts.ts';
@@ -40,7 +40,7 @@ import { addBytes, clearRun, holdRun, stampCommit, takeNumber } from './transiti
 
 export const RUN_MAX = { steps: 50_000, bytes: 200_000_000 } as const;
 /** Far enough below the runtime's limits for one result that the last change always fits. */
-const COMMIT_MAX = { changes: 400, bytes: 2_000_000 } as const;
+const COMMIT_MAX = { changes: 400, bytes: 2_000_000, letters: 50 } as const;
 const LEFTOVERS_PER_COMMIT = 1000;
 const UNITS = Object.entries({ h: 3_600_000, min: 60_000, s: 1000 });
 
@@ -74,6 +74,7 @@ export class Run {
   readonly #entries = new Map<string, unknown>();
   readonly #tasks = new Map<string, (TaskSetting<TaskData> & RunTaskSetting) | null>();
   readonly #events: EmittedEvent[] = [];
+  readonly #unread: UnreadEvent[] = [];
   readonly #created = new Set<StoredStep>();
   #changedBytes = 0;
   /** A turn saves a step several times, and measures its result once. */
@@ -129,7 +130,9 @@ export class Run {
 
   /** Whether the next commit should take no more changes. */
   get isFull(): boolean {
-    return this.#entries.size >= COMMIT_MAX.changes || !this.hasRoomForTask;
+    return (
+      this.#entries.size >= COMMIT_MAX.changes || this.#unread.length >= COMMIT_MAX.letters || !this.hasRoomForTask
+    );
   }
 
   get hasChanges(): boolean {
@@ -179,12 +182,18 @@ export class Run {
     this.#entries.set(name, value ?? null);
   }
 
-  /** Makes room for the key's next run. */
-  clear(): void {
+  /** Makes room for the key's next run, which keeps the events after this number. */
+  clear(earlyUpTo: number): void {
     for (const step of this.steps.values()) this.#leftovers.push(entryName('step', step));
-    for (const early of this.early.values()) this.#leftovers.push(entryName('early', early));
-    for (const all of [this.steps, this.early, this.pending, this.held]) all.clear();
-    clearRun(this.head);
+    for (const all of [this.steps, this.pending, this.held]) all.clear();
+    clearRun(this.head, earlyUpTo);
+    for (const early of this.early.values()) {
+      if (early.number > earlyUpTo) addBytes(this.head, sizeOf(early.event));
+      else {
+        this.early.delete(early.number);
+        this.#leftovers.push(entryName('early', early));
+      }
+    }
     this.setResult(undefined);
     this.setExtra('first', undefined);
     this.setExtra('shown', undefined);
@@ -281,6 +290,14 @@ export class Run {
     addBytes(this.head, -sizeOf(early.event));
   }
 
+  /** Makes the event a dead letter. */
+  giveUp(early: StoredEvent, why: string): void {
+    const { event } = early;
+    this.removeEarly(early);
+    this.#unread.push({ event, why });
+    this.#changedBytes += sizeOf(event);
+  }
+
   /** Starts the task of a step, or of its undo once it has one. */
   startTask(step: StoredStep, setting: Omit<TaskSetting, 'data'>, child?: ChildAddress): void {
     const ref = this.#nextToken;
@@ -294,6 +311,12 @@ export class Run {
     });
     this.#changedBytes += sizeOf(setting.request?.event.data);
     this.save(step);
+  }
+
+  /** A commit sends its requests after its emits. This puts the step's request before the emits that are still to come. */
+  sendNow(step: StoredStep): void {
+    const name = taskNameOf(step);
+    this.#tasks.set(name, { ...this.#tasks.get(name), sentBefore: this.#events.length });
   }
 
   /** @param redrive  false discards the dead letter */
@@ -336,6 +359,11 @@ export class Run {
   /** The changes since the last call, as a handler's result. */
   takeChanges() {
     for (const name of this.#leftovers.splice(-LEFTOVERS_PER_COMMIT)) this.#entries.set(name, null);
+    // This cannot happen sooner, because a turn remembers its own event last.
+    for (const { event } of this.#unread) {
+      const entry = this.knownEvents.noteDeadLetter(event);
+      if (entry !== undefined) this.setEntry(...entry);
+    }
     stampCommit(this.head, {
       stepCount: this.steps.size,
       earlyCount: this.early.size || undefined,
@@ -347,6 +375,7 @@ export class Run {
       entries: Object.fromEntries(this.#entries),
       ...(this.#tasks.size > 0 && { tasks: Object.fromEntries(this.#tasks) }),
       ...(this.#events.length > 0 && { events: this.#events.splice(0) }),
+      ...(this.#unread.length > 0 && { unread: this.#unread.splice(0) }),
     };
     this.#commits += 1;
     this.#committedOrder = this.head.order;

@@ -35,6 +35,7 @@ const LEAVES = {
 /** What belongs to one ending of a run, besides its error. */
 const ENDING = ['stack', 'failure', 'isExpected', 'skipsUndo', 'retry', 'hasEndedRound'] as const;
 const REFUSAL_CHARS_MAX = 1000;
+const WAITING_CHILDREN_MAX = 100;
 
 function set(head: RunHead, fields: Fields): void {
   Object.assign(head, fields);
@@ -107,12 +108,20 @@ export function endRun(head: RunHead, nowMs: number): void {
   set(head, { status: head.undoing ?? 'done', undoing: undefined, endedAtMs: nowMs });
 }
 
-/** Makes way for the key's next run. What belongs to the key stays. */
-export function clearRun(head: RunHead): void {
+/** Makes way for the key's next run. What belongs to the key stays, and so do the events after `earlyReplacedUpTo`. */
+export function clearRun(head: RunHead, earlyReplacedUpTo = head.order): void {
   const { workflow, token, order, asked, kept, deadStart, refusedAtMs } = head;
   for (const name of Object.keys(head)) Reflect.deleteProperty(head, name);
   set(head, emptyHead(workflow));
   set(head, { token, order, asked, kept, deadStart, refusedAtMs, replacedUpTo: order });
+  if (earlyReplacedUpTo < order) set(head, { earlyReplacedUpTo });
+}
+
+/** A parent asks again and again for its child's key. Its first time counts. */
+export function noteWaitingChild(head: RunHead, child: string): void {
+  const { waitingChildren = {}, order } = head;
+  if (Object.keys(waitingChildren).length < WAITING_CHILDREN_MAX)
+    set(head, { waitingChildren: { [child]: order, ...waitingChildren } });
 }
 
 // Cancels

@@ -436,7 +436,17 @@ export class Executor implements RunSource, CommitListener {
       event.givenUp = null;
       this.#scheduler.end(event);
     }
-    this.#options.commits.add(commit);
+    this.#options.commits.add(this.#withUnread(commit));
+  }
+
+  #withUnread(commit: Commit): Commit {
+    const handled = commit.events[0];
+    if (commit.result.unread === undefined || handled === undefined) return commit;
+    const { topic, partition, key } = handled.delivery;
+    const unread = commit.result.unread.map(({ event, why }) =>
+      this.#letterOf({ delivery: { topic, partition, offset: -1, key, event }, attempt: 1 }, { message: why }),
+    );
+    return { ...commit, unread };
   }
 
   onCommitted(commits: readonly Commit[]): void {
@@ -692,7 +702,7 @@ export class Executor implements RunSource, CommitListener {
   }
 
   #letterOf(
-    { delivery, attempt: attempts }: PendingEvent,
+    { delivery, attempt: attempts }: Pick<PendingEvent, 'delivery' | 'attempt'>,
     failure: Pick<Failure, 'message' | 'stack'>,
     by = this.#options.step,
   ): DeadLetter {

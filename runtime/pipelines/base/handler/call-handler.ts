@@ -5,6 +5,7 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { RunResult } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { type DeliveredRecord, recordOf } from '../../../../core/events/envelope/plain-record.ts';
 import { RefusedError } from '../../../../core/events/results/failure.ts';
@@ -224,6 +225,12 @@ function withVerdict(checked: CheckedResult, { lastFailure }: Call, returned: un
   return lastFailure === undefined ? checked : { ...checked, isHandled: propertiesOf(returned).handled === true };
 }
 
+function withUnread(checked: CheckedResult, returned: unknown, { declares }: LoadedHandler): CheckedResult {
+  const { unread }: RunResult = propertiesOf(returned);
+  if (unread === undefined || declares?.view?.runs === undefined) return checked;
+  return { ...checked, result: { ...checked.result, unread } };
+}
+
 /** A timer that becomes a dead letter stays in its key's record, for a redrive. */
 function recordAfter(before: KeyRecord, timer: KeyTimer | null, { lastFailure }: Call, returned: unknown): KeyRecord {
   if (timer === null) return before;
@@ -270,7 +277,9 @@ function callWithState(
         cause: () => callIdOf(handling, text),
       };
       const plain = withVerdict(checkResult(returned, handling, called, warn), handling, returned);
-      const checked = declares?.tasks ? withTasks(plain, returned, loaded, called) : plain;
+      const checked = declares?.tasks
+        ? withTasks(withUnread(plain, returned, loaded), returned, loaded, called)
+        : plain;
       if (schema === true || checked.record === undefined || keepsState) return checked;
       // As the next event will find it.
       return andThen(checkState(schema, parseKeyRecord(checked.record).state, 'the returned state'), () => checked);

@@ -1,5 +1,6 @@
 /** Tasks in the calls of a key: the outcome that `onTask` gets, and the tasks that a result starts. */
 
+import type { RunTaskSetting } from '../../../../core/events/entries/run-kind.ts';
 import { estimateBytes, type StateView } from '../../../../core/events/entries/state-view.ts';
 import { RefusedError } from '../../../../core/events/results/failure.ts';
 import type { CheckedResult } from '../../../../core/events/results/handler-result.ts';
@@ -62,16 +63,19 @@ export function withTasks(
   const cause = call.cause();
   const lineage = call.lineage ?? {};
   const events = [...(checked.result.events ?? [])];
+  const requests: { eventIndex: number }[] = [];
   const changes = taskChangesOf(settings, from, (name, request) => {
     checkKeyLength(call.key);
     const task = { id: deriveId(pipeline, cause, 'task', name), lineage, order: nextOrder(clock) };
     if (request === undefined) return task;
     const { emitted, staysOpen, ...sending } = parseRequest(`tasks.${name}.request`, request, lineage);
-    return {
-      ...task,
-      id: staysOpen ? task.id + STAYS_OPEN : task.id,
-      unsent: { eventIndex: events.push(emitted) - 1, ...sending },
-    };
+    const { sentBefore }: RunTaskSetting = propertiesOf(propertiesOf(settings)[name]);
+    const follower = sentBefore === undefined ? undefined : checked.result.events?.[sentBefore];
+    const unsent = { eventIndex: follower === undefined ? events.length : events.indexOf(follower), ...sending };
+    events.splice(unsent.eventIndex, 0, emitted);
+    for (const earlier of requests) if (earlier.eventIndex >= unsent.eventIndex) earlier.eventIndex += 1;
+    requests.push(unsent);
+    return { ...task, id: staysOpen ? task.id + STAYS_OPEN : task.id, unsent };
   });
   const priority = named === undefined ? null : priorityIn(named);
   const tasks = changes.map((change) => (change.task === null && priority !== null ? { ...change, priority } : change));

@@ -13,6 +13,8 @@ interface CommitBase {
   /** The events that this commit finishes, all or none. */
   readonly events: readonly PendingEvent[];
   readonly result: RepliedResult;
+  /** The dead letters of the result's `unread` events. */
+  readonly unread?: readonly DeadLetter[];
   /** Called once, however the commit ends. */
   readonly onSettled?: ((isCommitted: boolean) => void) | undefined;
 }
@@ -114,6 +116,7 @@ export function batchOf(commit: Commit): OperatorBatch | undefined {
 }
 
 export function lettersOf(commit: Commit): readonly DeadLetter[] {
-  if (commit.type === 'given-up' && commit.givenUp.fate === 'dead-letter') return [commit.givenUp.letter];
-  return batchOf(commit)?.letters ?? [];
+  if (commit.type === 'given-up' && commit.givenUp.fate === 'dead-letter')
+    return [commit.givenUp.letter, ...(commit.unread ?? [])];
+  return commit.unread ?? batchOf(commit)?.letters ?? [];
 }

@@ -21,7 +21,7 @@ import { merged } from '../../../../core/kit/merged.ts';
 import { TransientMap, TransientSet } from '../../../../core/kit/transient-map.ts';
 import { instantOf } from '../../../events/shared/seams.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
-import { type Commit, type CommitPart, lettersOf } from '../../event-path/commit/commit.ts';
+import type { Commit, CommitPart } from '../../event-path/commit/commit.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
 import { HOLD_MS } from './eager-starts.ts';
 import type { OutcomeShortcut } from './outcome-shortcut.ts';
@@ -186,7 +186,7 @@ export class TaskOutcomes implements CommitPart {
     const taken = takenBy(commit);
     const task = taken && records.read(taken.ref, draft);
     if (task === null || task.id !== taken?.id) return;
-    const status = lettersOf(commit).length > 0 ? 'dead' : 'taken';
+    const status = commit.type === 'given-up' && commit.givenUp.fate === 'dead-letter' ? 'dead' : 'taken';
     const held = task.status === 'ready' ? this.#held.get(task.ref) : undefined;
     if (held === undefined) records.take(task, status, draft);
     else records.end(task, held, status, draft);

@@ -1,0 +1,105 @@
+/**
+ * What an ending run does with its unread events. Plain ones are only logged. Those that carry a start pass to the next run after a
+ * return, and otherwise become dead letters (E343).
+ */
+
+import type { CloudEvent } from '../../../core/hooks/index.ts';
+import { carriedIdOf, carriedStartOf, carriesStart } from '../../runs/carried-start.ts';
+import { UsageError } from '../../runs/errors.ts';
+import { andMore } from '../stored/labels.ts';
+import type { StoredEvent } from '../stored/records.ts';
+import type { Run } from '../stored/run.ts';
+import { takeStart } from './accept-start.ts';
+import type { Turn } from './turn.ts';
+
+export const NO_RESTART = "the key's run is over. Give the workflow restart: true, or remove that run";
+const UNREAD_BY_OWN_RUN = 'the run that it began has returned without reading it';
+
+/** Call it just before the run's end. @returns false if it needs another turn */
+export async function settleUnread(turn: Turn): Promise<boolean> {
+  const { run, workflow } = turn;
+  const unread = unreadIn(run);
+  const carriers = unread.filter(({ event }) => carriesStart(event, workflow));
+  for (const early of carriers) {
+    const why = whyItStays(turn, early);
+    if (why === null) continue;
+    if (run.isFull) return false;
+    run.giveUp(early, why);
+  }
+  const passing = carriers.filter(({ number }) => run.early.has(number));
+  if (passing[0] === undefined) return true;
+  // One turn replaces one run. So runs that never wait cannot block the thread, or overfill a commit.
+  if (turn.hasReplaced) {
+    turn.wakeBy(run.nowMs);
+    return false;
+  }
+  return dropPlainEvents(turn, unread.slice(unread.indexOf(passing[0]))) && (await planFromOldest(turn, passing));
+}
+
+/** Call it when the run ends. Its plain events stay with it, and the key's next run gets only those that came after its own start. */
+export function reportUnread({ run, workflow, warn }: Turn): void {
+  // A retry may still read them.
+  if (run.row.event === 'keep') return;
+  const unread = unreadIn(run).filter(({ event }) => !carriesStart(event, workflow));
+  const [first] = unread;
+  if (first === undefined) return;
+  const events = andMore(JSON.stringify(first.event.type), unread.length - 1);
+  warn('unread', `it has ended without reading event ${events}: see its early events`);
+}
+
+/** The events that were meant for this run, and not for the next. */
+function unreadIn({ early, extras }: Run): StoredEvent[] {
+  return [...early.values()].filter(({ number }) => number < (extras.next?.number ?? Infinity));
+}
+
+/** @returns null if the event passes to the next run */
+function whyItStays({ run, workflow }: Turn, { event }: StoredEvent): string | null {
+  const { status, undoing: ending = status } = run.head;
+  const lost = `event ${JSON.stringify(event.type)} is unread`;
+  if (ending === 'failed') return `${lost}: its run has failed`;
+  if (ending === 'cancelled') return `${lost}: its run was cancelled`;
+  // It would begin one run after another.
+  if (carriedIdOf(event) === run.start?.event.id) return `${lost}: ${UNREAD_BY_OWN_RUN}`;
+  return workflow.restart ? null : noRunText(event, NO_RESTART);
+}
+
+/** The next run takes over all entries from its first event on, because there may be too many to copy. So the others have to go. */
+function dropPlainEvents({ run, workflow, warn }: Turn, events: readonly StoredEvent[]): boolean {
+  for (const early of events.filter(({ event }) => !carriesStart(event, workflow))) {
+    if (run.isFull) return false;
+    run.removeEarly(early);
+    const type = JSON.stringify(early.event.type);
+    warn(`unread ${type}`, `it has ended without reading event ${type}: only events with start pass to the next run`);
+  }
+  return true;
+}
+
+/** A deploy may have made `input` stricter, so the oldest event may be unable to begin a run. */
+async function planFromOldest(turn: Turn, passing: readonly StoredEvent[]): Promise<boolean> {
+  const { run, cached } = turn;
+  for (const early of passing) {
+    if (run.extras.next !== undefined) break;
+    if (run.isFull) return false;
+    const { event, storedAtMs: timeMs, partition = -1, offset = -1 } = early;
+    try {
+      // The topic only tells whether an event was emitted, which this start never is.
+      const start = { topic: '', key: cached.services.key, partition, offset, timeMs, event: startIn(event) };
+      run.setExtra('next', await takeStart(turn, start));
+    } catch (error) {
+      if (!(error instanceof UsageError)) throw error;
+      run.giveUp(early, noRunText(event, error.message));
+    }
+  }
+  return true;
+}
+
+/** @throws UsageError if the start is damaged */
+export function startIn(event: CloudEvent): CloudEvent {
+  const start = carriedStartOf(event);
+  if (start === undefined) throw new UsageError('its attribute workflowinput is not JSON');
+  return start;
+}
+
+export function noRunText({ type }: CloudEvent, why: string): string {
+  return `event ${JSON.stringify(type)} can begin no run: ${why}`;
+}

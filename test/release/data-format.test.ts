@@ -1,0 +1,89 @@
+// timeout: 900s
+/** `send` with `start` takes the last release's data to format 14, once no process of that release needs it (E122). */
+
+import { renameSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { type AppOptions, start } from 'threadkeeper';
+import { eventually } from '../support/eventually.ts';
+import { findFreePorts } from '../support/free-ports.ts';
+import { builtRelease, entryFile, THIS_CHECKOUT } from '../support/releases.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+
+const t = suite('release/data-format', { timeoutMs: 400_000 });
+const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease() };
+const START = { start: { data: null } };
+const log = (): void => {};
+const cleanUps: (() => unknown)[] = [];
+
+t.after.each(async () => {
+  for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp();
+});
+
+function newFolder(): string {
+  const { path, remove } = makeTemporaryDirectory('data-format');
+  cleanUps.push(remove);
+  return path;
+}
+
+async function started(age: keyof typeof ROOTS, options: AppOptions) {
+  const load = (entry: string) => import(pathToFileURL(entryFile(ROOTS[age], entry)).href);
+  const { defineApp }: typeof import('threadkeeper') = await load('.');
+  const { defineWorkflow, runsOf }: typeof import('threadkeeper/workflow') = await load('./workflow');
+  const echo = defineWorkflow({ name: 'echo', version: 1, run: async (_, { waitFor }) => (await waitFor('say')).data });
+  const app = defineApp({ handlers: [echo], env: {}, signals: false, connectTimeoutMs: 120_000, log, ...options });
+  cleanUps.push(() => app.stop());
+  await app.start();
+  return { app, runs: runsOf(app, echo) };
+}
+
+t('a web process raises the format only after its worker is upgraded, and the last release then refuses', async () => {
+  let folder = newFolder();
+  // In one process, all apps of a folder share the code of the first. So the data moves before each start.
+  const moved = (): string => {
+    const next = join(newFolder(), 'app');
+    renameSync(folder, next);
+    folder = next;
+    return next;
+  };
+  const old = await started('old', { cwd: moved() });
+  await old.runs.start(null, { key: 'open' });
+  await eventually(async () => (await old.runs.get('open'))?.phase === 'suspended');
+  await old.app.stop();
+
+  const early = await started('new', { cwd: moved(), pipelines: false });
+  await assert.rejects(early.runs.send('open', 'say', 'early', START), /the last worker has a release.*upgrade it/);
+  await early.app.stop();
+  await (await started('new', { cwd: moved() })).app.stop();
+
+  const web = await started('new', { cwd: moved(), pipelines: false });
+  for (const key of ['open', 'new']) await web.runs.send(key, 'say', key, START);
+  await web.app.stop();
+  await assert.rejects(started('old', { cwd: moved() }), /format.14.*needs.a.newer/);
+
+  const { runs } = await started('new', { cwd: moved() });
+  assert.equal([await runs.result('open'), await runs.result('new')], ['open', 'new']);
+});
+
+t('on an external ensemble, it rejects beside an old process, which cannot return afterwards', async () => {
+  const [kafkaPort = 0] = await findFreePorts(1);
+  const ensemble = { dataDir: newFolder(), clientPort: 0, replicas: 1, kafkaPort };
+  const server = await start({ config: { ensemble }, log });
+  cleanUps.push(() => server.close());
+  await server.client().create('/app', '');
+  const propagator = { use: 'kafka', options: { brokers: `127.0.0.1:${kafkaPort}`, partitions: 1 } };
+  const optionsOf = (name: string): AppOptions => ({
+    cwd: join(newFolder(), name),
+    config: { ensemble: { connect: `${server.connectString}/app`, name }, propagator },
+  });
+  const old = await started('old', optionsOf('old'));
+  const { runs } = await started('new', optionsOf('new'));
+  await assert.rejects(runs.send('ada', 'say', 'early', START), /process old.* has a release.*upgrade it/);
+  await old.app.stop();
+  await runs.send('ada', 'say', 'hello', START);
+  assert.is(await runs.result('ada'), 'hello');
+  await assert.rejects(started('old', optionsOf('back')), /format-14-needs-a-newer-threadkeeper/);
+});
+
+t.run();
