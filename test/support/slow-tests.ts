@@ -112,6 +112,7 @@ export const SLOW: readonly string[] = [
   'simulation/shared-pipeline',
   'world/more-seeds',
   'world/admin-page',
+  'world/digests',
   'world/expiry-cost',
   'world/job-cost',
   'world/job-types',

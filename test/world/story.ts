@@ -6,7 +6,7 @@
 import { Prng } from '../simulation/prng.ts';
 import { pipelinesOf } from './app/program.ts';
 import type { Mix, Step, StepKind, Story } from './contracts.ts';
-import { SITES, STEP_KINDS, WOVEN_KINDS } from './tables.ts';
+import { SITES, STEP_KINDS, WOVEN_GROUPS, WOVEN_KINDS } from './tables.ts';
 
 /** A step on Kafka costs several times as much. */
 const STEPS = { min: 20, max: 120, maxOnKafka: 60 };
@@ -44,12 +44,12 @@ export function storyOf(seed: number): Story {
   const kinds = [...work, ...some('operation'), ...some('fault')];
   const mix: Mix = { site, kinds, settings: chance.next(), threads: chance.pick(THREADS) };
   const story = { seed, mix, steps: pickSteps(chance, mix) };
-  return seed % 2 === 0 ? story : withWovenSteps(chance, story);
+  if (seed % 2 === 0) return story;
+  return WOVEN_GROUPS.reduce<Story>((before, group) => withWovenSteps(chance, before, Object.keys(group)), story);
 }
 
 /** Adds each woven kind once or twice, just before an operation or a fault. All other steps keep their times. */
-function withWovenSteps(chance: Prng, story: Story): Story {
-  const kinds = Object.keys(WOVEN_KINDS);
+function withWovenSteps(chance: Prng, story: Story, kinds: readonly string[]): Story {
   const mix = { ...story.mix, kinds: [...story.mix.kinds, ...kinds] };
   const steps = [...story.steps];
   for (const kind of [...kinds, chance.pick(kinds)]) {

@@ -17,7 +17,7 @@ import type {
   Survey,
   Trouble,
 } from '../../world/auditor/history.ts';
-import { KEEP_MS } from '../../world/auditor/history.ts';
+import { KEEP_MS, READ_SUFFIX } from '../../world/auditor/history.ts';
 import { describeLeniency, leniencyOf } from '../../world/auditor/leniency.ts';
 
 const key = 'acme/ada';
@@ -119,6 +119,13 @@ class Script {
 
   look(ids: string, isLast = false): void {
     this.call('look', { isLast }, { pipeline: 'memo', value: [...ids].map((id) => runOf(id, 'done')) });
+  }
+
+  /** Sends `a` and `b` with a start, and finds them read or dead. */
+  comment(read: string, dead: string, cause = 'is unread: its run has failed'): void {
+    for (const id of 'ab') this.call('comment', { id }, { pipeline: 'digest' });
+    const letters = [...dead].map((id) => ({ pipeline: 'digest', id, cause }));
+    this.rest({ letters, comments: { [key + READ_SUFFIX]: [...read] } });
   }
 
   addAndRemove(count: number): void {
@@ -936,6 +943,17 @@ const CASES: Record<string, Record<string, Case>> = {
       s.next(KEEP_MS);
       s.look(isWrong ? 'a' : '', true);
     },
+  },
+  'an event with a start reaches one run, or is one dead letter': {
+    'a lost event': (s, isWrong) => s.comment('a', isWrong ? '' : 'b'),
+    'an event in two runs': (s, isWrong) => s.comment(isWrong ? 'abb' : 'ab', ''),
+    'a dead letter that was read': (s, isWrong) => s.comment('ab', isWrong ? 'b' : ''),
+  },
+  'only a failure or a cancel makes an event with a start a dead letter': {
+    'one after a return': (s, isWrong) => s.comment('a', 'b', isWrong ? 'can begin no run' : undefined),
+  },
+  'events with a start pass from run to run in their order': {
+    'a swap': (s, isWrong) => s.comment(isWrong ? 'ba' : 'ab', ''),
   },
 };
 

@@ -12,6 +12,7 @@ import { Prng } from '../../simulation/prng.ts';
 import type { Result } from '../auditor/history.ts';
 import { type Host, libraryOf, type Mix, type Program, type Release } from '../contracts.ts';
 import { APP_MODULE } from '../machine/contracts.ts';
+import { defineDigest } from './digests.ts';
 import { defineLedger, defineMirror } from './ledger.ts';
 import type { Perform } from './outside.ts';
 import { defineBill, definePlan, defineReceipt } from './plans.ts';
@@ -70,6 +71,7 @@ const HANDLERS: Readonly<Record<string, Row>> = {
   receipt: { kinds: ['keyed-child'], define: defineReceipt },
   memo: { kinds: ['remove', 'mass-expiry'], define: defineMemo },
   draft: { kinds: ['remove', 'mass-expiry'], define: defineDraft },
+  digest: { kinds: ['send-with-start'], define: defineDigest },
 };
 
 export function pipelinesOf({ kinds }: Mix, version = VERSION_MAX): string[] {

@@ -5,6 +5,7 @@
 
 import { CALM_RULES } from './calm.ts';
 import { CLEANUP_RULES } from './cleanup.ts';
+import { DIGEST_RULES } from './digests.ts';
 import type { History, Rules, Suspicion } from './history.ts';
 import { LEDGER_RULES } from './ledger.ts';
 import { OPERATION_RULES } from './operations.ts';
@@ -29,6 +30,7 @@ export const RULES: Rules = {
   ...REPEAT_RULES,
   ...CALM_RULES,
   ...CLEANUP_RULES,
+  ...DIGEST_RULES,
 };
 
 export type Finding = Suspicion & { readonly rule: string };

@@ -74,12 +74,15 @@ export function billKeyOf({ billKeyPer }: Partial<Pick<Plan, 'billKeyPer'>>, pla
 }
 
 /** The pipelines of workflows, and those whose runs only a parent starts. */
-export const WORKFLOWS: readonly unknown[] = ['order', 'plan', 'shipping', 'bill'];
+export const WORKFLOWS: readonly unknown[] = ['order', 'plan', 'shipping', 'bill', 'digest'];
 export const CHILDREN: readonly string[] = ['shipping', 'label', 'bill', 'receipt'];
 
 /** A job and a workflow whose ended runs are kept only for `KEEP_MS`. */
 export const SHORT_LIVED: readonly string[] = ['memo', 'draft'];
 export const KEEP_MS = 8000;
+
+/** A digest reports each comment that it reads to the key with this suffix. */
+export const READ_SUFFIX = '~read';
 
 /** The data of any start, with its options. */
 type Start = Work &
@@ -173,6 +176,8 @@ export interface Calls {
   /** A list of such runs. The last one comes when all have had time to expire. */
   look: [{ readonly isLast: boolean }, readonly Run[]];
   remove: [Nothing, number];
+  /** A `send` with `start`, to a digest. */
+  comment: [{ readonly id: string }, unknown];
 }
 
 export interface Target {
@@ -236,6 +241,8 @@ export interface Survey extends Span {
   readonly mirror: Readonly<Record<string, readonly Line[]>>;
   readonly letters: readonly { readonly pipeline: string; readonly id: string; readonly cause: string }[];
   readonly runs: Readonly<Record<string, RunViews>>;
+  /** By key: the ids of a digest's unread comments, and with `READ_SUFFIX` those that its runs have read. */
+  readonly comments?: Readonly<Record<string, readonly string[]>>;
   /** How much was written during these reads. */
   readonly written: number;
 }

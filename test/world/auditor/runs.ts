@@ -40,7 +40,7 @@ export interface Seen extends Span, Target, Run {
 export function seenRunsOf(history: History): Seen[] {
   const reads = [...acknowledged(history, 'get'), ...acknowledged(history, 'list')];
   return reads
-    .filter(({ pipeline }) => !CHILDREN.includes(pipeline ?? '') && pipeline !== 'tick')
+    .filter(({ pipeline }) => !CHILDREN.includes(pipeline ?? '') && pipeline !== 'tick' && pipeline !== 'digest')
     .flatMap(({ name, pipeline, began, ended, value }) =>
       [value ?? []]
         .flat()

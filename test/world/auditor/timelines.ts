@@ -7,7 +7,19 @@ import type { Attempt, Call, History, Span } from './history.ts';
 import { withTriesJoined } from './tries.ts';
 
 /** With `acknowledge` (docs/backups.md). */
-const WAIT_FOR_BACKUP = ['post', 'start', 'cancel', 'retry', 'drop', 'erase', 'pause', 'resume', 'add', 'remove'];
+const WAIT_FOR_BACKUP = [
+  'post',
+  'start',
+  'cancel',
+  'retry',
+  'drop',
+  'erase',
+  'pause',
+  'resume',
+  'add',
+  'remove',
+  'comment',
+];
 
 /** One timeline that ends at each restore, and one that ends with the story. */
 export function timelinesOf(history: History): History[] {

@@ -21,6 +21,7 @@ import {
 import { Violation } from '../contracts.ts';
 import { look } from './cleanup-steps.ts';
 import { consume } from './consumer.ts';
+import { readComments } from './digest-steps.ts';
 import { all, awaitEnding, fieldsOf, getRun, listRuns, readLines } from './reads.ts';
 import type { Recorder } from './recorder.ts';
 
@@ -126,6 +127,8 @@ async function retryAll(recorder: Recorder): Promise<void> {
       await recorder.call(0, { name: 'redrive', ...everything }, ({ app, nameOf }) => app.redrive(nameOf(pipeline)));
     else await recorder.call(0, { name: 'retry', ...everything }, (shop) => retryStuck(shop, pipeline));
   }
+  if (recorder.surveys.at(-1)?.letters.some(({ pipeline }) => pipeline === 'digest'))
+    await ask(recorder, 0, ({ app, nameOf }) => app.redrive(nameOf('digest')));
   // A retry of a parent continues its child. Only the child of an erased parent needs its own.
   if (possible(recorder.history, 'erase').length > 0)
     for (const pipeline of restingPipelines(recorder).filter((one) => CHILDREN.includes(one)))
@@ -223,9 +226,10 @@ async function readAll(recorder: Recorder): Promise<Omit<Survey, 'isRepaired' | 
     id: String(fieldsOf(fieldsOf(event).data).id ?? JSON.stringify(event)),
     cause: cause.message,
   }));
+  const comments = pipelines.includes('digest') ? await ask(recorder, 1, readComments) : {};
   await readUnusedKey(recorder, pipelines, `nobody/${began}`);
   const written = (await writtenSoFar(recorder)) - writtenBefore;
-  return { began, ended: recorder.stamp(), runs, ledger, mirror, letters, written };
+  return { began, ended: recorder.stamp(), runs, ledger, mirror, letters, comments, written };
 }
 
 /** A read that creates what it does not find writes only once for each key, so every try needs a new one. */

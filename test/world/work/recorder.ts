@@ -21,7 +21,7 @@ import { fieldsOf } from './reads.ts';
 
 /** How long a command may still be on its way after its caller has given up. An event may wait for any time. */
 const IN_FLIGHT_MS = 60_000;
-const EVENTS: readonly (keyof Calls)[] = ['post', 'start', 'add', 'approve', 'cancel', 'retry', 'erase'];
+const EVENTS: readonly (keyof Calls)[] = ['post', 'start', 'add', 'approve', 'comment', 'cancel', 'retry', 'erase'];
 /** The next process finishes an erase, and handles a stored retry. */
 const OUTLIVE_A_CRASH: readonly (keyof Calls)[] = ['erase', 'retry'];
 const TRY_EVERY_MS = 1000;
