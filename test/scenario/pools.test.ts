@@ -119,7 +119,7 @@ t('children run in both directions, and a retry, a cancel and an erase cross the
   assert.is(await albums.result('retried', PATIENT), 'encoded bad');
 
   const removedReplies: string[] = [];
-  const removals = server.events('video.state').subscribe((event) => {
+  const removals = heavy.events('video.state').subscribe((event) => {
     const record = readStoreEvent(event);
     if (record?.type === 'note' && record.text === null && addressInNote(record.name)) removedReplies.push(record.name);
   });
