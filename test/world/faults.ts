@@ -65,7 +65,7 @@ function pickDowntime(chance: Prng, { site }: Mix) {
   // Stored timers wait for such a clock, and waiting is dear on Kafka.
   const back = {
     downMs: chance.between(100, 5000),
-    byMs: -chance.between(16_000, site === 'kafka' ? 40_000 : 120_000),
+    byMs: -chance.between(16_000, site === 'log' ? 120_000 : 40_000),
   };
   const long = { downMs: chance.pick([4000, 25_000, 60_000, chance.between(60_000, 600_000)]), byMs: 0 };
   const forward = { downMs: chance.between(100, 5000), byMs: chance.between(20_000, 3_600_000) };

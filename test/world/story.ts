@@ -31,7 +31,8 @@ export function kindsAt(site: string, type: StepKind['type']): string[] {
 
 export function storyOf(seed: number): Story {
   const chance = new Prng(seed);
-  const site = pickByWeight(chance, Object.keys(SITES), (name) => SITES[name]?.weight);
+  // A weight for the pools would shift the stories of all other seeds.
+  const site = seed % 10 === 2 ? 'pools' : pickByWeight(chance, Object.keys(SITES), (name) => SITES[name]?.weight);
   const some = (type: StepKind['type']): string[] => {
     const all = kindsAt(site, type).filter((name) => !(name in WOVEN_KINDS));
     const share = chance.pick([0.2, 0.5, 0.8]);
@@ -39,6 +40,7 @@ export function storyOf(seed: number): Story {
     return all.filter((name) => chance.chance(share) || name === kept);
   };
   let work = some('work');
+  if (site === 'pools') work = [...new Set([...work, 'child', 'keyed-child'])];
   // Reads alone would need no pipeline.
   while (pipelinesOf({ site, kinds: work, settings: 0 }).length === 0) work = some('work');
   const kinds = [...work, ...some('operation'), ...some('fault')];
@@ -64,7 +66,7 @@ function withWovenSteps(chance: Prng, story: Story, kinds: readonly string[]): S
 function pickSteps(chance: Prng, mix: Mix): Step[] {
   const shares = { work: 1, operation: chance.pick([0.05, 0.15, 0.3]), fault: chance.pick([0, 0.03, 0.06, 0.12]) };
   const longGapMs = chance.pick([100, 1000, 5000]);
-  const count = chance.between(STEPS.min, mix.site === 'kafka' ? STEPS.maxOnKafka : STEPS.max);
+  const count = chance.between(STEPS.min, mix.site === 'log' ? STEPS.max : STEPS.maxOnKafka);
   const breaks = chance.pick([1, 2, 3]);
   const steps: Step[] = [];
   const add = (kind: string, gapMs: number): void => {

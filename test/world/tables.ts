@@ -6,7 +6,7 @@ import { BACKUPS } from './operations/backups.ts';
 import { DATA_OPERATIONS } from './operations/data.ts';
 import { RELEASES } from './operations/releases.ts';
 import { WEB_OPERATIONS } from './operations/web.ts';
-import { KAFKA_SITE } from './sites/kafka.ts';
+import { KAFKA_SITE, POOLS_SITE } from './sites/kafka.ts';
 import { LOG_SITE } from './sites/log.ts';
 import { OUTAGES_OF_BACKENDS } from './sites/outages.ts';
 import { CLEANUP_STEPS } from './work/cleanup-steps.ts';
@@ -32,4 +32,4 @@ export const STEP_KINDS: StepKinds = {
   ...WOVEN_KINDS,
 };
 
-export const SITES: Readonly<Record<string, SiteKind>> = { log: LOG_SITE, kafka: KAFKA_SITE };
+export const SITES: Readonly<Record<string, SiteKind>> = { log: LOG_SITE, kafka: KAFKA_SITE, pools: POOLS_SITE };

@@ -16,6 +16,7 @@ import { defineDigest } from './digests.ts';
 import { defineLedger, defineMirror } from './ledger.ts';
 import type { Perform } from './outside.ts';
 import { defineBill, definePlan, defineReceipt } from './plans.ts';
+import { runsOn } from './pools.ts';
 import {
   defineDraft,
   defineLabel,
@@ -167,7 +168,7 @@ export function defineShop(host: Host, mix: Mix, connect: (host: Host) => Perfor
   host.thread.defineAppModule((thread) =>
     defineHandlers({ ...host, thread, library: libraryOf(thread) }, mix, connect),
   );
-  const pipelines = pipelinesOf(mix, release.version);
+  const pipelines = pipelinesOf(mix, release.version).filter((name) => runsOn(host.thread.computer, mix, name));
   const app = library.threadkeeper.defineApp({
     handlers: pipelines.flatMap((name) => plugins[name] ?? []),
     config: configOf(host, pipelines, settingsOf(mix, release.version)),

@@ -1,5 +1,6 @@
 /** Runs `threadkeeper …` as an operator would: in a process of its own, on the computer of a running one. */
 
+import { runsOn } from '../app/pools.ts';
 import { pipelinesOf } from '../app/program.ts';
 import { describeThrown } from '../auditor/history.ts';
 import { type Running, Violation, type World } from '../contracts.ts';
@@ -32,7 +33,9 @@ export async function runCommand(world: World, words: readonly string[]): Promis
   const situation = {
     history: auditor.history,
     isGuest: wasGuest || (running.isReady && !takesCommands(running)),
-    pipelines: pipelinesOf(world.mix, running.host.release.version),
+    pipelines: pipelinesOf(world.mix, running.host.release.version).filter((name) =>
+      runsOn(running.host.thread.computer, world.mix, name),
+    ),
     hasGrown: operatorOf(world).hasGrown,
     isMoving: wasMoving || operatorOf(world).isMoving,
   };

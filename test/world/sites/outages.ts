@@ -53,11 +53,11 @@ function outageOf(backend: BackendName): StepKind {
 
 export const OUTAGES_OF_BACKENDS: StepKinds = {
   'broker-outage': outageOf('broker'),
-  'ensemble-outage': { ...outageOf('ensemble'), sites: ['kafka'] },
+  'ensemble-outage': { ...outageOf('ensemble'), sites: ['kafka', 'pools'] },
   'lossy-network': stepKind({
     type: 'fault',
     pick: (chance, { site }) => ({
-      backend: site === 'kafka' ? chance.pick(['broker', 'ensemble'] as const) : 'broker',
+      backend: site === 'log' ? 'broker' : chance.pick(['broker', 'ensemble'] as const),
       only: pickVictim(chance),
       ms: chance.between(500, 15_000),
     }),

@@ -1,6 +1,7 @@
 /** The calls of an operator that several steps make. */
 
-import { acknowledged, type Calls, covers, possible, type Target } from '../auditor/history.ts';
+import { pipelinesOf } from '../app/program.ts';
+import { acknowledged, type Calls, covers, type NotErased, possible, type Target } from '../auditor/history.ts';
 import { timelinesOf } from '../auditor/timelines.ts';
 import type { Host } from '../contracts.ts';
 import type { Recorder } from './recorder.ts';
@@ -42,6 +43,7 @@ export async function inPause(
   );
 }
 
+const ERASE_AGAIN_MS = 3000;
 const DATA_DIRECTORY = '/world/app/data/';
 
 /** The ids that an erase has to remove from every file. A child's key is not its parent's, so only a prefix covers it. */
@@ -56,11 +58,19 @@ function filesWith({ thread }: Host, ids: readonly string[]): string[] {
   return ids.flatMap((id) => thread.computer.disk.find(id)).filter((path) => path.startsWith(DATA_DIRECTORY));
 }
 
+/** The manual says to erase again once a stopped pool runs. Every release has the pipelines of the first one. */
+function missesPool({ world: { mix } }: Recorder, left: readonly NotErased[]): boolean {
+  const named = left.flatMap(({ kind, detail }) => (kind === 'topics' ? detail.split(/[ ,]+/) : []));
+  return mix.site === 'pools' && pipelinesOf(mix, 1).some((pipeline) => named.includes(pipeline));
+}
+
 export function erase(recorder: Recorder, via: number, keys: Omit<Target, 'pipeline'>): Promise<void> {
   const target = { pipeline: null, ...keys };
   return recorder.insist(via, { name: 'erase', ...target, given: {} }, async ({ app }, host) => {
     const [ids, began] = [idsUnder(recorder, target), recorder.world.clock.nowMs];
-    const { left } = await app.erase(keys.isPrefix ? { prefix: keys.key } : keys.key);
+    const eraseOnce = () => app.erase(keys.isPrefix ? { prefix: keys.key } : keys.key);
+    let { left } = await eraseOnce();
+    while (missesPool(recorder, left)) ({ left } = await host.thread.sleep(ERASE_AGAIN_MS).then(eraseOnce));
     // A cancel stores the id that its caller gives, also once that event is erased.
     const named = possible(recorder.history, 'drop').flatMap(({ given, ended }) => (ended > began ? given.id : []));
     const erased = ids.filter((id) => !named.includes(id));

@@ -4,6 +4,7 @@
  */
 
 import { TIMEOUT_MS } from '../app/outside.ts';
+import { serviceOf } from '../app/pools.ts';
 import { pipelinesOf, type Shop, VERSION_MAX } from '../app/program.ts';
 import {
   acknowledged,
@@ -170,7 +171,11 @@ async function unfinishedWork(recorder: Recorder): Promise<string[]> {
   // Each process counts its own timers.
   for (const via of recorder.world.site.services.keys())
     for (const pipeline of restingPipelines(recorder))
-      found.push(...(await ask(recorder, via, (shop) => unfinishedIn(shop, pipeline))));
+      found.push(
+        ...(await ask(recorder, serviceOf(recorder.world.mix, pipeline) ?? via, (shop) =>
+          unfinishedIn(shop, pipeline),
+        )),
+      );
   return recorder.world.mix.site === 'kafka' ? [...found, ...(await misassigned(recorder))] : found;
 }
 
@@ -221,7 +226,7 @@ async function readAll(recorder: Recorder): Promise<Omit<Survey, 'isRepaired' | 
     runs[pipeline] = await readRuns(recorder, pipeline);
   const ledger = pipelines.includes('ledger') ? await readLedger(recorder) : {};
   const mirror = pipelines.includes('mirror') ? await ask(recorder, 1, (shop) => listStates(shop, 'mirror')) : {};
-  const letters = (await ask(recorder, 1, ({ app }) => app.deadLetters())).map(({ topic, event, cause }) => ({
+  const letters = (await readLetters(recorder)).map(({ topic, event, cause }) => ({
     pipeline: topic,
     id: String(fieldsOf(fieldsOf(event).data).id ?? JSON.stringify(event)),
     cause: cause.message,
@@ -230,6 +235,12 @@ async function readAll(recorder: Recorder): Promise<Omit<Survey, 'isRepaired' | 
   await readUnusedKey(recorder, pipelines, `nobody/${began}`);
   const written = (await writtenSoFar(recorder)) - writtenBefore;
   return { began, ended: recorder.stamp(), runs, ledger, mirror, letters, comments, written };
+}
+
+/** Each pool lists those of its own pipelines. */
+async function readLetters(recorder: Recorder) {
+  const read = (via: number) => ask(recorder, via, ({ app }) => app.deadLetters());
+  return [...(await read(1)), ...(recorder.world.mix.site === 'pools' ? await read(0) : [])];
 }
 
 /** A read that creates what it does not find writes only once for each key, so every try needs a new one. */

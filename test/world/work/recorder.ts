@@ -1,6 +1,7 @@
 /** Makes the public calls of a story, and keeps the history that the auditor reads. */
 
 import { Outside, type Perform } from '../app/outside.ts';
+import { serviceOf } from '../app/pools.ts';
 import { defineShop, parksIn, type Shop, settingsOf } from '../app/program.ts';
 import {
   type Call,
@@ -94,7 +95,7 @@ export class Recorder {
   }
 
   get #onKafkaSince(): number {
-    return this.world.mix.site === 'kafka' ? 0 : (this.#moves.find(({ isAborted }) => !isAborted)?.began ?? Infinity);
+    return this.world.mix.site !== 'log' ? 0 : (this.#moves.find(({ isAborted }) => !isAborted)?.began ?? Infinity);
   }
 
   /** Whether nothing is left to take a call further once its process has ended. */
@@ -227,12 +228,14 @@ export class Recorder {
     return await running?.call((shop) => act(shop, running.host));
   }
 
+  /** Any pool takes a start. Other calls go to the pool that runs their pipeline, because most of them need a worker. */
   async call<Name extends keyof Calls>(
-    via: number,
+    preferred: number,
     request: Request<Name>,
     act: Act<Calls[Name][1]>,
   ): Promise<Call<Name>> {
     const { name, pipeline, key, given } = request;
+    const via = name === 'start' ? preferred : (serviceOf(this.world.mix, pipeline) ?? preferred);
     const text = `${name} ${pipeline ?? 'all'} ${key}${request.isPrefix ? '*' : ''}`;
     const process = this.#numberOf(this.#runningAt(via));
     const call: Call<Name> = { ...request, process, began: this.stamp(), ended: Infinity, outcome: 'unknown' };
