@@ -57,6 +57,7 @@ const encoder = (name: string) =>
   defineJob({
     name,
     topic: 'clips',
+    timeoutMs: 600_000,
     retry: { attempts: 1 },
     async run({ data }, { signal }) {
       if (data === 'bad' && isBroken) throw new Error('no codec');

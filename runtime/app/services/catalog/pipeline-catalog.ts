@@ -151,7 +151,7 @@ export class PipelineCatalog implements CatalogAccess {
   #joinPools(others: OtherProcesses): AppPipelines {
     const { znodes, seams } = this.#options;
     const { signal } = this.#closing;
-    others.onGone(() => this.#waiting.onProcessGone());
+    others.onGone(() => this.#waiting.look());
     return new AppPipelines({
       znodes: new EventZnodes(znodes, seams, signal),
       others,

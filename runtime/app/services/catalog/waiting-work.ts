@@ -6,6 +6,7 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
+import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { isOldAddress } from '../../../../core/events/plan/former-topics.ts';
 import { type Mismatch, strayEvents, textOfMismatch } from '../../../../core/events/plan/mismatches.ts';
 import { hasWork, type OpenWork, waitingFor } from '../../../../core/events/plan/open-work.ts';
@@ -39,12 +40,11 @@ interface Count {
   readonly topic: string;
   /** It does not change while the pipeline is absent. Null if the pipeline runs. */
   readonly stored: OpenWork | null;
+  readonly stateEnd: string | undefined;
   /** Whether consumers read the topic, so that its events are no news. */
   readonly isConsumed: boolean;
   readonly finding: Mismatch | null;
   readonly validUntilMs: number;
-  /** `#departures` when it began. */
-  readonly departures: number;
 }
 
 export class WaitingWork {
@@ -53,8 +53,6 @@ export class WaitingWork {
   /** By pipeline and topic. */
   #counts = new Map<string, Count>();
   #isWatching = false;
-  /** How many processes have left. Each may have worked on a pipeline since its last count. */
-  #departures = 0;
   #timer: NodeJS.Timeout | undefined;
   #problem: string | null = null;
 
@@ -63,16 +61,11 @@ export class WaitingWork {
     options.signal.addEventListener('abort', () => clearTimeout(this.#timer), { once: true });
   }
 
-  /** Call it once a configuration runs, and when a pipeline is forgotten. It does not wait for the count. */
+  /** Call it once a configuration runs, and when a pipeline is forgotten or a process has left. It does not wait for the count. */
   look(): void {
     this.#isWatching = true;
     // One look runs, and one waits.
     if (this.#looks.size < 2) void this.#looks.run(() => this.#look());
-  }
-
-  onProcessGone(): void {
-    this.#departures += 1;
-    this.look();
   }
 
   /** The log gets a line for the first event that waits. */
@@ -133,9 +126,7 @@ export class WaitingWork {
   async #count(absent: AbsentPipeline, last: Count | undefined): Promise<Count | null> {
     const { storedName, place, hasRun, elsewhere } = absent;
     const { seams, awaited } = this.#options;
-    const departures = this.#departures;
-    const known = last?.departures === departures ? last : undefined;
-    if (known !== undefined && seams.clock.elapsedMs() < known.validUntilMs) return known;
+    if (last !== undefined && seams.clock.elapsedMs() < last.validUntilMs) return last;
     const [topics, { countStoredWork, countUnhandled }] = await Promise.all([
       this.#options.topics(),
       import('./leftovers.ts'),
@@ -144,6 +135,8 @@ export class WaitingWork {
     const isConsumed = await isLeftToConsumers(absent, topics);
     const unhandled = isConsumed ? 0 : await countUnhandled(topics, storedName, place);
     if (unhandled === null && !hasRun) return await awaited.forget(place.topic).then(() => null);
+    const stateEnd = await stateEndOf(absent, topics);
+    const known = last?.stateEnd === stateEnd ? last : undefined;
     const stored =
       elsewhere === undefined ? (known?.stored ?? (await countStoredWork(topics, storedName, place))) : null;
     const work = { ...stored, unhandled: unhandled ?? 0 };
@@ -155,10 +148,18 @@ export class WaitingWork {
       stored,
       isConsumed,
       finding,
-      departures,
+      stateEnd,
       validUntilMs: isCostly ? seams.clock.elapsedMs() + COSTLY.keepMs : 0,
     };
   }
+}
+
+/** A pool may start, work and stop again between two looks. Its state topic then has another end. */
+async function stateEndOf(
+  { storedName, isStopped }: AbsentPipeline,
+  topics: StoredTopics,
+): Promise<string | undefined> {
+  return isStopped ? (await topics.rangeOnKafka(stateTopicOf(storedName)))?.ends.join() : undefined;
 }
 
 async function isLeftToConsumers({ place, hasRun, elsewhere }: AbsentPipeline, topics: StoredTopics): Promise<boolean> {

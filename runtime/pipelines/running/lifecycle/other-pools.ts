@@ -25,6 +25,8 @@ import { openOnDemand } from './open-topics.ts';
 
 /** How long a topic's readers count as known. Another pool may rename or add one at any time. */
 const ROUTE_MS = 10_000;
+/** Any producer can make up the name of a request's caller. */
+const MIRRORS_MAX = 1000;
 
 interface Route {
   readonly readers: readonly CatalogEntry[];
@@ -89,6 +91,10 @@ export class OtherPools implements PoolPeers {
   }
 
   peerOf(pipeline: string): MirroredPeer | undefined {
+    return this.#mirrors.size < MIRRORS_MAX || this.#mirrors.has(pipeline) ? this.#mirrorOf(pipeline) : undefined;
+  }
+
+  #mirrorOf(pipeline: string): MirroredPeer | undefined {
     const { services } = this.#running;
     const { watch, closing } = services;
     if (watch === null || closing.aborted || this.#runsHere(pipeline) || this.#kafka === undefined) return undefined;
@@ -106,7 +112,7 @@ export class OtherPools implements PoolPeers {
 
   repliersOf(pipeline: string): readonly MirroredPeer[] {
     if (this.#runsHere(pipeline)) return [];
-    return [pipeline, handlerPipelineOf(pipeline)].flatMap((name) => this.peerOf(name) ?? []);
+    return [pipeline, handlerPipelineOf(pipeline)].flatMap((name) => this.#mirrorOf(name) ?? []);
   }
 
   async isSplit(pipeline: string): Promise<boolean> {
