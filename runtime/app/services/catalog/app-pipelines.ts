@@ -5,7 +5,6 @@ import type { CatalogEntry } from '../../../../core/events/plan/catalog.ts';
 import { fieldOf, handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
 import { type PoolFacts, type Replier, readersOf } from '../../../../core/events/plan/pools.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { childrenNeededBy } from '../../../../plugins/workflow/life/expiry.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import type { PoolAccess, RequestRedrive } from '../../../pipelines/running/lifecycle/catalog-access.ts';
 import { ConfigHistory } from '../../config/live/config-history.ts';
@@ -38,9 +37,8 @@ export class AppPipelines implements PoolAccess {
     this.#options = options;
   }
 
-  /** A getter, so that an app without workflows does not load their code. */
-  get childrenNeededBy(): PoolAccess['childrenNeededBy'] {
-    return childrenNeededBy;
+  parentRules(): ReturnType<PoolAccess['parentRules']> {
+    return import('../../../../plugins/workflow/life/expiry.ts');
   }
 
   async entries(): Promise<readonly CatalogEntry[]> {

@@ -21,7 +21,9 @@ export interface CatalogAccess {
 }
 
 /** The pipelines that the app has, whichever pool runs them. */
-export interface PoolAccess extends Pick<RunExpiry, 'childrenNeededBy'> {
+export interface PoolAccess {
+  /** Loads what can be asked of any workflow's run, without its definition. */
+  parentRules(): Promise<Pick<RunExpiry, 'childrenNeededBy'>>;
   entries(): Promise<readonly CatalogEntry[]>;
   /** The pipeline for which a topic was created before any worker had it. */
   awaitedOn(topic: string): Promise<string | undefined>;

@@ -129,8 +129,9 @@ export class OtherPools implements PoolPeers {
   }
 
   async childrenNeededBy(pipeline: string, key: string): Promise<readonly string[] | undefined> {
+    const rules = await this.#access.parentRules();
     const store = this.peerOf(pipeline)?.intake.store;
-    return await store?.query(() => store.mirror.read((all) => this.#access.childrenNeededBy(committedKey(all, key))));
+    return await store?.query(() => store.mirror.read((all) => rules.childrenNeededBy(committedKey(all, key))));
   }
 
   async purge(): Promise<void> {
