@@ -9,7 +9,7 @@ import { SITES } from './tables.ts';
 const t = suite('world/more seeds', { timeoutMs: 1_400_000 });
 
 /** Short stories that have nearly every step twice between them. A change to the steps shifts every story: then pick others. */
-const SEEDS = [316, 424, 556, 684, 721, 1730, 1830, 2049, 2795, 2928, 2933];
+const SEEDS = [316, 424, 556, 684, 721, 1552, 1730, 1830, 2049, 2795, 2928, 2933];
 
 t('the seeds kill a process at every site, and one with handlers on worker threads', () => {
   const killing = SEEDS.map(storyOf).filter(({ steps }) => steps.some(({ kind }) => kind === 'kill'));

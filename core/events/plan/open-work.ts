@@ -84,7 +84,8 @@ export function waitingFor(pipeline: string, work: OpenWork, { hasRun, isStopped
     return count === 0 ? [] : `${isCut ? 'at least ' : ''}${count} ${NOUNS[kind][count === 1 ? 0 : 1]}`;
   });
   const why = isStopped ? 'no running process has' : 'is missing from the code';
-  const discard = hasRun ? `. To discard it, run "threadkeeper events forget ${pipeline}"` : '';
+  const toDiscard = isStopped ? 'Only if you have removed it for good' : 'To discard it';
+  const discard = hasRun ? `. ${toDiscard}, run "threadkeeper events forget ${pipeline}"` : '';
   return {
     code: 'left-behind',
     pipeline,
