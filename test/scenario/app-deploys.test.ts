@@ -90,12 +90,21 @@ t('each version keeps its own settings, without an error, through a new handler 
   assert.is((await image(4, ['orders'], { strict: true }).app.status()).leftBehind, undefined);
 });
 
-t('what you apply holds for processes of the same image that start later, and not for another pool', async () => {
+t('what you apply holds for processes of the same image that start later', async () => {
   const [first, second] = [image(2, ['orders']), image(2, ['orders'])];
-  await image(2, ['mail']).app.start();
   await first.app.start();
   assert.match(await first.command('config', 'apply', join(image(7, []).cwd, '.threadkeeperrc.json')), /^0 /);
   await eventually(async () => (await second.slots()) === 7);
+});
+
+t('what you apply to one pool does not reach another', async () => {
+  const [light, heavy] = [image(2, ['orders']), image(2, ['mail'])];
+  await light.app.start();
+  await heavy.app.start();
+  // A command cannot choose between two apps with one pid.
+  await heavy.app.stop();
+  assert.match(await light.command('config', 'apply', join(image(7, []).cwd, '.threadkeeperrc.json')), /^0 /);
+  await image(2, ['mail']).app.start();
   await eventually(() => lines.some((line) => line.includes('is for processes with other handlers')));
 });
 
