@@ -8,8 +8,7 @@ if (!ZOOKEEPER || !KAFKA) throw new Error('set ZOOKEEPER and KAFKA to their addr
 export const name = NAME;
 
 export const config = {
-  name,
-  ensemble: { connect: `${ZOOKEEPER}/videos`, storeDir: `data/${name}` },
+  ensemble: { name, connect: `${ZOOKEEPER}/videos`, storeDir: `data/${name}` },
   // Each pool can have up to one working process for each partition.
   propagator: { use: 'kafka', options: { brokers: KAFKA, prefix: 'videos.', partitions: 4 } },
 };

@@ -29,6 +29,7 @@ export const LONGEST: readonly string[] = [
   'interop/kafka-propagator',
   'interop/apache-ensemble',
   'interop/kafka-downtime',
+  'interop/pools-example',
   'interop/kafka/clients',
   'interop/events-move',
   'interop/events-move-shop',
