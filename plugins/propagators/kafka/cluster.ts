@@ -126,8 +126,7 @@ export class KafkaCluster {
     this.#brokers = this.clients.brokers.join(', ');
     this.broker = this.clients.brokers[0] ?? '';
     this.#options = options;
-    // All topics of an app have the same signal.
-    this.#link = ClusterLink.acquire(context.signal, this.clients);
+    this.#link = ClusterLink.acquire(context, this.clients);
     this.forgetLeaders();
   }
 

@@ -4,6 +4,7 @@
  */
 
 import { type Admin, type Broker, type fetchV17, ResponseError } from '@platformatic/kafka';
+import type { Clock, StepContext } from 'threadkeeper/plugin';
 import { apiOf, type KafkaClients, readMetadata, versionFault } from '../client.ts';
 import type { FetchedPartition, FetchResponse } from '../fetch-response.ts';
 import { ClientPool } from './client-pool.ts';
@@ -16,8 +17,8 @@ const CALL_CONNECTIONS = 6;
 /** To any broker: for creating and describing topics, and for finding coordinators. */
 const ADMIN_CONNECTIONS = 2;
 
-/** By app, and then by `KafkaClients.identity`. */
-const LINKS = new WeakMap<object, Map<string, ClusterLink>>();
+/** By the signal that all topics of an app have in their context, and then by `KafkaClients.identity`. */
+const LINKS = new WeakMap<AbortSignal, Map<string, ClusterLink>>();
 
 interface BrokerLink {
   readonly calls: ClientPool<Admin>;
@@ -25,7 +26,8 @@ interface BrokerLink {
 }
 
 export class ClusterLink {
-  readonly metadata = new MetadataCache((topics) => readMetadata(this.#main, topics));
+  readonly metadata: MetadataCache;
+  readonly #clock: Clock;
   readonly #clients: KafkaClients;
   /** Only asks for metadata and versions, so that no slow request can hide that a broker has left. */
   readonly #main: Admin;
@@ -35,16 +37,18 @@ export class ClusterLink {
   readonly #onClosed: () => void;
   #users = 0;
 
-  /** Call `release` once for each call. @param app  any object that stands for one running app */
-  static acquire(app: object, clients: KafkaClients): ClusterLink {
-    const links = LINKS.get(app) ?? new Map<string, ClusterLink>();
-    const link = links.get(clients.identity) ?? new ClusterLink(clients, () => links.delete(clients.identity));
-    LINKS.set(app, links.set(clients.identity, link));
+  /** Call `release` once for each call. */
+  static acquire({ signal, clock }: StepContext, clients: KafkaClients): ClusterLink {
+    const links = LINKS.get(signal) ?? new Map<string, ClusterLink>();
+    const link = links.get(clients.identity) ?? new ClusterLink(clients, clock, () => links.delete(clients.identity));
+    LINKS.set(signal, links.set(clients.identity, link));
     link.#users += 1;
     return link;
   }
 
-  private constructor(clients: KafkaClients, onClosed: () => void) {
+  private constructor(clients: KafkaClients, clock: Clock, onClosed: () => void) {
+    this.metadata = new MetadataCache(clock, (topics) => readMetadata(this.#main, topics));
+    this.#clock = clock;
     this.#clients = clients;
     this.#onClosed = onClosed;
     this.#main = clients.admin();
@@ -90,7 +94,7 @@ export class ClusterLink {
       polling
         .use((client) => this.#send<FetchResponse>(client, { name: 'Fetch', node, request }))
         .catch(withPartitionErrors);
-    const link = { calls: this.#addPool(CALL_CONNECTIONS), polls: new LongPolls(poll) };
+    const link = { calls: this.#addPool(CALL_CONNECTIONS), polls: new LongPolls(this.#clock, poll) };
     this.#brokers.set(node, link);
     return link;
   }

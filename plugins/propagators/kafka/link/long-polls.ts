@@ -7,6 +7,7 @@
  */
 
 import type { fetchV17 } from '@platformatic/kafka';
+import type { Clock } from 'threadkeeper/plugin';
 import type { FetchedPartition, FetchResponse } from '../fetch-response.ts';
 import { canJoin, partOf, requestFor, type TopicFetch } from './joined-fetch.ts';
 
@@ -29,6 +30,7 @@ interface Poll {
 type Send = (request: fetchV17.FetchRequest) => Promise<FetchResponse>;
 
 export class LongPolls {
+  readonly #clock: Clock;
   readonly #send: Send;
   #waiting: Poll[] = [];
   #polls = 0;
@@ -39,7 +41,8 @@ export class LongPolls {
   #nextRound: NodeJS.Timeout | undefined;
   #isScheduled = false;
 
-  constructor(send: Send) {
+  constructor(clock: Clock, send: Send) {
+    this.#clock = clock;
     this.#send = send;
   }
 
@@ -70,7 +73,7 @@ export class LongPolls {
   #beginRound(): void {
     clearTimeout(this.#nextRound);
     this.#nextRound = undefined;
-    this.#roundEndMs = performance.now() + ROUND_MS;
+    this.#roundEndMs = this.#clock.elapsedMs() + ROUND_MS;
     this.#reachedMs = 0;
     this.#fillConnections();
   }
@@ -92,7 +95,7 @@ export class LongPolls {
   /** Never rejects. */
   async #request(polls: readonly Poll[]): Promise<void> {
     this.#requests += 1;
-    const nowMs = performance.now();
+    const nowMs = this.#clock.elapsedMs();
     let endMs = this.#requests === POLL_CONNECTIONS ? nowMs + DELAY_MS : this.#roundEndMs;
     for (const poll of polls) {
       poll.endMs ??= Math.min(nowMs + poll.fetch.maxWaitMs, this.#roundEndMs);
@@ -130,7 +133,7 @@ export class LongPolls {
   }
 
   #hasPassed(timeMs: number): boolean {
-    return Math.max(performance.now(), this.#reachedMs) >= timeMs;
+    return Math.max(this.#clock.elapsedMs(), this.#reachedMs) >= timeMs;
   }
 }
 

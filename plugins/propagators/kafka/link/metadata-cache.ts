@@ -4,6 +4,7 @@
  */
 
 import { type Broker, metadataV12, ResponseError } from '@platformatic/kafka';
+import type { Clock } from 'threadkeeper/plugin';
 
 const UNKNOWN_TOPIC = 3;
 
@@ -27,12 +28,14 @@ export class UnknownTopicError extends Error {}
 export class MetadataCache {
   /** By node id, as of the last response. */
   brokers: ReadonlyMap<number, Broker> = new Map();
+  readonly #clock: Clock;
   readonly #send: (topics: string[]) => Promise<Metadata>;
   readonly #entries = new Map<string, Entry>();
   /** The request that leaves at the end of this turn. */
   #next: { readonly topics: Set<string>; readonly response: Promise<Metadata> } | null = null;
 
-  constructor(send: (topics: string[]) => Promise<Metadata>) {
+  constructor(clock: Clock, send: (topics: string[]) => Promise<Metadata>) {
+    this.#clock = clock;
     this.#send = send;
   }
 
@@ -40,7 +43,7 @@ export class MetadataCache {
   async layout(topic: string, ageMsMax: number): Promise<TopicLayout> {
     const entry = this.#entries.get(topic) ?? { known: null, asking: null };
     this.#entries.set(topic, entry);
-    if (entry.known !== null && performance.now() - entry.known.atMs <= ageMsMax) return entry.known.layout;
+    if (entry.known !== null && this.#clock.elapsedMs() - entry.known.atMs <= ageMsMax) return entry.known.layout;
     if (entry.known !== null && entry.asking === null) this.#renewAll();
     return await this.#renew(topic, entry);
   }
@@ -75,7 +78,7 @@ export class MetadataCache {
 
   async #ask(topic: string, entry: Entry): Promise<TopicLayout> {
     const layout = await this.lookUp(topic);
-    entry.known = { layout, atMs: performance.now() };
+    entry.known = { layout, atMs: this.#clock.elapsedMs() };
     return layout;
   }
 

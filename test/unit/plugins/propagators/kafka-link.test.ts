@@ -8,6 +8,7 @@ import { assert, suite } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';
 
 const t = suite('plugins/propagators/kafka: link');
+const clock = { now: () => 0, elapsedMs: () => 0, wait: async () => {} };
 
 /** A broker that responds when the test says so. Each topic has one partition, which ends at offset 9. */
 function pollsAtBroker() {
@@ -25,7 +26,7 @@ function pollsAtBroker() {
       };
       sent.push({ asked, maxWaitMs, respond });
     });
-  const polls = new LongPolls(send);
+  const polls = new LongPolls(clock, send);
   const fetch = async (topicId: string, offset: number) => {
     const limits = { maxWaitMs: 250, bytesMax: 100, partitionBytesMax: 100 };
     const [part] = await polls.fetch({ topicId, offsets: new Map([[0, offset]]), ...limits });
@@ -93,7 +94,7 @@ t('a slow request does not use up its pool, which shrinks again afterwards', asy
 t('one request renews the metadata of all topics, and a deleted or forbidden one fails alone', async () => {
   const asked: string[] = [];
   const errors: Record<string, number> = {};
-  const cache = new MetadataCache(async (names) => {
+  const cache = new MetadataCache(clock, async (names) => {
     asked.push(names.join());
     const topics = names.map((name) => ({ name, topicId: name, errorCode: errors[name] ?? 0, partitions: [] }));
     return unchecked({ brokers: [], clusterId: 'cluster', topics });
