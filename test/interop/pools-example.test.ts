@@ -167,4 +167,8 @@ t('each video has its two jobs, and no attempt of those has run outside the heav
   assert.equal([...new Set(encoders)].sort(), ['heavy-1', 'heavy-2', 'heavy-3']);
 });
 
+t('no deploy has made a process fail to follow the configuration', () => {
+  assert.not.match(output, /cannot run configuration/);
+});
+
 t.run();

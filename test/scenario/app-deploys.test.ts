@@ -3,6 +3,7 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineHandler } from '../../core/hooks/define.ts';
+import { defineJob } from '../../plugins/workflow/index.ts';
 import { type App, defineApp, type Runtime } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
@@ -107,6 +108,29 @@ t('what you apply to one pool does not reach another', async () => {
   await image(2, ['mail']).app.start();
   await eventually(() => lines.some((line) => line.includes('is for processes with other handlers')));
 });
+
+t(
+  'a pool without an rc file follows its own new process without an error, after another pool has started',
+  async () => {
+    const config = { ensemble: { connect: server.connectString }, propagator: { use: 'kafka', options: { brokers } } };
+    for (const name of ['heavy', 'light', 'heavy']) {
+      const cwd = join(directory.path, String(++folders));
+      const app = defineApp({
+        handlers: [defineJob({ name, run() {} })],
+        config,
+        cwd,
+        log: (level, text) => void lines.push(`${level} ${text}`),
+      });
+      apps.push(app);
+      await app.start();
+    }
+    const errors = () => lines.filter((line) => line.startsWith('error'));
+    const followers = async () =>
+      (await apps[0]?.status())?.processes?.filter(({ report }) => report?.config.number === 3);
+    await eventually(async () => errors().length > 0 || (await followers())?.length === 2);
+    assert.equal(errors(), []);
+  },
+);
 
 t("commands take the app's file, also in a container where it has never started", async () => {
   const [old, next, fresh] = [image(2, ['orders', 'mail']), image(2, ['orders'], { strict: true }), image(2, [])];

@@ -348,6 +348,13 @@ export class LiveConfig {
   async #followed(entry: ConfigEntry): Promise<CandidateConfig> {
     const own = this.file === null ? null : await this.#load({}).catch(() => null);
     if (own !== null && isEntryOf(entry, own.sections)) return own;
+    // A new process of this pool records the same again if another pool has started since. An entry lacks the code of its jobs.
+    if (isEntryOf(entry, this.#sections))
+      return {
+        config: this.#options.pipelines.config,
+        sections: this.#sections,
+        origin: `configuration ${entry.number}`,
+      };
     return await this.#wantedBy(entry, own === null ? [] : [own.sections]);
   }
 
