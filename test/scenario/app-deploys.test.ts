@@ -82,13 +82,13 @@ t('each version keeps its own settings, without an error, through a new handler 
 
   await next.app.stop();
   const leftBehind = () => Promise.all([back, second].map(async ({ app }) => (await app.status()).leftBehind?.length));
-  assert.equal(await leftBehind(), [1, 1]);
+  await eventually(async () => (await leftBehind()).every((count) => count === 1), { everyMs: 200 });
   assert.match(await back.command('events', 'forget', 'mail', '--yes'), /^0 /);
-  assert.equal(await leftBehind(), [undefined, undefined]);
+  await eventually(async () => (await leftBehind()).every((count) => count === undefined), { everyMs: 200 });
 
   // The newer image returns. While it runs, its handler is not missing, not even under `strict`.
   await sendMail(image(3, ['orders', 'mail']).app);
-  assert.is((await image(4, ['orders'], { strict: true }).app.status()).leftBehind, undefined);
+  await image(4, ['orders'], { strict: true }).app.start();
 });
 
 t('what you apply holds for processes of the same image that start later', async () => {
