@@ -129,8 +129,8 @@ function VersionEffect({ version }: { readonly version: number }): JSX.Element {
   return (
     <p>
       A run gets version {version}, and continues on the path that the code has for that version. Use this if it began
-      on that path, under a deploy that forgot to raise the version. If it began on the old path, keep that path in the
-      code, and use Retry instead.
+      on that path, under a deploy that forgot to raise the version, or if your fix adds steps before the one that
+      threw. If it began on the old path, keep that path in the code, and use Retry instead.
     </p>
   );
 }

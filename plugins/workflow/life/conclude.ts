@@ -41,7 +41,7 @@ async function concludeRound(turn: Turn, replay: Replay): Promise<void> {
   if (!hasReturnedMarker(replay)) return turn.hold(NOT_RETURNED);
   let nextRound: NextRound;
   try {
-    nextRound = await checkedRound(turn, replay.nextRound?.data);
+    nextRound = await checkedRound(turn, replay);
   } catch (error) {
     return turn.hold(error);
   }

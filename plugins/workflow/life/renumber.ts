@@ -1,39 +1,47 @@
-/** A retry with a version, which repairs a deploy that forgot to raise it. No run gets a version that its steps don't fit. */
+/**
+ * A retry with a version. It repairs a deploy that forgot to raise the version, a rollback, or a step that needs new steps before it. No
+ * run gets a version that its steps don't fit.
+ */
 
 import type { HandlerContext } from '../../../core/hooks/index.ts';
 import type { CachedRun } from '../replay/cache.ts';
-import { isNewer } from '../replay/fit.ts';
+import { withThrownStepsPutBack } from '../replay/fit.ts';
 import { startReplay } from '../replay/start-replay.ts';
-import { changeVersion } from '../stored/transitions.ts';
+import { changeVersion, type Expectation } from '../stored/transitions.ts';
 
 const COUNT_FOR_MS = 1000;
 
-/** @returns whether the run has got the version */
+/** @returns whether it has changed the run */
 export async function renumber(cached: CachedRun, version: number, chosenBy: 'key' | 'selection'): Promise<boolean> {
-  const { head } = cached.run;
-  if (head.status !== 'running' || head.version === version) return false;
-  const reason = await reasonToKeep(cached, version, chosenBy);
-  if (reason !== null) {
-    cached.services.countLeftAlone(`a retry with version ${version} has left their version alone, because ${reason}`);
-    return false;
+  const { status, held, version: own = 0 } = cached.run.head;
+  if (status !== 'running') return false;
+  const putBack = held && withThrownStepsPutBack(cached.run);
+  if (own === version) {
+    if (putBack === undefined || (await fits(cached, own))) return false;
+    return await changeIfFits(cached, version, putBack);
   }
-  changeVersion(head, version);
+  if (chosenBy === 'selection' && (await fits(cached, own))) return leaveAlone(cached, version, 'their steps fit it');
+  if (await changeIfFits(cached, version)) return true;
+  if (putBack !== undefined && (await changeIfFits(cached, version, putBack))) return true;
+  return leaveAlone(cached, version, `their steps don't fit version ${version}`);
+}
+
+function leaveAlone({ services }: CachedRun, version: number, reason: string): false {
+  services.countLeftAlone(`a retry with version ${version} has left their version alone, because ${reason}`);
+  return false;
+}
+
+async function changeIfFits(cached: CachedRun, version: number, expectation?: Expectation): Promise<boolean> {
+  if (!(await fits(cached, version, expectation))) return false;
+  changeVersion(cached.run.head, version, expectation);
   cached.startOver();
   return true;
 }
 
-async function reasonToKeep(cached: CachedRun, version: number, chosenBy: 'key' | 'selection'): Promise<string | null> {
-  if (chosenBy === 'selection') {
-    if (isNewer(cached)) return 'it is newer than the code';
-    if (await fits(cached, cached.run.head.version ?? 0)) return 'their steps fit it';
-  }
-  return (await fits(cached, version)) ? null : `their steps don't fit version ${version}`;
-}
-
 /** It replays a copy, because a replay leaves marks in its run. */
-async function fits({ run, services }: CachedRun, version: number): Promise<boolean> {
+async function fits({ run, services }: CachedRun, version: number, expectation?: Expectation): Promise<boolean> {
   const copy = run.copyForReplay();
-  changeVersion(copy.head, version);
+  changeVersion(copy.head, version, expectation);
   const { misfit } = await startReplay(copy, { ...services, warn: () => {} });
   return misfit === null;
 }

@@ -4,19 +4,32 @@
  */
 
 import { type CloudEvent, traceOf } from '../../../core/hooks/index.ts';
+import { UsageError } from '../../runs/errors.ts';
 import { digestOf } from '../../runs/ids.ts';
 import { asStored, check, writeOutput } from '../../runs/values.ts';
+import type { Replay } from '../replay/replay.ts';
 import type { NextRound } from '../stored/records.ts';
 import { beginRound } from '../stored/transitions.ts';
+import { findRepeatedTransform } from './repeated-transform.ts';
 import type { Turn } from './turn.ts';
 
-/** @throws UsageError if the data is not JSON, or `input` refuses it */
-export async function checkedRound({ workflow, warn }: Turn, given: unknown): Promise<NextRound> {
+/** @throws UsageError if the data is not JSON, or `input` refuses it or would transform it again */
+export async function checkedRound({ workflow, warn }: Turn, replay: Replay): Promise<NextRound> {
   const what = 'the data of continueAsNew';
-  const data = asStored(given, what, (found) => warn('Buffer', `${what} has ${found}`));
+  const data = asStored(replay.nextRound?.data, what, (found) => warn('Buffer', `${what} has ${found}`));
   const checked = await check(workflow.input, data, what);
   if ('error' in checked) throw checked.error;
-  return { data, output: writeOutput(data, checked.value) };
+  const output = writeOutput(data, checked.value);
+  if (output !== 'same') await refuseRepeatedTransform(replay, { passed: data, once: checked.value });
+  return { data, output };
+}
+
+async function refuseRepeatedTransform(replay: Replay, next: Record<'passed' | 'once', unknown>): Promise<void> {
+  const { data: received } = await replay.startingEvent();
+  const field = await findRepeatedTransform(replay.services.workflow.input, { received, ...next });
+  if (field === undefined) return;
+  const fix = 'pass it in the form that start takes, or move the transform into run';
+  throw new UsageError(`continueAsNew passes ${field} on unchanged, and input would transform it again: ${fix}`);
 }
 
 export function beginNextRound(turn: Turn, { data, output }: NextRound): void {

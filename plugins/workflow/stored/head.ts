@@ -30,6 +30,8 @@ export interface RunHead extends Refusal, Readonly<ShownFields> {
   readonly retriedBy?: RetriedBy;
   /** See fit.ts. */
   readonly consumed?: { readonly upTo: number; readonly putOffAfter?: number | undefined } | undefined;
+  /** The code need not ask for the steps that had thrown in every attempt by this value of `retries`. See fit.ts. */
+  readonly putBackIn?: number | undefined;
   /** A hold has reported a swallowed event. Waits that had ended by this `order` don't hold the run again. */
   readonly reportedUpTo?: number;
   /** What has failed the run. `step` is set for a `StepError`. */

@@ -183,8 +183,11 @@ export function noteDecision(head: RunHead, conditions: Conditions): void {
   set(head, { retriedBy: withDecision(head.retriedBy, conditions) });
 }
 
-export function changeVersion(head: RunHead, version: number): void {
-  set(head, { version });
+/** What a replay must ask for. See fit.ts. */
+export type Expectation = Pick<RunHead, 'consumed' | 'putBackIn'>;
+
+export function changeVersion(head: RunHead, version: number, expectation?: Expectation): void {
+  set(head, { version, ...expectation });
 }
 
 /** It changes the hold in place, because a turn takes a new object for a new hold. */
