@@ -27,7 +27,7 @@ export interface ReadSettings {
 
 export interface AbsentQuery extends ListOptions, Pick<CancelOptions, 'undo'> {
   /** `cancel` asks for the keys on which a cancel would act. `pause` reads no runs. */
-  readonly type: 'counts' | 'list' | 'cancel' | 'pause';
+  readonly type: 'counts' | 'list' | 'cancel' | 'pause' | 'snapshots';
 }
 
 export interface AbsentPage {
@@ -35,6 +35,8 @@ export interface AbsentPage {
   readonly counts: Partial<Record<RunPhase, number>>;
   readonly runs: { readonly key: string; readonly run: WorkflowRun }[];
   readonly keys: string[];
+  /** For a workflow's `check`. */
+  readonly snapshots?: (readonly [key: string, snapshot: unknown])[];
   /** The `after` of the next page. Null for the last one. */
   readonly next: string | null;
 }
@@ -84,6 +86,10 @@ export class AbsentQueue {
 
   async *list(which: Omit<AbsentQuery, 'type'>): AsyncIterable<AbsentPage['runs'][number]> {
     for await (const { runs } of this.#pages({ ...which, type: 'list' })) yield* runs;
+  }
+
+  async *snapshots(): AsyncIterable<readonly [key: string, snapshot: unknown]> {
+    for await (const { snapshots = [] } of this.#pages({ type: 'snapshots' })) yield* snapshots;
   }
 
   /** @returns how many */

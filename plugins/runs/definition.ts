@@ -15,6 +15,7 @@ import {
   type ZnodeDefinition,
 } from '../../core/hooks/index.ts';
 import type { ReadSettings } from './absent-queue.ts';
+import type { CheckReport, CheckRequest } from './check.ts';
 import type { Provided, StepCall, StepRetry } from './context.ts';
 import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './options.ts';
 import { queriesOf, type RunReader, readsOf } from './reader.ts';
@@ -83,6 +84,8 @@ export interface RunPlugin<Data = unknown, Result = unknown> extends Plugin {
     readonly settings?: ReadSettings;
     /** @internal */
     readonly kind?: RunKind;
+    /** @internal Only a workflow has it. */
+    readonly check?: ((request: CheckRequest) => Promise<CheckReport>) | undefined;
     /** Only for the compiler. */
     readonly types?: { readonly data: Data; readonly result: Result };
   };
@@ -95,6 +98,7 @@ interface Kind extends Omit<RunKind, 'name' | 'startRules' | keyof ReturnType<ty
   readonly settings: ReadSettings;
   readonly view: StateView;
   readonly reader: RunReader;
+  readonly check?: (request: CheckRequest) => Promise<CheckReport>;
 }
 
 /** The settings that both kinds treat alike. */
@@ -135,14 +139,14 @@ export function schemasOf({ topic, input }: Settings<unknown>): Record<'input' |
 export function runPluginOf<Options, Data, Result>(
   definition: Settings<Options>,
   own: Omit<HandlerDefinition<Options>, 'name'> & { readonly concurrency: number },
-  { isJob, moreOptions, settings, view, reader, ...members }: Kind,
+  { isJob, moreOptions, settings, view, reader, check, ...members }: Kind,
 ): RunPlugin<Data, Result> {
   const { name, topic, startOn = 'start', file, threads, options, limits, limiter } = definition;
   const { concurrency = own.concurrency, priorities = own.priorities } = definition;
   const { input } = schemasOf(definition);
   const startRules = { startOn, input, isJob, restarts: Boolean(isJob ?? definition.restart) };
   const kind = { name, startRules, ...members, ...readsOf(reader) };
-  const runs = { input, isJob, hasRun: definition.run !== undefined, settings, kind };
+  const runs = { input, isJob, hasRun: definition.run !== undefined, settings, kind, check };
   const handler = defineHandler<Options>({
     ...own,
     view: { ...view, ...queriesOf(reader), runs: kind },

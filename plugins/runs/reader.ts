@@ -65,6 +65,8 @@ export interface RunReader extends Pick<RunKind, 'standingOf' | 'resultIn'> {
   idleStageOf?(key: CurrentKey): Conditions['idleStage'];
   /** The version that the hold of the key's run advises for a retry. */
   retryVersionOf?(key: CurrentKey): number | undefined;
+  /** What `check` needs to replay the key's run. */
+  snapshotOf?(key: CurrentKey): unknown;
   /** From what is committed. Undefined if the key's state is not a run. */
   listed(key: CurrentKey): { readonly labels: LabelSettings; readonly actions: RunActions } | undefined;
 }
@@ -72,7 +74,7 @@ export interface RunReader extends Pick<RunKind, 'standingOf' | 'resultIn'> {
 /** What a handle sends to `peek`. It may be in a process of an older release. */
 export type RunQuery =
   | ({ readonly type: 'run' } & EventWait)
-  | { readonly type: 'phase' | 'position' | 'cancel' }
+  | { readonly type: 'phase' | 'position' | 'cancel' | 'snapshot' }
   | { readonly type: 'result'; readonly wanted?: WantedRun | undefined }
   | { readonly type: 'changes'; readonly since?: Progress };
 
@@ -143,6 +145,9 @@ function read(reader: RunReader, key: CurrentKey, query: RunQuery): Reading {
     }
     case 'position':
       return { value: positionOf(currentRun(reader, key), reader.retryVersionOf?.(key)) };
+    case 'snapshot':
+      if (reader.snapshotOf === undefined) throw new TypeError(`${key.pipeline} is a job, which is never replayed`);
+      return { value: reader.snapshotOf(key) };
     case 'result':
       return withAwaited(readResult(reader, key, query.wanted), key);
     case 'cancel': {

@@ -28,6 +28,7 @@ import {
   withoutUndo,
 } from './arguments.ts';
 import { awaitResult, within } from './await-result.ts';
+import type { CheckMethods, CheckReport, CheckSource } from './check.ts';
 import { COMMANDS } from './commands.ts';
 import { countByPhase, countWork } from './counts.ts';
 import { type RunPlugin, WEEK_MS } from './definition.ts';
@@ -432,14 +433,16 @@ export class Runs<Data = unknown, Result = unknown> {
 
 /** What `runsOf` returns. Your tests may fake `Runs`, so new methods are added here. */
 export class RunsHandle<Data = unknown, Result = unknown> extends Runs<Data, Result> {
-  readonly #runtime: RunsRuntime;
-  readonly #pipeline: string;
+  readonly #runtime: RunsRuntime & CheckMethods;
+  readonly #definition: Definition;
+  readonly #names: Record<'pipeline' | 'topic', string>;
 
   /** @internal Use `runsOf`. */
   constructor(runtime: RunsRuntime, definition: Definition, names: Record<'pipeline' | 'topic', string>) {
     super(runtime, definition, names);
     this.#runtime = runtime;
-    this.#pipeline = names.pipeline;
+    this.#definition = definition;
+    this.#names = names;
   }
 
   /**
@@ -448,7 +451,23 @@ export class RunsHandle<Data = unknown, Result = unknown> extends Runs<Data, Res
    * @returns how many it has deleted
    */
   async remove(which: string | RunSelection): Promise<number> {
-    return await removeRuns(this.#runtime, this.#pipeline, which);
+    return await removeRuns(this.#runtime, this.#names.pipeline, which);
+  }
+
+  /**
+   * Replays each open run with this handle's workflow, and reports those that a deploy of it would hold. It runs no step, writes
+   * nothing, and does not start your app. On a data directory, it needs a running worker.
+   * @param settings  `options` takes the place of the workflow's `options` in this process's configuration
+   * @throws TypeError for a job, or if the workflow takes options that this process does not know
+   */
+  async check(settings: { readonly options?: unknown } = {}): Promise<CheckReport> {
+    check('check', settings, ['options']);
+    const checkRuns = this.#definition.runs?.check;
+    if (checkRuns === undefined)
+      throw new TypeError('check needs what defineWorkflow of this release returns. A job is never replayed');
+    const handler = 'options' in settings ? settings : undefined;
+    const read = (source: CheckSource) => checkRuns({ ...this.#names, source, handler });
+    return await (this.#runtime.withoutStart?.(read) ?? read(this.#runtime));
   }
 }
 

@@ -186,6 +186,11 @@ export function defineWorkflow<
     reader: readerOf(settings),
     expiry: expiryOf(definition.keepMs),
     ...attemptsOf(name),
+    async check(request) {
+      const { checkRuns } = await import('./check/check.ts');
+      const workflowWith = (given: Options) => workflow(given, {});
+      return await checkRuns({ settings, options: definition.options, workflowWith }, request);
+    },
   });
   // The compiler cannot resolve the conditions in the return type.
   return Object.assign(plugin, events && { events }) as never;

@@ -11,6 +11,7 @@ export type {
   SendOptions,
   StartOptions,
 } from '../runs/arguments.ts';
+export type { CheckReport, RunGroup } from '../runs/check.ts';
 export type { StepCall, StepContext, StepRetry, Stored } from '../runs/context.ts';
 export type { RunPlugin, RunSettings, StartData, StartEvent } from '../runs/definition.ts';
 export { retryRun } from '../runs/retry-run.ts';

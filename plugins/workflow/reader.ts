@@ -11,6 +11,7 @@ import { isOwned, isSameChild } from '../runs/owner.ts';
 import type { RunReader, WantedRun } from '../runs/reader.ts';
 import { isShownRefusal } from '../runs/refused-start.ts';
 import { hasEnded, type RunPhase, type StepRecord, type WorkflowRun } from '../runs/run-state.ts';
+import { snapshotOf } from './check/snapshot.ts';
 import { type KeyWithHead, versionInOldHold, withHead } from './earlier-releases/formats.ts';
 import { isRetried, withRetry } from './earlier-releases/label-retry.ts';
 import { outcomeOf } from './life/results.ts';
@@ -47,6 +48,7 @@ export function readerOf(workflow: Definition): RunReader {
     retriedBy: ({ state }) => (isHead(state) ? state.retriedBy : undefined),
     retryVersionOf,
     listed,
+    snapshotOf: (key) => snapshotOf(key),
   };
 }
 

@@ -333,6 +333,16 @@ function declareRuns(events: Command, run: RunCommand): void {
     run(async () => (await import('./events/runs.ts')).upgradeRuns),
   );
   declareRunCalls(runs, run);
+  declareRunCheck(runs, run);
+}
+
+function declareRunCheck(runs: Command, run: RunCommand): void {
+  withProcessOptions(runs.command('check'), 'optional')
+    .description('before a deploy, replay open runs with new code; exits with 1 if it would hold any')
+    .argument('<FILE>', 'a module that calls defineApp, or exports workflows')
+    .option('--json', 'as JSON', false)
+    .addHelpText('after', examples('threadkeeper events runs check dist/app.js'))
+    .action(run(async () => (await import('./events/check-runs.ts')).checkRuns));
 }
 
 function declareRunCalls(runs: Command, run: RunCommand): void {

@@ -1,6 +1,6 @@
 /**
  * What the runtime is doing with a user's code on this thread. That code may call its app, which must then behave differently: while
- * a handler thread imports it, and while a start waits for it.
+ * a handler thread or a command imports it, and while a start waits for it.
  */
 
 import { callSites, evaluatingModule } from './call-sites.ts';
@@ -13,7 +13,16 @@ export interface ThreadDeath {
   readonly agoMs: number;
 }
 
+/** Stands in for every app of a module that a command imports only for its definitions. `options` are those of `defineApp`. */
+interface Inspector {
+  onApp(options: object): void;
+  /** @param read  set if the call only reads a znode */
+  onCall<Result>(options: object, read?: (get: GetZnode) => Promise<Result>): Promise<Result>;
+}
+
 interface PluginPhases {
+  /** Set by `events runs check`. Nothing may start then. */
+  inspector?: Inspector;
   /** Set once a handler thread begins to import its handler, or the app's own thread its module. */
   handlerFile: 'importing' | 'imported' | null;
   /** On a handler thread: the `get` of its handler's context, which works during the start. */
@@ -33,9 +42,9 @@ scope[PHASES] ??= { handlerFile: null, starting: new Set() };
 /** Global, because the user's code may import another instance of this library. */
 export const phases: PluginPhases = scope[PHASES];
 
-/** Whether a start may be waiting for the code that runs now. */
+/** Whether a start or a command may be waiting for the code that runs now. */
 export function mayHoldUpStart(): boolean {
-  return phases.starting.size > 0 || phases.handlerFile === 'importing';
+  return phases.starting.size > 0 || phases.handlerFile === 'importing' || phases.inspector !== undefined;
 }
 
 export async function importingHandler<Exported>(load: () => Promise<Exported>): Promise<Exported> {

@@ -299,6 +299,11 @@ export class TestTopology extends CoordinatedOperations {
     return this.#parts.pipelines.newEventId();
   }
 
+  /** @internal For a handle's `check`, which needs the options of its workflow. */
+  protected get configuredPipelines() {
+    return this.#parts.pipelines.config.pipelines;
+  }
+
   /** @internal For the handle of a job or a workflow, which otherwise turns large data into text. */
   protected keepsInstances(topic: string): boolean {
     return this.#parts.pipelines.keepsInstances(topic);

@@ -2,6 +2,7 @@
 /** A web process of the last release with this worker, and the reverse. */
 
 import { join } from 'node:path';
+import { defineWorkflow, runsOf } from 'threadkeeper/workflow';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
@@ -59,6 +60,14 @@ async function tryNewCalls({ jobs, flows }: Web): Promise<void> {
   assert.equal(await collect(jobs.list({ reverse: false })), await collect(jobs.list()));
 }
 
+async function checkRuns({ app, flows }: Web): Promise<void> {
+  assert.equal(await flows.check(), { checked: 1, misfits: [], changedMatches: [], unchecked: [] });
+  const checkAs = (name: string) => runsOf(app, defineWorkflow({ name, version: 1, async run() {} })).check();
+  const [misfit] = (await checkAs('versioned')).misfits;
+  assert.match(misfit?.reason ?? '', 'does not ask for step "reserve"');
+  assert.equal([misfit?.keys, (await checkAs('added')).checked], [['waiting'], 0]);
+}
+
 for (const [webAge, workerAge] of [
   ['old', 'new'],
   ['new', 'old'],
@@ -97,6 +106,7 @@ for (const [webAge, workerAge] of [
     await guest.flows.start(null, { key: 'waiting' });
     for (const web of [guest, remote]) {
       await readByPhase(web);
+      if (workerAge === 'old') await checkRuns(web);
       if (workerAge === 'old') await tryNewCalls(web);
     }
     await worker.kill9();

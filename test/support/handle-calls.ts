@@ -79,6 +79,17 @@ export const CALLS: Readonly<Record<keyof RunsHandle, Call>> = {
     },
     returns: ['cancelled', 1],
   },
+  check: {
+    async make({ flows }, key) {
+      await flows.start(null, { key });
+      await eventually(async () => (await flows.get(key))?.phase === 'suspended');
+      const report = await flows.check();
+      await flows.send(key, 'approved');
+      await flows.result(key);
+      return report;
+    },
+    returns: { checked: 1, misfits: [], changedMatches: [], unchecked: [] },
+  },
   start: {
     async make({ jobs }, key) {
       for (const data of ['first', 'repeat']) await jobs.start(data, { key, id: key });

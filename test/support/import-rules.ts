@@ -143,6 +143,12 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     node: false,
   },
   { from: 'runtime/build/', areas: ['core/', 'runtime/'], packages: ['acorn', 'esbuild'], node: true },
+  // They call the check that a workflow's definition brings.
+  ...['check-runs', 'checked-module'].map((name) => ({
+    ...tool('cli'),
+    from: `runtime/cli/events/${name}.ts`,
+    areas: [...runtime('app').areas, 'runtime/cli/base/', 'runtime/cli/events/', 'plugins/runs/'],
+  })),
   ...inOrder(tool('cli'), CLI_FOLDERS),
   tool('testing'),
   tool('page'),
@@ -166,7 +172,13 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     appFile(`api/requests/${name}.ts`, 'plugins/runs/'),
   ),
   // No definition brings the view of a queue that the code lacks.
-  appFile('services/catalog/absent-runs.ts', 'plugins/runs/', 'plugins/job/reader.ts', 'plugins/workflow/reader.ts'),
+  appFile(
+    'services/catalog/absent-runs.ts',
+    'plugins/runs/',
+    'plugins/job/reader.ts',
+    'plugins/workflow/reader.ts',
+    'plugins/workflow/check/snapshot.ts',
+  ),
   appFile('services/catalog/app-pipelines.ts', 'plugins/workflow/life/expiry.ts'),
   // It starts the app's own thread, which runs another one of it.
   appFile('start/define-app/shared-app.ts', 'runtime/app/start/own-thread/'),

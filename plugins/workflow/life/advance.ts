@@ -9,6 +9,7 @@ import { isStartedChild, stopChild } from '../steps/child.ts';
 import { Call } from '../steps/send.ts';
 import { isDeclared } from '../steps/step-error.ts';
 import { endNextWait } from '../steps/waits.ts';
+import type { Stuck } from '../stored/head.ts';
 import { conclude } from './conclude.ts';
 import { stopStep } from './stop.ts';
 import type { Turn } from './turn.ts';
@@ -27,12 +28,22 @@ export async function advance(turn: Turn): Promise<void> {
     turn.awaited = new Set([...run.pending].filter((record) => replay.requests.has(idOf(record))));
 }
 
+function holdMisfit(turn: Turn, replay: Replay, misfit: Misfit): void {
+  const { error, ...details } = holdForMisfit(replay, misfit);
+  turn.hold(error, details);
+}
+
+interface Hold extends Pick<Stuck, 'retryVersion'> {
+  readonly error: unknown;
+  readonly why?: string;
+}
+
 /** If the replay has hit a bug, this reports the bug, which is the likelier cause of the missing steps. */
-function holdMisfit(turn: Turn, { error }: Replay, { text, retryVersion }: Misfit): void {
+export function holdForMisfit(replay: Replay, { text, retryVersion }: Misfit): Hold {
+  const { error } = replay;
   const hasBug = error !== undefined && !isDeclared(error);
-  if (hasBug && !isNewer(turn.cached))
-    turn.hold(error, { why: 'run has failed at a point that it had already passed' });
-  else turn.hold(text, { retryVersion });
+  if (hasBug && !isNewer(replay)) return { error, why: 'run has failed at a point that it had already passed' };
+  return { error: text, retryVersion };
 }
 
 /** Stops when `run` is over, has to wait, or has filled the commit. */

@@ -86,7 +86,7 @@ export async function tryHeldUndo(cached: CachedRun): Promise<void> {
 }
 
 /** Includes the undos that a deploy has added. */
-async function stepsToUndo(cached: CachedRun): Promise<StoredStep[]> {
+export async function stepsToUndo(cached: CachedRun): Promise<StoredStep[]> {
   const steps = [...cached.run.steps.values()].filter(hasEffectLeft).sort(byOrder);
   const last = steps.at(-1);
   if (last === undefined) return [];

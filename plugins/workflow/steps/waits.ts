@@ -110,7 +110,7 @@ export class Wait extends Request {
     this.#warnIfUndeclared();
     const { timeoutMs } = this;
     const deadline = timeoutMs !== undefined && { dueAtMs: Math.ceil(run.nowMs + Math.max(0, timeoutMs)) };
-    const match = this.#shownMatch();
+    const match = this.shownMatch();
     run.begin(this, { ...deadline, ...(match && { match }) });
   }
 
@@ -121,7 +121,7 @@ export class Wait extends Request {
     warn('undeclared event', `the type of ${labelOf(this)} is not in the workflow's events, so send refuses it`);
   }
 
-  #shownMatch(): StoredStep['match'] {
+  shownMatch(): StoredStep['match'] {
     if (this.match.length === 0) return undefined;
     const match = Object.fromEntries(this.match);
     return sizeOf(match) <= SHOWN_MATCH_BYTES_MAX ? match : undefined;
@@ -131,7 +131,7 @@ export class Wait extends Request {
   #updateShownMatch(): void {
     const { record, replay } = this;
     if (record?.status !== 'pending') return;
-    const match = this.#shownMatch();
+    const match = this.shownMatch();
     if (isDeepStrictEqual(record.match, match)) return;
     const deployed = JSON.stringify(match) ?? (this.match.length === 0 ? 'none' : 'a large one');
     const stored = JSON.stringify(record.match) ?? 'none';

@@ -241,6 +241,11 @@ export class Runtime extends CoordinatedOperations {
     return this.#parts.pipelines.running?.copyFor(topicName(topic), events) ?? copyGiven(events);
   }
 
+  /** @internal For a handle's `check`, which needs the options of its workflow. */
+  protected get configuredPipelines() {
+    return this.#parts.pipelines.running?.config.pipelines;
+  }
+
   /** @internal For the handle of a job or a workflow, which otherwise turns large data into text. */
   protected keepsInstances(topic: string): boolean {
     return this.#parts.pipelines.running?.keepsInstances(topic) === true;

@@ -12,6 +12,7 @@ import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../../kit/logger.ts';
+import { phases } from '../../kit/plugin-phases.ts';
 import type { Config, RunningConfig } from '../../pipelines/base/config/pipeline-config.ts';
 import { openControlSocket } from '../api/sockets/control-socket.ts';
 import type { Connect } from '../assembly/parts/ensemble-part.ts';
@@ -98,6 +99,8 @@ export async function openOn(threads: StandbyThreads, options: StartOptions): Pr
 
 /** Loads the configuration, and completes the options. @throws ConfigError */
 export async function loadForStart(options: StartOptions, adjust?: Adjust): Promise<Omit<RuntimeOpenOptions, 'log'>> {
+  if (phases.inspector !== undefined)
+    throw new Error('no runtime may start during a check: name a module that only exports your workflows');
   const load = loadOptionsOf(options);
   return { loaded: await loadUsable({ ...load, adjust }), start: { ...options, env: load.env, cwd: load.cwd } };
 }

@@ -4,8 +4,6 @@
 
 import { messageOf } from '../../../core/kit/errors.ts';
 import type { CommandRequests } from '../../app/api/requests/all-requests.ts';
-import { type Outcome, type STARTING, valueIn } from '../../app/calls/link/messages.ts';
-import { type OperationName, type ParamsOf, type ResultOf, routeOf } from '../../app/calls/operations/table.ts';
 import {
   AdminClient,
   AmbiguousProcessError,
@@ -67,21 +65,6 @@ export async function ask<Name extends keyof AdminResponses>(
   params: RequestParameters = {},
 ): Promise<AdminResponses[Name]> {
   return (await client.ask(name, params)) as AdminResponses[Name];
-}
-
-/** Runs an operation of the table. @throws its error, or as `AdminClient.ask` */
-export async function perform<Name extends OperationName>(
-  client: AdminClient,
-  name: Name,
-  params: ParamsOf<Name>,
-): Promise<ResultOf<Name>> {
-  return valueIn(unlessAway((await client.ask(routeOf(name), params)) as Outcome<ResultOf<Name>> | typeof STARTING));
-}
-
-/** A command does not wait for the next process. */
-export function unlessAway<Response extends object>(response: Response | typeof STARTING): Response {
-  if ('isStarting' in response) throw new Error('the process is starting or stopping: try again');
-  return response;
 }
 
 /** @throws as `AdminClient.stream` */

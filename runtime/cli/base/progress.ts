@@ -6,15 +6,26 @@ const TERMINAL_EVERY_MS = 100;
 const LINE_EVERY_MS = 5000;
 const CLEAR_LINE = '\r\x1b[K';
 
+interface Progress<Counts extends number[]> {
+  show(...counts: Counts): void;
+  end(): void;
+}
+
 /** @param verb  as in "checked 1.0 of 2.0 MiB" */
-export function progressLine(verb: string): { show(bytes: number, totalBytes: number): void; end(): void } {
+export function progressLine(verb: string): Progress<[bytes: number, totalBytes: number]> {
+  return progressOf(
+    (bytes: number, totalBytes: number) => `${verb} ${mebibytes(bytes)} of ${mebibytes(totalBytes)} MiB`,
+  );
+}
+
+export function progressOf<Counts extends number[]>(describe: (...counts: Counts) => string): Progress<Counts> {
   const { isTTY } = process.stderr;
   let dueMs = 0;
   return {
-    show(bytes, totalBytes) {
+    show(...counts) {
       if (preciseMs() < dueMs) return;
       dueMs = preciseMs() + (isTTY ? TERMINAL_EVERY_MS : LINE_EVERY_MS);
-      const text = `${verb} ${mebibytes(bytes)} of ${mebibytes(totalBytes)} MiB`;
+      const text = describe(...counts);
       process.stderr.write(isTTY ? `${CLEAR_LINE}${text}` : `${text}\n`);
     },
     end() {

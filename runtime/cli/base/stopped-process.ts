@@ -2,12 +2,9 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Runtime } from '../../app/assembly/runtime.ts';
-import type { LoadedConfig } from '../../app/config/load.ts';
 import { AdminClient, NotRunningError } from '../../ensemble/admin/admin-client.ts';
 import type { ProcessName } from '../../ensemble/admin/admin-protocol.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
-import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
 import { VERSION_DIRECTORY } from '../../ensemble/storage/replica-place.ts';
 import { processOf } from './configured-server.ts';
 
@@ -36,29 +33,4 @@ export async function connectIfRunning(ensemble: EnsembleConfig): Promise<AdminC
 /** Whether a process has ever run in the configuration's data directory. */
 export function hasData({ servers, inMemory }: EnsembleConfig): boolean {
   return !inMemory && servers.some(({ dataDir }) => existsSync(join(dataDir, VERSION_DIRECTORY)));
-}
-
-/**
- * Opens the data of a configuration for this command alone: no pipeline or plugin runs, and clients don't find it at its ports.
- * @throws as `start`, for example while another process has the directory
- */
-export async function openQuietly(loaded: LoadedConfig, ensemble = loaded.config.ensemble): Promise<Runtime> {
-  const { openLoaded } = await import('../../app/start/start-runtime.ts');
-  const closed = { ui: null, adminPort: null, metricsPort: null, kafkaPort: null, registryPort: null, backup: null };
-  const servers = ensemble.servers.map(({ secureClientPort: _, ...server }) => ({ ...server, clientPort: 0 }));
-  const secureClientPort = ensemble.secureClientPort === null ? null : 0;
-  const quiet = { ...ensemble, ...closed, servers, clientPort: 0, secureClientPort };
-  const config = { ...loaded.config, ensemble: quiet, znodes: {}, plugins: [], schemas: {} };
-  const { runtime, begun } = await openLoaded(
-    { ...loaded, config },
-    new StandbyThreads({ count: 0, storage: 'files' }),
-    {
-      pipelines: false,
-      env: process.env,
-      cwd: process.cwd(),
-      log: (level, text) => (level === 'error' ? console.error(text) : undefined),
-    },
-  );
-  await begun;
-  return runtime;
 }

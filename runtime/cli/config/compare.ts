@@ -13,6 +13,7 @@ import { JOIN_FOLDER } from '../../app/data/directory/join-folder.ts';
 import type { CatalogReader } from '../../app/services/catalog/catalog-znodes.ts';
 import { type Comparison, compareWithStored, wantedBy } from '../../app/services/catalog/comparison.ts';
 import { readPartitionCounts } from '../../app/services/catalog/partition-counts.ts';
+import { openQuietly } from '../../app/start/open-quietly.ts';
 import { AdminClient, RefusedError } from '../../ensemble/admin/admin-client.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import { refuseIfInUse } from '../../ensemble/storage/directory-lock.ts';
@@ -21,7 +22,7 @@ import { VERSION_DIRECTORY } from '../../ensemble/storage/replica-place.ts';
 import { type VerifiedReplica, verifyReplica } from '../../ensemble/storage/verify-replica.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { ask } from '../base/asking.ts';
-import { connectIfRunning, hasData, namedProcess, openQuietly, type ProcessFlags } from '../base/stopped-process.ts';
+import { connectIfRunning, hasData, namedProcess, type ProcessFlags } from '../base/stopped-process.ts';
 
 /** @returns null if there is nothing to compare with  @throws Error if there is, but it cannot be read */
 export async function compareConfig(loaded: LoadedConfig, flags: ProcessFlags): Promise<Comparison | null> {
@@ -79,7 +80,7 @@ async function compareWithCopy(loaded: LoadedConfig): Promise<Comparison> {
   try {
     const common = foldersOf(ensemble);
     const servers = ensemble.servers.map((server) => ({ ...server, ...foldersOf(server) }));
-    const runtime = await openQuietly(loaded, { ...ensemble, ...common, servers });
+    const runtime = await openQuietly(loaded, { ensemble: { ...ensemble, ...common, servers } });
     try {
       return await runtime.compare(wantedBy(config));
     } finally {

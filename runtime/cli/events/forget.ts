@@ -9,12 +9,13 @@ import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
 import { inspectConfig, loadConfig } from '../../app/config/load.ts';
 import type { Forgotten } from '../../app/services/catalog/pipeline-catalog.ts';
 import { commandOptions } from '../../app/start/define-app/app-config.ts';
+import { openQuietly } from '../../app/start/open-quietly.ts';
 import { AdminClient } from '../../ensemble/admin/admin-client.ts';
 import { ask, exitCodeOf } from '../base/asking.ts';
 import { appOf } from '../base/configured-server.ts';
 import { confirm } from '../base/confirm.ts';
 import { ExitCode } from '../base/exit-code.ts';
-import { connectIfRunning, hasData, namedProcess, openQuietly, type ProcessFlags } from '../base/stopped-process.ts';
+import { connectIfRunning, hasData, namedProcess, type ProcessFlags } from '../base/stopped-process.ts';
 
 interface ForgetFlags extends ProcessFlags {
   readonly config?: string;

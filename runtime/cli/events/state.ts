@@ -5,11 +5,12 @@ import type { EntryPage } from '../../../core/events/entries/stored-entries.ts';
 import type { LabelFilter } from '../../../core/events/labels/labels.ts';
 import type { KeyTask } from '../../../core/events/results/key-tasks.ts';
 import { type KeyEntry, PAGE_KEYS_MAX, type StatesOptions } from '../../../core/events/state/state-pages.ts';
+import { perform } from '../../app/calls/link/admin-calls.ts';
 import { type AdminClient, RefusedError } from '../../ensemble/admin/admin-client.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
 import type { TimerOfKey } from '../../pipelines/base/state/key-states.ts';
 import { listStates } from '../../pipelines/base/state/list-states.ts';
-import { type AskFlags, asking, askStream, perform, UsageError } from '../base/asking.ts';
+import { type AskFlags, asking, askStream, UsageError } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { formatTable, printable, printLine } from '../base/printing.ts';
 

@@ -67,7 +67,7 @@ export const STATE_CHANGE = {
 
 /** See plugins/runs/absent-queue.ts. */
 const absentQuery = {
-  type: oneOf(['counts', 'list', 'cancel', 'pause'] as const),
+  type: oneOf(['counts', 'list', 'cancel', 'pause', 'snapshots'] as const),
   prefix: maybe(page.prefix),
   after: maybe(page.after),
   status: maybe(text()),

@@ -22,6 +22,7 @@ import { WEEK_MS } from '../../../../plugins/runs/definition.ts';
 import { currentRun, queriesOf } from '../../../../plugins/runs/reader.ts';
 import { isShownRefusal } from '../../../../plugins/runs/refused-start.ts';
 import type { WorkflowRun } from '../../../../plugins/runs/run-state.ts';
+import { wholeSnapshotOf } from '../../../../plugins/workflow/check/snapshot.ts';
 import { readerOf as workflowReaderOf } from '../../../../plugins/workflow/reader.ts';
 import { erasedKeyHash } from '../../../events/shared/erased-key-hash.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
@@ -48,7 +49,7 @@ interface KeyScan {
 type Names = Readonly<Record<'pipeline' | 'topic', string>>;
 
 interface PageRequest extends Names, ReadSettings {
-  readonly type: 'counts' | 'list' | 'cancel' | 'pause';
+  readonly type: 'counts' | 'list' | 'cancel' | 'pause' | 'snapshots';
   readonly prefix?: string | undefined;
   readonly after?: string | null | undefined;
   readonly reverse?: boolean | undefined;
@@ -93,6 +94,7 @@ export class AbsentRuns {
     if (request.type === 'pause') return { ...page, next: null };
     return await scans.run(async () => {
       signal?.throwIfAborted();
+      if (request.type === 'snapshots') return { ...page, ...(await this.#snapshots(found, request)) };
       return { ...page, next: await this.#fill(page, found, request) };
     });
   }
@@ -184,6 +186,21 @@ export class AbsentRuns {
       if (chars >= RESPONSE_CHARS) return key;
     }
     return last;
+  }
+
+  async #snapshots(found: Found, { after = null }: PageRequest): Promise<Pick<AbsentPage, 'snapshots' | 'next'>> {
+    const { currentKeys, last } = await this.#scan(found, { prefix: '', after });
+    const snapshots: AbsentPage['snapshots'] = [];
+    let chars = 0;
+    for (const current of currentKeys) {
+      if (isTurnOver()) await takeTurn();
+      const snapshot = wholeSnapshotOf(current);
+      if (snapshot === undefined) continue;
+      snapshots.push([current.key, snapshot]);
+      chars += JSON.stringify(snapshots.at(-1)).length;
+      if (chars >= RESPONSE_CHARS) return { snapshots, next: current.key };
+    }
+    return { snapshots, next: last };
   }
 
   async #scan(found: Found, range: Omit<WindowRange, 'bytesMax'>) {

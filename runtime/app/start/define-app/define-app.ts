@@ -50,6 +50,7 @@ import { StartHookCalls } from './start-hooks.ts';
 import { requestAfterStart } from './start-wait.ts';
 import { AppSubscriptions, endAt } from './subscriptions.ts';
 import { lostThreadWarnings, unknownOptionWarnings } from './unknown-options.ts';
+import type { WorkerReader } from './worker-reader.ts';
 
 const FRAMEWORK_COMMAND =
   /[\\/](?:\.bin|node_modules)[\\/](?:next|vite|astro|nitro|nitropack|nuxt|nuxi|@nuxt)(?:[\\/]|$)/;
@@ -94,6 +95,7 @@ export function defineApp(
   if (phases.handlerFile === null)
     for (const text of [...unknownOptionWarnings(given), ...lostThreadWarnings(options)])
       logOf(definition)('warn', text);
+  phases.inspector?.onApp(options);
   return new App(apps().ownThread?.adopt(definition) ?? definition);
 }
 
@@ -132,7 +134,7 @@ export class App extends CoordinatedOperations {
    */
   async start(options?: AppStartOptions): Promise<void> {
     // A handler thread does not wait, so that `start().then(subscribe)` still belongs to its import.
-    if (isBuilding() || phases.handlerFile === 'importing') return;
+    if (isBuilding() || phases.handlerFile === 'importing' || phases.inspector !== undefined) return;
     await this.guardCall(() => this.#withHost((host) => host.start(this.#definition, { standby: options?.standby })));
   }
 
@@ -240,9 +242,23 @@ export class App extends CoordinatedOperations {
     early?: (runtime: Runtime) => Promise<Result>,
     read?: (get: GetZnode) => Promise<Result>,
   ): Promise<Result> {
+    if (phases.inspector !== undefined) return phases.inspector.onCall(this.#definition.options, read);
     // On the app's own thread, both can hold: an import that awaits `get` starts the app.
     const checked = phases.handlerFile === 'importing' ? () => this.#startHookCalls().makeInImport(call, read) : call;
     return phases.starting.size === 0 ? checked() : this.#startHookCalls().make(checked, early);
+  }
+
+  /** @internal For a handle's `check`. An app that does not run stays that way, and we read from its worker. */
+  protected async withoutStart<Result>(
+    read: (source: RemoteRuntime | WorkerReader) => Promise<Result>,
+  ): Promise<Result> {
+    const { options } = this.#definition;
+    const { isRunning } = await this.#withHost((host) => host);
+    // A handler's thread only makes calls, and a test must not reach the real worker.
+    const mayCall = isRunning || phases.handlerFile !== null || this.#testFolder !== undefined;
+    if (mayCall || options.remote?.url) return await this.#with(read);
+    const { configOfApp, readFromWorker } = await import('./worker-reader.ts');
+    return await readFromWorker({ options, loaded: await configOfApp(options) }, read);
   }
 
   /** @internal */
@@ -328,6 +344,7 @@ export class App extends CoordinatedOperations {
 
   /** These calls wait for the same promises, so they keep their order. */
   async #afterStart<Result>(act: (runtime: RemoteRuntime) => Result | Promise<Result>): Promise<Result> {
+    if (phases.inspector !== undefined) return await phases.inspector.onCall(this.#definition.options);
     if (isBuilding()) {
       const fix = "render this route at request time (in Next.js: export const dynamic = 'force-dynamic')";
       // With the code CLOSED, a watch gives up. If it kept trying, the build would never end.

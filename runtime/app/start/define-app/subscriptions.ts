@@ -3,6 +3,7 @@
  * lead or events away from the first.
  *
  *     a handler thread is importing the module ──▶ it stays silent: the main thread has it
+ *     events runs check has imported it        ──▶ it stays silent
  *     in production                            ──▶ it begins
  *     another evaluation has its path or group ──▶ hot-reload.ts ends the older one, if the code has changed
  */
@@ -42,6 +43,7 @@ export class AppSubscriptions {
     const module = isProduction() ? undefined : evaluatingModule(callSites());
     const evaluation: Evaluation = { definition: this.#definition, module, calledMs: wallMs() };
     return new Observable((subscriber) => {
+      if (phases.inspector !== undefined) return;
       if (this.#isImportedByThread()) return this.#warnIfUnowned(name);
       if (first !== undefined) subscriber.next(first);
       if (subscriber.closed) return;
