@@ -1,4 +1,4 @@
-/** Replays the open runs with a definition that is not deployed yet, in the caller's process (E345). It loads with the first check. */
+/** Replays the open runs with a definition that is not deployed yet, in the caller's process (E344). It loads with the first check. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { StandardSchema } from '../../../core/hooks/index.ts';
