@@ -84,7 +84,7 @@ async function awaitOutcome(
         return await queries.outcome(key, wanted, { waitMs, signal: until });
       } catch (error) {
         if (!lacksWorker(error)) throw error;
-        stored ??= new StoredOutcome(readStored);
+        stored ??= new StoredOutcome(readStored, () => performance.now());
         return { value: await stored.read(error, wanted), waitedMs: 0 };
       }
     };

@@ -13,26 +13,28 @@ export type ReadStored = (error: unknown, query: RunQuery) => Promise<unknown>;
 
 export class StoredOutcome {
   readonly #readStored: ReadStored;
+  readonly #elapsedMs: () => number;
   #betweenMs = BETWEEN_MS.first;
   #lookedMs = -Infinity;
   #askedMs = -Infinity;
   /** Whether no worker has run since the last look, so that the run cannot have ended. */
   #isCurrent = false;
 
-  constructor(readStored: ReadStored) {
+  constructor(readStored: ReadStored, elapsedMs: () => number) {
+    this.#elapsedMs = elapsedMs;
     this.#readStored = readStored;
   }
 
   /** @returns undefined if it is too early for another look */
   async read(error: unknown, wanted: WantedRun | undefined): Promise<AwaitedOutcome | undefined> {
     const hasNone = propertiesOf(error).workers === 'none';
-    const nowMs = performance.now();
+    const nowMs = this.#elapsedMs();
     this.#isCurrent &&= hasNone && nowMs - this.#askedMs < GAP_MS;
     this.#askedMs = nowMs;
     if (this.#isCurrent || nowMs - this.#lookedMs < this.#betweenMs) return undefined;
     const outcome = await this.#readStored(error, { type: 'result', wanted });
     this.#isCurrent = hasNone;
-    this.#lookedMs = performance.now();
+    this.#lookedMs = this.#elapsedMs();
     this.#askedMs = this.#lookedMs;
     this.#betweenMs = Math.min(2 * this.#betweenMs, BETWEEN_MS.max);
     return outcome as AwaitedOutcome;

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { defineJob } from '../../plugins/workflow/index.ts';
 import { defineApp, joinRuntime } from '../../runtime/app/index.ts';
 import { findFreePorts } from '../support/free-ports.ts';
-import { CALLS, HANDLERS, handlesOf } from '../support/handle-calls.ts';
 import { type KafkaSite, openKafkaSite } from '../support/kafka-site.ts';
 import { assert, suite } from '../support/suite.ts';
 import { unchecked } from '../support/unchecked.ts';
+import { CALLS, HANDLERS, handlesOf } from './handle-calls.ts';
 
 const t = suite('scenario/a handle in each place', { timeoutMs: 180_000 });
 

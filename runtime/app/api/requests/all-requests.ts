@@ -8,7 +8,6 @@ import { EVENT_REQUESTS } from './event-requests.ts';
 import { KEY_REQUESTS } from './key-requests.ts';
 import { LOSS_REQUESTS } from './loss-requests.ts';
 import { type BATCH_REQUESTS, OPERATION_REQUESTS } from './operation-requests.ts';
-import { withOtherPools } from './other-pools.ts';
 import { PIPELINE_REQUESTS } from './pipeline-requests.ts';
 import { PROCESS_REQUESTS, REPLICA_REQUESTS } from './process-requests.ts';
 import { REMOTE_REQUESTS } from './remote-requests.ts';
@@ -17,6 +16,7 @@ import { RUN_REQUESTS } from './run-requests.ts';
 import { RUN_SEARCH_REQUESTS } from './run-search.ts';
 import { RUN_WAKE_REQUESTS } from './run-wake.ts';
 import { SESSION_REQUESTS } from './session-requests.ts';
+import { withOtherPools } from './whole-app.ts';
 import { ZNODE_REQUESTS } from './znode-requests.ts';
 
 export { REPLICA_REQUESTS };

@@ -12,7 +12,7 @@ import { CHUNK_CHARS, type Chunk, type Line, type Params, type RelayedRequest } 
 import { FlowSampler } from '../../services/health/flow-sampler.ts';
 import { dashboardRequests } from '../page-server/dashboard.ts';
 import { COMMON_REQUESTS } from '../requests/all-requests.ts';
-import { isForAllPools, isForOnePipeline } from '../requests/other-pools.ts';
+import { isForAllPools, isForOnePipeline } from '../requests/whole-app.ts';
 
 const OWNERS_WITHIN_MS = 1000;
 

@@ -2,8 +2,8 @@
 
 import { firstValueFrom, lastValueFrom, toArray } from 'rxjs';
 import { defineJob, defineWorkflow, type RunsHandle, runsOf } from '../../plugins/workflow/index.ts';
-import { collect } from './collect.ts';
-import { eventually } from './eventually.ts';
+import { collect } from '../support/collect.ts';
+import { eventually } from '../support/eventually.ts';
 
 /** The keys whose next attempt fails. */
 const failing = new Set<string>();
@@ -64,8 +64,7 @@ export const CALLS: Readonly<Record<keyof RunsHandle, Call>> = {
     async make({ flows }, key) {
       await flows.send(`${key}early`, 'approved', 'ada');
       await flows.start(null, { key: `${key}early` });
-      await flows.start(null, { key });
-      await flows.send(key, 'approved', 'bob');
+      await flows.send(key, 'approved', 'bob', { start: { data: null } });
       return [await flows.result(`${key}early`), await flows.result(key)];
     },
     returns: ['ada', 'bob'],
