@@ -79,13 +79,16 @@ export default mail;
 
 const WORKFLOW = `/** A workflow. Each order has one run, which continues after a restart. */
 
-import { fields, number } from 'threadkeeper/plugin';
+import { fields, number, text } from 'threadkeeper/plugin';
 import { defineWorkflow } from 'threadkeeper/workflow';
 
 export const order = defineWorkflow({
   name: 'order',
+  // Raise it when you change steps that open runs have passed.
   version: 1,
   input: fields({ cents: number() }),
+  // send takes only these events, and checks their data.
+  events: { packed: fields({ by: text() }) },
   async run({ data }, { step, waitFor }) {
     // Effects belong in steps. A failed step is retried, and a finished one keeps its result.
     const receipt = await step('charge', () => \`charged \${data.cents} cents\`);
@@ -103,6 +106,7 @@ const APP = `import { defineApp } from 'threadkeeper';
 
 // Import this anywhere. It runs the pipelines of .threadkeeperrc.json.
 // A server calls app.start() at boot, so that timers fire before the first request.
+// To keep the app's work off your server's thread, pass { ownThread: import.meta.url }.
 export const app = defineApp();
 `;
 
@@ -121,7 +125,7 @@ console.log(await mails.result(job.key));
 
 const orders = runsOf(app, order);
 const { key } = await orders.start({ cents: 500 });
-await orders.send(key, 'packed');
+await orders.send(key, 'packed', { by: 'bob' });
 console.log(await orders.result(key));
 
 await app.stop();
@@ -196,6 +200,10 @@ export function runInit(directory: string): ExitCode {
       ...(isInstalledIn(root, 'threadkeeper') ? [] : [`  npm install ${packageFrom(root)}`]),
       `  ${scripts.start}`,
       `  ${scripts.test}`,
+      '',
+      'While your app runs:',
+      '  npx threadkeeper status   # what needs attention',
+      `  npx threadkeeper events runs check jobs.${extension}   # before a deploy: do the open runs fit your new code?`,
     ].join('\n'),
   );
   return ExitCode.ok;
