@@ -65,7 +65,7 @@ t('an owner, a guest and a remote app see what their event has done', async () =
   );
 });
 
-t("on Kafka, a process sees it whether or not it has the key's partition", async () => {
+t("on Kafka, workers with and without the key's partition see it, and so does a web process", async () => {
   const [kafkaPort = 0] = await findFreePorts(1);
   const server = await start({
     config: { ensemble: { inMemory: true, clientPort: 0, replicas: 1, kafkaPort } },
@@ -75,6 +75,7 @@ t("on Kafka, a process sees it whether or not it has the key's partition", async
   const propagator = { use: 'kafka', options: { brokers: `127.0.0.1:${kafkaPort}`, partitions: 1 } };
   const configOf = (name: string) => ({ ensemble: { connect: server.connectString, name }, propagator });
   for (const name of ['first', 'second']) await assertFresh(await startApp({ config: configOf(name) }), name);
+  await assertFresh(await startApp({ config: configOf('web'), pipelines: false }), 'web');
 });
 
 t.run();
