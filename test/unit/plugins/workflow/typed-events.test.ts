@@ -54,6 +54,16 @@ t('send rejects an unknown type and invalid data, and stores nothing', async () 
   assert.equal(topology.events('loan'), []);
 });
 
+t('with start, send checks its event in the same way', async () => {
+  const loans: Runs = runsOf(topology, loan);
+  const options = { start: { data: 'usual' } };
+  await assert.rejects(loans.send('ada', 'payed', 5, options), /needs a type from the workflow's events/);
+  await assert.rejects(loans.send('ada', 'paid', 'five', options), /expected number/);
+  await loans.send('ada', 'paid', 5, options);
+  await loans.send('ada', 'closed', undefined, options);
+  assert.is(await loans.result('ada'), 500);
+});
+
 t('an invalid published event is dropped if it is early, and else a dead letter', async () => {
   const loans = runsOf(topology, loan);
   await publish('paid', 'early');
