@@ -219,7 +219,7 @@ acls('a record that is refused for good holds up no other, and none is stored tw
   });
 });
 
-acls('a pipeline that may not create its dead-letter topic warns and continues', async () => {
+acls('a failed event holds only its key, until the pipeline may create its dead-letter topic', async () => {
   const one = await begin('letters');
   script.act = ({ id }) => {
     if (id === 'bad') throw Object.assign(new Error('no good'), { retryable: false });
@@ -229,8 +229,14 @@ acls('a pipeline that may not create its dead-letter topic warns and continues',
     { ...event('bad'), partitionkey: 'k' },
     { ...event('good'), partitionkey: 'k' },
   ]);
-  await eventually(() => lines.some((line) => /letters\.dead-letters.*TOPIC_AUTHORIZATION_FAILED/.test(line)));
+  const finding = async () => (await one.status()).findings?.find(({ code }) => code === 'letters-wait')?.detail ?? '';
+  assert.match(await eventually(finding, { everyMs: 100 }), /letters\.dead-letters.*TOPIC_AUTHORIZATION_FAILED/);
+  await one.publish('letters', [event('other')]);
+  await eventually(() => script.calls.includes('other'));
+  await grant(...(['read', 'write', 'create'] as const).map((may) => right(may, 'topic', 'letters.dead-letters')));
   await eventually(() => script.calls.includes('good'));
+  assert.equal(script.calls, ['first', 'bad', 'other', 'good']);
+  assert.is((await one.deadLetters('letters')).length, 1);
 });
 
 acls('every codec is read as Java writes it', async () => {
