@@ -9,7 +9,7 @@
 
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
-import type { Observable } from 'rxjs';
+import { firstValueFrom, type Observable, Subject } from 'rxjs';
 import type { DeadLetter } from '../../core/events/contracts.ts';
 import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
 import type { RequestOptions } from '../../core/events/results/reply.ts';
@@ -25,6 +25,7 @@ import {
   writeEvent,
   writeEvents,
 } from '../../core/hooks/topic-definition.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { CoordinatedOperations } from '../app/calls/coordination/coordinated-operations.ts';
 import { Coordinator } from '../app/calls/coordination/coordinator.ts';
 import { LocalCalls } from '../app/calls/operations/local-calls.ts';
@@ -247,6 +248,8 @@ export class TestTopology extends CoordinatedOperations {
   readonly #host: OperationHost;
   readonly #coordinator: Coordinator;
   readonly #consumers = new OpenConsumers();
+  /** Emits after each change, such as a resume. */
+  readonly #changes = new Subject<void>();
   /** When the last `play` began. */
   #playedMs: number;
 
@@ -519,9 +522,18 @@ export class TestTopology extends CoordinatedOperations {
     this.#onNewWork();
     // The clock must not run while the code loads.
     if (name === 'erase') await import('../pipelines/operations/maintenance/erase.ts');
-    const result = await this.#advanceUntilSettled(run());
+    const result = await this.#advanceUntilSettled(run(), () => this.#waitsForResume(name, params));
     await this.#runDueWork();
+    this.#changes.next();
     return result;
+  }
+
+  #waitsForResume(operation: OperationName, params: unknown): boolean {
+    const { command, pipeline } = propertiesOf(params);
+    if (operation !== 'commandRuns' || command !== 'retry') return false;
+    return this.#parts.pipelines
+      .knownStatus()
+      .pipelines.some(({ name, state }) => name === pipeline && state === 'paused');
   }
 
   /** @internal */
@@ -548,16 +560,20 @@ export class TestTopology extends CoordinatedOperations {
     if (!this.#parts.calls.isInside) await this.clock.advance(0);
   }
 
-  async #advanceUntilSettled<Value>(promise: Promise<Value>): Promise<Value> {
+  /** @param needsChange  whether time alone cannot settle the promise. The clock would then run forever, so the test gets it back */
+  async #advanceUntilSettled<Value>(promise: Promise<Value>, needsChange = () => false): Promise<Value> {
     let isOver = false;
-    void Promise.allSettled([promise]).then(([outcome]) => {
+    const over = Promise.allSettled([promise]).then(([outcome]) => {
       isOver = true;
       if (outcome.status === 'rejected') this.#parts.reports.onRejection(outcome.reason);
     });
     const { calls } = this.#parts;
-    const advancing = calls.advance(Number.MAX_SAFE_INTEGER, () => isOver);
-    await (calls.isInside ? Promise.race([advancing, promise]) : advancing);
-    return await promise;
+    for (;;) {
+      const advancing = calls.advance(Number.MAX_SAFE_INTEGER, () => isOver || needsChange());
+      await (calls.isInside ? Promise.race([advancing, promise]) : advancing);
+      if (isOver || !needsChange()) return await promise;
+      await Promise.race([over, firstValueFrom(this.#changes)]);
+    }
   }
 
   /**

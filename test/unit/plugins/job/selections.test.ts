@@ -253,4 +253,19 @@ for (const [kind, handler] of Object.entries({ job: flakyJob, step: flakyFlow })
     assert.equal([retried, calls.length], kind === 'job' ? [1, 2] : [0, 1]);
   });
 
+t('a retry in a paused pipeline leaves the clock to the test, and resolves after the resume', async () => {
+  const run = () => assert.ok(calls.push(1) > 1);
+  const jobs = await open(defineJob({ name: 'slow', retry: { attempts: 1 }, run }));
+  await fill(jobs, 'a', 1);
+  await topology.advance(1000);
+  await topology.pause('slow');
+  const pausedMs = topology.clock.elapsedMs();
+  const retried = jobs.retry({});
+  await topology.advance(1000);
+  await topology.advance(1000);
+  assert.equal([topology.clock.elapsedMs() - pausedMs, calls.length], [2000, 1]);
+  await topology.resume('slow');
+  assert.equal([await retried, calls.length], [1, 2]);
+});
+
 t.run();
