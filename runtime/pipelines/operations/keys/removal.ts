@@ -96,6 +96,7 @@ export class Removal {
     // Those events may have to pass operators first.
     if (handling !== this.#pipeline) await catchUp(this.#pipeline);
     const ends = await catchUp(handling);
+    this.#warnOfOpenSelection(handling);
     const caughtUpMs = seams.clock.elapsedMs();
     return () => {
       const nowMs = seams.clock.elapsedMs();
@@ -163,6 +164,15 @@ export class Removal {
 
   #pause(looks: number): Promise<void> {
     return this.#running.services.seams.clock.wait(backoffMs(LOOKS, looks), this.#running.ended.signal);
+  }
+
+  /** In a paused pipeline, the cancel of a selection resolves before its runs have ended. */
+  #warnOfOpenSelection(handling: string): void {
+    const sink = this.#running.byName.get(handling)?.stages.sink?.sink;
+    if (!sink?.runs?.decisions.isOpen) return;
+    const which = 'the runs that the cancel or retry of a selection has yet to reach';
+    const fix = sink.isPaused ? 'resume the pipeline, and call it again' : 'call it again later';
+    this.#running.services.seams.log.warn(`[${this.#pipeline}] remove spares ${which}: ${fix}`);
   }
 
   #warnOfBusy([key]: readonly string[]): void {

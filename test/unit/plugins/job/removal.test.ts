@@ -169,4 +169,20 @@ t('remove refuses a choice that may be a mistake', async () => {
   assert.equal(await keysLeft(), ['k0']);
 });
 
+t('remove says why it leaves a job that was cancelled in a paused pipeline', async () => {
+  const runs = await open(job);
+  const warnings = () => topology.lines.filter((line) => line.includes('remove spares'));
+  for (const key of ['a', 'b']) await runs.start('ok', { key, delayMs: HOUR });
+  await topology.pause('work');
+  assert.equal([await runs.remove({}), warnings()], [0, []]);
+  assert.is(await runs.cancel({ prefix: 'a' }), 1);
+  assert.is(await runs.remove('a'), 0);
+  assert.match(warnings().join(), 'resume the pipeline');
+  await runs.cancel('b');
+  await assert.rejects(runs.remove('b'), /is paused/);
+  await topology.resume('work');
+  await topology.advance(1000);
+  assert.equal([await runs.remove({}), warnings().length], [2, 1]);
+});
+
 t.run();
