@@ -12,6 +12,7 @@ export const SLOW: readonly string[] = [
   'scenario/between-processes',
   'scenario/changed-pipelines',
   'scenario/check-runs',
+  'scenario/cli-repairs',
   'scenario/cli-runs',
   'scenario/client-examples',
   'scenario/client-own-ensemble',

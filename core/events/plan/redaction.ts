@@ -77,8 +77,19 @@ export function fillIn(
     const candidates = [running, ...others].map((known) => at(known, path));
     return candidates.find((text) => typeof text === 'string' && checksumOf(text) === checksum);
   };
-  const found = new Map(hidden.map((path) => [textOf(path), find(path)]));
-  return { value: replaced(value, [], found), missing: hidden.filter((path) => found.get(textOf(path)) === undefined) };
+  const found = new Map<string, unknown>();
+  for (const path of hidden) {
+    const one = find(path);
+    const wasText = Object.hasOwn(checksums, textOf(path));
+    if (one !== undefined || (!wasText && isUndefinedItem(running, path))) found.set(textOf(path), one);
+  }
+  return { value: replaced(value, [], found), missing: hidden.filter((path) => !found.has(textOf(path))) };
+}
+
+/** JSON cannot express such an item, so it is hidden too. Jobs and workflows have one for a function that you leave out. */
+function isUndefinedItem(value: unknown, path: Path): boolean {
+  const list = at(value, path.slice(0, -1));
+  return Array.isArray(list) && Number(path.at(-1)) < list.length && at(value, path) === undefined;
 }
 
 export function textOf(path: Path): string {
@@ -117,7 +128,7 @@ function checksumOf(text: string): number {
 }
 
 function replaced(value: unknown, path: Path, found: ReadonlyMap<string, unknown>): unknown {
-  if (value === HIDDEN) return found.get(textOf(path)) ?? value;
+  if (value === HIDDEN) return found.has(textOf(path)) ? found.get(textOf(path)) : value;
   const inner = (item: unknown, name: string): unknown => replaced(item, [...path, name], found);
   if (Array.isArray(value)) return value.map((item: unknown, index) => inner(item, String(index)));
   if (!isPlain(value)) return value;

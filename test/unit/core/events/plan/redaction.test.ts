@@ -54,4 +54,11 @@ t('cycles and inherited names cause no problems', () => {
   assert.equal(fillIn({ value: { a: '(hidden)' }, hidden: [['a']] }, Object.create({ a: 1 })).missing, [['a']]);
 });
 
+t('an undefined item of an array is restored, unless the running array lacks it', () => {
+  const config = { list: [1, undefined] };
+  assert.equal(fillIn(redact(config), config), { value: config, missing: [] });
+  assert.equal(fillIn(redact(config), { list: [1] }).missing, [['list', '1']]);
+  assert.equal(fillIn(redact({ token: 'old' }), { token: undefined }).missing, [['token']]);
+});
+
 t.run();
