@@ -19,6 +19,7 @@ import type { CheckReport, CheckRequest } from './check.ts';
 import type { Provided, StepCall, StepRetry } from './context.ts';
 import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './options.ts';
 import { queriesOf, type RunReader, readsOf } from './reader.ts';
+import type { EventSchemas } from './typed-events.ts';
 
 export const WEEK_MS = 7 * 86_400_000;
 const COMMON_OPTIONS =
@@ -86,6 +87,8 @@ export interface RunPlugin<Data = unknown, Result = unknown> extends Plugin {
     readonly kind?: RunKind;
     /** @internal Only a workflow has it. */
     readonly check?: ((request: CheckRequest) => Promise<CheckReport>) | undefined;
+    /** @internal The handle reads them here, because a program may have given the plugin its own `events`. */
+    readonly events?: EventSchemas | undefined;
     /** Only for the compiler. */
     readonly types?: { readonly data: Data; readonly result: Result };
   };
@@ -98,6 +101,7 @@ interface Kind extends Omit<RunKind, 'name' | 'startRules' | keyof ReturnType<ty
   readonly settings: ReadSettings;
   readonly view: StateView;
   readonly reader: RunReader;
+  readonly events?: EventSchemas | undefined;
   readonly check?: (request: CheckRequest) => Promise<CheckReport>;
 }
 
@@ -139,14 +143,14 @@ export function schemasOf({ topic, input }: Settings<unknown>): Record<'input' |
 export function runPluginOf<Options, Data, Result>(
   definition: Settings<Options>,
   own: Omit<HandlerDefinition<Options>, 'name'> & { readonly concurrency: number },
-  { isJob, moreOptions, settings, view, reader, check, ...members }: Kind,
+  { isJob, moreOptions, settings, view, reader, events, check, ...members }: Kind,
 ): RunPlugin<Data, Result> {
   const { name, topic, startOn = 'start', file, threads, options, limits, limiter } = definition;
   const { concurrency = own.concurrency, priorities = own.priorities } = definition;
   const { input } = schemasOf(definition);
   const startRules = { startOn, input, isJob, restarts: Boolean(isJob ?? definition.restart) };
   const kind = { name, startRules, ...members, ...readsOf(reader) };
-  const runs = { input, isJob, hasRun: definition.run !== undefined, settings, kind, check };
+  const runs = { input, isJob, hasRun: definition.run !== undefined, settings, kind, events, check };
   const handler = defineHandler<Options>({
     ...own,
     view: { ...view, ...queriesOf(reader), runs: kind },

@@ -56,7 +56,7 @@ import { type EventSchemas, type SentData, topicForEvent } from './typed-events.
 
 const ENDS = ['done', 'failed', 'cancelled'] as const;
 
-type Definition = Pick<RunPlugin, 'startOn' | 'runs'> & { readonly events?: EventSchemas };
+type Definition = Pick<RunPlugin, 'startOn' | 'runs'>;
 type End = StreamEnd<(typeof ENDS)[number]>;
 
 /** Returns the handle for the runs of a workflow with `events`. Its `send` takes only those. */
@@ -254,7 +254,7 @@ export class Runs<Data = unknown, Result = unknown> {
   async send(key: string, type: string, data?: unknown, options: SendOptions<Data> = {}): Promise<void> {
     // A bound `send` may be passed to `map`, which gives it an index.
     if (typeof options !== 'number') check('send', options, ['id', 'start']);
-    const topic = topicForEvent(this.#topic, this.#definition.events, type);
+    const topic = topicForEvent(this.#topic, this.#definition.runs?.events, type);
     refusePromise('send', data);
     const id = checkedId('send', options.id) ?? this.#newId();
     try {

@@ -1,6 +1,6 @@
 /** A workflow's `events`: one schema for each type of event. They type and check both `send` and `waitFor`. */
 
-import { defineTopic, type StandardSchema, type TopicRef } from '../../core/hooks/index.ts';
+import { defineTopic, type Plugin, type StandardSchema, type TopicRef } from '../../core/hooks/index.ts';
 
 /** A workflow's `events`: the schema of the data for each type of event. */
 export type EventSchemas = Readonly<Record<string, StandardSchema>>;
@@ -17,10 +17,22 @@ export type SentData<Schema> =
 
 export function faultInEvents(events: EventSchemas | undefined): string | null {
   if (events === undefined) return null;
-  if (typeof events !== 'object' || events === null || Array.isArray(events) || '~standard' in events)
+  const isObject = typeof events === 'object' && events !== null && !Array.isArray(events);
+  if (!isObject || '~standard' in events || Object.keys(events).length === 0)
     return 'needs an object for events, with a schema for each type of event';
   const type = Object.keys(events).find((one) => events[one]?.['~standard'] === undefined);
   return type === undefined ? null : `needs a Standard Schema for events.${type}, such as Zod's`;
+}
+
+/** It is no error, because earlier releases ran a workflow with any value in `events`. */
+export function warnOfIgnoredEvents(plugin: Plugin, fault: string): Plugin {
+  return {
+    ...plugin,
+    apply(host) {
+      if (host.thread === 'main') host.log.warn(`workflow ${plugin.name} ignores its option events: it ${fault}`);
+      return plugin.apply(host);
+    },
+  };
 }
 
 /** A type may come from outside, so `constructor` must not find anything. */
@@ -36,6 +48,6 @@ export function topicForEvent(topic: string, events: EventSchemas | undefined, t
   if (events === undefined) return topic;
   const schema = schemaOfEvent(events, type);
   if (schema !== undefined) return defineTopic(topic, schema);
-  const known = Object.keys(events).join(', ') || 'it has none';
+  const known = Object.keys(events).join(', ');
   throw new RangeError(`send needs a type from the workflow's events (${known}), found ${JSON.stringify(type)}`);
 }

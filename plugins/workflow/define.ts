@@ -17,7 +17,7 @@ import {
   type WithLiveOnFailure,
 } from '../runs/definition.ts';
 import { RUN_SCHEMA } from '../runs/run-schema.ts';
-import { type EventSchemas, faultInEvents, type IfDeclared } from '../runs/typed-events.ts';
+import { type EventSchemas, faultInEvents, type IfDeclared, warnOfIgnoredEvents } from '../runs/typed-events.ts';
 import type {
   FullContext,
   LiveContext,
@@ -155,9 +155,11 @@ export function defineWorkflow<
   >,
 ): RunPlugin<StartData<Topic, TypedInput<Topic, Input, Data, Spec>>, Stored<Result>> &
   IfDeclared<Events, { readonly events: Events }, unknown> {
-  const { name, startOn = 'start', cancelOn, keepMs = WEEK_MS, retry = {}, version, restart, events } = definition;
-  const fault = faultInSettings(definition) ?? faultInKeepMs(keepMs) ?? faultInEvents(events) ?? faultIn(definition);
+  const { name, startOn = 'start', cancelOn, keepMs = WEEK_MS, retry = {}, version, restart } = definition;
+  const fault = faultInSettings(definition) ?? faultInKeepMs(keepMs) ?? faultIn(definition);
   if (fault !== null) throw new TypeError(`workflow ${name} ${fault}`);
+  const eventsFault = faultInEvents(definition.events);
+  const events = eventsFault === null ? definition.events : undefined;
   // The handler passes the output of the schema, so the casts are safe.
   const workflow = (given: Options, setup: RunSetup): Workflow => ({
     ...schemasOf(definition),
@@ -181,6 +183,7 @@ export function defineWorkflow<
   };
   const plugin = runPluginOf(definition, handler, {
     settings,
+    events,
     moreOptions: ['version', 'cancelOn', 'restart', 'events'],
     view: RUN_VIEW,
     reader: readerOf(settings),
@@ -193,6 +196,7 @@ export function defineWorkflow<
     },
   });
   // The compiler cannot resolve the conditions in the return type.
+  if (eventsFault !== null) return warnOfIgnoredEvents(plugin, eventsFault) as never;
   return Object.assign(plugin, events && { events }) as never;
 }
 

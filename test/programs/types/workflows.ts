@@ -60,6 +60,20 @@ export const earlierPrograms = {
     const workflow = defineWorkflow({ name: 'w', run: (_event, { waitFor }) => waitFor<number>('any') });
     return runsOf(app, workflow).send('ada', 'other');
   },
+  /** The comparison with the last release skips the context of `run`, whose type is conditional. */
+  wholeContext: (options: StandardSchema<string>, input: StandardSchema<Round>) =>
+    defineWorkflow({
+      name: 'w',
+      options,
+      input,
+      async run({ data }, context) {
+        context satisfies LiveContext<string>;
+        context satisfies ProvidedContext<string, Round>;
+        context.log.error(context.options.trim());
+        await context.step('log', ({ log }) => log.error('text'));
+        return context.continueAsNew(data) satisfies never;
+      },
+    }),
   genericData<Data>(input: StandardSchema<Data>, run: (event: { data: Data }) => Promise<void>): RunPlugin<Data> {
     return defineWorkflow({ name: 'w', input, run });
   },

@@ -67,6 +67,13 @@ t('it does not wait in a pause, or for a start', async () => {
   assert.is(await waitedMsOf(() => freshRun(queries, 'k'), 'empty'), 0);
 });
 
+t('it does not wait behind a backlog', async () => {
+  await sendStuck();
+  topology.fail('board', { at: 'handler', with: 'hang', times: 2400 });
+  await Promise.all(Array.from({ length: 2400 }, (_, at) => boards.start(null, { key: `other ${at}` })));
+  assert.is(await waitedMsOf(() => freshRun(queries, 'k'), 'empty'), 0);
+});
+
 t('it returns its first read if the worker goes away during the wait', async () => {
   await sendStuck();
   queries.runAfter = () => Promise.reject(new Error('the runtime closes'));
