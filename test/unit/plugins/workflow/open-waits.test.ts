@@ -38,7 +38,8 @@ function open() {
     index.forget(pair.event);
     return pair;
   };
-  const send = (type: string, data: object) => keepEvent(run, unchecked({ type, data }), 0);
+  const send = (type: string, data: object) =>
+    keepEvent(unchecked({ run, workflow: { startOn: 'start' } }), unchecked({ event: { type, data }, timeMs: 0 }));
   return { run, waits, wait, end, take, send };
 }
 
