@@ -30,7 +30,11 @@ export class BulkAdd {
   }
 
   isNeeded(elapsedMs: number): boolean {
-    return elapsedMs < this.#neededMs + NEEDED_MS;
+    return this.isNeededSince(elapsedMs - NEEDED_MS);
+  }
+
+  isNeededSince(elapsedMs: number): boolean {
+    return this.#neededMs > elapsedMs;
   }
 
   /** Call it while no job can begin. @returns the elapsed time until which starts stay unread, or null to read them now */

@@ -11,8 +11,11 @@ const MS_PER_TASK = 5;
 const BUDGET_MS = { withFreeSlot: 25, max: 1000 };
 /** We look this often. If more time has passed, the thread was held up, and the calls are not to blame. */
 const LOOK_MS = 10;
-/** Tasks that block the thread look like a busy machine. This bounds the wait behind them. */
-const WAIT_MAX_MS = 10_000;
+/**
+ * Tasks that block the thread look like a busy machine. This bounds the wait behind them. It is longer if nobody needs the later events,
+ * because 30 busy queues hold more than ten seconds of work together. Storing that work would halve their rate.
+ */
+const WAIT_MAX_MS = { holdingUpOthers: 10_000, alone: 60_000 };
 
 /** Adds up the time in which at least one call runs. */
 export class BusyTime {
@@ -40,6 +43,8 @@ export interface WaitCauses {
   busyMs(elapsedMs: number): number;
   /** Whether tasks cannot begin even with a free slot, as when memory is short. All such time counts. */
   isHeldUp(): boolean;
+  /** Whether somebody has needed the later events since this elapsed time, as for a cancel. */
+  isNeededSince(elapsedMs: number): boolean;
 }
 
 export class SlotWait {
@@ -71,7 +76,10 @@ export class SlotWait {
   /** Whether the starts may continue to wait. @param sinceMs  when the oldest one began to wait */
   allows(sinceMs: number, elapsedMs: number): boolean {
     this.#spend(elapsedMs);
-    return this.#budgetMs > 0 && elapsedMs - sinceMs < WAIT_MAX_MS;
+    if (this.#budgetMs <= 0) return false;
+    const waitedMs = elapsedMs - sinceMs;
+    if (waitedMs < WAIT_MAX_MS.holdingUpOthers) return true;
+    return waitedMs < WAIT_MAX_MS.alone && !this.#causes.isNeededSince(elapsedMs - WAIT_MAX_MS.alone);
   }
 
   #spend(elapsedMs: number): void {

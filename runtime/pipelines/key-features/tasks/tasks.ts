@@ -173,6 +173,7 @@ export class Tasks implements LeavingTasks {
       freeSlots: () => this.queue.freeSlots,
       busyMs: (elapsedMs) => this.attempts.busyMs(elapsedMs),
       isHeldUp: () => this.attempts.isHeldUp,
+      isNeededSince: (elapsedMs) => this.#unread.isNeededSince(elapsedMs),
     });
   }
 

@@ -56,6 +56,10 @@ export class UnreadStarts {
     if (this.isOn) queueMicrotask(onChange);
   }
 
+  isNeededSince(elapsedMs: number): boolean {
+    return this.#bulk.isNeededSince(elapsedMs) || this.#mustRead;
+  }
+
   get #mustRead(): boolean {
     const { intake, seams } = this.#options;
     // We don't see what other processes publish. On a virtual clock, the wait would never end by itself.

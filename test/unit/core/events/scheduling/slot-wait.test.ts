@@ -4,8 +4,12 @@ import { assert, suite } from '../../../../support/suite.ts';
 const t = suite('core/events/scheduling/slot-wait');
 
 /** Ten tasks begin every 200 ms, and the thread gets a turn every `turnMs`. @returns when the first start has to be stored */
-function storedAtMs(turnMs: number, { busyShare = 1, isHeldUp = false } = {}): number {
-  const wait = new SlotWait({ busyMs: (nowMs) => nowMs * busyShare, isHeldUp: () => isHeldUp });
+function storedAtMs(turnMs: number, { busyShare = 1, isHeldUp = false, neededMs = 0 } = {}): number {
+  const wait = new SlotWait({
+    busyMs: (nowMs) => nowMs * busyShare,
+    isHeldUp: () => isHeldUp,
+    isNeededSince: (ms) => neededMs > ms,
+  });
   wait.onFirstStart(true, 0);
   for (let nowMs = 0; ; nowMs += turnMs) {
     if (nowMs % 200 === 0) for (let task = 0; task < 10; task += 1) wait.onTaskBegun(nowMs);
@@ -23,6 +27,11 @@ t('at the same rate, starts wait for up to ten seconds if it is the machine that
 
 t('at the same rate, starts wait for up to ten seconds if other pipelines keep the thread busy', () => {
   assert.is(storedAtMs(5, { busyShare: 1 / 30 }), 10_000);
+});
+
+t('starts wait for up to a minute, unless somebody has needed the later events within a minute', () => {
+  const times = [-Infinity, -55_000, -45_000].map((neededMs) => storedAtMs(5, { busyShare: 1 / 30, neededMs }));
+  assert.equal(times, [60_000, 60_000, 10_000]);
 });
 
 t('starts are stored soon if something else than the thread holds their tasks up', () => {
