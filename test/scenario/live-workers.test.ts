@@ -77,8 +77,8 @@ t('with four workers, a get makes at most one call, and wakes only the process t
   const keys = range(6, (number) => `slow ${number}`);
   await Promise.all(keys.map((key) => videos().start('slow', { key })));
   await eventually(() => running.size === keys.length);
+  // A web process first has to learn the owners.
   for (const app of [first, web])
-    // A web process first has to learn the owners.
     for (const key of keys)
       await eventually(async () => {
         const before = await changesOfInboxes();
