@@ -47,6 +47,12 @@ export function mayHoldUpStart(): boolean {
   return phases.starting.size > 0 || phases.handlerFile === 'importing' || phases.inspector !== undefined;
 }
 
+/** For `start` and `joinRuntime`. An app asks the inspector instead of starting. */
+export function refuseStartDuringCheck(): void {
+  if (phases.inspector !== undefined)
+    throw new Error('no runtime may start during a check: name a module that only exports your workflows');
+}
+
 export async function importingHandler<Exported>(load: () => Promise<Exported>): Promise<Exported> {
   phases.handlerFile = 'importing';
   try {

@@ -12,7 +12,6 @@ import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { inEmptyContext } from '../../kit/empty-context.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../../kit/logger.ts';
-import { phases } from '../../kit/plugin-phases.ts';
 import type { Config, RunningConfig } from '../../pipelines/base/config/pipeline-config.ts';
 import { openControlSocket } from '../api/sockets/control-socket.ts';
 import type { Connect } from '../assembly/parts/ensemble-part.ts';
@@ -93,14 +92,13 @@ export interface OpenedRuntime {
 /** Like `start`, but resolves as soon as the ensemble serves, so that commands work while the pipelines start. */
 export async function openOn(threads: StandbyThreads, options: StartOptions): Promise<OpenedRuntime> {
   const { loaded, start } = await loadForStart(options);
+  (await import('../../kit/plugin-phases.ts')).refuseStartDuringCheck();
   warnOfIgnoredDataDir(options, loaded);
   return await openLoaded(loaded, threads, start);
 }
 
 /** Loads the configuration, and completes the options. @throws ConfigError */
 export async function loadForStart(options: StartOptions, adjust?: Adjust): Promise<Omit<RuntimeOpenOptions, 'log'>> {
-  if (phases.inspector !== undefined)
-    throw new Error('no runtime may start during a check: name a module that only exports your workflows');
   const load = loadOptionsOf(options);
   return { loaded: await loadUsable({ ...load, adjust }), start: { ...options, env: load.env, cwd: load.cwd } };
 }

@@ -23,6 +23,7 @@ import { type DirectoryLock, lockDirectory } from '../../../ensemble/storage/dir
 import { DataDirectoryError, DirectoryInUseError, fullDiskFix } from '../../../ensemble/storage/errors.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { createLog, type Log, setLogFormat } from '../../../kit/logger.ts';
+import { refuseStartDuringCheck } from '../../../kit/plugin-phases.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { limitMemory } from '../../../kit/thread-memory.ts';
@@ -129,6 +130,7 @@ export class Succession {
 
   /** @throws ConfigError, DataDirectoryError */
   static async enter(options: JoinOptions, threads: StandbyThreads | null): Promise<Succession> {
+    refuseStartDuringCheck();
     const start = await loadForStart(options);
     warnOfIgnoredDataDir(options, start.loaded);
     return new Succession(start, threads, options.connectTimeoutMs);
