@@ -289,26 +289,47 @@ export class HttpLink {
     return withAnySignal([this.#closing.signal, signal], (until) => this.#read(name, '{}', { onPiece, signal: until }));
   }
 
-  /** Passes a request of `app.page` to the owner or the worker, once there is one. It is never repeated. */
-  async forward({ accept, body, path, ...options }: PageRequest): Promise<http.IncomingMessage> {
-    await this.call(routeOf('hello'), '{}', { signal: options.signal });
+  /** Passes a request of `app.page` to the owner or the worker, once there is one. It is never repeated once a process may have it. */
+  async forward(request: PageRequest): Promise<http.IncomingMessage> {
+    const { signal } = request;
+    const startedMs = monotonicMs();
+    for (let attempt = 0; ; attempt += 1) {
+      await this.call(routeOf('hello'), '{}', { signal });
+      try {
+        return await this.#forwardOnce(request);
+      } catch (error) {
+        // The process may have begun to stop since the hello.
+        const isAway = error instanceof RuntimeConnectionError && error.code === 'UNREACHABLE';
+        if (!isAway || monotonicMs() - startedMs >= this.connectTimeoutMs) throw error;
+      }
+      await this.#backOff(attempt, signal);
+    }
+  }
+
+  async #forwardOnce({ accept, body, path, ...options }: PageRequest): Promise<http.IncomingMessage> {
     const { url, owner } = this.#options;
+    // Without a body, the head is already the whole request.
+    const expects = this.isJoined && body.length > 0;
     const headers = {
       accept,
       'content-type': 'application/json',
       'content-length': body.length,
       [JOIN_HEADER]: JOIN_PROTOCOL,
       [CALLER_HEADER]: MOUNTED_PAGE,
+      ...(expects && { expect: '100-continue' }),
     };
     // The owner's own hello has not used the socket.
     owner?.restorePath();
-    return await new Promise((resolve, reject) => {
-      const connection = { ...this.#access, path: url.pathname + path.slice(1), agent: this.#agents.streams };
-      this.#http
-        .request(url, { ...options, ...connection, headers }, resolve)
-        .on('error', reject)
-        .end(body);
-    });
+    const connection = { ...this.#access, path: url.pathname + path.slice(1), agent: this.#agents.streams };
+    const request = this.#http.request(url, { ...options, ...connection, headers });
+    request.on('error', () => {}); // later errors also end the response
+    const send = (): void => void request.end(body);
+    if (expects) request.once('continue', send);
+    else onceConnected(request, url, send);
+    const [response] = await once(request, 'response').catch((error: unknown) =>
+      request.writableEnded ? this.#lost(error) : this.#unreachable(error),
+    );
+    return response;
   }
 
   close(why = 'the connection to the runtime is closed'): void {
@@ -520,13 +541,9 @@ export class HttpLink {
     if (expects && isRead) request.once('continue', () => (this.#expect = 'answered'));
     if (expects && !isRead) request.once('continue', send);
     else onceConnected(request, url, send);
-    const [response]: http.IncomingMessage[] = await once(request, 'response').catch((error: unknown) => {
-      if (call.isSent) this.#lost(error);
-      owner?.restorePath();
-      const cause = messageOf(error) || propertiesOf(error).code;
-      const hint = owner === undefined ? 'is ensemble.ui set there?' : 'no process has taken it over: see the log';
-      throw new RuntimeConnectionError('UNREACHABLE', `cannot reach ${this.#origin} (${hint}): ${cause}`);
-    });
+    const [response]: http.IncomingMessage[] = await once(request, 'response').catch((error: unknown) =>
+      call.isSent ? this.#lost(error) : this.#unreachable(error),
+    );
     if (response === undefined) return this.#lost('no response');
     if (response.statusCode === 200) return response;
     const refusal = await this.#refusalIn(response);
@@ -550,6 +567,14 @@ export class HttpLink {
     // A proxy responds like this while the process is unreachable, and may have forwarded the call.
     if (statusCode > 500) return new RuntimeConnectionError('CONNECTION_LOST', `${origin} answers with ${reason}`);
     return new RuntimeConnectionError('REFUSED', `${origin} refuses: ${reason}`, { cause });
+  }
+
+  #unreachable(error: unknown): never {
+    const { owner } = this.#options;
+    owner?.restorePath();
+    const cause = messageOf(error) || propertiesOf(error).code;
+    const hint = owner === undefined ? 'is ensemble.ui set there?' : 'no process has taken it over: see the log';
+    throw new RuntimeConnectionError('UNREACHABLE', `cannot reach ${this.#origin} (${hint}): ${cause}`);
   }
 
   #lost(cause: unknown): never {
