@@ -8,6 +8,9 @@ import { defineHandler, type Plugin } from 'threadkeeper/plugin';
 import { defineJob, defineWorkflow, type RunPlugin, runsOf } from 'threadkeeper/workflow';
 import { readStoreEvent } from '../../core/events/state/record-format.ts';
 import { addressInNote } from '../../core/events/task-requests/task-reply.ts';
+import { ownFacts, PROCESSES_PATH } from '../../runtime/app/services/health/process-facts.ts';
+import { ProcessCalls } from '../../runtime/app/services/processes/process-calls.ts';
+import { Sealer } from '../../runtime/app/services/processes/sealing.ts';
 import { untilAborted } from '../../runtime/kit/race-abort.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
@@ -103,6 +106,24 @@ t('a child waits for its first worker, and its parent gets the result after both
   await eventually(async () => (await unhandledIn(light)) === '', RARELY);
   assert.is(await runsOf(renamed, film).remove({ prefix: '' }), 2);
   assert.not.match(lines.join('\n'), /is missing|removed pipeline/);
+});
+
+t('an erase names the topics of a pool whose only process is stopping', async () => {
+  const atRoot = () => ({ ensemble: { ...newConfig().ensemble, connect: server.connectString } });
+  const [light, heavy] = [await machine([upload], atRoot()), await machine([video], atRoot())];
+  const leftByErase = async () => (await heavy.erase('nobody')).left.map(({ detail }) => detail).join('\n');
+  assert.not.match(await leftByErase(), 'took no part');
+  await light.stop();
+
+  // A stopping process is still a member, and responds to each call of an erase with null.
+  const [client, sealer, ending] = [server.client(), new Sealer(), new AbortController()];
+  const callee = { id: 'stopping', respond: async () => null };
+  new ProcessCalls({ client, sealer, callee, ended: ending.signal, warn() {} }).serve();
+  const facts = { ...ownFacts(callee.id, sealer.publicKey), pipelines: ['upload'] };
+  await client.create(`${PROCESSES_PATH}/stopping`, JSON.stringify(facts), { mode: 'ephemeral' });
+  const left = await leftByErase().finally(() => ending.abort());
+  await client.close();
+  assert.match(left, /topics upload, upload\.state, .* took no part/);
 });
 
 t('children run in both directions, and a retry, a cancel and an erase cross the pools', async () => {

@@ -45,6 +45,8 @@ export class ProcessesPart implements Part {
       znodes: ensemble.znodes,
       log,
       stuckGroups: () => topics.stuckGroups(),
+      topicsBeside: async (pipelines, znodes) =>
+        (await import('../../services/catalog/absent-pipelines.ts')).topicsBeside(pipelines, znodes),
     });
     const membership: Processes = new Processes({
       connect: (options) => ensemble.client(options),

@@ -98,7 +98,16 @@ async function findAbandoned(znodes: EventZnodes, entries: readonly CatalogEntry
 export async function absentTopicsOnKafka(znodes: EventZnodes, own?: readonly string[]): Promise<readonly string[]> {
   const { entries, absent } = await findAbsent(znodes);
   const stopped = own === undefined ? [] : stoppedBeside([...own, ...(await livePipelines(znodes))], entries);
-  return [...absent, ...stopped]
+  return topicsOnKafka([...absent, ...stopped]);
+}
+
+/** The topics on Kafka of the app's pipelines, apart from those of these pipelines. */
+export async function topicsBeside(pipelines: readonly string[], znodes: EventZnodes): Promise<readonly string[]> {
+  return topicsOnKafka(stoppedBeside(pipelines, (await readCatalog(znodes)).entries));
+}
+
+function topicsOnKafka(pipelines: readonly AbsentPipeline[]): readonly string[] {
+  return pipelines
     .filter(({ place }) => place.propagator === 'kafka')
     .flatMap(({ storedName, place, hasRun }) =>
       hasRun ? [place.topic, stateTopicOf(storedName), deadLetterTopicOf(storedName)] : [place.topic],

@@ -84,6 +84,7 @@ interface AllProcessesOptions {
   readonly znodes: ZnodesWithChildren;
   readonly log: Log;
   readonly stuckGroups: () => Promise<readonly StuckGroup[]>;
+  readonly topicsBeside: (pipelines: readonly string[], znodes: EventZnodes) => Promise<readonly string[]>;
 }
 
 export class AllProcesses {
@@ -94,17 +95,18 @@ export class AllProcesses {
   readonly #erase: SharedErase;
   readonly #responses: ReadonlyMap<string, (params: never, signal: AbortSignal) => unknown>;
 
-  constructor(host: PipelinesHost, { calls, znodes, log, stuckGroups }: AllProcessesOptions) {
+  constructor(host: PipelinesHost, { calls, znodes, log, stuckGroups, topicsBeside }: AllProcessesOptions) {
     const { signal } = this.#closing;
     const sampler = new FlowSampler(log);
     signal.addEventListener('abort', () => sampler.close(), { once: true });
     // It fails only until the pipelines have started.
     const measuring = setInterval(() => this.measureWork().catch(() => {}), MEASURE_EVERY_MS).unref();
     signal.addEventListener('abort', () => clearInterval(measuring), { once: true });
-    this.letters = new SharedLetters(host, new EventZnodes(znodes, seamsWith(log), signal));
+    const eventZnodes = new EventZnodes(znodes, seamsWith(log), signal);
+    this.letters = new SharedLetters(host, eventZnodes);
     this.#host = host;
     this.#calls = calls;
-    this.#erase = new SharedErase(host, { calls, log });
+    this.#erase = new SharedErase(host, { calls, log, topicsBeside: (names) => topicsBeside(names, eventZnodes) });
     const report = async (only: string | null): Promise<ProcessReport> => {
       await this.measureWork(only ?? undefined);
       if (only !== null) return reportOfOne(host.pipelines, host.liveConfig, only);

@@ -18,6 +18,7 @@ import {
   type EraseResult,
   joinResults,
   type KeysToErase,
+  type NotErased,
   type PartitionShare,
   uncoveredIn,
 } from '../../../../core/events/erase/erase-plan.ts';
@@ -53,6 +54,8 @@ type Part = { readonly result: EraseResult; readonly shares: readonly PartitionS
 
 interface EraseParts {
   readonly calls: () => ProcessCalls;
+  /** The topics of the app's other pipelines. */
+  readonly topicsBeside: (pipelines: readonly string[]) => Promise<readonly string[]>;
   readonly log: Log;
 }
 
@@ -109,11 +112,19 @@ export class SharedErase {
           kind: 'process' as const,
           detail: `process ${name} has left during the erase, so its storeDir may keep the keys' bytes: delete that, or erase again once it runs`,
         }));
-        return { ...result, left: [...left, ...result.left] };
+        const missed = request.options.pipelines === undefined ? await this.#missedBy(result) : [];
+        return { ...result, left: [...left, ...result.left, ...missed] };
       }
       if (this.#host.isStopping) throw unfinished('this process is stopping');
       if (monotonicMs() > endMs) throw unfinished(open.join('; '));
     }
+  }
+
+  /** Each process expects the other live pools to erase their own keys. But one that is stopping is live, and takes no part. */
+  async #missedBy({ pipelines }: EraseResult): Promise<readonly NotErased[]> {
+    const topics = await this.#parts.topicsBeside(pipelines);
+    const detail = `the pool of topics ${topics.join(', ')} took no part: erase again once it runs`;
+    return topics.length === 0 ? [] : [{ kind: 'topics', detail }];
   }
 
   #round(calls: ProcessCalls, request: Request) {
