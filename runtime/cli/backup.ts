@@ -10,7 +10,7 @@ import type { BackupPoint, MomentFile, PartitionEnd } from '../app/data/backup/m
 import { BackupError, LINKS_PREFIX } from '../app/data/directory/folder.ts';
 import type { AdminClient } from '../ensemble/admin/admin-client.ts';
 import { systemCodeOf } from '../ensemble/storage/errors.ts';
-import { type AskFlags, asking, askStream } from './base/asking.ts';
+import { type AskFlags, ask, asking, askStream } from './base/asking.ts';
 import { ExitCode } from './base/exit-code.ts';
 
 /** How often the progress is shown: in place on a terminal, otherwise as lines. */
@@ -39,7 +39,7 @@ export async function runBackup(given: string, { clientPort, json }: AskFlags): 
     const run = new BackupRun(directory);
     try {
       const moment = await takeMoment(client);
-      await copyWithProgress(run, moment);
+      await copyWithProgress(run, moment, client);
       const report = reportOf(directory, moment, run.progress);
       console.log(json ? JSON.stringify(report, null, 2) : reportText(report));
       return ExitCode.ok;
@@ -67,7 +67,7 @@ async function takeMoment(client: AdminClient): Promise<BackupPoint> {
   throw new BackupError('the process ended before the backup began');
 }
 
-async function copyWithProgress(run: BackupRun, moment: BackupPoint): Promise<void> {
+async function copyWithProgress(run: BackupRun, moment: BackupPoint, client: AdminClient): Promise<void> {
   const { isTTY } = process.stderr;
   const show = (): void => {
     process.stderr.write(isTTY ? CLEAR_LINE + progressText(run.progress) : `${progressText(run.progress)}\n`);
@@ -78,12 +78,19 @@ async function copyWithProgress(run: BackupRun, moment: BackupPoint): Promise<vo
   } catch (cause) {
     if (!isSystemError(cause)) throw cause;
     const isLinkGone = systemCodeOf(cause) === 'ENOENT' && String(propertiesOf(cause).path).includes(LINKS_PREFIX);
-    const problem = isLinkGone ? `the process has stopped, or you cannot see its ${moment.dataDir}` : messageOf(cause);
+    const problem = isLinkGone ? await whyLinksAreGone(client, moment) : messageOf(cause);
     throw new BackupError(`the backup is incomplete (${problem}): run it again to continue`, { cause });
   } finally {
     clearInterval(timer);
     if (isTTY) process.stderr.write(CLEAR_LINE);
   }
+}
+
+async function whyLinksAreGone(client: AdminClient, { dataDir }: BackupPoint): Promise<string> {
+  return await ask(client, 'status').then(
+    () => `the process still responds, but you cannot see its files in ${dataDir}`,
+    () => 'the process has stopped',
+  );
 }
 
 function progressText({ bytes, checkedBytes, doneBytes, copiedBytes }: CopyProgress): string {
