@@ -203,8 +203,10 @@ export async function endNextWait(
   return true;
 }
 
-function dueBefore({ waiting }: Replay, { storedAtMs }: StoredEvent): Request | undefined {
-  return waiting.firstDue(storedAtMs, (_, atMs) => atMs < storedAtMs);
+/** If the clock was set back, the event's time may be in the future. That must not end a wait before its deadline. */
+function dueBefore({ run, waiting }: Replay, { storedAtMs }: StoredEvent): Request | undefined {
+  const arrivedMs = Math.min(storedAtMs, run.nowMs);
+  return waiting.firstDue(arrivedMs, (_, atMs) => atMs < arrivedMs);
 }
 
 /** A timer ends only waits that were committed before it fired. */

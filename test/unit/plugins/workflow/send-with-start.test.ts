@@ -72,6 +72,14 @@ async function open(run: Code, definition = digest, more: (typeof digest)[] = []
   topology = await testTopology({ propagator: 'log', handlers: [definition, parent, ...more] });
 }
 
+t('a wait takes an event that arrived before the clock was set back', async () => {
+  await open(mailOne);
+  await sendEach('ab');
+  topology.clock.set(topology.clock.now() - 60 * STEP_MS);
+  await rest();
+  assert.equal([reads, deadIds()], [['a:a', 'b:b'], []]);
+});
+
 t('one stored event starts a run, an open run gets the next, and an ended one is replaced', async () => {
   await open(mailAll);
   await sendEach('ab');
