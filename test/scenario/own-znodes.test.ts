@@ -146,9 +146,11 @@ t('processes with one login follow each other, and all that they write is closed
     [number, number],
   );
   const own = first.client();
-  await eventually(async () => (await own.getChildren(`${ROOT}/calls`)).children.length === 0);
+  const namesIn = async (path: string) => (await own.getChildren(path)).children;
+  for (const inbox of await namesIn(`${ROOT}/calls`))
+    await eventually(async () => (await namesIn(`${ROOT}/calls/${inbox}`)).every((name) => !name.startsWith('@')));
   const paths = await assertClosed(servers, clientOf(servers));
-  for (const part of ['generators', 'processes']) {
+  for (const part of ['calls', 'generators', 'processes']) {
     assert.ok(
       paths.some((path) => path.startsWith(`${ROOT}/${part}/`)),
       part,
