@@ -86,7 +86,7 @@ types('correct use of typed topics and workflows compiles, and each mistake does
   const printed = compile({ ...withMistakes('usage', MISTAKES), ...withMistakes('workflows', WORKFLOW_MISTAKES) });
   // Codes below 2000 are syntax errors, which would hide all others.
   const refused = new Set(
-    Array.from(printed.matchAll(/^(\S+)\.mts\(\d+,\d+\): error TS[2-9]\d+/gm), ([, name]) => name),
+    Array.from(printed.matchAll(/^(\S+)\.mts\(\d+,\d+\): error TS(?!1\d{3}:)\d+/gm), ([, name]) => name),
   );
   assert.equal([...refused].sort(), Object.keys({ ...MISTAKES, ...WORKFLOW_MISTAKES }).sort(), printed);
 });
