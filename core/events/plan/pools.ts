@@ -62,7 +62,7 @@ export function readersOf(catalog: readonly CatalogEntry[], topic: string): read
 
 /**
  * Chooses among the readers of a topic.
- * @returns null if there is none
+ * @returns null if it finds none
  * @throws RangeError if none has the wanted name, or the choice is ambiguous
  */
 export function replierAmong(readers: readonly CatalogEntry[], wanted: string | undefined): Replier | null {

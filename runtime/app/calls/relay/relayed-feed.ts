@@ -1,4 +1,4 @@
-/** Follows a feed in a worker. It continues with the next worker if that one leaves, and waits while there is none. */
+/** Follows a feed in a worker. It continues with the next worker if that one leaves, and waits if no worker is running. */
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '../../../../core/kit/errors.ts';

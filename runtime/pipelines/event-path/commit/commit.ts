@@ -36,7 +36,7 @@ interface GivenUpCommit extends CommitBase {
   readonly givenUp: GivenUp;
   /** Whether it has the result of `onFailure`. If that is refused, the event is given up without it. */
   readonly hasResult: boolean;
-  /** What the caller of a request is told. */
+  /** What the caller of a request receives. */
   readonly reason?: RefusalReason;
 }
 
