@@ -11,6 +11,7 @@ import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { summarizeFailures } from './support/failure-summary.ts';
+import { portVariables } from './support/free-ports.ts';
 import { fetchPackages } from './support/packages.ts';
 import { shakingVariables } from './support/shake.ts';
 import { findTestFiles, groupFiles, SLOW_FILES, type TestFile } from './support/test-files.ts';
@@ -65,9 +66,9 @@ function refuse(message: string): never {
   process.exit(2);
 }
 
-async function work(): Promise<void> {
+async function work(job: number): Promise<void> {
   for (let group = queue.shift(); group !== undefined; group = queue.shift()) {
-    await runTestFiles(group, root, (result) => {
+    await runTestFiles(group, { cwd: root, env: portVariables(job, jobs) }, (result) => {
       results.push(result);
       console.log(`${progress()}  ${describeResult(result)}`);
     });
@@ -109,7 +110,7 @@ for (const { name } of files)
     refuse(`could not fetch the packages of ${name}, so no test ran: ${error}`),
   );
 if (shake !== undefined) Object.assign(process.env, shakingVariables(shake));
-await Promise.all(Array.from({ length: jobs }, work));
+await Promise.all(Array.from({ length: jobs }, (_, job) => work(job)));
 const sum = (key: 'passed' | 'failed' | 'processorSeconds') =>
   results.reduce((total, result) => total + result[key], 0);
 for (const result of results) if (result.failed > 0) console.log(summarize(result));

@@ -25,7 +25,7 @@ let folder: TemporaryDirectory;
 
 const log = (): void => {};
 const configOf = () => ({
-  ensemble: { dataDir: join(folder.path, 'data'), replicas: 1 },
+  ensemble: { dataDir: join(folder.path, 'data'), replicas: 1, clientPort: null },
   topics: { orders: { propagator: { use: 'log', options: { partitions: 4 } } } },
 });
 

@@ -336,7 +336,7 @@ t("a shutdown says so while a job's result holds it up, and so does a guest's st
     const wait = (runtime) => runsOf(runtime, later).result(key, { signal: (caller = new AbortController()).signal }).catch(console.log);
     const app = defineApp({ handlers: [later], log });
     const { key } = await runsOf(app, later).start(0, { delayMs: 3_600_000 });
-    const guest = await joinRuntime({ pipelines: false, flags: { replicas: 1 }, log });
+    const guest = await joinRuntime({ pipelines: false, flags: { replicas: 1, clientPort: 0 }, log });
     await Promise.all([wait(guest), guest.stop()]);
     wait(app);
     process.on('SIGTERM', () => {}).kill(process.pid, 'SIGTERM');`);

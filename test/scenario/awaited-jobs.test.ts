@@ -51,7 +51,11 @@ t('the commit tells a result without a preview, unless the result is in an entry
 t("a guest's waits travel together, and each ends by itself", async () => {
   const directory = makeTemporaryDirectory('awaited-jobs');
   closers.push(directory.remove);
-  const options = { config: { ensemble: { dataDir: directory.path, replicas: 1 } }, env: {}, log() {} };
+  const options = {
+    config: { ensemble: { dataDir: directory.path, replicas: 1, clientPort: null } },
+    env: {},
+    log() {},
+  };
   await opened(defineApp({ handlers: [echo], signals: false, ...options })).start();
   const jobs = runsOf(opened(await joinRuntime({ ...options, pipelines: false })), echo);
   const keys = Array.from({ length: 200 }, (_, number) => `job ${number}`);

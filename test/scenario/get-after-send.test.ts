@@ -54,7 +54,9 @@ async function assertFresh(runtime: RunsRuntime, key: string): Promise<void> {
 
 t('an owner, a guest and a remote app see what their event has done', async () => {
   const [port = 0] = await findFreePorts(1);
-  const config = { ensemble: { dataDir: temporaryPath(), replicas: 1, ui: { port, password: 'a long secret' } } };
+  const config = {
+    ensemble: { dataDir: temporaryPath(), replicas: 1, clientPort: null, ui: { port, password: 'a long secret' } },
+  };
   await assertFresh(await startApp({ config }), 'owner');
   const guest = await joinRuntime({ config, env: {}, pipelines: false, log() {} });
   closers.push(() => guest.close());

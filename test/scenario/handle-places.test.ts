@@ -18,7 +18,7 @@ let places: Awaited<ReturnType<typeof openPlaces>>;
 async function openPlaces() {
   const [port = 0] = await findFreePorts(1);
   const quiet = { env: {}, log() {} };
-  const config = { ensemble: { dataDir: join(site.path, 'data'), replicas: 1, ui: { port } } };
+  const config = { ensemble: { dataDir: join(site.path, 'data'), replicas: 1, clientPort: null, ui: { port } } };
   const owner = defineApp({ handlers: HANDLERS, config, signals: false, ...quiet });
   opened.push(owner);
   await owner.start();

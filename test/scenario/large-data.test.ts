@@ -29,7 +29,7 @@ function opened<One extends { close(): unknown }>(one: One): One {
 function newOptions() {
   const directory = makeTemporaryDirectory('large-data');
   closers.push(directory.remove);
-  return { config: { ensemble: { dataDir: directory.path, replicas: 1 } }, env: {}, log() {} };
+  return { config: { ensemble: { dataDir: directory.path, replicas: 1, clientPort: null } }, env: {}, log() {} };
 }
 
 function callersOf({ stack = '' }: Error): string {

@@ -50,10 +50,14 @@ export function interopSoak(): Promise<string | null> {
 async function run(files: readonly TestFile[]): Promise<string | null> {
   const failures: string[] = [];
   for (const file of files) {
-    await runTestFiles([{ ...file, timeoutMs: TIMEOUT_MS_MAX }], root, ({ failed, output, problems, tookMs }) => {
-      process.stdout.write(`${failed === 0 ? 'ok  ' : 'FAIL'}  ${file.name}  (${(tookMs / 1000).toFixed(0)} s)\n`);
-      if (failed > 0) failures.push(`${file.name}\n${output}${problems.join('\n')}`);
-    });
+    await runTestFiles(
+      [{ ...file, timeoutMs: TIMEOUT_MS_MAX }],
+      { cwd: root },
+      ({ failed, output, problems, tookMs }) => {
+        process.stdout.write(`${failed === 0 ? 'ok  ' : 'FAIL'}  ${file.name}  (${(tookMs / 1000).toFixed(0)} s)\n`);
+        if (failed > 0) failures.push(`${file.name}\n${output}${problems.join('\n')}`);
+      },
+    );
   }
   return failures.length === 0 ? null : failures.join('\n');
 }

@@ -8,9 +8,11 @@
  * The end of the file ends the process, and decides its exit code. Only a file that passed may be followed by another one in
  * the same process (files-in-turn.ts).
  */
+import { subscribe } from 'node:diagnostics_channel';
 import { existsSync, readFileSync } from 'node:fs';
 import { inspect } from 'node:util';
 import { Worker } from 'node:worker_threads';
+import { LOWEST_PORT } from './free-ports.ts';
 import { takeViolations } from './violations.ts';
 
 /** What a finished file may take to let go of its sockets, threads and timers before it is said to leak. */
@@ -104,6 +106,12 @@ function endFile(): void {
 /** A user would see them in the terminal. */
 process.on('warning', (warning) => {
   if (warning.name === 'MaxListenersExceededWarning') reportProblem('Node.js warns of a leak of listeners', warning);
+});
+
+// A test on a default port, such as 2181, passes until another test happens to use that port at the same time.
+subscribe('tracing:net.server.listen:asyncStart', (message) => {
+  const { port = 0 } = (message as { options: { port?: number } }).options;
+  if (port > 0 && port < LOWEST_PORT) reportProblem(`a server uses the fixed port ${port}: use 0 or findFreePorts`);
 });
 
 // Node lists sockets, timers and ports among the active resources, but never a thread.

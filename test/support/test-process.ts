@@ -51,10 +51,16 @@ export function killRunning(): void {
   for (const child of running) killGroup(child);
 }
 
+/** Where a test process runs, and the variables that it gets in addition to ours. */
+interface Surroundings {
+  readonly cwd: string;
+  readonly env?: Readonly<Record<string, string>>;
+}
+
 /** Runs the files in turn, in one process as long as they pass: after one that fails, the others go on in a new process. */
 export async function runTestFiles(
   files: readonly TestFile[],
-  cwd: string,
+  surroundings: Surroundings,
   onResult: (result: FileResult) => void,
 ): Promise<void> {
   const isBuilt = ({ compiled }: TestFile) => existsSync(compiled);
@@ -64,7 +70,7 @@ export async function runTestFiles(
   }
   let [next, ...waiting] = files.filter(isBuilt);
   while (next !== undefined) {
-    [next, ...waiting] = await new TestProcess(next, waiting, cwd, onResult).ended;
+    [next, ...waiting] = await new TestProcess(next, waiting, surroundings, onResult).ended;
   }
 }
 
@@ -83,7 +89,12 @@ class TestProcess {
   #exitTimer: NodeJS.Timeout | undefined;
   #hungAtExit = false;
 
-  constructor(file: TestFile, others: readonly TestFile[], cwd: string, onResult: (result: FileResult) => void) {
+  constructor(
+    file: TestFile,
+    others: readonly TestFile[],
+    { cwd, env }: Surroundings,
+    onResult: (result: FileResult) => void,
+  ) {
     this.#file = file;
     this.#waiting = [...others];
     this.#onResult = onResult;
@@ -96,6 +107,7 @@ class TestProcess {
       detached: true,
       env: {
         ...process.env,
+        ...env,
         PATH: `${dirname(node)}:${process.env.PATH}`,
         NO_COLOR: '1',
         FORCE_COLOR: undefined,

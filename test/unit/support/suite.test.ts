@@ -50,6 +50,7 @@ const bad: readonly (readonly [name: string, ...expected: (string | RegExp)[]])[
   ['empty-suite', 'suite "guard/bad" ran without a test', '1 passed, 1 failed'],
   ['no-suite', 'the file has no tests', '0 registered, 0 passed, 1 failed'],
   ['top-level', 'the file has no tests', '1 failed'],
+  ['fixed-port', 'a server uses the fixed port 9999', '1 passed, 1 failed'],
   ['leaked-timer', 'still open', '1 × Timeout', '1 passed, 1 failed'],
   ['leaked-server', 'still open', '1 × TCPServerWrap', '1 failed'],
   ['leaked-port', 'still open', '1 × MessagePort', '1 failed'],

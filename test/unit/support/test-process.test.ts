@@ -24,7 +24,7 @@ function put(name: string, source: string, timeoutMs = 120_000): TestFile {
 
 async function runFiles(...files: readonly TestFile[]): Promise<FileResult[]> {
   const results: FileResult[] = [];
-  await runTestFiles(files, directory.path, (result) => results.push(result));
+  await runTestFiles(files, { cwd: directory.path }, (result) => results.push(result));
   return results;
 }
 
