@@ -108,7 +108,7 @@ async function newEnsemble() {
   const directory = makeTemporaryDirectory('data-copies');
   closers.push(directory.remove);
   const [port = 0] = await findFreePorts(1);
-  return { dataDir: directory.path, replicas: 1, ui: { port, password: 'a long secret' } };
+  return { dataDir: directory.path, replicas: 1, clientPort: null, ui: { port, password: 'a long secret' } };
 }
 
 t('an app copies the data of each call in each role, before its start and after it', async () => {
