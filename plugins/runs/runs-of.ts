@@ -145,7 +145,7 @@ export class Runs<Data = unknown, Result = unknown> {
     const id = givenId ?? this.#newId();
     const event = { ...eventOf(key, type, data), id, ...attributesOf(options) };
     const destination = { hasInput: runs?.input !== undefined, keepsInstances: this.#keepsInstances };
-    const stored = this.#store(this.#startTopic, keepStart(event, destination));
+    const stored = this.#storeStart(options.key, keepStart(event, destination));
     const onSettled = options.key === undefined ? undefined : this.#noteStoring(key);
     try {
       await stored;
@@ -161,6 +161,14 @@ export class Runs<Data = unknown, Result = unknown> {
 
   #newId(): string {
     return this.#runtime.newEventId?.() ?? newId();
+  }
+
+  /** @param key  undefined if the handle has made the key, which then has no earlier events */
+  #storeStart(key: string | undefined, kept: KeptEvent): Promise<void> {
+    if (key === undefined) return this.#store(this.#startTopic, kept);
+    return storeInOrder({ runtime: this.#runtime, key: kept.event.partitionkey }, kept.event, (event) =>
+      this.#store(this.#startTopic, { ...kept, event }),
+    );
   }
 
   /** @param mayAwait  whether the event may wait for a worker that nobody has seen yet */

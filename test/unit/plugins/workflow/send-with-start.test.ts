@@ -247,6 +247,13 @@ t('calls that are not awaited keep their order, and their data', async () => {
   assert.equal(reads, ['a:a', 'a:b', 'a:c']);
 });
 
+t('a start does not overtake a send with start that is not awaited', async () => {
+  await open(mailAll);
+  await Promise.all([send('a'), digests().start('later', { key: 'ada' })]);
+  await rest();
+  assert.equal(reads, ['a:a']);
+});
+
 t('it starts no workflow of its topic that has another startOn', async () => {
   const other = defineWorkflow({ name: 'other', topic: 'digest', startOn: 'go', version: 1, run: async () => {} });
   await open(mailOne, digest, [unchecked(other)]);
