@@ -660,10 +660,9 @@ t('a move says how many processes it can feed, grows on request, and events grow
   flow = { ...flow, strict: false };
   await restart('log');
   await count('ada', 1);
-  assert.match(
-    await moveAll('kafka', '--partitions', '4'),
-    /orders has 4 partitions, so it can feed up to 4 processes.*events grow orders/,
-  );
+  const report = await moveAll('kafka', '--partitions', '4');
+  assert.match(report, /a restore needs the history of counter\.state.*max\.compaction\.lag\.ms/);
+  assert.match(report, /orders has 4 partitions, so it can feed up to 4 processes.*events grow orders/);
   assert.match(await grow('orders', 6), /^1 .*has moved to kafka:/);
   await restart('kafka');
   await count('ada', 2);

@@ -1,5 +1,6 @@
 /** `threadkeeper events move`: moves topics to Apache Kafka or back, shows its progress, and names the next step. */
 
+import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import type { AllMoved } from '../../app/services/move/move-commands.ts';
 import { parseKafkaAddress } from '../../events/move/kafka-address.ts';
 import type { FinishedMove, MoveRequest } from '../../events/move/move-by-address.ts';
@@ -50,7 +51,13 @@ export async function moveEvents(topic: string | undefined, flags: MoveFlags): P
       to !== undefined && report.groups.length > 0
         ? [roomLine({ ...report, topic: parseKafkaAddress(to).topic ?? topic })]
         : [];
-    return print(report, [...reportLines(report), ...room, nextStep(topic, move.address, report, move.direction)]);
+    const history = to === undefined ? [] : historyLines([{ topic }]);
+    return print(report, [
+      ...reportLines(report),
+      ...room,
+      ...history,
+      nextStep(topic, move.address, report, move.direction),
+    ]);
   });
 }
 
@@ -106,7 +113,8 @@ function allLines(
   if (schemas !== null) notes.push(`${schemas.versions} versions of schemas have the same ids in both registries`);
   else if (schemasHere > 0)
     notes.push(`${schemasHere} versions of schemas stay in the ensemble's registry, and still apply`);
-  if (direction === 'to') notes.push(...topics.filter(({ topic }) => read.includes(topic)).map(roomLine));
+  if (direction === 'to')
+    notes.push(...topics.filter(({ topic }) => read.includes(topic)).map(roomLine), ...historyLines(topics));
   else notes.push(ERASED_ON_KAFKA);
   const value = JSON.stringify(direction === 'to' ? kafkaPropagator(address) : 'log');
   const names = keys.map((key) => (key === 'propagator' ? '"propagator"' : key)).join(', ') || '"propagator"';
@@ -115,6 +123,14 @@ function allLines(
     ...notes,
     'the old side is paused and refuses new events; events move --abort returns to it',
     `last step: in ${origin}, set ${names} to ${value}, and restart`,
+  ];
+}
+
+function historyLines(moved: readonly { readonly topic: string }[]): readonly string[] {
+  const names = moved.map(({ topic }) => topic).filter((topic) => topic.endsWith(stateTopicOf('')));
+  if (names.length === 0) return [];
+  return [
+    `a restore needs the history of ${names.join(', ')}, which Kafka may compact within hours: if you back up this data directory, set min.compaction.lag.ms and max.compaction.lag.ms there to the age of your oldest backup`,
   ];
 }
 
