@@ -219,24 +219,48 @@ acls('a record that is refused for good holds up no other, and none is stored tw
   });
 });
 
-acls('a failed event holds only its key, until the pipeline may create its dead-letter topic', async () => {
-  const one = await begin('letters');
+const mayOnLetters = (topic: string, ...operations: (keyof typeof OPERATIONS)[]) =>
+  operations.map((operation) => right(operation, 'topic', `${topic}.dead-letters`));
+
+/** Publishes an event that fails, and checks that only its key waits until the user has these rights. */
+async function assertKeyWaitsFor(rights: readonly Acl[], one: Runtime, topic: string): Promise<void> {
+  resetScript();
   script.act = ({ id }) => {
     if (id === 'bad') throw Object.assign(new Error('no good'), { retryable: false });
-    return {};
+    return { events: id === 'other' ? [{ topic, event: event('emitted') }] : [] };
   };
-  await one.publish('letters', [
+  await one.publish(topic, [
     { ...event('bad'), partitionkey: 'k' },
     { ...event('good'), partitionkey: 'k' },
   ]);
   const finding = async () => (await one.status()).findings?.find(({ code }) => code === 'letters-wait')?.detail ?? '';
-  assert.match(await eventually(finding, { everyMs: 100 }), /letters\.dead-letters.*TOPIC_AUTHORIZATION_FAILED/);
-  await one.publish('letters', [event('other')]);
-  await eventually(() => script.calls.includes('other'));
-  await grant(...(['read', 'write', 'create'] as const).map((may) => right(may, 'topic', 'letters.dead-letters')));
-  await eventually(() => script.calls.includes('good'));
-  assert.equal(script.calls, ['first', 'bad', 'other', 'good']);
+  assert.match(
+    await eventually(finding, { everyMs: 100 }),
+    new RegExp(`${topic}\\.dead-letters.*TOPIC_AUTHORIZATION_FAILED`),
+  );
+  await one.publish(topic, [event('other')]);
+  await eventually(() => script.calls.includes('emitted'));
+  await grant(...rights);
+  await eventually(async () => script.calls.includes('good') && (await finding()) === '', { everyMs: 100 });
+  assert.equal(script.calls, ['bad', 'other', 'emitted', 'good']);
+}
+
+acls('a failed event holds only its key, until the pipeline may create its dead-letter topic', async () => {
+  const one = await begin('letters');
+  await assertKeyWaitsFor(mayOnLetters('letters', 'read', 'write', 'create'), one, 'letters');
   assert.is((await one.deadLetters('letters')).length, 1);
+});
+
+acls('a failed event holds only its key, while the pipeline may not write or see its dead-letter topic', async () => {
+  await admin.createTopics({ topics: ['locked.dead-letters'], configs: [{ name: 'retention.ms', value: '-1' }] });
+  await grant(...mayOnLetters('locked', 'read'));
+  const one = await begin('locked');
+  await assertKeyWaitsFor(mayOnLetters('locked', 'write'), one, 'locked');
+  await eventually(async () => (await one.deadLetters('locked')).length === 1);
+  const rights = mayOnLetters('locked', 'read', 'write');
+  for (const each of rights) await withdraw(each);
+  await assertKeyWaitsFor(rights, one, 'locked');
+  assert.is((await one.deadLetters('locked')).length, 2);
 });
 
 acls('every codec is read as Java writes it', async () => {

@@ -107,9 +107,9 @@ export const FINDING_KINDS = {
   'letters-wait': {
     level: 'bad',
     label: 'Dead letters wait',
-    means: 'The topic for dead letters cannot be created, so failed events block their keys.',
+    means: 'The topic for dead letters cannot be created or written, so failed events block their keys.',
     advice:
-      "Create the topic, and the events continue. If it needs a limited retention, also declare it in `topics`. To drop failed events instead, set `onPoison: 'skip'`.",
+      "Create the topic and let the app write it, and the events continue. If it needs a limited retention, also declare it in `topics`. To drop failed events instead, set `onPoison: 'skip'`.",
   },
   'consumer-failing': {
     level: 'bad',

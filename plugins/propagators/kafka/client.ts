@@ -161,12 +161,16 @@ export async function callBroker<Request extends unknown[], Response>(
 }
 
 /** Asks the first broker that responds. The errors of single topics are part of the result. */
-export async function readMetadata(client: Base, topics: string[]): Promise<metadataV12.MetadataResponse> {
+export async function readMetadata(
+  client: Base,
+  topics: string[],
+  { withRights = false } = {},
+): Promise<metadataV12.MetadataResponse> {
   const api = await apiOf<metadataV12.MetadataRequest, metadataV12.MetadataResponse>(client, 'Metadata');
   const connection = await new Promise<Connection>((resolve, reject) => {
     client[kGetBootstrapConnection]((error, found) => (found === undefined ? reject(error) : resolve(found)));
   });
-  return await api.async(connection, topics, false, false).catch((error: unknown) => {
+  return await api.async(connection, topics, false, withRights).catch((error: unknown) => {
     if (error instanceof ResponseError) return error.response;
     throw error;
   });

@@ -206,6 +206,13 @@ export class KafkaCluster {
     }
   }
 
+  /** See `ExternalTopic.writeFault`. */
+  async writeFault(signal: AbortSignal): Promise<string | null> {
+    const ask = () => this.#whileOpen(() => this.#link.forbidsWrites(this.topic));
+    if (!(await this.withRetries('an event', ask, { signal }))) return null;
+    return `Kafka at ${this.#brokers} refuses (TOPIC_AUTHORIZATION_FAILED): allow the user to write ${this.topic}`;
+  }
+
   async createTopic({ partitions, replicas, settings }: Pick<KafkaOptions, 'partitions' | 'replicas' | 'settings'>) {
     const configs = Object.entries(settings).map(([name, value]) => ({ name, value }));
     await this.#admin((client) =>

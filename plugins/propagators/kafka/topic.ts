@@ -91,6 +91,7 @@ class KafkaTopic implements Propagator {
       const cluster = this.#cluster;
       return await cluster.withRetries('the topic', () => cluster.hasTopic(cluster.prefix + name), { signal });
     },
+    writeFault: (signal) => this.#cluster.writeFault(signal),
     checkGroup: (group, signal) => this.#checkGroup(group, signal),
     // A program may take any number of events before it settles one.
     join: (group, { from, prefetchBytes = this.#options.prefetchBytes }) =>

@@ -16,6 +16,9 @@ import { MetadataCache } from './metadata-cache.ts';
 const CALL_CONNECTIONS = 6;
 /** To any broker: for creating and describing topics, and for finding coordinators. */
 const ADMIN_CONNECTIONS = 2;
+const TOPIC_AUTHORIZATION_FAILED = 29;
+/** Bits of a topic's authorized operations (KIP-430). */
+const MAY = { write: 1 << 4, describe: 1 << 8 };
 
 /** By the signal that all topics of an app have in their context, and then by `KafkaClients.identity`. */
 const LINKS = new WeakMap<AbortSignal, Map<string, ClusterLink>>();
@@ -57,6 +60,13 @@ export class ClusterLink {
 
   versionFault(): Promise<string | null> {
     return versionFault(this.#main);
+  }
+
+  /** False also if the broker does not report the user's rights. One that does includes Describe, which this request needs. */
+  async forbidsWrites(topic: string): Promise<boolean> {
+    const [found] = (await readMetadata(this.#main, [topic], { withRights: true })).topics;
+    if (found?.errorCode !== 0) return found?.errorCode === TOPIC_AUTHORIZATION_FAILED;
+    return (found.topicAuthorizedOperations & (MAY.describe | MAY.write)) === MAY.describe;
   }
 
   /** Lends a client for a request that any broker takes. Here and below, a request is not sent once its signal is aborted. */

@@ -157,8 +157,9 @@ export class Committer implements Commits, HeldCommits {
     if (this.#busySinceMs === null) return null;
     if (this.#awaited !== null)
       return `topic ${this.#awaited.name} cannot be written: ${this.#awaited.writeProblem ?? 'it is full, or its broker is unavailable'}`;
-    const { topics, intake } = this.#options;
-    const written = [...this.#publishes.map(({ topic }) => topics.get(topic.name)), intake.store.topic.own.current];
+    const { topics, intake, letters } = this.#options;
+    const own = [intake.store.topic.own.current, letters.topic];
+    const written = [...this.#publishes.map(({ topic }) => topics.get(topic.name)), ...own];
     const topic = written.find((one) => one?.writeProblem);
     return topic ? `topic ${topic.name} cannot be written: ${topic.writeProblem}` : null;
   }
@@ -402,7 +403,7 @@ export class Committer implements Commits, HeldCommits {
     const emission = emitted.length === 0 ? NO_EMISSION : await topics.emissionOf(emitted, pipeline, from);
     if (typeof emission === 'string') throw new Error(emission);
     const publishes = [...emission.publishes];
-    if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost)));
+    if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost, this.#options.signal)));
     const draft = await intake.store.mirror.whenReady(() => this.#draftOf(group, emission));
     if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
     const earlier = publishes.filter(({ topic }) => !topic.canPrepare);

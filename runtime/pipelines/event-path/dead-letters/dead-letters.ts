@@ -3,7 +3,7 @@
  * dead letters: the configured one, or on a durable topic `<pipeline>.dead-letters`, which the first dead letter creates.
  *
  * If that topic is durable, the committer stores a handler's dead letters with their offsets, or before them (`forTransaction`).
- * If it cannot be created, their events wait (waiting-letters.ts). `write` is for all others.
+ * If it cannot be created or written, their events wait (waiting-letters.ts). `write` is for all others.
  */
 
 import type { DeadLetter, Delivery, FailureCause } from '../../../../core/events/contracts.ts';
@@ -30,7 +30,7 @@ export const DEAD_LETTERS_MAX = 1000;
 /** The pause between two tries to create the topic. */
 export const CREATE_AGAIN_MS = 5000;
 
-/** A commit has a dead letter, and the topic for it cannot be created. */
+/** A commit has a dead letter, and the topic for it cannot be created or written. */
 export class NoLettersTopicError extends Error {}
 
 interface DeadLettersOptions {
@@ -53,6 +53,7 @@ export class DeadLetters {
   #place: LettersTopic;
   /** Why the pipeline's own topic could not be created, and the elapsed time of that try. */
   #refusal: { readonly text: string; readonly atMs: number } | null = null;
+  #writeFault: string | null = null;
   readonly #options: DeadLettersOptions;
   #letters: DeadLetter[] = [];
   #count = 0;
@@ -76,20 +77,22 @@ export class DeadLetters {
   redirect(topic: LettersTopic): void {
     this.#place = topic;
     this.#refusal = null;
+    this.#writeFault = null;
   }
 
-  /** Why the last try to create the topic has failed. Null once the topic is open. */
-  get creationFault(): string | null {
-    return this.topic === null ? (this.#refusal?.text ?? null) : null;
+  /** Why the topic could not be created or written at the last try, or null. */
+  get fault(): string | null {
+    return this.topic === null ? (this.#refusal?.text ?? null) : this.#writeFault;
   }
 
   /**
    * What a transaction has to publish for these letters; nothing if the topic is in memory. Call `add` after the commit.
    * @throws NoLettersTopicError
    */
-  async forTransaction(lost: readonly DeadLetter[]): Promise<readonly DurableEvents[]> {
+  async forTransaction(lost: readonly DeadLetter[], signal: AbortSignal): Promise<readonly DurableEvents[]> {
     const topic = await this.#open();
-    if (this.creationFault !== null) throw new NoLettersTopicError(this.creationFault);
+    await this.#checkRights(signal);
+    if (this.fault !== null) throw new NoLettersTopicError(this.fault);
     return topic?.isDurable === true ? [{ topic, events: lost.map((letter) => this.eventOf(letter)) }] : [];
   }
 
@@ -106,7 +109,7 @@ export class DeadLetters {
       if (wholeOrFail) throw notStored(lost[0], message);
       logFailure(seams.log, { kind: 'letters in memory', text: 'dead letters are kept in memory only' }, { message });
     };
-    if (lost.length > 0 && this.creationFault !== null) warn(this.creationFault);
+    if (lost.length > 0 && topic === null && this.fault !== null) warn(this.fault);
     if (wholeOrFail) {
       const cut = events.findIndex(({ data }) => propertiesOf(data).event === null);
       if (cut >= 0) throw notStored(lost[cut], `it is too large for topic ${topic?.name}`);
@@ -147,19 +150,32 @@ export class DeadLetters {
   /** Creates the pipeline's own topic when it is first needed, unless that has just failed. Never rejects. */
   async #open(): Promise<Topic | null> {
     const sinceRefusalMs = this.#options.seams.clock.elapsedMs() - (this.#refusal?.atMs ?? -Infinity);
-    if (this.topic === null && sinceRefusalMs >= CREATE_AGAIN_MS) await this.create();
+    if (this.topic === null && sinceRefusalMs >= CREATE_AGAIN_MS) await this.#create();
     return this.topic;
   }
 
-  /** Tries to create or open the pipeline's own topic. Never rejects: see `creationFault`. */
-  async create(): Promise<void> {
+  /** Updates `fault`, and creates the topic if it can. Rejects with the signal's reason. */
+  async tryAgain(signal: AbortSignal): Promise<void> {
+    await this.#create();
+    await this.#checkRights(signal);
+  }
+
+  /** A write waits for a missing right, and all commits of the pipeline would wait behind it. So we ask first. */
+  async #checkRights(signal: AbortSignal): Promise<void> {
+    const { topic } = this;
+    const fault = await topic?.propagator.external?.writeFault?.(signal);
+    this.#writeFault = fault ? `topic ${topic?.name} cannot be written: ${fault}` : null;
+  }
+
+  /** Tries to create or open the pipeline's own topic. Never rejects: see `fault`. */
+  async #create(): Promise<void> {
     const { topics, seams } = this.#options;
     const place = this.#place;
     if (place === null || !('current' in place)) return;
     try {
       await place.create();
     } catch (error) {
-      if (this.#place !== place) return await this.create();
+      if (this.#place !== place) return await this.#create();
       const text = `topic ${place.name} cannot be created: ${messageOf(error instanceof PluginError ? error.cause : error)}`;
       this.#refusal = { text, atMs: seams.clock.elapsedMs() };
       // It was opened during an outage, and the broker has refused it since. The next try needs a new propagator.

@@ -1,5 +1,5 @@
 /**
- * Keeps the events whose dead letters have no topic, and lets them continue once it exists.
+ * Keeps the events whose dead letters have no topic that can be written, and lets them continue once they have one.
  *
  * Such an event is parked, so it holds up only its key. If its commit waited instead, so would a stop, a reload, an erase and a
  * rebalance. Like any parked event, it runs again in the next sink.
@@ -41,7 +41,7 @@ export class WaitingLetters {
   /** Undefined if nothing waits. */
   get sign(): HealthSigns['waitingLetters'] {
     if (!this.#hasWaiting()) return undefined;
-    return { keys: this.#parked.size, cause: this.#options.letters.creationFault ?? 'their topic was missing' };
+    return { keys: this.#parked.size, cause: this.#options.letters.fault ?? 'their topic was missing or forbidden' };
   }
 
   /** @param giveUp  commits the dead letter again */
@@ -73,9 +73,9 @@ export class WaitingLetters {
     const { letters, seams, signal, isPaused } = this.#options;
     do {
       await seams.clock.wait(CREATE_AGAIN_MS, signal);
-      await letters.create();
+      await letters.tryAgain(signal);
       signal.throwIfAborted();
-      if (letters.creationFault === null && !isPaused()) this.#continue();
+      if (letters.fault === null && !isPaused()) this.#continue();
     } while (this.#hasWaiting());
     this.#isWatching = false;
   }
