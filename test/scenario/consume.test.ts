@@ -29,7 +29,7 @@ const ofConsumers = (): string[] => warnings.filter((text) => /^consumer .* (ack
 function configOf(ensemble: object = {}) {
   const propagator = { use: 'log', options: { partitions: 4 } };
   const topics = { [topic]: { propagator }, audit: { propagator: 'log' } };
-  return { ensemble: { dataDir: folder.path, replicas: 1, ...ensemble }, topics };
+  return { ensemble: { dataDir: folder.path, replicas: 1, clientPort: null, ...ensemble }, topics };
 }
 
 function track<Opened extends Pick<Runtime, 'stop'>>(one: Opened): Opened {
