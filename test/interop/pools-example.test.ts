@@ -168,7 +168,7 @@ t('each video has its two jobs, and no attempt of those has run outside the heav
 });
 
 t('no deploy has made a process fail to follow the configuration', () => {
-  assert.not.match(output, /cannot run configuration/);
+  assert.equal(output.match(/.*cannot run configuration.*/g), null);
 });
 
 t.run();

@@ -71,6 +71,18 @@ t('a process that starts with an earlier configuration runs the present one; a n
   await eventually(() => [one, two, three].every((runtime) => pipelinesOf(runtime) === 'c'));
 });
 
+t('a process that stops before it has followed a configuration reports no error', async () => {
+  const [one, two] = [await begin('one', named('a')), await begin('two', named('a'))];
+  const { liveConfig } = two;
+  await two.stop();
+  await one.liveConfig.apply({ content: configOf('one', named('a', 'b')) });
+  await liveConfig.follow(Buffer.from(JSON.stringify(await one.liveConfig.entry(2))));
+  assert.equal(
+    lines.filter((line) => line.startsWith('two error')),
+    [],
+  );
+});
+
 t('a process that cannot run a configuration goes on with the last one, and every status says why', async () => {
   const [here, elsewhere] = ['here', 'elsewhere'].map((name) => join(directory.path, name));
   for (const path of [here, elsewhere]) mkdirSync(path ?? '');

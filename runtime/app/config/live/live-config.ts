@@ -74,6 +74,8 @@ interface LiveConfigOptions {
   readonly isShared: boolean;
   /** Called after the running pipelines have changed. */
   readonly onReload: () => void | Promise<void>;
+  /** Aborted when the process stops. */
+  readonly signal?: AbortSignal;
 }
 
 /** The configuration that a process runs. */
@@ -326,6 +328,8 @@ export class LiveConfig {
       this.#condition = { number, problem: null };
       if (plan.steps.length > 0) log('info', `runs configuration ${number}, which ${entry.author} applied elsewhere`);
     } catch (error) {
+      // In a rolling deploy, the old process often stops while it follows the new one.
+      if (this.#options.signal?.aborted) return;
       const { message } = asError(error);
       this.#condition = { ...this.#condition, problem: `cannot run configuration ${number}: ${message}` };
       log('error', `cannot run configuration ${number}, keeping ${this.#condition.number}: ${message}`);
@@ -483,6 +487,7 @@ interface OpenOptions extends Omit<LiveConfigOptions, 'znodes' | 'author' | 'now
 export async function openLiveConfig({ znodes, signal, ...options }: OpenOptions): Promise<LiveConfig> {
   const live = new LiveConfig({
     ...options,
+    signal,
     znodes: new EventZnodes(znodes, seamsWith(options.log), signal),
     author: userName(),
     nowMs: wallMs,
