@@ -79,7 +79,10 @@ t('a version that adds a topic waits beside the old one, and then has the lead a
   await next.stop();
 });
 
-/** Copies the compiled service. It notes each call of its job, shows its handler's counts, and kills the app's thread when asked. */
+/**
+ * Copies the compiled service. It notes each call of its job, shows its handler's counts, and kills the app's thread when asked.
+ * The thread exits without a stop. A `terminate` could interrupt libsql, which then aborts the process.
+ */
 function observedRelease(): readonly string[] {
   cpSync(join(project, 'dist'), join(project, 'observed'), { recursive: true });
   const file = join(project, 'observed/service.js');
@@ -87,9 +90,16 @@ function observedRelease(): readonly string[] {
     .replace('defineApp({', '$& connectTimeoutMs: 300_000,')
     .replace('const { rounds } =', "appendFileSync('hashed', id + '\\n'); $&");
   const more = `import { appendFileSync } from 'node:fs';
+    import { threadId as ownId } from 'node:worker_threads';
+    const kills = new BroadcastChannel('kills');
+    kills.onmessage = ({ data }) => data === ownId && process.exit(1);
+    kills.unref();
     let thread;
     process.on('worker', (started) => (thread = started));
-    routes.post('/kill', async (c) => c.json(await thread.terminate()));
+    routes.post('/kill', async (c) => {
+      kills.postMessage(thread.threadId);
+      return c.json(await new Promise((resolve) => thread.once('exit', resolve)));
+    });
     routes.get('/used/:user', async (c) => c.json(await app.stateOf('quota', c.req.param('user'))));`;
   writeFileSync(file, code + more);
   return ['observed/main.js'];

@@ -37,7 +37,9 @@ export class Notary {
   }
 
   async send(method: string, path: string, body?: string) {
-    const response = await fetch(this.url + path, { method, body: body ?? null });
+    const response = await fetch(this.url + path, { method, body: body ?? null }).catch((cause: unknown) => {
+      throw new Error(`${method} ${path} got no response\n${this.output.slice(-2000)}`, { cause });
+    });
     return { status: response.status, body: JSON.parse(await response.text()) };
   }
 
