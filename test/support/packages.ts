@@ -16,6 +16,8 @@ const FETCHED = join(ROOT, 'node_modules/.cache/fetched');
 export const PM2 = 'pm2@7.0.4';
 export const KAFKA_CLIENT = `@platformatic/kafka@${process.versions.node.startsWith('20.') ? 1 : 2}`;
 export const TEST_RUNNERS = ['vitest@3', 'jest@30', 'tsx@4', 'ts-jest@29', 'typescript@5'];
+export const LOADERS = ['tsx@4', '@opentelemetry/instrumentation@0.223.3'];
+export const NODE_22_20 = `node-${process.platform}-${process.arch}@22.20.0`;
 export const TYPEDOC = ['typedoc@0.28.20', 'typedoc-plugin-markdown@4.14.1', 'typescript@5.9.3'];
 
 /** Each package manager's command that adds packages. npm repeats a stalled download after a minute, instead of five. */
@@ -39,6 +41,7 @@ export const INSTALLS: Readonly<Record<string, Partial<Record<Manager, readonly 
   'install/store-engine.test.ts': { npm: PRODUCT, pnpm: PRODUCT },
   'interop/events-move-shop.test.ts': { npm: [...example('shop'), KAFKA_CLIENT] },
   'interop/growing.test.ts': { npm: example('agent') },
+  'interop/module-loaders.test.ts': { npm: [...LOADERS, NODE_22_20] },
   'interop/monitoring.test.ts': { npm: PRODUCT },
   'interop/nats-jetstream.test.ts': {
     npm: dependenciesOf('examples/threadkeeper-plugin-nats-jetstream', ['dependencies']),

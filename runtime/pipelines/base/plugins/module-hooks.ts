@@ -2,7 +2,7 @@
  * Finds and reads the modules of edited plugins: hooks of Node.js, installed when the first one is needed.
  *
  * On the main thread, an import from an edited module leads to the current address of its target. A handler thread gets the
- * code that its pipeline started with, whatever is on the disk by then. Before 22.15, Node.js runs these hooks on a separate
+ * code that its pipeline started with, whatever is on the disk by then. An older Node.js runs these hooks on a separate
  * thread, so the addresses arrive through a port.
  */
 
@@ -25,18 +25,32 @@ type Addresses = readonly (readonly [url: string, address: string])[];
 type Resolve = nodeModule.ResolveHook;
 type Load = nodeModule.LoadHook;
 
+/**
+ * By line, the first Node.js that can have a `load` hook on the importing thread. In earlier ones, even a hook that changes nothing
+ * takes `require.cache` from imported CommonJS modules, and fails their import beside the loader of tsx or OpenTelemetry.
+ */
+const SYNC_LOAD_SINCE: Readonly<Record<number, string>> = { 22: '22.22.3', 24: '24.11.1' };
+const SYNC_LOAD_IN_ALL_SINCE = '25.1.0';
+
 let data: HookData = {};
 const current = new Map<string, string>();
 
 /** Call once on each thread. */
 export function installHooks(given: HookData): void {
-  if ('registerHooks' in nodeModule && typeof nodeModule.registerHooks === 'function') {
+  const needsLoad = given.sources !== undefined;
+  const canRunHere = !needsLoad || supportsSyncLoad(process.versions.node);
+  if (canRunHere && 'registerHooks' in nodeModule && typeof nodeModule.registerHooks === 'function') {
     initialize(given);
-    nodeModule.registerHooks({ resolve, load });
+    nodeModule.registerHooks(needsLoad ? { resolve, load } : { resolve });
     return;
   }
   const transferList = given.addresses === undefined ? [] : [given.addresses];
   nodeModule.register(import.meta.url, { data: given, transferList });
+}
+
+function supportsSyncLoad(version: string): boolean {
+  const since = SYNC_LOAD_SINCE[Number.parseInt(version, 10)] ?? SYNC_LOAD_IN_ALL_SINCE;
+  return version.localeCompare(since, 'en', { numeric: true }) >= 0;
 }
 
 export function initialize(given: HookData): void {

@@ -1,0 +1,69 @@
+/** Edited plugins beside the loaders of tsx and OpenTelemetry, on a Node.js whose synchronous `load` hooks break CommonJS. */
+
+import { execFile } from 'node:child_process';
+import { symlinkSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { ADD_COMMANDS, LOADERS, NODE_22_20, newUserEnvironment } from '../support/packages.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+
+const t = suite('interop/module loaders');
+const project = makeTemporaryDirectory('module-loaders');
+
+const FILES = {
+  'package.json': '{ "private": true, "type": "module" }',
+  'late.cjs': 'module.exports = typeof require.cache;',
+  'opentelemetry.js': `import { register } from 'node:module';
+    register('@opentelemetry/instrumentation/hook.mjs', import.meta.url);`,
+  // The name of late.cjs is computed, so that it does not count as the plugin's own code.
+  'sayer.ts': `import { existsSync, rmSync } from 'node:fs';
+    import { defineHandler } from 'threadkeeper/plugin';
+    import { word } from './word.ts';
+    const late: string = './late.cjs';
+    async function handle() {
+      if (existsSync('exit')) rmSync('exit'), process.exit(1);
+      return { reply: word + ' ' + (await import(late)).default };
+    }
+    export default defineHandler({ name: 'sayer', create: () => ({ handle }) });`,
+  'host.js': `import { writeFileSync } from 'node:fs';
+    import { start } from 'threadkeeper';
+    const edit = (word) => writeFileSync('word.ts', 'export const word: string = "' + word + '";');
+    const ensemble = { replicas: 1, inMemory: true, clientPort: 0 };
+    const pipelines = [{ name: 'p', topic: 't', handler: { use: './sayer.ts', threads: 1 } }];
+    edit('first');
+    const runtime = await start({ config: { ensemble, pipelines }, log() {} });
+    const ask = () => runtime.request('t', { type: 'x' }, { timeoutMs: 60_000 }).catch(String);
+    edit('second');
+    await runtime.pipelines.reload({ wanted: runtime.pipelines.config });
+    const host = await import('./late.cjs').then((late) => late.default, String);
+    edit('third');
+    writeFileSync('exit', '');
+    console.log(JSON.stringify({ host, newThread: await ask() }));
+    await runtime.close();`,
+};
+
+async function run(command: string, ...args: readonly string[]): Promise<string> {
+  return (await promisify(execFile)(command, args, { cwd: project.path, env: newUserEnvironment() })).stdout.trim();
+}
+
+t.before(async () => {
+  for (const [name, text] of Object.entries(FILES)) writeFileSync(join(project.path, name), text);
+  await run(...ADD_COMMANDS.npm, '--ignore-scripts', ...LOADERS);
+  // An install would also write thousands of header files.
+  await run('tar', '-xzf', await run('npm', 'pack', '--prefer-offline', '--silent', NODE_22_20), 'package/bin/node');
+  symlinkSync(resolve(import.meta.dirname, '../../..'), join(project.path, 'node_modules/threadkeeper'));
+});
+t.after(() => project.remove());
+
+for (const loader of ['tsx', './opentelemetry.js']) {
+  t(
+    `after a reload under ${loader}, the host and a new thread with the reloaded code can import CommonJS`,
+    async () => {
+      const seen = JSON.parse(await run('package/bin/node', '--import', loader, 'host.js'));
+      assert.equal(seen, { host: 'object', newThread: 'second object' });
+    },
+  );
+}
+
+t.run();
