@@ -27,6 +27,7 @@ export type { WorkStatus } from '../../core/events/scheduling/work.ts';
 export type { KeyChange } from '../../core/events/state/key-record.ts';
 export type { SetStateOptions } from '../../core/events/state/set-state.ts';
 export type { CountOptions, KeyEntry, StatesOptions } from '../../core/events/state/state-pages.ts';
+export type { StateUpdate, StateUpdatesOptions } from '../../core/events/state/state-updates.ts';
 export type {
   StreamChunk,
   StreamEnd,

@@ -12,6 +12,7 @@ import {
   answered,
   streamed,
 } from '../../../ensemble/admin/admin-requests.ts';
+import type { FeedBatch } from '../../../kit/shared-feeds.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { type FeedPiece, failureOf, NO_WORKER, outcomeOf, STARTING, STOPPING } from '../../calls/link/messages.ts';
 import type { Feed, Operation } from '../../calls/operations/operation.ts';
@@ -66,16 +67,19 @@ function operationRoute({ access, params: shape, inStop, run }: Operation<Params
 }
 
 function feedRoute(name: string, feed: Feed<Params, unknown>): AdminHandler<Runtime> {
-  const piecesWith = (items: readonly unknown[]): FeedPiece[] =>
-    feed.resume === undefined ? items.map((state) => ({ state })) : [{ items }];
+  const piecesWith = ({ items, position }: FeedBatch<unknown>): FeedPiece[] => {
+    if (feed.resume !== undefined) return [{ items, position }];
+    return items.map((state, index) => (index === items.length - 1 ? { state, position } : { state }));
+  };
   async function* piecesOf(params: Params, { host, signal }: Context): AsyncGenerator<FeedPiece> {
-    if (!host.workers?.isNeededFor(params.pipeline)) {
-      for await (const items of batchesOf(feed.run(params, host), signal)) yield* piecesWith(items);
+    const { workers } = host;
+    if (!workers?.isNeededFor(params.pipeline)) {
+      for await (const batch of batchesOf((outlet) => feed.run(params, host, outlet), signal)) yield* piecesWith(batch);
       return;
     }
     // The first piece lets the client publish again, so an empty batch is sent too.
-    for await (const batches of batchesOf(host.workers.follow(routeOf(name), feed, params), signal))
-      yield* batches.flatMap((items) => (items.length === 0 ? { items } : piecesWith(items)));
+    for await (const { items: batches } of batchesOf(() => workers.follow(routeOf(name), feed, params), signal))
+      yield* batches.flatMap((batch) => (batch.items.length === 0 ? batch : piecesWith(batch)));
   }
   return streamed('read', feed.params, (params, context) => withHeartbeats(piecesOf(params, context)));
 }

@@ -28,6 +28,7 @@ import {
 } from '../../../events/topics/consume/consumer-options.ts';
 import { followTopic } from '../../../events/topics/consume/topic-follow.ts';
 import { Observable } from '../../../kit/rxjs.ts';
+import { type FeedOutlet, SharedFeeds } from '../../../kit/shared-feeds.ts';
 import { hasCalls } from '../../../pipelines/running/lifecycle/end-pipelines.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import {
@@ -54,6 +55,9 @@ type Context = AdminContext<Runtime>;
 
 /** By their ids. */
 const MEMBERS = new Map<string, RelayedMember>();
+
+/** They give positions to the events of topics without offsets. */
+const MEMORY_FEEDS = new WeakMap<Runtime, SharedFeeds<CloudEvent | string>>();
 
 const topic = text();
 const member = text();
@@ -219,17 +223,7 @@ async function* eventsOf(
   signal: AbortSignal,
 ): AsyncGenerator<EventsPiece> {
   const external = host.pipelines.externalTopic(name);
-  if (external === undefined && !host.isInEventLog(name)) {
-    const items = new Observable<CloudEvent | string>((subscriber) =>
-      host.events(name, { onGap: ({ reason }) => subscriber.next(reason) }).subscribe(subscriber),
-    );
-    for await (const some of batchesOf(items, signal)) {
-      const gaps = some.filter((item) => typeof item === 'string');
-      const seen = some.filter((item) => typeof item !== 'string');
-      yield { events: seen, records: recordsJsonOf(seen), gaps, place: null };
-    }
-    return;
-  }
+  if (external === undefined && !host.isInEventLog(name)) return yield* eventsInMemory(host, name, signal);
   let pieces: AsyncIterable<FollowedPiece>;
   if (external === undefined) {
     const open = async () => await (await host.eventLog()).openTopic(name);
@@ -243,6 +237,21 @@ async function* eventsOf(
   for await (const { deliveries, gaps, place: reached } of pieces) {
     const seen = (await host.pipelines.decode(name, deliveries)).map(({ event }) => event);
     yield { events: seen, records: recordsJsonOf(seen), gaps, place: reached };
+  }
+}
+
+async function* eventsInMemory(host: Runtime, name: string, signal: AbortSignal): AsyncGenerator<EventsPiece> {
+  // Each stream makes its own copy, as JSON.
+  const feeds = MEMORY_FEEDS.get(host) ?? new SharedFeeds<CloudEvent | string>((item) => item);
+  MEMORY_FEEDS.set(host, feeds);
+  const source = new Observable<CloudEvent | string>((subscriber) =>
+    host.events(name, { onGap: ({ reason }) => subscriber.next(reason) }).subscribe(subscriber),
+  );
+  const open = ({ onPosition }: FeedOutlet) => feeds.observe(name, source, onPosition);
+  for await (const { items, position } of batchesOf(open, signal)) {
+    const gaps = items.filter((item) => typeof item === 'string');
+    const seen = items.filter((item) => typeof item !== 'string');
+    yield { events: seen, records: recordsJsonOf(seen), gaps, place: null, position };
   }
 }
 

@@ -22,5 +22,5 @@ export const SESSION_REQUESTS = {
 
 async function* piecesOf({ host, isOwnCall, signal }: AdminContext<Runtime>): AsyncGenerator<ConnectionPiece> {
   const { relay } = await host.coordination();
-  for await (const pieces of batchesOf(relay.connect(isOwnCall === true), signal)) yield* pieces;
+  for await (const { items } of batchesOf(() => relay.connect(isOwnCall === true), signal)) yield* items;
 }

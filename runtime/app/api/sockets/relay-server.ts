@@ -93,7 +93,8 @@ function lineIn(sent: unknown): Line | null {
   if (fields.isStarting === true) return { type: 'refusal' };
   if ('failure' in fields) throw errorOf(fields.failure as Failure);
   if ('value' in fields) return { type: 'value', value: fields.value };
-  return 'piece' in fields ? { type: 'value', value: fields.piece } : null;
+  const position = typeof fields.position === 'string' ? fields.position : undefined;
+  return 'piece' in fields ? { type: 'value', value: fields.piece, position } : null;
 }
 
 /** Cuts lines into chunks. It reads ahead only until it has a full one. */

@@ -25,7 +25,7 @@ export class FeedReader<Input, Item> {
       for (const item of piece.items) this.params = this.#feed.resume?.(this.params, item) ?? this.params;
       return piece.items;
     }
-    const json = JSON.stringify(piece);
+    const json = JSON.stringify({ state: piece.state });
     const isKnown = this.#isResumed && json === this.#lastState;
     this.#lastState = json;
     this.#isResumed = false;

@@ -36,6 +36,7 @@ import {
   STORED_HEADER,
   type StreamPiece,
   THIS_PROCESS,
+  withPosition,
 } from './messages.ts';
 import { BATCH_ROUTES, isBatchRoute, RequestBatches } from './request-batches.ts';
 
@@ -120,6 +121,8 @@ export interface StreamSubscription<Piece> {
   readonly onBreak: () => void;
   /** Whether a refusal ends with a takeover. The stream then waits for that. */
   readonly isEarly?: (() => Promise<boolean>) | undefined;
+  /** Whether an owner of an earlier release lacks the route. A guest then waits for the takeover. */
+  readonly isNewRoute?: boolean;
   /** Names the stream in the log. */
   readonly subject: string;
   readonly signal: AbortSignal;
@@ -264,12 +267,13 @@ export class HttpLink {
         } catch (error) {
           if (signal.aborted) return;
           const isAway = error instanceof RuntimeConnectionError && error.code !== 'REFUSED';
-          const isEarly = !hasBegun && !isAway && (await following.isEarly?.()) === true;
+          const lacked = hasBegun || isAway ? null : await this.#lackedByOwner(error, following);
           if (signal.aborted) return;
-          if (!hasBegun && !isAway && !isEarly) throw error;
-          const cause = isEarly
-            ? 'the older process that owns the data lacks this topic; waiting for the takeover'
-            : `${messageOf(error)}; reconnecting`;
+          if (!hasBegun && !isAway && lacked === null) throw error;
+          const cause =
+            lacked === null
+              ? `${messageOf(error)}; reconnecting`
+              : `the older process that owns the data lacks ${lacked}; waiting for the takeover`;
           // A guest logs the change of owner once, not for each stream.
           const isHandover = this.isJoined && isAway;
           if (cause !== warned && !isHandover) this.#options.warn(`${following.subject}: ${cause}`);
@@ -279,6 +283,12 @@ export class HttpLink {
         await this.#backOff(attempt, signal);
       }
     });
+  }
+
+  /** @returns null unless a takeover ends this refusal */
+  async #lackedByOwner(error: unknown, following: Pick<StreamSubscription<never>, 'isEarly' | 'isNewRoute'>) {
+    if (this.isJoined && following.isNewRoute === true && isUnknownRequest(error)) return 'this observable';
+    return (await following.isEarly?.()) === true ? 'this topic' : null;
   }
 
   /** Reads a stream without parameters over one connection. Rejects when it ends. */
@@ -383,7 +393,7 @@ export class HttpLink {
       if (batches !== undefined) return await this.#responseTo(call, batches.send(call.body, signal));
     } catch (error) {
       // An owner of an earlier release takes waits only one by one.
-      if (propertiesOf(propertiesOf(error).cause).code !== 'UNKNOWN_REQUEST') throw error;
+      if (!isUnknownRequest(error)) throw error;
       call.isSent = false;
     }
     // Each wait opens a connection, and thousands may begin at once.
@@ -465,7 +475,7 @@ export class HttpLink {
     const onLine = (line: string): void => {
       const message = this.#unlessAway<StreamPiece<Piece>>(JSON.parse(line));
       if ('failure' in message) throw errorOf(message.failure);
-      if (message.piece !== undefined && !signal.aborted) onPiece(message.piece);
+      if (message.piece !== undefined && !signal.aborted) onPiece(withPosition(message.piece, message));
     };
     // A batch may have been opened just before the takeover.
     if (this.direct?.isOpen === true && !isBatchRoute(name)) {
@@ -580,6 +590,10 @@ export class HttpLink {
   #lost(cause: unknown): never {
     throw new RuntimeConnectionError('CONNECTION_LOST', `lost the connection to ${this.#origin}: ${messageOf(cause)}`);
   }
+}
+
+function isUnknownRequest(error: unknown): boolean {
+  return propertiesOf(propertiesOf(error).cause).code === 'UNKNOWN_REQUEST';
 }
 
 function onceConnected(request: http.ClientRequest, { protocol }: URL, act: () => void): void {

@@ -42,7 +42,18 @@ export interface Failure {
 
 export type Outcome<Value = unknown> = { readonly value: Value } | { readonly failure: Failure };
 
-export type StreamPiece<Piece> = { readonly piece?: Piece } | { readonly failure: Failure };
+/** Where a subscription is after a piece: see kit/shared-feeds.ts. Older processes don't say. */
+export interface Positioned {
+  readonly position?: string | undefined;
+}
+
+/** The position travels beside its piece, because an older client compares whole pieces to find a repeated state. */
+export type StreamPiece<Piece> = ({ readonly piece?: Piece } & Positioned) | { readonly failure: Failure };
+
+/** Puts the position back into its piece. */
+export function withPosition<Piece>(piece: Piece, { position }: Positioned): Piece {
+  return position === undefined ? piece : { ...piece, position };
+}
 
 interface WithRecords {
   /** The Kafka records that the piece's events carry, by index. Absent if none has one. */
@@ -50,7 +61,7 @@ interface WithRecords {
 }
 
 /** The first one is sent once the subscription has begun. */
-export interface EventsPiece extends WithRecords {
+export interface EventsPiece extends WithRecords, Positioned {
   readonly events: readonly CloudEvent[];
   readonly gaps: readonly string[];
   /** Where to resume. Null: the topic is in memory, or its broker has not answered yet. */
@@ -80,7 +91,7 @@ export interface DeliveriesPiece extends MemberStatus, WithRecords {
 export type RepliesPiece = readonly (readonly [index: number, answer: unknown])[];
 
 /** A feed that can resume sends batches, the first as soon as it has subscribed. Any other sends each value as a `state`. */
-export type FeedPiece<Item = unknown> = { readonly items: readonly Item[] } | { readonly state: Item };
+export type FeedPiece<Item = unknown> = Positioned & ({ readonly items: readonly Item[] } | { readonly state: Item });
 
 export async function outcomeOf<Value>(act: () => Value | Promise<Value>): Promise<Outcome<Value>> {
   try {

@@ -3,10 +3,13 @@
  * programs rely on some of those, such as a number as a key. If it fails, its error names them. Otherwise the log does, once.
  */
 
+import { copyData } from '../../../../core/events/envelope/data-copy.ts';
 import { type Fields, written } from '../../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { StandardIssue } from '../../../../core/kit/standard-schema.ts';
-import { Observable } from '../../../kit/rxjs.ts';
+import { MergingReaders } from '../../../kit/merging-readers.ts';
+import type { Observable } from '../../../kit/rxjs.ts';
+import type { FeedBatch } from '../../../kit/shared-feeds.ts';
 import type { OperationHost } from './operation.ts';
 import {
   FEEDS,
@@ -24,6 +27,7 @@ const WARNINGS_MAX = 100;
 export class LocalCalls {
   readonly #warn: (text: string) => void;
   readonly #warned = new Set<string>();
+  #relayed: MergingReaders | undefined;
 
   constructor(warn: (text: string) => void) {
     this.#warn = warn;
@@ -48,7 +52,10 @@ export class LocalCalls {
 
   observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>, host: OperationHost): Observable<ItemOf<Name>> {
     if (host.workers?.isNeededFor(propertiesOf(params).pipeline))
-      return itemsOf(host.workers.follow<ParamsOf<Name>, ItemOf<Name>>(routeOf(name), FEEDS[name], params));
+      return this.#shared(
+        [name, params],
+        host.workers.follow<ParamsOf<Name>, ItemOf<Name>>(routeOf(name), FEEDS[name], params),
+      );
     const issue = issueIn(params, FEEDS[name].params);
     try {
       const items$ = FEEDS[name].run(params, host);
@@ -59,23 +66,20 @@ export class LocalCalls {
     }
   }
 
+  /** The subscribers of a subject share one subscription in the worker. */
+  #shared<Item>(subject: readonly unknown[], batches: Observable<FeedBatch<Item>>): Observable<Item> {
+    this.#relayed ??= new MergingReaders(copyData);
+    return this.#relayed.observe(subject, ({ send, error, complete }) => {
+      const subscription = batches.subscribe({ next: ({ items, position }) => send(items, position), error, complete });
+      return () => subscription.unsubscribe();
+    });
+  }
+
   #report(method: string, issue: StandardIssue | undefined): void {
     if (issue === undefined || this.#warned.size >= WARNINGS_MAX || this.#warned.has(`${method} ${issue.path}`)) return;
     this.#warned.add(`${method} ${issue.path}`);
     this.#warn(`${method} was called with a ${describe(issue)}. A call from another process would fail`);
   }
-}
-
-function itemsOf<Item>(batches: Observable<readonly Item[]>): Observable<Item> {
-  return new Observable((subscriber) =>
-    batches.subscribe({
-      next(items) {
-        for (const item of items) subscriber.next(item);
-      },
-      error: (error) => subscriber.error(error),
-      complete: () => subscriber.complete(),
-    }),
-  );
 }
 
 function issueIn(params: unknown, shape: Fields): StandardIssue | undefined {

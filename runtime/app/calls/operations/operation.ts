@@ -3,6 +3,7 @@
 import type { Observable } from 'rxjs';
 import type { Fields, ValuesOf } from '../../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import type { FeedBatch, FeedOutlet } from '../../../kit/shared-feeds.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { AbsentRuns } from '../../services/catalog/absent-runs.ts';
 import type { FormatRequest } from '../../services/catalog/raise-format.ts';
@@ -44,7 +45,7 @@ export interface Workers {
   /** @param here  responds instead if the app has no such pipeline, usually with an error */
   ask<Result>(call: RelayedCall, here: () => Result | Promise<Result>): Promise<Result>;
   /** Emits batches. The first one may be empty, and says that the subscription has begun. */
-  follow<Input, Item>(route: string, feed: Feed<Input, Item>, params: Input): Observable<readonly Item[]>;
+  follow<Input, Item>(route: string, feed: Feed<Input, Item>, params: Input): Observable<FeedBatch<Item>>;
 }
 
 /** A parameter that may be undefined can be left out. */
@@ -84,8 +85,11 @@ export interface Feed<Input, Item> {
   readonly params: Fields;
   /** Names a subscription in the log. */
   subject(params: Input): string;
-  /** Throw for wrong parameters before you return: a remote client retries later errors. */
-  run(params: Input, host: OperationHost): Observable<Item>;
+  /**
+   * Throw for wrong parameters before you return: a remote client retries later errors.
+   * @param outlet  present for a remote client. Its subscribers share a connection if the feed reports positions
+   */
+  run(params: Input, host: OperationHost, outlet?: FeedOutlet): Observable<Item>;
   /**
    * The parameters that continue after an item. Without it, the feed must begin with its current value, which a client that
    * reconnects emits only if it has changed.
@@ -172,11 +176,13 @@ function thenBackedUp<Input, Result>({ run, hasStored }: ChangeRules<Input, Resu
   };
 }
 
-function byAnyName<Input, Result>(run: Run<Input, Result>): Run<Input, Result> {
-  return (params, host, signal, onStored) => {
+function byAnyName<Input, Rest extends unknown[], Result>(
+  run: (params: Input, host: OperationHost, ...rest: Rest) => Result,
+): typeof run {
+  return (params, host, ...rest) => {
     // `status` and znodes also work before the pipelines have started, which a full disk or a plugin's hook can delay.
     const { pipeline, pipelines } = propertiesOf(params);
     const hasNames = pipeline !== undefined || pipelines !== undefined;
-    return run(hasNames ? withCurrentNames(params, host.pipelines.config.pipelines) : params, host, signal, onStored);
+    return run(hasNames ? withCurrentNames(params, host.pipelines.config.pipelines) : params, host, ...rest);
   };
 }

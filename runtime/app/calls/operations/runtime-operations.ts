@@ -13,13 +13,20 @@ import {
   type EraseResult,
   type KeysToErase,
 } from '../../../../core/events/erase/erase-plan.ts';
+import { parseLabelFilter } from '../../../../core/events/labels/labels.ts';
 import type { KeyTask } from '../../../../core/events/results/key-tasks.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import { stateChangeOf } from '../../../../core/events/results/state-change.ts';
 import { type CancelSelection, checkSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import type { SetStateOptions } from '../../../../core/events/state/set-state.ts';
-import type { CountOptions, KeyEntry, StatesOptions } from '../../../../core/events/state/state-pages.ts';
+import {
+  type CountOptions,
+  checkString,
+  type KeyEntry,
+  type StatesOptions,
+} from '../../../../core/events/state/state-pages.ts';
+import type { StateUpdate, StateUpdatesOptions } from '../../../../core/events/state/state-updates.ts';
 import type {
   StreamChunk,
   StreamEnd,
@@ -37,12 +44,16 @@ import type { RedriveOptions } from '../../../pipelines/event-path/dead-letters/
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
 import type { MapIndex, PauseOptions } from '../../../pipelines/running/lifecycle/pauses.ts';
 import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
+import { stateUpdatesOf } from './state-updates.ts';
 import { streamResponseOf } from './stream-response.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './table.ts';
 
 /** What the results of `defineApp`, `start`, `connectRuntime`, `joinRuntime` and `testTopology` share. Code that takes this type works with each. */
 export interface RuntimeOperations
-  extends Omit<Operations, `peek${string}` | 'pauseAbsent' | 'removeRuns' | 'raiseFormat' | `commandRun${string}`> {}
+  extends Omit<
+    Operations,
+    `peek${string}` | 'states$' | 'pauseAbsent' | 'removeRuns' | 'raiseFormat' | `commandRun${string}`
+  > {}
 
 /** Only `runsOf` passes it. */
 type Holds = { readonly holds?: boolean | undefined };
@@ -209,6 +220,30 @@ export abstract class Operations {
    */
   stateOf$<State = unknown>(pipeline: string, key: string): Observable<State | undefined> {
     return this.observe('stateChanges', { pipeline, key }) as Observable<State | undefined>;
+  }
+
+  /**
+   * Emits each key that has a state, calls `onCaughtUp`, and then emits each committed change. `state` is undefined for a key that is
+   * deleted or erased, or no longer matches. No change falls between the two parts, and a key never goes backwards, but changes of one
+   * key may be merged. Cold. It ends like `stateOf$`, and after a reconnect it emits what has changed meanwhile.
+   * @throws RangeError like `stateOf$`; TypeError for an invalid option
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'idle', state: true, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler: { use } }] });
+   * await idle.setState('visits', 'ada', { state: 7 });
+   * const seen = [];
+   * await new Promise((onCaughtUp) => idle.states$('visits', { onCaughtUp }).subscribe((update) => seen.push(update)));
+   * seen; // → [{ key: 'ada', state: 7 }]
+   * await idle.close();
+   */
+  states$<State = unknown>(pipeline: string, options: StateUpdatesOptions = {}): Observable<StateUpdate<State>> {
+    const { prefix = '', where = {}, onCaughtUp } = options;
+    checkString(prefix, 'prefix');
+    // Checked here, because JSON would drop an undefined label, and select too many keys.
+    const feed = this.observe('stateUpdates', { pipeline, prefix, where: { ...parseLabelFilter(where) } });
+    return stateUpdatesOf(feed, onCaughtUp) as Observable<StateUpdate<State>>;
   }
 
   /**

@@ -367,7 +367,18 @@ const feeds = {
     { pipeline, key },
     {
       subject: ({ pipeline }) => `state of pipeline ${pipeline}`,
-      run: ({ pipeline, key }, { pipelines }) => pipelines.keysOf(pipeline).stateOf$(key),
+      run: ({ pipeline, key }, { pipelines }, outlet) => pipelines.keysOf(pipeline).stateOf$(key, outlet?.onPosition),
+    },
+  ),
+
+  stateUpdates: feed(
+    { pipeline, prefix: page.prefix, where: maybe(json()) },
+    {
+      subject: ({ pipeline }) => `states of pipeline ${pipeline}`,
+      run: ({ pipeline, prefix, where }, { pipelines }, outlet) =>
+        pipelines.keys.statesFeed(pipeline, { prefix, where: parseLabelFilter(where ?? {}) }, outlet),
+      // It lists the keys again, and the subscriber's side finds the difference.
+      resume: (params) => params,
     },
   ),
 
@@ -383,7 +394,7 @@ const feeds = {
     { pipeline, query },
     {
       subject: ({ pipeline }) => `changes of pipeline ${pipeline}`,
-      run: ({ pipeline, query }, host) => peeksOf(pipeline, host).changes(query),
+      run: ({ pipeline, query }, host, outlet) => peeksOf(pipeline, host).changes(query, outlet?.onPosition),
       resume: (params) => params,
     },
   ),

@@ -21,13 +21,14 @@ import { seamsWith } from '../../../events/shared/seams.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
+import type { FeedBatch } from '../../../kit/shared-feeds.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import { readCatalog } from '../../services/catalog/catalog-znodes.ts';
 import type { ProcessFacts } from '../../services/health/process-facts.ts';
 import { sessionEnd } from '../../services/processes/membership.ts';
 import { ProcessCalls } from '../../services/processes/process-calls.ts';
 import { Sealer } from '../../services/processes/sealing.ts';
-import { errorOf } from '../link/messages.ts';
+import { errorOf, withPosition } from '../link/messages.ts';
 import type { Feed, RelayedCall, Workers } from '../operations/operation.ts';
 import { exchange } from './exchange.ts';
 import type { RelayedRequest } from './protocol.ts';
@@ -94,7 +95,7 @@ export class LiveWorkers implements Workers {
     return this.ask({ route: 'runtime.request', params, effect, signal }, here);
   }
 
-  follow<Input, Item>(route: string, feed: Feed<Input, Item>, params: Input): Observable<readonly Item[]> {
+  follow<Input, Item>(route: string, feed: Feed<Input, Item>, params: Input): Observable<FeedBatch<Item>> {
     const pipeline = String(propertiesOf(params).pipeline);
     const unknown = (): never => {
       throw noSuchPipeline(pipeline, 'no process of this app has it');
@@ -167,7 +168,7 @@ export class LiveWorkers implements Workers {
         if (line.type === 'owners') this.#owners.set(String(call.params.pipeline), line.owners);
         else if (line.type === 'value') {
           hasBegun = true;
-          yield line.value;
+          yield withPosition(line.value, line);
         } else {
           if (line.type === 'failure' && !line.isLeaving) throw errorOf(line.failure);
           if (line.type !== 'lost') this.#spare(spareKey(process, call.route));

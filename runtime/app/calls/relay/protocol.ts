@@ -7,7 +7,7 @@
  * Together, the chunks are lines of JSON. The caller may have another release, so add fields and never change them.
  */
 
-import type { Failure } from '../link/messages.ts';
+import type { Failure, Positioned } from '../link/messages.ts';
 
 export type Params = Readonly<Record<string, unknown>>;
 
@@ -27,7 +27,7 @@ export const CHUNK_CHARS = 150_000;
 
 export type Line =
   /** The response, or one piece of a stream. */
-  | { readonly type: 'value'; readonly value?: unknown }
+  | ({ readonly type: 'value'; readonly value?: unknown } & Positioned)
   /** `isLeaving` means that the worker stops or has lost the pipeline, which may be the cause. */
   | { readonly type: 'failure'; readonly failure: Failure; readonly isLeaving: boolean }
   /** The worker has done nothing, so another one can take the request. */

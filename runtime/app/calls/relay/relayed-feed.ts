@@ -7,6 +7,7 @@ import { backoffMs } from '../../../../core/kit/retry.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
+import type { FeedBatch } from '../../../kit/shared-feeds.ts';
 import { FeedReader } from '../link/feed-reader.ts';
 import type { FeedPiece } from '../link/messages.ts';
 import type { Feed } from '../operations/operation.ts';
@@ -25,13 +26,13 @@ interface RelayedFeedOptions<Input, Item> {
 }
 
 /** Emits batches. The first one may be empty: it says that a worker has the subscription, or that none can take it now. */
-export function relayedFeed<Input, Item>(options: RelayedFeedOptions<Input, Item>): Observable<readonly Item[]> {
+export function relayedFeed<Input, Item>(options: RelayedFeedOptions<Input, Item>): Observable<FeedBatch<Item>> {
   return new Observable((subscriber) => {
     const leaving = new AbortController();
-    const late = setTimeout(() => subscriber.next([]), BEGIN_WITHIN_MS).unref();
-    const emit = (items: readonly Item[]): void => {
+    const late = setTimeout(() => subscriber.next({ items: [] }), BEGIN_WITHIN_MS).unref();
+    const emit = (batch: FeedBatch<Item>): void => {
       clearTimeout(late);
-      subscriber.next(items);
+      subscriber.next(batch);
     };
     withAnySignal([leaving.signal, options.closing], (signal) => follow(options, emit, signal)).then(
       () => subscriber.complete(),
@@ -46,24 +47,25 @@ export function relayedFeed<Input, Item>(options: RelayedFeedOptions<Input, Item
 
 async function follow<Input, Item>(
   { feed, params, open, log }: RelayedFeedOptions<Input, Item>,
-  emit: (items: readonly Item[]) => void,
+  emit: (batch: FeedBatch<Item>) => void,
   signal: AbortSignal,
 ): Promise<void> {
   const reader = new FeedReader(feed, params);
   let isWaiting = false;
   for (let breaks = 1; !signal.aborted; breaks += 1) {
     try {
-      for await (const piece of open(reader.params, signal)) {
+      for await (const sent of open(reader.params, signal)) {
         isWaiting = false;
         // It comes from the feed's route.
-        emit(reader.itemsIn(piece as FeedPiece<Item>));
+        const piece = sent as FeedPiece<Item>;
+        emit({ items: reader.itemsIn(piece), position: piece.position });
       }
     } catch (error) {
       if (signal.aborted) return;
       if (!mayPass(error)) throw error;
       if (!isWaiting) {
         log('info', `${feed.subject(params)} waits for a worker: ${messageOf(error)}`);
-        emit([]);
+        emit({ items: [] });
       }
       isWaiting = true;
     }
@@ -74,5 +76,6 @@ async function follow<Input, Item>(
 
 function mayPass(error: unknown): boolean {
   const { code, workers } = propertiesOf(error);
-  return workers !== undefined || code === 'UNREACHABLE' || code === 'CONNECTION_LOST';
+  // During a deploy, a worker of an earlier release may lack the feed.
+  return workers !== undefined || code === 'UNREACHABLE' || code === 'CONNECTION_LOST' || code === 'UNKNOWN_REQUEST';
 }

@@ -4,7 +4,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
-import { copyGiven } from '../../../../core/events/envelope/data-copy.ts';
+import { copyData, copyGiven } from '../../../../core/events/envelope/data-copy.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { recordJsonOf, withRecordsJson } from '../../../../core/events/envelope/record-json.ts';
 import { keepingText } from '../../../../core/events/envelope/text-data.ts';
@@ -43,7 +43,8 @@ import {
 import { OpenConsumers } from '../../../events/topics/consume/open-consumers.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { createLog, type Log } from '../../../kit/logger.ts';
-import { Observable } from '../../../kit/rxjs.ts';
+import { MergingReaders, type OpenReader, positionAt } from '../../../kit/merging-readers.ts';
+import type { Observable } from '../../../kit/rxjs.ts';
 import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
 import { type EventsOptions, typedEvents } from '../../services/observers/typed-events.ts';
 import { withCallersTrace } from '../../services/taps/callers-trace.ts';
@@ -142,6 +143,7 @@ export class RemoteRuntime extends CoordinatedOperations {
   /** The publishes that have left their queue, and have no response yet. */
   readonly #publishing = new TransientSet<Promise<Stored>>();
   readonly #members = new Set<RemoteMember>();
+  #readers: MergingReaders | undefined;
   #ids: RequestIds | null = null;
 
   /** Use `connectRuntime`. */
@@ -220,20 +222,22 @@ export class RemoteRuntime extends CoordinatedOperations {
    */
   events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
     const name = topicName(topic);
-    const source = new Observable<CloudEvent | string>((subscriber) => {
+    const source = this.#shared<CloudEvent | string>(['events', name], (output) => {
       let place: EventsPiece['place'] = null;
       let hasMissed = false;
-      return this.#follow<EventsPiece>('runtime.events', subscriber, {
+      return this.#follow<EventsPiece>('runtime.events', output, {
         subject: `events of topic ${name}`,
         isEarly: () => this.awaitsTopic(name),
         params: () => ({ topic: name, ...place }),
         onBreak: () => {
           hasMissed = place === null;
+          output.send([]);
         },
         onPiece: (piece) => {
-          if (hasMissed) subscriber.next('there was no connection, and no offset to resume from');
+          if (hasMissed) output.send(['there was no connection, and no offset to resume from']);
           [place, hasMissed] = [piece.place, false];
-          for (const item of [...piece.gaps, ...withRecordsJson(piece.events, piece.records)]) subscriber.next(item);
+          const items = [...piece.gaps, ...withRecordsJson(piece.events, piece.records)];
+          output.send(items, place === null ? piece.position : positionAt(place));
         },
       });
     });
@@ -352,17 +356,25 @@ export class RemoteRuntime extends CoordinatedOperations {
 
   /** @internal */
   observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
-    return new Observable((subscriber) => {
+    return this.#shared([name, params], (output) => {
       const reader = new FeedReader<ParamsOf<Name>, ItemOf<Name>>(FEEDS[name], params);
-      return this.#follow<FeedPiece<ItemOf<Name>>>(routeOf(name), subscriber, {
+      return this.#follow<FeedPiece<ItemOf<Name>>>(routeOf(name), output, {
         subject: FEEDS[name].subject(params),
         params: () => reader.params,
-        onBreak: () => reader.onBreak(),
-        onPiece: (piece) => {
-          for (const item of reader.itemsIn(piece)) subscriber.next(item);
+        isNewRoute: name === 'stateUpdates',
+        onBreak: () => {
+          reader.onBreak();
+          output.send([]);
         },
+        onPiece: (piece) => output.send(reader.itemsIn(piece), piece.position),
       });
     });
+  }
+
+  /** The subscribers of a subject share one connection. */
+  #shared<Item>(subject: readonly unknown[], open: OpenReader<Item>): Observable<Item> {
+    this.#readers ??= new MergingReaders(copyData);
+    return this.#readers.observe(subject, open);
   }
 
   /** @internal @returns false if one of them did not finish within its `stopTimeoutMs` */

@@ -5,10 +5,13 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import { copyGiven } from '../../../../core/events/envelope/data-copy.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { FollowPosition } from '../../../../core/hooks/followed-topic.ts';
 import type { Propagator } from '../../../../core/hooks/steps.ts';
 import type { TopicLog } from '../../../events/topics/topic-log.ts';
-import { Observable } from '../../../kit/rxjs.ts';
+import { MergingReaders, positionAt, type ReaderOutput } from '../../../kit/merging-readers.ts';
+import type { Observable } from '../../../kit/rxjs.ts';
 import type { EventsAndGaps } from './typed-events.ts';
 
 /** How long a closing runtime lets its subscribers read the rest. */
@@ -24,6 +27,7 @@ interface ObservedTopic {
 
 export class LogObservers {
   readonly #reading = new Set<Promise<void>>();
+  #readers: MergingReaders | undefined;
   /** One entry for each open propagator. */
   readonly #inUse = new Set<{ readonly topic: TopicLog }>();
 
@@ -43,36 +47,47 @@ export class LogObservers {
     return [...this.#inUse].findLast(({ topic }) => topic.name === name)?.topic;
   }
 
-  observe({ topic, open, decode, life$ }: ObservedTopic): EventsAndGaps {
-    return new Observable((subscriber) => {
-      const ending = new AbortController();
-      subscriber.add(life$.subscribe({ complete: () => ending.abort() }));
-      const read = async (): Promise<void> => {
-        const [from, { followTopic }] = await Promise.all([
-          endOf(topic),
-          import('../../../events/topics/consume/topic-follow.ts'),
-        ]);
-        for await (const { deliveries, gaps } of followTopic({ open, from, signal: ending.signal })) {
-          if (subscriber.closed) return;
-          for (const gap of gaps) subscriber.next(gap);
-          for (const { event } of await decode(deliveries)) subscriber.next(event);
-        }
-      };
-      const fail = (error: unknown): void => {
-        if (ending.signal.aborted)
-          subscriber.next(`the topic closed before its last events were read: ${String(error)}`);
-        else subscriber.error(error);
-      };
-      if (ending.signal.aborted) return subscriber.complete();
-      const reading: Promise<void> = read()
-        .catch(fail)
-        .then(() => {
-          this.#reading.delete(reading);
-          subscriber.complete();
-        });
-      this.#reading.add(reading);
-      return () => ending.abort();
-    });
+  observe(observed: ObservedTopic): EventsAndGaps {
+    this.#readers ??= new MergingReaders((item) => copyGiven(item, 'shared'));
+    return this.#readers.observe(observed.topic.name, (output) => this.#read(observed, output));
+  }
+
+  /** @returns a function that stops the reading */
+  #read({ topic, open, decode, life$ }: ObservedTopic, output: ReaderOutput<CloudEvent | string>): () => void {
+    const ending = new AbortController();
+    const { signal } = ending;
+    let hasSubscribers = true;
+    const life = life$.subscribe({ complete: () => ending.abort() });
+    // A reader that is about to end has no position, so that it takes no more subscribers.
+    signal.addEventListener('abort', () => output.send([]));
+    const read = async (): Promise<void> => {
+      const [from, { followTopic }] = await Promise.all([
+        endOf(topic),
+        import('../../../events/topics/consume/topic-follow.ts'),
+      ]);
+      for await (const { deliveries, gaps, place } of followTopic({ open, from, signal })) {
+        if (!hasSubscribers) return;
+        if (gaps.length > 0) output.send(gaps);
+        const events = (await decode(deliveries)).map(({ event }) => event);
+        output.send(events, signal.aborted ? undefined : positionAt(place));
+      }
+    };
+    const fail = (error: unknown): void => {
+      if (signal.aborted) output.send([`the topic closed before its last events were read: ${String(error)}`]);
+      else output.error(error);
+    };
+    if (signal.aborted) output.complete();
+    else this.#awaitAtFinish(read().catch(fail).then(output.complete));
+    return () => {
+      hasSubscribers = false;
+      life.unsubscribe();
+      ending.abort();
+    };
+  }
+
+  #awaitAtFinish(reading: Promise<void>): void {
+    this.#reading.add(reading);
+    void reading.then(() => this.#reading.delete(reading));
   }
 
   /** Call it after the pipelines have closed, and before the event log does. */

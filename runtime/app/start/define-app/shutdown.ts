@@ -50,7 +50,8 @@ export class Shutdown {
   hasCallers({ link, feeds }: JoinedRuntime): boolean {
     if (link.pending > 0) return true;
     return (
-      this.#isPatient && [...feeds].some((feed) => ['stateChanges', 'peeks'].includes(feed.name) && this.#isNew(feed))
+      this.#isPatient &&
+      [...feeds].some((feed) => ['stateChanges', 'stateUpdates', 'peeks'].includes(feed.name) && this.#isNew(feed))
     );
   }
 

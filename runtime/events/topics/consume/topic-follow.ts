@@ -34,14 +34,13 @@ export async function* followTopic({ open, from, signal }: FollowOptions): Async
       topic = opened;
       const fitted = await fit(place, topic);
       place = fitted.place;
-      yield fitted;
+      // The first piece names the stopped partitions, because its subscriber may then move to another reader.
+      yield { ...fitted, gaps: [...fitted.gaps, ...newStopsOf(topic, stopped)] };
     }
     // The topic has grown: new partitions are read from their start.
     if (place.offsets.length < topic.partitions.length)
       place = { ...place, offsets: topic.partitions.map(({ index }) => place.offsets[index] ?? 0) };
-    const stops = topic.partitions.filter((one) => one.stoppedFor !== null && !stopped.has(one));
-    for (const one of stops) stopped.add(one);
-    const gaps = stops.map(({ index, stoppedFor }) => `partition ${index} is stopped: ${stoppedFor}`);
+    const gaps = newStopsOf(topic, stopped);
     if (gaps.length > 0) yield { deliveries: [], gaps, place };
     if (signal.aborted) ends ??= await Promise.all(topic.partitions.map(endOf));
     const isBehind = ({ index, highWater, stoppedFor }: Partition): boolean =>
@@ -54,6 +53,13 @@ export async function* followTopic({ open, from, signal }: FollowOptions): Async
     } else if (ends !== null) return;
     else await untilChange(topic.partitions, signal);
   }
+}
+
+/** Adds the stopped partitions to `known`. @returns a gap for each that is new */
+function newStopsOf(topic: TopicLog, known: Set<Partition>): readonly string[] {
+  const stops = topic.partitions.filter((one) => one.stoppedFor !== null && !known.has(one));
+  for (const one of stops) known.add(one);
+  return stops.map(({ index, stoppedFor }) => `partition ${index} is stopped: ${stoppedFor}`);
 }
 
 async function endOf(partition: Partition): Promise<number> {

@@ -9,6 +9,7 @@ import type { EntriesOptions } from '../../../../core/events/entries/entries.ts'
 import { type StateView, shownState, viewedKeyOf } from '../../../../core/events/entries/state-view.ts';
 import { type EntryPage, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
 import { viewedKey } from '../../../../core/events/entries/viewed-key.ts';
+import { copyData } from '../../../../core/events/envelope/data-copy.ts';
 import type { KeyFilter } from '../../../../core/events/labels/label-index.ts';
 import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
 import {
@@ -29,6 +30,7 @@ import { pageRange } from '../../../../core/events/store/ordered-store.ts';
 import { keyOfStreamRecord } from '../../../../core/events/streams/stream-notes.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
+import { type OnPosition, PositionCounter, SharedFeeds } from '../../../kit/shared-feeds.ts';
 import type { PipelineStore } from './pipeline-store.ts';
 
 const PAGE = 256;
@@ -65,11 +67,32 @@ interface Watcher {
   complete(): void;
 }
 
+/** The subscribers of one key's state. */
+class Watchers extends Set<Watcher> {
+  readonly counter = new PositionCounter();
+  #json: string | undefined;
+
+  /** Counts a change once, however many watchers get it. */
+  onState(json: string | undefined): void {
+    if (json !== this.#json) this.counter.advance();
+    this.#json = json;
+  }
+}
+
 /** Looks at a key before a commit. The function that it returns looks again afterwards, and lists what has changed. */
-export type Comparison = (records: KeyStore, key: string) => (records: KeyStore) => readonly unknown[];
+export type Comparison<Change = unknown> = (records: KeyStore, key: string) => (records: KeyStore) => readonly Change[];
+
+interface CommitsOptions<Change> {
+  /** Subscribers with equal subjects share one comparison. */
+  readonly subject?: unknown;
+  /** Emitted when any key may have changed without a commit: the store has been loaded, or the handler has another view. */
+  readonly afterLoad?: Change;
+  readonly onPosition?: OnPosition | undefined;
+}
 
 interface Comparer {
   readonly compare: Comparison;
+  readonly afterLoad: unknown;
   readonly observer: Observer<unknown>;
   /** The keys that the current commit changes. */
   readonly changing: Set<string>;
@@ -78,12 +101,13 @@ interface Comparer {
 /** The keys of one pipeline. */
 export class KeyStates {
   readonly storedName: string;
-  readonly #watchers = new Map<string, Set<Watcher>>();
+  readonly #watchers = new Map<string, Watchers>();
   readonly #streamReaders = new Map<string, Set<Observer<'added' | 'removed'>>>();
   readonly #touchListeners = new Map<string, Set<Observer<Touch>>>();
   /** By key: how many callers wait for the end of its run. */
   readonly #awaited = new Map<string, number>();
   readonly #comparers = new Set<Comparer>();
+  readonly #comparisons = new SharedFeeds<unknown>((change) => copyData(change, 'shared'));
   readonly #ending = sharedAbort();
   #store: PipelineStore;
   #view: StateView | undefined;
@@ -101,6 +125,11 @@ export class KeyStates {
     return this.#view;
   }
 
+  /** @internal A reload may replace it. */
+  get store(): PipelineStore {
+    return this.#store;
+  }
+
   get isClosed(): boolean {
     return this.#ending.signal.aborted;
   }
@@ -108,11 +137,13 @@ export class KeyStates {
   /** Switches to the store of the new sink after a reload. */
   attach(store: PipelineStore, view?: StateView): void {
     const isOtherStore = store !== this.#store;
+    const isOtherView = view !== this.#view;
     const sendAll = (): void => {
       for (const [key, watchers] of this.#watchers) for (const watcher of watchers) this.#sendCurrent(key, watcher);
       if (this.#hasObservers) this.#follow();
       for (const key of this.#touchListeners.keys()) this.#touch(key, 'loaded');
       for (const readers of this.#streamReaders.values()) for (const reader of readers) reader.next('removed');
+      this.#announceLoad();
     };
     // A key that changes its partition has two records in one commit, so the store says which one counts.
     const changed = new Set<string>();
@@ -121,7 +152,7 @@ export class KeyStates {
       changed.delete(key);
       try {
         store.mirror.attempt(() => {
-          const json = JSON.stringify(store.mirror.read((records) => this.#stateIn(records, key)));
+          const json = JSON.stringify(store.mirror.read((records) => this.stateIn(records, key)));
           for (const watcher of watchers) watcher.next(json);
         });
       } catch (error) {
@@ -149,32 +180,39 @@ export class KeyStates {
       onLoaded: sendAll,
       onHalted: (cause) => this.#fail(cause),
     });
-    if (!isOtherStore) return;
-    this.#stopFollowing();
-    sendAll();
+    if (isOtherStore) {
+      this.#stopFollowing();
+      sendAll();
+    } else if (isOtherView) this.#announceLoad();
+  }
+
+  #announceLoad(): void {
+    for (const { observer, afterLoad } of this.#comparers) if (afterLoad !== undefined) observer.next(afterLoad);
   }
 
   /** Returns undefined if the key has no state. */
   async stateOf(key: string): Promise<unknown> {
-    return await this.show(key, (records) => this.#stateIn(records, key));
+    return await this.show(key, (records) => this.stateIn(records, key));
   }
 
   /** Emits the current state, then each committed change. Cold; completes when the pipeline is removed or closed, and fails if it halts. */
-  stateOf$(key: string): Observable<unknown> {
+  stateOf$(key: string, onPosition?: OnPosition): Observable<unknown> {
     return new Observable((subscriber) => {
       if (this.#endIfOver(subscriber)) return;
+      const watchers = this.#watchers.get(key) ?? new Watchers();
       let last: string | undefined | null = null;
       const watcher: Watcher = {
         next: (text) => {
           // A record also changes when only its timers do.
           if (text === last) return;
           last = text;
+          watchers.onState(text);
           subscriber.next(text === undefined ? undefined : JSON.parse(text));
+          onPosition?.(watchers.counter.position);
         },
         error: (error) => subscriber.error(error),
         complete: () => subscriber.complete(),
       };
-      const watchers = this.#watchers.get(key) ?? new Set();
       this.#watchers.set(key, watchers.add(watcher));
       this.#sendCurrent(key, watcher);
       return () => {
@@ -215,19 +253,27 @@ export class KeyStates {
   }
 
   /** @internal Emits what `compare` finds for each key of each later commit. It ends like `stateOf$`. */
-  commits$(compare: Comparison): Observable<unknown> {
+  commits$<Change>(compare: Comparison<Change>, options: CommitsOptions<Change> = {}): Observable<Change> {
+    const { subject = compare, afterLoad, onPosition } = options;
+    const shared = this.#comparisons.observe(subject, this.#compared$(compare, afterLoad), onPosition);
     return new Observable((observer) => {
       if (this.#endIfOver(observer)) return;
-      const comparer = { compare, observer, changing: new Set<string>() };
-      const add = (): void => {
-        if (observer.closed) return;
-        this.#comparers.add(comparer);
-        this.#listenToCommits();
-        this.#follow();
-      };
+      // An equal subject stands for the same comparison.
+      const join = () => observer.closed || (shared as Observable<Change>).subscribe(observer);
+      const end = () => this.#endIfOver(observer) || observer.complete();
       // The mirror may lag behind other processes. Catch up first, so that their earlier commits are not reported as new.
-      if (this.#store.isShared) this.#store.mirror.catchUp().then(add, () => observer.complete());
-      else add();
+      if (this.#store.isShared) this.query(() => {}).then(join, end);
+      else join();
+    });
+  }
+
+  #compared$(compare: Comparison, afterLoad: unknown): Observable<unknown> {
+    return new Observable((observer) => {
+      if (this.#endIfOver(observer)) return;
+      const comparer = { compare, afterLoad, observer, changing: new Set<string>() };
+      this.#comparers.add(comparer);
+      this.#listenToCommits();
+      this.#follow();
       return () => {
         this.#comparers.delete(comparer);
         this.#listenToCommits();
@@ -310,7 +356,7 @@ export class KeyStates {
     records: KeyStore,
     { prefix, after, limit, reverse, raw = false }: StatePageRequest & { readonly reverse?: boolean | undefined },
     filter: KeyFilter,
-    show: ShowKey = (_, key, record) => this.#stateIn(records, key, record),
+    show: ShowKey = (_, key, record) => this.stateIn(records, key, record),
   ): StatePage {
     const keys = filter.candidates(pageRange({ prefix, after, limit, reverse }));
     const entries: KeyEntry[] = [];
@@ -407,18 +453,15 @@ export class KeyStates {
     return revealed === undefined ? this.query(use) : revealed.then(() => this.query(use));
   }
 
-  #stateIn(
-    records: KeyStore,
-    key: string,
-    record: KeyRecord = parseKeyRecord(records.key(key)?.text ?? null),
-  ): unknown {
+  /** @internal The state that programs see. Call it inside a query. */
+  stateIn(records: KeyStore, key: string, record: KeyRecord = parseKeyRecord(records.key(key)?.text ?? null)): unknown {
     if (this.#view === undefined) return record.state;
     return shownState(this.#view, viewedKey(key, record, new StoredEntries(records, key)));
   }
 
   #sendCurrent(key: string, watcher: Watcher): void {
     this.#follow();
-    this.show(key, (records) => watcher.next(JSON.stringify(this.#stateIn(records, key)))).catch((error: unknown) =>
+    this.show(key, (records) => watcher.next(JSON.stringify(this.stateIn(records, key)))).catch((error: unknown) =>
       watcher.error(error),
     );
   }

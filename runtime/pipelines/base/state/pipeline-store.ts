@@ -94,6 +94,10 @@ export class PipelineStore {
     );
   }
 
+  get clock(): MirrorOptions['seams']['clock'] {
+    return this.#options.seams.clock;
+  }
+
   /** Whether other processes write to its topic. */
   get isShared(): boolean {
     return this.#options.isShared && this.kind === 'durable';

@@ -155,6 +155,10 @@ export class StateMirror {
     return this.#status === 'ready' || this.#status === 'absent';
   }
 
+  get isClosed(): boolean {
+    return this.#closing.signal.aborted;
+  }
+
   /** Whether the unsaved changes are far more than the disk should take in one save. */
   get isSaveLate(): boolean {
     return this.#store.unsavedBytes > 2 * (this.#store.unsavedBytesMax ?? Infinity);

@@ -15,9 +15,12 @@ import type { RemovalCutoff, RemovalFate } from '../../../../core/events/schedul
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import { type SetStateOptions, setEventOf } from '../../../../core/events/state/set-state.ts';
 import { type CountOptions, checkString } from '../../../../core/events/state/state-pages.ts';
+import type { StatesItem } from '../../../../core/events/state/state-updates.ts';
 import type { StreamEnd, StreamHold, StreamItem } from '../../../../core/events/streams/stream-reader.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
+import type { FeedOutlet } from '../../../kit/shared-feeds.ts';
 import type { KeyStates } from '../../base/state/key-states.ts';
+import { type StatesSelection, statesFeed } from '../../base/state/states-feed.ts';
 import { countStates } from '../../key-features/count-states.ts';
 import { followStream, type Whole } from '../../key-features/streams/follow-stream.ts';
 import { logsFor, writerOf } from '../../running/lifecycle/make-pipeline.ts';
@@ -106,6 +109,11 @@ export class KeyOperations {
   ): Observable<StreamItem | StreamHold | StreamEnd> {
     checkString(key, 'key');
     return followStream(this.statesOf(pipeline), key, after, this.#running.services.seams.clock, whole);
+  }
+
+  /** @internal See `Runtime.states$`. */
+  statesFeed(pipeline: string, selection: StatesSelection, outlet?: FeedOutlet): Observable<StatesItem> {
+    return statesFeed(this.statesOf(pipeline), selection, outlet);
   }
 
   /** See `Runtime.catchUp`. */

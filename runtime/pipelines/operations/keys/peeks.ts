@@ -18,7 +18,8 @@ import { namesIn, type TaskStage } from '../../../../core/events/tasks/task-reco
 import { systemTimer } from '../../../events/shared/seams.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { onAnyAbort } from '../../../kit/shared-abort.ts';
-import type { KeyStates, Touch } from '../../base/state/key-states.ts';
+import type { OnPosition } from '../../../kit/shared-feeds.ts';
+import type { Comparison, KeyStates, Touch } from '../../base/state/key-states.ts';
 import type { Whole } from '../../key-features/streams/follow-stream.ts';
 import { runningKeysOf } from '../../key-features/tasks/task-stage.ts';
 import type { UnreadEvents } from '../../key-features/unhandled/unhandled-events.ts';
@@ -176,14 +177,15 @@ export class Peeks {
   }
 
   /** Emits what the view reports about each commit of any key, for `Runtime.peekChanges$`. */
-  changes(query: unknown): Observable<unknown> {
+  changes(query: unknown, onPosition?: OnPosition): Observable<unknown> {
     this.#reader();
     const read = (records: KeyStore, key: string, asked: unknown): Reading =>
       this.#answer(this.#currentKey(records, key, { sink: this.#sinkNow }), asked);
-    return this.#states.commits$((before, key) => {
+    const compare: Comparison = (before, key) => {
       const { next } = read(before, key, query);
       return (after) => [read(after, key, next).value ?? []].flat();
-    });
+    };
+    return this.#states.commits$(compare, { subject: [this.#config.name, query], onPosition });
   }
 
   /** Returns a page of `Runtime.states` with a `query`. It reads only committed records, and ignores unhandled events. */
