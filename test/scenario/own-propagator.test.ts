@@ -73,6 +73,101 @@ t('a long outage holds the commit, names the topic, and keeps the order', async 
   await topology.close();
 });
 
+/** A shop whose dead letters have their default topic. */
+function countingShopOn(propagator: ReturnType<SmallBroker['plugin']>) {
+  const calls: unknown[] = [];
+  const handler = ({ data }: { data?: unknown }) => {
+    calls.push(data);
+    return { events: [data].flat().map((item) => ({ topic: 'out', event: { type: 'receipt', data: item } })) };
+  };
+  const pipelines = [{ name: 'shop', topic: 'sales', propagator: 'log', handler }];
+  return { calls, shop: { znodes: new MapZnodes(), topics: { out: { propagator } }, pipelines } };
+}
+
+const receiptsIn = (broker: SmallBroker) => broker.eventsOf('out').map(({ data }) => data);
+
+t('an ordinary error repeats the publish, and not the handler', async () => {
+  const broker = new SmallBroker();
+  const { calls, shop } = countingShopOn(broker.plugin('fails'));
+  const topology = await testTopology(shop);
+  broker.stop();
+  await topology.publish('sales', SALES);
+  await topology.advance(500);
+  broker.start();
+  await topology.advance(60_000);
+  assert.equal(calls, [1, 2, 3]);
+  assert.equal(receiptsIn(broker), [1, 2, 3]);
+  assert.match(JSON.stringify(topology.lines), /topic out has failed, and is tried again.*no connection/);
+  await topology.close();
+});
+
+t('emitted events that keep failing become dead letters, which can be redriven after a restart', async () => {
+  const broker = new SmallBroker();
+  const { calls, shop } = countingShopOn(broker.plugin('fails'));
+  const first = await testTopology(shop);
+  broker.stop();
+  await first.publish('sales', { type: 'sale', partitionkey: 'ada', data: [1, 2, 3] });
+  await first.advance(2000);
+  const { handled, deadLetters } = first.status().pipelines[0] ?? {};
+  assert.equal([handled, deadLetters], [1, 3]);
+  await first.close();
+  broker.start();
+  const second = await testTopology(shop);
+  await second.redrive('shop');
+  assert.equal([calls.length, receiptsIn(broker).sort()], [1, [1, 2, 3]]);
+  await second.close();
+});
+
+for (const [guarantee, Refusal, attempts] of [
+  ['at-least-once', Error, 5],
+  ['at-least-once', NonRetryableError, 1],
+  ['at-most-once', Error, 1],
+] as const)
+  t(`${guarantee}: only the event that causes the ${Refusal.name} is given up, in attempt ${attempts}`, async () => {
+    const stored: unknown[] = [];
+    let triedAlone = 0;
+    const propagator = new SmallBroker().plugin('fails', {
+      guarantee,
+      async publish(events) {
+        const items = events.map(({ data }) => data);
+        if (items.join() === '2') triedAlone += 1;
+        if (items.includes(2)) throw new Refusal('too large');
+        stored.push(...items);
+      },
+    });
+    const { calls, shop } = countingShopOn(propagator);
+    const topology = await testTopology(shop);
+    await topology.publish('sales', { type: 'sale', data: [1, 2, 3] });
+    await topology.advance(60_000);
+    const { deadLetters } = topology.status().pipelines[0] ?? {};
+    assert.equal([calls.length, stored, triedAlone, deadLetters], [1, [1, 3], attempts, 1]);
+    await topology.close();
+  });
+
+t('a dead letter whose publish fails keeps the result of onFailure', async () => {
+  const broker = new SmallBroker();
+  const use = defineHandler({
+    name: 'strict',
+    hasOnFailure: true,
+    state: true,
+    create: () => ({
+      handle: () => Promise.reject(new NonRetryableError('it is bad')),
+      onFailure: () => ({ state: 'failed' }),
+    }),
+  });
+  const topology = await testTopology({
+    topics: { out: { propagator: broker.plugin('fails') } },
+    pipelines: [{ name: 'strict', topic: 'sales', propagator: 'log', handler: { use, deadLetter: { topic: 'out' } } }],
+  });
+  broker.stop();
+  await topology.publish('sales', { type: 'sale', partitionkey: 'ada' });
+  await topology.advance(10_000);
+  broker.start();
+  await topology.advance(10_000);
+  assert.equal([await topology.stateOf('strict', 'ada'), broker.eventsOf('out').length], ['failed', 1]);
+  await topology.close();
+});
+
 /** Each topic's handler emits a sale to the next topic, and the last one a receipt to the first. */
 function ringOn(propagator: ReturnType<SmallBroker['plugin']>, names: readonly string[], onSale = () => {}) {
   const pipelines = names.map((name, at) => {
@@ -105,6 +200,17 @@ t('a cycle waits through an outage', async () => {
   const topology = await ringOn(broker.plugin(), ['a'], () => broker.stop());
   await topology.publish('a', { type: 'sale' });
   await topology.advance(30_000);
+  broker.start();
+  await topology.advance(30_000);
+  assert.equal([broker.eventsOf('a').length, topology.status().pipelines[0]?.deadLetters], [2, 0]);
+  await topology.close();
+});
+
+t('a cycle repeats a publish after an ordinary error', async () => {
+  const broker = new SmallBroker();
+  const topology = await ringOn(broker.plugin('fails'), ['a'], () => broker.stop());
+  await topology.publish('a', { type: 'sale' });
+  await topology.advance(500);
   broker.start();
   await topology.advance(30_000);
   assert.equal([broker.eventsOf('a').length, topology.status().pipelines[0]?.deadLetters], [2, 0]);

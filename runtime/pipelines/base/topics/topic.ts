@@ -272,7 +272,7 @@ export async function publishWithRetries(
  * The events that an error of a propagator's `publish` lists as `refused` (the same objects that were to be published); all
  * others are in the topic then. Null if it lists none: it is then unknown whether any event was accepted.
  */
-function refusedIn(error: unknown): readonly CloudEvent[] | null {
+export function refusedIn(error: unknown): readonly CloudEvent[] | null {
   if (typeof error !== 'object' || error === null || !('refused' in error)) return null;
   const { refused } = error;
   return Array.isArray(refused) ? refused : null;

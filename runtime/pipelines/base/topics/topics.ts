@@ -17,6 +17,7 @@ import { CountedIds } from '../../../../core/kit/counted-ids.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
+import { type LostEvent, lostBy, PublishRepeats, type TopicEvent } from './emitted-publish.ts';
 import type { Topic } from './topic.ts';
 
 /** How long an emitted event waits for room in its topic. Without a limit, a cycle of full topics would never move again. */
@@ -36,16 +37,6 @@ export interface Emission {
 }
 
 export const NO_EMISSION: Emission = Object.freeze({ publishes: [], later: [] });
-
-export interface TopicEvent {
-  readonly topic: Topic;
-  readonly event: CloudEvent;
-}
-
-interface LostEvent {
-  readonly lost: TopicEvent;
-  readonly message: string;
-}
 
 interface TopicsOptions {
   /** Part of generated event ids, unique for each start of the process. */
@@ -215,17 +206,18 @@ export class Topics {
    */
   async publishLater(events: readonly TopicEvent[], signal: AbortSignal): Promise<readonly LostEvent[]> {
     const lost: LostEvent[] = [];
+    const repeats = new PublishRepeats(this.#clock, this.#log);
     // A signal costs more than publishing to memory, so the events share one until a publish times out.
     for (let at = 0; at < events.length && !signal.aborted; ) {
       await withAnySignal([signal], async (until, abort) => {
         for (let one = events[at]; one !== undefined && !until.aborted; one = events[++at]) {
           try {
             await (one.topic.isDurable
-              ? this.#publishDurably(one, until, abort)
+              ? repeats.run(one.topic, this.#publishDurably.bind(this, one, until, abort), until)
               : this.#publishInTime(one, until, abort));
           } catch (error) {
             if (signal.aborted) return;
-            lost.push({ lost: one, message: `topic ${one.topic.name} did not accept it: ${String(error)}` });
+            lost.push(lostBy(error, one));
           }
         }
       });

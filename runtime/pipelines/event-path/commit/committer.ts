@@ -31,14 +31,15 @@ import { SerialQueues } from '../../../../core/kit/serial-queue.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
-import { pauseAfter } from '../../../kit/retry.ts';
+import { pauseAfter, retry } from '../../../kit/retry.ts';
 import { TURN_MS } from '../../../kit/take-turn.ts';
 import { runsExpensiveChecks } from '../../../kit/test-checks.ts';
 import type { TopicEvents } from '../../base/effects/transaction.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import { whyNoStore } from '../../base/plugins/propagator-features.ts';
+import { type LostEvent, logRepeat, publishOrGiveUp, type TopicEvent } from '../../base/topics/emitted-publish.ts';
 import { publishWithRetries, type Topic } from '../../base/topics/topic.ts';
-import { type DurableEvents, NO_EMISSION, type TopicEvent, type Topics } from '../../base/topics/topics.ts';
+import { type DurableEvents, NO_EMISSION, type Topics } from '../../base/topics/topics.ts';
 import { type DeadLetters, NoLettersTopicError } from '../dead-letters/dead-letters.ts';
 import type { Intake } from '../intake/intake.ts';
 import {
@@ -353,7 +354,10 @@ export class Committer implements Commits, HeldCommits {
     const release = room.claim(group, records);
     this.#publishes = publishes;
     try {
-      if (earlier.length > 0) await this.#publishEarlier(earlier, isCurrent);
+      if (earlier.length > 0) {
+        await this.#publishEarlier(group, earlier, draft.emission);
+        if (!isCurrent()) throw new FencedError('a partition has moved');
+      }
       await (isStored ? mirror.commit(records, write) : write([]));
     } finally {
       release();
@@ -375,17 +379,40 @@ export class Committer implements Commits, HeldCommits {
   }
 
   /** Waits for as long as a topic is unavailable. If the transaction then fails, these events are published again. */
-  async #publishEarlier(earlier: readonly DurableEvents[], isCurrent: () => boolean): Promise<void> {
-    const { seams, signal } = this.#options;
+  async #publishEarlier(
+    group: readonly Commit[],
+    earlier: readonly DurableEvents[],
+    { publishes: emitted }: Draft['emission'],
+  ): Promise<void> {
+    const { seams, signal, letters } = this.#options;
+    const lost: LostEvent[] = [];
     try {
-      for (const { topic, events } of earlier) {
-        this.#awaited = topic;
-        await publishWithRetries(events, { topic, seams }, signal);
+      // Only these can refuse the group. They go first, so that its halves don't repeat the emitted events.
+      for (const required of earlier.filter((one) => !emitted.includes(one))) {
+        this.#awaited = required.topic;
+        await this.#publishRequired(group, required);
       }
+      for (const { topic, events } of earlier.filter((one) => emitted.includes(one))) {
+        this.#awaited = topic;
+        append(lost, await publishOrGiveUp(events, { topic, seams }, signal));
+      }
+      this.#awaited = letters.topic;
+      // Before the commit, because nothing would bring these events back after it.
+      await letters.write(this.#lettersFor(lost), signal);
     } finally {
       this.#awaited = null;
     }
-    if (!isCurrent()) throw new FencedError('a partition has moved');
+  }
+
+  /** Dead letters and replies are never given up. If a refusal would count against a handler's result, the commit waits here. */
+  async #publishRequired(group: readonly Commit[], { topic, events }: DurableEvents): Promise<void> {
+    const { seams, signal } = this.#options;
+    await retry(() => publishWithRetries(events, { topic, seams }, signal), {
+      time: seams,
+      signal,
+      passes: () => group.length === 1 && !group.some(isRetried),
+      onFailure: (error) => logRepeat(seams.log, topic, error),
+    });
   }
 
   /** Gathers what the group's transaction will write. It throws if any of that can never be committed. */
@@ -516,15 +543,20 @@ export class Committer implements Commits, HeldCommits {
     });
   }
 
-  /** An emitted event that finds no room becomes a dead letter of its own. The event that emitted it counts as handled. */
   async #publish(events: readonly TopicEvent[], lost: readonly DeadLetter[]): Promise<void> {
-    const { topics, pipeline, seams, signal, letters } = this.#options;
-    const undeliverable = (await topics.publishLater(events, signal)).map(({ lost: { topic, event }, message }) => {
+    const { topics, signal, letters } = this.#options;
+    const undeliverable = this.#lettersFor(await topics.publishLater(events, signal));
+    if (lost.length + undeliverable.length > 0)
+      await letters.write([...lost, ...undeliverable], signal).catch(() => {}); // The pipeline has closed.
+  }
+
+  /** An emitted event that is given up becomes a dead letter of its own. The event that emitted it counts as handled. */
+  #lettersFor(events: readonly LostEvent[]): readonly DeadLetter[] {
+    const { pipeline, seams } = this.#options;
+    return events.map(({ lost: { topic, event }, message }) => {
       const [time, cause] = [new Date(seams.clock.now()).toISOString(), { plugin: pipeline, hook: 'emit', message }];
       return { pipeline, topic: topic.name, partition: null, offset: null, event, attempts: 1, time, cause };
     });
-    if (lost.length + undeliverable.length > 0)
-      await letters.write([...lost, ...undeliverable], signal).catch(() => {}); // The pipeline has closed.
   }
 }
 
