@@ -5,6 +5,9 @@
  *     eventpart   on the second and later events of one result or one `publish` that have the same topic, key, type, source and id
  *     emittedby   on a handler's event for a run, unless a derived id already shows that it was emitted
  *
+ * An exact copy within one `publish` gets the mark of its original, and so stays a repeat: a sender's batch may hold a redelivery.
+ * In a result, it is a part of its own, because a handler may split an order that has two equal items.
+ *
  * Both are the same when the work or the call is repeated, so such a repeat is still recognized. A handler may pass the parts on to a
  * run, so they get `eventpart` in every topic. The exception is another program's record, which an attribute would change for its readers.
  */
@@ -13,7 +16,7 @@ import { merged } from '../../kit/merged.ts';
 import { murmur2OfText } from '../../kit/murmur2.ts';
 import { RECORD } from './carried-record.ts';
 import { isEmitId } from './emit-id.ts';
-import type { EventInit } from './envelope.ts';
+import { type EventInit, isRecord } from './envelope.ts';
 
 /** Whether a run of this process gets the event, other than as its start. */
 export type IsForRun = (topic: string, event: EventInit) => boolean;
@@ -43,10 +46,33 @@ export class PartCounter {
 export function markPublished(topic: string, events: readonly EventInit[], isForRun?: IsForRun): readonly EventInit[] {
   if (events.length < 2 || !sharesIds(events)) return events;
   const parts = new PartCounter();
-  return events.map((event) => {
+  const partByContent = new Map<string | EventInit, number>();
+  return Array.from(events, (event) => {
     if (event?.id === undefined || (RECORD in event && !isForRun?.(topic, event))) return event;
-    return markPart(event, parts.next(topic, event), '');
+    // A copy uses up a number too, as in 0.1.0, so that a call can be repeated across an upgrade.
+    const next = parts.next(topic, event);
+    const content = contentOf(event) ?? event;
+    const part = partByContent.get(content) ?? next;
+    partByContent.set(content, part);
+    return markPart(event, part, '');
   });
+}
+
+/** The same for all copies of an event, also if each got its `time` on arrival. Null if the event has no JSON, as with a cycle. */
+function contentOf(event: EventInit): string | null {
+  try {
+    return JSON.stringify({ ...event, time: undefined }, comparable);
+  } catch {
+    return null;
+  }
+}
+
+/** Ignores the order of fields, and keeps what a topic in memory carries and JSON would lose. */
+function comparable(_name: string, value: unknown): unknown {
+  if (typeof value === 'bigint') return { bigint: String(value) };
+  if (value instanceof Map || value instanceof Set) return { entries: [...value] };
+  if (!isRecord(value)) return value;
+  return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 export function markEmitted({ topic, event, part }: NumberedEvent, pipeline: string, isForRun?: IsForRun): EventInit {

@@ -191,6 +191,7 @@ async function openWithSenders(): Promise<void> {
     split: { handler: splitTo('work') },
     twice: { handler: splitTo('split') },
     filtered: { operators: [{ use: 'tee', options: { to: ['audit'] } }], handler: splitTo('work') },
+    forward: { handler: { use: 'forward', options: { topic: 'work' } } },
     audit: { handler: () => {} },
     operators: { operators: [{ use: 'tee', options: { to: ['work'] } }], handler: () => {} },
   }).map(([name, steps]) => ({ name, topic: name, ...steps }));
@@ -201,8 +202,6 @@ async function openWithSenders(): Promise<void> {
 
 const record = plainRecord({ key, value: '[1,2,1]' });
 for (const [what, topic, events] of [
-  ['one publish', 'work', [1, 2, 1].map(paid)],
-  ['one publish that a handler passes on', 'split', [1, 2, 1].map(paid)],
   ['a split', 'split', paid([1, 2, 1])],
   ['a split after operators', 'filtered', paid([1, 2, 1])],
   ['a split of a split', 'twice', paid([[1, 2], [1]])],
@@ -213,6 +212,26 @@ for (const [what, topic, events] of [
     assert.equal(calls, [1, 2, 1]);
     assert.not.match(logged(), REUSED);
   });
+
+for (const topic of ['work', 'split', 'forward', 'operators'])
+  t(`a run takes each part of one publish to ${topic}, and no copy of a part`, async () => {
+    await openWithSenders();
+    for (const _ of [1, 2]) await topology.publish(topic, [1, 1, 2, 1, 2, 3].map(paid));
+    assert.equal(calls, [1, 2, 3]);
+    assert.not.match(logged(), REUSED);
+  });
+
+t('a copy in one publish may differ in its time and the order of its fields, but in no other attribute', async () => {
+  await openWithSenders();
+  const { data, ...attributes } = paid(1);
+  await topology.publish('work', [paid(1), { data, time: '2030-01-01T00:00:00Z', ...attributes }]);
+  assert.equal(calls, [1]);
+  await topology.publish(
+    'work',
+    ['tea', 'jam'].map((subject) => ({ ...paid(2), id: 'b', subject })),
+  );
+  assert.equal(calls, [1, 2, 2]);
+});
 
 t('a run takes each part of a plain Kafka record, whose parts stay plain in other topics', async () => {
   await openWithSenders();
