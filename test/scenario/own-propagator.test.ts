@@ -148,7 +148,7 @@ t('a dead letter whose publish fails keeps the result of onFailure', async () =>
   const broker = new SmallBroker();
   const use = defineHandler({
     name: 'strict',
-    hasOnFailure: true,
+    failures: true,
     state: true,
     create: () => ({
       handle: () => Promise.reject(new NonRetryableError('it is bad')),
