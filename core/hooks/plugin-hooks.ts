@@ -294,13 +294,21 @@ export class HookTable {
   readonly #lives = new Map<string, PluginLife>();
   /** Plugins that are being replaced. */
   readonly #setAside = new Map<string, PluginLife>();
+  readonly #warn: (text: string) => void;
+  /** The plugins that have been told that they cannot order their taps. */
+  readonly #warnedOfOrder = new Set<string>();
   #sealed = false;
 
   /**
    * @param report    receives non-fatal errors
    * @param deadline  default: no time limit
    */
-  constructor(report: (error: PluginError) => void, deadline: Deadline = (work) => work) {
+  constructor(
+    report: (error: PluginError) => void,
+    deadline: Deadline = (work) => work,
+    warn: (text: string) => void = () => {},
+  ) {
+    this.#warn = warn;
     this.#report = report;
     this.#deadline = deadline;
   }
@@ -538,9 +546,20 @@ export class HookTable {
         if (this.#sealed) {
           throw new Error(`plugin ${plugin} taps ${hook} after loading ended: tap inside apply(host), not later`);
         }
+        if (given.length > 1) this.#warnOfOrder(plugin, hook, given[0]);
         attach(fn);
       },
     };
+  }
+
+  /** tapable would sort by these options. Obeying them now would reorder the taps of existing plugins. */
+  #warnOfOrder(plugin: string, hook: string, options: unknown): void {
+    const ignored = ['stage', 'before'].filter((name) => propertiesOf(options)[name] !== undefined);
+    if (ignored.length === 0 || this.#warnedOfOrder.has(plugin)) return;
+    this.#warnedOfOrder.add(plugin);
+    this.#warn(
+      `plugin ${plugin} taps ${hook} with ${ignored.join(' and ')}, which has no effect: taps run in load order. Reorder the list "plugins" instead`,
+    );
   }
 
   #reported<Result>(plugin: string, hook: string, call: () => Result): Result | undefined {

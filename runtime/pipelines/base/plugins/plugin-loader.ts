@@ -74,7 +74,10 @@ export class PluginLoader {
 
   constructor(options: LoaderOptions) {
     this.#options = options;
-    this.hooks = new HookTable(options.report, options.deadline);
+    this.hooks = new HookTable(options.report, options.deadline, (text) => {
+      // Each pool thread applies the plugin again.
+      if (options.thread === 'main') options.log.warn(text);
+    });
   }
 
   /** Loads a plugin of the `plugins` list. @throws PluginError; ConfigError if its schema rejects the options */
