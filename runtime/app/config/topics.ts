@@ -21,6 +21,12 @@ export type Problem = Omit<ConfigProblem, 'origin'>;
 const BY_DEFAULT = Symbol('by default');
 const MEMORY: StepConfig = Object.freeze({ use: 'memory', options: undefined, [BY_DEFAULT]: true });
 const KAFKA_POLICIES: Readonly<Record<string, string>> = { both: 'compact,delete' };
+/** The options that Kafka lacks, each with what to use there. */
+const NOT_ON_KAFKA: Readonly<Record<string, string>> = {
+  keepHandledMs: 'retentionMs',
+  dedupeMs: 'the operator dedupe',
+  dedupeCount: 'the operator dedupe',
+};
 
 export function completeTopic(name: string, sections: Sections, problems: Problem[]): TopicConfig {
   const entry = Object.hasOwn(sections.topics ?? {}, name) ? sections.topics?.[name] : undefined;
@@ -48,8 +54,12 @@ export function completeTopic(name: string, sections: Sections, problems: Proble
     const other = path.reduce(fieldOf, named?.propagator.options) ?? wanted;
     if (use === 'memory' && option !== 'partitions') {
       problems.push({ key, expected: 'nothing, because the topic is in memory: set a propagator, such as log', found });
-    } else if (use === 'kafka' && option === 'keepHandledMs') {
-      problems.push({ key, expected: 'nothing, because it does not apply on Kafka: use retentionMs', found });
+    } else if (use === 'kafka' && option in NOT_ON_KAFKA) {
+      problems.push({
+        key,
+        expected: `nothing, because it does not apply on Kafka: use ${NOT_ON_KAFKA[option]}`,
+        found,
+      });
     } else if (other !== wanted) {
       const expected = `the same as ${chosen.key}.options.${path.join('.')} (${JSON.stringify(other)}), or only one of them`;
       problems.push({ key, expected, found });

@@ -73,6 +73,15 @@ short("a topic's options mean the same for log and kafka, and override the top-l
   assert.equal(onKafka.t?.options, { ...options, partitions: 8, settings: { ...options.settings, ...settings } });
 });
 
+short("a topic's dedupeMs and dedupeCount apply on log, and are refused in memory and on Kafka", async () => {
+  const topics = { t: { dedupeMs: 1000, dedupeCount: 50 } };
+  assert.equal((await propagatorsOf({ propagator: 'log', topics })).t?.options, topics.t);
+  for (const propagator of ['memory', { use: 'kafka', options: { brokers: 'k:9092' } }]) {
+    const found = (await findingsOf({ propagator, topics })).map((line) => line.split(', because')[0]);
+    assert.equal(found.sort(), ['topics.t.dedupeCount: expected nothing', 'topics.t.dedupeMs: expected nothing']);
+  }
+});
+
 short('the topic between operators and their handler is never compacted', async () => {
   for (const propagator of ['log', 'kafka']) {
     const found = await propagatorsOf({
