@@ -43,7 +43,7 @@ export function flowWarnings(
   const topics = topicsOf({ pipelines, topics: declared });
   return [
     ...unfed(pipelines),
-    ...unread(pipelines),
+    ...unread(pipelines, topics),
     ...unknown(pipelines, topics),
     ...withoutOutput(pipelines),
     ...circles(pipelines, 'endless-circle'),
@@ -93,12 +93,13 @@ function unfed(pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
   });
 }
 
-function unread(pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
+function unread(pipelines: readonly PipelineShape[], topics: ReadonlyMap<string, StepShape>): readonly ConfigWarning[] {
   const read = new Set(pipelines.filter((pipeline) => isReader(pipeline)).map(({ topic }) => topic));
   const warn = (topic: string | null, key: string): ConfigWarning[] => {
     if (topic === null || read.has(topic)) return [];
     read.add(topic);
-    const message = `no pipeline reads topic ${topic}: only programs can, and a topic in memory keeps nothing for them`;
+    const loss = topics.get(topic)?.use === 'memory' ? ', and a topic in memory keeps nothing for them' : '';
+    const message = `no pipeline reads topic ${topic}: only programs can${loss}`;
     return [{ code: 'unread-topic', key, message }];
   };
   return pipelines.flatMap((pipeline) => {

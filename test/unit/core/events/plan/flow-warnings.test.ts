@@ -63,6 +63,14 @@ t('a topic that no pipeline reads is reported, and so is the loss of its events 
   assert.equal(told(pipeline('a', { generator: GENERATOR, operators, to: 'out' })), ['unread-topic pipelines[0].to']);
 });
 
+t('an unread topic is said to be in memory only if its own propagator is', () => {
+  const writer = pipeline('a', { generator: GENERATOR, operators: [{ use: 'map', options: {} }], to: 'out' });
+  for (const use of ['memory', 'log', 'kafka']) {
+    const [warning] = flowWarnings([writer], { out: { propagator: { use, options: undefined } } });
+    assert.is(warning?.message.includes('in memory'), use === 'memory', use);
+  }
+});
+
 t('operators without a destination are reported, unless a topic, a handler or outputs of their own follow', () => {
   const operators = [{ use: 'filter', options: {} }];
   const into = (topic: string) => [{ use: 'tee', options: { to: topic } }];
