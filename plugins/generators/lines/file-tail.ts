@@ -34,7 +34,7 @@ import {
   type StepContext,
   text,
 } from 'threadkeeper/plugin';
-import { type FollowedNames, isCompressed } from './found-files.ts';
+import { type FollowedNames, isCompressed, isLogOrBackup } from './found-files.ts';
 import { LINE_FIELDS, type LineOptions, lineReader, type ReadLines } from './line-event.ts';
 import type { FilePosition } from './tailed-file.ts';
 import { type FilePositions, QUIET_MS, type TailCheckpoint, TailedFiles } from './tailed-files.ts';
@@ -88,7 +88,7 @@ async function* follow(
   const { lineBytesMax, encoding } = line;
   const files = new TailedFiles({ ...names, from, lineBytesMax, encoding, warn }, reached);
   const readLines = lineReader(line, log);
-  const bell = await DirectoryBell.at(names.directory);
+  const bell = await DirectoryBell.at(names);
   try {
     while (!signal.aborted && (names.directory === place || !(await isDirectory(place)))) {
       bell.reset();
@@ -230,9 +230,20 @@ class DirectoryBell {
   }
 
   /** Resolves once the watch is set. */
-  static async at(directory: string): Promise<DirectoryBell> {
+  static async at(names: FollowedNames): Promise<DirectoryBell> {
+    const { directory } = names;
+    // Each file that is not ignored takes one of the system's watches.
+    const ignored = (path: string): boolean => {
+      const isInside = resolve(path) !== directory && resolve(path, '..') === directory;
+      return isInside && !isLogOrBackup(names, basename(path));
+    };
     // On Windows, a watcher fails when its directory is removed, and chokidar catches that only for a persistent one.
-    const watcher = watch(directory, { depth: 0, ignoreInitial: true, persistent: process.platform === 'win32' });
+    const watcher = watch(directory, {
+      depth: 0,
+      ignored,
+      ignoreInitial: true,
+      persistent: process.platform === 'win32',
+    });
     const bell = new DirectoryBell(watcher);
     await new Promise<void>((resolve) => {
       watcher.once('ready', resolve);

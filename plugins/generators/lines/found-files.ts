@@ -24,10 +24,18 @@ export interface FoundFile {
   readonly original: string | null;
 }
 
+/** Whether it is the name of a followed file, or of a backup of one. */
+export function isLogOrBackup({ matches }: FollowedNames, name: string): boolean {
+  return matches(name) || matches(originalOf(name) ?? name);
+}
+
 /** Backups last, the youngest first. Empty while the directory does not exist. */
-export async function listFiles({ directory, matches }: FollowedNames): Promise<readonly FoundFile[]> {
+export async function listFiles(
+  { directory, matches }: FollowedNames,
+  isWanted: (name: string) => boolean,
+): Promise<readonly FoundFile[]> {
   const files: FoundFile[] = [];
-  for (const name of await namesIn(directory)) {
+  for (const name of (await namesIn(directory)).filter(isWanted)) {
     const path = join(directory, name);
     const stats = await stat(path, { bigint: true }).catch(() => null);
     if (stats?.isFile() !== true) continue;

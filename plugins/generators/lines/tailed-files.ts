@@ -9,7 +9,7 @@
  */
 
 import { messageOf } from '../../../core/hooks/index.ts';
-import { type FollowedNames, type FoundFile, listFiles } from './found-files.ts';
+import { type FollowedNames, type FoundFile, isLogOrBackup, listFiles } from './found-files.ts';
 import type { Line } from './line-splitter.ts';
 import { BEGINNING, type FilePosition, TailedFile, type TailedFileOptions } from './tailed-file.ts';
 
@@ -39,6 +39,8 @@ export class TailedFiles {
   readonly #places: Map<string, FilePosition>;
   /** Copies of files that are followed themselves, by identity: their size, and since when they have had it. */
   readonly #copies = new Map<string, { readonly size: number; readonly sinceMs: number }>();
+  /** The names that the known files had when we last had to search for one. */
+  #knownNames = new Set<string>();
   #hasNews = false;
   #isFirstScan: boolean;
   #knowsBackups: boolean;
@@ -107,7 +109,7 @@ export class TailedFiles {
   /** Looks at the directory: opens new files, marks replaced ones, and restarts rewritten ones. */
   async scan(nowMs: number): Promise<void> {
     this.#problem = null;
-    const present = await this.#tried(() => listFiles(this.#options));
+    const present = await this.#tried(() => this.#list());
     if (present === null) return;
     for (const found of present) await this.#followKnown(found, nowMs);
     for (const file of this.files) if (file.isRewritten) await this.#restart(file, present, nowMs);
@@ -126,6 +128,17 @@ export class TailedFiles {
   async close(): Promise<void> {
     await Promise.all(this.files.map((file) => file.close()));
     this.#byIdentity.clear();
+  }
+
+  /** The directory may have thousands of other files. They matter only if a known file is missing, because it may have been renamed. */
+  async #list(): Promise<readonly FoundFile[]> {
+    const isLikely = (name: string) => isLogOrBackup(this.#options, name) || this.#knownNames.has(name);
+    const likely = await listFiles(this.#options, isLikely);
+    const found = new Set(likely.map(({ identity }) => identity));
+    if ([...this.#places.keys()].every((identity) => found.has(identity))) return likely;
+    const all = await listFiles(this.#options, () => true);
+    this.#knownNames = new Set(all.filter(({ identity }) => this.#places.has(identity)).map(({ name }) => name));
+    return all;
   }
 
   /** Updates the name of an open file, or reopens a known one where reading stopped. */

@@ -1,3 +1,4 @@
+import { createHook } from 'node:async_hooks';
 import { appendFileSync, chmodSync, mkdirSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { UndecodedEvent } from '../../../../../core/events/envelope/envelope.ts';
@@ -52,6 +53,42 @@ generator('follows a file from its end, also when it is renamed or emptied', asy
     return tailing.lines.includes('a');
   });
   await tailing.stop();
+});
+
+generator('neither watches nor polls the files beside the one that it follows', async () => {
+  const [path, neighbours] = [place(), 300];
+  for (let index = 0; index < neighbours; index += 1) writeFileSync(join(path, `${index}.txt`), '');
+  writeFileSync(join(path, 'app.log'), 'one\n');
+  const resources: string[] = [];
+  const countOf = (wanted: string) => resources.filter((type) => type === wanted).length;
+  const hook = createHook({ init: (_id, type) => void resources.push(type) }).enable();
+  const tailing = await follow(path, { path: 'app.log', from: 'start' });
+  try {
+    await tailing.until(1);
+    assert.is(countOf('FSEVENTWRAP'), 2, 'the file and its directory');
+    await tailing.untilWaiting();
+    resources.length = 0;
+    await tailing.untilWaiting();
+    await tailing.untilWaiting();
+    assert.ok(countOf('FSREQPROMISE') < neighbours);
+  } finally {
+    hook.disable();
+    await tailing.stop();
+  }
+});
+
+generator('finishes a file that has got an unrelated name while it was stopped', async () => {
+  const path = place();
+  writeFileSync(join(path, 'app.log'), 'one\n');
+  const first = await follow(path, { path: 'app.log', from: 'start' });
+  await first.until(1);
+  const checkpoint = await first.stop();
+  appendFileSync(join(path, 'app.log'), 'two\n');
+  renameSync(join(path, 'app.log'), join(path, 'archive'));
+  const second = await follow(path, { path: 'app.log' }, { checkpoint });
+  await second.until(1);
+  await second.stop();
+  assert.equal([second.lines, second.warnings], [['two'], []]);
 });
 
 generator('reads a file in UTF-16, also from the middle, and one with a byte-order mark', async () => {
