@@ -30,8 +30,18 @@ export interface CheckedGenerator {
   readonly withinMs?: number | undefined;
 }
 
+export interface Traffic {
+  /** How long the topic takes to store a batch. The slower it is, the likelier a stop comes during a yield. */
+  readonly writeMs: number;
+  /** Messages after the abort keep one faulty generator from ending, and wake another that would hang without them. */
+  readonly outlastsSignal: boolean;
+}
+
 export const PIPELINE = 'checks';
 const MESSAGES = 20;
+/** Traffic waits while so many of its messages have not arrived, so that a slow generator gets no endless backlog. */
+const UNDER_WAY_MAX = 40;
+const UUID = /[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/g;
 const POLL_MS = 10;
 const PROBE_EVERY_MS = 500;
 const WITHIN_MS = 60_000;
@@ -73,8 +83,40 @@ export class GeneratorBench {
   async stop(): Promise<void> {
     const stopped = this.pipelines.stop();
     this.makeRoom();
-    if (!(await stopped)) this.#fail('the generator has not ended at a stop: let it return once its signal aborts');
+    const isClean = await stopped;
+    // The runtime only warns of a generator that hangs after its last yield.
+    const isAbandoned = [...this.#warnings].some((line) => line.includes('generator has not ended'));
+    if (!isClean || isAbandoned)
+      this.#fail('the generator has not ended at a stop: let it return once its signal aborts');
     await this.pipelines.close();
+  }
+
+  /** Keeps sending messages, and restarts the generator once some have arrived. */
+  async restartDuring({ writeMs, outlastsSignal }: Traffic): Promise<void> {
+    const first = this.#sent.length;
+    const arrived = () => this.#sent.slice(first).filter((id) => this.#topic.countOf(id) > 0).length;
+    let isSending = true;
+    const keepSending = async (): Promise<void> => {
+      while (isSending) {
+        if (this.#sent.length - first - arrived() < UNDER_WAY_MAX) await this.send(newIds(4));
+        await sleep(2);
+      }
+    };
+    this.#topic.writeMs = writeMs;
+    const sending = keepSending();
+    try {
+      const flows = await Promise.race([sending, this.#until(() => !isSending || arrived() > 0)]);
+      if (!flows) this.#fail('the generator yields no more messages');
+      isSending = outlastsSignal;
+      await this.stop();
+    } finally {
+      isSending = false;
+    }
+    await this.start();
+    await sending.catch((error: unknown) => {
+      // Such a source may send straight to the generator, which did not listen meanwhile.
+      if (this.#checked.guarantee !== 'at-most-once') throw error;
+    });
   }
 
   /** A batch that waits for room is never stored. */
@@ -144,15 +186,17 @@ export class GeneratorBench {
   }
 }
 
-function newIds(): readonly string[] {
-  return Array.from({ length: MESSAGES }, () => randomUUID());
+function newIds(length = MESSAGES): readonly string[] {
+  return Array.from({ length }, () => randomUUID());
 }
 
 class RecordingTopic {
   /** A batch with one of these ids waits. */
   noRoomFor: readonly string[] = [];
   isHolding = false;
-  readonly #stored: string[] = [];
+  writeMs = 0;
+  /** How many stored events have each id. */
+  readonly #counts = new Map<string, number>();
 
   readonly plugin = definePropagator({
     name: 'recording-topic',
@@ -166,7 +210,7 @@ class RecordingTopic {
   });
 
   countOf(id: string): number {
-    return this.#stored.filter((text) => text.includes(id)).length;
+    return this.#counts.get(id) ?? 0;
   }
 
   async #publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
@@ -176,7 +220,10 @@ class RecordingTopic {
       await sleep(POLL_MS);
     }
     this.isHolding = false;
+    if (this.writeMs > 0) await sleep(this.writeMs);
     signal.throwIfAborted();
-    this.#stored.push(...texts);
+    for (const text of texts) {
+      for (const id of new Set(text.match(UUID))) this.#counts.set(id, this.countOf(id) + 1);
+    }
   }
 }

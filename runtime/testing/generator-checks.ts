@@ -5,7 +5,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BrokerControl, duringOutage } from './broker-control.ts';
-import { type CheckedGenerator, GeneratorBench, PIPELINE } from './generator-bench.ts';
+import { type CheckedGenerator, GeneratorBench, PIPELINE, type Traffic } from './generator-bench.ts';
 
 /** One check of a generator. */
 export interface GeneratorCheck {
@@ -16,7 +16,7 @@ export interface GeneratorCheck {
 }
 
 /**
- * Returns the contract tests for a generator: a stop, a restart, a pause, a full topic, a crash, and with `broker` an outage.
+ * Returns the contract tests for a generator: a stop, a restart, a pause, a full topic, a crash, stops under traffic, and with `broker` an outage.
  *
  * @example
  * import { defineGenerator } from 'threadkeeper/plugin';
@@ -39,7 +39,12 @@ export function generatorChecks(generator: CheckedGenerator): readonly Generator
   if (typeof send !== 'function')
     throw new TypeError(`send: expected a function that adds messages to the source, found ${typeof send}`);
   const keepsMessages = guarantee !== 'at-most-once';
-  const checks = { ...CHECKS, ...(keepsMessages && AT_LEAST_ONCE), ...(broker && outageChecks(broker, keepsMessages)) };
+  const checks = {
+    ...CHECKS,
+    ...(keepsMessages && AT_LEAST_ONCE),
+    ...(broker && outageChecks(broker, keepsMessages)),
+    ...trafficChecks(keepsMessages),
+  };
   return Object.entries(checks).map(([name, check]) => ({ name, run: () => runCheck(generator, check) }));
 }
 
@@ -50,6 +55,10 @@ type Checks = Readonly<Record<string, Check>>;
 const HOLD_MS = 500;
 const KEEP_WHILE_WAITING = 'keep those that come while a yield waits';
 const ACKNOWLEDGE_LATER = 'acknowledge them only after their yield has returned, or resume from a checkpoint';
+const TRAFFIC: readonly Traffic[] = [0, 2, 10].flatMap((writeMs) => [
+  { writeMs, outlastsSignal: true },
+  { writeMs, outlastsSignal: false },
+]);
 
 const CHECKS: Checks = {
   'stop: it ends while its source is quiet, and continues after a restart': async (bench) => {
@@ -122,6 +131,19 @@ function outageChecks(broker: BrokerControl, keepsMessages: boolean): Checks {
         await sleep(HOLD_MS);
       });
       await bench.untilConnected();
+    },
+  };
+}
+
+/** Whether a stop hangs depends on what the generator is doing just then, so one stop shows little. */
+function trafficChecks(keepsMessages: boolean): Checks {
+  return {
+    'traffic: it ends at each of several stops while messages flow': async (bench) => {
+      for (const traffic of [...TRAFFIC, ...TRAFFIC]) {
+        await bench.restartDuring(traffic);
+        if (!keepsMessages) await bench.untilConnected();
+      }
+      if (keepsMessages) await bench.assertNoneLost(ACKNOWLEDGE_LATER);
     },
   };
 }

@@ -17,6 +17,7 @@ const MISTAKES = {
   'acknowledges too early': ['crash', /20 of 20 messages have not arrived .* only after their yield/],
   'does not acknowledge at a stop': ['restart', /20 of 40 messages have arrived more than once/],
   'acknowledges what it has not read': ['full topic', /20 of 40 messages have not arrived/],
+  'discards its unread messages at a stop': ['traffic', /messages have not arrived/],
   'does not restart': ['outage', /failed for good: .*the queue is down/],
   'ignores its signal': ['stop', /has not ended at a stop/],
 } as const;
@@ -43,6 +44,7 @@ function queue(mistake?: Mistake): CheckedGenerator {
           connected().splice(0, mistake === 'acknowledges what it has not read' ? Infinity : batch.length);
         }
       }
+      if (mistake === 'discards its unread messages at a stop') messages.length = 0;
       if (mistake === 'ignores its signal') await new Promise(() => {});
     },
   });
@@ -68,7 +70,11 @@ function table(): CheckedGenerator {
 function feed(): CheckedGenerator {
   const pushed = new Subject<ReturnType<typeof eventsOf>>();
   const use = defineGenerator({ name: 'feed', generate: () => pushed });
-  return { use, guarantee: 'at-most-once', send: (ids) => pushed.next(eventsOf(ids)) };
+  const send = (ids: readonly string[]) => {
+    if (!pushed.observed) throw new Error('nobody listens');
+    pushed.next(eventsOf(ids));
+  };
+  return { use, guarantee: 'at-most-once', send };
 }
 
 for (const source of [queue, table, feed]) {
@@ -83,5 +89,27 @@ for (const [mistake, [title, expected]] of Object.entries(MISTAKES)) {
     assert.match(await check.run().then(() => 'passed', String), expected);
   });
 }
+
+t('a generator that hangs only if messages come during its stop fails the check "traffic"', async () => {
+  const messages: string[] = [];
+  const use = defineGenerator({
+    name: 'draining',
+    async *generate(_options, { signal }) {
+      while (!signal.aborted) {
+        yield eventsOf(messages.splice(0));
+        await sleep(1);
+      }
+      messages.length = 0;
+      await sleep(50);
+      if (messages.length === 0) return;
+      yield eventsOf(messages.splice(0));
+      await new Promise(() => {});
+    },
+  });
+  const checks = generatorChecks({ use, guarantee: 'at-most-once', send: (ids) => messages.push(...ids) });
+  await checks.find(({ name }) => name.startsWith('stop'))?.run();
+  const traffic = checks.find(({ name }) => name.startsWith('traffic'));
+  assert.match(String(await traffic?.run().catch(String)), /has not ended at a stop/);
+});
 
 t.run();
