@@ -2,7 +2,9 @@
 
 import { jetstream } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
-import { defineGenerator, fields, number, optional, secret, text } from 'threadkeeper/plugin';
+import { defineGenerator, fields, number, optional, parseJson, secret, text } from 'threadkeeper/plugin';
+
+const utf8 = new TextDecoder('utf-8', { fatal: true });
 
 export default defineGenerator({
   name: 'nats-jetstream',
@@ -46,7 +48,8 @@ function eventOf(message) {
     time: time.toISOString(),
   };
   try {
-    return { ...event, data: message.json() };
+    // `message.json()` would round large integers, and replace bytes that are not UTF-8.
+    return { ...event, data: parseJson(utf8.decode(message.data)) };
   } catch {
     return {
       ...event,

@@ -89,7 +89,7 @@ async function finish(stream: string): Promise<{ id: string; data: number }[]> {
 }
 
 t('it passes the checks of generators', async () => {
-  assert.match(await run('npm', 'test', '--prefix', 'copy'), /pass 7\n/);
+  assert.match(await run('npm', 'test', '--prefix', 'copy'), /pass 9\n/);
 });
 
 t('it loses none of 10,000 messages through kills, and a restart of the broker', async () => {
