@@ -1,8 +1,17 @@
-/** A propagator that keeps each topic in a Redis stream. Entries have the ids `0-1`, `0-2` and so on, which give the offsets. */
+/** A propagator that keeps each topic in a Redis stream. An entry has its event as JSON in the field `event`. */
 
 import { once } from 'node:events';
 import { Redis } from 'ioredis';
-import { definePropagator, fields, keyOf, secret, text, UnavailableError } from 'threadkeeper/plugin';
+import {
+  definePropagator,
+  fields,
+  keyOf,
+  parseEvent,
+  parseJson,
+  secret,
+  text,
+  UnavailableError,
+} from 'threadkeeper/plugin';
 
 export default definePropagator({
   name: 'redis-streams',
@@ -13,7 +22,7 @@ export default definePropagator({
       guarantee: 'at-least-once',
       batchMax: 1000,
       async publish(events, signal) {
-        const commands = events.map((event) => ['xadd', stream.key, '0-*', 'event', JSON.stringify(event)]);
+        const commands = events.map((event) => ['xadd', stream.key, '*', 'event', JSON.stringify(event)]);
         await call(stream.writer, signal, async (redis) => {
           for (const [error] of await redis.multi(commands).exec()) if (error) throw error;
         });
@@ -32,7 +41,9 @@ function subscribe({ url, topic, key, writer, members }, group) {
   const reader = connect(url); // a read that waits blocks its connection
   const closing = new AbortController();
   const { signal } = closing;
+  const unsettledIds = new Map(); // by offset
   let lastId = '0';
+  let lastOffset = 0;
 
   async function read(max, after) {
     const found = await reader.xreadgroup('GROUP', group, 'only', 'COUNT', max, 'BLOCK', 5000, 'STREAMS', key, after);
@@ -43,9 +54,10 @@ function subscribe({ url, topic, key, writer, members }, group) {
     // First what Redis has sent before, to an earlier process or into a broken connection.
     let entries = await read(max, lastId).catch(createGroup);
     while (entries.length === 0) entries = await read(max, '>');
-    const deliveries = entries.map(([id, [, json]]) => {
-      const event = JSON.parse(json);
-      return { topic, partition: 0, offset: Number(id.slice(2)), key: keyOf(event), event };
+    const deliveries = entries.map(([id, values]) => {
+      lastOffset = offsetOf(id, lastOffset);
+      unsettledIds.set(lastOffset, id);
+      return { topic, partition: 0, offset: lastOffset, ...readEntry(key, id, values) };
     });
     lastId = entries.at(-1)[0];
     return deliveries;
@@ -61,8 +73,9 @@ function subscribe({ url, topic, key, writer, members }, group) {
     pull: (max) =>
       call(reader, signal, () => next(max)).catch((error) => (signal.aborted ? null : Promise.reject(error))),
     async settle(deliveries) {
-      const ids = deliveries.map(({ offset }) => `0-${offset}`);
+      const ids = deliveries.flatMap(({ offset }) => unsettledIds.get(offset) ?? []);
       if (ids.length > 0) await call(writer, signal, (redis) => redis.xack(key, group, ids));
+      for (const { offset } of deliveries) unsettledIds.delete(offset);
     },
     async close() {
       if (!signal.aborted) members.delete(group);
@@ -71,6 +84,32 @@ function subscribe({ url, topic, key, writer, members }, group) {
     },
   });
   return members.get(group);
+}
+
+/** Offsets must grow, and may have gaps. An id has 128 bits, so one that does not fit gets the next free offset. */
+function offsetOf(id, lastOffset) {
+  const [ms, sequence] = id.split('-').map(Number);
+  const offset = ms * 2000 + sequence;
+  return Number.isSafeInteger(offset) && offset > lastOffset ? offset : lastOffset + 1;
+}
+
+/** An entry without an event gets a `schemaFault`, which makes it a dead letter. An error would block all later entries. */
+function readEntry(key, id, values) {
+  const data = {};
+  for (let at = 0; at < (values?.length ?? 0); at += 2) data[values[at]] = values[at + 1];
+  const refuse = (why) => ({
+    key: null,
+    event: { specversion: '1.0', id, source: `/redis/${encodeURIComponent(key)}`, type: 'redis.entry', data },
+    schemaFault: `entry ${id} of ${key} ${why}`,
+  });
+  if (values === null) return refuse('was trimmed or deleted before it was handled');
+  if (data.event === undefined) return refuse('has no field "event"');
+  try {
+    const event = parseEvent(parseJson(data.event));
+    return { key: keyOf(event), event };
+  } catch (error) {
+    return refuse(`has an invalid event: ${error.message}`);
+  }
 }
 
 /** The client reconnects by itself, but keeps no commands meanwhile: the runtime repeats them. */

@@ -8,6 +8,8 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Redis } from 'ioredis';
 import { defineApp } from 'threadkeeper';
 import { defineHandler } from 'threadkeeper/plugin';
 import { propagatorChecks } from 'threadkeeper/testing';
@@ -71,4 +73,34 @@ test('all emitted events arrive, though the app restarts while Redis is down', {
   assert.equal(receipts.size, 0);
   await broker.start();
   await Promise.all([once(facts, '300 receipts'), app.start()]);
+});
+
+test('a trimmed entry and a foreign one become dead letters, and later events arrive', {
+  timeout: 120_000,
+}, async (t) => {
+  const [redis, key] = [new Redis(propagator.options.url), 'threadkeeper:orders'];
+  t.after(() => redis.disconnect());
+  // An earlier process has read an entry without acknowledging it.
+  await redis.xadd(key, '0-*', 'event', '{}');
+  await redis.xgroup('CREATE', key, 'orders', '0');
+  await redis.xreadgroup('GROUP', 'orders', 'only', 'STREAMS', key, '>');
+  await redis.xtrim(key, 'MAXLEN', 0);
+  await redis.xadd(key, '*', 'colour', 'red');
+  const event = { specversion: '1.0', id: '1', source: '/other', type: 'theirs' };
+  await redis.xadd(key, '*', 'sender', 'other', 'event', JSON.stringify(event));
+
+  const [handled, letters] = [[], []];
+  const app = defineApp({
+    handlers: [defineHandler({ name: 'orders', create: () => ({ handle: ({ type }) => void handled.push(type) }) })],
+    plugins: [{ name: 'letters', apply: ({ hooks }) => hooks.deadLettered.tap((letter) => letters.push(letter)) }],
+    config: { ensemble: { inMemory: true }, topics: { orders: { propagator } } },
+    log: () => {},
+  });
+  t.after(() => app.stop());
+  await app.publish('orders', { type: 'ours' });
+  const isDone = async () => handled.length + letters.length >= 4 && (await redis.xpending(key, 'orders'))[0] === 0;
+  while (!(await isDone())) await sleep(10, null, { signal: t.signal });
+  assert.deepEqual(handled, ['theirs', 'ours']);
+  assert.match(JSON.stringify(letters), /entry 0-1 .* deleted before it was handled/);
+  assert.match(JSON.stringify(letters), /"colour":"red"/);
 });

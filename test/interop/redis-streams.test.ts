@@ -20,7 +20,7 @@ t('it passes the checks of propagators, and loses no emitted event in an outage'
   symlinkSync(ROOT, join(project, 'node_modules/threadkeeper'));
   // The benchmarks have the same client.
   symlinkSync(join(ROOT, 'node_modules/ioredis'), join(project, 'node_modules/ioredis'));
-  assert.match(await run('npm', 'test'), /pass 17\n/);
+  assert.match(await run('npm', 'test'), /pass 18\n/);
 });
 
 t.run();
