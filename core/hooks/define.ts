@@ -62,7 +62,7 @@ export interface Plugin {
   readonly handlerFile?: string;
   /** @internal The user's functions in its handler's definition. Two processes compare their text. */
   readonly functions?: readonly unknown[];
-  /** Taps hooks. Called once on each thread that loads the plugin. Don't start any work here: use `hooks.start`. */
+  /** Taps hooks, and subscribes to `app`. Called once on each thread that loads the plugin. Don't start other work here: use `hooks.start`. */
   apply<Side extends string = 'caller'>(host: HostFor<Side>): void;
 }
 
@@ -80,10 +80,20 @@ export interface FullHost extends PluginHost {
 }
 
 /**
- * Gives the parameter of `apply` two types. For the plugin's author, `Side` is any string, so the host is a `FullHost`. For code that
- * calls `apply`, `Side` has its default, so a test may pass a smaller `PluginHost`.
+ * The `app` that a plugin's `apply` receives: the calls and observables of an `App`, without `start` and `stop`. A subscription made in
+ * `apply` gets the first event after the start, and completes before the hook `stop`. Calls wait for the start, except `get` and `set`.
  */
-type HostFor<Side extends string> = (Record<string, FullHost & { readonly hooks: AttemptHooks }> & {
+// biome-ignore lint/suspicious/noEmptyInterface: runtime/app/calls/plugin-app adds the members
+export interface PluginApp {}
+
+/**
+ * Gives the parameter of `apply` two types. For the plugin's author, `Side` is any string, so the host is a `FullHost` with `app`.
+ * For code that calls `apply`, `Side` has its default, so a test may pass a smaller `PluginHost`.
+ */
+type HostFor<Side extends string> = (Record<
+  string,
+  FullHost & { readonly hooks: AttemptHooks; readonly app: PluginApp }
+> & {
   caller: FullHost | PluginHost;
 })[Side];
 

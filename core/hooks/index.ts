@@ -128,6 +128,7 @@ export {
   type HandlerDefinition,
   type OperatorDefinition,
   type Plugin,
+  type PluginApp,
   type PluginDefinition,
   type PluginExport,
   type PluginHost,

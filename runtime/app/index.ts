@@ -72,12 +72,12 @@ export type { RedriveOptions, RedriveReport } from '../pipelines/event-path/dead
 export type { TimelineOptions } from '../pipelines/operations/keys/timelines.ts';
 export type { Pipelines, ReleaseOptions } from '../pipelines/pipelines.ts';
 export type { PauseOptions } from '../pipelines/running/lifecycle/pauses.ts';
-export type { AppPageOptions } from './api/page-server/mounted-page.ts';
 export { Runtime, type RuntimeClientOptions, type RuntimeStatus } from './assembly/runtime.ts';
 export type { LockWaitOptions } from './calls/coordination/coordinated-operations.ts';
 export type { Member } from './calls/coordination/coordinator.ts';
 export type { HeldLock } from './calls/coordination/locks.ts';
 export { RuntimeConnectionError } from './calls/link/http-link.ts';
+export type { AppPageOptions } from './calls/operations/page-options.ts';
 export type { RuntimeOperations } from './calls/operations/runtime-operations.ts';
 export {
   type AppConfiguration,

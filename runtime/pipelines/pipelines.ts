@@ -44,6 +44,7 @@ import { type CheckedConfig, checkPipelines } from './base/config/check-pipeline
 import type { Config, RunningConfig } from './base/config/pipeline-config.ts';
 import { type GeneratorLease, runsHere } from './base/config/sharing.ts';
 import type { ParkedEvent, PipelineStatus, PipelinesStatus, TopicStatus } from './base/pipeline-status.ts';
+import type { PluginApps } from './base/plugins/plugin-apps.ts';
 import { mainThreadLoader, type PluginLoader } from './base/plugins/plugin-loader.ts';
 import type { TopicSchema } from './base/schemas/topic-schema.ts';
 import type { KeyStates } from './base/state/key-states.ts';
@@ -69,6 +70,8 @@ import { windDown } from './running/lifecycle/wind-down.ts';
 interface PipelinesOptions extends RunningOptions, MaintenanceOptions {
   /** Called when everything is ready, right before events flow. Default: does nothing. */
   readonly beforeStart?: (pipelines: Pipelines) => void | Promise<void>;
+  /** The plugins' apps. The caller connects them in `beforeStart`, and starts them once it takes calls. */
+  readonly apps?: PluginApps;
 }
 
 /** Which poison events to release, and what happens to them. */
@@ -90,7 +93,7 @@ export async function startPipelines(options: PipelinesOptions): Promise<Pipelin
   const seams = options.seams ?? SYSTEM_SEAMS;
   const { directory, origin = 'configuration', catalog = NO_CATALOG, wrapHandler } = options;
   const config = await catalog.withStoredNames(options.config, origin);
-  const loader = mainThreadLoader(directory, seams);
+  const loader = mainThreadLoader(directory, seams, { apps: options.apps });
   const checked = await checkPipelines({ config, loader, origin, directory, seams, wrapHandler });
   const admission = admitted(await catalog.check(config, 'start'), origin);
   const pipelines = new Pipelines({ ...options, config }, seams, loader);

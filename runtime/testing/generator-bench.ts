@@ -10,6 +10,7 @@ import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { definePropagator, type Plugin } from '../../core/hooks/define.ts';
 import { loadConfig } from '../app/config/load.ts';
 import { SYSTEM_SEAMS } from '../events/shared/seams.ts';
+import { refusingApps } from '../pipelines/base/plugins/plugin-apps.ts';
 import { type Pipelines, startPipelines } from '../pipelines/pipelines.ts';
 import type { BrokerControl } from './broker-control.ts';
 import { MapZnodes } from './map-znodes.ts';
@@ -70,6 +71,7 @@ export class GeneratorBench {
     const { config, directory } = await loadConfig({ inline, env: {}, cwd: process.cwd() });
     const log = { info: () => {}, warn: (text: string) => void this.#warnings.add(text) };
     this.#pipelines = await startPipelines({
+      apps: refusingApps('in the checks of a generator: use testTopology'),
       config,
       directory,
       znodes: this.#znodes,

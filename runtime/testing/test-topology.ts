@@ -69,6 +69,7 @@ import { MemoryEventLog } from './memory-event-log.ts';
 import { RunningCalls } from './running-calls.ts';
 import { continuedChance } from './seeded-chance.ts';
 import { withStandIns } from './stand-ins.ts';
+import { TopologyApps } from './topology-apps.ts';
 import { type SeenEvent, TopologyRecord } from './topology-record.ts';
 import { VirtualClock } from './virtual-clock.ts';
 import { type AwaitedRun, WaitReports } from './wait-reports.ts';
@@ -158,6 +159,9 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
     (_, text) => record.log.warn(text),
     (topic) => storesJson(pipelines, topic),
   );
+  const apps = new TopologyApps({ znodes, znodeHost, seams });
+  const parts = { clock, startMs, znodes, znodeHost, seams, record, faults, calls, reports, frameMs, eventLog, stop };
+  let topology: TestTopology | undefined;
   try {
     pipelines = await startPipelines({
       ...config,
@@ -175,24 +179,15 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
         record.take(topic, events, clock.elapsedMs() - startMs);
       },
       wrapHandler: (pipeline, handler) => faults.handlerOf(pipeline, handler, calls),
+      apps: apps.all,
+      beforeStart(opened) {
+        topology = new TestTopology({ ...parts, apps, pipelines: opened, config: config.config });
+      },
     });
+    apps.all.start();
     await clock.advance(0);
-    return new TestTopology({
-      clock,
-      startMs,
-      znodes,
-      znodeHost,
-      seams,
-      record,
-      faults,
-      calls,
-      reports,
-      frameMs,
-      eventLog,
-      pipelines,
-      config: config.config,
-      stop,
-    });
+    // `startPipelines` has called `beforeStart`.
+    return topology as TestTopology;
   } catch (error) {
     await pipelines?.close();
     stop();
@@ -229,6 +224,7 @@ interface TopologyParts {
   readonly eventLog: MemoryEventLog;
   readonly pipelines: Pipelines;
   readonly config: Config;
+  readonly apps: TopologyApps;
   readonly stop: () => void;
 }
 
@@ -275,6 +271,8 @@ export class TestTopology extends CoordinatedOperations {
       pipelines: () => parts.config.pipelines,
       seams: parts.seams,
     });
+    const consume = this.consume.bind(this);
+    parts.apps.connect({ pipelines, status, consume, consumers: this.#consumers, join: this.#join });
   }
 
   /**
@@ -445,22 +443,27 @@ export class TestTopology extends CoordinatedOperations {
     options: ConsumeOptions<Batch>,
     work: ConsumeWork<Topic, Batch, Result>,
   ): Observable<ConsumeResult<Result>> {
-    const { clock, eventLog, pipelines, record } = this.#parts;
-    const join = async (name: string, given: ConsumerOptions) => {
-      const source = await eventLog.join(name, given, (pulled) => pipelines.decode(name, pulled));
-      const life = pipelines.events(name).subscribe({ complete: source.end });
-      void source.ended.then(() => life.unsubscribe());
-      return source;
-    };
+    const { clock, pipelines, record } = this.#parts;
     this.#consumers.ownerHooks = () => pipelines.hooks;
     const warn = (text: string, stack?: string): void => record.log.warn(text, stack);
     checkConsume(options, work);
     const tracked: ConsumeWork<Topic, Batch, Promise<Awaited<Result>>> = (events, context) =>
       this.#parts.calls.track(`consumer ${options.group}`, context.signal, () => work(events, context));
-    return consume({ consumers: this.#consumers, clock, join, warn }, topic, options, tracked) as Observable<
-      ConsumeResult<Result>
-    >;
+    return consume(
+      { consumers: this.#consumers, clock, join: this.#join, warn },
+      topic,
+      options,
+      tracked,
+    ) as Observable<ConsumeResult<Result>>;
   }
+
+  readonly #join = async (name: string, given: ConsumerOptions) => {
+    const { eventLog, pipelines } = this.#parts;
+    const source = await eventLog.join(name, given, (pulled) => pipelines.decode(name, pulled));
+    const life = pipelines.events(name).subscribe({ complete: source.end });
+    void source.ended.then(() => life.unsubscribe());
+    return source;
+  };
 
   /**
    * Clears the recorded events and log lines, so that a long test stays below `eventsMax`. The pipelines are not
@@ -598,6 +601,7 @@ export class TestTopology extends CoordinatedOperations {
   async close(): Promise<void> {
     // Not awaited: the clock stands still, so a lock's work might never end.
     void this.#coordinator.interrupt();
+    this.#parts.apps.interrupt();
     await Promise.all([this.#consumers.finish('all'), this.#parts.pipelines.close()]);
     this.#parts.stop();
   }

@@ -74,7 +74,7 @@ const APP_FOLDERS = grouped({
   config: 'access zoo-cfg * live',
   data: 'directory backup continuous-backup',
   services: 'signals ensemble taps observers health processes catalog move',
-  calls: 'operations link relay coordination remote',
+  calls: 'operations link relay coordination remote plugin-app',
   assembly: 'parts *',
   api: 'requests http page-server sockets',
   start: '* join define-app own-thread',

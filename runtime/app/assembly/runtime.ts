@@ -23,7 +23,7 @@ import { messageOf } from '../../../core/kit/errors.ts';
 import type { ClientOptions, ObservableClient, ZnodeState } from '../../client/index.ts';
 import type { LocalClient } from '../../client/local/local-client.ts';
 import { backedUpReply } from '../../events/shared/backed-up-reply.ts';
-import { systemClock } from '../../events/shared/seams.ts';
+import { pipelineSeams, systemClock } from '../../events/shared/seams.ts';
 import { consume } from '../../events/topics/consume/consume.ts';
 import type { DeliveryOf, EventConsumer } from '../../events/topics/consume/consumer.ts';
 import {
@@ -38,6 +38,7 @@ import type { DeliverySource } from '../../events/topics/consume/delivery-source
 import type { OpenConsumers } from '../../events/topics/consume/open-consumers.ts';
 import type { EventLog, TopicSummary } from '../../events/topics/event-log.ts';
 import type { Observable } from '../../kit/rxjs.ts';
+import { PluginApps } from '../../pipelines/base/plugins/plugin-apps.ts';
 import type { Pipelines } from '../../pipelines/pipelines.ts';
 import { CoordinatedOperations, LazyCoordinator } from '../calls/coordination/coordinated-operations.ts';
 import type { Coordinator } from '../calls/coordination/coordinator.ts';
@@ -53,6 +54,7 @@ import {
   type ResultOf,
 } from '../calls/operations/table.ts';
 import type { ZnodeHost } from '../calls/operations/znode-host.ts';
+import { type AppTarget, createPluginApp } from '../calls/plugin-app/plugin-app.ts';
 import type { LiveWorkers } from '../calls/relay/live-workers.ts';
 import type { LiveConfig } from '../config/live/live-config.ts';
 import type { LoadedConfig } from '../config/load.ts';
@@ -488,9 +490,11 @@ export class Runtime extends CoordinatedOperations {
   }
 
   /** @internal Creates the configured znodes and pipelines. `openOn` calls it once. A failure closes the runtime. */
-  async begin(loaded: LoadedConfig, options: StartContext): Promise<void> {
+  async begin(loaded: LoadedConfig, options: StartContext, servePage: AppTarget['servePage']): Promise<void> {
+    const apps = new PluginApps((plugin) => createPluginApp(plugin, this.#appTarget(servePage)));
     try {
-      await this.#parts.start({ loaded, options, host: this });
+      await this.#parts.start({ loaded, options, host: this, apps });
+      apps.start();
     } catch (error) {
       await this.close();
       throw error;
@@ -512,6 +516,20 @@ export class Runtime extends CoordinatedOperations {
   /** @internal */
   protected observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
     return this.#calls.observe(name, params, this);
+  }
+
+  #appTarget(servePage: AppTarget['servePage']): AppTarget {
+    const { log, pipelines } = this.#parts.context;
+    return {
+      topics: this,
+      seams: { ...this.seams, log: pipelineSeams(log).log },
+      log,
+      perform: (name, params, signal) => this.perform(name, params, signal),
+      observe: (name, params) => this.observe(name, params),
+      coordinator: () => this.coordinator(),
+      pipelines,
+      servePage,
+    };
   }
 
   get #startedCatalog(): PipelineCatalog {

@@ -17,6 +17,7 @@ import { openControlSocket } from '../api/sockets/control-socket.ts';
 import type { Connect } from '../assembly/parts/ensemble-part.ts';
 import type { RunningPorts, StartContext } from '../assembly/parts/part.ts';
 import type { Runtime } from '../assembly/runtime.ts';
+import type { AppTarget } from '../calls/plugin-app/plugin-app.ts';
 import { exposuresOf, trustedClientsOf } from '../config/access/exposure.ts';
 import { projectOf } from '../config/build-output.ts';
 import type { Configuration } from '../config/configuration.ts';
@@ -193,7 +194,7 @@ async function openHere({
     const runtime = new Runtime(
       new RuntimeParts({ ensemble, connect, log, page, trusted, backup, onClaim: start.onClaim }),
     );
-    return page.serve({ runtime, begun: runtime.begin(loaded, start) });
+    return page.serve({ runtime, begun: runtime.begin(loaded, start, pageOf(runtime, log)) });
   } catch (error) {
     await page.close();
     await ensemble.close();
@@ -243,7 +244,15 @@ async function openElsewhere({ loaded, start, log }: RuntimeOpenOptions): Promis
     await start.onReady?.({ ...addresses, startMs, file: loaded.file, isWhole: false });
   };
   const openRelay = async () => new (await import('../api/sockets/relay-server.ts')).RelayServer(runtime, log);
-  return page.serve({ runtime, begun: runtime.begin(loaded, { ...start, whenReached, checkNeeds, openRelay }) });
+  const begun = runtime.begin(loaded, { ...start, whenReached, checkNeeds, openRelay }, pageOf(runtime, log));
+  return page.serve({ runtime, begun });
+}
+
+function pageOf(runtime: Runtime, log: Log): AppTarget['servePage'] {
+  return async (request, options) => {
+    const { serveOwnPage } = await import('../api/sockets/own-page.ts');
+    return await serveOwnPage(runtime, request, options, log);
+  };
 }
 
 /** How long requests wait for pipelines that are starting. A full disk can delay those for hours. */

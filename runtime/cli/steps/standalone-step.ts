@@ -16,6 +16,7 @@ import { writerOf } from '../../events/shared/pipeline-log.ts';
 import { systemClock } from '../../events/shared/seams.ts';
 import { builtInNames } from '../../pipelines/base/plugins/built-in.ts';
 import { checkOptions } from '../../pipelines/base/plugins/check-options.ts';
+import { refusingApps } from '../../pipelines/base/plugins/plugin-apps.ts';
 import { PluginLoader, pluginDeadline } from '../../pipelines/base/plugins/plugin-loader.ts';
 import { UsageError } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
@@ -57,6 +58,7 @@ export async function withStep<Step>(
     thread: 'main',
     log,
     report: (error) => log.warn(`threadkeeper: ${error.message}`),
+    apps: refusingApps('in a command that runs only one step: use threadkeeper start, or testTopology'),
     deadline: pluginDeadline(systemClock),
   });
   let isMade = false;

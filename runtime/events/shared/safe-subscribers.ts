@@ -21,7 +21,8 @@ import { hasCode } from '../../../core/kit/errors.ts';
 const AGAIN_MS = 1000;
 
 interface SafetyOptions {
-  readonly path: string;
+  /** Names the subscription in the log. */
+  readonly subject: string;
   readonly log: Pick<PluginLog, 'warn'>;
   readonly clock: Pick<Clock, 'wait'>;
 }
@@ -99,11 +100,11 @@ export function pauseIn(subscription: Subscription, clock: SafetyOptions['clock'
 }
 
 /** Logs an error unless it repeats the last one. */
-function reporterOf({ path, log }: SafetyOptions): (error: unknown) => void {
+function reporterOf({ subject, log }: SafetyOptions): (error: unknown) => void {
   let logged: string | null = null;
   return (error) => {
     const { message, stack } = failureOf(error);
-    if (message !== logged) log.warn(`a subscription to the watch of ${path} has failed: ${message}`, stack);
+    if (message !== logged) log.warn(`${subject} has failed: ${message}`, stack);
     logged = message;
   };
 }

@@ -9,20 +9,10 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import type { FindingCode } from '../../../../core/kit/findings/kinds.ts';
 import { settlesWithin } from '../../../events/topics/consume/open-consumers.ts';
 import { type HttpLink, RuntimeConnectionError } from '../../calls/link/http-link.ts';
+import type { AppPageOptions } from '../../calls/operations/page-options.ts';
 import { type Refusal, refusalOfOtherSites } from '../http/admission.ts';
 import { BODY_BYTES_MAX } from '../http/api-server.ts';
 import { PAGE_HEADERS, pageAt, pageFile } from './page-files.ts';
-
-/** The options of `app.page`. */
-export interface AppPageOptions {
-  /** The path of the route, as it appears in `request.url`, such as `/admin/jobs`. */
-  readonly base: string;
-  /**
-   * Called for every request. Return true to allow everything that the page can do, or a response, such as a redirect to your login.
-   * Anything else gives 403.
-   */
-  authorize(request: Request): boolean | Response | Promise<boolean | Response>;
-}
 
 const API_PATH = /^\/(?:api(?:\/[\w.]+)?|data)$/;
 /** The browser gives up after 20 s, and could not say which process is silent. */

@@ -2,6 +2,7 @@
 
 import type { Log } from '../../../kit/logger.ts';
 import type { Config, RunningConfig } from '../../../pipelines/base/config/pipeline-config.ts';
+import type { PluginApps } from '../../../pipelines/base/plugins/plugin-apps.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { LoadedConfig } from '../../config/load.ts';
 import type { PipelinesHost } from '../../services/health/pipelines-host.ts';
@@ -29,6 +30,7 @@ export interface PartStart {
   readonly loaded: LoadedConfig;
   readonly options: StartContext;
   readonly host: PipelinesHost;
+  readonly apps: PluginApps;
 }
 
 /** Startup options that also apply to configuration files loaded later. */

@@ -112,7 +112,7 @@ export class PipelinesPart implements Part {
     this.#warnOfJson(topic, events);
   }
 
-  async #startPipelines({ loaded, options }: PartStart): Promise<Pipelines> {
+  async #startPipelines({ loaded, options, apps }: PartStart): Promise<Pipelines> {
     const { ensemble, role, topics, processes, ports } = this.#uses;
     const { config } = role;
     const [{ startPipelines }, { clientTree }] = await Promise.all([
@@ -124,6 +124,7 @@ export class PipelinesPart implements Part {
     return await startPipelines({
       ...(role.runsPipelines && { localTopics: await this.#localTopics(config.ensemble) }),
       config,
+      apps,
       catalog: await this.#openCatalog(loaded),
       directory: loaded.directory,
       storeDirectory: storeDirectoryOf(config.ensemble),
@@ -147,6 +148,7 @@ export class PipelinesPart implements Part {
         options.checkNeeds?.(pipelines.declared);
         // Before `ready` is reported, because `status` and `/readyz` may be requested immediately after it.
         this.#show(pipelines);
+        apps.connect();
         await topics.places.follow(pipelines);
         const opened = await ports.open(config.ensemble);
         await options.onRunning?.(config as RunningConfig, opened);

@@ -59,6 +59,11 @@ export abstract class CoordinatedOperations extends Operations {
     });
   }
 
+  /** @internal Lets a plugin's app decide when a watch begins and ends. */
+  protected watching<Item>(values: Observable<Item>): Observable<Item> {
+    return values;
+  }
+
   /** @internal */
   protected get seams(): Required<Seams> {
     const seams = pipelineSeams(this.hostLog ?? createLog('runtime'));
@@ -81,7 +86,10 @@ export abstract class CoordinatedOperations extends Operations {
   watch(znode: string | ZnodeDefinition): Observable<unknown> {
     const path = typeof znode === 'string' ? znode : pathOf(znode);
     const values = typeof znode === 'string' ? this.watchPath(path) : this.#deferred((one) => one.znodes.watch(znode));
-    return withSafeSubscribers(values, { ...this.seams, path });
+    return withSafeSubscribers(this.watching(values), {
+      ...this.seams,
+      subject: `a subscription to the watch of ${path}`,
+    });
   }
 
   /**

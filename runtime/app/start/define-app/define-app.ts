@@ -29,16 +29,18 @@ import {
 } from '../../../events/topics/consume/consumer-options.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
+import { endAt } from '../../../kit/end-at.ts';
 import { FAKE_TIMERS, hasFakeTimers } from '../../../kit/fake-timers.ts';
 import { createLog, type Log, type Logger, logTo } from '../../../kit/logger.ts';
 import { type GetZnode, mayHoldUpStart, phases } from '../../../kit/plugin-phases.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';
-import type { AppPageOptions } from '../../api/page-server/mounted-page.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { CoordinatedOperations } from '../../calls/coordination/coordinated-operations.ts';
 import type { Coordinator } from '../../calls/coordination/coordinator.ts';
+import { type AppPageOptions, checkPageOptions } from '../../calls/operations/page-options.ts';
 import { PublishQueue } from '../../calls/operations/publish-queue.ts';
+import { requestAfterStart } from '../../calls/operations/start-wait.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../../calls/operations/table.ts';
 import { OPERATIONS } from '../../calls/operations/table.ts';
 import type { RemoteRuntime } from '../../calls/remote/remote-runtime.ts';
@@ -47,8 +49,7 @@ import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
 import type { EventsOptions } from '../../services/observers/typed-events.ts';
 import { type AppHost, type AppOptions, type AppStartOptions, apps, type Definition, logOf } from './definition.ts';
 import { StartHookCalls } from './start-hooks.ts';
-import { requestAfterStart } from './start-wait.ts';
-import { AppSubscriptions, endAt } from './subscriptions.ts';
+import { AppSubscriptions } from './subscriptions.ts';
 import { lostThreadWarnings, unknownOptionWarnings } from './unknown-options.ts';
 import type { WorkerReader } from './worker-reader.ts';
 
@@ -159,15 +160,7 @@ export class App extends CoordinatedOperations {
    * @throws TypeError without `authorize`, or if `base` is not a path
    */
   page(options: AppPageOptions): (request: Request) => Promise<Response> {
-    const { base, authorize } = propertiesOf(options);
-    if (typeof authorize !== 'function')
-      throw new TypeError(
-        'app.page needs authorize: (request) => boolean, because the page can read and change all your data',
-      );
-    if (typeof base !== 'string' || !/^\/(?!\/)[^?#]*$/.test(base))
-      throw new TypeError(
-        `app.page: expected the path of its route as base, such as /admin/jobs, found ${String(base)}`,
-      );
+    checkPageOptions(options);
     return async (request) => {
       const { servePage } = await import('../../api/page-server/mounted-page.ts');
       return await servePage(request, options, () => this.#with(({ link }) => link));

@@ -22,12 +22,14 @@ export function guestHooks(
 }
 
 async function load(plugins: AppOptions['plugins'], log: Log): Promise<HookTable> {
-  const [{ mainThreadLoader }, { pipelineSeams }, { readPlugins }] = await Promise.all([
+  const [{ mainThreadLoader }, { refusingApps }, { pipelineSeams }, { readPlugins }] = await Promise.all([
     import('../../../pipelines/base/plugins/plugin-loader.ts'),
+    import('../../../pipelines/base/plugins/plugin-apps.ts'),
     import('../../../events/shared/seams.ts'),
     import('./app-config.ts'),
   ]);
-  const loader = mainThreadLoader(process.cwd(), pipelineSeams(log));
+  const apps = refusingApps('in a process that only consumes: use the result of defineApp there');
+  const loader = mainThreadLoader(process.cwd(), pipelineSeams(log), { apps });
   // A plugin may need options or another plugin from the rc file. The consumer must work all the same.
   const warn = (error: unknown): void =>
     log('warn', `a plugin does not see the consumers of this process: ${messageOf(error)}`);

@@ -30,7 +30,8 @@ import { limitMemory } from '../../../kit/thread-memory.ts';
 import { acceptGuests } from '../../api/sockets/owner-socket.ts';
 import type { OwnersCode } from '../../api/sockets/owners-code.ts';
 import type { ClaimResponse } from '../../assembly/parts/stand-in.ts';
-import { HttpLink, RuntimeConnectionError } from '../../calls/link/http-link.ts';
+import { type HttpLink, RuntimeConnectionError } from '../../calls/link/http-link.ts';
+import { linkToOwner } from '../../calls/link/owner-link.ts';
 import type { PipelineNames } from '../../calls/operations/former-names.ts';
 import { useOfDirectories } from '../../data/directory/data-directories.ts';
 import { BEFORE_THE_LAST, connectTo, JoinFolder, type Rank, type Ticket } from '../../data/directory/join-folder.ts';
@@ -84,22 +85,6 @@ export interface GuestThread {
 
 export function hasPipelines({ loaded, start }: Start): boolean {
   return start.pipelines !== false && loaded.config.pipelines.length > 0;
-}
-
-export function linkToOwner(
-  folder: JoinFolder,
-  { dataDir, log, connectTimeoutMs = 30_000 }: JoinOptions & { readonly dataDir: string; readonly log: Log },
-): HttpLink {
-  const owner = { dataDir, socketPath: folder.ownerSocket, restorePath: (): void => void folder.ensureShortPath() };
-  const warn = (text: string): void => log('warn', text);
-  return new HttpLink({
-    url: new URL('http://localhost/'),
-    password: undefined,
-    ca: undefined,
-    connectTimeoutMs,
-    warn,
-    owner,
-  });
 }
 
 export class Succession {

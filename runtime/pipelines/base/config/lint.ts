@@ -54,7 +54,7 @@ export async function lintPipelines(options: LintOptions): Promise<readonly Find
   const fail = (error: Error): void => {
     findings.push({ level: 'error', code: 'plugin', origin, key: null, message: error.message });
   };
-  const loader = mainThreadLoader(directory, seams, fail);
+  const loader = mainThreadLoader(directory, seams, { report: fail });
   const gather = async (act: () => Promise<unknown>): Promise<void> => {
     try {
       await act();

@@ -34,6 +34,7 @@ import { threadBudget } from '../../../kit/thread-memory.ts';
 import { checkOptions } from '../plugins/check-options.ts';
 import { importerIn } from '../plugins/handler-file.ts';
 import { completeOlderView } from '../plugins/older-runs.ts';
+import { refusingApps } from '../plugins/plugin-apps.ts';
 import type { PluginSource } from '../plugins/plugin-code.ts';
 import { PluginLoader } from '../plugins/plugin-loader.ts';
 import { type LoadedHandler, unitOf } from './call-handler.ts';
@@ -199,7 +200,8 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessageP
   const watches = new HandlerWatches(relayed.watch, { ...context, ...relayed });
   const { get } = watches;
   phases.handlerGet = get as GetZnode;
-  const loader = new PluginLoader({ directory, thread: 'handler', log, report: logPluginErrors(log) });
+  const apps = refusingApps('on a pool thread: return the change from the handler, or give it threads: 0');
+  const loader = new PluginLoader({ directory, apps, thread: 'handler', log, report: logPluginErrors(log) });
   await loader.loadSource(name, source);
   loader.hooks.seal();
   const recipe = loader.hooks.handler.recipeOf(name);

@@ -95,7 +95,11 @@ export class HandlerWatches {
     const items = this.#lasting<unknown>(path, (states) =>
       isTyped ? this.#values().watch(znode, states, this.#clock) : states,
     );
-    return withSafeSubscribers(items, { path, log: this.#log, clock: this.#clock });
+    return withSafeSubscribers(items, {
+      subject: `a subscription to the watch of ${path}`,
+      log: this.#log,
+      clock: this.#clock,
+    });
   }
 
   #lasting<Item>(path: string, convert: (states: Observable<WatchedZnode>) => Observable<Item>): Observable<Item> {

@@ -29,6 +29,7 @@ import { builtInUrl } from './built-in.ts';
 import { checkOptions, filledOptions, type OptionsLocation } from './check-options.ts';
 import { importByName } from './handler-file.ts';
 import { isPlugin } from './is-plugin.ts';
+import { PluginApps } from './plugin-apps.ts';
 import { holdCode, importCode, type PluginSource, readCode } from './plugin-code.ts';
 
 /** A loaded plugin. */
@@ -50,6 +51,8 @@ interface LoaderOptions {
   readonly report: (error: PluginError) => void;
   /** Limits the time that plugins may take in their hooks. Default: no limit. */
   readonly deadline?: Deadline;
+  /** Default: those of plugins that are only checked. */
+  readonly apps?: PluginApps | undefined;
 }
 
 /** Used in configuration errors on handler threads, where the real location is unknown. */
@@ -57,6 +60,7 @@ const UNKNOWN_PLACE: OptionsLocation = { origin: 'configuration', key: 'plugins'
 
 export class PluginLoader {
   readonly hooks: HookTable;
+  readonly apps: PluginApps;
   /** By `use`. It only grows, because earlier configurations are shown too, and steps of two kinds may have one name. */
   readonly secrets = new Map<string, readonly Path[]>();
   readonly #options: LoaderOptions;
@@ -78,6 +82,7 @@ export class PluginLoader {
       // Each pool thread applies the plugin again.
       if (options.thread === 'main') options.log.warn(text);
     });
+    this.apps = options.apps ?? new PluginApps();
   }
 
   /** Loads a plugin of the `plugins` list. @throws PluginError; ConfigError if its schema rejects the options */
@@ -130,8 +135,15 @@ export class PluginLoader {
     this.#used.clear();
   }
 
+  /** Moves the subscriptions from the replaced plugins to the new ones in one step, so that no event reaches both. */
+  switchApps(): void {
+    this.apps.keepOnly(this.#plugins.values());
+    this.apps.connect();
+  }
+
   /** Ends the reload and keeps what was loaded since `beginReload`. Never rejects. */
   async commitReload(): Promise<void> {
+    this.apps.start();
     for (const [name, plugin] of this.#before.plugins) {
       if (this.#plugins.get(name) !== plugin) await this.hooks.retire(name, { pipelines: [] });
     }
@@ -141,6 +153,7 @@ export class PluginLoader {
   async rollBackReload(): Promise<void> {
     this.hooks.seal();
     const { plugins, lasting } = this.#before;
+    this.apps.keepOnly(plugins.values());
     const loaded = [...this.#plugins].filter(([name, plugin]) => plugins.get(name) !== plugin);
     for (const [name] of loaded.reverse()) await this.hooks.drop(name, { pipelines: [] });
     for (const [name, plugin] of plugins) if (this.#plugins.get(name) !== plugin) this.hooks.bringBack(name);
@@ -181,14 +194,30 @@ export class PluginLoader {
     } catch (cause) {
       throw new PluginError(name, 'load', cause);
     }
-    this.#plugins.set(name, { specifier, source: { ...source, options }, version, startOn: plugin.startOn });
+    const loaded = { specifier, source: { ...source, options }, version, startOn: plugin.startOn };
+    this.#plugins.set(name, loaded);
+    await this.#apply(plugin, loaded);
+    return name;
+  }
+
+  async #apply(plugin: Plugin, loaded: LoadedPlugin): Promise<void> {
+    const { name } = plugin;
     const { thread, log } = this.#options;
+    const slot = this.apps.add(loaded, name);
+    const host = {
+      hooks: this.hooks.tapsFor(name),
+      thread,
+      log,
+      get app() {
+        return slot.app;
+      },
+    };
     try {
-      this.hooks.watchResult(name, 'apply', plugin.apply({ hooks: this.hooks.tapsFor(name), thread, log }));
+      this.hooks.watchResult(name, 'apply', plugin.apply(host));
     } catch (cause) {
       throw new PluginError(plugin.name, 'apply', cause);
     }
-    return plugin.name;
+    await slot.control?.onApplied?.();
   }
 
   async #loadNamedStep<Step>(table: StepTable<Step>, use: string): Promise<string | null> {
@@ -377,14 +406,14 @@ export const PLUGIN_DEADLINES_MS = Object.freeze({
 
 /**
  * A loader for the plugins of pipelines on the main thread, where hooks have deadlines.
- * @param report  receives hook failures that stop nothing. Default: logs them
+ * By default, it logs the hook failures that stop nothing.
  */
 export function mainThreadLoader(
   directory: string,
   { clock, log }: Seams,
-  report: LoaderOptions['report'] = logPluginErrors(log),
+  { report = logPluginErrors(log), apps }: Partial<Pick<LoaderOptions, 'report' | 'apps'>> = {},
 ): PluginLoader {
-  return new PluginLoader({ directory, thread: 'main', log, report, deadline: pluginDeadline(clock) });
+  return new PluginLoader({ directory, thread: 'main', log, report, apps, deadline: pluginDeadline(clock) });
 }
 
 /** Limits the time of each lifecycle hook of a plugin: a plugin that hangs is named, and blocks neither the start nor the stop. */

@@ -215,6 +215,8 @@ export class Reload {
     this.#running.checked = checked;
     services.limiters.configure(this.#running.config.limiters);
     for (const replacement of replacements) replacement.startNew();
+    // The new stages have their stores now, and have had no time for an event.
+    this.#running.loader.switchApps();
     for (const replacement of replacements) {
       await this.#attempt(`pipeline ${replacement.pipeline.name} was replaced, and cleaning up`, () =>
         replacement.cleanUp(),

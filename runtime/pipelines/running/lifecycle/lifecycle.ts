@@ -192,6 +192,7 @@ export class Lifecycle {
     for (const pipeline of this.#running.all()) await pipeline.close();
     await this.#running.otherPools?.close();
     await services.topics.close();
+    await this.#running.loader.apps.close();
     await services.hooks.run('stop', this.#info());
     // Node.js reports what the stop has rejected at the end of this turn.
     setImmediate(this.#stopWatchingStrays);

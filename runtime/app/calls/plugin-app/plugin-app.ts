@@ -1,0 +1,232 @@
+/**
+ * The `app` in a plugin's `apply`. It passes calls to the runtime that has loaded the plugin, on the same thread, so it needs no
+ * connection and is the same however that runtime was started. app-gate.ts decides when they pass.
+ */
+
+import type { DeadLetter } from '../../../../core/events/contracts.ts';
+import { copyGiven } from '../../../../core/events/envelope/data-copy.ts';
+import type { RequestOptions } from '../../../../core/events/results/reply.ts';
+import {
+  type EventInitOf,
+  type EventOf,
+  type ReplyOf,
+  type TopicRef,
+  topicName,
+} from '../../../../core/hooks/topic-definition.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import type { ObservableClient } from '../../../client/observable-client.ts';
+import type { ClientOptions } from '../../../client/options.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import type { DeliveryOf, EventConsumer } from '../../../events/topics/consume/consumer.ts';
+import {
+  type ConsumeBatch,
+  type ConsumeOptions,
+  type ConsumeResult,
+  type ConsumerOptions,
+  type ConsumeWork,
+  checkConsume,
+} from '../../../events/topics/consume/consumer-options.ts';
+import type { Log } from '../../../kit/logger.ts';
+import type { Observable } from '../../../kit/rxjs.ts';
+import type { AppControl } from '../../../pipelines/base/plugins/plugin-apps.ts';
+import type { Pipelines } from '../../../pipelines/pipelines.ts';
+import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
+import type { EventsOptions } from '../../services/observers/typed-events.ts';
+import { CoordinatedOperations } from '../coordination/coordinated-operations.ts';
+import type { Coordinator } from '../coordination/coordinator.ts';
+import { type AppPageOptions, checkPageOptions } from '../operations/page-options.ts';
+import type { RuntimeOperations } from '../operations/runtime-operations.ts';
+import { requestAfterStart } from '../operations/start-wait.ts';
+import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
+import { AppGate } from './app-gate.ts';
+
+type TopicCall = 'publish' | 'request' | 'events' | 'consume' | 'consumer';
+type CoordinationCall = 'get' | 'set' | 'watch' | 'lock' | 'leader' | 'members' | 'client';
+type PublicCall = Exclude<keyof RuntimeOperations, 'close'> | TopicCall | CoordinationCall | 'page';
+
+// `core` cannot import these types, so it declares the interface without members.
+declare module '../../../../core/hooks/define.ts' {
+  interface PluginApp extends Pick<AppOfPlugin, PublicCall> {}
+}
+
+/** What a runtime or a test topology gives to the apps of its plugins. */
+export interface AppTarget {
+  readonly topics: Pick<AppOfPlugin, TopicCall>;
+  readonly seams: Required<Seams>;
+  readonly log: Log;
+  perform<Name extends OperationName>(
+    name: Name,
+    params: ParamsOf<Name>,
+    signal?: AbortSignal,
+  ): Promise<ResultOf<Name>>;
+  observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>>;
+  /** It works before the start. */
+  coordinator(): Promise<Coordinator>;
+  /** Null before the start. */
+  pipelines(): Pipelines | null;
+  servePage(request: Request, options: AppPageOptions): Promise<Response>;
+  /** Only a test topology has it, whose ids follow from its seed. */
+  newEventId?(): string | undefined;
+}
+
+export function createPluginApp(plugin: string, target: AppTarget): AppControl {
+  const gate = new AppGate(plugin, target.seams);
+  return {
+    app: new AppOfPlugin(target, gate),
+    enter: (phase) => gate.enter(phase),
+    untilDelivered: () => gate.untilDelivered(),
+  };
+}
+
+class AppOfPlugin extends CoordinatedOperations {
+  readonly #target: AppTarget;
+  readonly #gate: AppGate;
+
+  constructor(target: AppTarget, gate: AppGate) {
+    super();
+    this.hostLog = target.log;
+    this.#target = target;
+    this.#gate = gate;
+  }
+
+  async publish<Topic extends TopicRef>(
+    topic: Topic,
+    events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
+  ): Promise<void> {
+    const kept = this.#kept(events);
+    await this.#gate.call(() => this.#target.topics.publish(topic, kept));
+  }
+
+  async request<Topic extends TopicRef>(
+    topic: Topic,
+    event: EventInitOf<Topic>,
+    options: RequestOptions = {},
+  ): Promise<ReplyOf<Topic>> {
+    const kept = this.#kept(event);
+    const send = (started: () => RequestOptions) =>
+      this.#gate.call(() => this.#target.topics.request(topic, kept, started()));
+    return await (this.#gate.holdsCalls ? requestAfterStart({ ...options }, send) : send(() => options));
+  }
+
+  /** Like `Runtime.events`. */
+  events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
+    return this.#observable(`topic ${topicName(topic)}`, () =>
+      this.#gate.readToEnd(this.#target.topics.events(topic, options)),
+    );
+  }
+
+  /** Like `Runtime.consume`. */
+  consume<Topic extends TopicRef, Result, Batch extends ConsumeBatch | undefined = undefined>(
+    topic: Topic,
+    options: ConsumeOptions<Batch>,
+    work: ConsumeWork<Topic, Batch, Result>,
+  ): Observable<ConsumeResult<Result>> {
+    checkConsume(options, work);
+    return this.#observable(`consumer ${options.group}`, () => this.#target.topics.consume(topic, options, work));
+  }
+
+  /** Like `Runtime.consumer`. */
+  consumer<Topic extends TopicRef, Ack extends 'auto' | 'manual' = 'auto'>(
+    topic: Topic,
+    options: ConsumerOptions & { readonly ack?: Ack },
+  ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
+    return this.#gate.call(() => this.#target.topics.consumer<Topic, Ack>(topic, options));
+  }
+
+  /** Like `App.client`. */
+  client(options: ClientOptions = {}): Promise<ObservableClient> {
+    return this.#gate.call(async () => await (await this.coordinator()).client(options));
+  }
+
+  /** Like `App.page`. */
+  page(options: AppPageOptions): (request: Request) => Promise<Response> {
+    checkPageOptions(options);
+    return (request) => this.#gate.call(() => this.#target.servePage(request, options));
+  }
+
+  /** Like `Runtime.status`. */
+  status(): Promise<RuntimeStatus> {
+    return this.perform('status', {});
+  }
+
+  deadLetters(pipeline?: string): Promise<readonly DeadLetter[]> {
+    return this.perform('deadLetters', { pipeline });
+  }
+
+  async close(): Promise<void> {
+    throw new TypeError('a plugin cannot close its app, which stops with the process');
+  }
+
+  /** Like `App.leader`. */
+  override leader(path: string): Observable<boolean> {
+    const changes = super.leader(path);
+    return this.#observable(`election ${path}`, () => changes, false);
+  }
+
+  /** Like `App.members`. */
+  override members<Data = unknown>(path: string, options?: { readonly as?: Data }) {
+    const lists = super.members(path, options);
+    return this.#observable(`group ${path}`, () => lists);
+  }
+
+  /** @internal */
+  protected override watching<Item>(values: Observable<Item>): Observable<Item> {
+    return this.#gate.whileRunning(() => values);
+  }
+
+  /** @internal */
+  protected override guardCall<Result>(
+    call: () => Promise<Result>,
+    early?: (runtime: CoordinatedOperations) => Promise<Result>,
+  ): Promise<Result> {
+    return early === undefined ? this.#gate.call(call) : early(this);
+  }
+
+  /** @internal */
+  protected coordinator(): Promise<Coordinator> {
+    return this.#target.coordinator();
+  }
+
+  /** @internal */
+  protected override get seams(): Required<Seams> {
+    return this.#target.seams;
+  }
+
+  /** @internal */
+  protected perform<Name extends OperationName>(
+    name: Name,
+    params: ParamsOf<Name>,
+    signal?: AbortSignal,
+  ): Promise<ResultOf<Name>> {
+    return this.#gate.call(() => this.#target.perform(name, params, signal));
+  }
+
+  /** @internal */
+  protected observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
+    return this.#observable(`pipeline ${propertiesOf(params).pipeline}`, () => this.#target.observe(name, params));
+  }
+
+  /** @internal For `runsOf`. */
+  protected get configuredPipelines() {
+    return this.#target.pipelines()?.config.pipelines;
+  }
+
+  /** @internal For `runsOf`. */
+  protected keepsInstances(topic: string): boolean {
+    return this.#target.pipelines()?.keepsInstances(topic) === true;
+  }
+
+  /** @internal For `runsOf`. */
+  protected newEventId(): string | undefined {
+    return this.#target.newEventId?.();
+  }
+
+  #observable<Item>(what: string, create: () => Observable<Item>, last?: Item): Observable<Item> {
+    return this.#gate.guarded(what, this.#gate.whileRunning(create, last));
+  }
+
+  /** The runtime would copy the data of a waiting call too late (E376). */
+  #kept<Events>(events: Events): Events {
+    return this.#gate.holdsCalls ? copyGiven(events) : events;
+  }
+}
