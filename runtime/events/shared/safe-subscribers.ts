@@ -28,7 +28,13 @@ interface SafetyOptions {
 }
 
 export function withSafeSubscribers<Item>(source: Observable<Item>, options: SafetyOptions): Observable<Item> {
-  return new SafeObservable(options, (subscriber) => {
+  // A handle's `get$` builds its observable with the constructor of ours, and passes only `subscribe`.
+  class Safe extends SafeObservable<Item> {
+    constructor(subscribe: (subscriber: Subscriber<Item>) => Subscription) {
+      super(options, subscribe);
+    }
+  }
+  return new Safe((subscriber) => {
     const report = reporterOf(options);
     return source.subscribe({
       next: (item) => catchUnhandled(() => subscriber.next(item), report),

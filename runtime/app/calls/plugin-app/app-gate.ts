@@ -37,7 +37,7 @@ export class AppGate {
   }
 
   enter(phase: AppPhase): void {
-    this.#hasFailed = phase === 'ended' && this.#waitingCalls.length > 0;
+    if (phase === 'ended' && this.holdsCalls) this.#dropCalls();
     this.#phase = phase;
     if (phase === 'ended') this.#ending.abort();
     if (phase !== 'loaded') for (const begin of this.#waitingSubscriptions.splice(0)) begin();
@@ -47,7 +47,7 @@ export class AppGate {
   /** Makes the call after the start. Calls keep their order. */
   async call<Result>(act: () => Promise<Result>): Promise<Result> {
     if (this.#hasFailed)
-      throw new RuntimeConnectionError('CLOSED', `plugin ${this.#plugin} has not started, so its call was not made`);
+      throw new RuntimeConnectionError('CLOSED', `plugin ${this.#plugin} has not started, so it cannot call its app`);
     if (!this.holdsCalls) return await act();
     const result = new Promise<Result>((resolve) => this.#waitingCalls.push(() => resolve(this.call(act))));
     // We don't refuse it, because the hook may be racing it against a timer.
@@ -91,6 +91,14 @@ export class AppGate {
     if (this.#readers.size === 0 || (await settlesWithin(Promise.all(this.#readers), DELIVER_WITHIN_MS))) return;
     const cause = `they were not read within ${DELIVER_WITHIN_MS} ms of the stop`;
     this.#seams.log.warn(`a subscriber of plugin ${this.#plugin} may miss the last events: ${cause}`);
+  }
+
+  /** They never settle. Nobody awaits a call in `apply`, so its rejection would end the process, and hide why the start has failed. */
+  #dropCalls(): void {
+    const { length } = this.#waitingCalls.splice(0);
+    this.#hasFailed = true;
+    if (length > 0)
+      this.#seams.log.warn(`plugin ${this.#plugin} has not started, so its waiting calls are dropped: ${length}`);
   }
 
   /** The end cuts it short, so that a failed subscription completes with the others. */

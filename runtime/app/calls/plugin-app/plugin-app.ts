@@ -35,18 +35,17 @@ import type { EventsOptions } from '../../services/observers/typed-events.ts';
 import { CoordinatedOperations } from '../coordination/coordinated-operations.ts';
 import type { Coordinator } from '../coordination/coordinator.ts';
 import { type AppPageOptions, checkPageOptions } from '../operations/page-options.ts';
-import type { RuntimeOperations } from '../operations/runtime-operations.ts';
 import { requestAfterStart } from '../operations/start-wait.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
 import { AppGate } from './app-gate.ts';
 
 type TopicCall = 'publish' | 'request' | 'events' | 'consume' | 'consumer';
-type CoordinationCall = 'get' | 'set' | 'watch' | 'lock' | 'leader' | 'members' | 'client';
-type PublicCall = Exclude<keyof RuntimeOperations, 'close'> | TopicCall | CoordinationCall | 'page';
+/** Beside `close`, these are only for `runsOf`. */
+type HiddenCall = 'close' | `peek${string}` | 'pauseAbsent' | 'removeRuns' | 'raiseFormat' | `commandRun${string}`;
 
 // `core` cannot import these types, so it declares the interface without members.
 declare module '../../../../core/hooks/define.ts' {
-  interface PluginApp extends Pick<AppOfPlugin, PublicCall> {}
+  interface PluginApp extends Omit<AppOfPlugin, HiddenCall> {}
 }
 
 /** What a runtime or a test topology gives to the apps of its plugins. */

@@ -18,7 +18,7 @@ export type AppPhase = 'loaded' | 'connected' | 'started' | 'ended';
 /** One plugin's app, as the runtime sees it. */
 export interface AppControl {
   readonly app: PluginApp;
-  /** Phases may be skipped. */
+  /** If the start fails, `ended` comes early. */
   enter?(phase: AppPhase): void;
   /** Resolves once its subscribers have the last events of the closed topics. Never rejects. */
   untilDelivered?(): Promise<unknown>;
@@ -53,27 +53,31 @@ export function refusingApps(where: string): PluginApps {
 }
 
 class AppSlot {
-  phase: AppPhase = 'loaded';
   /** Null until the plugin reads its app. */
   control: AppControl | null = null;
-  readonly plugin: string;
+  readonly #phases: AppPhase[] = [];
+  readonly #plugin: string;
   readonly #create: CreateApp;
 
   constructor(plugin: string, create: CreateApp) {
-    this.plugin = plugin;
+    this.#plugin = plugin;
     this.#create = create;
+  }
+
+  get phase(): AppPhase {
+    return this.#phases.at(-1) ?? 'loaded';
   }
 
   get app(): PluginApp {
     if (this.control === null) {
-      this.control = this.#create(this.plugin);
-      this.control.enter?.(this.phase);
+      this.control = this.#create(this.#plugin);
+      for (const phase of this.#phases) this.control.enter?.(phase);
     }
     return this.control.app;
   }
 
   enter(phase: AppPhase): void {
-    this.phase = phase;
+    this.#phases.push(phase);
     this.control?.enter?.(phase);
   }
 }
