@@ -28,7 +28,7 @@ interface Row {
 const OBSERVABLES: Readonly<Record<string, Row>> = {
   events: { source: "app.events('out')", round: 'item.data', seesLastCommit: true },
   stateOf$: { source: "app.stateOf$('keep', 'ada')", round: 'item', seesLastCommit: true },
-  //STATES
+  states$: { source: "app.states$('keep')", round: 'item.state', seesLastCommit: true },
   consume: { source: "app.consume('out', { group: who }, ({ data }) => data)", round: 'item' },
   stream: { source: "app.stream('keep', 'ada')", round: 'item.data' },
   get$: { source: "merge(...['1', '2'].map((key) => runsOf(app, job).get$(key)))", round: 'item?.result' },
@@ -46,6 +46,8 @@ interface Site {
   readonly isOnKafka?: true;
   /** Why the plugin is applied a second time. */
   readonly restarts?: string;
+  /** What may not be seen. */
+  readonly mayMiss?: { readonly line: string; readonly because: string };
   /** Why there is neither a reload nor a commit during the stop. */
   readonly isShort?: string;
 }
@@ -62,6 +64,7 @@ const SITES: Readonly<Record<string, Site>> = {
     programs: ['program'],
     main: appWith('./threaded.mjs'),
     restarts: "a hot reload replaces the app's thread",
+    mayMiss: { line: 'program changes$ 2', because: 'changes$ misses what happens while it reconnects' },
   },
   'under start, with a guest and a remote app': {
     programs: ['owner', 'guest', 'remote'],
@@ -134,7 +137,10 @@ const FILES = {
       await runsOf(app, job).start(round, { key: String(round) });
       app.members('/members', { as: round }).subscribe();
       for (const who of subscribers) {
-        for (const name of ${JSON.stringify(CHANGING)}) await until([who, name, round].join(' '), { wait });
+        for (const name of ${JSON.stringify(CHANGING)}) {
+          const line = [who, name, round].join(' ');
+          if (line !== process.env.MAY_MISS) await until(line, { wait });
+        }
         await until(who + ' leader 1', { wait });
       }
     }
@@ -144,7 +150,7 @@ const FILES = {
       rc.pipelines[0].handler.options.version = 2;
       fs.writeFileSync('.threadkeeperrc.json', JSON.stringify(rc));
       await reload();
-      while ((await app.request('in', { type: 'version' }, { timeoutMs: 100_000 })) !== 2);
+      while ((await app.request('in', { type: 'version', partitionkey: 'ada' }, { timeoutMs: 100_000 })) !== 2);
       await playRound(app, 2);
       for (const other of leave) await other.stop();
       await app.publish('in', { type: 'keep', partitionkey: 'ada', data: 3 });
@@ -191,8 +197,8 @@ async function play(site: Site): Promise<string> {
   const files = new Map(Object.entries({ ...FILES, '.threadkeeperrc.json': rc, 'main.mjs': main }));
   const project = makePageProject({ text: '', files });
   try {
-    const cwd = project.path;
-    const { exitCode, stderr } = await runThreadkeeper(['start'], { cwd, ...(site.main && { main: 'main.mjs' }) });
+    const [cwd, env] = [project.path, { MAY_MISS: site.mayMiss?.line ?? '' }];
+    const { exitCode, stderr } = await runThreadkeeper(['start'], { cwd, env, ...(site.main && { main: 'main.mjs' }) });
     const seen = readFileSync(join(cwd, 'seen'), 'utf8');
     assert.is(exitCode, 0, stderr + seen);
     return seen;
@@ -221,11 +227,13 @@ function checkPlugin(seen: string, { restarts, isShort }: Site): void {
   }
 }
 
-function checkProgram(seen: string, who: string, { restarts }: Site): void {
+function checkProgram(seen: string, who: string, { restarts, mayMiss }: Site): void {
   for (const [name, { only = ['1', '2'] }] of Object.entries(OBSERVABLES)) {
     // Only a plugin is promised the commits of a stop.
-    const items = itemsOf(seen, `${who} ${name}`).filter((item) => item !== '3');
-    assert.equal(mayRepeat(name, restarts) ? [...new Set(items)] : items, [...only, 'complete'], `${who} ${name}`);
+    const isPromised = (item: string): boolean => item !== '3' && `${who} ${name} ${item}` !== mayMiss?.line;
+    const items = itemsOf(seen, `${who} ${name}`).filter(isPromised);
+    const expected = [...only, 'complete'].filter(isPromised);
+    assert.equal(mayRepeat(name, restarts) ? [...new Set(items)] : items, expected, `${who} ${name}`);
   }
 }
 

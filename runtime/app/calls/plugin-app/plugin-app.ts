@@ -6,6 +6,7 @@
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import { copyGiven } from '../../../../core/events/envelope/data-copy.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
+import type { StateUpdate, StateUpdatesOptions } from '../../../../core/events/state/state-updates.ts';
 import {
   type EventInitOf,
   type EventOf,
@@ -154,6 +155,11 @@ class AppOfPlugin extends CoordinatedOperations {
 
   async close(): Promise<void> {
     throw new TypeError('a plugin cannot close its app, which stops with the process');
+  }
+
+  /** Like `App.states$`. */
+  override states$<State = unknown>(pipeline: string, options?: StateUpdatesOptions): Observable<StateUpdate<State>> {
+    return this.#gate.guarded(`pipeline ${pipeline}`, super.states$<State>(pipeline, options));
   }
 
   /** Like `App.leader`. */
