@@ -1,5 +1,5 @@
 // timeout: 900s
-/** `send` with `start` takes the last release's data to format 14, once no process of that release needs it (E122). */
+/** `send` with `start` takes data to format 14, once no process that lacks this format needs it (E122). */
 
 import { renameSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,12 +7,12 @@ import { pathToFileURL } from 'node:url';
 import { type AppOptions, start } from 'threadkeeper';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
-import { builtRelease, entryFile, THIS_CHECKOUT } from '../support/releases.ts';
+import { builtUnnumbered, entryFile, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 const t = suite('release/data-format', { timeoutMs: 400_000 });
-const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease() };
+const ROOTS = { new: THIS_CHECKOUT, old: await builtUnnumbered() };
 const START = { start: { data: null } };
 const log = (): void => {};
 const cleanUps: (() => unknown)[] = [];
@@ -38,7 +38,7 @@ async function started(age: keyof typeof ROOTS, options: AppOptions) {
   return { app, runs: runsOf(app, echo) };
 }
 
-t('a web process raises the format only after its worker is upgraded, and the last release then refuses', async () => {
+t('a web process raises the format only after its worker is upgraded, and the old build then refuses', async () => {
   let folder = newFolder();
   // In one process, all apps of a folder share the code of the first. So the data moves before each start.
   const moved = (): string => {

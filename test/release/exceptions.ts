@@ -1,4 +1,7 @@
-/** Where a change may differ from the last release. Empty this list when `LAST_RELEASE` moves on. */
+/** The one list of expected differences from release 0.1.0. Empty it when `LAST_RELEASE` moves on. */
+
+import type { ProgramName } from './behaviour/programs.ts';
+import type { Lines } from './behaviour/trace.ts';
 
 interface Exception {
   /** An old test as `suite: title`, or a line that the comparison of types prints. */
@@ -6,7 +9,24 @@ interface Exception {
   readonly reason: `${'a corrected wrong result' | 'a reworded message' | 'a moved internal path'}: ${string}`;
 }
 
-export const EXCEPTIONS: readonly Exception[] = [
+export interface Correction {
+  readonly program: ProgramName;
+  readonly reason: `a corrected wrong result: ${string}`;
+  /** Turns the release's lines for one subject into exactly those that are right. */
+  correct(lines: Lines): Lines;
+}
+
+export const EXCEPTIONS: readonly (Exception | Correction)[] = [
+  {
+    program: 'repeats',
+    reason: 'a corrected wrong result: an exact copy in one publish counts once',
+    correct: withoutBookedCopies,
+  },
+  {
+    program: 'propagators',
+    reason: "a corrected wrong result: an error of a propagator's publish never calls the handler again",
+    correct: withOneCall,
+  },
   {
     what: 'plugins/workflow, repeats: a run takes each event of one publish, and none of its repeat',
     reason: 'a corrected wrong result: an exact copy in one publish counts once',
@@ -16,3 +36,27 @@ export const EXCEPTIONS: readonly Exception[] = [
     reason: 'a corrected wrong result: an exact copy in one publish counts once',
   },
 ];
+
+function withoutBookedCopies(lines: Lines): Lines {
+  return lines.filter((line, at) => {
+    const published =
+      lines
+        .slice(0, at)
+        .findLast((one) => one.startsWith('publish'))
+        ?.split(' ') ?? [];
+    const copies = published.filter((payment) => line.startsWith(`book ${payment}`));
+    return copies.length < 2 || lines.indexOf(line) === at;
+  });
+}
+
+/** The order succeeds. If the errors last, the emitted event is the dead letter. */
+function withOneCall(lines: Lines): Lines {
+  const [situation = '', call] = lines;
+  if (call !== 'handle') return lines;
+  if (situation === 'at-least-once with one error') return lines.toSpliced(1, 1);
+  if (situation !== 'at-least-once with lasting errors') return lines;
+  const cause = { hook: 'emit', message: '<<no broker>>' };
+  const letter = JSON.stringify({ attempts: 1, cause, pipeline: 'orders', topic: 'audit', type: 'placed' });
+  const letters = lines.filter((line) => line.startsWith('dead letter')).map(() => `dead letter ${letter}`);
+  return [situation, call, 'request gives ok', 'state placed', ...letters];
+}

@@ -1,12 +1,12 @@
 // timeout: 1200s
-/** A web process of the last release with this worker, and the reverse. */
+/** A web process of release 0.1.0 with this worker, and the reverse. */
 
 import { join } from 'node:path';
 import { defineWorkflow, runsOf } from 'threadkeeper/workflow';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
-import { builtRelease, THIS_CHECKOUT } from '../support/releases.ts';
+import { builtRelease, builtUnnumbered, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
@@ -14,8 +14,9 @@ import { appOf } from './mixed-app.ts';
 
 const t = suite('release/mixed-processes', { timeoutMs: 400_000 });
 const main = join(import.meta.dirname, 'mixed-app.js');
-const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease() };
+const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease(), unnumbered: await builtUnnumbered() };
 
+type Age = keyof typeof ROOTS;
 type Web = Awaited<ReturnType<typeof appOf>>;
 const cleanUps: (() => unknown)[] = [];
 
@@ -40,6 +41,8 @@ async function useEveryCall({ jobs, flows }: Web, prefix: string): Promise<void>
     ['done', 'cancelled'],
   );
   assert.ok((await jobs.counts()).cancelled > 0);
+  assert.is((await collect(jobs.list({ prefix, reverse: true }))).at(-1)?.key, key);
+  assert.is(await jobs.remove(key), 1);
   await flows.start(null, { key: `waiting-${prefix}` });
   await flows.send(`waiting-${prefix}`, 'approved', 'ada');
   assert.is(await flows.result(`waiting-${prefix}`), 'ada');
@@ -68,38 +71,43 @@ async function checkRuns({ app, flows }: Web): Promise<void> {
   assert.equal([misfit?.keys, (await checkAs('added')).checked], [['waiting'], 0]);
 }
 
+async function openSite(webAge: Age, workerAge: Age) {
+  const { path: cwd, remove } = makeTemporaryDirectory('mixed');
+  cleanUps.push(remove);
+  const [port] = await findFreePorts(1);
+  const launch = async (): Promise<ThreadkeeperProcess> => {
+    const worker = new ThreadkeeperProcess([ROOTS[workerAge], String(port)], { cwd, main });
+    cleanUps.push(() => worker.kill9());
+    await eventually(() => worker.stdout.includes('working'), { withinMs: 120_000 }).catch(() =>
+      assert.unreachable(worker.stderr),
+    );
+    return worker;
+  };
+  const connect = async (options: object): Promise<Web> => {
+    const web = await appOf(ROOTS[webAge], {
+      env: {},
+      signals: false,
+      log: (_, text) => console.log(text),
+      ...options,
+    });
+    cleanUps.push(() => web.app.stop());
+    return web;
+  };
+  const worker = await launch();
+  const guest = await connect({ cwd, pipelines: false });
+  const remote = await connect({
+    cwd: join(cwd, 'web'),
+    remote: { url: `http://127.0.0.1:${port}`, password: 'secret' },
+  });
+  return { worker, launch, guest, remote };
+}
+
 for (const [webAge, workerAge] of [
   ['old', 'new'],
   ['new', 'old'],
 ] as const)
   t(`the ${webAge} web process works with the ${workerAge} worker, also after a kill`, async () => {
-    const { path: cwd, remove } = makeTemporaryDirectory('mixed');
-    cleanUps.push(remove);
-    const [port] = await findFreePorts(1);
-    const launch = async (): Promise<ThreadkeeperProcess> => {
-      const worker = new ThreadkeeperProcess([ROOTS[workerAge], String(port)], { cwd, main });
-      cleanUps.push(() => worker.kill9());
-      await eventually(() => worker.stdout.includes('working'), { withinMs: 120_000 }).catch(() =>
-        assert.unreachable(worker.stderr),
-      );
-      return worker;
-    };
-    const connect = async (options: object): Promise<Web> => {
-      const web = await appOf(ROOTS[webAge], {
-        env: {},
-        signals: false,
-        log: (_, text) => console.log(text),
-        ...options,
-      });
-      cleanUps.push(() => web.app.stop());
-      return web;
-    };
-    const worker = await launch();
-    const guest = await connect({ cwd, pipelines: false });
-    const remote = await connect({
-      cwd: join(cwd, 'web'),
-      remote: { url: `http://127.0.0.1:${port}`, password: 'secret' },
-    });
+    const { worker, launch, guest, remote } = await openSite(webAge, workerAge);
     await useEveryCall(guest, 'guest/');
     await useEveryCall(remote, 'remote/');
 
@@ -107,7 +115,6 @@ for (const [webAge, workerAge] of [
     for (const web of [guest, remote]) {
       await readByPhase(web);
       if (workerAge === 'old') await checkRuns(web);
-      if (workerAge === 'old') await tryNewCalls(web);
     }
     await worker.kill9();
     for (const data of [1, 2]) await guest.jobs.start(data, { key: 'meanwhile', id: 'once' });
@@ -117,5 +124,17 @@ for (const [webAge, workerAge] of [
     assert.is(await remote.flows.result('waiting'), 'later');
     await useEveryCall(guest, 'later/');
   });
+
+t('a worker that lacks a call says so, and serves the others', async () => {
+  const { guest, remote } = await openSite('new', 'unnumbered');
+  await guest.jobs.start(1, { key: 'guest/done' });
+  assert.is(await remote.jobs.result('guest/done'), 1);
+  await guest.flows.start(null, { key: 'waiting' });
+  for (const web of [guest, remote]) {
+    await readByPhase(web);
+    await checkRuns(web);
+    await tryNewCalls(web);
+  }
+});
 
 t.run();

@@ -1,4 +1,4 @@
-/** Which of the last release's tests run against a change. The paths and names are those of that release. */
+/** Which of the tests of release 0.1.0 run against a change. The paths and names are those of that release. */
 
 const MANUAL = ['programs/pages', 'programs/first-pages', 'programs/guides', 'programs/built-in-plugins'];
 
@@ -6,7 +6,6 @@ const EXAMPLES = [
   'programs/examples',
   'programs/plugin-template',
   'programs/deploy-app',
-  'install/agent',
   'install/jobs',
   'install/order-workflow',
   'install/service',
@@ -26,43 +25,63 @@ const BEHAVIOUR = [
   'scenario/connect-runtime',
   'scenario/define-app',
   'scenario/first-mistakes',
+  'scenario/generator-contract',
   'scenario/graceful-stop',
   'scenario/inline-plugins',
   'scenario/key-state',
   'scenario/live-concurrency',
   'scenario/observables',
   'scenario/own-calls',
+  'scenario/own-propagator',
   'scenario/page-api',
   'scenario/renamed-readers',
   'scenario/runtime-operations',
   'scenario/task-threads',
   'scenario/typed-topics',
+  'unit/plugins/job/deployed-settings',
+  'unit/plugins/job/removal',
   'unit/plugins/job/schedule',
   'unit/plugins/job/selections',
   'unit/plugins/job/starts',
+  'unit/plugins/workflow/changed-match',
+  'unit/plugins/workflow/check',
   'unit/plugins/workflow/children',
   'unit/plugins/workflow/handle',
   'unit/plugins/workflow/jobs',
   'unit/plugins/workflow/mistakes',
   'unit/plugins/workflow/reads',
   'unit/plugins/workflow/refused-starts',
+  'unit/plugins/workflow/repairs',
   'unit/plugins/workflow/repeats',
   'unit/plugins/workflow/rounds',
+  'unit/plugins/workflow/send-with-start',
+  'unit/plugins/workflow/typed-events',
   'unit/plugins/workflow/versioned',
   'unit/plugins/workflow/workflow',
-  'unit/runtime/app/testing/production-config',
-  'unit/runtime/app/testing/real-waits',
-  'unit/runtime/app/testing/snapshots',
-  'unit/runtime/app/testing/test-ensemble',
-  'unit/runtime/app/testing/test-topology',
+  'unit/runtime/testing/production-config',
+  'unit/runtime/testing/real-waits',
+  'unit/runtime/testing/snapshots',
+  'unit/runtime/testing/test-ensemble',
+  'unit/runtime/testing/test-topology',
 ];
 
 export const OLD_TESTS = [...MANUAL, ...EXAMPLES, ...BEHAVIOUR];
 
-/** Tests in those files that would take too much of the stage's five minutes. */
+/** The pages and examples whose paths a test computes. test-inputs.ts finds the files that it imports or names. */
+export const COMPUTED_INPUTS: Readonly<Record<string, RegExp>> = {
+  'programs/pages.test.ts': /^(README\.md|llms\.txt|docs\/(reference\/)?[^/]+)$/,
+  'programs/examples.test.ts': /^examples\/(\d\d-|plugins\/|testing\/)/,
+  'programs/plugin-template.test.ts': /^examples\/threadkeeper-plugin-template\//,
+  'programs/deploy-app.test.ts': /^examples\/deploy\/app\//,
+  'install/jobs.test.ts': /^examples\/jobs\//,
+  'install/order-workflow.test.ts': /^examples\/order-workflow\//,
+  'install/service.test.ts': /^examples\/service\//,
+  'install/shop.test.ts': /^examples\/shop\//,
+};
+
+/** Tests in those files that would take too much of the stage's three minutes. */
 export const TOO_SLOW = [
-  'install/agent: in a browser, the screen ends with the stored answer after a reload, a stop, a deploy and a retry',
-  'install/agent: 200 turns outlast deploys, a rename, kills, a lost disk, a 429 and an erase (seed 1)',
+  'install/service: with ownThread, a kill of that thread loses nothing, and a deploy and a stop also repeat nothing',
   'install/service: it runs as a remote web process and a worker, which outlives the web process',
   'install/service: a version that adds a topic waits beside the old one, and then has the lead and all work',
 ];

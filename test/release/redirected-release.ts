@@ -10,7 +10,7 @@ import { commandFile, entriesOf, entryFile, manifestOf } from '../support/releas
 import { BORROWED, SHORTCUTS } from './old-tests.ts';
 
 const COPIED = /^(tsconfig\.json|.*\.md|llms\.txt|docs|examples|test)$/;
-const PRODUCT_IMPORT = /^import (.+) from ['"]((?:\.\.\/|#tested\/)+(?:core|runtime|plugins)\/.+)['"];$/gm;
+const PRODUCT_IMPORT = /^import ([^;]+?) from ['"]((?:\.\.\/|#tested\/)+(?:core|runtime|plugins)\/.+)['"];$/gm;
 
 interface Folders {
   readonly release: string;

@@ -1,6 +1,6 @@
 // timeout: 900s
 /**
- * An upgrade can be rolled back (E122). The last release and this build take turns on one data directory, and each finishes the work that
+ * An upgrade can be rolled back (E122). Release 0.1.0 and this build take turns on one data directory, and each finishes the work that
  * the other has left open. If you store something in a new way, leave an example of it open here.
  */
 
@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
-import { builtRelease, THIS_CHECKOUT } from '../support/releases.ts';
+import { builtRelease, builtUnnumbered, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
@@ -17,6 +17,7 @@ import { appOf, CALLS_FILE, type Deploy, KEEP_MS } from './rollback-app.ts';
 
 const t = suite('release/rollback', { timeoutMs: 400_000 });
 const main = join(import.meta.dirname, 'rollback-app.js');
+const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease(), unnumbered: await builtUnnumbered() };
 const ENDS = { stop: 'SIGTERM', kill: 'SIGKILL' } as const;
 const RENAMED = { child: { name: 'shipment', formerly: 'parcel' } };
 
@@ -35,10 +36,9 @@ t.after.each(async () => {
   folder.remove();
 });
 
-async function deploy(age: 'old' | 'new', more: Partial<Deploy> = {}): Promise<Web> {
+async function deploy(age: keyof typeof ROOTS, more: Partial<Deploy> = {}): Promise<Web> {
   const [port = 0] = await findFreePorts(1);
-  const root = age === 'old' ? await builtRelease() : THIS_CHECKOUT;
-  const wanted = { root, port, number: ++deploys, child: { name: 'parcel' }, ...more };
+  const wanted = { root: ROOTS[age], port, number: ++deploys, child: { name: 'parcel' }, ...more };
   const remote = { url: `http://127.0.0.1:${port}` };
   const web = await appOf(wanted, { cwd: join(folder.path, 'web'), remote, env: {}, signals: false });
   const worker = new ThreadkeeperProcess([JSON.stringify(wanted)], { cwd: folder.path, main });
@@ -91,7 +91,7 @@ async function finishJobs({ mails, reports }: Web): Promise<void> {
   const last = deploys - 1;
   assert.is(await mails.result(`${last}/done`), last);
   assert.is((await mails.get(`${last}/later`))?.phase, 'delayed');
-  // The last release changes the store of keys, but not its index of phases.
+  // The unnumbered build changes the store of keys, but not its index of phases.
   assert.equal(
     (await collect(mails.list({ phase: 'delayed' }))).map(({ key }) => key),
     [`${last}/backoff`, `${last}/later`],
@@ -139,9 +139,15 @@ async function finishRuns({ orders, children }: Web, { of = deploys - 1, childNa
   );
 }
 
+/** The unnumbered build would refuse the data if a start had raised its format. */
+const TURNS = {
+  stop: ['old', 'new', 'old', 'new', 'unnumbered', 'new'],
+  kill: ['old', 'new', 'old', 'new'],
+} as const;
+
 for (const how of ['stop', 'kill'] as const)
   t(`open jobs and runs survive an upgrade, a rollback and another upgrade, each after a ${how}`, async () => {
-    for (const age of ['old', 'new', 'old', 'new'] as const) {
+    for (const age of TURNS[how]) {
       const web = await deploy(age);
       if (deploys > 1) await Promise.all([finishJobs(web), finishRuns(web)]);
       await Promise.all([openJobs(web), openRuns(web)]);
@@ -194,7 +200,7 @@ t(
   },
 );
 
-t('the last release continues the runs of a workflow that this build has renamed', async () => {
+t('the release continues the runs of a workflow that this build has renamed', async () => {
   await openRuns(await deploy('old'));
   await end('stop');
   const upgraded = await deploy('new', RENAMED);
@@ -207,10 +213,10 @@ t('the last release continues the runs of a workflow that this build has renamed
   await untilPhase(back.children(), 'by its old name', 'suspended');
 });
 
-t('the old name reaches a workflow that the last release has renamed', async () => {
+t('the old name reaches a workflow that the unnumbered build has renamed', async () => {
   await openRuns(await deploy('old'));
   await end('stop');
-  await deploy('old', RENAMED);
+  await deploy('unnumbered', RENAMED);
   await end('stop');
   await finishRuns(await deploy('new', { child: { name: 'shipment' } }), { of: 1 });
 });

@@ -1,25 +1,25 @@
 /** Earlier releases, built from the git history, and the public files of any build. Only the tests in test/release need the history. */
 
-import { execFile, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { promisify } from 'node:util';
 import { makeOnce } from './made-once.ts';
+import { buildPackage, buildPlainModules } from './old-builds.ts';
 
 export const THIS_CHECKOUT = resolve(import.meta.dirname, '../../..');
-/** A commit, or the folder of a built checkout. */
-export const LAST_RELEASE = process.env.LAST_RELEASE ?? '167dc9f3';
+/** Release 0.1.0. The variable may name another commit, or the folder of a built checkout. */
+export const LAST_RELEASE = process.env.LAST_RELEASE ?? '7c9b0a44';
+/** The build before 0.1.0. It lacks data format 14, the index of phases and some calls, so it shows how we treat such a process. */
+export const UNNUMBERED = '167dc9f3';
 
 const BUILDS = join(THIS_CHECKOUT, 'dist/releases');
-const run = promisify(execFile);
 
 type ExportTarget = string | { readonly [condition: string]: ExportTarget };
 
 interface Manifest {
   readonly bin: Readonly<Record<string, string>>;
   readonly exports: Readonly<Record<string, ExportTarget>>;
-  readonly dependencies?: Readonly<Record<string, string>>;
-  readonly devDependencies?: Readonly<Record<string, string>>;
+  readonly scripts: Readonly<Record<string, string>>;
 }
 
 export function manifestOf(root: string): Manifest {
@@ -55,17 +55,25 @@ export function isAvailable(release: string): boolean {
 
 /** The folder of a built release, with its tests. A commit is built once, into dist/releases. Do not write there. */
 export async function builtRelease(release = LAST_RELEASE): Promise<string> {
-  if (isCheckout(release)) return resolve(release);
+  return isCheckout(release) ? resolve(release) : await builtOnce(release, '', buildPackage);
+}
+
+/** The folder of `UNNUMBERED`, which only runs: it has no types, tests or web page. */
+export function builtUnnumbered(): Promise<string> {
+  return builtOnce(UNNUMBERED, '-plain', buildPlainModules);
+}
+
+async function builtOnce(release: string, suffix: string, build: typeof buildPackage): Promise<string> {
   const hash = hashOf(release);
   if (hash === null) throw new Error(`${release} is neither a checkout nor a commit in this copy's history`);
-  const root = join(BUILDS, hash);
+  const root = join(BUILDS, hash + suffix);
   const marker = join(root, '.built');
   mkdirSync(BUILDS, { recursive: true });
   await makeOnce(
     root,
     () => existsSync(marker) && existsSync(join(root, 'node_modules')),
     async () => {
-      await build(hash, root);
+      await build({ checkout: THIS_CHECKOUT, hash, root });
       writeFileSync(marker, '');
     },
   );
@@ -80,23 +88,4 @@ function hashOf(commit: string): string | null {
   const args = ['rev-parse', '--verify', '--quiet', `${commit}^{commit}`];
   const { status, stdout } = spawnSync('git', args, { cwd: THIS_CHECKOUT, encoding: 'utf8' });
   return status === 0 ? stdout.trim() : null;
-}
-
-async function build(hash: string, root: string): Promise<void> {
-  rmSync(root, { recursive: true, force: true });
-  mkdirSync(root);
-  const archive = `${root}.tar`;
-  await run('git', ['archive', '--output', archive, hash], { cwd: THIS_CHECKOUT });
-  await run('tar', ['-xf', archive], { cwd: root });
-  rmSync(archive);
-  if (hasOurDependencies(root)) symlinkSync(join(THIS_CHECKOUT, 'node_modules'), join(root, 'node_modules'));
-  else await run('npm', ['ci', '--include=dev', '--ignore-scripts', '--prefer-offline'], { cwd: root });
-  // An outer `npm run --ignore-scripts` would turn off the build's own `postbuild`.
-  await run('npm', ['run', '--silent', '--ignore-scripts=false', 'build', '--', '--noCheck'], { cwd: root });
-}
-
-function hasOurDependencies(root: string): boolean {
-  const versionsOf = ({ dependencies, devDependencies }: Manifest) => ({ ...dependencies, ...devDependencies });
-  const ours = versionsOf(manifestOf(THIS_CHECKOUT));
-  return Object.entries(versionsOf(manifestOf(root))).every(([name, version]) => ours[name] === version);
 }

@@ -1,0 +1,23 @@
+/** `player.js ROOT` plays seeds on one build: it answers each `Play` of its parent with the trace. */
+
+import { type Play, PROGRAMS } from './programs.ts';
+import { loadBuild, Scene } from './scene.ts';
+import type { Subjects } from './trace.ts';
+
+const loading = loadBuild(process.argv[2] ?? '');
+const realNow = performance.now.bind(performance);
+
+async function traceOf({ program, seed }: Play): Promise<Subjects> {
+  const { play, isInRealTime } = PROGRAMS[program];
+  const scene = new Scene(await loading, seed);
+  // Even on a virtual clock, the product yields after some real time. The machine's load would then decide what runs first.
+  const startMs = realNow();
+  performance.now = isInRealTime ? realNow : () => startMs;
+  await play(scene);
+  await scene.close();
+  return scene.trace.subjects;
+}
+
+// A program that throws ends this process, which fails its comparison.
+process.on('message', async (play: Play) => process.send?.(await traceOf(play)));
+process.on('disconnect', () => process.exit());

@@ -1,0 +1,27 @@
+/** The seeded programs that both builds play. They may use only what the release has. */
+
+import { playApps } from './programs/apps.ts';
+import { playHandlers } from './programs/handlers.ts';
+import { playJobs } from './programs/jobs.ts';
+import { playOperators } from './programs/operators.ts';
+import { playPropagators } from './programs/propagators.ts';
+import { playRepeats } from './programs/repeats.ts';
+import { playWorkflows } from './programs/workflows.ts';
+
+/** `seeds` is how many CI plays. */
+export const PROGRAMS = {
+  handlers: { play: playHandlers, seeds: 5, isInRealTime: false },
+  jobs: { play: playJobs, seeds: 3, isInRealTime: false },
+  workflows: { play: playWorkflows, seeds: 4, isInRealTime: false },
+  operators: { play: playOperators, seeds: 6, isInRealTime: false },
+  propagators: { play: playPropagators, seeds: 3, isInRealTime: false },
+  repeats: { play: playRepeats, seeds: 2, isInRealTime: false },
+  apps: { play: playApps, seeds: 1, isInRealTime: true },
+} as const;
+
+export type ProgramName = keyof typeof PROGRAMS;
+
+export interface Play {
+  readonly program: ProgramName;
+  readonly seed: number;
+}
