@@ -12,6 +12,7 @@ import {
   isTerminalClosed,
   leaveClosedTerminal,
 } from '../app/services/signals/terminal.ts';
+import { CommandHost } from '../app/start/define-app/command-host.ts';
 import {
   loadForStart,
   type OpenedRuntime,
@@ -30,6 +31,7 @@ import type { StartOptions } from './base/start-arguments.ts';
 import type { Ready } from './ready-summary.ts';
 
 const log = createLog('runtime');
+const host = new CommandHost(log);
 
 const STOP_SIGNALS = ['SIGTERM', 'SIGINT'] as const;
 /** After the stop, a plugin has this long for what it has not awaited, such as sending its last metrics. */
@@ -81,7 +83,7 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
       : null;
     await stopped;
     await reloads?.close();
-    const code = (await runtime.stop()) ? ExitCode.ok : ExitCode.failure;
+    const code = (await host.stop(opened)) ? ExitCode.ok : ExitCode.failure;
     leaveClosedTerminal();
     // Pipelines may still wait for space on a full disk, which must not delay the exit.
     if (!hasBegun) process.exit(code);
@@ -113,13 +115,13 @@ function flushOutput(): Promise<unknown> {
 }
 
 /** Without pipelines, it also takes the file of an app, whose entries lack their handlers. */
-async function open(threads: StandbyThreads, options: RuntimeOptions): Promise<OpenedRuntime> {
+async function open(threads: StandbyThreads, options: RuntimeOptions): Promise<OpenedRuntime | null> {
   const { loaded, start } = await loadForStart(options).catch(async (error: unknown) => {
     if (options.pipelines !== false) throw error;
     const { commandOptions } = await import('../app/start/define-app/app-config.ts');
     return await loadForStart(options, (await commandOptions(options.file)).adjust);
   });
-  return await openLoaded(loaded, threads, start);
+  return await host.offer({ loaded, start }, openLoaded(loaded, threads, start));
 }
 
 /** For `--join`. @returns null if the process was stopped while it waited */
@@ -135,7 +137,7 @@ async function openAsSuccessor(
   const close = (): Promise<void> => succession.close();
   void stopped.then(() => succession.leave());
   void opening.then((opened) => Promise.all([opened?.begun, stopped])).then(close, close);
-  return await opening;
+  return await host.offer(succession.start, opening);
 }
 
 /** The configuration may set the format too, but errors before it is read also need one. */

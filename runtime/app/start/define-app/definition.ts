@@ -1,10 +1,13 @@
 /** One evaluation of `defineApp`, and the apps of this thread, which outlive the modules that define them. */
 
+import { setEnvironmentData, threadId } from 'node:worker_threads';
 import type { ConfiguredPlugin, Plugin } from '../../../../core/hooks/define.ts';
 import { createLog, type Log } from '../../../kit/logger.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import type { ConnectRuntimeOptions, RemoteRuntime } from '../../calls/remote/remote-runtime.ts';
-import type { JoinOptions } from '../join/succession.ts';
+import type { LoadedConfig } from '../../config/load.ts';
+import type { JoinOptions, Start } from '../join/succession.ts';
+import type { OpenedRuntime } from '../start-runtime.ts';
 
 type AppPlugin = Plugin | ConfiguredPlugin;
 
@@ -104,6 +107,15 @@ export interface OwnThread {
   hostOf(dataDir: string, definition: Definition): AppHost;
 }
 
+/** What `threadkeeper start` runs. */
+export interface Command {
+  readonly start: Start;
+  readonly log: Log;
+  /** Null if the process is stopped while it waits for its turn. */
+  readonly opening: Promise<OpenedRuntime | null>;
+  opened: OpenedRuntime | null;
+}
+
 interface Apps {
   evaluations: number;
   byDataDir: Map<string, AppHost>;
@@ -113,6 +125,8 @@ interface Apps {
   testFolder?: string | undefined;
   /** Set on an app's own thread. */
   ownThread?: OwnThread;
+  /** Set by `threadkeeper start`. It returns undefined for another app than the command's. */
+  commandsApp?: (loaded: LoadedConfig, definition: Definition) => Promise<AppHost> | undefined;
 }
 
 const APPS = Symbol.for('threadkeeper.apps');
@@ -122,6 +136,15 @@ export function apps(): Apps {
   const scope: typeof globalThis & { [APPS]?: Apps } = globalThis;
   scope[APPS] ??= { evaluations: 0, byDataDir: new Map(), subscribed: new Set() };
   return scope[APPS];
+}
+
+/** Threads that start later send the calls of this app to the socket in `joinedAt`. A command opens that socket only on request. */
+export function tellThreads(dataDir: string, place: { readonly joinedAt: string; readonly isCommand?: true }): void {
+  setEnvironmentData(`threadkeeper.app ${dataDir}`, { ...place, thread: threadId });
+}
+
+export function isOnDisk({ config: { ensemble } }: LoadedConfig): boolean {
+  return !ensemble.inMemory && ensemble.connect === null;
 }
 
 export function wantsOwnThread(options: AppOptions): boolean {

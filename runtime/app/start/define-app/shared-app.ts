@@ -16,10 +16,11 @@
 
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { getEnvironmentData, setEnvironmentData, threadId } from 'node:worker_threads';
+import { getEnvironmentData, threadId } from 'node:worker_threads';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
+import { AdminClient } from '../../../ensemble/admin/admin-client.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { createLog, type Log } from '../../../kit/logger.ts';
 import { phases } from '../../../kit/plugin-phases.ts';
@@ -41,7 +42,16 @@ import { type GuestThread, hasPipelines, type Start, Succession } from '../join/
 import type { Supervisor } from '../own-thread/supervisor.ts';
 import { loadForStart, loadOptionsOf, type ReadyReport, warnOfIgnoredDataDir } from '../start-runtime.ts';
 import { type AppParts, adjustFor, otherPoolWarnings, readHandler, readPlugins } from './app-config.ts';
-import { type AppHost, type AppStartOptions, apps, type Definition, type Place, wantsOwnThread } from './definition.ts';
+import {
+  type AppHost,
+  type AppStartOptions,
+  apps,
+  type Definition,
+  isOnDisk,
+  type Place,
+  tellThreads,
+  wantsOwnThread,
+} from './definition.ts';
 import { guestHooks } from './guest-hooks.ts';
 import { isolatedContent, isolatedOptions, warnIfTest } from './in-tests.ts';
 import { compareApps, missingIn, outlineOf } from './second-app.ts';
@@ -88,23 +98,28 @@ interface Membership {
 
 /** Reads the configuration, and opens nothing. @throws ConfigError for an unreadable file */
 export async function hostOf(definition: Definition): Promise<AppHost> {
-  const { directory, config } = (await inspectConfig(loadOptionsOf(definition.options))).loaded;
+  const { loaded } = await inspectConfig(loadOptionsOf(definition.options));
+  const ofCommand = apps().commandsApp?.(loaded, definition);
+  if (ofCommand !== undefined) return await ofCommand;
+  const { directory, config } = loaded;
   const { dataDir } = config.ensemble;
   const { byDataDir, testFolder, ownThread } = apps();
   const testDir = testFolder === undefined ? null : join(testFolder, String(byDataDir.size));
   const host =
     byDataDir.get(dataDir) ??
     ownThread?.hostOf(dataDir, definition) ??
-    parentsApp(dataDir, definition) ??
+    parentsApp(dataDir, definition, isOnDisk(loaded)) ??
     new SharedApp(definition, { directory, dataDir, testDir });
   byDataDir.set(dataDir, host);
   return host;
 }
 
 /** A handler file may import its app. Its thread only makes calls: as a guest, it could take over from the thread that runs it. */
-export function parentsApp(dataDir: string, { options }: Definition): AppHost | null {
-  const { joinedAt, thread } = propertiesOf(getEnvironmentData(`threadkeeper.app ${dataDir}`));
+export function parentsApp(dataDir: string, { options }: Definition, usesDisk = true): AppHost | null {
+  const { joinedAt, thread, isCommand } = propertiesOf(getEnvironmentData(`threadkeeper.app ${dataDir}`));
   if (typeof joinedAt !== 'string' || thread === threadId) return null;
+  if (isCommand && !usesDisk) return null;
+  if (isCommand) void askForSocket(dataDir);
   const log = options.log ?? createLog('runtime');
   const folder = new JoinFolder(joinedAt);
   const remote = new RemoteRuntime(linkToOwner(folder, { ...options, dataDir, log }), log);
@@ -117,8 +132,18 @@ export function parentsApp(dataDir: string, { options }: Definition): AppHost | 
     },
     runtimeFor: async () => remote,
     start: async () => {},
-    stop: () => Promise.reject(new Error('only the thread that has started the app can stop it')),
+    async stop() {
+      // A command's app stops with the process.
+      if (isCommand) return true;
+      throw new Error('only the thread that has started the app can stop it');
+    },
   };
+}
+
+/** Never rejects: without the socket, the calls fail. */
+async function askForSocket(dataDir: string): Promise<void> {
+  const clients = await AdminClient.connectAll(process.pid).catch(() => []);
+  await Promise.allSettled(clients.map((client) => client.ask('join.open', { dataDir }).finally(() => client.close())));
 }
 
 export class SharedApp implements AppHost {
@@ -257,8 +282,7 @@ export class SharedApp implements AppHost {
       if (runsHere && this.#place.testDir === null) warnOfIgnoredDataDir(definition.options, inForce.loaded);
       if (runsHere) warnOfIgnoredRcFile(definition, log);
       const succession = new Succession(inForce, null, connectTimeoutMs, this.#mainThread);
-      const place = { joinedAt: succession.dataDir, thread: threadId };
-      setEnvironmentData(`threadkeeper.app ${this.#place.dataDir}`, place);
+      tellThreads(this.#place.dataDir, { joinedAt: succession.dataDir });
       const guest = runsHere ? null : await this.#threadGuest(succession);
       const joined = guest ?? new JoinedRuntime(succession);
       this.#joined = joined;

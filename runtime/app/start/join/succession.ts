@@ -430,32 +430,37 @@ export class Succession {
     try {
       const onClaim = this.#isStandIn ? this.onClaim : undefined;
       // The caller's signal is for the join, which may be long over.
-      const { runtime, begun } = await openLoaded(loaded, threads, {
+      const opened = await openLoaded(loaded, threads, {
         ...start,
         onClaim,
         isStandby: () => this.isStandby,
         signal: this.leaving,
       });
-      // Calls would otherwise wait for the next owner, and fail without the cause.
-      runtime.onDeleted((cause) => {
-        this.link.close(messageOf(cause));
-        this.#guestThread?.onDeleted(messageOf(cause));
-      });
-      const accepting = begun.then(async () => {
-        await acceptGuests(runtime, this.#folder, this.log).catch(async (error: unknown) => {
-          await runtime.close();
-          throw error;
-        });
-        const own = new OwnRoutes(runtime);
-        runtime.addEntryPoint(own);
-        if (!runtime.isStopping) this.link.direct = own;
-        this.#retryCalls();
-      });
-      return { runtime, begun: accepting };
+      return this.serve(opened);
     } catch (error) {
       if (error instanceof DirectoryInUseError || (this.leaving.aborted && error === this.leaving.reason)) return null;
       throw error;
     }
+  }
+
+  /** Leads the calls of all processes to this runtime, once it has begun. */
+  protected serve({ runtime, begun }: OpenedRuntime): OpenedRuntime {
+    // Calls would otherwise wait for the next owner, and fail without the cause.
+    runtime.onDeleted((cause) => {
+      this.link.close(messageOf(cause));
+      this.#guestThread?.onDeleted(messageOf(cause));
+    });
+    const accepting = begun.then(async () => {
+      await acceptGuests(runtime, this.#folder, this.log).catch(async (error: unknown) => {
+        await runtime.close();
+        throw error;
+      });
+      const own = new OwnRoutes(runtime);
+      runtime.addEntryPoint(own);
+      if (!runtime.isStopping) this.link.direct = own;
+      this.#retryCalls();
+    });
+    return { runtime, begun: accepting };
   }
 
   #retryCalls(): void {
