@@ -59,6 +59,7 @@ export const SLOW: readonly string[] = [
   'scenario/old-addresses',
   'scenario/open-tasks',
   'scenario/operators',
+  'scenario/plugin-app',
   'scenario/pools',
   'scenario/true-reads',
   'unit/plugins/workflow/model-queue',

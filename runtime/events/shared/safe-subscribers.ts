@@ -25,6 +25,8 @@ interface SafetyOptions {
   readonly subject: string;
   readonly log: Pick<PluginLog, 'warn'>;
   readonly clock: Pick<Clock, 'wait'>;
+  /** From then on, the source has completed. A failed subscription completes too, instead of starting again. */
+  readonly ended?: AbortSignal;
 }
 
 export function withSafeSubscribers<Item>(source: Observable<Item>, options: SafetyOptions): Observable<Item> {
@@ -69,23 +71,31 @@ class SafeObservable<Item> extends Observable<Item> {
     const observer = typeof first === 'object' && first !== null ? first : { next: first, error, complete };
     const report = reporterOf(this.#options);
     const whole = new Subscription();
-    const next = (item: Item): void => {
+    const catchThrown = (callback: () => unknown): void => {
       // The executor runs at once, and turns a throw into a rejection.
-      new Promise((resolve) => resolve(observer.next?.(item))).catch(report);
+      new Promise((resolve) => resolve(callback())).catch(report);
     };
+    const next = (item: Item): void => catchThrown(() => observer.next?.(item));
     const end = (tell: () => void): void => {
       whole.unsubscribe();
       tell();
     };
+    const { clock, ended } = this.#options;
+    const onComplete = (): void => end(() => catchThrown(() => observer.complete?.()));
+    const stopListening = (): void => ended?.removeEventListener('abort', onComplete);
     const onError = (cause: unknown): void => {
       if (observer.error) return end(() => observer.error?.(cause));
       report(cause);
       // A stopped app has no later values.
-      if (hasCode(cause, 'CLOSED')) whole.unsubscribe();
-      else pauseIn(whole, this.#options.clock, start);
+      if (hasCode(cause, 'CLOSED') || ended?.aborted) return whole.unsubscribe();
+      pauseIn(whole, clock, start);
+      if (!whole.closed) ended?.addEventListener('abort', onComplete);
     };
-    const start = (): void =>
-      whole.add(super.subscribe({ next, error: onError, complete: () => end(() => observer.complete?.()) }));
+    const start = (): void => {
+      stopListening();
+      whole.add(super.subscribe({ next, error: onError, complete: onComplete }));
+    };
+    whole.add(stopListening);
     start();
     return whole;
   }

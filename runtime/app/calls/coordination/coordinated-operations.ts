@@ -60,8 +60,8 @@ export abstract class CoordinatedOperations extends Operations {
   }
 
   /** @internal Lets a plugin's app decide when a watch begins and ends. */
-  protected watching<Item>(values: Observable<Item>): Observable<Item> {
-    return values;
+  protected watching<Item>(path: string, values: Observable<Item>): Observable<Item> {
+    return withSafeSubscribers(values, { ...this.seams, subject: `a subscription to the watch of ${path}` });
   }
 
   /** @internal */
@@ -86,10 +86,7 @@ export abstract class CoordinatedOperations extends Operations {
   watch(znode: string | ZnodeDefinition): Observable<unknown> {
     const path = typeof znode === 'string' ? znode : pathOf(znode);
     const values = typeof znode === 'string' ? this.watchPath(path) : this.#deferred((one) => one.znodes.watch(znode));
-    return withSafeSubscribers(this.watching(values), {
-      ...this.seams,
-      subject: `a subscription to the watch of ${path}`,
-    });
+    return this.watching(path, values);
   }
 
   /**

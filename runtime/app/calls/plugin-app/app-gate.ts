@@ -1,13 +1,12 @@
 /** Holds back one plugin's calls and subscriptions until their phase (plugin-apps.ts), and completes the subscriptions at its end. */
 
-import type { Clock } from '../../../../core/hooks/steps.ts';
 import { withSafeSubscribers } from '../../../events/shared/safe-subscribers.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { settlesWithin } from '../../../events/topics/consume/open-consumers.ts';
 import { endAt } from '../../../kit/end-at.ts';
 import { isAwaitedByHook } from '../../../kit/plugin-phases.ts';
 import { Observable } from '../../../kit/rxjs.ts';
-import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
+import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { AppPhase } from '../../../pipelines/base/plugins/plugin-apps.ts';
 import { RuntimeConnectionError } from '../link/http-link.ts';
 
@@ -74,7 +73,7 @@ export class AppGate {
   /** An error that the plugin does not handle is logged. RxJS would end the process, with all its pipelines. */
   guarded<Item>(what: string, source: Observable<Item>): Observable<Item> {
     const subject = `a subscription of plugin ${this.#plugin} to ${what}`;
-    return withSafeSubscribers(source, { subject, log: this.#seams.log, clock: { wait: this.#pause } });
+    return withSafeSubscribers(source, { ...this.#seams, subject, ended: this.#ending.signal });
   }
 
   /** For a source that completes by itself, after the last event of its closed topic. */
@@ -100,11 +99,4 @@ export class AppGate {
     if (length > 0)
       this.#seams.log.warn(`plugin ${this.#plugin} has not started, so its waiting calls are dropped: ${length}`);
   }
-
-  /** The end cuts it short, so that a failed subscription completes with the others. */
-  readonly #pause: Clock['wait'] = async (ms, signal) => {
-    await withAnySignal([signal, this.#ending.signal], (until) => this.#seams.clock.wait(ms, until)).catch(() =>
-      signal?.throwIfAborted(),
-    );
-  };
 }

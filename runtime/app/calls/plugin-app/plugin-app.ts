@@ -175,8 +175,8 @@ class AppOfPlugin extends CoordinatedOperations {
   }
 
   /** @internal */
-  protected override watching<Item>(values: Observable<Item>): Observable<Item> {
-    return this.#gate.whileRunning(() => values);
+  protected override watching<Item>(path: string, values: Observable<Item>): Observable<Item> {
+    return this.#observable(`the watch of ${path}`, () => values);
   }
 
   /** @internal */

@@ -50,6 +50,11 @@ export class EventFeed {
     this.#turn ??= setImmediate(() => this.#serve());
   }
 
+  /** Delivers what is buffered. */
+  flush(): void {
+    for (const entry of this.#listeners) this.#give(entry, entry.buffer.length);
+  }
+
   /** Delivers what is buffered and completes every listener. Idempotent. */
   close(): void {
     if (this.#closed) return;
