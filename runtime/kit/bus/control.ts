@@ -30,15 +30,24 @@ export interface ControlLink<Api> {
   close(): void;
 }
 
+/** Errors travel as values. Comlink's handler for them drops their fields, and we may not replace it, because the host shares it. */
+type Outcome = { readonly value: unknown } | { readonly error: PlainError };
+type Dispatch = (method: string, parameters: readonly unknown[]) => Promise<Outcome>;
+
 /** Lets the other end of the port call these methods. Ends with the port. */
 export function exposeControl(api: object, port: MessagePort): void {
-  installThrowHandler();
-  comlink.expose(api, endpointOf(port));
+  const dispatch: Dispatch = async (method, parameters) => {
+    try {
+      return { value: await Reflect.apply(Reflect.get(api, method), api, parameters) };
+    } catch (error) {
+      return { error: toPlainError(error) };
+    }
+  };
+  comlink.expose(dispatch, endpointOf(port));
 }
 
 export function openControl<Api>(port: MessagePort): ControlLink<Api> {
-  installThrowHandler();
-  const remote = comlink.wrap<Record<string, (...parameters: unknown[]) => unknown>>(endpointOf(port));
+  const dispatch = comlink.wrap<Dispatch>(endpointOf(port));
   const pending = new Map<symbol, (error: Error) => void>();
   const listeners: (() => void)[] = [];
   let isUp = true;
@@ -52,19 +61,17 @@ export function openControl<Api>(port: MessagePort): ControlLink<Api> {
   port.on('close', takeDown);
   return {
     call(method, ...parameters) {
-      const call = remote[method];
-      if (!isUp || call === undefined) return Promise.reject(new ControlDownError(method));
+      if (!isUp) return Promise.reject(new ControlDownError(method));
       const id = Symbol(method);
       return new Promise((resolve, reject) => {
-        const settle =
-          <Value>(next: (value: Value) => void) =>
-          (value: Value): void => {
-            pending.delete(id);
-            next(value);
-          };
         pending.set(id, reject);
-        // The types of a remote result cannot be checked here; both ends are compiled against the same `Api`.
-        call(...parameters).then(settle(resolve as (value: unknown) => void), settle(reject));
+        dispatch(method, parameters)
+          // The type of a remote result cannot be checked here; both ends are compiled against the same `Api`.
+          .then((outcome) =>
+            'error' in outcome ? reject(fromPlainError(outcome.error)) : resolve(outcome.value as never),
+          )
+          .catch(reject)
+          .finally(() => pending.delete(id));
       });
     },
     onDown(listener) {
@@ -75,27 +82,6 @@ export function openControl<Api>(port: MessagePort): ControlLink<Api> {
       takeDown();
     },
   };
-}
-
-let installed = false;
-
-function installThrowHandler(): void {
-  if (installed) return;
-  installed = true;
-  const original = comlink.transferHandlers.get('throw');
-  if (original === undefined) throw new Error('comlink has no handler for errors to replace');
-  comlink.transferHandlers.set('throw', {
-    canHandle: (value): value is unknown => original.canHandle(value),
-    serialize: (value) => [toPlainError(thrownValueOf(value)), []],
-    deserialize(plain: PlainError) {
-      throw fromPlainError(plain);
-    },
-  });
-}
-
-/** Comlink wraps what was thrown, so that a thrown value is never taken for a returned one. */
-function thrownValueOf(wrapped: unknown): unknown {
-  return typeof wrapped === 'object' && wrapped !== null && 'value' in wrapped ? wrapped.value : wrapped;
 }
 
 /** Not with the port's own `addEventListener`: its first MessageEvent loads undici, which costs 80 ms and 3 MiB on each thread. */

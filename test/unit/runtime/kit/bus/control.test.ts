@@ -1,3 +1,4 @@
+import { transferHandlers } from 'comlink';
 import { DirectoryInUseError } from '../../../../../runtime/ensemble/storage/errors.ts';
 import { ControlDownError, exposeControl, openControl } from '../../../../../runtime/kit/bus/control.ts';
 import { makeControlPorts } from '../../../../../runtime/kit/bus/control-ports.ts';
@@ -42,6 +43,14 @@ control('brings an error back with its name, code and fields', async () => {
     },
   );
   link.close();
+});
+
+control("leaves comlink's errors as the host's own threads expect them", async () => {
+  const { link } = channel();
+  await assert.rejects(link.call('refuse'));
+  link.close();
+  const [sent] = transferHandlers.get('throw')?.serialize({ value: 'text' }) ?? [];
+  assert.equal(sent, { isError: false, value: 'text' });
 });
 
 control('rejects what is under way, and every later call, when the other end is gone', async () => {
