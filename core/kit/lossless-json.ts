@@ -2,8 +2,8 @@
 
 import { stringifyData } from './deep-data.ts';
 
-/** Called with the name of a property that is a function. JSON leaves it out. */
-export type OnDropped = (name: string) => void;
+/** Called for a property that JSON does not keep: it leaves out a function, and turns bytes into a plain object. */
+export type OnDropped = (name: string, kind: 'function' | 'bytes') => void;
 
 /** Ends the walk through a circular value. */
 const PLAIN_DEPTH_MAX = 32;
@@ -13,7 +13,8 @@ export function losslessJson(whole: unknown, what: string, onDropped?: OnDropped
   // A replacer makes `stringify` several times slower.
   if (isPlain(whole, PLAIN_DEPTH_MAX)) return JSON.stringify(whole);
   return stringifyData(whole, function (this: Readonly<Record<string, unknown>>, name: string, value: unknown) {
-    if (typeof value === 'function') onDropped?.(name);
+    if (typeof value === 'function') onDropped?.(name, 'function');
+    else if (typeof value === 'object' && isBytes(this[name])) onDropped?.(name, 'bytes');
     // `toJSON` has run by now, and has turned an invalid Date into null.
     const lost = lostIn(value ?? this[name]);
     if (lost === null) return value;
@@ -37,6 +38,10 @@ function isPlain(value: unknown, depth: number): boolean {
 function arePlain(values: readonly unknown[], depth: number): boolean {
   for (let at = 0; at < values.length; at += 1) if (!isPlain(values[at], depth)) return false;
   return true;
+}
+
+function isBytes(value: unknown): boolean {
+  return ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
 }
 
 function lostIn(value: unknown): string | null {

@@ -132,6 +132,29 @@ t('an app copies the data of each call in each role, before its start and after 
   await assertCopies('client', opened(await connectRuntime(remote.url, remote)), APP_CALLS);
 });
 
+t('bytes in a request, a reply and a state are reported once each, also from another process', async () => {
+  const photo = Buffer.from('ada');
+  const handle = () => ({ state: { photo }, reply: { photo } });
+  const photos = defineHandler({ name: 'photos', state: true, create: () => ({ handle }) });
+  const ensemble = await newEnsemble();
+  const remote = { url: `http://127.0.0.1:${ensemble.ui.port}`, password: ensemble.ui.password };
+  const losses: string[] = [];
+  for (const [role, options] of Object.entries({ owner: { config: { ensemble } }, remote: { remote } })) {
+    const log = (...line: unknown[]) => {
+      const [, place] = /loses data of its (.*photo): JSON cannot hold/.exec(JSON.stringify(line)) ?? [];
+      if (place !== undefined) losses.push(`${role}: ${place}`);
+    };
+    const app = opened(defineApp({ handlers: [photos], env: {}, signals: false, log, ...options }));
+    for (const key of NAMES) await app.request('photos', mail(key, { photo }));
+  }
+  assert.equal(losses.sort(), [
+    'owner: mail events: data.photo',
+    'owner: replies: photo',
+    'owner: state and timers: photo',
+    'remote: mail events: data.photo',
+  ]);
+});
+
 t('the runtime of start copies the data of each call, and so do its parts', async () => {
   const pipelines = handlers.map((use) => ({ name: use.name, topic: use.name, handler: { use } }));
   const config = { ensemble: await newEnsemble(), propagator: 'log', pipelines };

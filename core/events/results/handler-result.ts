@@ -6,6 +6,7 @@
  */
 
 import { clone } from '../../kit/clone.ts';
+import type { OnDropped } from '../../kit/lossless-json.ts';
 import { merged } from '../../kit/merged.ts';
 import { validatePath } from '../../kit/path.ts';
 import type { Combination, EmittedEvent, HandlerResult, ZnodeEffect } from '../contracts.ts';
@@ -34,7 +35,7 @@ export interface CheckedResult {
 
 /** Reports a part of a result that is ignored. The caller logs only the first of each kind. */
 export type WarnOnce = (
-  kind: 'value' | 'function' | 'no state' | 'timers' | 'entries' | 'labels' | 'tasks',
+  kind: 'value' | 'function' | `bytes in ${string}` | 'no state' | 'timers' | 'entries' | 'labels' | 'tasks',
   text: string,
 ) => void;
 
@@ -62,11 +63,9 @@ export function checkResult(
   warn: WarnOnce,
 ): CheckedResult {
   const given = fieldsOf(returned, key !== null, warn);
-  const effects = withReplies(effectsIn(given, delivery.event), delivery, given);
+  const effects = withReplies(effectsIn(given, delivery.event), delivery, given, warningsFor('replies', warn));
   if (key === null) return { result: effects };
-  const entries = parseEntryChanges(declaredIn(given, 'entries', key, warn), (name) =>
-    warn('function', `entries hold JSON, so ${name} is not stored: it is a function`),
-  );
+  const entries = parseEntryChanges(declaredIn(given, 'entries', key, warn), warningsFor('entries', warn));
   if (entries?.bytes) checkKeyLength(delivery.key ?? '');
   const result = entries === undefined ? effects : { entries, ...effects };
   const labels = declaredIn(given, 'labels', key, warn);
@@ -74,9 +73,7 @@ export function checkResult(
   const after = withChange(labelled, given, key.nowMs, key.cause, key.lineage, key.by);
   if (after.timers.length > 0 && !key.hasOnTimer)
     throw new RefusedError('the handler sets a timer, but has no onTimer');
-  const record = keyRecordText(after, (name) =>
-    warn('function', `state and timers hold JSON, so ${name} is not stored: it is a function`),
-  );
+  const record = keyRecordText(after, warningsFor('state and timers', warn));
   if (key.text === null && record !== null) checkKeyLength(delivery.key ?? '');
   return record === key.text ? { result } : { result, record };
 }
@@ -88,7 +85,15 @@ export function checkBatchResult(
   warn: WarnOnce,
 ): CheckedResult {
   const given = fieldsOf(returned, false, warn);
-  return { result: withBatchReplies(effectsIn(given, null), deliveries, given) };
+  return { result: withBatchReplies(effectsIn(given, null), deliveries, given, warningsFor('replies', warn)) };
+}
+
+function warningsFor(what: string, warn: WarnOnce): OnDropped {
+  return (name, kind) => {
+    const place = name || 'a value';
+    if (kind === 'function') warn(kind, `${what} hold JSON, so ${place} is not stored: it is a function`);
+    else warn(`bytes in ${what}`, `it loses data of its ${what}: ${place}: JSON cannot hold bytes. Convert it first`);
+  };
 }
 
 function declaredIn(

@@ -208,6 +208,7 @@ export class RemoteRuntime extends CoordinatedOperations {
     this.#publishes.flush(topic);
     const checked = await writeEvent(topic, copyGiven(event));
     const [written = checked] = this.#traced([checked]);
+    this.#warnOfJson(topicName(topic), [written]);
     // Such a request is repeated for the next process, which must not handle it again.
     const repeats = this.#link.isJoined || options.onDuplicate === 'reply';
     const once =
