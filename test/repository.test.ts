@@ -327,13 +327,16 @@ repository('what package.json promises exists after a build', () => {
   assertNone([...built, ...(doorsAreComplete ? packed : [])].filter((path) => !fileExists(root, path)));
 });
 
-repository('the lockfile agrees with package.json, pins every version and names no host', () => {
+repository('the lockfile agrees with package.json, pins every version but that of RxJS, and names no host', () => {
   const text = read('package-lock.json');
   assertNone(findLines('package-lock.json', text, [/"resolved"/, /https?:\/\/[^"]*\.tgz/]));
   const locked = JSON.parse(text).packages[''];
   assert.equal(locked.dependencies, packageJson.dependencies);
   assert.equal(locked.devDependencies, packageJson.devDependencies);
-  const versions = Object.entries({ ...packageJson.dependencies, ...packageJson.devDependencies });
+  // A project must share our copy of RxJS, or its operators don't compile with our observables.
+  const { rxjs, ...pinned } = packageJson.dependencies;
+  assert.is(rxjs, '^7.5');
+  const versions = Object.entries({ ...pinned, ...packageJson.devDependencies });
   assertNone(versions.filter(([, version]) => !/^\d+\.\d+\.\d+$/.test(version)).map((pair) => pair.join(' ')));
 });
 

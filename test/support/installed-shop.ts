@@ -3,8 +3,8 @@
 import assert from 'node:assert';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { cpSync, readdirSync, symlinkSync } from 'node:fs';
+import { join, relative, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { eventually } from './eventually.ts';
@@ -12,6 +12,7 @@ import { ADD_COMMANDS, newUserEnvironment } from './packages.ts';
 import { makeTemporaryDirectory } from './temporary-directory.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
+const PACKED = ['dist/core', 'dist/runtime', 'dist/plugins', 'dist/packed'];
 
 export function makeShop(example = 'shop') {
   const place = makeTemporaryDirectory('shop');
@@ -31,12 +32,13 @@ export function makeShop(example = 'shop') {
   /** Copies the project, and packs this build as `../threadkeeper.tgz`. */
   async function pack(): Promise<void> {
     cpSync(join(ROOT, 'examples', example), project, { recursive: true });
-    // `npm pack` would rebuild while the other tests run.
-    const filter = (path: string): boolean => !/\.(code|map)$/.test(path);
-    for (const part of ['package.json', 'dist/core', 'dist/runtime', 'dist/plugins', 'dist/packed']) {
-      cpSync(join(ROOT, part), join(place.path, 'package', part), { recursive: true, filter });
-    }
-    await run('tar', '-czf', '../threadkeeper.tgz', '-C', '..', 'package');
+    // `npm pack` would rebuild while the other tests run. Package managers also take an archive that is not compressed.
+    symlinkSync(ROOT, join(place.path, 'package'));
+    // By name, because tar fails if a folder changes while it reads, and other tests save code caches there.
+    const files = PACKED.flatMap((part) => readdirSync(join(ROOT, part), { recursive: true, withFileTypes: true }))
+      .filter((entry) => entry.isFile() && !/\.(code|map)$/.test(entry.name))
+      .map(({ parentPath, name }) => join('package', relative(ROOT, parentPath), name));
+    await run('tar', '-cf', '../threadkeeper.tgz', '-C', '..', 'package/package.json', ...files);
   }
 
   async function install(): Promise<void> {

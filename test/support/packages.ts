@@ -18,6 +18,7 @@ export const KAFKA_CLIENT = `@platformatic/kafka@${process.versions.node.startsW
 export const TEST_RUNNERS = ['vitest@3', 'jest@30', 'tsx@4', 'ts-jest@29', 'typescript@5'];
 export const LOADERS = ['tsx@4', '@opentelemetry/instrumentation@0.223.3'];
 export const NODE_22_20 = `node-${process.platform}-${process.arch}@22.20.0`;
+export const OTHER_RXJS = { shared: ['rxjs@7.5.0', 'rxjs@7.8.1'], older: 'rxjs@6.6.7' };
 export const TYPEDOC = ['typedoc@0.28.20', 'typedoc-plugin-markdown@4.14.1', 'typescript@5.9.3'];
 
 /** Each package manager's command that adds packages. npm repeats a stalled download after a minute, instead of five. */
@@ -36,6 +37,10 @@ export const INSTALLS: Readonly<Record<string, Partial<Record<Manager, readonly 
   'install/install.test.ts': { npm: PRODUCT },
   'install/jobs.test.ts': { npm: example('jobs') },
   'install/order-workflow.test.ts': { npm: example('order-workflow') },
+  // Under aliases, because one install takes one version of a name.
+  'install/rxjs-versions.test.ts': {
+    npm: [...PRODUCT, ...[...OTHER_RXJS.shared, OTHER_RXJS.older].map((rxjs, index) => `rxjs-${index}@npm:${rxjs}`)],
+  },
   'install/service.test.ts': { npm: example('service') },
   'install/shop.test.ts': { npm: example('shop') },
   'install/store-engine.test.ts': { npm: PRODUCT, pnpm: PRODUCT },
