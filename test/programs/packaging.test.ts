@@ -132,29 +132,41 @@ t('the pack and the bundles have only ASCII, and no comments', () => {
   }
 });
 
-/** Timing adds up to ten modules to a run (loaded-modules.ts). A module that another run does without is not needed. */
-function neededAmong(modules: readonly string[], wanted: number): readonly string[] {
-  let needed = modules;
-  for (let run = 0; run < 15 && needed.length > wanted; run += 1) {
-    const again = new Set(modulesUntilFirstJob(ROOT));
-    needed = needed.filter((url) => again.has(url));
-  }
-  return needed;
-}
+/** Features that an app with one job does not use. */
+const UNUSED = [
+  'core/ensemble/tree/',
+  'core/events/schemas/',
+  'plugins/generators/',
+  'plugins/handlers/',
+  'plugins/operators/',
+  'plugins/propagators/kafka/',
+  'plugins/workflow/life/',
+  'plugins/workflow/replay/',
+  'plugins/workflow/steps/',
+  'runtime/app/api/page-server/',
+  'runtime/app/config/zoo-cfg/',
+  'runtime/app/data/backup/',
+  'runtime/app/data/continuous-backup/',
+  'runtime/app/start/own-thread/',
+  'runtime/cli/',
+  'runtime/client/recipes/',
+  'runtime/events/kafka-api/',
+  'runtime/events/registry/',
+  'runtime/pipelines/event-path/operators/',
+  'runtime/pipelines/event-path/source/',
+  'runtime/pipelines/operations/reload/',
+  'runtime/testing/',
+];
 
-t(
-  'the main thread needs at most 600 modules until its first job has ended, and loads none that replays a workflow',
-  () => {
-    const modules = modulesUntilFirstJob(ROOT);
-    assert.ok(modules.includes('tapable') && modules.some((url) => url.endsWith('plugins/job/attempt.js')));
-    const needed = neededAmong(modules, 600);
-    assert.ok(needed.length <= 600, `${needed.length} modules: read a feature's exports only once it is used`);
-    assert.equal(
-      modules.filter((url) => url.includes('workflow/replay/')),
-      [],
-    );
-  },
-);
+t('until its first job has ended, the main thread runs no module of a feature that the app does not use', () => {
+  const modules = modulesUntilFirstJob(ROOT);
+  assert.ok(modules.includes('tapable') && modules.some((url) => url.endsWith('plugins/job/attempt.js')));
+  for (const folder of UNUSED) assert.ok(existsSync(join(ROOT, folder)), `${folder} has moved`);
+  assert.equal(
+    modules.filter((url) => UNUSED.some((folder) => url.includes(folder))),
+    [],
+  );
+});
 
 t('the list for tracers leads to every dependency but that of the command line', () => {
   const read = (path: string): string => readFileSync(join(ROOT, 'dist/packed/runtime/kit', path), 'utf8');
