@@ -1,9 +1,10 @@
 /**
- * The test runner: `node dist/test/run.js [--jobs N] [--slow] [--shake SEED] [--on NODE=PART,PART …] [part of a path …]`.
+ * The test runner: `node dist/test/run.js [--jobs N] [--slow] [--affected] [--shake SEED] [--on NODE=PART,PART …] [part of a path …]`.
  *
  * Runs a few processes at a time, prints a line for each file and the whole output of those that failed, and closes with
  * `N passed, N failed, N skipped`. Without a part of a path it runs what `npm test` runs (support/test-files.ts). A part that no
  * file has fails the run, and so does a run in which no test passed. `--slow` adds the files of support/slow-tests.ts.
+ * `--affected` leaves out the tests against Apache ZooKeeper that no change can affect (support/zookeeper-tests.ts).
  * `--on` adds the files of these parts once more, on the Node.js whose program it names.
  * `--shake` changes the timing of disks and threads (support/shake-preload.cts).
  */
@@ -13,9 +14,11 @@ import { parseArgs } from 'node:util';
 import { summarizeFailures } from './support/failure-summary.ts';
 import { portVariables } from './support/free-ports.ts';
 import { fetchPackages } from './support/packages.ts';
+import { LAST_RELEASE } from './support/releases.ts';
 import { shakingVariables } from './support/shake.ts';
 import { findTestFiles, groupFiles, SLOW_FILES, type TestFile } from './support/test-files.ts';
 import { type FileResult, killRunning, runTestFiles } from './support/test-process.ts';
+import { unaffectedSince } from './support/zookeeper-tests.ts';
 
 /** Tests wait for timers, disks and other processes: with two a core, a tenth of the processor is idle. Three slow each other down. */
 const JOBS_A_CORE = 2.5;
@@ -26,6 +29,7 @@ const { values, positionals: filters } = parseArgs({
   allowPositionals: true,
   options: {
     slow: { type: 'boolean', default: false },
+    affected: { type: 'boolean', default: false },
     shake: { type: 'string' },
     on: { type: 'string', multiple: true, default: [] },
     jobs: { type: 'string', default: String(Math.min(JOBS_MAX, Math.ceil(JOBS_A_CORE * availableParallelism()))) },
@@ -44,8 +48,10 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   });
 }
 
+const unaffected = values.affected ? unaffectedSince(LAST_RELEASE, root) : [];
+for (const name of unaffected) console.log(`left out ${name}: what it covers is unchanged since ${LAST_RELEASE}`);
 const files = [
-  ...findKnown(values.slow ? [...filters, ...SLOW_FILES] : filters),
+  ...findKnown(values.slow ? [...filters, ...SLOW_FILES] : filters).filter(({ name }) => !unaffected.includes(name)),
   ...values.on.flatMap((text) => {
     const [node = '', parts = ''] = text.split('=');
     return findKnown(parts.split(',')).map((file) => ({ ...file, node }));

@@ -1,7 +1,7 @@
 // timeout: 600s
 /** examples/service, installed from the packed package, as two processes on Apache ZooKeeper and Apache Kafka. */
 
-import { startApacheKafka } from '../support/apache-kafka.ts';
+import { sharedApacheKafka } from '../support/apache-kafka.ts';
 import { startApacheZooKeeper } from '../support/apache-zookeeper.ts';
 import { eventually } from '../support/eventually.ts';
 import { COMPILED, checkService, makeService } from '../support/notary-service.ts';
@@ -23,8 +23,7 @@ t('two processes share its settings, jobs, lock and leadership, and one outlives
   await run('npm', 'run', 'build');
   const zookeeper = await startApacheZooKeeper();
   servers.push(zookeeper);
-  const kafka = await startApacheKafka();
-  servers.push(kafka);
+  const kafka = await sharedApacheKafka();
   const env = { THREADKEEPER_CONFIG: 'cluster.json', ZOOKEEPER: zookeeper.connectString, KAFKA: kafka.address };
   const first = await start(COMPILED, env);
   await eventually(() => first.polls > 0);

@@ -80,7 +80,8 @@ const SHARING = { 'scenario/': 8, 'programs/': 4, 'unit/': 30 };
 /** Files that ask for the same server of Apache run in turn, in one process that starts it once (`shared…` in support/apache-….ts). */
 export const ONE_SERVER: readonly (readonly string[])[] = [
   ['interop/apache-server', 'interop/connected-to-apache', 'interop/client-cli'],
-  ['interop/events-move', 'interop/outgrown', 'interop/kafka/messages/apache-broker'],
+  ['interop/events-move', 'interop/events-move-waiting', 'interop/outgrown', 'interop/kafka/messages/apache-broker'],
+  ['interop/kafka/clients', 'interop/service'],
 ];
 
 export interface TestFile {
