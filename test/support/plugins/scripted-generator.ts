@@ -53,7 +53,13 @@ export const feed = new Feed();
 export default defineGenerator({
   name: 'scripted-generator',
   async *generate(_options, { signal, checkpoint }) {
-    feed.started.push(checkpoint);
-    for (let next = await feed.next(signal); next !== null; next = await feed.next(signal)) yield next;
+    const { started } = feed;
+    started.push(checkpoint);
+    // On a busy machine, a closed pipeline's last `yield` returns after `reset`. It must not take the next pipeline's events.
+    while (feed.started === started) {
+      const next = await feed.next(signal);
+      if (next === null) return;
+      yield next;
+    }
   },
 });
