@@ -31,7 +31,8 @@ t.after(remove);
 
 async function installBeside(rxjs: string, edit = (text: string) => text): Promise<void> {
   rmSync(join(project, 'data'), { recursive: true, force: true });
-  await run(...ADD_COMMANDS.npm, rxjs, '../threadkeeper.tgz');
+  const ours = existsSync(join(project, 'node_modules')) ? [] : ['../threadkeeper.tgz'];
+  await run(...ADD_COMMANDS.npm, rxjs, ...ours);
   for (const [name, text] of readPage('README.md').files)
     writeFileSync(join(project, name), edit(name === 'main.mjs' ? text + PIPED : text));
 }
