@@ -95,4 +95,13 @@ types('the fakes of runtimes and contexts that compiled with an earlier release 
   assert.is(compile({ fakes: sourceOf('fakes.ts') }), '');
 });
 
+types('a plugin that imports only threadkeeper/plugin has a typed app, without stop', () => {
+  const plugin = `import { definePlugin } from 'threadkeeper/plugin';
+    export default definePlugin({ name: 'board', apply({ app }) {
+      app.states$<number>('rooms').subscribe(({ state }) => state?.toFixed());
+      app.stop();
+    } });`;
+  assert.match(compile({ plugin }), /^.*'stop' does not exist on type 'PluginApp'\.\n$/);
+});
+
 types.run();

@@ -19,10 +19,12 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
+import type { Log } from '../../../kit/logger.ts';
 import { ownHandle } from '../../../kit/own-handles.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
 import { takeTurn } from '../../../kit/take-turn.ts';
+import type { JoinFolder } from '../../data/directory/join-folder.ts';
 import { OPERATIONS, routeOf } from '../operations/table.ts';
 import type { RequestLimits } from '../operations/transport.ts';
 import {
@@ -605,4 +607,27 @@ function onceConnected(request: http.ClientRequest, { protocol }: URL, act: () =
 
 function callOf(name: string, body: string, { repeat, onStored, isRepeated = false }: SendOptions = {}): Call {
   return { name, body, repeat, onStored, isSent: false, isRepeated, away: null };
+}
+
+interface OwnerLinkOptions {
+  readonly dataDir: string;
+  readonly log: Log;
+  readonly connectTimeoutMs?: number | undefined;
+}
+
+/** The link to the process that owns a data directory, over its socket. */
+export function linkToOwner(
+  folder: JoinFolder,
+  { dataDir, log, connectTimeoutMs = 30_000 }: OwnerLinkOptions,
+): HttpLink {
+  const owner = { dataDir, socketPath: folder.ownerSocket, restorePath: (): void => void folder.ensureShortPath() };
+  const warn = (text: string): void => log('warn', text);
+  return new HttpLink({
+    url: new URL('http://localhost/'),
+    password: undefined,
+    ca: undefined,
+    connectTimeoutMs,
+    warn,
+    owner,
+  });
 }

@@ -19,7 +19,7 @@ import { Observable } from '../../../kit/rxjs.ts';
 import { listStates } from '../../../pipelines/base/state/list-states.ts';
 import { AppZnodes, type ZnodeCalls } from '../../calls/coordination/app-znodes.ts';
 import { perform } from '../../calls/link/admin-calls.ts';
-import { linkToOwner } from '../../calls/link/owner-link.ts';
+import { linkToOwner } from '../../calls/link/http-link.ts';
 import { connectRuntime, RemoteRuntime } from '../../calls/remote/remote-runtime.ts';
 import { inspectConfig, type LoadedConfig, loadUsable } from '../../config/load.ts';
 import { connectTo, JOIN_FOLDER, JoinFolder } from '../../data/directory/join-folder.ts';
