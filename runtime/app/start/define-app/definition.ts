@@ -79,6 +79,7 @@ export interface Subscribed extends Evaluation {
   readonly name: string;
   readonly host: () => Promise<AppHost>;
   readonly replaced: AbortController;
+  readonly isElection: boolean;
 }
 
 /** What all evaluations for one data directory share. */

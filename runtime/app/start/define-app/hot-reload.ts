@@ -24,19 +24,28 @@ export async function settleRivals<Item>(
   rivals: readonly Subscribed[],
   begin: () => Observable<Item>,
 ): Promise<Observable<Item>> {
-  const { name, definition } = own;
   let host: AppHost;
   try {
     host = await own.host();
-    await host.runtimeFor(definition);
+    await host.runtimeFor(own.definition);
   } catch {
     return begin(); // the old code stays, and this subscription reports why the new code does not run
   }
+  const settling = endOutdated(host, own, rivals);
+  // The search for edits takes seconds in a large project. A candidate only queues behind its rivals, so it need not wait for that,
+  // unless it may be the old code itself. A member or a consumer would work beside the old code meanwhile.
+  if (own.isElection && !rivals.some((rival) => isLater(rival, own))) return begin();
+  return (await settling) ? begin() : refuse(own);
+}
+
+/** Never rejects. @returns false if `own` is the outdated one */
+async function endOutdated(host: AppHost, own: Subscribed, rivals: readonly Subscribed[]): Promise<boolean> {
+  const { name, definition } = own;
   const outdated: Subscribed[] = [];
   for (const rival of rivals) {
     if (!(await isOpenIn(host, rival))) continue;
     if (await replaces(host, own, rival)) outdated.push(rival);
-    else if (await replaces(host, rival, own)) return refuse(own);
+    else if (await replaces(host, rival, own)) return false;
     else if (rival.definition !== definition)
       logOnce(definition, `${name} runs in two evaluations of the app, because no source file changed between them`);
   }
@@ -46,7 +55,7 @@ export async function settleRivals<Item>(
     logOf(definition)('info', `the reloaded code takes over ${name}`);
     void logLeftBehind(host, own);
   }
-  return begin();
+  return true;
 }
 
 /** Never rejects. */
@@ -70,9 +79,15 @@ function refuse({ name, definition }: Subscribed): Observable<never> {
   });
 }
 
+function isLater(one: Evaluation, other: Evaluation): boolean {
+  if (one.definition === other.definition) return one.calledMs > other.calledMs;
+  return one.definition.number > other.definition.number;
+}
+
 async function replaces(host: AppHost, newer: Evaluation, older: Evaluation): Promise<boolean> {
+  if (!isLater(newer, older)) return false;
   const [app, oldApp] = [newer.definition, older.definition];
-  if (app !== oldApp) return app.number > oldApp.number && (await lastEditAt(host, app)) > oldApp.evaluatedMs;
+  if (app !== oldApp) return (await lastEditAt(host, app)) > oldApp.evaluatedMs;
   if (newer.module === undefined || newer.module !== older.module) return false;
   const editedMs = await lastEditAt(host, newer);
   return older.calledMs < editedMs && editedMs <= newer.calledMs;

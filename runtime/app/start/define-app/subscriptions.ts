@@ -36,7 +36,7 @@ export class AppSubscriptions {
   /**
    * @param name  equal for subscriptions that compete
    * @param create  returns an observable that completes after the signal
-   * @param first  is emitted at once
+   * @param first  is emitted at once. Only an election has it
    */
   own<Item>(name: string, create: (replaced: AbortSignal) => Observable<Item>, first?: Item): Observable<Item> {
     // Now, because `retry` subscribes from elsewhere.
@@ -47,7 +47,8 @@ export class AppSubscriptions {
       if (this.#isImportedByThread()) return this.#warnIfUnowned(name);
       if (first !== undefined) subscriber.next(first);
       if (subscriber.closed) return;
-      const own: Subscribed = { ...evaluation, name, host: this.#host, replaced: new AbortController() };
+      const isElection = first !== undefined;
+      const own: Subscribed = { ...evaluation, name, isElection, host: this.#host, replaced: new AbortController() };
       const begin = (): Observable<Item> => create(own.replaced.signal);
       if (isProduction()) return begin().subscribe(subscriber);
       const { subscribed } = apps();
