@@ -174,4 +174,29 @@ t("a guest's subscriptions to its new topic wait for the takeover, and mistakes 
   assert.not.match(lines.join(), 'different code');
 });
 
+for (const role of ['owner', 'guest'])
+  t(`a consumer without a subscriber leaves its events to its group, and can return (${role})`, async () => {
+    const config = { ensemble: { replicas: 1, clientPort: null }, propagator: 'log', topics: { orders: {} } };
+    if (role === 'guest') opened.push(await joinRuntime({ cwd, log, config }));
+    const app = define({ config, handlers: [] });
+    await app.publish(
+      'orders',
+      Array.from({ length: 40 }, (_, data) => ({ type: 'order', partitionkey: `k${data}`, data })),
+    );
+    const options = { group: 'books', ack: 'manual', stopTimeoutMs: 1 } as const;
+    const first = await app.consumer('orders', options);
+    await firstValueFrom(first.deliveries$);
+    const saved = new Set<unknown>();
+    const read = ({ deliveries$ }: typeof first) =>
+      deliveries$.subscribe(({ event, ack }) => void ack().then(() => saved.add(event.data)));
+    const second = await app.consumer('orders', options);
+    read(second);
+    await logs('consumer books of topic orders has no subscriber any more');
+    await eventually(() => saved.size === 40);
+    await second.close();
+    read(first);
+    await order(app, 'tea');
+    await eventually(() => saved.has('tea'));
+  });
+
 t.run();

@@ -352,8 +352,9 @@ export class Runtime extends CoordinatedOperations {
   ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
     checkConsumerOptions(options);
     const { EventConsumer } = await import('../../events/topics/consume/consumer.ts');
-    const source = await this.joinGroup(topicName(topic), options);
-    return new EventConsumer({ source, topic, options, consumers: this.consumers, warn: this.warn });
+    const join = () => this.joinGroup(topicName(topic), options);
+    const source = await join();
+    return new EventConsumer({ source, join, topic, options, consumers: this.consumers, warn: this.warn });
   }
 
   /** @internal @throws RangeError, as `consumer` does */

@@ -277,8 +277,9 @@ export class RemoteRuntime extends CoordinatedOperations {
   ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
     checkConsumerOptions(options);
     await this.perform('hello', {});
-    const source = await this.#joinGroup(topicName(topic), options);
-    return new EventConsumer({ source, topic, options, consumers: this.consumers, warn: this.#warn });
+    const join = () => this.#joinGroup(topicName(topic), options);
+    const source = await join();
+    return new EventConsumer({ source, join, topic, options, consumers: this.consumers, warn: this.#warn });
   }
 
   async #joinGroup(topic: string, options: ConsumerOptions): Promise<RemoteMember> {

@@ -113,6 +113,11 @@ class Membership implements OpenConsumer {
     return this.#calls?.isBusy === true;
   }
 
+  reads(topic: string, group: string): boolean {
+    const isOfGroup = topicName(this.#plan.topic) === topic && this.#plan.options.group === group;
+    return isOfGroup && !this.#leaving.signal.aborted;
+  }
+
   /** Starts no more calls. */
   leave(): void {
     this.#leaving.abort();

@@ -18,6 +18,7 @@ import type { Observable, Subscriber } from 'rxjs';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
 import { EventDataError, type EventOf, type TopicRef, topicName } from '../../../../core/hooks/topic-definition.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { observable, Observable as RxObservable } from '../../../kit/rxjs.ts';
@@ -25,6 +26,7 @@ import { Acks } from './acks.ts';
 import { type ConsumerOptions, PULL_MAX, STALL_MS, STOP_TIMEOUT_MS } from './consumer-options.ts';
 import type { DeliverySource } from './delivery-source.ts';
 import { type OpenConsumers, settlesWithin } from './open-consumers.ts';
+import { Readers } from './readers.ts';
 import { describeEvents, holdUpBy } from './stuck-groups.ts';
 import { readDelivery, reportInvalid } from './typed-deliveries.ts';
 
@@ -51,6 +53,9 @@ const DEFAULT_ACK =
   "other asynchronous work. Use consume(), which commits after the work, or set ack: 'auto' if the work is synchronous";
 const SECOND_READER =
   'has a second subscriber, so each of them misses events. Operators such as partition subscribe twice: put share() before them';
+const DROPPED =
+  'has no subscriber any more, so it leaves its partitions and unacknowledged events to the rest of its group. ' +
+  'To hand them over at once, close() it when its subscription ends';
 
 function stallText(unackedMax: number): string {
   return (
@@ -61,6 +66,8 @@ function stallText(unackedMax: number): string {
 
 interface ConsumerParts {
   readonly source: DeliverySource;
+  /** Joins the group again, for a consumer that is read after it has given up its partitions. */
+  readonly join: () => Promise<DeliverySource>;
   readonly topic: TopicRef;
   readonly options: ConsumerOptions;
   readonly consumers: OpenConsumers;
@@ -77,7 +84,14 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
    */
   readonly deliveries$: Observable<Item>;
   readonly #parts: ConsumerParts;
-  readonly #source: DeliverySource;
+  #source: DeliverySource;
+  readonly #readers: Readers;
+  /** Set while it is out of its group because nothing reads it. Resolves once it has left. */
+  #away: Promise<void> | null = null;
+  #rejoining: Promise<void> | null = null;
+  #isClosed = false;
+  /** The deliveries that were open when their reader left. Its work may still acknowledge them. */
+  readonly #leftOpen = new WeakSet<Delivery>();
   /** Pulled, and not checked against the topic's definition yet. */
   #unread: Delivery[] = [];
   /** Ready to be delivered. */
@@ -89,7 +103,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   readonly #open = new Set<Delivery>();
   /** With `ack: 'auto'`: done, and not settled yet. */
   readonly #handled: Delivery[] = [];
-  readonly #acks: Acks;
+  #acks: Acks;
   readonly #stopping = new AbortController();
   #turn: NodeJS.Immediate | undefined;
   #handledCommit = Promise.resolve();
@@ -112,7 +126,16 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     this.#parts = parts;
     this.#source = source;
     this.#acks = new Acks(source, (text) => this.#warn(text));
+    this.#readers = new Readers({
+      stopTimeoutMs: parts.options.stopTimeoutMs ?? STOP_TIMEOUT_MS,
+      awaitsAcks: () => [...this.#unacked].some((one) => this.#leftOpen.has(one) && this.#source.isOut(one)),
+      isGroupRead: () => consumers.isRead(this.topic, this.group),
+      onDropped: () => {
+        this.#away ??= this.#giveUpPartitions();
+      },
+    });
     this.deliveries$ = new RxObservable<Item>((subscriber) => {
+      this.#readers.enter('subscriber');
       this.#emit(subscriber).then(
         () => subscriber.complete(),
         (error) => subscriber.error(error),
@@ -122,8 +145,15 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     // Makes RxJS's `from(consumer)` use the observable. Otherwise `from` would use the iterator, and we would mistake it for a loop
     // that finishes each event before it takes the next.
     Object.defineProperty(this, observable, { value: () => this.deliveries$ });
+    this.#follow(source);
+  }
+
+  #follow(source: DeliverySource): void {
+    const { consumers } = this.#parts;
+    const reads = (topic: string, group: string): boolean =>
+      this.#readers.areReading && topic === this.topic && group === this.group;
     const isBusy = (): boolean => this.#open.size > 0;
-    consumers.add({ isWork: false, isBusy, finish: () => (this.#finishing ??= this.#finish()) }, source.ended);
+    consumers.add({ isWork: false, isBusy, reads, finish: () => (this.#finishing ??= this.#finish()) }, source.ended);
     source.onChange(() => {
       for (const delivery of this.#open) if (!source.isOut(delivery)) this.#open.delete(delivery);
       this.#checkIdle();
@@ -131,6 +161,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     const watching = setInterval(() => this.#checkLoop(), STALL_MS / 2).unref();
     void source.ended.then(() => {
       clearInterval(watching);
+      this.#readers.stopWatching();
       this.#hasEnded = true;
       this.#onRoom?.();
       this.#onIdle?.();
@@ -151,7 +182,8 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   async pull(max: number = PULL_MAX): Promise<readonly Item[] | null> {
     // Without a limit on unsettled deliveries, a program that settles none would fill the memory.
     if (!this.#isManual) this.#open.clear();
-    const pulled = await this.#take(max);
+    this.#readers.enter('pull');
+    const pulled = await this.#take(max).finally(() => this.#readers.leave());
     for (const delivery of pulled ?? []) this.#open.add(delivery);
     return pulled;
   }
@@ -181,9 +213,37 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
 
   /** Commits what was acknowledged, and leaves the group. Unsettled events go to the other members. Idempotent. */
   async close(): Promise<void> {
+    this.#isClosed = true;
+    if (this.#rejoining !== null) await this.#rejoining.catch(() => {}); // its reader has the error
+    await (this.#away ?? this.#leaveGroup());
+  }
+
+  async #leaveGroup(): Promise<void> {
     if (this.#isManual) await this.#acks.settled();
     else void this.#settleHandled();
     await this.#source.close();
+  }
+
+  /** Never rejects. */
+  async #giveUpPartitions(): Promise<void> {
+    this.#warn(DROPPED);
+    await this.#leaveGroup().catch((error: unknown) => this.#warn(`cannot leave its group: ${messageOf(error)}`));
+    await Promise.allSettled([this.#source.ended, this.#filling]);
+    this.#unread = [];
+    this.#left = [];
+    this.#unacked.clear();
+  }
+
+  async #rejoin(): Promise<void> {
+    await this.#away;
+    if (this.#isClosed || this.#parts.consumers.isEnding) return;
+    this.#source = await this.#parts.join();
+    this.#acks = new Acks(this.#source, (text) => this.#warn(text));
+    this.#away = null;
+    this.#hasEnded = false;
+    this.#follow(this.#source);
+    // The reader may have left again meanwhile.
+    this.#readers.watch();
   }
 
   get #isManual(): boolean {
@@ -231,8 +291,15 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     return !reader.closed && (reader === this.#reader || !this.#isManual);
   }
 
+  #countLeft(): void {
+    this.#readers.leave();
+    if (!this.#hasEnded) this.#readers.watch();
+  }
+
   #onLeft(reader: Reader): void {
+    this.#countLeft();
     if (reader !== this.#reader || this.#stopping.signal.aborted) return;
+    for (const delivery of this.#open) this.#leftOpen.add(delivery);
     this.#open.clear();
     this.#checkIdle();
   }
@@ -258,6 +325,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
 
   async *#untilAcked(): AsyncGenerator<Item> {
     const loop = { closed: false };
+    this.#readers.enter('loop');
     try {
       await this.#begin(loop);
       while ((await this.#ready(PULL_MAX)) && this.#isReading(loop)) {
@@ -275,31 +343,36 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   }
 
   async *#settling(): AsyncGenerator<Item> {
-    for (let pulled = await this.#take(PULL_MAX); pulled !== null; pulled = await this.#take(PULL_MAX)) {
-      let passed = 0;
-      try {
-        for (const delivery of pulled) {
-          if (this.#acks.areStarved()) await this.#acks.catchUp();
-          if (this.#stopping.signal.aborted) return;
-          if (this.#mayDeliver(delivery)) {
-            const seeks = this.#seeks;
-            this.#open.add(delivery);
-            this.#inLoop = { delivery, beganMs: monotonicMs() };
-            yield delivery;
-            this.#inLoop = null;
-            // A loop that seeks expects no commit of its event, and needs no warning.
-            if (seeks === this.#seeks || this.#source.isOut(delivery)) this.#noteHandled(delivery);
+    this.#readers.enter('loop');
+    try {
+      for (let pulled = await this.#take(PULL_MAX); pulled !== null; pulled = await this.#take(PULL_MAX)) {
+        let passed = 0;
+        try {
+          for (const delivery of pulled) {
+            if (this.#acks.areStarved()) await this.#acks.catchUp();
+            if (this.#stopping.signal.aborted) return;
+            if (this.#mayDeliver(delivery)) {
+              const seeks = this.#seeks;
+              this.#open.add(delivery);
+              this.#inLoop = { delivery, beganMs: monotonicMs() };
+              yield delivery;
+              this.#inLoop = null;
+              // A loop that seeks expects no commit of its event, and needs no warning.
+              if (seeks === this.#seeks || this.#source.isOut(delivery)) this.#noteHandled(delivery);
+            }
+            passed += 1;
           }
-          passed += 1;
+        } finally {
+          const rest = pulled.slice(passed);
+          this.#left = [...rest, ...this.#left];
+          for (const delivery of rest) this.#open.delete(delivery);
+          const commit = this.#settleHandled();
+          this.#checkIdle();
+          await commit;
         }
-      } finally {
-        const rest = pulled.slice(passed);
-        this.#left = [...rest, ...this.#left];
-        for (const delivery of rest) this.#open.delete(delivery);
-        const commit = this.#settleHandled();
-        this.#checkIdle();
-        await commit;
       }
+    } finally {
+      this.#countLeft();
     }
   }
 
@@ -358,6 +431,12 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   /** Waits until something can be delivered. @returns false once closed, and during a stop */
   async #ready(max: number): Promise<boolean> {
     const { signal } = this.#stopping;
+    if (this.#away !== null) {
+      this.#rejoining ??= this.#rejoin().finally(() => {
+        this.#rejoining = null;
+      });
+      await this.#rejoining;
+    }
     if (this.#acks.areStarved()) await this.#acks.catchUp();
     while (this.#left.length === 0 && !signal.aborted) {
       this.#filling ??= raceAbort(this.#fill(max), signal)

@@ -7,6 +7,8 @@ export interface OpenConsumer {
   readonly isWork: boolean;
   /** Whether this process is working on one of its events. */
   isBusy?(): boolean;
+  /** Whether this process takes its events now, and they are those of this group. */
+  reads?(topic: string, group: string): boolean;
   /**
    * Starts no more events, and waits until the started ones are committed. Idempotent, and never rejects.
    * @returns false if its `stopTimeoutMs` has passed first
@@ -30,6 +32,10 @@ export class OpenConsumers {
 
   areBusy(): boolean {
     return [...this.all].some((consumer) => consumer.isBusy?.());
+  }
+
+  isRead(topic: string, group: string): boolean {
+    return [...this.all].some((consumer) => consumer.reads?.(topic, group));
   }
 
   add(consumer: OpenConsumer, ended: Promise<unknown>): void {

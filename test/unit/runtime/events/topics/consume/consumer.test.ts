@@ -34,6 +34,7 @@ t('a subscriber that has not chosen an ack is warned once, and a loop never', as
     const options = { group: 'g', ...(ack && { ack }) };
     const consumer = new EventConsumer({
       source,
+      join: async () => source,
       topic: 't',
       options,
       consumers: new OpenConsumers(),
@@ -78,6 +79,7 @@ function fed(ack: 'auto' | 'manual' = 'auto') {
   const options = { group: 'g', ack, unackedMax: 4, stopTimeoutMs: 100_000 };
   const consumer = new EventConsumer({
     source: feed,
+    join: async () => feed,
     topic: 't',
     options,
     consumers,
@@ -182,6 +184,33 @@ t('a stop does not wait for the deliveries of a subscriber that has left', async
   send(0, 1, 2);
   await firstValueFrom(consumer.deliveries$);
   assert.is(await consumers.finish('all'), true);
+});
+
+t('without a subscriber, it leaves only after its acks or their time, and only for a reader of its group', async () => {
+  const cases = [
+    { other: 'g', after: 'ack', leavesAtSecond: 1 },
+    { other: 'g', after: 'nothing', leavesAtSecond: 100 },
+    { other: 'another group', after: 'ack', leavesAtSecond: null },
+    { other: 'g', after: 'loop', leavesAtSecond: null },
+    { other: 'g', after: 'pull', leavesAtSecond: null },
+  ];
+  for (const { other, after, leavesAtSecond } of cases) {
+    const { consumer, consumers, send, warnings } = fed('manual');
+    consumers.all.add({ isWork: true, reads: (_, group) => group === other, finish: async () => true });
+    send(0, 1);
+    mock.timers.enable({ apis: ['setInterval'] });
+    try {
+      const first = await firstValueFrom(consumer.deliveries$);
+      if (after === 'ack') await consumer.settle([first]);
+      if (after === 'loop') await consumer[Symbol.asyncIterator]().next();
+      if (after === 'pull') await consumer.pull();
+      let seconds = 0;
+      for (; seconds < 200 && warnings.length === 0; seconds += 1) mock.timers.tick(1000);
+      assert.is(warnings.length === 0 ? null : seconds, leavesAtSecond, `${other}, ${after}`);
+    } finally {
+      mock.timers.reset();
+    }
+  }
 });
 
 t.run();
