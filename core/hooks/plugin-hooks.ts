@@ -11,7 +11,7 @@
 import { AsyncSeriesHook, HookMap, SyncBailHook, SyncHook, SyncWaterfallHook } from 'tapable';
 import type { DeadLetter } from '../events/contracts.ts';
 import { type CloudEvent, parseEvent } from '../events/envelope/envelope.ts';
-import { PluginError } from '../kit/errors.ts';
+import { messageOf, PluginError } from '../kit/errors.ts';
 import { propertiesOf } from '../kit/properties.ts';
 import type { AttemptContext, AttemptInfo, AttemptMeter, EndedAttempt } from './attempts.ts';
 import type { Operator } from './operator.ts';
@@ -191,14 +191,22 @@ export interface PluginHealth extends HealthReport {
  * Limits how long a plugin may take: settles like `work`, or rejects when the hook's timeout expires. The runtime
  * supplies it, because the core has no timers.
  */
-export type Deadline = <Result>(work: Promise<Result>, hook: LifecycleName | 'health') => Promise<Result>;
+export type Deadline = <Result>(
+  work: Promise<Result>,
+  hook: LifecycleName | 'health',
+  plugin: string,
+) => Promise<Result>;
 
 export type StepKind = 'generator' | 'propagator' | 'operator' | 'handler';
 export type LifecycleName = 'init' | 'start' | 'drain' | 'stop';
 
+const SET_UP_IN_INIT = 'Nothing awaits apply: tap before its first await, and do slow work in the hook init';
+
 /** The state of a plugin while it is loaded. */
 interface PluginLife {
   isOver: boolean;
+  /** Why it is only partly set up: its `apply` has rejected, or a tap came too late. */
+  fault?: string;
   /** Functions that register its step names. */
   readonly claims: (() => void)[];
   /** Null if it does not report its health. */
@@ -413,10 +421,10 @@ export class HookTable {
     for (const life of this.#lives.values()) life.done.add(stage);
   }
 
-  /** The health of each plugin that reports it, in load order. Never rejects. */
+  /** The health of each plugin that reports it or is only partly set up, in load order. Never rejects. */
   health(): Promise<readonly PluginHealth[]> {
-    const asked = [...this.#lives].flatMap(([plugin, { health }]) => (health === null ? [] : { plugin, health }));
-    return Promise.all(asked.map(({ plugin, health }) => this.#askHealth(plugin, health)));
+    const asked = [...this.#lives].filter(([, { health, fault }]) => health !== null || fault !== undefined);
+    return Promise.all(asked.map(([plugin, life]) => this.#healthOf(plugin, life)));
   }
 
   /** The plugins' call contexts, in load order. Their `valueFor` never throws. */
@@ -446,7 +454,11 @@ export class HookTable {
    */
   watchResult(plugin: string, hook: string, result: unknown): boolean {
     if (typeof propertiesOf(result).then !== 'function') return false;
-    Promise.resolve(result).catch((cause: unknown) => this.#report(new PluginError(plugin, hook, cause)));
+    const life = hook === 'apply' ? this.#lives.get(plugin) : undefined;
+    Promise.resolve(result).catch((cause: unknown) => {
+      if (life !== undefined) life.fault ??= `its async apply has failed: ${messageOf(cause)}. ${SET_UP_IN_INIT}`;
+      this.#report(new PluginError(plugin, hook, cause));
+    });
     return true;
   }
 
@@ -460,9 +472,16 @@ export class HookTable {
     return !life.isOver && (this.#setAside.get(plugin) ?? life) === life;
   }
 
+  async #healthOf(plugin: string, { health, fault }: PluginLife): Promise<PluginHealth> {
+    const own: PluginHealth = health === null ? { plugin, state: 'ok' } : await this.#askHealth(plugin, health);
+    if (fault === undefined) return own;
+    if (own.state === 'ok') return { plugin, state: 'degraded', detail: fault };
+    return { ...own, detail: `${own.detail ?? own.state}; ${fault}` };
+  }
+
   async #askHealth(plugin: string, ask: () => HealthReport | Promise<HealthReport>): Promise<PluginHealth> {
     try {
-      const { state, detail } = await this.#deadline((async () => await ask())(), 'health');
+      const { state, detail } = await this.#deadline((async () => await ask())(), 'health', plugin);
       return { plugin, state, ...(detail === undefined ? {} : { detail }) };
     } catch (cause) {
       return { plugin, state: 'failing', detail: new PluginError(plugin, 'health', cause).message };
@@ -522,7 +541,7 @@ export class HookTable {
       const call = async (info: LifecycleInfo): Promise<void> => {
         if (life.isOver || (isOnce && life.done.has(stage))) return;
         try {
-          await this.#deadline((async () => await fn(info))(), stage);
+          await this.#deadline((async () => await fn(info))(), stage, plugin);
         } catch (cause) {
           const error = new PluginError(plugin, stage, cause);
           if (failure === 'fatal') throw error;
@@ -539,11 +558,14 @@ export class HookTable {
     hook: string,
     attach: Attach<Arguments, Result>,
   ): NamedTap<Arguments, Result> {
+    const life = this.#lives.get(plugin);
     return {
       tap: (...given) => {
         const fn = given.length === 1 ? given[0] : given[1];
         if (typeof fn !== 'function') throw new TypeError(`plugin ${plugin} taps ${hook} without a function`);
         if (this.#sealed) {
+          if (life !== undefined)
+            life.fault ??= `its tap of ${hook} came too late, and is never called. ${SET_UP_IN_INIT}`;
           throw new Error(`plugin ${plugin} taps ${hook} after loading ended: tap inside apply(host), not later`);
         }
         if (given.length > 1) this.#warnOfOrder(plugin, hook, given[0]);

@@ -283,4 +283,22 @@ t('the log names the cause while a start hook waits for a subscription of its ap
   await firstValueFrom(app.watch('/mode'));
 });
 
+t('an async apply that rejects or taps late is a finding, and holds up no start', async () => {
+  const late: Plugin = {
+    name: 'late',
+    async apply({ hooks }) {
+      await new Promise<void>((resolve) => hooks.start.tap(() => resolve()));
+      hooks.handled.tap(() => {});
+    },
+  };
+  const broken: Plugin = { name: 'broken', apply: () => Promise.reject(new Error('no pager')) };
+  const fine: Plugin = { name: 'fine', apply: async ({ hooks }) => hooks.handled.tap(() => {}) };
+  const { findings = [] } = await define({ plugins: [late, broken, fine] }).status();
+  const details = findings.filter(({ code }) => code === 'plugin-degraded').map(({ detail }) => detail.split('.')[0]);
+  assert.equal(details.sort(), [
+    'broken: its async apply has failed: no pager',
+    'late: its tap of handled came too late, and is never called',
+  ]);
+});
+
 t.run();

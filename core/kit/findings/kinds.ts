@@ -347,7 +347,7 @@ export const FINDING_KINDS = {
   'plugin-degraded': {
     level: 'warn',
     label: 'Plugin degraded',
-    means: 'A plugin reports `degraded`.',
+    means: 'A plugin reports `degraded`, its async `apply` has failed, or it has tapped a hook too late.',
     advice: 'Fix what the plugin reports.',
   },
 } satisfies Record<string, FindingKind>;

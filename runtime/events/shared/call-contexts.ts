@@ -4,6 +4,7 @@ import { failureOf } from '../../../core/events/results/failure.ts';
 import type { EnterContext } from '../../../core/hooks/plugin-hooks.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 import { importDefault } from '../../kit/default-export.ts';
+import { reportingImport } from '../../kit/long-wait.ts';
 import type { EnterContexts } from './attempt.ts';
 
 /** A module that fails is logged and left out: the handler works without its context. @returns null without modules */
@@ -12,7 +13,9 @@ export async function loadCallContexts(
   log: Pick<PluginLog, 'warn'>,
 ): Promise<EnterContexts | null> {
   if (modules.length === 0) return null;
-  const loaded = await Promise.all(modules.map((url) => load(url, log)));
+  const loaded = await Promise.all(
+    modules.map((url) => reportingImport(url, load(url, log), (text) => log.warn(text))),
+  );
   return (values, call, from = 0) =>
     loaded.slice(from, from + values.length).reduceRight((inner, enter, at) => () => enter(values[at], inner), call)();
 }

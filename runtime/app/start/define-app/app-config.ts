@@ -10,6 +10,8 @@ import type { StepKind } from '../../../../core/hooks/plugin-hooks.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { replicasIn } from '../../../ensemble/storage/data-directory.ts';
+import { createLog } from '../../../kit/logger.ts';
+import { reportingImport } from '../../../kit/long-wait.ts';
 import { hasHandlerFile, isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';
 import { importCode, readCode } from '../../../pipelines/base/plugins/plugin-code.ts';
 import { type Adjust, inspectConfig, type LoadedConfig, type LoadOptions } from '../../config/load.ts';
@@ -48,12 +50,16 @@ export function readPlugins(given: unknown = []): AppParts['plugins'] {
 }
 
 /** A file is imported for its name and topic. @throws PluginError */
-export async function readHandler(given: Plugin | string | URL, directory: string): Promise<AppHandler> {
+export async function readHandler(
+  given: Plugin | string | URL,
+  directory: string,
+  log = createLog('runtime'),
+): Promise<AppHandler> {
   if (isPlugin(given)) return { name: given.name, topic: given.readsTopic ?? given.name, use: given };
   const path = String(given);
   const url = path.startsWith('file:') ? path : pathToFileURL(resolve(directory, path)).href;
   try {
-    const exported = await importCode(readCode(url));
+    const exported = await reportingImport(path, importCode(readCode(url)), (text) => log('warn', text));
     const plugin: unknown = typeof exported === 'function' ? exported(undefined) : exported;
     if (!isPlugin(plugin)) throw new TypeError('expected a default export from defineHandler or defineWorkflow');
     return { ...(await readHandler(plugin, directory)), use: url };

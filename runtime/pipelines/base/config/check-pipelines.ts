@@ -23,6 +23,7 @@ import { loadCallContexts } from '../../../events/shared/call-contexts.ts';
 import { namedLog } from '../../../events/shared/pipeline-log.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
 import { backgroundTimer } from '../../../kit/log-throttle.ts';
+import { reportingWait } from '../../../kit/long-wait.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
 import { poolHost } from '../handler/handler-pool.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
@@ -49,9 +50,8 @@ import {
 import { scheduleWarnings } from './schedule-warnings.ts';
 import { schedulesRecipe } from './schedules.ts';
 
-const SLOW_CREATE_MS = 10_000;
 /** Only a warning: a call of the app in `create` works unless it is awaited, and nothing shows whether it is. */
-const SLOW_CREATE = `create has not returned after ${SLOW_CREATE_MS} ms, and the pipeline waits for it. If it awaits a call of its own app, remove that await: the call waits for the start`;
+const OWN_CALL = 'If it awaits a call of its own app, remove that await: the call waits for the start';
 
 /** A step that can be created: its plugin, its recipe, its validated options. */
 export interface CheckedStep<Step> {
@@ -314,18 +314,16 @@ export async function makeStep<Step>(
   step: CheckedStep<Step>,
   kind: StepKind,
   context: StepContext,
-  // An abandoned start must not keep the process alive.
   startTimer = backgroundTimer,
 ): Promise<Step> {
   const log = namedLog(context.log, `${kind} ${step.name}`);
-  // A propagator may have a long log to recover.
-  const cancel = kind === 'propagator' ? null : startTimer(SLOW_CREATE_MS, () => log.warn(SLOW_CREATE));
+  const hint = kind === 'propagator' ? 'It may be recovering a long log, or waiting for its broker' : OWN_CALL;
+  const report = (seconds: number): void =>
+    log.warn(`create has not returned after ${seconds} s, and the pipeline waits for it. ${hint}`);
   try {
-    return await step.recipe.create(step.options, { ...context, log });
+    return await reportingWait(step.recipe.create(step.options, { ...context, log }), report, startTimer);
   } catch (cause) {
     throw new PluginError(step.plugin, `${kind} ${step.name}`, cause);
-  } finally {
-    cancel?.();
   }
 }
 

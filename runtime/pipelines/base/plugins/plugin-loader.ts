@@ -24,6 +24,7 @@ import { readVersion } from '../../../ensemble/admin/server-version.ts';
 import { logPluginErrors } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { importDefault } from '../../../kit/default-export.ts';
+import { reportingImport, reportingWait } from '../../../kit/long-wait.ts';
 import { awaitPluginHook, importingHandler } from '../../../kit/plugin-phases.ts';
 import { builtInUrl } from './built-in.ts';
 import { checkOptions, filledOptions, type OptionsLocation } from './check-options.ts';
@@ -172,11 +173,12 @@ export class PluginLoader {
     as?: string,
   ): Promise<string> {
     const onSecrets = (secrets: readonly Path[]): void => this.declareSecrets(specifier, secrets);
-    const { imported, options } = await importPlugin(specifier, source, {
+    const importing = importPlugin(specifier, source, {
       place,
       thread: this.#options.thread,
       onSecrets,
     });
+    const { imported, options } = await reportingImport(specifier, importing, (text) => this.#options.log.warn(text));
     const plugin = as === undefined ? imported : { ...imported, name: as };
     const { name, version = null } = plugin;
     const other = this.#plugins.get(name);
@@ -413,19 +415,23 @@ export function mainThreadLoader(
   { clock, log }: Seams,
   { report = logPluginErrors(log), apps }: Partial<Pick<LoaderOptions, 'report' | 'apps'>> = {},
 ): PluginLoader {
-  return new PluginLoader({ directory, thread: 'main', log, report, apps, deadline: pluginDeadline(clock) });
+  return new PluginLoader({ directory, thread: 'main', log, report, apps, deadline: pluginDeadline(clock, log) });
 }
 
 /** Limits the time of each lifecycle hook of a plugin: a plugin that hangs is named, and blocks neither the start nor the stop. */
-export function pluginDeadline(clock: Clock): Deadline {
-  return async (work, hook) => {
+export function pluginDeadline(clock: Clock, log?: PluginLog): Deadline {
+  return async (work, hook, plugin) => {
     const over = new AbortController();
     const ms = PLUGIN_DEADLINES_MS[hook];
     const late = clock.wait(ms, over.signal).then(() => {
       throw new Error(`it did not finish within ${ms} ms`);
     });
     try {
-      return await Promise.race([awaitPluginHook(work), late]);
+      const inTime = Promise.race([awaitPluginHook(work), late]);
+      if (hook !== 'init' && hook !== 'start') return await inTime;
+      return await reportingWait(inTime, (seconds) =>
+        log?.warn(`still waiting for the hook ${hook} of plugin ${plugin} after ${seconds} s`),
+      );
     } finally {
       // The wait ends with the race; its rejection means nothing then.
       late.catch(() => {});

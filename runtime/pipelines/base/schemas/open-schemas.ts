@@ -20,6 +20,7 @@ import { SchemaCache, subjectPath } from '../../../events/registry/schema-cache.
 import { candidateOf, registryIn } from '../../../events/registry/schema-registry.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
+import { reportingWait } from '../../../kit/long-wait.ts';
 import { codeSource, jsonSource, registerConfigured } from './configured-schemas.ts';
 import type { TopicSchemaConfig } from './schema-settings.ts';
 import { onlyFor, plainSchema, RegisteredSchema, type TopicSchema } from './topic-schema.ts';
@@ -60,7 +61,9 @@ export async function openSchemas(options: SchemasOptions): Promise<ReadonlyMap<
     const report = (key: string, expected: string, found: string | null): void => {
       problems.push({ origin, key: `schemas.${topic}.${key}`, expected, found });
     };
-    const given = await readSchema(config, directory).catch((error: unknown) => {
+    const onWait = (seconds: number) =>
+      services?.seams.log.warn(`still waiting for the schema of topic ${topic} to load after ${seconds} s`);
+    const given = await reportingWait(readSchema(config, directory), onWait).catch((error: unknown) => {
       return report('schema', `a schema: ${messageOf(error)}`, null);
     });
     if (given === undefined || services === null) continue;
