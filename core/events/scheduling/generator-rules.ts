@@ -49,6 +49,11 @@ export function endWithinMs({ acknowledges }: GeneratorTraits, stopTimeoutMs: nu
   return acknowledges ? stopTimeoutMs : END_WITHIN_MS;
 }
 
+/** How long a generator has to end when it is replaced. Even with a `stopTimeoutMs` of 0, it can yield what it has collected. */
+export function abandonAfterMs(stopTimeoutMs: number): number {
+  return Math.max(stopTimeoutMs, END_WITHIN_MS);
+}
+
 /** Whether the source or the sender still has these events if they are not stored. */
 export function canComeAgain({ checkpoint, refused }: Yielded, { acknowledges }: GeneratorTraits): boolean {
   return acknowledges || checkpoint !== undefined || refused !== null;

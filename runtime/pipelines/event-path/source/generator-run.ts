@@ -28,6 +28,7 @@ import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import { isObservable, readsAhead } from '../../base/plugins/generator-forms.ts';
 import type { GeneratorHealth } from './generator-health.ts';
+import type { GeneratorWait } from './generator-wait.ts';
 import { observe, roomInBytes } from './observe.ts';
 import { Pump } from './pump.ts';
 import { ReadAhead } from './read-ahead.ts';
@@ -44,6 +45,7 @@ export interface RunOptions {
   readonly traits: GeneratorTraits;
   readonly source: Source;
   readonly health: GeneratorHealth;
+  readonly wait: GeneratorWait;
   readonly untilBackedUp: StepContext['untilBackedUp'];
   readonly seams: Seams;
 }
@@ -145,12 +147,14 @@ export class GeneratorRun {
   }
 
   /** A `yield` returns only after `take` has resolved. After the abort, one more is taken, and the generator then has to end. */
-  #pull(generator: Generator, take: (batch: Yielded) => Promise<void>): Promise<void> {
+  async #pull(generator: Generator, take: (batch: Yielded) => Promise<void>): Promise<void> {
     const { signal } = this;
+    const { wait } = this.#options;
     let deadline: NodeJS.Timeout | undefined;
-    const loop = async (giveUp: () => void): Promise<void> => {
+    const loop = async (): Promise<void> => {
       for await (const yielded of generator) {
         const batch = readYielded(yielded);
+        if (wait.isAbandoned) return this.#warnOfLoss([batch], 'it has yielded them after it was abandoned');
         const isLast = signal.aborted;
         if (isLast && (deadline !== undefined || !isStoredAtStop(batch, this.#options.traits))) {
           // Its `finally` blocks run now, and get the rest of the stop's time.
@@ -158,23 +162,21 @@ export class GeneratorRun {
           return this.#warnOfLoss([batch], 'a stop stores only the first yield after its signal has aborted');
         }
         this.#note(batch);
-        await take(batch);
-        if (isLast) deadline = this.#startDeadline(giveUp);
+        await wait.whileStoring(take(batch));
+        if (isLast) deadline = this.#startDeadline();
       }
     };
-    const ended = new Promise<void>((resolve, reject) => loop(resolve).then(resolve, reject));
-    return ended.finally(() => clearTimeout(deadline));
+    await wait.until(loop()).finally(() => clearTimeout(deadline));
   }
 
   /** In real time, like the other limits of a stop: a virtual clock stands still meanwhile. */
-  #startDeadline(giveUp: () => void): NodeJS.Timeout {
-    const { traits, config, seams } = this.#options;
+  #startDeadline(): NodeJS.Timeout {
+    const { traits, config, wait } = this.#options;
     const withinMs = endWithinMs(traits, config.handling.stopTimeoutMs);
     return setTimeout(() => {
-      seams.log.warn(
+      wait.abandon(
         `its generator has not ended ${withinMs} ms after its last yield: let it return once its signal aborts`,
       );
-      giveUp();
     }, withinMs);
   }
 

@@ -93,10 +93,11 @@ export class GeneratorSupervisor {
 
   /** An error is reported at once, because the buffer may wait for long. @returns the wait before its next start, if it gets one */
   async #runOnce(): Promise<number | null> {
-    const { seams, context, source, health } = this.#options;
+    const { seams, context, source, health, wait } = this.#options;
     const [startedMs, storedBefore] = [seams.clock.elapsedMs(), source.generated];
     try {
-      const generator = await this.#generator;
+      const generator = await wait.until(this.#generator);
+      if (generator === null) return null;
       health.onStarted();
       await this.#run.read(generator);
       return null;

@@ -228,7 +228,9 @@ export class Maintenance {
         this.#running.named(name),
       );
       // A paused generator would keep events that it has read, and publish them when the process stops.
-      const ended = await Promise.all(all.map((one) => one.removeSource(within(DRAIN_TIMEOUT_MS))));
+      const ended = await Promise.all(
+        all.map((one) => one.removeSource(within(Math.max(DRAIN_TIMEOUT_MS, one.removeSourceMs)))),
+      );
       const late = within(drainMs);
       if (drainMs > 0) for (const one of all) await one.untilTopicIsEmpty(late);
       this.#running.lock.heldFor = reason;

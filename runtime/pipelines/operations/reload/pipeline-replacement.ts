@@ -1,11 +1,11 @@
 /**
  * One pipeline's part in a reload: its old stages stop, new ones are created, and either these start or the old ones return.
  *
- *     stopOld ─▶ createNew ─┬─▶ startNew, cleanUp   the new stages run; an unused intake closes
+ *     stop… ───▶ createNew ─┬─▶ startNew, cleanUp   the new stages run; an unused intake closes
  *         │                 └─▶ restoreOld          the old stages return, with committed state and unsettled deliveries
  *         └── too late ─▶ restoreOld
  *
- * Between `stopOld` and the end these stages process nothing, and nothing is lost: the generator has its checkpoint, events
+ * Between their stop and the end these stages process nothing, and nothing is lost: the generator has its checkpoint, events
  * wait in their topic, and unsettled deliveries wait in the intake. Old
  * stages end before new ones are created, because a port, a file or a consumer has one owner; so a handler that cannot be
  * created costs its pipeline a pause.
@@ -14,6 +14,7 @@
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import { isSame } from '../../../../core/events/plan/differences.ts';
 import { type PipelineChange, type Stage, withoutCode } from '../../../../core/events/plan/plan.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { OperatorStates } from '../../base/state/operator-states.ts';
@@ -74,16 +75,22 @@ export class PipelineReplacement {
     this.#oldLetters = pipeline.letters.place;
   }
 
-  /** Stops the old stages. @throws Error naming what did not finish in time */
-  async stopOld(late: AbortSignal, tasksLate: AbortSignal): Promise<void> {
+  /** Stops the old generator, or abandons it. @throws Error if its events are not stored in time */
+  async stopSource(timeoutMs: number, closing: AbortSignal): Promise<void> {
+    const { pipeline } = this;
+    if (!this.#stages.includes('source')) return;
+    const withinMs = Math.max(timeoutMs, pipeline.removeSourceMs);
+    if (await pipeline.removeSource(sharedSignal(AbortSignal.timeout(withinMs), closing))) return;
+    this.#isStillEnding = true;
+    throw new Error(
+      `pipeline ${pipeline.name}: its generator did not end in time (its topic may be full); it restarts as soon as it has ended`,
+    );
+  }
+
+  /** Stops the old operators and handler. @throws Error naming what did not finish in time */
+  async stopSink(late: AbortSignal, tasksLate: AbortSignal): Promise<void> {
     const { pipeline } = this;
     const { name } = pipeline;
-    if (this.#stages.includes('source') && !(await pipeline.removeSource(late))) {
-      this.#isStillEnding = true;
-      throw new Error(
-        `pipeline ${name}: its generator did not end in time (its topic may be full); it restarts as soon as it has ended`,
-      );
-    }
     const { sink } = pipeline.stages;
     if (!this.#stages.includes('sink') || sink === null) return;
     if (this.#losesEvents && !(await pipeline.untilTopicIsEmpty(late))) {
@@ -143,7 +150,7 @@ export class PipelineReplacement {
     if (this.#wanted === null || this.successor !== this.pipeline) await this.pipeline.close();
   }
 
-  /** Creates the old stages again. @throws PluginError, Error if that fails: the pipeline then stays stopped */
+  /** Creates the old stages again. @throws PluginError, Error if that fails: what is missing then stays stopped */
   async restoreOld(services: PipelineServices): Promise<void> {
     await this.#discardNew();
     if (this.#old === null) return;
@@ -151,27 +158,38 @@ export class PipelineReplacement {
     letters.redirect(this.#oldLetters);
     // If stopping took too long, some of the old stages still run.
     const missing = this.#stages.filter((stage) => stages[stage] === null);
+    // The sink returns first, and alone: an abandoned generator may still hold the port that the source needs.
+    const sinks = missing.filter((stage) => stage === 'sink');
     const [topic, intake, states] = [this.#oldTopic, this.#oldIntake, this.#oldStates];
     try {
-      this.pipeline.take(await makeStages(this.#old, { topic, letters, intake, stages: missing, states }, services));
+      this.pipeline.take(await makeStages(this.#old, { topic, letters, intake, stages: sinks, states }, services));
     } catch (error) {
       await intake?.close();
       throw error;
     }
     this.pipeline.start();
-    if (this.#isStillEnding) void this.#restartSource(services);
+    if (this.#isStillEnding) void this.#restartSource(this.#old, services);
+    else if (missing.includes('source')) await this.#restoreSource(this.#old, services);
   }
 
   /** Restarts a generator that ended too late. */
-  async #restartSource(services: PipelineServices): Promise<void> {
+  async #restartSource(old: CheckedPipeline, services: PipelineServices): Promise<void> {
     const { pipeline } = this;
-    if (this.#old === null || !(await pipeline.removeSource(services.closing))) return;
+    if (!(await pipeline.removeSource(services.closing))) return;
+    await this.#restoreSource(old, services).catch((error: unknown) =>
+      pipeline.warn(`its generator could not be restarted: ${String(error)}`),
+    );
+  }
+
+  async #restoreSource(old: CheckedPipeline, services: PipelineServices): Promise<void> {
+    const { pipeline } = this;
     try {
       const parts = { topic: this.#oldTopic, letters: pipeline.letters, intake: null, stages: ['source'] } as const;
-      pipeline.take(await makeStages(this.#old, parts, services));
+      pipeline.take(await makeStages(old, parts, services));
       pipeline.start();
     } catch (error) {
-      pipeline.warn(`its generator could not be restarted: ${String(error)}`);
+      pipeline.sourceFault = messageOf(error);
+      throw error;
     }
   }
 

@@ -6,14 +6,15 @@
  *          └───────────────────┴── something fails ───────────────┴─▶ the old ones return, and the error is thrown
  *
  * Unchanged pipelines never stop, nor does the unchanged stage of a changed one. New stages start from committed state and
- * unsettled deliveries, and process nothing before `commit` resolves. Bound: `RELOAD_TIMEOUT_MS` for everything that has to
- * end.
+ * unsettled deliveries, and process nothing before `commit` resolves. Bound: `RELOAD_TIMEOUT_MS` for all handlers together.
+ * Each generator has its own time.
  */
 
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { type Plan, type PlanStep, plan } from '../../../../core/events/plan/plan.ts';
 import { deadLetterTopicOf, replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { ConfigError, type ConfigProblem } from '../../../../core/kit/errors.ts';
+import { monotonicMs } from '../../../kit/clock.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
 import {
   appliedConfig,
@@ -165,9 +166,16 @@ export class Reload {
 
   /** Removed pipelines first, then changed ones, each in the order of the flow, so that events in progress still arrive. */
   async #stopOld(replacements: readonly PipelineReplacement[]): Promise<void> {
-    const late = sharedSignal(AbortSignal.timeout(RELOAD_TIMEOUT_MS), this.#services.closing);
-    const tasksLate = AbortSignal.timeout(RELOAD_TIMEOUT_MS / 2);
-    for (const replacement of replacements) await replacement.stopOld(late, tasksLate);
+    const { closing } = this.#services;
+    // The handlers share their time, and a generator that hangs must not use it up.
+    let usedMs = 0;
+    const within = (ms: number): AbortSignal => AbortSignal.timeout(Math.max(0, Math.ceil(ms - usedMs)));
+    for (const replacement of replacements) {
+      await replacement.stopSource(RELOAD_TIMEOUT_MS, closing);
+      const beganMs = monotonicMs();
+      await replacement.stopSink(sharedSignal(within(RELOAD_TIMEOUT_MS), closing), within(RELOAD_TIMEOUT_MS / 2));
+      usedMs += monotonicMs() - beganMs;
+    }
   }
 
   /** Gives the remaining topics their new options. */

@@ -10,6 +10,7 @@ import type { CloudEvent, EventInit } from '../../../../core/events/envelope/env
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { flowOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
+import { abandonAfterMs } from '../../../../core/events/scheduling/generator-rules.ts';
 import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, StepContext } from '../../../../core/hooks/steps.ts';
@@ -23,6 +24,7 @@ import type { Seams } from '../../../events/shared/seams.ts';
 import { throttling } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
 import { LogThrottle } from '../../../kit/log-throttle.ts';
+import { reportingWait } from '../../../kit/long-wait.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import { threadBudget, workerLimitOf } from '../../../kit/thread-memory.ts';
 import { type CheckedPipeline, lostStateWarning, perKeyWarning } from '../../base/config/check-pipelines.ts';
@@ -50,6 +52,7 @@ import type { Limiters } from '../../event-path/limiters.ts';
 import { makeOperatorRunner } from '../../event-path/operators/operator-runner.ts';
 import { Checkpoint, checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import { GeneratorHealth } from '../../event-path/source/generator-health.ts';
+import { GeneratorWait } from '../../event-path/source/generator-wait.ts';
 import { Source } from '../../event-path/source/source.ts';
 import { GeneratorSupervisor } from '../../event-path/source/supervisor.ts';
 import { type TimelineClock, TimelineWriter } from '../../event-path/timeline-writer.ts';
@@ -341,6 +344,7 @@ async function makeSource(
     closing,
     writeDeadLetters: (lost) => letters.write(lost, closing, { wholeOrFail: acknowledges }),
   });
+  const wait = new GeneratorWait(seams.log);
   const supervisor = new GeneratorSupervisor({
     step: generator,
     traits: { restart, acknowledges },
@@ -348,6 +352,7 @@ async function makeSource(
     context: { ...generatorContextOf(checked, { topic, lease }, services), signal, checkpoint: reached },
     readCheckpoint: () => readCheckpoint({ znodes, path, seams, signal }),
     health: new GeneratorHealth({ pipeline, generator: generator.name, seams }),
+    wait,
     source,
     untilBackedUp,
     seams,
@@ -356,6 +361,8 @@ async function makeSource(
   return {
     source,
     supervisor,
+    wait,
+    endWithinMs: abandonAfterMs(checked.config.handling.stopTimeoutMs),
     end: () => ending.abort(new Error(`the generator of ${pipeline} is being replaced`)),
     release: () => {
       writer.close();
@@ -447,7 +454,9 @@ async function makeSink(
   });
   if (hasState) showKeys(checked, sink, services);
   const ready = async (): Promise<void> => {
-    await runner.ready().catch((cause: unknown) => {
+    const report = (seconds: number): void =>
+      seams.log.warn(`still waiting for the module and the create of ${hook} on its threads after ${seconds} s`);
+    await reportingWait(runner.ready(), report).catch((cause: unknown) => {
       throw new PluginError(plugin, hook, cause);
     });
     for (const text of batchWarnings({ handler: handling, inFlightMax: inFlightMaxOf(checked), intake, runner }))

@@ -19,6 +19,8 @@ import type { Topic } from '../../base/topics/topic.ts';
 import type { DeadLetters } from '../../event-path/dead-letters/dead-letters.ts';
 import type { ReleaseMode } from '../../event-path/executor.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
+import type { GeneratorCondition } from '../../event-path/source/generator-health.ts';
+import type { GeneratorWait } from '../../event-path/source/generator-wait.ts';
 import type { Source } from '../../event-path/source/source.ts';
 import type { GeneratorSupervisor } from '../../event-path/source/supervisor.ts';
 import type { Sink } from '../sink/sink.ts';
@@ -28,6 +30,9 @@ import type { SinkLimits } from './sink-limits.ts';
 export interface SourceStage {
   readonly source: Source;
   readonly supervisor: GeneratorSupervisor;
+  readonly wait: GeneratorWait;
+  /** After this time, `removeSource` abandons the generator. */
+  readonly endWithinMs: number;
   end(): void;
   /** Frees its resources, once it has ended or if it never started. */
   release(): void;
@@ -99,6 +104,11 @@ const BROKER_COMMIT_MS = 5000;
 /** A stop has to end, so it cannot wait for them as a handover does (E351). */
 const STILL_RUNNING =
   'On the main thread they keep running, and the next process may start their keys meanwhile. End this process, and let your handler follow its signal';
+/** The time to store the buffer and the checkpoint of a generator that is abandoned. */
+const LAST_EVENTS_MS = 2000;
+const TIMER_MS_MAX = 2 ** 31 - 1;
+const MAY_OVERLAP =
+  'An earlier generator of this pipeline has not ended. If it holds what this one needs, such as a port, restart the process';
 
 export class Pipeline {
   readonly name: string;
@@ -107,6 +117,10 @@ export class Pipeline {
   intake: Intake | null = null;
   /** Since when a pause or a drain has stopped its generator, in wall time. */
   pausedAtMs: number | null = null;
+  /** Why its generator could not be created again. */
+  sourceFault: string | null = null;
+  /** The abandoned generators that were still running at the last removal. */
+  #abandoned: readonly GeneratorWait[] = [];
   readonly #log: PluginLog;
   readonly #clock: Clock;
   #topic: Topic;
@@ -176,17 +190,28 @@ export class Pipeline {
     this.#generating = supervisor.run();
   }
 
+  /** How long `removeSource` needs for a generator that does not end. */
+  get removeSourceMs(): number {
+    return Math.min((this.#stages.source?.endWithinMs ?? 0) + LAST_EVENTS_MS, TIMER_MS_MAX);
+  }
+
   /**
    * Ends the generator, publishes what it has yielded, and writes its checkpoint. Does nothing without a source.
+   * A generator that does not end in time is abandoned.
    * @returns false if that takes longer than `late` allows: the source then stays, and generates nothing more
    */
   async removeSource(late: AbortSignal): Promise<boolean> {
     const stage = this.#stages.source;
+    this.sourceFault = null;
     if (stage === null) return true;
     stage.end();
     // Its last events are published even if it is paused.
     stage.source.resume();
-    if (this.#started.has(stage.source) && !(await isBefore(late, this.#generating))) return false;
+    stage.wait.limit(stage.endWithinMs);
+    const hasEnded = !this.#started.has(stage.source) || (await isBefore(late, this.#generating));
+    stage.wait.endLimit();
+    if (!hasEnded) return false;
+    this.#abandoned = [...this.#abandoned, stage.wait].filter(({ isLeftRunning }) => isLeftRunning);
     stage.release();
     this.#past = sum(this.#past, sourceCounts(stage));
     this.#started.delete(stage.source);
@@ -425,7 +450,7 @@ export class Pipeline {
   }
 
   status(scheduleSigns: HealthSigns = {}): PipelineStatus {
-    const condition = this.#supervisor?.condition ?? { generator: 'no generator', generatorProblem: null };
+    const condition = this.#generatorCondition();
     const sink = this.#sink?.report.status() ?? NO_SINK;
     const failed = generatorStall(condition.generatorProblem);
     const problem = this.#source === null || this.#state !== 'running' ? null : this.topic.writeProblem;
@@ -453,6 +478,16 @@ export class Pipeline {
       ...this.#counts(),
       ...this.#partitionCounts(),
     };
+  }
+
+  #generatorCondition(): GeneratorCondition {
+    const condition: GeneratorCondition = this.#supervisor?.condition ?? {
+      generator: this.sourceFault === null ? 'no generator' : 'failed',
+      generatorProblem: this.sourceFault,
+    };
+    if (condition.generatorProblem === null || !this.#abandoned.some(({ isLeftRunning }) => isLeftRunning))
+      return condition;
+    return { ...condition, generatorProblem: `${condition.generatorProblem}. ${MAY_OVERLAP}` };
   }
 
   #partitionCounts(): Pick<PipelineStatus, 'partitions'> {

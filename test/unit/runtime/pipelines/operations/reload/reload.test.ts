@@ -1,5 +1,6 @@
 /** Reloads with topics in memory, where a lost event is lost for good. Reloads with the durable log are in test/scenario. */
 
+import { defineGenerator } from 'threadkeeper/plugin';
 import { loadConfig } from '../../../../../../runtime/app/config/load.ts';
 import type { PipelineStatus } from '../../../../../../runtime/app/index.ts';
 import type { ReloadOutcome } from '../../../../../../runtime/pipelines/operations/reload/reload.ts';
@@ -7,7 +8,6 @@ import { eventually } from '../../../../../support/eventually.ts';
 import { type PipelinesUnderTest, startTestPipelines, testPlugin } from '../../../../../support/pipelines.ts';
 import { feed } from '../../../../../support/plugins/scripted-generator.ts';
 import { resetScript, script } from '../../../../../support/plugins/scripted-handler.ts';
-import { stubborn } from '../../../../../support/plugins/stubborn-generator.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
 const t = suite('runtime/pipelines/reload');
@@ -285,25 +285,83 @@ t('a removed handler leaves no events behind in a topic that does not store them
   await under.pipelines.publish('t', events(200, 2000));
 });
 
-t('a generator that does not end in time fails the reload, and restarts once it has ended', async () => {
-  const generator = { use: testPlugin('stubborn-generator') };
-  const pipeline = { name: 'p', topic: 't', generator, handler: SCRIPTED };
-  const later = { name: 'z', topic: 'z', generator: FEED, handler: SCRIPTED };
-  const under = await start([pipeline, later]);
-  await eventually(() => stubborn.started === 1);
-  const wanted = [
-    { ...pipeline, overflowMax: 3 },
-    { ...later, overflowMax: 3 },
-  ];
-  await assert.rejects(reload(under, { pipelines: wanted }), /its generator did not end in time/);
-  assert.is(under.pipelines.config.pipelines[0]?.overflowMax, 1024);
-  // The other pipeline had not been touched yet.
-  assert.is(feed.started.length, 1);
-  stubborn.letGo();
-  await eventually(() => stubborn.started === 2);
-  await eventually(() => statusOf(under, 'p').generator === 'running');
-  stubborn.letGo();
+/** A pipeline whose first generator ignores its signal until `letGo`. With `hasPort`, no other can be created meanwhile. */
+function stubbornPipeline(hasPort: boolean) {
+  const state = { started: 0, letGo: (): void => {} };
+  async function* values(number: number) {
+    yield { type: 'begun' };
+    if (number > 1) return;
+    await new Promise<void>((resolve) => {
+      state.letGo = resolve;
+    });
+    yield { type: 'late' };
+  }
+  const generator = defineGenerator({
+    name: 'stubborn',
+    generate() {
+      if (hasPort && state.started > 0) throw new Error('the port is taken');
+      return values(++state.started);
+    },
+  });
+  const pipeline = { name: 'p', topic: 't', generator, handler: { ...SCRIPTED, stopTimeoutMs: 1 } };
+  return { state, pipeline, changed: { ...pipeline, overflowMax: 3, handler: SCRIPTED } };
+}
+
+t('a generator that does not end is abandoned, stores nothing more, and is replaced', async () => {
+  const { state, pipeline, changed } = stubbornPipeline(false);
+  const under = await start([pipeline]);
+  await eventually(() => script.calls.length === 1);
+  await reload(under, { pipelines: [changed] });
+  assert.match(under.lines.join(), /its generator has not ended within 1000 ms .* is abandoned/);
+  await eventually(() => script.calls.length === 2);
+  state.letGo();
+  await eventually(() => under.lines.join().includes('up to 1 events of its generator are not stored'));
+  await under.pipelines.drain();
+  assert.is(script.calls.length, 2);
 });
+
+t('if an abandoned generator keeps the next from starting, status says so, and the handler continues', async () => {
+  const { pipeline, changed } = stubbornPipeline(true);
+  const under = await start([pipeline]);
+  await eventually(() => script.calls.length === 1);
+  await assert.rejects(reload(under, { pipelines: [changed] }), /the port is taken/);
+  const { generator, stall } = statusOf(under, 'p');
+  assert.is(generator, 'failed');
+  assert.match(stall?.detail ?? '', /the port is taken\. An earlier generator .* restart the process/);
+  await under.pipelines.publish('t', events(0, 1));
+  await eventually(() => script.calls.length === 2);
+});
+
+t(
+  'a generator that waits for a full topic fails the reload, loses nothing, and restarts once it has ended',
+  async () => {
+    let started = 0;
+    const generator = defineGenerator({
+      name: 'flood',
+      async *generate() {
+        if (++started > 1) return;
+        yield events(0, 3000);
+        yield events(3000, 1);
+      },
+    });
+    let letGo = (): void => {};
+    const held = new Promise<undefined>((resolve) => {
+      letGo = () => resolve(undefined);
+    });
+    script.act = () => held;
+    const pipeline = { name: 'p', topic: 't', generator, inFlightMax: 1, handler: { ...SCRIPTED, stopTimeoutMs: 1 } };
+    const later = { name: 'z', topic: 'z', generator: FEED, handler: SCRIPTED };
+    const under = await start([pipeline, later]);
+    await eventually(() => script.calls.length === 1);
+    const wanted = [pipeline, later].map((one) => ({ ...one, overflowMax: 3 }));
+    await assert.rejects(reload(under, { pipelines: wanted }), /its generator did not end in time/);
+    assert.is(under.pipelines.config.pipelines[0]?.overflowMax, 1024);
+    // The other pipeline had not been touched yet.
+    assert.is(feed.started.length, 1);
+    letGo();
+    await eventually(() => started === 2 && statusOf(under, 'p').handled === 3001);
+  },
+);
 
 t('a second reload is refused during the first, and none starts once the pipelines drain', async () => {
   const pipeline = { name: 'p', topic: 't', handler: SCRIPTED };
