@@ -29,7 +29,11 @@ export function callSitesOf(error: Error): readonly NodeJS.CallSite[] {
 export function evaluatingModule(sites: readonly NodeJS.CallSite[]): string | undefined {
   // Turbopack turns each module into a function, and calls them all from one place.
   const found = sites.find((site, at) => isTopLevel(site) || sites[at + 1]?.getFunctionName() === 'instantiateModule');
-  const name = found?.getScriptNameOrSourceURL() ?? undefined;
+  return fileOf(found);
+}
+
+export function fileOf(site: NodeJS.CallSite | undefined): string | undefined {
+  const name = site?.getScriptNameOrSourceURL?.() ?? undefined;
   return name?.startsWith('file:///') ? fileURLToPath(name) : name;
 }
 

@@ -3,7 +3,7 @@
  * a handler thread or a command imports it, and while a start waits for it.
  */
 
-import { callSites, evaluatingModule } from './call-sites.ts';
+import { callSites, evaluatingModule, fileOf } from './call-sites.ts';
 
 export type GetZnode = (znode: string | { readonly path: string }) => Promise<unknown>;
 
@@ -31,6 +31,8 @@ interface PluginPhases {
   isOwnThread?: boolean;
   /** Set on such a thread if an earlier one has died. */
   lastDeath?: () => ThreadDeath;
+  /** The paths of the modules that have made an app. A reload of the rc file does not evaluate them again. */
+  appModules?: Set<string>;
   /** The data directories whose start is in the hook `init` or `start`. */
   readonly starting: Set<string>;
 }
@@ -45,6 +47,15 @@ export const phases: PluginPhases = scope[PHASES];
 /** Whether a start or a command may be waiting for the code that runs now. */
 export function mayHoldUpStart(): boolean {
   return phases.starting.size > 0 || phases.handlerFile === 'importing' || phases.inspector !== undefined;
+}
+
+/** Notes the file that calls `defineApp`, and the module whose top level has led to that call. */
+export function noteAppModules(): void {
+  const sites = callSites();
+  // The first frames are `callSites`, this function and `defineApp`.
+  const paths = [fileOf(sites[3]), evaluatingModule(sites)];
+  phases.appModules ??= new Set();
+  for (const path of paths) if (path !== undefined) phases.appModules.add(path);
 }
 
 /** For `start` and `joinRuntime`. An app asks the inspector instead of starting. */

@@ -45,6 +45,7 @@ import type { Config, RunningConfig } from './base/config/pipeline-config.ts';
 import { type GeneratorLease, runsHere } from './base/config/sharing.ts';
 import type { ParkedEvent, PipelineStatus, PipelinesStatus, TopicStatus } from './base/pipeline-status.ts';
 import type { PluginApps } from './base/plugins/plugin-apps.ts';
+import type { PluginSource } from './base/plugins/plugin-code.ts';
 import { mainThreadLoader, type PluginLoader } from './base/plugins/plugin-loader.ts';
 import type { TopicSchema } from './base/schemas/topic-schema.ts';
 import type { KeyStates } from './base/state/key-states.ts';
@@ -134,6 +135,12 @@ export class Pipelines {
   /** @internal */
   get secrets(): DeclaredSecrets {
     return this.#running.loader.secrets;
+  }
+
+  /** @internal The plugins that run until the process ends. */
+  get lastingPlugins(): readonly PluginSource[] {
+    const { loader } = this.#running;
+    return [...loader.plugins].flatMap(([name, { source }]) => (loader.isLasting(name) ? source : []));
   }
 
   /** @internal The running pipelines, with what their plugins declare. */

@@ -166,4 +166,41 @@ t('without a configuration file there is nothing to watch, which is told', async
   assert.is(await running.signal('SIGTERM'), 0);
 });
 
+t("an rc module's edited imports are read again, unless that would make an app or a lasting plugin anew", async () => {
+  const evaluated = (name: string): string => `console.error('evaluated ${name}');`;
+  const files = {
+    'dist/text.mjs': saying('one'),
+    'dist/bill.mjs': `import '../pool.mjs'; ${BILL}`,
+    'dist/copy.mjs': BILL.replaceAll("'bill'", "'copy'").replace(
+      /\(\) => \(\{ znodes.*/,
+      "() => console.error('copy', text);",
+    ),
+    'pool.mjs': evaluated('pool'),
+    'level.mjs': '',
+    'audit.mjs': `import './level.mjs'; ${evaluated('audit')} export default { name: 'audit', apply() {} };`,
+    'app.mjs': `import { defineApp } from '${import.meta.resolve('threadkeeper')}'; ${evaluated('app')} export const app = defineApp();`,
+    'rc.mjs': `import bill from './dist/bill.mjs'; import audit from './audit.mjs'; import './app.mjs';
+      const { ensemble, pipelines: [ticks] } = ${content(50)};
+      const copy = { name: 'copy', topic: 'ticks', handler: { use: './dist/copy.mjs', threads: 0 } };
+      export default { ensemble, plugins: [audit], pipelines: [{ ...ticks, handler: bill }, copy] };`,
+  };
+  for (const [name, text] of Object.entries(files)) write(name, text);
+  const run = await startThreadkeeper(['rc.mjs', '--watch'], { cwd: directory });
+  running = run;
+  await hasSaid(run, 'one');
+  replace('dist/text.mjs', 'export const text = ;');
+  await tells(run, /text\.mjs changed, not applied/);
+  replace('dist/text.mjs', saying('two'));
+  await hasSaid(run, 'two');
+  await tells(run, /^copy two$/m);
+  for (const name of ['level.mjs', 'app.mjs'] as const) {
+    replace(name, `${files[name]} // edited`);
+    await tells(run, new RegExp(`changes nothing that runs; needs a restart: the code of ${name}$`, 'm'));
+    replace(name, files[name]);
+  }
+  replace('dist/text.mjs', saying('three'));
+  await hasSaid(run, 'three');
+  assert.equal(run.stderr.match(/(?<=^evaluated )\w+/gm), ['pool', 'audit', 'app']);
+});
+
 t.run();

@@ -459,4 +459,24 @@ t('an unknown option gets a warning that names the right place', () => {
   );
 });
 
+t('with config, the start names each variable that has no effect, and not its value', async () => {
+  const { env } = process;
+  process.env = {
+    ...env,
+    THREADKEEPER_BACKUP: '{"to":"secret"}',
+    THREADKEEPER_CONFIG: 'other.json',
+    THREADKEEPER_IN_MEMORY: 'true',
+    THREADKEEPER_CLI_HISTORY: 'history',
+    THREADKEEPER_SERVICE_PORT: '1',
+  };
+  try {
+    const app = defineApp({ cwd, config: { ensemble: { inMemory: true } }, log: (_, text) => void lines.push(text) });
+    await app.start().finally(() => app.stop());
+  } finally {
+    process.env = env;
+  }
+  assert.equal(lines.join().match(/\w+(?= is ignored)/g), ['THREADKEEPER_BACKUP', 'THREADKEEPER_CONFIG']);
+  assert.not.match(lines.join(), 'secret');
+});
+
 t.run();

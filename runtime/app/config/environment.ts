@@ -7,8 +7,10 @@
  * of its services to every container; those of a service called `threadkeeper` are ignored.
  */
 
+import { isSame } from '../../../core/events/plan/differences.ts';
 import { problemOf, type Report } from '../../../core/kit/config-problems.ts';
 import { type Field, unknownKey } from '../../../core/kit/fields.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
 import { kindOf } from '../../../core/kit/zoo-key.ts';
 import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
 
@@ -28,6 +30,24 @@ export function withoutSettings(env: NodeJS.ProcessEnv): Readonly<Record<string,
   return Object.fromEntries(Object.entries(env).filter(([name]) => !name.toUpperCase().startsWith(PREFIX)));
 }
 
+/**
+ * The names of our variables that are set, for a start that reads none of them.
+ * @param ensembles  its settings, as written and as completed. A variable that agrees with them is left out: the program may pass it on
+ */
+export function unusedVariables(env: NodeJS.ProcessEnv, ensembles: readonly unknown[]): readonly string[] {
+  const values = readEnvironment(env, { problems: [], originOf: () => 'environment' });
+  const agreeing = Object.keys(values)
+    .filter((key) => ensembles.some((ensemble) => isSame(propertiesOf(ensemble)[key], values[key])))
+    .map(variableOf);
+  const set = Object.entries(env).flatMap(([variable, text]) => (text && isOurs(variable, text) ? variable : []));
+  return set.filter((variable) => !agreeing.includes(variable)).sort();
+}
+
+function isOurs(variable: string, text: string): boolean {
+  if (!variable.startsWith(PREFIX) || variable.startsWith(CLI_PREFIX)) return false;
+  return !OF_SERVICE.test(variable) && !ADDRESS_OF_SERVICE.test(text);
+}
+
 /** The unchecked values from the environment, by ensemble key. */
 export function readEnvironment(
   env: Readonly<Record<string, string | undefined>>,
@@ -36,8 +56,7 @@ export function readEnvironment(
   const settings = new Map(Object.entries(ENSEMBLE_SETTINGS).map(([key, field]) => [variableOf(key), { key, field }]));
   const values: Record<string, unknown> = {};
   for (const [variable, text] of Object.entries(env)) {
-    if (text === undefined || !variable.startsWith(PREFIX) || variable === CONFIG_FILE_VARIABLE) continue;
-    if (variable.startsWith(CLI_PREFIX) || OF_SERVICE.test(variable) || ADDRESS_OF_SERVICE.test(text)) continue;
+    if (text === undefined || !isOurs(variable, text) || variable === CONFIG_FILE_VARIABLE) continue;
     const setting = settings.get(variable);
     // Node.js puts this sign in place of bytes that are not UTF-8.
     if (text.includes('\ufffd')) {

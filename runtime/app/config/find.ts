@@ -5,17 +5,16 @@
  * nor reloads. Its import and first search take about a third of an ensemble's start, so plain JSON is read without it.
  */
 
-import { accessSync, constants, existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
+import { accessSync, constants, existsSync, readdirSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { createRequire } from 'node:module';
 import { basename, dirname, extname, join, relative, resolve } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import type { PublicExplorer } from 'cosmiconfig';
 import { isPlain } from '../../../core/events/plan/differences.ts';
 import { ConfigError, hasCode, messageOf } from '../../../core/kit/errors.ts';
 import { parseJsonConfig } from '../../../core/kit/json-text.ts';
 import { decodeText } from '../../../core/kit/saved-text.ts';
 import { kindOfFile } from './kind-of-file.ts';
+import type { ConfigReadOptions } from './rc-module.ts';
 
 const NAME = 'threadkeeper';
 const MODULES = ['.js', '.mjs', '.ts', '.cjs'];
@@ -47,21 +46,16 @@ export interface ConfigFile {
   readonly content: unknown;
 }
 
-interface ConfigReadOptions {
-  /** Read a module again that this process may have imported before; its own imports stay cached. */
-  readonly isAgain?: boolean;
-}
-
 /** The first configuration file in this directory; null: none. @throws ConfigError if it cannot be read */
-export async function findConfigFile(directory: string): Promise<ConfigFile | null> {
+export async function findConfigFile(directory: string, reading: ConfigReadOptions = {}): Promise<ConfigFile | null> {
   const [manifestPath, ...others] = SEARCH_PLACES.map((place) => join(directory, place));
   const manifest = manifestPath !== undefined && existsSync(manifestPath) ? await contentOf(manifestPath, {}) : {};
   const first = has(manifest, NAME) ? manifestPath : others.find((path) => existsSync(path));
   const hasMeta = has(manifest, 'cosmiconfig') || META_PLACES.some((place) => existsSync(join(directory, place)));
-  const readFirst = async () => (first === undefined ? null : await readConfigFile(first));
+  const readFirst = async () => (first === undefined ? null : await readConfigFile(first, reading));
   if (!hasMeta && (first === undefined || kindOfFile(first) === 'json')) return await readFirst();
   // cosmiconfig would skip a file that may not be read, and it refuses to start beside a package.json that only we can read.
-  const explorer = first === undefined || isReadable(first) ? await openExplorer({}).catch(() => null) : null;
+  const explorer = first === undefined || isReadable(first) ? await openExplorer(reading).catch(() => null) : null;
   if (explorer === null) return await readFirst();
   const found = await blaming(first ?? directory, () => explorer.search(directory));
   return found === null ? null : { path: found.filepath, content: found.config ?? {} };
@@ -182,15 +176,12 @@ function has<Key extends string>(value: unknown, key: Key): value is Readonly<Re
   return typeof value === 'object' && value !== null && Object.hasOwn(value, key);
 }
 
-async function contentOf(path: string, { isAgain = false }: ConfigReadOptions): Promise<unknown> {
+async function contentOf(path: string, reading: ConfigReadOptions): Promise<unknown> {
   try {
     if (kindOfFile(path) === 'json') return parseJsonConfig(decodeText(await readFile(path)));
     if (kindOfFile(path) === 'yaml') return await yamlIn(decodeText(await readFile(path)), path);
-    const { importDefault } = await import('../../kit/default-export.ts');
-    const url = pathToFileURL(path).href;
-    if (isAgain) delete createRequire(url).cache[realpathSync(path)];
-    // Node.js imports each URL only once, so the time of the last change is added to it.
-    const content = await importDefault(isAgain ? `${url}?changed=${statSync(path).mtimeMs}` : url);
+    const { importRcModule } = await import('./rc-module.ts');
+    const content = await importRcModule(path, reading);
     if (content !== undefined) return content ?? {};
     // All defaults would apply, among them another data directory.
     throw fileError(path, { expected: 'a default export, as in export default defineConfig({ … })', found: 'none' });

@@ -13,6 +13,7 @@ import { type Report, readSetting } from '../../../core/kit/config-problems.ts';
 import { ConfigError, type ConfigProblem } from '../../../core/kit/errors.ts';
 import { written } from '../../../core/kit/fields.ts';
 import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
+import type { Log } from '../../kit/logger.ts';
 import { type Config, FILL_SECRETS } from '../../pipelines/base/config/pipeline-config.ts';
 import { checkDataPath, type DataPath } from './build-output.ts';
 import { ensembleProblems } from './check-ensemble.ts';
@@ -45,6 +46,8 @@ export interface LoadOptions {
   readonly flags?: Readonly<Record<string, unknown>>;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
+  /** @internal Is told of a module that takes long to load. Default: the console. */
+  readonly log?: Log | undefined;
   /** Adds the handlers and defaults of `defineApp`. */
   readonly adjust?: Adjust | undefined;
 }
@@ -181,7 +184,7 @@ async function readSource(options: LoadOptions, problems: ConfigProblem[]): Prom
   const named = (given.length > 0 ? given : [env[CONFIG_FILE_VARIABLE] ?? []].flat()).map((name) => resolve(cwd, name));
   if (inline === undefined && named.some((path) => kindOfFile(path) === 'zoo.cfg'))
     return readZooSource(named, options, problems);
-  const file = inline === undefined ? await sourceFile(named, cwd) : null;
+  const file = inline === undefined ? await sourceFile(named, options) : null;
   const isSearched = inline === undefined && named.length === 0;
   const ignored = isSearched ? await ignoredConfigFiles(cwd, file?.path ?? null) : [];
   const fileOrigin = inline === undefined ? (file?.path ?? 'default') : (options.origin ?? 'the program');
@@ -239,11 +242,11 @@ async function readZooSource(
   return { sections, written: sections, placeholders: new Map(), origins, warnings, ...place };
 }
 
-async function sourceFile(files: readonly string[], cwd: string): Promise<ConfigFile | null> {
+async function sourceFile(files: readonly string[], { cwd, log }: LoadOptions): Promise<ConfigFile | null> {
   const [named, second] = files;
-  if (named === undefined) return await findConfigFile(cwd);
+  if (named === undefined) return await findConfigFile(cwd, { log });
   if (second !== undefined) throw fileError(second, { expected: 'one rc file', found: `another beside ${named}` });
-  const found = await readConfigFile(named);
+  const found = await readConfigFile(named, { log });
   if (found !== null) return found;
   const expected = 'a property "threadkeeper" in this package.json';
   throw new ConfigError([{ origin: named, key: 'threadkeeper', expected, found: 'nothing' }]);

@@ -21,7 +21,7 @@ import type { AppTarget } from '../calls/plugin-app/plugin-app.ts';
 import { exposuresOf, trustedClientsOf } from '../config/access/exposure.ts';
 import { projectOf } from '../config/build-output.ts';
 import type { Configuration } from '../config/configuration.ts';
-import { withoutSettings } from '../config/environment.ts';
+import { CONFIG_FILE_VARIABLE, unusedVariables, withoutSettings } from '../config/environment.ts';
 import { type Adjust, type LoadedConfig, type LoadOptions, loadUsable } from '../config/load.ts';
 import { eventLogProblems, followProblems } from '../config/pipelines.ts';
 import type { ContinuousBackup } from '../data/continuous-backup/continuous-backup.ts';
@@ -94,7 +94,7 @@ export interface OpenedRuntime {
 export async function openOn(threads: StandbyThreads, options: StartOptions): Promise<OpenedRuntime> {
   const { loaded, start } = await loadForStart(options);
   (await import('../../kit/plugin-phases.ts')).refuseStartDuringCheck();
-  warnOfIgnoredDataDir(options, loaded);
+  warnOfIgnoredVariables(options, loaded);
   return await openLoaded(loaded, threads, start);
 }
 
@@ -104,25 +104,43 @@ export async function loadForStart(options: StartOptions, adjust?: Adjust): Prom
   return { loaded: await loadUsable({ ...load, adjust }), start: { ...options, env: load.env, cwd: load.cwd } };
 }
 
-/** Following the variable would move an existing program away from its data. */
-export function warnOfIgnoredDataDir(options: StartOptions, loaded: LoadedConfig): void {
-  const { config, env, flags, cwd = '', log = createLog('runtime') } = options;
-  const { dataDir, inMemory, logFormat } = loaded.config.ensemble;
-  const wanted = process.env.THREADKEEPER_DATA_DIR?.trim();
-  if (config === undefined || env !== undefined || flags?.dataDir !== undefined) return;
-  if (inMemory || !wanted || resolve(cwd, wanted) === dataDir) return;
-  const fix = `To use ${wanted}, stop the program, move the data there, and pass env: process.env`;
-  setLogFormat(logFormat);
-  log('warn', `THREADKEEPER_DATA_DIR is ignored because you pass config, so the data is in ${dataDir}. ${fix}`);
+/** Following the variables would change an existing program, and could move it away from its data. */
+export function warnOfIgnoredVariables(options: StartOptions, loaded: LoadedConfig): void {
+  const { config, env, log = createLog('runtime') } = options;
+  if (config === undefined) return;
+  const { ensemble } = loaded.config;
+  const unread = env === undefined ? process.env : { [CONFIG_FILE_VARIABLE]: env[CONFIG_FILE_VARIABLE] };
+  for (const variable of unusedVariables(unread, [config?.ensemble, ensemble])) {
+    const advice = adviceOn(variable, options, ensemble);
+    if (advice === null) continue;
+    setLogFormat(ensemble.logFormat);
+    log('warn', `${variable} is ignored because you pass config${advice}`);
+  }
 }
 
-export function loadOptionsOf({ file, config, flags = {}, env, cwd = process.cwd() }: StartOptions): LoadOptions {
+/** It shows no value but a path, because others may be secrets. @returns null if the variable would change nothing */
+function adviceOn(
+  variable: string,
+  { flags, cwd = '' }: StartOptions,
+  { dataDir, inMemory }: EnsembleConfig,
+): string | null {
+  if (variable === CONFIG_FILE_VARIABLE) return '. To use that file, leave config out';
+  if (variable !== 'THREADKEEPER_DATA_DIR') return '. To use it, pass env: process.env';
+  const wanted = process.env[variable]?.trim();
+  if (flags?.dataDir !== undefined || !wanted) return null;
+  if (inMemory) return ', which keeps the data in memory';
+  if (resolve(cwd, wanted) === dataDir) return null;
+  return `, so the data is in ${dataDir}. To use ${wanted}, stop the program, move the data there, and pass env: process.env`;
+}
+
+export function loadOptionsOf({ file, config, flags = {}, env, cwd = process.cwd(), log }: StartOptions): LoadOptions {
   return {
     file,
     inline: config,
     flags,
     env: env ?? (config === undefined ? process.env : withoutSettings(process.env)),
     cwd,
+    log,
   };
 }
 

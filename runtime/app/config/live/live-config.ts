@@ -15,9 +15,9 @@
  * what you apply to another pool.
  */
 
-import { resolve } from 'node:path';
+import { relative, resolve } from 'node:path';
 import { type DeclaredSecrets, secretsIn } from '../../../../core/events/plan/declared-secrets.ts';
-import type { Plan } from '../../../../core/events/plan/plan.ts';
+import { codeOf, type Plan } from '../../../../core/events/plan/plan.ts';
 import { redact, shown } from '../../../../core/events/plan/redaction.ts';
 import { asError, ConfigError } from '../../../../core/kit/errors.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
@@ -124,6 +124,8 @@ interface CandidateConfig {
   readonly config: Config;
   readonly sections: ConfigSections;
   readonly origin: string;
+  /** The edited imports of its file that were not read again. */
+  readonly kept?: readonly string[];
 }
 
 /** Plans, applies and rolls back the configuration of a running process. Get it from `runtime.liveConfig`. */
@@ -362,10 +364,15 @@ export class LiveConfig {
     return await this.#wantedBy(entry, own === null ? [] : [own.sections]);
   }
 
-  async #planOf({ config, origin }: CandidateConfig): Promise<ConfigPlan> {
-    const { entry } = await this.#history.applied();
+  async #compare({ config, origin, kept = [] }: CandidateConfig): Promise<Plan> {
     const plan = await this.#options.pipelines.plan(config, origin);
-    return { ...plan, number: entry?.number ?? 0, origin };
+    return { ...plan, restart: [...plan.restart, ...kept.map(codeOf)] };
+  }
+
+  async #planOf(wanted: CandidateConfig): Promise<ConfigPlan> {
+    const { entry } = await this.#history.applied();
+    const plan = await this.#compare(wanted);
+    return { ...plan, number: entry?.number ?? 0, origin: wanted.origin };
   }
 
   async #apply(wanted: CandidateConfig, last: Applied, applying: Applying): Promise<AppliedConfig> {
@@ -383,8 +390,9 @@ export class LiveConfig {
   }
 
   /** @throws ConfigError for changes that need a restart */
-  async #planned({ config, origin }: CandidateConfig): Promise<Plan> {
-    const plan = await this.#options.pipelines.plan(config, origin);
+  async #planned(wanted: CandidateConfig): Promise<Plan> {
+    const { origin } = wanted;
+    const plan = await this.#compare(wanted);
     if (plan.refusals.length > 0) throw new ConfigError(plan.refusals.map((refusal) => ({ origin, ...refusal })));
     return plan;
   }
@@ -448,15 +456,17 @@ export class LiveConfig {
   }
 
   async #load({ file, content }: ConfigSource): Promise<CandidateConfig> {
-    const { loaded, start } = this.#options;
+    const { loaded, start, pipelines, log } = this.#options;
     if (content !== undefined) return await this.#complete(content, 'the program');
     const path = file === undefined ? loaded.file : resolve(start.cwd, file);
     if (path === null) throw new Error('the process was started without a configuration file: name one');
     if (kindOfFile(path) === 'zoo.cfg')
       throw fileError(path, { expected: 'an rc file: a zoo.cfg has no pipelines', found: 'a zoo.cfg' });
-    const found = await readConfigFile(path, { isAgain: true });
+    const kept = new Set<string>();
+    const onKept = (edited: string): void => void kept.add(relative(loaded.directory, edited));
+    const found = await readConfigFile(path, { isAgain: true, lasting: pipelines.lastingPlugins, onKept, log });
     if (found === null) throw fileError(path, { expected: 'a property "threadkeeper" in it', found: 'nothing' });
-    return await this.#complete(found.content ?? {}, path);
+    return { ...(await this.#complete(found.content ?? {}, path)), kept: [...kept] };
   }
 
   async #complete(content: unknown, origin: string): Promise<CandidateConfig> {

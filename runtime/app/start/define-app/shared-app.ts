@@ -39,7 +39,7 @@ import { onStopSignal } from '../../services/signals/stop-signals.ts';
 import { HELD_UP_MS, JoinedRuntime } from '../join/joined-runtime.ts';
 import { type GuestThread, hasPipelines, type Start, Succession } from '../join/succession.ts';
 import type { Supervisor } from '../own-thread/supervisor.ts';
-import { loadForStart, loadOptionsOf, type ReadyReport, warnOfIgnoredDataDir } from '../start-runtime.ts';
+import { loadForStart, loadOptionsOf, type ReadyReport, warnOfIgnoredVariables } from '../start-runtime.ts';
 import { type AppParts, adjustFor, otherPoolWarnings, readHandler, readPlugins } from './app-config.ts';
 import {
   type AppHost,
@@ -278,7 +278,7 @@ export class SharedApp implements AppHost {
       const inForce = await loadApp(definition, this.#place);
       // The thread that runs the app gives the warnings.
       const runsHere = inForce.threadModule === null;
-      if (runsHere && this.#place.testDir === null) warnOfIgnoredDataDir(definition.options, inForce.loaded);
+      if (runsHere && this.#place.testDir === null) warnOfIgnoredVariables(definition.options, inForce.loaded);
       if (runsHere) warnOfIgnoredRcFile(definition, log);
       const succession = new Succession(inForce, null, connectTimeoutMs, this.#mainThread);
       tellThreads(this.#place.dataDir, { joinedAt: succession.dataDir });
@@ -468,7 +468,9 @@ async function loadApp(definition: Definition, { testDir }: Place): Promise<Load
   });
   if (plain.file !== null && kindOfFile(plain.file) === 'zoo.cfg')
     throw new TypeError(`defineApp needs an rc file or none, and ${plain.file} is a zoo.cfg`);
-  const handlers = await Promise.all((options.handlers ?? []).map((one) => readHandler(one, plain.directory)));
+  const handlers = await Promise.all(
+    (options.handlers ?? []).map((one) => readHandler(one, plain.directory, options.log)),
+  );
   // Refuse a job without `run` now. Otherwise a guest would fail only when it takes over.
   const idle = handlers.find(({ use }) => propertiesOf(propertiesOf(use).runs).hasRun === false);
   if (idle !== undefined && options.pipelines !== false)

@@ -40,7 +40,7 @@ import {
   type OpenedRuntime,
   openLoaded,
   type StartOptions,
-  warnOfIgnoredDataDir,
+  warnOfIgnoredVariables,
 } from '../start-runtime.ts';
 import { OwnRoutes } from './own-routes.ts';
 import {
@@ -116,7 +116,7 @@ export class Succession {
   static async enter(options: JoinOptions, threads: StandbyThreads | null): Promise<Succession> {
     refuseStartDuringCheck();
     const start = await loadForStart(options);
-    warnOfIgnoredDataDir(options, start.loaded);
+    warnOfIgnoredVariables(options, start.loaded);
     return new Succession(start, threads, options.connectTimeoutMs);
   }
 

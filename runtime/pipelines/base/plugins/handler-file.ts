@@ -38,9 +38,14 @@ export function threadSourceOf(source: PluginSource): PluginSource {
 
 export function faultIn(path: string): string | null {
   if (!existsSync(path)) return 'does not exist';
-  // PM2 runs your program from a script of its own.
-  const programs = [process.argv[1], process.env.pm_exec_path].flatMap((one) => (one ? scriptOf(one) : []));
-  return programs.includes(realpathSync(path)) ? 'is the program itself, which each thread would run again' : null;
+  return programFiles().includes(realpathSync(path))
+    ? 'is the program itself, which each thread would run again'
+    : null;
+}
+
+/** The real paths of the program's entry points. PM2 runs your program from a script of its own. */
+export function programFiles(): readonly string[] {
+  return [process.argv[1], process.env.pm_exec_path].flatMap((one) => (one ? scriptOf(one) : []));
 }
 
 /** The file that Node.js runs for this argument, which may lack its extension, or be a folder. */

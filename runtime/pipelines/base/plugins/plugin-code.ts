@@ -48,7 +48,18 @@ interface SourceFile {
   readonly imports: readonly string[];
 }
 
+/** A file as it is on the disk. */
+export interface TrackedFile extends SourceFile {
+  readonly url: string;
+  /** That of its newest module. */
+  readonly address: string;
+  /** Whether `readCode` would give it a new address. */
+  readonly isOutdated: boolean;
+}
+
 interface ImportedFile {
+  /** The number of the edit that gave it its address, or 0. */
+  readonly edit: number;
   readonly digest: string;
   readonly address: string;
   /** If the import failed, Node.js would repeat the failure at this address. */
@@ -73,8 +84,9 @@ export function readCode(url: string): PluginCode {
   const edited = editedAmong(files);
   if (edited.size > 0) edits += 1;
   for (const [file, { digest }] of files) {
-    if (edited.has(file)) imported.set(file, { digest, address: `${file}${EDIT_QUERY}${edits}`, hasFailed: false });
-    else if (!imported.has(file)) imported.set(file, { digest, address: file, hasFailed: false });
+    if (edited.has(file))
+      imported.set(file, { digest, edit: edits, address: `${file}${EDIT_QUERY}${edits}`, hasFailed: false });
+    else if (!imported.has(file)) imported.set(file, { digest, edit: 0, address: file, hasFailed: false });
   }
   if (edited.size > 0) announce([...edited]);
   const digests = [...files].map(([file, { digest }]) => `${digest} ${file}`).sort();
@@ -86,8 +98,18 @@ export function readCode(url: string): PluginCode {
   };
 }
 
+/** Like `readCode`, but gives no file a new address. @returns the module's own file first */
+export function trackCode(entry: string): readonly TrackedFile[] {
+  const files = readFiles(realUrl(entry));
+  for (const [url, { digest }] of files) {
+    if (!imported.has(url)) imported.set(url, { digest, edit: 0, address: url, hasFailed: false });
+  }
+  const edited = editedAmong(files);
+  return Array.from(files, ([url, file]) => ({ ...file, url, address: addressOf(url), isOutdated: edited.has(url) }));
+}
+
 /** @returns the default export. Rejects as `import` does; after the next `readCode` it can be tried again. */
-export async function importCode({ address, fresh }: PluginCode): Promise<unknown> {
+export async function importCode({ address, fresh }: Pick<PluginCode, 'address' | 'fresh'>): Promise<unknown> {
   try {
     return await importDefault(address);
   } catch (error) {
@@ -107,7 +129,7 @@ export function holdCode({ files }: PluginCode): void {
   if (usesGivenCode) installHooks({ sources: new Map([...files].filter(([, content]) => content.length > 0)) });
 }
 
-/** All files that plugins were read from, missing ones too: the digest last read, by path. */
+/** All files that plugins and rc modules were read from, missing ones too: the digest last read, by path. */
 export function codeFiles(): ReadonlyMap<string, string> {
   return new Map([...imported].map(([url, { digest }]) => [fileURLToPath(url), digest]));
 }
@@ -143,12 +165,10 @@ function editedAmong(files: ReadonlyMap<string, SourceFile>): ReadonlySet<string
   const leadsToEdited = ({ imports }: SourceFile): boolean => imports.some((url) => edited.has(url));
   for (const [url, file] of files) {
     const known = imported.get(url);
-    // A module imported for the first time finds others at their first addresses, unless it has a new address itself.
-    const isEdited =
-      known === undefined
-        ? file.imports.some((one) => addressOf(one) !== one)
-        : known.hasFailed || known.digest !== file.digest;
-    if (isEdited) edited.add(url);
+    // Another plugin, or the rc module, may share an import, and have read it again already.
+    const hasNewerImport = file.imports.some((one) => editOf(one) > editOf(url));
+    const isEdited = known !== undefined && (known.hasFailed || known.digest !== file.digest);
+    if (isEdited || hasNewerImport) edited.add(url);
   }
   for (let before = -1; before < edited.size; ) {
     before = edited.size;
@@ -169,6 +189,10 @@ function announce(edited: readonly string[]): void {
   // CommonJS caches modules by path.
   const { cache } = createRequire(import.meta.url);
   for (const url of edited) delete cache[fileURLToPath(url)];
+}
+
+function editOf(url: string): number {
+  return imported.get(url)?.edit ?? 0;
 }
 
 function addressOf(url: string): string {
