@@ -3,7 +3,8 @@
  * a handler thread or a command imports it, and while a start waits for it.
  */
 
-import { callSites, evaluatingModule, fileOf } from './call-sites.ts';
+import { callSites, callSitesOf, evaluatingModule, fileOf } from './call-sites.ts';
+import { backgroundTimer } from './log-throttle.ts';
 
 export type GetZnode = (znode: string | { readonly path: string }) => Promise<unknown>;
 
@@ -31,8 +32,8 @@ interface PluginPhases {
   isOwnThread?: boolean;
   /** Set on such a thread if an earlier one has died. */
   lastDeath?: () => ThreadDeath;
-  /** The paths of the modules that have made an app. A reload of the rc file does not evaluate them again. */
-  appModules?: Set<string>;
+  /** Where apps were made. A reload of the rc file does not evaluate those modules again. */
+  appCalls?: { readonly trace: Error; sites?: readonly NodeJS.CallSite[] }[];
   /** The data directories whose start is in the hook `init` or `start`. */
   readonly starting: Set<string>;
 }
@@ -49,13 +50,22 @@ export function mayHoldUpStart(): boolean {
   return phases.starting.size > 0 || phases.handlerFile === 'importing' || phases.inspector !== undefined;
 }
 
-/** Notes the file that calls `defineApp`, and the module whose top level has led to that call. */
-export function noteAppModules(): void {
-  const sites = callSites();
-  // The first frames are `callSites`, this function and `defineApp`.
-  const paths = [fileOf(sites[3]), evaluatingModule(sites)];
-  phases.appModules ??= new Set();
-  for (const path of paths) if (path !== undefined) phases.appModules.add(path);
+/** Each keeps its frames in memory. Later calls come from hot reloads of the same modules. */
+const APP_CALLS_MAX = 32;
+
+/** `defineApp` calls it. The stack is read only if a reload needs it. */
+export function noteAppCall(): void {
+  phases.appCalls ??= [];
+  if (phases.appCalls.length < APP_CALLS_MAX) phases.appCalls.push({ trace: new Error() });
+}
+
+/** Whether the file has called `defineApp`, or its top level has led to such a call. */
+export function hasMadeApp(path: string): boolean {
+  return (phases.appCalls ?? []).some((call) => {
+    call.sites ??= callSitesOf(call.trace);
+    // The first frames are `noteAppCall` and `defineApp`.
+    return fileOf(call.sites[2]) === path || evaluatingModule(call.sites) === path;
+  });
 }
 
 /** For `start` and `joinRuntime`. An app asks the inspector instead of starting. */
@@ -98,4 +108,41 @@ export async function isAwaitedByHook(): Promise<boolean> {
 export async function awaitingModule(): Promise<string | undefined> {
   await Promise.resolve().then();
   return evaluatingModule(callSites());
+}
+
+const REPORT_SECONDS = 10;
+
+/**
+ * Lets the log name the code that a start waits for. It sets no limit, because a slow start may still succeed.
+ * Settles like `work`, and calls `report` every ten seconds until then. An abandoned start does not keep the process alive.
+ */
+export async function reportingWait<Result>(
+  work: Result | Promise<Result>,
+  report: (seconds: number) => void,
+  startTimer = backgroundTimer,
+): Promise<Result> {
+  let seconds = 0;
+  const onTime = (): void => {
+    seconds += REPORT_SECONDS;
+    cancel = startTimer(REPORT_SECONDS * 1000, onTime);
+    report(seconds);
+  };
+  let cancel = startTimer(REPORT_SECONDS * 1000, onTime);
+  try {
+    return await work;
+  } finally {
+    cancel();
+  }
+}
+
+export function reportingImport<Result>(
+  module: string,
+  loading: Promise<Result>,
+  warn: (text: string) => void,
+): Promise<Result> {
+  return reportingWait(loading, (seconds) =>
+    warn(
+      `still waiting for module ${module} to load after ${seconds} s: look for a top-level await in it or in its imports`,
+    ),
+  );
 }

@@ -9,8 +9,7 @@ import { realpathSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { createLog, type Log } from '../../kit/logger.ts';
-import { reportingImport } from '../../kit/long-wait.ts';
-import { phases } from '../../kit/plugin-phases.ts';
+import { hasMadeApp, reportingImport } from '../../kit/plugin-phases.ts';
 import { programFiles } from '../../pipelines/base/plugins/handler-file.ts';
 import {
   importCode,
@@ -69,7 +68,8 @@ function renewImports(
 }
 
 function makesApp({ url }: TrackedFile): boolean {
-  return [...programFiles(), ...(phases.appModules ?? [])].includes(fileURLToPath(url));
+  const path = fileURLToPath(url);
+  return hasMadeApp(path) || programFiles().includes(path);
 }
 
 /**

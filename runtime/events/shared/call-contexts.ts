@@ -4,7 +4,7 @@ import { failureOf } from '../../../core/events/results/failure.ts';
 import type { EnterContext } from '../../../core/hooks/plugin-hooks.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 import { importDefault } from '../../kit/default-export.ts';
-import { reportingImport } from '../../kit/long-wait.ts';
+import { reportingImport } from '../../kit/plugin-phases.ts';
 import type { EnterContexts } from './attempt.ts';
 
 /** A module that fails is logged and left out: the handler works without its context. @returns null without modules */

@@ -11,7 +11,7 @@ import { PluginError } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { replicasIn } from '../../../ensemble/storage/data-directory.ts';
 import { createLog } from '../../../kit/logger.ts';
-import { reportingImport } from '../../../kit/long-wait.ts';
+import { reportingImport } from '../../../kit/plugin-phases.ts';
 import { hasHandlerFile, isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';
 import { importCode, readCode } from '../../../pipelines/base/plugins/plugin-code.ts';
 import { type Adjust, inspectConfig, type LoadedConfig, type LoadOptions } from '../../config/load.ts';

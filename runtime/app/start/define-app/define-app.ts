@@ -32,7 +32,7 @@ import { inEmptyContext } from '../../../kit/empty-context.ts';
 import { endAt } from '../../../kit/end-at.ts';
 import { FAKE_TIMERS, hasFakeTimers } from '../../../kit/fake-timers.ts';
 import { createLog, type Log, type Logger, logTo } from '../../../kit/logger.ts';
-import { type GetZnode, mayHoldUpStart, noteAppModules, phases } from '../../../kit/plugin-phases.ts';
+import { type GetZnode, mayHoldUpStart, noteAppCall, phases } from '../../../kit/plugin-phases.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
@@ -96,7 +96,7 @@ export function defineApp(
   if (phases.handlerFile === null)
     for (const text of [...unknownOptionWarnings(given), ...lostThreadWarnings(options)])
       logOf(definition)('warn', text);
-  noteAppModules();
+  noteAppCall();
   phases.inspector?.onApp(options);
   return new App(apps().ownThread?.adopt(definition) ?? definition);
 }

@@ -23,7 +23,7 @@ import { loadCallContexts } from '../../../events/shared/call-contexts.ts';
 import { namedLog } from '../../../events/shared/pipeline-log.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
 import { backgroundTimer } from '../../../kit/log-throttle.ts';
-import { reportingWait } from '../../../kit/long-wait.ts';
+import { reportingWait } from '../../../kit/plugin-phases.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
 import { poolHost } from '../handler/handler-pool.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';

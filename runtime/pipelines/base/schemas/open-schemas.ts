@@ -20,7 +20,7 @@ import { SchemaCache, subjectPath } from '../../../events/registry/schema-cache.
 import { candidateOf, registryIn } from '../../../events/registry/schema-registry.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
-import { reportingWait } from '../../../kit/long-wait.ts';
+import { reportingWait } from '../../../kit/plugin-phases.ts';
 import { codeSource, jsonSource, registerConfigured } from './configured-schemas.ts';
 import type { TopicSchemaConfig } from './schema-settings.ts';
 import { onlyFor, plainSchema, RegisteredSchema, type TopicSchema } from './topic-schema.ts';

@@ -24,7 +24,7 @@ import type { Seams } from '../../../events/shared/seams.ts';
 import { throttling } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
 import { LogThrottle } from '../../../kit/log-throttle.ts';
-import { reportingWait } from '../../../kit/long-wait.ts';
+import { reportingWait } from '../../../kit/plugin-phases.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import { threadBudget, workerLimitOf } from '../../../kit/thread-memory.ts';
 import { type CheckedPipeline, lostStateWarning, perKeyWarning } from '../../base/config/check-pipelines.ts';
