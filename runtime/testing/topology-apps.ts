@@ -112,7 +112,8 @@ export class TopologyApps {
       consumer: async (topic, options) => {
         const { join, consumers } = this.#open;
         checkConsumerOptions(options);
-        return new EventConsumer({ source: await join(topicName(topic), options), topic, options, consumers, warn });
+        const joinGroup = () => join(topicName(topic), options);
+        return new EventConsumer({ source: await joinGroup(), join: joinGroup, topic, options, consumers, warn });
       },
     };
   }
