@@ -25,6 +25,7 @@ import { segmentsBench } from './segments-bench.ts';
 import { startBench } from './start-bench.ts';
 import { stepsBench } from './steps-bench.ts';
 import { streamsBench } from './streams-bench.ts';
+import { subscribersBench } from './subscribers-bench.ts';
 import { tenantsBench } from './tenants-bench.ts';
 import { testingBench } from './testing-bench.ts';
 import { timelineBench } from './timeline-bench.ts';
@@ -46,6 +47,7 @@ const BENCHES = {
   commits: commitsBench,
   timeline: timelineBench,
   streams: streamsBench,
+  subscribers: subscribersBench,
   entries: entriesBench,
   steps: stepsBench,
   processes: processesBench,

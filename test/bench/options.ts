@@ -73,6 +73,7 @@ export const HELP = `npm run bench -- <name> [options]
   topics      durable topics of 8 partitions, each with a pipeline: first start, second start, status and metrics, end; files and memory
   segments    the log of one partition, on one thread: append, append and sync, read, decode; sizes and compressions
   streams     200 streams of 50 chunks per second, from write to a reader (--quick: 10)
+  subscribers the processor time of an event with 1 and with 200 subscribers of events
   timeline    requests with the timeline off and on; a key's last 100 entries among --keys entries, and among a tenth of them
   backup      the continuous backup, against SeaweedFS (weed on the path, or WEED): request throughput with and without it; bytes and
               requests with 100 MiB and 1 GiB of data. --only throughput or traffic

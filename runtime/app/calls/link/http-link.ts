@@ -123,7 +123,7 @@ export interface StreamSubscription<Piece> {
   readonly onBreak: () => void;
   /** Whether a refusal ends with a takeover. The stream then waits for that. */
   readonly isEarly?: (() => Promise<boolean>) | undefined;
-  /** Whether an owner of an earlier release lacks the route. A guest then waits for the takeover. */
+  /** Whether an owner of an earlier release lacks the route. The stream then waits for the takeover. */
   readonly isNewRoute?: boolean;
   /** Names the stream in the log. */
   readonly subject: string;
@@ -289,7 +289,7 @@ export class HttpLink {
 
   /** @returns null unless a takeover ends this refusal */
   async #lackedByOwner(error: unknown, following: Pick<StreamSubscription<never>, 'isEarly' | 'isNewRoute'>) {
-    if (this.isJoined && following.isNewRoute === true && isUnknownRequest(error)) return 'this observable';
+    if (following.isNewRoute === true && isUnknownRequest(error)) return 'this observable';
     return (await following.isEarly?.()) === true ? 'this topic' : null;
   }
 
