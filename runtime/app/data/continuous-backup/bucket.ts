@@ -221,7 +221,7 @@ export class Bucket implements Location {
     const credentials = await raceAbort(this.#credentials.get(), this.#signal);
     const signed = await this.#clientOf(credentials).sign(url, {
       method,
-      headers: { ...headers, 'x-amz-content-sha256': hash.digest('hex') },
+      headers: { ...headers, ...(body && checksumHeader(body)), 'x-amz-content-sha256': hash.digest('hex') },
     });
     // A compressed response has a weak tag, which no condition matches.
     signed.headers.set('accept-encoding', 'identity');
@@ -328,6 +328,16 @@ function urlOf(bucket: string, region: string, endpoint: string | undefined): st
     throw new BackupError('expected an endpoint such as https://s3.example.com, without credentials');
   }
   return `${endpoint.replace(/\/+$/, '')}/${bucket}`;
+}
+
+/** A bucket with Object Lock refuses an upload without one. Only MD5 works with every store, but Node.js lacks it in FIPS mode. */
+function checksumHeader(body: Buffer): Readonly<Record<string, string>> {
+  const digest = (algorithm: string): string => createHash(algorithm).update(body).digest('base64');
+  try {
+    return { 'content-md5': digest('md5') };
+  } catch {
+    return { 'x-amz-checksum-sha256': digest('sha256') };
+  }
 }
 
 function hide(text: string, credentials: BackupCredentials): string {

@@ -1,5 +1,7 @@
 /** A bucket against the quirks of stores, and against credentials that expire. */
 
+import crypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
 import { Bucket } from '../../../../../../runtime/app/data/continuous-backup/bucket.ts';
 import {
   type LocationOptions,
@@ -29,6 +31,34 @@ for (const quote of ['"', '']) {
     assert.is(await open().replaceHead(Buffer.from('3'), first), null);
   });
 }
+
+/** Makes every kind of upload to a bucket that wants this checksum. */
+async function uploadWith(header: string, algorithm: string): Promise<void> {
+  store.intercept = ({ method, headers, body }, serve) => {
+    const hasChecksum = headers[header] === crypto.createHash(algorithm).update(body).digest('base64');
+    return method !== 'PUT' || hasChecksum ? serve() : failure(400, 'InvalidRequest');
+  };
+  const bucket = open();
+  await bucket.checkWrites();
+  await bucket.checkConditions();
+  await bucket.put('empty', Buffer.alloc(0));
+  await bucket.replaceHead(Buffer.from('1'), null);
+  assert.equal([...store.objects.keys()], ['shop/empty', 'shop/head']);
+}
+
+t('a bucket with Object Lock gets Content-MD5 with every upload', () => uploadWith('content-md5', 'md5'));
+
+t('it gets another checksum from a Node.js that lacks MD5', async () => {
+  const { createHash } = crypto;
+  crypto.createHash = (algorithm) => createHash(algorithm === 'md5' ? 'unsupported' : algorithm);
+  syncBuiltinESMExports();
+  try {
+    await uploadWith('x-amz-checksum-sha256', 'sha256');
+  } finally {
+    crypto.createHash = createHash;
+    syncBuiltinESMExports();
+  }
+});
 
 t('a store that takes one write per second to a key passes the test of conditions, and gets every head', async () => {
   store.gapMsMin = 1000;
