@@ -8,6 +8,7 @@
 
 import type { CloudEvent } from '../events/envelope/envelope.ts';
 import { partOf } from '../events/envelope/parts.ts';
+import { messageOf } from '../kit/errors.ts';
 import type { Field } from '../kit/fields.ts';
 import type { StandardIssue } from '../kit/standard-schema.ts';
 
@@ -18,9 +19,9 @@ type Test = (value: unknown) => boolean;
 
 /**
  * The comparisons that can accompany `part`, by name. Each turns its operand into a test, or returns null for an
- * invalid operand.
+ * invalid operand. A string says why it is invalid.
  */
-const TESTS: Readonly<Record<string, (operand: unknown) => Test | null>> = {
+const TESTS: Readonly<Record<string, (operand: unknown) => Test | string | null>> = {
   is: (operand) => (isScalar(operand) ? (value) => value === operand : null),
   isNot: (operand) => (isScalar(operand) ? (value) => value !== operand : null),
   in: (operand) => (Array.isArray(operand) && operand.every(isScalar) ? (value) => operand.includes(value) : null),
@@ -78,6 +79,7 @@ function readTests(
   for (const [name, operand] of Object.entries(tests)) {
     const test = Object.hasOwn(TESTS, name) ? TESTS[name]?.(operand) : null;
     if (test === null || test === undefined) refuse({ [name]: operand }, [...path, name], issues);
+    else if (typeof test === 'string') issues.push({ message: test, path: [...path, name] });
     else list.push(test);
   }
   return (event) => {
@@ -101,12 +103,12 @@ function ordered(operand: unknown, holds: (value: number | string, bound: number
   return (value) => typeof value === typeof operand && holds(value as typeof operand, operand);
 }
 
-function matching(operand: unknown): Test | null {
+function matching(operand: unknown): Test | string | null {
   if (typeof operand !== 'string') return null;
   try {
     const pattern = new RegExp(operand, 'u');
     return (value) => typeof value === 'string' && pattern.test(value);
-  } catch {
-    return null;
+  } catch (error) {
+    return `expected a condition with a valid pattern (${messageOf(error)})`;
   }
 }

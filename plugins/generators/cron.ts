@@ -24,6 +24,7 @@ import {
   fields,
   flag,
   json,
+  messageOf,
   number,
   optional,
   type PluginLog,
@@ -270,7 +271,7 @@ function scheduleFault(schedule: string): string | null {
   try {
     new Cron(schedule, { paused: true });
     return null;
-  } catch {
-    return 'a cron pattern: five fields, six with seconds first, or a nickname such as @hourly';
+  } catch (error) {
+    return `a cron pattern: five fields, six with seconds first, or a nickname such as @hourly (${messageOf(error)})`;
   }
 }

@@ -193,12 +193,23 @@ function urlFault(url: string): string | null {
   return URL.canParse(url) && /^https?:$/.test(new URL(url).protocol) ? null : 'an http or https address';
 }
 
+const VALID_HEADERS = 'names and values that HTTP allows in headers';
+
 function headersFault(headers: Readonly<Record<string, string>>): string | null {
+  for (const [index, [name, value]] of Object.entries(headers).entries()) {
+    // The error of `Headers` quotes what it refuses, which may be a secret.
+    if (!isHeader(name, '')) return `${VALID_HEADERS} (header ${index + 1} has an invalid name)`;
+    if (!isHeader(name, value)) return `${VALID_HEADERS} (${name} has an invalid character in its value)`;
+  }
+  return null;
+}
+
+function isHeader(name: string, value: string): boolean {
   try {
-    new Headers(headers);
-    return null;
+    new Headers([[name, value]]);
+    return true;
   } catch {
-    return 'names and values that HTTP allows in headers';
+    return false;
   }
 }
 

@@ -28,6 +28,7 @@ import {
   defineGenerator,
   fields,
   markAsOwn,
+  messageOf,
   number,
   oneOf,
   optional,
@@ -139,8 +140,8 @@ function patternFault(pattern: string): string | null {
   try {
     new RegExp(pattern);
     return null;
-  } catch {
-    return 'a regular expression';
+  } catch (error) {
+    return `a regular expression (${messageOf(error)})`;
   }
 }
 
