@@ -163,7 +163,7 @@ async function move(runtime: Runtime, topic: string, direction: 'to' | 'from'): 
   const request = { topic, direction, address: `kafka://${cluster.kafka.bootstrapServers}/moved` };
   const { signal } = new AbortController();
   const context = { log: await runtime.eventLog(), nowMs: () => 0, signal };
-  for await (const piece of moveByAddress(request, context)) {
+  for await (const piece of moveByAddress(request, { ...context, warn() {} })) {
     if (piece.type === 'report') assert.is(piece.events, RECORDS.length);
   }
 }

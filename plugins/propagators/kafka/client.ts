@@ -31,6 +31,7 @@ import {
 import { markAsOwn } from 'threadkeeper/plugin';
 import { type Api, BrokerWatch, type Done, REQUEST_TIMEOUT_MS } from './broker-watch.ts';
 import { readFetchResponse } from './fetch-response.ts';
+import { kafkaCode } from './kafka-code.ts';
 import { type KafkaOptions, saslOptions, tlsOptions } from './options.ts';
 
 export { isCopy } from './copy-format.ts';
@@ -62,22 +63,27 @@ type Own<Options> = Options extends unknown
   ? Omit<Options, 'clientId' | 'bootstrapBrokers'> & { readonly clientId?: string }
   : never;
 
+/** Decides whether a request that got this error of Kafka is sent again, on the same connection. It must not reject. */
+type ShouldRepeat = (code: string, waitedMs: number) => Promise<boolean>;
+
 export class KafkaClients {
   readonly brokers: readonly string[];
   /** Equal for the same brokers, certificates and login. It contains secrets. */
   readonly identity: string;
   readonly #options: BaseOptions;
+  readonly #shouldRepeat: ShouldRepeat | undefined;
   readonly #watches = new WeakMap<Base, BrokerWatch>();
 
   /**
    * @param directory  for relative paths of files
    * @throws Error for a file that cannot be used
    */
-  constructor({ brokers: written, tls, sasl }: KafkaAccess, directory: string) {
+  constructor({ brokers: written, tls, sasl }: KafkaAccess, directory: string, shouldRepeat?: ShouldRepeat) {
     const brokers = written.flatMap((text) => text.split(',')).map((address) => address.trim());
     // Managed clusters route by the server name. TLS does not allow an IP address there.
     const tlsServerName = brokers.some((address) => isIP(parseBroker(address).host.replace(/^\[|\]$/g, '')) === 0);
     this.brokers = brokers;
+    this.#shouldRepeat = shouldRepeat;
     this.#options = {
       clientId: 'threadkeeper',
       bootstrapBrokers: brokers,
@@ -116,11 +122,12 @@ export class KafkaClients {
     const watch = shared ?? new BrokerWatch(client, configured);
     this.#watches.set(client, watch);
     const getApi = client[kGetApi].bind(client) as (name: string, done: Done<Api & { version: number }>) => void;
+    const shouldRepeat = this.#shouldRepeat;
     trackConnections(client);
     client.connections.on('connect', ({ connection }) => markAsOwn(connection.socket, [NO_TIMEOUT_MS, ...timersMs]));
     return Object.assign(client, {
       [kGetApi](name: string, done: Done<unknown>): void {
-        getApi(name, (error, api) => done(error, api && adaptApi(name, api, watch)));
+        getApi(name, (error, api) => done(error, api && adaptApi(name, api, watch, shouldRepeat)));
       },
       // The client would take the first broker that accepts a connection, and a frozen one does.
       [kGetBootstrapConnection](done: Done<Connection>): void {
@@ -185,16 +192,37 @@ export function apiOf<Request extends unknown[], Response>(
   });
 }
 
-function adaptApi(name: string, offered: Api & { version: number }, watch: BrokerWatch): unknown {
+function adaptApi(
+  name: string,
+  offered: Api & { version: number },
+  watch: BrokerWatch,
+  shouldRepeat?: ShouldRepeat,
+): unknown {
   const newest = NEWEST[name];
   const api = newest !== undefined && newest.version < offered.version ? (newest as typeof offered) : offered;
-  const send: Api = (connection, ...request) => {
+  const sendOnce: Api = (connection, ...request) => {
     const done = request.pop() as Done<unknown>;
     const write = (onResponse: Done<unknown>) =>
       api(name === 'Fetch' ? forFetching(connection) : connection, ...request, onResponse);
     watch.send(connection, write, name === 'Metadata' ? tolerant(done, watch) : done);
   };
+  const send = shouldRepeat === undefined ? sendOnce : repeating(sendOnce, shouldRepeat);
   return Object.assign(send, api, { async: promisify(send) });
+}
+
+function repeating(send: Api, shouldRepeat: ShouldRepeat): Api {
+  return (connection, ...request) => {
+    const done = request.pop() as Done<unknown>;
+    const sinceMs = performance.now();
+    const onResponse: Done<unknown> = (error, response) => {
+      const code = kafkaCode(error);
+      if (code === null) return done(error, response);
+      void shouldRepeat(code, performance.now() - sinceMs).then((repeats) =>
+        repeats ? send(connection, ...request, onResponse) : done(error, response),
+      );
+    };
+    send(connection, ...request, onResponse);
+  };
 }
 
 /** The client would fail a whole Metadata request because one partition has no leader. */

@@ -19,6 +19,7 @@ import type { EventZnodes } from '../shared/event-znodes.ts';
 import { decompressForeign, FOREIGN_BYTES_MAX } from '../storage/records/batch-compression.ts';
 import { brokerGroupsPath } from '../topics/groups/broker-member.ts';
 import { placesInZnodes } from '../topics/groups/broker-places.ts';
+import { CoordinatorWait, type WaitContext } from './coordinator-wait.ts';
 import type { KafkaAddress } from './kafka-address.ts';
 import {
   type CopiedRecords,
@@ -87,6 +88,7 @@ interface KafkaTopicOptions {
   readonly topic: string;
   /** The znodes of the ensemble that the pipelines use. */
   readonly znodes: EventZnodes;
+  readonly context: WaitContext;
 }
 
 export class KafkaTopic implements MoveSide {
@@ -113,9 +115,10 @@ export class KafkaTopic implements MoveSide {
   readonly #client: KafkaClient;
   readonly #znodes: EventZnodes;
   readonly #admin: Admin;
+  readonly #wait: CoordinatorWait;
   readonly #makeProducer: () => Producer;
 
-  constructor({ client, address, topic, znodes }: KafkaTopicOptions) {
+  constructor({ client, address, topic, znodes, context }: KafkaTopicOptions) {
     const { brokers, prefix = '', tls, sasl } = address.options;
     const access = {
       brokers,
@@ -123,7 +126,7 @@ export class KafkaTopic implements MoveSide {
       sasl:
         sasl === undefined ? null : { username: null, password: null, passwordFile: null, tokenFile: null, ...sasl },
     };
-    const clients = new client.KafkaClients(access, process.cwd());
+    const clients = new client.KafkaClients(access, process.cwd(), (code, ms) => this.#wait.shouldRepeat(code, ms));
     const options = { clientId: 'threadkeeper-move', timeout: TIMEOUT_MS, retries: 3 };
     this.#client = client;
     this.#znodes = znodes;
@@ -132,6 +135,7 @@ export class KafkaTopic implements MoveSide {
     this.topic = topic;
     this.topicThere = prefix + topic;
     this.name = `topic ${this.topicThere} at ${brokers.join(',')}`;
+    this.#wait = new CoordinatorWait(this.name, context);
     this.#admin = clients.admin(options);
     this.#makeProducer = () =>
       clients.producer({ ...options, transactionalId: `${prefix}threadkeeper-move-${topic}`, idempotent: true });
@@ -294,11 +298,14 @@ export class KafkaTopic implements MoveSide {
         await this.#znodes.ensure(path, encodeOffset({ offset, ahead, member: '', generation: 0 }));
     }
     const partitionOffsets = moved.map(({ partition, offset }) => ({ partition, offset: BigInt(offset) }));
-    await this.#admin.alterConsumerGroupOffsets({
-      groupId: this.#groupThere(group),
-      topics: [{ name: this.topicThere, partitionOffsets }],
-    });
+    const offsets = { groupId: this.#groupThere(group), topics: [{ name: this.topicThere, partitionOffsets }] };
+    await this.atCoordinator(() => this.#admin.alterConsumerGroupOffsets(offsets));
     return null;
+  }
+
+  /** The client's own retries keep asking a broker that is not the coordinator. `act` has to look it up again. */
+  protected atCoordinator<Result>(act: () => Promise<Result>): Promise<Result> {
+    return this.#patiently(act, (code) => code === 'NOT_COORDINATOR');
   }
 
   producer(): Producer {
@@ -367,13 +374,16 @@ export class KafkaTopic implements MoveSide {
     return this.#client.unpackBatches(responses[0]?.partitions[0]?.packed ?? Buffer.alloc(0), reading);
   }
 
-  async #patiently<Result>(read: () => Promise<Result>): Promise<Result> {
+  async #patiently<Result>(
+    act: () => Promise<Result>,
+    isTemporary = (code: string) => !/AUTH|CORRUPT/.test(code),
+  ): Promise<Result> {
     for (let retry = 0; ; retry += 1) {
       try {
-        return await read();
+        return await act();
       } catch (error) {
-        const isLasting = /AUTH|CORRUPT/.test(this.#client.kafkaCode(error) ?? '');
-        if (retry === RETRIES || isLasting || this.#admin.closed) throw error;
+        const isLasting = !isTemporary(this.#client.kafkaCode(error) ?? '');
+        if (retry === RETRIES || isLasting || this.#wait.isOver || this.#admin.closed) throw error;
         this.#admin.clearMetadata();
         await pause(RETRY_MS);
       }
@@ -422,11 +432,13 @@ export class KafkaTarget extends KafkaTopic implements MoveTarget {
         `${this.name} has ${counts}: keys would change theirs. Name another topic, or delete it there`,
       );
     }
-    await this.#closeProducer();
     this.#sent.clear();
-    this.#producer = this.producer();
-    // This aborts a transaction that an earlier move has left open, before anything is read.
-    this.#transaction = await this.#beginTransaction();
+    await this.atCoordinator(async () => {
+      await this.#closeProducer();
+      this.#producer = this.producer();
+      // This aborts a transaction that an earlier move has left open, before anything is read.
+      this.#transaction = await this.#beginTransaction();
+    });
     const [ends, sourceEnds] = [await this.ends(), await source.ends()];
     this.places = await Promise.all(
       ends.map((end, partition) => this.#placeIn(partition, end, { source, end: sourceEnds[partition] ?? 0 })),

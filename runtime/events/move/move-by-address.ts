@@ -7,6 +7,7 @@ import { copiedPath, deadLetterTopicOf, OWN_TOPICS_PATH } from '../../../core/ev
 import type { NamedSettings } from '../../../core/events/topics/topic-settings.ts';
 import { isError } from '../../../core/kit/errors.ts';
 import type { EventLog } from '../topics/event-log.ts';
+import type { WaitContext } from './coordinator-wait.ts';
 import { type KafkaAddress, parseKafkaAddress } from './kafka-address.ts';
 import { KafkaSource, KafkaTarget, loadKafkaClient } from './kafka-topic.ts';
 import { LogTarget, LogTopic } from './log-topic.ts';
@@ -22,10 +23,9 @@ export interface MoveRequest {
   readonly address: string;
 }
 
-export interface MoveContext {
+export interface MoveContext extends WaitContext {
   readonly log: EventLog;
   readonly nowMs: () => number;
-  readonly signal: AbortSignal;
 }
 
 export interface FinishedMove extends MoveReport {
@@ -51,6 +51,7 @@ interface RouteOptions {
   readonly topic: string;
   readonly address: KafkaAddress;
   readonly log: EventLog;
+  readonly context: WaitContext;
 }
 
 export async function* moveByAddress(
@@ -60,10 +61,10 @@ export async function* moveByAddress(
   const address = parseKafkaAddress(text);
   let route: Route | null = null;
   try {
-    route = await (direction === 'to' ? routeToKafka : routeFromKafka)({ topic, address, log });
+    route = await (direction === 'to' ? routeToKafka : routeFromKafka)({ topic, address, log, context });
     if (route === null)
       throw new RangeError(`there is no topic ${address.topic ?? topic} at ${address.options.brokers.join(',')}`);
-    await checkMarks(new OpenMarks(topic, route.source, context.signal), direction, { address, log });
+    await checkMarks(new OpenMarks(topic, route.source, context.signal), direction, { address, log, context });
     for await (const piece of moveTopic({ source: route.source, target: await route.open(), ...context }))
       yield piece.type === 'report' ? { ...piece, stateTopics: await stateTopicsOf(piece, log) } : piece;
   } catch (error) {
@@ -77,7 +78,7 @@ export async function* moveByAddress(
 async function checkMarks(
   marks: OpenMarks,
   direction: MoveRequest['direction'],
-  { address, log }: Omit<RouteOptions, 'topic'>,
+  { address, log, context }: Omit<RouteOptions, 'topic'>,
 ): Promise<void> {
   const routes: (Route | null)[] = [];
   const sourceOf = async (topic: string): Promise<MoveSide | undefined> => {
@@ -85,7 +86,7 @@ async function checkMarks(
       const found = await log.findTopic(topic);
       return found === null ? undefined : new LogTopic(log, found);
     }
-    routes.push(await routeFromKafka({ topic, address: { ...address, topic: null }, log }));
+    routes.push(await routeFromKafka({ topic, address: { ...address, topic: null }, log, context }));
     return routes.at(-1)?.source;
   };
   const refusal = await marks.refusal(sourceOf).finally(() => Promise.all(routes.map((route) => route?.close())));
@@ -111,10 +112,10 @@ function causeIn(error: Error): Error {
   return isError(inner) ? causeIn(inner) : error;
 }
 
-export async function routeToKafka({ topic, address, log }: RouteOptions): Promise<Route> {
+export async function routeToKafka({ topic, address, log, context }: RouteOptions): Promise<Route> {
   const source = new LogTopic(log, await log.openTopic(topic));
   const client = await loadKafkaClient();
-  const target = new KafkaTarget({ client, address, topic: address.topic ?? topic, znodes: log.znodes });
+  const target = new KafkaTarget({ client, address, topic: address.topic ?? topic, znodes: log.znodes, context });
   await findOrClose(target);
   return {
     source,
@@ -155,9 +156,15 @@ interface ReturnOptions extends RouteOptions {
 }
 
 /** @returns null if Kafka has no such topic */
-export async function routeFromKafka({ topic, address, log, ...options }: ReturnOptions): Promise<Route | null> {
+export async function routeFromKafka({
+  topic,
+  address,
+  log,
+  context,
+  ...options
+}: ReturnOptions): Promise<Route | null> {
   const client = await loadKafkaClient();
-  const source = new KafkaSource({ client, address, topic: address.topic ?? topic, znodes: log.znodes });
+  const source = new KafkaSource({ client, address, topic: address.topic ?? topic, znodes: log.znodes, context });
   const before = (await log.findTopic(topic))?.settings;
   const isOwn = (await log.znodes.children(OWN_TOPICS_PATH)).includes(topic);
   if (!(await findOrClose(source))) return await source.close().then(() => null);

@@ -208,7 +208,8 @@ export const EVENT_REQUESTS = {
 async function moveContext(host: Runtime, asked: AbortSignal) {
   // A stop lets running events finish, and a move that went on meanwhile could miss their results.
   const signal = sharedSignal(asked, host.places.stopping);
-  return { log: await host.eventLog(), places: host.places, pipelines: host.pipelines, nowMs: wallMs, signal };
+  const log = await host.eventLog();
+  return { log, places: host.places, pipelines: host.pipelines, nowMs: wallMs, signal, warn: host.warn };
 }
 
 async function* tailOf(host: Runtime, { topic, ...options }: TailOptions & { readonly topic: string }) {

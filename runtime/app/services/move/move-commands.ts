@@ -189,7 +189,7 @@ class MoveOfAll {
     const small: string[] = [];
     for (const topic of await this.#topics(await places.read())) {
       if (!this.#read.includes(topic) || (await log.openTopic(topic)).settings.partitions >= partitions) continue;
-      const route = await routeToKafka({ topic, address: this.#address, log });
+      const route = await routeToKafka({ topic, address: this.#address, log, context: this.#context });
       await route.close();
       if (route.targetPartitions > 0 && route.targetPartitions !== partitions)
         throw new RangeError(
@@ -245,7 +245,7 @@ class MoveOfAll {
     const found: (readonly [string, Route])[] = [];
     for (const topic of await this.#topics(moves)) {
       if (this.#routes.has(topic)) continue;
-      const options = { topic, address: this.#address, log, takesSettings: true };
+      const options = { topic, address: this.#address, log, context: this.#context, takesSettings: true };
       const route = await (this.#to === 'kafka'
         ? routeToKafka(options)
         : routeFromKafka({ ...options, isCopied: wasClosed(moves.get(topic)) }));
