@@ -6,7 +6,7 @@
 export type Level = 'ok' | 'warn' | 'fail';
 
 export interface Finding {
-  /** One of `node`, `cache`, `memory`, `files`, `clock`, `process`, `port`, `directory`, `disk`, `backup`. */
+  /** One of `version`, `node`, `cache`, `memory`, `files`, `clock`, `process`, `port`, `directory`, `disk`, `backup`. */
   readonly check: string;
   readonly level: Level;
   /** The state that was found. */

@@ -28,6 +28,7 @@ import { placesOf } from '../app/data/directory/data-directories.ts';
 import { backupProblem, unfinishedStep } from '../app/data/directory/folder.ts';
 import { holdsSockets } from '../app/data/directory/join-folder.ts';
 import { commandOptions } from '../app/start/define-app/app-config.ts';
+import { readVersion } from '../ensemble/admin/server-version.ts';
 import type { EnsembleConfig } from '../ensemble/replica/ensemble-config.ts';
 import { allPorts } from '../ensemble/replica/ensemble-ports.ts';
 import { checkDataDirectory, type DataDirectorySpec } from '../ensemble/storage/data-directory.ts';
@@ -64,7 +65,11 @@ export async function runDoctor(files: readonly string[], { json }: { readonly j
   try {
     const { config, warnings } = await loadConfig(await commandOptions(files));
     const findings = [...(await examine(config.ensemble)), ...warnings.map(toFinding)];
-    console.log(json ? JSON.stringify({ findings }, null, 2) : findings.map(formatFinding).join('\n'));
+    const version = readVersion();
+    const own: Finding = { check: 'version', level: 'ok', found: `Threadkeeper ${version}`, advice: null };
+    console.log(
+      json ? JSON.stringify({ version, findings }, null, 2) : [own, ...findings].map(formatFinding).join('\n'),
+    );
     return findings.some(({ level }) => level === 'fail') ? ExitCode.failure : ExitCode.ok;
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;

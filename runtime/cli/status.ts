@@ -53,11 +53,11 @@ const PORT_COLUMNS = [
 ] as const;
 
 export function formatStatus(status: RuntimeStatus): string {
-  const { connection, replicas, pipelines, processes = [], plugins } = status;
+  const { connection, pipelines, processes = [], plugins } = status;
   // A process of an older release sends only the facts.
   const findings = status.findings ?? findingsOf(status);
   const parts = [
-    connection === undefined ? formatReplicas(replicas) : describeConnection(connection),
+    connection === undefined ? formatReplicas(status) : describeConnection(connection),
     ...(processes.length === 0
       ? formatFlows(pipelines.pipelines.map(alone))
       : [...formatProcesses(processes), ...formatFlows(combineFlows(processes))]),
@@ -85,7 +85,7 @@ function formatFinding(found: Finding): string {
   return `${problemText(found)}\n  [${found.level}: ${found.code}] ${found.advice}`;
 }
 
-function formatReplicas(replicas: RuntimeStatus['replicas']): string {
+function formatReplicas({ replicas, version = '-' }: RuntimeStatus): string {
   // Only the kinds of ports that are open have a column.
   const portColumns = PORT_COLUMNS.filter(({ key }) => replicas.some((replica) => replica[key] !== null));
   const newest = toZxid(Math.max(...replicas.map(({ zxid }) => Number(zxid))));
@@ -99,10 +99,11 @@ function formatReplicas(replicas: RuntimeStatus['replicas']): string {
       zxid,
       formatLag(newest, toZxid(Number(zxid))),
       ...[znodeCount, sessionCount, connectionCount, watchCount].map(String),
+      version,
     ];
   });
   const heads = ['replica', 'role', 'port', ...portColumns.map(({ head }) => head), 'zxid', 'lag'];
-  return formatTable([...heads, 'znodes', 'sessions', 'connections', 'watches'], rows);
+  return formatTable([...heads, 'znodes', 'sessions', 'connections', 'watches', 'version'], rows);
 }
 
 function formatBackup({ backup }: RuntimeStatus): readonly string[] {

@@ -83,6 +83,7 @@ function Page(): JSX.Element {
               </a>
             )),
           ])}
+          {dashboard?.version !== undefined && <small>Version {dashboard.version}</small>}
         </div>
       </nav>
       <main ref={main} tabIndex={-1} class={problem === null ? '' : 'stale'}>

@@ -1,6 +1,7 @@
 /** The opening view says which pipeline is not moving, and why. */
 
 import { defineHandler, UnavailableError } from '../../core/hooks/index.ts';
+import { readVersion } from '../../runtime/ensemble/admin/server-version.ts';
 import { assert } from '../support/suite.ts';
 import { assertAccessible, browserSuite, servePage } from './browser.ts';
 import { Looking } from './looking.ts';
@@ -25,6 +26,7 @@ stall('a stalled pipeline shows its reason and its events, until it moves again'
     await page.getByRole('region', { name: 'Graph' }).getByRole('link', { name: 'billing Stalled' }).waitFor();
     await page.getByRole('navigation').getByRole('link', { name: 'Unhealthy' }).waitFor();
     assert.is(await page.getByText(/\bhealthy/i).count(), 0);
+    await page.getByRole('navigation').getByText(`Version ${readVersion()}`).waitFor();
     await assertAccessible(page);
     await health.getByRole('link', { name: 'billing' }).click();
     await page.getByRole('row', { name: /^o-1 order ada .*no database/ }).waitFor();

@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFil
 import { createServer } from 'node:net';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { readVersion } from '../../runtime/ensemble/admin/server-version.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, startThreadkeeper } from '../support/threadkeeper-process.ts';
@@ -45,6 +46,13 @@ t('where all is well nothing fails, and nothing is left behind', async () => {
   assert.equal([...checks], ['node', 'cache', 'memory', 'files', 'clock', 'port', 'directory']);
   assert.equal(readdirSync(join(directory.path, 'data')), ['1']);
   assert.equal(readdirSync(join(directory.path, 'data', '1')), ['myid']);
+});
+
+t('doctor names the version, as text and as JSON', async () => {
+  configure({ inMemory: true, clientPort: 0 });
+  const print = async (...flags: string[]) => (await typeCommand(['doctor', ...flags], { cwd: directory.path })).stdout;
+  assert.match(await print(), `Threadkeeper ${readVersion()}\n`);
+  assert.is(JSON.parse(await print('--json')).version, readVersion());
 });
 
 t('a port in use and a data directory that is a file fail by name', async () => {

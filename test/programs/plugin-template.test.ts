@@ -4,11 +4,13 @@
  */
 
 import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, symlinkSync } from 'node:fs';
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { connect } from '../../runtime/client/index.ts';
+import { readVersion } from '../../runtime/ensemble/admin/server-version.ts';
 import { eventually } from '../support/eventually.ts';
+import { newUserEnvironment } from '../support/packages.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { startThreadkeeper } from '../support/threadkeeper-process.ts';
@@ -34,6 +36,19 @@ t('its own test passes', async () => {
   const { stdout } = await promisify(execFile)('npm', ['test', '--', reporter], { cwd: copy, timeout: TEST_MS_MAX });
   assert.match(stdout, /^# pass 9$/m);
   assert.match(stdout, /^# fail 0$/m);
+});
+
+t('it asks for ^0.1.0 as its engine and as its peer, and npm installs it beside this version', async () => {
+  assert.match(readFileSync(join(copy, 'index.js'), 'utf8'), "engine: '^0.1.0'");
+  assert.is(JSON.parse(readFileSync(join(copy, 'package.json'), 'utf8')).peerDependencies.threadkeeper, '^0.1.0');
+  // npm judges a peer by its name and version. Our dependencies would need a registry.
+  const cwd = join(project.path, 'installed');
+  mkdirSync(join(cwd, 'peer'), { recursive: true });
+  writeFileSync(join(cwd, 'peer/package.json'), JSON.stringify({ name: 'threadkeeper', version: readVersion() }));
+  writeFileSync(join(cwd, 'package.json'), '{ "private": true }');
+  const args = ['install', '--offline', '--no-audit', '--install-links', '--strict-peer-deps', './peer', copy];
+  const { stdout } = await promisify(execFile)('npm', args, { cwd, env: newUserEnvironment() });
+  assert.match(stdout, 'added 2 packages');
 });
 
 t('threadkeeper start loads it by the name of its package, and its handler writes what it was sent', async () => {

@@ -2,6 +2,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { readVersion } from '../../runtime/ensemble/admin/server-version.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -49,6 +50,10 @@ status('names every replica with its role, as a table and as JSON', async () => 
   const [head, ...rows] = stdout.trim().split('\n');
   assert.match(head ?? '', /^replica +role +port +zxid +lag +znodes/);
   assert.is(rows.length, 3);
+  assert.equal(
+    [head, rows[0]].map((line) => line?.trim().split(' ').at(-1)),
+    ['version', readVersion()],
+  );
   assert.is((await readStatus()).replicas.length, 3);
 });
 

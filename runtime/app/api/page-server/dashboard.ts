@@ -17,6 +17,7 @@ export type { PipelineCard };
 const LETTERS_WITHIN_MS = 3000;
 
 export interface Dashboard {
+  readonly version: RuntimeStatus['version'];
   readonly timeMs: number;
   readonly pipelines: readonly PipelineCard[];
   readonly topics: readonly TopicStatus[];
@@ -59,6 +60,7 @@ async function dashboardOf(host: Runtime, sampler: FlowSampler): Promise<Dashboa
   });
   const serving = status.replicas.filter(({ role }) => role.active).length;
   return {
+    version: status.version,
     timeMs: wallMs(),
     pipelines: cards,
     topics: status.pipelines.topics,

@@ -10,6 +10,7 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import type { Finding } from '../../../../core/kit/findings/finding.ts';
 import { FindingLog } from '../../../../core/kit/findings/finding-log.ts';
 import type { PipelinesReport } from '../../../ensemble/admin/metrics/runtime-report.ts';
+import { readVersion } from '../../../ensemble/admin/server-version.ts';
 import { longestOfEachGroup, type StuckGroup } from '../../../events/topics/consume/stuck-groups.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { periodicChecks } from '../../../kit/periodic-checks.ts';
@@ -48,6 +49,8 @@ type SlowFacts = Required<Pick<HealthFacts, 'plugins' | 'invalidZnodes' | 'lacks
 export class HealthPart implements Part {
   readonly #context: PartContext;
   readonly #uses: Uses;
+  /** Read at the start, because an install may replace the package under a running process. */
+  readonly #version = readVersion();
   #findingLog: FindingLog | null = null;
   #slowFacts: SlowFacts = { plugins: [], invalidZnodes: [], lacksWorker: false };
   #stuckGroups: readonly StuckGroup[] = [];
@@ -79,6 +82,7 @@ export class HealthPart implements Part {
     const replicas = (await ensemble.here?.inspect()) ?? [];
     const { plugins, invalidZnodes, lacksWorker } = await this.#askSlowFacts();
     const status = {
+      version: this.#version,
       ...this.#instantFacts(),
       replicas: replicas.map((one) => ({ ...one, ...ports.ofReplica(one.id) })),
       pipelines: { ...rest, pipelines: pipelines.map((one) => withAllWork(one, processes)), topics },

@@ -20,6 +20,8 @@ export interface ReplicaPorts
 
 /** The status of a runtime's replicas and pipelines, as plain data. */
 export interface RuntimeStatus {
+  /** The version of Threadkeeper in the process that responds, such as `0.1.1`. Absent up to 0.1.0. */
+  readonly version?: string;
   /** What is wrong, the worst first. Empty if all is well, and absent if a process of an older release responds. */
   readonly findings?: readonly Finding[];
   /** The connection to an external ensemble. Absent if the replicas run in this process. */
