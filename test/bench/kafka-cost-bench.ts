@@ -18,9 +18,10 @@ const [TYPES, PARTITIONS, PROCESSES, JOBS, GETS] = [30, 6, 4, 200, 15];
 /** A store of keys reads its topic when it saves, 5 s after a change. */
 const SETTLE_MS = 7000;
 const IDLE_MS = 10_000;
+const FAR = { roundTripMs: 50, jobs: 300, perSecond: 30 };
 const PATIENCE = { withinMs: 300_000, everyMs: 1000 };
 
-const METHOD = `One broker, one ZooKeeper server, and ${PARTITIONS} partitions for each job type. One process with ${TYPES} job types runs a job of each, and then counts its sockets and, for ${IDLE_MS / 1000} s, its requests. A process with one job type counts the bytes for ${JOBS} jobs with results of 10 KB, without and with a caller that waits for another job. Then ${PROCESSES} processes share that type, and each gets a running job ${GETS} times. The writes are the median growth of ZooKeeper's zxid during a call, in the process where that is highest.`;
+const METHOD = `One broker, one ZooKeeper server, and ${PARTITIONS} partitions for each job type. One process with ${TYPES} job types runs a job of each, and then counts its sockets and, for ${IDLE_MS / 1000} s, its requests. A process with one job type counts the bytes for ${JOBS} jobs with results of 10 KB, without and with a caller that waits for another job. Then ${PROCESSES} processes share that type, and each gets a running job ${GETS} times. The writes are the median growth of ZooKeeper's zxid during a call, in the process where that is highest. For the slow round trip, the process with ${TYPES} types gets each response of the broker ${FAR.roundTripMs} ms late. It starts ${FAR.jobs} jobs at ${FAR.perSecond} per second, first of one type and then of all in turn. The times are medians, from the call of \`start\` to that of \`run\`.`;
 
 /** It runs in a checkout's folder, where `threadkeeper` is that checkout. */
 const APP = `import { subscribe } from 'node:diagnostics_channel';
@@ -31,15 +32,19 @@ import { defineJob, runsOf } from 'threadkeeper/workflow';
 const { types, config } = JSON.parse(process.argv[1]);
 const port = Number(config.propagator.options.brokers.split(':')[1]);
 const sockets = [];
-let [requests, ran] = [0, 0];
+const waits = [];
+let [requests, ran, isFar] = [0, 0, false];
 subscribe('net.client.socket', ({ socket }) => socket.once('connect', () => {
   if (socket.remotePort !== port) return;
   sockets.push(socket);
   // The client writes each request in one piece.
   const write = socket.write.bind(socket);
   socket.write = (...all) => (requests++, write(...all));
+  const push = socket.push.bind(socket);
+  socket.push = (chunk) => (isFar ? (setTimeout(push, ${FAR.roundTripMs}, chunk), true) : push(chunk));
 }));
 const run = async ({ data }, { signal }) => {
+  if (typeof data === 'number') waits.push(performance.now() - data);
   if (data === 'endless') await once(signal, 'abort');
   ran += 1;
   return data === 'large' ? 'x'.repeat(10_000) : process.pid;
@@ -50,7 +55,16 @@ const queues = handlers.map((job) => runsOf(app, job));
 const [first] = queues;
 const runOne = async (queue) => await queue.result((await queue.start('small')).key, { timeoutMs: 300_000 });
 const sum = (of) => sockets.reduce((all, socket) => all + of(socket), 0);
+async function medianWaitMs(used) {
+  isFar = true;
+  const startOne = (job) => queues[job % used].start(performance.now());
+  await Promise.all(Array.from({ length: ${FAR.jobs} }, (_, job) => sleep((1000 * job) / ${FAR.perSecond}, job).then(startOne)));
+  while (waits.length < ${FAR.jobs}) await sleep(200);
+  return waits.splice(0).sort((one, other) => one - other)[${FAR.jobs >> 1}];
+}
 const calls = {
+  waitOfOne: () => medianWaitMs(1),
+  waitOfAll: () => medianWaitMs(types),
   runEach: async () => (await Promise.all(queues.map(runOne))).length,
   workers: async () => new Set(await Promise.all(Array.from({ length: 40 }, () => runOne(first)))).size,
   connections: () => sum((socket) => Number(!socket.destroyed)),
@@ -97,7 +111,7 @@ export async function kafkaCostBench({ directory, baseline, record }: BenchOptio
       const zooKeeperPort = zooKeeper.servers[0]?.clientPort ?? 0;
       const site = { checkout, directory, brokers: broker.address, zooKeeperPort };
       const work = await withApp(site, 1, (add) => countWork(add, site));
-      sides.push({ ...(await withApp(site, TYPES, countIdle)), ...work });
+      sides.push({ ...(await withApp(site, TYPES, countManyTypes)), ...work });
     }
   } finally {
     await Promise.all([broker.stop(), zooKeeper.stop()]);
@@ -110,9 +124,24 @@ export async function kafkaCostBench({ directory, baseline, record }: BenchOptio
   if (record) recordSection('kafka-cost', text);
 }
 
-async function countIdle(addProcess: () => Call): Promise<Counts> {
+async function countManyTypes(addProcess: () => Call): Promise<Counts> {
   const call = addProcess();
   await call('runEach');
+  return { ...(await countIdle(call)), ...(await timeFarBroker(call)) };
+}
+
+async function timeFarBroker(call: Call): Promise<Counts> {
+  const [oneMs, allMs, busy] = [await call('waitOfOne'), await call('waitOfAll'), await call('connections')];
+  await sleep(SETTLE_MS + IDLE_MS);
+  return {
+    [`ms until a job of one type begins, with a round trip of ${FAR.roundTripMs} ms`]: oneMs,
+    [`the same with ${TYPES} types, as a multiple`]: allMs / oneMs,
+    'connections during those jobs': busy,
+    'connections at rest after them': await call('connections'),
+  };
+}
+
+async function countIdle(call: Call): Promise<Counts> {
   await sleep(SETTLE_MS);
   const [before, fromMs] = [await call('requests'), performance.now()];
   await sleep(IDLE_MS);

@@ -15,6 +15,7 @@ import type { FetchedPartition, Unpacking } from './fetch-response.ts';
 import { ClusterLink } from './link/cluster-link.ts';
 import type { TopicFetch } from './link/joined-fetch.ts';
 import { type TopicLayout, UnknownTopicError } from './link/metadata-cache.ts';
+import type { FoundOffsets, OffsetQuery } from './link/offset-lookups.ts';
 import type { KafkaOptions } from './options.ts';
 
 /** By Kafka's error code. The client package's text for INVALID_PARTITIONS speaks of a number below 1. */
@@ -239,6 +240,10 @@ export class KafkaCluster {
   /** The errors of single partitions are part of the result. */
   fetch(node: number, fetch: TopicFetch): Promise<readonly FetchedPartition[]> {
     return this.#whileOpen(() => this.#link.fetch(node, fetch, this.signal));
+  }
+
+  offsets(node: number, partitions: readonly number[], query: OffsetQuery): Promise<FoundOffsets> {
+    return this.#whileOpen(() => this.#link.offsets(node, { topic: this.topic, partitions }, query));
   }
 
   #admin<Result>(request: (client: Admin) => Promise<Result>): Promise<Result> {

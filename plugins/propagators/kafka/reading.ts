@@ -6,7 +6,7 @@
  * Source: Kafka `CompletedFetch`; KIP-98.
  */
 
-import { type fetchV17, type listOffsetsV9, ProtocolError, type RecordsBatch } from '@platformatic/kafka';
+import { type fetchV17, ProtocolError, type RecordsBatch } from '@platformatic/kafka';
 import { type CloudEvent, eventOfRecord, type ReadEvents, type TopicPlace } from 'threadkeeper/plugin';
 import { type KafkaCluster, kafkaCode, leadersOf, type TopicLayout } from './cluster.ts';
 import { isCopy } from './copy-format.ts';
@@ -26,7 +26,6 @@ export const MOVED_EVENTS = new WeakSet<CloudEvent>();
 const LOG_APPEND_TIME = 1 << 3;
 const TRANSACTIONAL = 1 << 4;
 const CONTROL = 1 << 5;
-const CONSUMER = -1;
 const EARLIEST = -2n;
 const LATEST = -1n;
 /** A broker always returns the first batch, however large it is. */
@@ -183,7 +182,6 @@ export function eventsIn(topic: string, { partition, from, batches, next }: Read
   return { partition, from, events, next };
 }
 
-type ListOffsets = listOffsetsV9.ListOffsetsRequest;
 type OffsetPlace = 'start' | 'end' | 'written end' | { readonly timeMs: number };
 
 /** Where partitions begin, where they end for readers of committed events, or their first offset from a time on (-1: none). */
@@ -209,13 +207,11 @@ async function listOffsets(cluster: KafkaCluster, partitions: readonly number[],
   const timestamp = typeof place === 'string' ? edge : BigInt(Math.max(0, Math.ceil(place.timeMs)));
   const isolation = place === 'written end' ? 0 : READ_COMMITTED;
   const answers = await Promise.all(
-    Array.from(leadersOf(layout, partitions), ([leader, indexes]) => {
-      const asked = indexes.map((partitionIndex) => ({ partitionIndex, currentLeaderEpoch: -1, timestamp }));
-      const request: ListOffsets = [CONSUMER, isolation, [{ name: cluster.topic, partitions: asked }]];
-      return cluster.call<ListOffsets, listOffsetsV9.ListOffsetsResponse>('ListOffsets', leader, request);
-    }),
+    Array.from(leadersOf(layout, partitions), ([leader, indexes]) =>
+      cluster.offsets(leader, indexes, { timestamp, isolation }),
+    ),
   );
-  return answers.flatMap(({ topics }) => topics.flatMap(({ partitions: all }) => all));
+  return answers.flat();
 }
 
 /** The offsets that a place means now, within what readers of committed events can see. */

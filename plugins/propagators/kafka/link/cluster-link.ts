@@ -3,7 +3,7 @@
  * last of those topics. A group's member has its own client, because a join blocks its connection until the rebalance ends.
  */
 
-import { type Admin, type Broker, type fetchV17, ResponseError } from '@platformatic/kafka';
+import { type Admin, type Broker, type fetchV17, type listOffsetsV9, ResponseError } from '@platformatic/kafka';
 import type { Clock, StepContext } from 'threadkeeper/plugin';
 import { apiOf, type KafkaClients, readMetadata, versionFault } from '../client.ts';
 import type { FetchedPartition, FetchResponse } from '../fetch-response.ts';
@@ -11,10 +11,11 @@ import { ClientPool } from './client-pool.ts';
 import { partOf, requestFor, type TopicFetch } from './joined-fetch.ts';
 import { LongPolls, POLL_CONNECTIONS } from './long-polls.ts';
 import { MetadataCache } from './metadata-cache.ts';
+import { type FoundOffsets, OffsetLookups, type OffsetQuery, type TopicPartitions } from './offset-lookups.ts';
 
-/** To each broker: for writes, the steps of commits, and reads that don't wait. */
+/** To each broker, at rest: for writes, the steps of commits, and reads that don't wait. */
 const CALL_CONNECTIONS = 6;
-/** To any broker: for creating and describing topics, and for finding coordinators. */
+/** To any broker, at rest: for creating and describing topics, and for finding coordinators. */
 const ADMIN_CONNECTIONS = 2;
 const TOPIC_AUTHORIZATION_FAILED = 29;
 /** Bits of a topic's authorized operations (KIP-430). */
@@ -26,6 +27,8 @@ const LINKS = new WeakMap<AbortSignal, Map<string, ClusterLink>>();
 interface BrokerLink {
   readonly calls: ClientPool<Admin>;
   readonly polls: LongPolls;
+  /** By timestamp and isolation. */
+  readonly edges: Map<string, OffsetLookups>;
 }
 
 export class ClusterLink {
@@ -88,6 +91,19 @@ export class ClusterLink {
     return partOf(await response.catch(withPartitionErrors), fetch);
   }
 
+  async offsets(node: number, wanted: TopicPartitions, query: OffsetQuery): Promise<FoundOffsets> {
+    const { calls, edges } = this.#linkTo(node);
+    const send = (request: listOffsetsV9.ListOffsetsRequest) =>
+      calls.use((client) =>
+        this.#send<listOffsetsV9.ListOffsetsResponse>(client, { name: 'ListOffsets', node, request }).catch(responseIn),
+      );
+    const key = `${query.timestamp} ${query.isolation}`;
+    const lookups = edges.get(key) ?? new OffsetLookups(query, send);
+    // A search by time may read the disk, so no other lookup waits for it.
+    if (query.timestamp < 0n) edges.set(key, lookups);
+    return await lookups.find(wanted);
+  }
+
   async release(): Promise<void> {
     this.#users -= 1;
     if (this.#users > 0) return;
@@ -104,7 +120,11 @@ export class ClusterLink {
       polling
         .use((client) => this.#send<FetchResponse>(client, { name: 'Fetch', node, request }))
         .catch(withPartitionErrors);
-    const link = { calls: this.#addPool(CALL_CONNECTIONS), polls: new LongPolls(this.#clock, poll) };
+    const link = {
+      calls: this.#addPool(CALL_CONNECTIONS),
+      polls: new LongPolls(this.#clock, poll),
+      edges: new Map<string, OffsetLookups>(),
+    };
     this.#brokers.set(node, link);
     return link;
   }
@@ -141,6 +161,12 @@ interface BrokerRequest {
   readonly node: number;
   readonly request: unknown[];
   readonly signal?: AbortSignal;
+}
+
+/** This response has errors only for single partitions. */
+function responseIn(error: unknown): listOffsetsV9.ListOffsetsResponse {
+  if (error instanceof ResponseError) return error.response;
+  throw error;
 }
 
 /** @throws the error, unless it concerns only single partitions */

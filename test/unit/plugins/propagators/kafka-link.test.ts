@@ -1,8 +1,10 @@
 import type { fetchV17 } from '@platformatic/kafka';
 import type { FetchResponse } from '../../../../plugins/propagators/kafka/fetch-response.ts';
-import { ClientPool } from '../../../../plugins/propagators/kafka/link/client-pool.ts';
+import { kafkaCode } from '../../../../plugins/propagators/kafka/kafka-code.ts';
+import { CLIENTS_MAX, ClientPool } from '../../../../plugins/propagators/kafka/link/client-pool.ts';
 import { LongPolls, POLL_CONNECTIONS } from '../../../../plugins/propagators/kafka/link/long-polls.ts';
 import { MetadataCache } from '../../../../plugins/propagators/kafka/link/metadata-cache.ts';
+import { OffsetLookups } from '../../../../plugins/propagators/kafka/link/offset-lookups.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { unchecked } from '../../../support/unchecked.ts';
@@ -79,16 +81,50 @@ t('a slow request does not use up its pool, which shrinks again afterwards', asy
   const used: number[] = [];
   for (let call = 0; call < 3; call += 1) void pool.use(async ({ number }) => used.push(number));
   await eventually(() => used.length === 3);
-  assert.equal(used, [2, 2, 2]);
+  assert.equal(used, [2, 3, 4]);
   respond();
   await slow;
-  assert.is(open, 1);
+  await eventually(() => open === 1);
   await pool.close();
   assert.is(open, 0);
   await assert.rejects(
     pool.use(async () => {}),
     /closed/,
   );
+});
+
+t('a pool grows only if requests wait, never beyond its limit, and lends a client that has failed last', async () => {
+  let open = 0;
+  const pool = new ClientPool(2, () => ({ number: ++open, close: async () => {} }));
+  const useMany = (until: unknown) =>
+    Promise.all(Array.from({ length: 2 * CLIENTS_MAX }, () => pool.use(async () => until)));
+  await useMany(null);
+  assert.is(open, 2);
+  const failed = await pool.use((client) => Promise.reject(client)).catch((client: unknown) => client);
+  assert.ok((await pool.use(async (client) => client)) !== failed);
+  await useMany(eventually(() => open > 2));
+  assert.is(open, CLIENTS_MAX);
+  await pool.close();
+});
+
+t('lookups of offsets that wait share the next request, and each gets only its own offsets or error', async () => {
+  const asked: string[] = [];
+  const lookups = new OffsetLookups({ timestamp: -1n, isolation: 1 }, async ([, , topics]) => {
+    const offset = asked.push(
+      topics.map(({ name, partitions }) => name + partitions.map((one) => one.partitionIndex)).join(' '),
+    );
+    if (offset === 1) throw new Error('the connection is lost');
+    const found = topics.map(({ name, partitions }) => ({
+      name,
+      partitions: partitions.map((one) => ({ ...one, offset, errorCode: name === 'b' ? 29 : 0 })),
+    }));
+    return unchecked({ topics: found });
+  });
+  const find = (topic: string, ...partitions: number[]) =>
+    lookups.find({ topic, partitions }).then((found) => found.map(({ offset }) => offset), kafkaCode);
+  const outcomes = await Promise.all([find('a', 0), find('a', 0), find('a', 0), find('a', 0, 1), find('b', 0)]);
+  assert.equal(outcomes, [null, [2], [3], [3, 3], 'TOPIC_AUTHORIZATION_FAILED']);
+  assert.equal(asked, ['a0', 'a0', 'a0,1 b0']);
 });
 
 t('one request renews the metadata of all topics, and a deleted or forbidden one fails alone', async () => {
