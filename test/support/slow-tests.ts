@@ -55,6 +55,7 @@ export const SLOW: readonly string[] = [
   'scenario/live-workers',
   'scenario/local-reads',
   'scenario/move-all',
+  'scenario/move-coordinators',
   'scenario/moving-partitions',
   'scenario/old-addresses',
   'scenario/open-tasks',

@@ -84,7 +84,6 @@ t(
       await thread.sleep(1000);
       return { ...waits, ...idle, left: connections() };
     });
-    console.log(cost);
     assert.ok(cost.allMs <= 1.5 * cost.oneMs, JSON.stringify(cost));
     assert.ok(cost.connections > 30 && cost.connections <= 45 && cost.perSecond <= 50, JSON.stringify(cost));
     assert.is(cost.left, 0);

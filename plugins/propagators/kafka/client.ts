@@ -63,27 +63,30 @@ type Own<Options> = Options extends unknown
   ? Omit<Options, 'clientId' | 'bootstrapBrokers'> & { readonly clientId?: string }
   : never;
 
-/** Decides whether a request that got this error of Kafka is sent again, on the same connection. It must not reject. */
-type ShouldRepeat = (code: string, waitedMs: number) => Promise<boolean>;
+interface Repeater {
+  elapsedMs(): number;
+  /** Decides whether a request that got this error of Kafka is sent again, on the same connection. It must not reject. */
+  shouldRepeat(code: string, waitedMs: number): Promise<boolean>;
+}
 
 export class KafkaClients {
   readonly brokers: readonly string[];
   /** Equal for the same brokers, certificates and login. It contains secrets. */
   readonly identity: string;
   readonly #options: BaseOptions;
-  readonly #shouldRepeat: ShouldRepeat | undefined;
+  readonly #repeater: Repeater | undefined;
   readonly #watches = new WeakMap<Base, BrokerWatch>();
 
   /**
    * @param directory  for relative paths of files
    * @throws Error for a file that cannot be used
    */
-  constructor({ brokers: written, tls, sasl }: KafkaAccess, directory: string, shouldRepeat?: ShouldRepeat) {
+  constructor({ brokers: written, tls, sasl }: KafkaAccess, directory: string, repeater?: Repeater) {
     const brokers = written.flatMap((text) => text.split(',')).map((address) => address.trim());
     // Managed clusters route by the server name. TLS does not allow an IP address there.
     const tlsServerName = brokers.some((address) => isIP(parseBroker(address).host.replace(/^\[|\]$/g, '')) === 0);
     this.brokers = brokers;
-    this.#shouldRepeat = shouldRepeat;
+    this.#repeater = repeater;
     this.#options = {
       clientId: 'threadkeeper',
       bootstrapBrokers: brokers,
@@ -122,12 +125,12 @@ export class KafkaClients {
     const watch = shared ?? new BrokerWatch(client, configured);
     this.#watches.set(client, watch);
     const getApi = client[kGetApi].bind(client) as (name: string, done: Done<Api & { version: number }>) => void;
-    const shouldRepeat = this.#shouldRepeat;
+    const repeater = this.#repeater;
     trackConnections(client);
     client.connections.on('connect', ({ connection }) => markAsOwn(connection.socket, [NO_TIMEOUT_MS, ...timersMs]));
     return Object.assign(client, {
       [kGetApi](name: string, done: Done<unknown>): void {
-        getApi(name, (error, api) => done(error, api && adaptApi(name, api, watch, shouldRepeat)));
+        getApi(name, (error, api) => done(error, api && adaptApi(name, api, watch, repeater)));
       },
       // The client would take the first broker that accepts a connection, and a frozen one does.
       [kGetBootstrapConnection](done: Done<Connection>): void {
@@ -192,12 +195,7 @@ export function apiOf<Request extends unknown[], Response>(
   });
 }
 
-function adaptApi(
-  name: string,
-  offered: Api & { version: number },
-  watch: BrokerWatch,
-  shouldRepeat?: ShouldRepeat,
-): unknown {
+function adaptApi(name: string, offered: Api & { version: number }, watch: BrokerWatch, repeater?: Repeater): unknown {
   const newest = NEWEST[name];
   const api = newest !== undefined && newest.version < offered.version ? (newest as typeof offered) : offered;
   const sendOnce: Api = (connection, ...request) => {
@@ -206,20 +204,20 @@ function adaptApi(
       api(name === 'Fetch' ? forFetching(connection) : connection, ...request, onResponse);
     watch.send(connection, write, name === 'Metadata' ? tolerant(done, watch) : done);
   };
-  const send = shouldRepeat === undefined ? sendOnce : repeating(sendOnce, shouldRepeat);
+  const send = repeater === undefined ? sendOnce : repeating(sendOnce, repeater);
   return Object.assign(send, api, { async: promisify(send) });
 }
 
-function repeating(send: Api, shouldRepeat: ShouldRepeat): Api {
+function repeating(send: Api, repeater: Repeater): Api {
   return (connection, ...request) => {
     const done = request.pop() as Done<unknown>;
-    const sinceMs = performance.now();
+    const sinceMs = repeater.elapsedMs();
     const onResponse: Done<unknown> = (error, response) => {
       const code = kafkaCode(error);
       if (code === null) return done(error, response);
-      void shouldRepeat(code, performance.now() - sinceMs).then((repeats) =>
-        repeats ? send(connection, ...request, onResponse) : done(error, response),
-      );
+      void repeater
+        .shouldRepeat(code, repeater.elapsedMs() - sinceMs)
+        .then((repeats) => (repeats ? send(connection, ...request, onResponse) : done(error, response)));
     };
     send(connection, ...request, onResponse);
   };

@@ -4,6 +4,7 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
+import { monotonicMs } from '../../kit/clock.ts';
 
 export const COORDINATOR_MS_MAX = 120_000;
 /** Shorter waits are ordinary between two transactions. */
@@ -24,6 +25,7 @@ export interface WaitContext {
 }
 
 export class CoordinatorWait {
+  readonly elapsedMs = monotonicMs;
   readonly #name: string;
   readonly #context: WaitContext;
   readonly #reported = new Set<string>();

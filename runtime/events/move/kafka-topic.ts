@@ -126,16 +126,16 @@ export class KafkaTopic implements MoveSide {
       sasl:
         sasl === undefined ? null : { username: null, password: null, passwordFile: null, tokenFile: null, ...sasl },
     };
-    const clients = new client.KafkaClients(access, process.cwd(), (code, ms) => this.#wait.shouldRepeat(code, ms));
+    this.topic = topic;
+    this.topicThere = prefix + topic;
+    this.name = `topic ${this.topicThere} at ${brokers.join(',')}`;
+    this.#wait = new CoordinatorWait(this.name, context);
+    const clients = new client.KafkaClients(access, process.cwd(), this.#wait);
     const options = { clientId: 'threadkeeper-move', timeout: TIMEOUT_MS, retries: 3 };
     this.#client = client;
     this.#znodes = znodes;
     this.#prefix = prefix;
     this.#address = clients.brokers[0] ?? '';
-    this.topic = topic;
-    this.topicThere = prefix + topic;
-    this.name = `topic ${this.topicThere} at ${brokers.join(',')}`;
-    this.#wait = new CoordinatorWait(this.name, context);
     this.#admin = clients.admin(options);
     this.#makeProducer = () =>
       clients.producer({ ...options, transactionalId: `${prefix}threadkeeper-move-${topic}`, idempotent: true });
