@@ -42,6 +42,7 @@ const packageJson: PackageJson = JSON.parse(read('package.json'));
 /** Projects of their own, which the tests in test/install install and test. */
 const PROJECTS = [
   'examples/agent/',
+  'examples/devices/',
   'examples/next/',
   'examples/shop/',
   'examples/order-workflow/',

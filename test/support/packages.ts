@@ -44,6 +44,7 @@ export const INSTALLS: Readonly<Record<string, Partial<Record<Manager, readonly 
   'install/service.test.ts': { npm: example('service') },
   'install/shop.test.ts': { npm: example('shop') },
   'install/store-engine.test.ts': { npm: PRODUCT, pnpm: PRODUCT },
+  'interop/devices.test.ts': { npm: dependenciesOf('examples/devices/threadkeeper-plugin-mqtt', ['dependencies']) },
   'interop/events-move-shop.test.ts': { npm: [...example('shop'), KAFKA_CLIENT] },
   'interop/growing.test.ts': { npm: example('agent') },
   'interop/module-loaders.test.ts': { npm: [...LOADERS, NODE_22_20] },
