@@ -11,6 +11,7 @@ import {
   fields,
   keyAt,
   optional,
+  parseTime,
   partOf,
   record,
   text,
@@ -35,6 +36,8 @@ const options = fields({
   subject: optional(text()),
   /** Part of the event to use as the key. */
   key: optional(text()),
+  /** Part of the event to use as its time, such as `data.start`: a date or a Unix time. An event fails if it has neither there. */
+  time: optional(text()),
   /** The new data. Each field names the part to copy, or is `{ "value": … }` for a constant. Absent parts are left out. */
   data: optional(record(origin)),
 });
@@ -43,7 +46,7 @@ export default defineOperator({
   name: 'map',
   options,
   stateless: true,
-  create: ({ type, subject, key, data }) => ({
+  create: ({ type, subject, key, time, data }) => ({
     apply: (event) => [
       {
         topic: null,
@@ -52,6 +55,7 @@ export default defineOperator({
           ...(type === null ? {} : { type }),
           ...textAt(event, subject, 'subject'),
           ...textAt(event, key, 'partitionkey'),
+          ...(time === null ? {} : { time: timeAt(event, time) }),
           ...(data === null ? {} : { data: shaped(event, data) }),
         },
       },
@@ -62,6 +66,14 @@ export default defineOperator({
 function textAt(event: CloudEvent, part: string | null, attribute: string): Readonly<Record<string, string>> {
   const value = part === null ? null : keyAt(event, part);
   return value === null ? {} : { [attribute]: value };
+}
+
+/** Keeping the old time instead would put the event into a wrong window, and nobody would notice. */
+function timeAt(event: CloudEvent, part: string): string {
+  const value = partOf(event, part);
+  if (value instanceof Date) return value.toISOString();
+  if (typeof value === 'string' || typeof value === 'number') return new Date(parseTime(String(value))).toISOString();
+  throw new TypeError(`event ${event.id}: ${part} is ${JSON.stringify(value) ?? 'absent'}, not a time`);
 }
 
 /** An event cannot have both bytes and data. */

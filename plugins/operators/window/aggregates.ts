@@ -24,12 +24,14 @@ import {
 const shape = {
   by: oneOf(['count', 'sum', 'min', 'max', 'mean', 'first', 'last', 'collect']),
   of: optional(text()),
+  take: optional(text()),
   max: number({ min: 1, max: 10_000, whole: true, otherwise: 100 }),
 };
 
-export const aggregateField = checked(object(shape), ({ by, of }) =>
-  by === 'count' || of !== null ? null : `"of", the part of the event for ${by}`,
-);
+export const aggregateField = checked(object(shape), ({ by, of, take }) => {
+  if (take !== null && by !== 'min' && by !== 'max') return `no "take" for ${by}: only min and max have it`;
+  return by === 'count' || of !== null ? null : `"of", the part of the event for ${by}`;
+});
 type AggregateRule = ValuesOf<typeof shape>;
 export type AggregateRules = Readonly<Record<string, AggregateRule>>;
 
@@ -65,6 +67,25 @@ function choosing(prefers: (candidate: number, held: number) => boolean): Aggreg
   };
 }
 
+/** The state of `min` or `max` with `take`. */
+type Extreme = readonly [value: number, timeMs: number, taken: unknown];
+
+/** Among equal values, the time decides, and then the taken part. So the result does not depend on the order of arrival. */
+function taking(isBetter: (candidate: number, held: number) => boolean): Aggregate {
+  const beats = ([value, timeMs, taken]: Extreme, [heldValue, heldMs, heldTaken]: Extreme): boolean => {
+    if (value !== heldValue) return isBetter(value, heldValue);
+    return timeMs === heldMs ? JSON.stringify(taken) < JSON.stringify(heldTaken) : timeMs < heldMs;
+  };
+  const merge = (held: unknown, candidate: unknown): unknown => {
+    if (held === null || candidate === null) return held ?? candidate;
+    return beats(candidate as Extreme, held as Extreme) ? candidate : held;
+  };
+  return { add: merge, merge, result: (state) => (state === null ? null : (state as Extreme)[2]) };
+}
+
+const TAKE_MIN = taking((candidate, held) => candidate < held);
+const TAKE_MAX = taking((candidate, held) => candidate > held);
+
 const AGGREGATES: Readonly<Record<Exclude<AggregateRule['by'], 'count' | 'collect' | 'mean'>, Aggregate>> = {
   sum: folding((a, b) => a + b),
   min: folding(Math.min),
@@ -99,7 +120,8 @@ function collecting(max: number): Aggregate {
   return { add: (before, value) => merge(before, [value]), merge, result: (state) => state ?? [] };
 }
 
-function aggregateOf({ by, max }: AggregateRule): Aggregate {
+function aggregateOf({ by, max, take }: AggregateRule): Aggregate {
+  if (take !== null) return by === 'min' ? TAKE_MIN : TAKE_MAX;
   switch (by) {
     case 'count':
       return COUNT;
@@ -123,16 +145,26 @@ export function accumulate(
 ): Accumulator {
   const after: Record<string, unknown> = {};
   for (const [name, rule] of Object.entries(rules)) {
-    const state = before?.[name] ?? null;
-    const value = valueFor(rule, event);
+    const state = stateFor(rule, before?.[name]);
+    const value = valueFor(rule, event, timeMs);
     after[name] = value === undefined ? state : aggregateOf(rule).add(state, value, timeMs);
   }
   return after;
 }
 
+/** A deploy may add or remove `take` while a window is open. The extreme value stays, and a part that was not kept is null. */
+function stateFor({ by, take }: AggregateRule, stored: unknown = null): unknown {
+  if (take !== null) return typeof stored === 'number' ? ([stored, 0, null] satisfies Extreme) : stored;
+  return (by === 'min' || by === 'max') && Array.isArray(stored) ? stored[0] : stored;
+}
+
 /** Undefined: the aggregate leaves this event out. */
-function valueFor({ by, of }: AggregateRule, event: CloudEvent): unknown {
+function valueFor({ by, of, take }: AggregateRule, event: CloudEvent, timeMs: number): unknown {
   if (of === null) return 1;
+  if (take !== null) {
+    const value = numberAt(event, of);
+    return value === null ? undefined : ([value, timeMs, partOf(event, take) ?? null] satisfies Extreme);
+  }
   if (NEED_NUMBERS.has(by)) return numberAt(event, of) ?? undefined;
   const value = partOf(event, of);
   return by === 'count' && isMissing(value) ? undefined : value;
@@ -141,13 +173,13 @@ function valueFor({ by, of }: AggregateRule, event: CloudEvent): unknown {
 export function mergeAccumulators(rules: AggregateRules, a: Accumulator, b: Accumulator): Accumulator {
   const merged = Object.entries(rules).map(([name, rule]) => [
     name,
-    aggregateOf(rule).merge(a[name] ?? null, b[name] ?? null),
+    aggregateOf(rule).merge(stateFor(rule, a[name]), stateFor(rule, b[name])),
   ]);
   return Object.fromEntries(merged);
 }
 
 export function resultsOf(rules: AggregateRules, state: Accumulator): Readonly<Record<string, unknown>> {
   return Object.fromEntries(
-    Object.entries(rules).map(([name, rule]) => [name, aggregateOf(rule).result(state[name] ?? null)]),
+    Object.entries(rules).map(([name, rule]) => [name, aggregateOf(rule).result(stateFor(rule, state[name]))]),
   );
 }

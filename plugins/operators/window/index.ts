@@ -15,6 +15,7 @@
  * |---|---|
  * | `{ "by": "count" }` | the number of events, or with `of`, the number that have a value in that part |
  * | `{ "by": "sum", "of": "data.total" }`, also `min`, `max`, `mean` | the aggregate of a numeric part |
+ * | `{ "by": "max", "of": "data.price", "take": "data.bidder" }`, also `min` | that part of the event with the extreme value. In a tie, the earliest event wins, and then the part whose JSON sorts first |
  * | `{ "by": "first", "of": "data.city" }`, also `last` | the value of the first or last event, by event time |
  * | `{ "by": "collect", "of": "id", "max": 100 }` | the values in order of arrival, at most `max` (default 100, at most 10,000) |
  *
@@ -91,7 +92,7 @@ const shape = {
 
 type WindowOptions = ValuesOf<typeof shape>;
 
-const COUNT_ONLY: AggregateRules = { count: { by: 'count', of: null, max: 1 } };
+const COUNT_ONLY: AggregateRules = { count: { by: 'count', of: null, take: null, max: 1 } };
 
 export default defineOperator({
   name: 'window',

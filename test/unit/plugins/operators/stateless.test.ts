@@ -96,4 +96,12 @@ operators('sample always passes on the same events, or whole keys', async () => 
   assert.ok([...counts.values()].every((count) => count === 40));
 });
 
+operators('map sets the time from a date or a Unix time, and fails an event that has neither', async () => {
+  const bench = await operatorBench(map, { time: 'data.at', data: { n: 'data.n' } });
+  for (const at of ['2024-05-01T12:00:00+02:00', 1_714_557_600, 1_714_557_600_000])
+    assert.is(bench.feed({ data: { at } })[0]?.event.time, '2024-05-01T10:00:00.000Z');
+  assert.throws(() => bench.feed({ data: {} }), /data.at is absent, not a time/);
+  assert.throws(() => bench.feed({ data: { at: 'soon' } }), /expected a time/);
+});
+
 operators.run();
