@@ -183,8 +183,8 @@ class JoinBuffer {
     // Older events may still be stored because much was due at once. The result must not depend on that.
     const oldestMs = watermarkMs - this.#withinMs;
     const own = keyPlace(side, key);
-    const waiting = state.range(own + SEPARATOR + timeKey(oldestMs), own + AFTER, this.#perKeyMax);
-    if (timeMs >= oldestMs && waiting.length >= this.#perKeyMax) {
+    const waiting = countIn(state, own + SEPARATOR + timeKey(oldestMs), own + AFTER);
+    if (timeMs >= oldestMs && waiting >= this.#perKeyMax) {
       throw new RangeError(`${this.#perKeyMax} events of ${JSON.stringify(key)} already wait on the ${side}`);
     }
     const others = keyPlace(OTHER[side], key);
@@ -216,6 +216,10 @@ class JoinBuffer {
     const reachedMs = lastTime === undefined ? Number.NEGATIVE_INFINITY : timeOfKey(lastTime) + this.#withinMs + 1;
     return { events, reachedMs };
   }
+}
+
+function countIn(state: StateStore, from: string, below: string): number {
+  return state.countRange?.(from, below) ?? state.range(from, below).length;
 }
 
 function keyOfEntry(name: string): string | null {

@@ -25,6 +25,8 @@ export interface StateStore {
    * @param max  the maximum number of entries. Default: all
    */
   range(from: string, below: string, max?: number): readonly (readonly [key: string, value: unknown])[];
+  /** @internal The length of that range, without reading it. */
+  countRange?(from: string, below: string): number;
 }
 
 /** The state of operators that declare themselves stateless. */
@@ -118,6 +120,10 @@ export class StateTable implements StateStore {
 
   range(from: string, below: string, max = Number.POSITIVE_INFINITY): readonly (readonly [string, unknown])[] {
     return this.#keys.between(from, below, max).map((key) => [key, this.#values.get(key)] as const);
+  }
+
+  countRange(from: string, below: string): number {
+    return this.#keys.count(from, below);
   }
 
   /** All keys, in no order. */

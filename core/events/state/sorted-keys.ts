@@ -45,6 +45,15 @@ export class SortedKeys {
     return found;
   }
 
+  /** How many keys `between` would find. It reads only the lengths of their chunks. */
+  count(from: string, below: string): number {
+    if (from >= below) return 0;
+    const [first, last] = [this.#chunkOf(from), this.#chunkOf(below)];
+    let count = lowerBound(this.#chunks[last] ?? [], below) - lowerBound(this.#chunks[first] ?? [], from);
+    for (let index = first; index < last; index += 1) count += this.#chunks[index]?.length ?? 0;
+    return count;
+  }
+
   /** The last chunk that does not begin after the key. The key is in it, or belongs in it. */
   #chunkOf(key: string): number {
     let low = 0;

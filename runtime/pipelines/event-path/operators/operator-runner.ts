@@ -12,6 +12,7 @@
  * Bound: a batch ends before the event that would bring it above `changesMax` outputs and changed keys.
  */
 
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
@@ -114,6 +115,8 @@ class OperatorRunner implements HandlerRunner {
   readonly #gate: TickGate;
   #onOutcomes: (outcomes: readonly Outcome[]) => void = () => {};
   #batch: readonly PendingEvent[] = [];
+  /** How many batches were refused, and have taken the state back to the last commit. */
+  #rollbacks = 0;
   readonly #times = { meanMs: null as number | null, calls: 0, totalMs: 0 };
 
   constructor(options: OperatorRunnerOptions) {
@@ -185,7 +188,7 @@ class OperatorRunner implements HandlerRunner {
     const states = await this.#statesOf(batch.map(({ partition }) => partition));
     if (states === null) return [{ status: 'returned', events: batch }];
     const output = emptyOutput();
-    const { done, left, failed } = this.#applyAll(batch, states, output);
+    const { done, left, failed } = await this.#applyAll(batch, states, output);
     const outcomes = [...failed, { status: 'returned', events: left } as const];
     if (done.length === 0) return outcomes;
     const outcome = await this.#outcomeOf(done, output);
@@ -231,23 +234,30 @@ class OperatorRunner implements HandlerRunner {
     await this.#options.stage?.close();
   }
 
-  #applyAll(
+  /** Yields within the batch (E374). Ending the batch instead would write the same entries of the state many times. */
+  async #applyAll(
     batch: readonly PendingEvent[],
     states: ReadonlyMap<number, PartitionState>,
     output: BatchOutput,
-  ): {
+  ): Promise<{
     readonly done: readonly PendingEvent[];
     readonly left: readonly PendingEvent[];
     readonly failed: readonly Outcome[];
-  } {
+  }> {
     const [done, left, failed]: [PendingEvent[], PendingEvent[], Outcome[]] = [[], [], []];
     const halted = new Set<number>();
+    const { clock } = this.#options.seams;
+    const undos = Array.from(states.values(), (state) => state.savepoint());
     for (const pending of batch) {
       const { delivery } = pending;
       const state = states.get(delivery.partition);
       if (state === undefined || halted.has(delivery.partition)) {
         left.push(pending);
         continue;
+      }
+      if (done.length > 0 && isTurnOver(clock) && !(await this.#survivesTurn())) {
+        for (const undo of undos) undo();
+        return { done: [], left: batch, failed: [] };
       }
       const roomMax = done.length === 0 ? Number.POSITIVE_INFINITY : this.#options.changesMax;
       const { offset, timeMs, topicId, replyId } = delivery;
@@ -263,6 +273,14 @@ class OperatorRunner implements HandlerRunner {
       }
     }
     return { done, left, failed };
+  }
+
+  /** Lets the host run. @returns false if the batch has to start again, because the state that it builds on is gone */
+  async #survivesTurn(): Promise<boolean> {
+    const { seams, closing } = this.#options;
+    const rollbacks = this.#rollbacks;
+    await takeTurn(seams.clock);
+    return rollbacks === this.#rollbacks && !closing.signal.aborted;
   }
 
   #outputsOf(delivery: Delivery, state: PartitionState): readonly ChainOutput[] {
@@ -366,6 +384,7 @@ class OperatorRunner implements HandlerRunner {
         this.#options.discards.add(discards, this.#options.seams.log);
       },
       aborted: (why: 'refused' | 'fenced') => {
+        this.#rollbacks += 1;
         for (const state of states) state.rollback();
         // Another member may have changed these states, even if the partitions are back here by now.
         if (why === 'fenced') this.#options.states.drop(partitions);
