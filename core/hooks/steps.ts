@@ -20,6 +20,7 @@ import type { ContextLog, Notice } from './context-log.ts';
 import type { FollowedPiece, FollowPosition } from './followed-topic.ts';
 import type { HandlerDefaults } from './handler-defaults.ts';
 import type { KeyDeclarations } from './key-access.ts';
+import type { MergeRequest, TopicBounds } from './merge-access.ts';
 import type { Task, TaskContext, TaskOutcome } from './tasks.ts';
 import type { TopicPlace, TopicReader } from './topic-access.ts';
 import type { TreeAccess, WatchZnode } from './tree-access.ts';
@@ -158,6 +159,8 @@ export interface StepContext {
    * same topic.
    */
   readonly siblings?: readonly unknown[];
+  /** @internal For a generator whose flow has `merges`. */
+  readonly mergeTopics?: (request: MergeRequest) => Generator;
   /**
    * For generators: the best batch size when many events are due. This many events fit into one transaction with their
    * checkpoint, and into `overflowMax` if that applies. Absent for other steps.
@@ -257,6 +260,8 @@ export type OnDuplicates = (events: readonly CloudEvent[]) => void;
 export interface Propagator {
   /** @internal The disk of a topic in the event log. */
   readonly diskGate?: DiskGate | undefined;
+  /** @internal If absent, `merge` cannot read the topic. */
+  readonly bounds?: TopicBounds | undefined;
   /** What a crash can cause: lost events ('at-most-once') or duplicates ('at-least-once'). */
   readonly guarantee: 'at-most-once' | 'at-least-once';
   /** The maximum number of events per `publish` call. */

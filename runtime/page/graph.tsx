@@ -103,6 +103,7 @@ function Drawing({
 /** In the order of the flow as far as the configuration has it, for keyboards and screen readers. */
 function nodesOf(pipelines: readonly PipelineCard[], dashboard: Dashboard): readonly Node[] {
   const nodes = pipelines.flatMap((one) => [
+    ...(one.inputs ?? []).map((topic) => topicNode(topic, dashboard)),
     ...(one.outline.generator === null ? [] : [generatorNode(one, one.outline.generator)]),
     topicNode(one.topic, dashboard),
     ...(isReader(one) ? [handlerNode(one)] : []),
@@ -112,10 +113,11 @@ function nodesOf(pipelines: readonly PipelineCard[], dashboard: Dashboard): read
 }
 
 function edgesOf(pipeline: PipelineCard): readonly Edge[] {
-  const { name, topic, outline, outputs, rate } = pipeline;
+  const { name, topic, outline, inputs = [], outputs, rate } = pipeline;
   const { tone } = verdictOf(pipeline);
   const fed = { from: `generator:${name}`, to: `topic:${topic}`, tone: generatorTone(pipeline) };
   return [
+    ...inputs.map((input) => ({ from: `topic:${input}`, to: fed.from, tone: fed.tone })),
     ...(outline.generator === null ? [] : [fed]),
     ...(isReader(pipeline) ? [{ from: `topic:${topic}`, to: `pipeline:${name}`, tone }] : []),
     ...outputs.map((to) => ({ from: `pipeline:${name}`, to: `topic:${to}`, tone: rate ? 'good' : 'quiet' })),

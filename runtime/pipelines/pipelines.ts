@@ -61,6 +61,7 @@ import type { Readers } from './operations/maintenance/grow.ts';
 import { type HoldOptions, Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
 import type { ReloadOptions, ReloadOutcome } from './operations/reload/reload.ts';
 import { type Admission, admitted, NO_CATALOG, type RequestRedrive } from './running/lifecycle/catalog-access.ts';
+import type { FeederReport, FeederRequest } from './running/lifecycle/feeder-reports.ts';
 import { Lifecycle } from './running/lifecycle/lifecycle.ts';
 import type { MapIndex, PauseOptions } from './running/lifecycle/pauses.ts';
 import type { Pipeline } from './running/lifecycle/pipeline.ts';
@@ -244,7 +245,8 @@ export class Pipelines {
     const pipeline = this.#running.named(name);
     const own = checked.pipelines.find(({ config }) => config.name === name);
     const signs = own?.generator ? scheduleSigns(pipeline, own.config, services.seams.clock.now()) : {};
-    const counted = pipeline.status(signs);
+    const inputWait = this.#running.longWaitOf(pipeline);
+    const counted = pipeline.status(inputWait === null ? signs : { ...signs, inputWait });
     const status = services.discards.get(name)?.applyTo(counted) ?? counted;
     if (lock.heldFor !== null) return { ...status, stall: { cause: 'commit-waits', detail: lock.heldFor } };
     const isElsewhere = own !== undefined && own.generator !== null && !runsHere(own, services.sharing);
@@ -285,11 +287,22 @@ export class Pipelines {
 
   /**
    * The number of published events that the pipeline's consumer group has not settled, or null if its propagator cannot
-   * tell.
+   * tell. With `merge`, it includes what its inputs have left.
    * @throws RangeError for an unknown pipeline, like every method that takes a pipeline's name
    */
   async lag(pipeline: string): Promise<number | null> {
-    return await this.#running.named(pipeline).lag();
+    const merge = this.#running.mergeOf(pipeline);
+    if (merge === null) return await this.#running.named(pipeline).lag();
+    const late = AbortSignal.timeout(MEASURE_MS.one);
+    // The inputs first, so that an event that is merged meanwhile is not missed.
+    const unmerged = await raceAbort(this.#running.services.merges().lag(merge, late), late).catch(() => null);
+    const unhandled = this.#running.named(pipeline).intake === null ? 0 : await this.#running.named(pipeline).lag();
+    return unmerged === null || unhandled === null ? null : unmerged + unhandled;
+  }
+
+  /** @internal For a merge or a window in another process. */
+  feederReport(request: FeederRequest): Promise<FeederReport> {
+    return this.#running.services.feeders().report(request);
   }
 
   /** The earliest events in this process that are running, waiting for a retry, or not due yet. */

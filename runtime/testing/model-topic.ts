@@ -104,6 +104,12 @@ export class ModelTopic implements Propagator {
   readonly parts = { pending: 0, committed: 0, aborted: 0 };
   /** The number of calls of `scan`. */
   scans = 0;
+  readonly bounds: Propagator['bounds'] = {
+    extent: async () => ({ topicId: this.topic, ends: [...(await this.writtenEnds()).values()] }),
+    startOf: async (partition) => this.clean(partition),
+    // No other program can write to it.
+    watch: () => {},
+  };
   readonly #options: ModelTopicOptions;
   readonly #partitioner: Partitioner;
   readonly #eventsMax: number;

@@ -63,7 +63,7 @@ const CORE_EVENT_FOLDERS = `batch-bytes envelope contracts.ts records topics dis
 const PIPELINE_FOLDERS = grouped({
   base: 'plugins schemas pipeline-status.ts memory effects topics handler config state',
   'event-path':
-    'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts operators',
+    'source merge crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts operators',
   'key-features':
     'cancels.ts key-entries.ts count-states.ts unhandled streams tasks decisions tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts failed-runs.ts keep-times.ts expiry run-engine.ts',
   running: 'sink requests.ts lifecycle',

@@ -3,7 +3,7 @@
 import { isRecord } from '../envelope/envelope.ts';
 import type { SelectedKeys } from '../envelope/key-selection.ts';
 import { stateTopicOf } from '../operators/state-log.ts';
-import { handlerPipelineOf, isReader } from '../plan/config-shape.ts';
+import { handlerPipelineOf, inputsOf, isReader } from '../plan/config-shape.ts';
 import { deadLetterTopicOf, replyTopicOf } from '../topics/names.ts';
 import { ERASE_KEYS_MAX, type TopicContent } from './erased-records.ts';
 
@@ -94,7 +94,8 @@ export function topicsToErase(
     if (handling.deadLetter !== null) topics.set(handling.deadLetter.topic, letters);
     topics.set(replyTopicOf(storedName), { type: 'events' });
   }
-  for (const topic of [...pipelines.filter(isReader).map(({ topic }) => topic), ...others])
+  const merged = pipelines.flatMap((one) => (inputsOf(one).length > 0 ? [one.topic, ...inputsOf(one)] : []));
+  for (const topic of [...pipelines.filter(isReader).map(({ topic }) => topic), ...merged, ...others])
     topics.set(topic, { type: 'events' });
   for (const { storedName } of pipelines) topics.set(stateTopicOf(storedName), { type: 'state', entries: [] });
   return topics;

@@ -147,6 +147,11 @@ export function isReader({ operators, handler }: PipelineShape): boolean {
   return operators.length > 0 || handler !== null;
 }
 
+/** The topics that the pipeline's generator merges. Empty until its plugin is loaded, because a user's own may have that name. */
+export function inputsOf({ generator }: Pick<PipelineShape, 'generator'>): readonly string[] {
+  return generator?.flow?.merges?.map(({ topic }) => topic) ?? [];
+}
+
 /** Each pipeline after those that feed it, otherwise by name. A cycle starts at its first pipeline by name. */
 export function inFlowOrder<Pipeline extends PipelineShape>(pipelines: readonly Pipeline[]): readonly Pipeline[] {
   const left = [...pipelines].sort((a, b) => (a.name < b.name ? -1 : 1));

@@ -11,6 +11,7 @@ import {
   type FlowShape,
   fieldOf,
   flowOf,
+  inputsOf,
   isReader,
   outputsOf,
   type PipelineShape,
@@ -95,6 +96,7 @@ function unfed(pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
 
 function unread(pipelines: readonly PipelineShape[], topics: ReadonlyMap<string, StepShape>): readonly ConfigWarning[] {
   const read = new Set(pipelines.filter((pipeline) => isReader(pipeline)).map(({ topic }) => topic));
+  for (const topic of pipelines.flatMap(inputsOf)) read.add(topic);
   const warn = (topic: string | null, key: string): ConfigWarning[] => {
     if (topic === null || read.has(topic)) return [];
     read.add(topic);

@@ -21,6 +21,8 @@ export interface StepFlow {
   readonly reshapes?: boolean;
   /** For generators: the part of an event that becomes its key, such as `data.user`. Null: its events have no key. */
   readonly keyedBy?: string | null;
+  /** @internal For `merge`: the topics that it reads, each with the part that becomes the key. */
+  readonly merges?: readonly { readonly topic: string; readonly key: string | null }[];
   /** For generators: where it takes requests. `config lint` warns of a port that is used twice. */
   readonly listens?: { readonly host: string; readonly port: number; readonly path?: string };
   /** For generators that tick like `interval`, with these options. A start warns if the ticks cannot start its handler's runs. */

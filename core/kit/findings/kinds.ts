@@ -283,6 +283,13 @@ export const FINDING_KINDS = {
     means: 'Stored work names a limiter that was removed.',
     advice: 'Add the limiter to your configuration again.',
   },
+  'input-waits': {
+    level: 'warn',
+    label: 'Waiting for input',
+    means:
+      'A `merge`, or an operator with `idleMs`, has waited for a minute for a pipeline or a source that may still bring earlier events.',
+    advice: 'Resume or repair the pipeline that it names. To continue without a source, drain its pipeline.',
+  },
   'generator-degraded': {
     level: 'warn',
     label: 'Generator degraded',

@@ -97,6 +97,18 @@ class KafkaTopic implements Propagator {
     join: (group, { from, prefetchBytes = this.#options.prefetchBytes }) =>
       this.#join({ group, from, prefetchBytes, unsettledBytesMax: Number.POSITIVE_INFINITY }),
   };
+  readonly bounds: Propagator['bounds'] = {
+    extent: async (signal) => {
+      await this.#whenOpen;
+      const { topicId, partitions } = await this.#cluster.withRetries('the topic', () => this.#cluster.layout(), {
+        signal,
+      });
+      return { topicId, ends: await this.#offsetsAt([...partitions.keys()], 'written end', signal) };
+    },
+    startOf: async (partition, signal) => (await this.#offsetsAt([partition], 'start', signal))[0] ?? 0,
+    // The reader also looks by itself from time to time, and then meets the same error.
+    watch: (listener, signal) => void this.#watch(listener, signal).catch(() => {}),
+  };
   readonly #options: NewTopic;
   readonly #cluster: KafkaCluster;
   readonly #groups: BrokerGroups;
@@ -223,6 +235,18 @@ class KafkaTopic implements Propagator {
     await Promise.race([this.#transactions.close(), clock.wait(CLOSE_MS, this.#cluster.signal)]).catch(() => {});
     await this.#followers.close();
     await this.#cluster.close();
+  }
+
+  #offsetsAt(partitions: readonly number[], place: 'start' | 'written end', signal: AbortSignal): Promise<number[]> {
+    const ask = async (): Promise<number[]> => {
+      const offsets = await offsetsAt(this.#cluster, partitions, place);
+      return partitions.map((partition) => offsets.get(partition) ?? 0);
+    };
+    return this.#cluster.withRetries('reading', ask, { signal });
+  }
+
+  async #watch(listener: () => void, signal: AbortSignal): Promise<void> {
+    for await (const _ of this.#followers.follow(null, signal)) listener();
   }
 
   async #checkGroup(group: string, signal: AbortSignal): Promise<void> {

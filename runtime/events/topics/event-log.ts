@@ -49,7 +49,7 @@ import {
 import { catchUp, checkGrowth, GrowthObstacles, groupsOf, growTopic } from './admin/topic-growth.ts';
 import { TopicUses } from './admin/topic-uses.ts';
 import { type KeptTopic, keepSettings, MorePartitionsError } from './admin/topic-znodes.ts';
-import { topicReader } from './consume/topic-reader.ts';
+import { topicBounds, topicReader } from './consume/topic-reader.ts';
 import { scanPartition, scanTopic } from './consume/topic-scan.ts';
 import type { Directories } from './disk/disks.ts';
 import { Upkeep } from './disk/upkeep.ts';
@@ -220,6 +220,7 @@ export class EventLog implements EventLogAccess {
       scanFrom: async ({ offset }, signal) =>
         topic.partitions.length === 1 ? scanPartition(topic.partition(0), signal, offset) : null,
       scanPartition: (partition, from, signal) => scanPartition(topic.partition(partition), signal, from),
+      bounds: topicBounds(topic),
       writtenEnds: async () => {
         const ends = await Promise.all(topic.partitions.map((partition) => partition.writtenEnd()));
         return new Map(ends.map((end, partition) => [partition, end ?? Infinity]));

@@ -110,6 +110,8 @@ export interface HealthSigns {
   readonly letterError?: string;
   /** Dead letters have no topic. `keys` counts the parked keys that wait for it, and leaves out batches of operators. */
   readonly waitingLetters?: { readonly keys: number; readonly cause: string };
+  /** Why its merge or its `idleMs` has waited for long. */
+  readonly inputWait?: string;
   readonly heldSchedules?: readonly HeldSchedule[];
   /** In a pause: how long ago a schedule was first due. */
   readonly missedTimeAgoMs?: number;

@@ -139,6 +139,7 @@ export class PipelinesPart implements Part {
         report: async (invalid) => (await ensemble.coordination()).znodes.report(invalid),
       },
       sharing: processes.membership?.names ?? null,
+      askOthers: processes.all && (async (request) => (await processes.all?.gather('feederReport', request)) ?? []),
       seams: pipelineSeams(this.#context.log),
       onPublished: this.#warnOfJson,
       untilBackedUp: this.untilBackedUp,

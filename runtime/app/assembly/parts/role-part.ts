@@ -1,7 +1,9 @@
 /** Decides whether a runtime runs the configured pipelines, or leaves them to another process, as a stand-in does (stand-in.ts). */
 
-import { isReader } from '../../../../core/events/plan/config-shape.ts';
+import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import type { ReadersOf } from '../../../events/topics/disk/upkeep.ts';
 import type { Config } from '../../../pipelines/base/config/pipeline-config.ts';
+import { checkpointPath } from '../../../pipelines/event-path/source/checkpoint.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { LoadedConfig } from '../../config/load.ts';
 import type { EnsemblePart } from './ensemble-part.ts';
@@ -56,12 +58,18 @@ export class RolePart implements Part {
     return this.isStandIn ? 'hands-over' : 'keeps';
   }
 
-  /** The stored names of the pipelines that read a topic, here or in another process. Null before the start. */
-  readersOf(topic: string): readonly string[] | null {
+  /** The pipelines that read a topic, here or in another process. Null before the start. */
+  readersOf(topic: string): ReturnType<ReadersOf> {
     const own = this.#context.pipelines();
     if (own === null) return null;
+    // Only the process that has loaded a merge knows its inputs.
+    if (!this.runsPipelines && this.#otherPipelines.some(({ generator }) => generator?.use === 'merge')) return null;
     const all = [...own.config.pipelines, ...this.#otherPipelines];
-    return all.flatMap((one) => (one.topic === topic && isReader(one) ? one.storedName : []));
+    const merging = own.declared.filter((one) => inputsOf(one).includes(topic));
+    return {
+      groups: all.flatMap((one) => (one.topic === topic && isReader(one) ? one.storedName : [])),
+      merges: merging.map(({ name, storedName }) => ({ name, checkpointPath: checkpointPath(storedName) })),
+    };
   }
 
   async #configOf(loaded: LoadedConfig): Promise<Config> {

@@ -1,7 +1,7 @@
 /** What the page shows of each pipeline in one process. */
 
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
-import { outputsOf, sideOutputsOf } from '../../../../core/events/plan/config-shape.ts';
+import { inputsOf, outputsOf, sideOutputsOf } from '../../../../core/events/plan/config-shape.ts';
 import type { Finding } from '../../../../core/kit/findings/finding.ts';
 import type { FindingCode } from '../../../../core/kit/findings/kinds.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
@@ -56,6 +56,8 @@ export interface PipelineCard extends PipelineStatus {
   readonly outline: PipelineOutline;
   /** The topics that its configuration names as outputs, and those that it has emitted to since the start. */
   readonly outputs: readonly string[];
+  /** The topics that its generator merges. Absent without `merge`. */
+  readonly inputs?: readonly string[];
   readonly hasState: boolean;
   /** The time per call, also of tasks and steps. */
   readonly callMs: number | null;
@@ -102,11 +104,13 @@ function cardOf({ pipelines }: PipelinesHost, { flow, config, recent, lag }: Car
   const configured = [...outputsOf(config), ...sideOutputsOf(config), config.handling.deadLetter ?? []].flat();
   const outputs = new Set([...configured.map(({ topic }) => topic), ...pipelines.emittedTo(name)]);
   outputs.delete(stateTopicOf(config.storedName));
+  const inputs = pipelines.declared.flatMap((one) => (one.name === name ? inputsOf(one) : []));
   const rates = recent.handled.filter((rate) => rate !== null);
   return {
     ...flow,
     outline: outlineOf(config),
     outputs: [...outputs].sort(),
+    ...(inputs.length > 0 && { inputs }),
     hasState: pipelines.hasState(name),
     lag,
     callMs: callMsOf(flow),

@@ -24,9 +24,9 @@ export function findingsOfPipeline(reported: PipelineStatus): readonly Finding[]
   // A process of an early release reports no `work`.
   const flow = { ...reported, work: reported.work ?? NO_WORK };
   const ofProgress = isPaused(flow) ? [ofPause] : [ofAttempts, ofSchedules, ofBacklog];
-  const problems = [ofStall, ofGenerator, ofLimits, ofFailedEvents, ofKeys, ...ofProgress].flatMap((rule) => [
-    ...rule(flow),
-  ]);
+  const problems = [ofStall, ofGenerator, ofStreams, ofLimits, ofFailedEvents, ofKeys, ...ofProgress].flatMap(
+    (rule) => [...rule(flow)],
+  );
   return worstFirst(problems.map(([code, detail]) => finding(code, detail, flow.name)));
 }
 
@@ -45,6 +45,10 @@ function* ofGenerator({ generator, generatorProblem, stall }: PipelineStatus): P
   // A pipeline has only one stall, and that of its handler comes first.
   const { detail } = generatorStall(generatorProblem);
   if (generator === 'failed' && stall?.detail !== detail) yield ['source-failed', detail];
+}
+
+function* ofStreams({ signs = {} }: PipelineStatus): Problems {
+  if (signs.inputWait !== undefined) yield ['input-waits', signs.inputWait];
 }
 
 function* ofLimits({

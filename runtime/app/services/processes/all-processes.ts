@@ -22,6 +22,7 @@ import type { RemovalPage, RunOwners } from '../../../pipelines/operations/keys/
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
 import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
 import type { RequestRedrive } from '../../../pipelines/running/lifecycle/catalog-access.ts';
+import type { FeederRequest } from '../../../pipelines/running/lifecycle/feeder-reports.ts';
 import { withOthersWork } from '../health/combined-flows.ts';
 import { FlowSampler } from '../health/flow-sampler.ts';
 import { ownCards } from '../health/pipeline-cards.ts';
@@ -69,6 +70,7 @@ function responsesOf(
     stages: ({ pipeline, key }: Of<{ readonly key: string | null }>) =>
       host.pipelines.keys.peeksOf(pipeline).ownStages(key),
     settledOffsets: (pipeline: string) => host.pipelines.keys.settledOffsets(pipeline),
+    feederReport: (request: FeederRequest) => host.pipelines.feederReport(request),
     readOffsets: (pipeline: string) => host.pipelines.keys.readOffsets(pipeline),
     awaitedRuns: (page: RemovalPage) => host.pipelines.keys.awaitedAmong(page),
     removeRuns: ({ cutoff, ...page }: RemovalPage & { readonly cutoff: RemovalCutoff }) =>

@@ -1,5 +1,6 @@
 /** Reads a topic's partitions without a group, a piece at a time. Its guarantees are in core/hooks/topic-access.ts. */
 
+import type { TopicBounds } from '../../../../core/hooks/merge-access.ts';
 import type { TopicReader } from '../../../../core/hooks/topic-access.ts';
 import { decodedBytes, type LoggedEvent, PIECE_BYTES_MAX, readEvents } from '../batches.ts';
 import { offsetAtPlace } from '../groups/place.ts';
@@ -14,6 +15,22 @@ export function topicReader(topic: TopicLog): TopicReader {
       await readPiece(topic.partition(partition), { from, bytesMax }, (logged) => {
         return { offset: logged.offset, timeMs: logged.timeMs, event: logged.event() };
       }),
+  };
+}
+
+export function topicBounds(topic: TopicLog): TopicBounds {
+  const endOf = async (partition: Partition): Promise<number> => {
+    const end = await partition.writtenEnd();
+    if (end === null) throw new Error(`topic ${topic.name} was closed while it was read`);
+    return end;
+  };
+  return {
+    extent: async () => ({ topicId: topic.id, ends: await Promise.all(topic.partitions.map(endOf)) }),
+    startOf: (partition) => topic.partition(partition).latestStart(),
+    watch(listener, signal) {
+      for (const partition of topic.partitions)
+        signal.addEventListener('abort', partition.watch(listener), { once: true });
+    },
   };
 }
 

@@ -6,6 +6,7 @@
  */
 
 import { parseOffset } from '../../../../core/events/groups/group-state.ts';
+import { mergedOffsets, mergePositionIn } from '../../../../core/events/groups/merge-position.ts';
 import { offsetPath } from '../../../../core/events/topics/names.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import type { TopicLog } from '../topic-log.ts';
@@ -16,14 +17,32 @@ export function keepHandledMsOf({ settings: { keepHandledMs, dedupeMs, cleanup }
   return keepHandledMs == null || cleanup !== 'delete' ? null : Math.max(keepHandledMs, dedupeMs);
 }
 
+/** A pipeline whose `merge` reads the topic. */
+export interface MergeReader {
+  readonly name: string;
+  readonly checkpointPath: string;
+}
+
 interface Removal {
   readonly beforeMs: number;
   readonly groups: () => Promise<readonly string[]>;
+  readonly merges?: readonly MergeReader[];
   readonly znodes: EventZnodes;
+}
+
+async function offsetsOfMerge(
+  { checkpointPath }: MergeReader,
+  topic: TopicLog,
+  znodes: EventZnodes,
+): Promise<readonly number[]> {
+  const found = await znodes.read(checkpointPath);
+  if (found === null || found.data.length === 0) return [];
+  return mergedOffsets(mergePositionIn(JSON.parse(Buffer.from(found.data).toString())), topic.name, topic.id);
 }
 
 /** @returns a group that has not handled all the old events; null if there are old events and no group */
 export async function removeHandled(topic: TopicLog, removal: Removal): Promise<string | null | undefined> {
+  const { merges = [] } = removal;
   let groups: readonly string[] | undefined;
   let holder: string | undefined;
   for (const partition of topic.partitions) {
@@ -32,13 +51,15 @@ export async function removeHandled(topic: TopicLog, removal: Removal): Promise<
     const oldTo = Math.min(partition.highWater, (await partition.offsetAt(removal.beforeMs)) ?? 0);
     if (oldTo <= partition.start) continue;
     groups ??= await removal.groups();
-    if (groups.length === 0) return null;
+    if (groups.length + merges.length === 0) return null;
     const paths = groups.map((group) => offsetPath(group, topic.name, partition.index));
     const found = await removal.znodes.readMany(paths);
     const offsets = paths.map((path, at) => (found[at] ? parseOffset(path, found[at].data).offset : 0));
+    for (const merge of merges)
+      offsets.push((await offsetsOfMerge(merge, topic, removal.znodes))[partition.index] ?? 0);
     const to = Math.min(oldTo, ...offsets);
     // A group that has handled everything may stand before a transaction's marker.
-    if (to < oldTo - 1) holder = groups[offsets.indexOf(to)];
+    if (to < oldTo - 1) holder = [...groups, ...merges.map(({ name }) => name)][offsets.indexOf(to)];
     if (to > partition.start) await partition.removeBefore(to);
   }
   return holder;

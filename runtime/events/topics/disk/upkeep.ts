@@ -11,7 +11,7 @@ import type { EventZnodes } from '../../shared/event-znodes.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TopicLog } from '../topic-log.ts';
 import { type Directories, Disks } from './disks.ts';
-import { keepHandledMsOf, removeHandled } from './handled-retention.ts';
+import { keepHandledMsOf, type MergeReader, removeHandled } from './handled-retention.ts';
 
 const TICK_MS = 1000;
 /** Each removal costs a partition a sync. */
@@ -37,8 +37,10 @@ interface Removals {
   holder?: string | null | undefined;
 }
 
-/** The groups of the configured pipelines that read a topic, with offsets or without. Null while the pipelines start. */
-export type ReadersOf = (topic: string) => readonly string[] | null;
+/** The configured pipelines that read a topic, with offsets or without. Null while the pipelines start. */
+export type ReadersOf = (
+  topic: string,
+) => { readonly groups: readonly string[]; readonly merges: readonly MergeReader[] } | null;
 
 export class Upkeep {
   readonly disk: Disks | null;
@@ -96,8 +98,9 @@ export class Upkeep {
     removals.atMs = nowMs;
     removals.isRunning = true;
     try {
-      const groups = async () => [...new Set([...(await groupsOf(name)), ...(readersOf(name) ?? [])])];
-      removals.holder = await removeHandled(topic, { beforeMs: Math.floor(nowMs - keepMs), groups, znodes });
+      const groups = async () => [...new Set([...(await groupsOf(name)), ...(readersOf(name)?.groups ?? [])])];
+      const merges = readersOf(name)?.merges ?? [];
+      removals.holder = await removeHandled(topic, { beforeMs: Math.floor(nowMs - keepMs), groups, merges, znodes });
       removals.hasFailed = false;
     } catch (error) {
       if (!removals.hasFailed && !signal.aborted)

@@ -35,7 +35,7 @@ import { checkOptions, filledOptions } from '../plugins/check-options.ts';
 import { threadSourceOf } from '../plugins/handler-file.ts';
 import { completeOlderView } from '../plugins/older-runs.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
-import { acknowledgeProblems } from './generator-problems.ts';
+import { acknowledgeProblems, mergeProblems } from './generator-problems.ts';
 import { configuredOf, withDefaults } from './handler-defaults.ts';
 import { heapFlagWarning } from './heap-flag.ts';
 import {
@@ -200,6 +200,15 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
   if (distinct.size > 0) throw new ConfigError([...distinct.values()]);
   const pipelines = checked.map(withFlows).map((one, _, all) => withScheduleWarnings(withSiblings(one, all), all));
   const topics = checkedTopics(appliedConfig(config, { pipelines }), checked, propagators);
+  const ofMerges = pipelines.flatMap((one) => {
+    const at = config.pipelines.findIndex(({ name }) => name === one.config.name);
+    return mergeProblems(one, topics).map((problem) => ({
+      ...problem,
+      origin: options.origin,
+      key: `pipelines[${at}].${problem.key}`,
+    }));
+  });
+  if (ofMerges.length > 0) throw new ConfigError(ofMerges);
   return { pipelines, topics, ...(topLevel && { common: { use: common.use, propagator: topLevel } }) };
 }
 

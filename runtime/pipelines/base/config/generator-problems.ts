@@ -1,5 +1,6 @@
 /** Checks a pipeline's settings against what its generator declares. */
 
+import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import type { StepContext, StepRecipe } from '../../../../core/hooks/steps.ts';
 import type { ConfigProblem } from '../../../../core/kit/errors.ts';
 import { isObservable } from '../plugins/generator-forms.ts';
@@ -32,6 +33,30 @@ export function acknowledgeProblems({ generator, propagator, config: { overflow 
     problems.push({ key: 'propagator', expected: `log or kafka, ${why}`, found: propagator.name });
   if (overflow !== 'wait') problems.push({ key: 'overflow', expected: `wait, ${why}`, found: overflow });
   if (generator.recipe.readAhead) problems.push({ key: 'generator', expected: CANNOT_ACKNOWLEDGE, found: 'readAhead' });
+  return problems;
+}
+
+/** The settings with which `merge` could lose or repeat an event. @param topics  all that the configuration has */
+export function mergeProblems(
+  { propagator, config }: Steps,
+  topics: readonly { readonly name: string; readonly propagator: Step }[],
+): Problem[] {
+  const inputs = inputsOf(config);
+  if (inputs.length === 0) return [];
+  const why = 'because merge yields each event once';
+  const problems: Problem[] = [];
+  if (propagator.recipe.inMemory)
+    problems.push({ key: 'propagator', expected: `log or kafka, ${why}`, found: propagator.name });
+  if (config.overflow !== 'wait') problems.push({ key: 'overflow', expected: `wait, ${why}`, found: config.overflow });
+  for (const [at, found] of inputs.entries()) {
+    const key = `generator.options.inputs[${at}].topic`;
+    const input = topics.find(({ name }) => name === found);
+    if (found === config.topic) problems.push({ key, expected: "another topic than the pipeline's own", found });
+    else if (input === undefined)
+      problems.push({ key, expected: 'the topic of a pipeline, or one that is listed in topics', found });
+    else if (input.propagator.recipe.inMemory)
+      problems.push({ key, expected: `a topic on log or kafka, ${why}`, found });
+  }
   return problems;
 }
 

@@ -11,6 +11,7 @@ const MODULES: Readonly<Record<StepKind, Readonly<Record<string, string>>>> = {
     http: 'generators/http/index.js',
     interval: 'generators/interval.js',
     load: 'generators/load.js',
+    merge: 'generators/merge.js',
     outbox: 'generators/outbox/index.js',
     replay: 'generators/replay/index.js',
     stdin: 'generators/lines/stdin.js',

@@ -19,6 +19,7 @@ export function completePropagator(given: AppendingPropagator) {
     guarantee: given.guarantee,
     unsettledMax: given.unsettledMax ?? Infinity,
     external: given.external,
+    bounds: given.bounds,
     diskGate: given.diskGate,
     canPrepare: given.prepare !== undefined,
     canAppend: given.append !== undefined,

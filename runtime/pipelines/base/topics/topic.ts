@@ -40,6 +40,7 @@ export class Topic {
   readonly #encoded = new WeakMap<CloudEvent, CloudEvent>();
   readonly #onPublished: (events: readonly CloudEvent[]) => void;
   readonly #warn: (text: string) => void;
+  readonly #publishing = new Set<Promise<void>>();
   #published = 0;
   #duplicates = 0;
 
@@ -170,7 +171,16 @@ export class Topic {
   /** Rejects with the signal's reason when aborted; slices accepted before that stay published. */
   publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
     if (events.length === 1) return this.#publishSlice(events, signal);
-    return publishInSlices(events, this.batchMax, (slice) => this.#publishSlice(slice, signal));
+    const published = publishInSlices(events, this.batchMax, (slice) => this.#publishSlice(slice, signal));
+    this.#publishing.add(published);
+    const forget = (): void => void this.#publishing.delete(published);
+    published.then(forget, forget);
+    return published;
+  }
+
+  /** Resolves once the lists of events that are being published now have reached all of their partitions, or have failed. */
+  async untilPublished(): Promise<void> {
+    await Promise.allSettled(this.#publishing);
   }
 
   async #publishSlice(slice: readonly CloudEvent[], signal: AbortSignal): Promise<void> {

@@ -12,7 +12,6 @@
  * Bound: a batch ends before the event that would bring it above `changesMax` outputs and changed keys.
  */
 
-import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
@@ -35,6 +34,7 @@ import type { StepContext } from '../../../../core/hooks/steps.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { type CheckedPipeline, makeStep } from '../../base/config/check-pipelines.ts';
 import { causeOf, deriveId, withOwnIdentity } from '../../base/handler/causes.ts';
 import type {
@@ -67,6 +67,7 @@ interface OperatorRunnerOptions {
   readonly states: OperatorStates;
   readonly changeLog: StateTopic | null;
   readonly discards: Discards;
+  readonly isSourceDown: () => Promise<boolean>;
   /** Handles what passes the last operator; null: it goes to the topic `to`. */
   readonly stage: HandlerStage | null;
   /** Null: output without a topic is an error, unless there is a handler. */
@@ -121,7 +122,7 @@ class OperatorRunner implements HandlerRunner {
 
   constructor(options: OperatorRunnerOptions) {
     this.#options = options;
-    this.#gate = new TickGate(options.subscription, options.seams.clock);
+    this.#gate = new TickGate(options.subscription, options.seams.clock, options.isSourceDown);
     this.tick = options.chain.ticks ? () => this.#gate.during(() => this.#tick()) : undefined;
   }
 
@@ -443,6 +444,7 @@ interface OperatorParts {
   readonly subscription: CompleteSubscription;
   readonly stateTopic: StateTopic;
   readonly context: StepContext;
+  readonly isSourceDown: () => Promise<boolean>;
   /** State of the previous runner of the same operators: used if there is no change log. */
   readonly states?: OperatorStates | null;
 }
@@ -488,6 +490,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
         : new OperatorStates({ operators: loggedNames(links), subscription, changeLog, signal: closing.signal }),
     changeLog,
     discards,
+    isSourceDown: parts.isSourceDown,
     stage: await makeStage(parts, services, closing.signal),
     to,
     changesMax: Math.min(CHANGES_MAX, topics.named(topic).batchMax),

@@ -3,6 +3,7 @@
  *
  * A tick lets operators conclude something from silence. A partition with a backlog is not silent, however long its events have
  * waited, and neither is one whose backlog is unknown. After a start or a pause, events may still wait in front of the topic.
+ * The same holds while a source that feeds the topic is down.
  */
 
 import type { Clock } from '../../../../core/hooks/steps.ts';
@@ -18,12 +19,14 @@ type HasBacklog = (partition: number) => boolean;
 export class TickGate {
   readonly #subscription: CompleteSubscription;
   readonly #clock: Clock;
+  readonly #isSourceDown: () => Promise<boolean>;
   #sinceMs: number;
   #activeMs: number;
   #isAsking = false;
   #wasInterrupted = false;
 
-  constructor(subscription: CompleteSubscription, clock: Clock) {
+  constructor(subscription: CompleteSubscription, clock: Clock, isSourceDown = async () => false) {
+    this.#isSourceDown = isSourceDown;
     this.#subscription = subscription;
     this.#clock = clock;
     this.#sinceMs = this.#activeMs = clock.elapsedMs();
@@ -63,6 +66,11 @@ export class TickGate {
   async #ask(): Promise<HasBacklog> {
     this.#isAsking = true;
     try {
+      if (await this.#isSourceDown()) {
+        this.#sinceMs = this.#clock.elapsedMs();
+        // It may stay down until just before the next tick.
+        this.interrupt();
+      }
       const lags = await this.#subscription.lags();
       if (lags !== null) {
         const behind = new Set(lags.filter(({ lag }) => lag > 0).map(({ partition }) => partition));

@@ -11,10 +11,11 @@ import { type CloudEvent, completeEvent, UndecodedEvent } from '../../../../core
 import type { Yielded } from '../../../../core/events/envelope/yielded.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import type { GeneratedBatch } from '../../../../core/events/scheduling/overflow.ts';
+import { SourceProgress } from '../../../../core/events/scheduling/source-progress.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { CountedIds } from '../../../../core/kit/counted-ids.ts';
 import { messageOf, PluginError } from '../../../../core/kit/errors.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
+import { instantOf, type Seams } from '../../../events/shared/seams.ts';
 import { isRetryable } from '../../../kit/retry.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import { EndlessLoop } from '../../../kit/take-turn.ts';
@@ -40,6 +41,7 @@ interface SourceOptions {
 }
 
 export class Source {
+  readonly progress = new SourceProgress();
   readonly #options: SourceOptions;
   readonly #gate = new PauseGate();
   /** Aborted during a pause. */
@@ -78,7 +80,10 @@ export class Source {
 
   resume(): void {
     this.#gate.open();
-    if (this.#pause.signal.aborted) this.#pause = new AbortController();
+    if (this.#pause.signal.aborted) {
+      this.#pause = new AbortController();
+      this.progress.begin(instantOf(this.#options.seams.clock));
+    }
     this.#hasRefusedInPause = false;
   }
 
@@ -158,7 +163,14 @@ export class Source {
       count -= events.length - acceptable.length;
       return acceptable;
     };
-    await checkpoint.publish(batch, { removeUnacceptable, signal });
+    let stored: readonly CloudEvent[] = [];
+    this.progress.onStoring();
+    try {
+      await checkpoint.publish(batch, { removeUnacceptable, signal });
+      stored = batch.events;
+    } finally {
+      this.progress.onStored(stored, this.#options.seams.clock.elapsedMs());
+    }
     this.#generated += count;
   }
 

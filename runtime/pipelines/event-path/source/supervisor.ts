@@ -12,6 +12,7 @@ import { failureOf, NonRetryableError } from '../../../../core/events/results/fa
 import { hasRecovered, restartDelayMs, startsAgain } from '../../../../core/events/scheduling/generator-rules.ts';
 import type { Generator, StepContext } from '../../../../core/hooks/steps.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
+import { instantOf } from '../../../events/shared/seams.ts';
 import { type CheckedStep, makeStep } from '../../base/config/check-pipelines.ts';
 import { CANNOT_ACKNOWLEDGE } from '../../base/config/generator-problems.ts';
 import { isObservable, readsAhead } from '../../base/plugins/generator-forms.ts';
@@ -57,6 +58,11 @@ export class GeneratorSupervisor {
     return { generator: this.#state, generatorProblem: this.#fault };
   }
 
+  /** Whether its source keeps the events that it misses in a pause or an outage. */
+  get canCatchUp(): boolean {
+    return this.#options.traits.acknowledges || this.#run.progress.hasCheckpoint;
+  }
+
   /** Events dropped by the overflow policy. */
   get dropped(): number {
     return this.#droppedEarlier + this.#run.dropped;
@@ -99,6 +105,7 @@ export class GeneratorSupervisor {
       const generator = await wait.until(this.#generator);
       if (generator === null) return null;
       health.onStarted();
+      source.progress.begin(instantOf(seams.clock));
       await this.#run.read(generator);
       return null;
     } catch (cause) {

@@ -22,6 +22,11 @@ export async function catchUp(
   pipeline: string,
   { others, signal }: CatchUpOptions,
 ): Promise<Offsets> {
+  if (running.mergeOf(pipeline) !== null) {
+    await untilMerged(running, pipeline, signal);
+    const { intake, topic } = running.named(pipeline);
+    if (intake === null) return Object.fromEntries(await topic.propagator.writtenEnds());
+  }
   const { propagator } = intakeOf(running, pipeline).topic;
   const ends = propagator.hasWrittenEnds
     ? Object.fromEntries(await propagator.writtenEnds())
@@ -40,6 +45,20 @@ export async function catchUp(
     signal?.throwIfAborted();
     await running.services.seams.clock.wait(backoffMs(LOOKS, looks), running.ended.signal);
   }
+}
+
+async function untilMerged(running: RunningPipelines, pipeline: string, signal?: AbortSignal): Promise<void> {
+  const merge = running.mergeOf(pipeline);
+  if (merge === null) return;
+  const onWait = (): void => {
+    const { state } = running.named(pipeline);
+    signal?.throwIfAborted();
+    if (state === 'paused' || state === 'drained')
+      throw new RangeError(`pipeline ${pipeline} is ${state}, and has events left: resume it first`);
+  };
+  await running.services.merges().untilMerged(merge, { onWait, signal: running.ended.signal });
+  // A reload ends that wait.
+  if (running.mergeOf(pipeline) !== merge) await untilMerged(running, pipeline, signal);
 }
 
 /** The offsets of the partitions that this process owns. */

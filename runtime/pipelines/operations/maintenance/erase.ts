@@ -22,7 +22,7 @@ import {
 } from '../../../../core/events/erase/erase-plan.ts';
 import { ERASE_KEYS_MAX, type EraseRule, type TopicContent } from '../../../../core/events/erase/erased-records.ts';
 import { readStateEvent, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
-import { isReader } from '../../../../core/events/plan/config-shape.ts';
+import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import type { PageRequest } from '../../../../core/events/state/state-pages.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
 import type { SentRequest } from '../../../../core/events/tasks/task-record.ts';
@@ -86,7 +86,10 @@ export interface ErasureOptions {
   readonly config: Config;
   readonly checked: readonly CheckedPipeline[];
   readonly running: ReadonlyMap<string, Pipeline>;
-  readonly services: Pick<PipelineServices, 'topics' | 'znodes' | 'openTopic' | 'otherPools' | 'seams' | 'closing'>;
+  readonly services: Pick<
+    PipelineServices,
+    'topics' | 'znodes' | 'openTopic' | 'otherPools' | 'merges' | 'seams' | 'closing'
+  >;
   readonly discardLetters: (pipeline: string, keys: KeySelection) => Promise<unknown>;
 }
 
@@ -130,6 +133,8 @@ export class Erasure {
   /** The keys that have records. */
   readonly #found = new Set<string>();
   readonly #configs: readonly PipelineConfig[];
+  /** All pipelines with `merge`, with the inputs that it declares. */
+  readonly #merging: readonly PipelineConfig[];
   readonly #pipelines: readonly Pipeline[];
   readonly #sinks: readonly Sink[];
   readonly #topics: ReadonlyMap<string, TopicContent>;
@@ -141,7 +146,9 @@ export class Erasure {
     this.#configs = config.pipelines.filter(({ storedName }) => intent.pipelines.includes(storedName));
     this.#pipelines = this.#configs.flatMap(({ name }) => running.get(name) ?? []);
     this.#sinks = this.#pipelines.flatMap(({ stages }) => stages.sink?.sink ?? []);
-    this.#topics = topicsToErase(this.#configs, intent.topics);
+    this.#merging = options.checked.map((one) => one.config).filter((one) => inputsOf(one).length > 0);
+    const declared = this.#configs.map((one) => this.#merging.find(({ name }) => name === one.name) ?? one);
+    this.#topics = topicsToErase(declared, intent.topics);
   }
 
   async preview(): Promise<EraseResult> {
@@ -151,6 +158,14 @@ export class Erasure {
 
   /** The gates are closed when it returns, so at a start you can call it before events flow. */
   async run(): Promise<EraseResult> {
+    try {
+      return await this.#run();
+    } finally {
+      if (this.#merging.length > 0) this.#options.services.merges().resume();
+    }
+  }
+
+  async #run(): Promise<EraseResult> {
     const { intent, local, services } = this.#options;
     const ends = await this.#forget().catch((error: unknown) => {
       // The pipelines continue, so starting over at the next start would also erase what comes later.
@@ -189,6 +204,7 @@ export class Erasure {
     for (const { intake } of this.#sinks) intake.gate.close(this.#keys);
     try {
       local.writeIntent(intent);
+      if (this.#merging.length > 0) await this.#options.services.merges().suspend();
       await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.subscription.joined())));
       await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.loaded())));
       role?.signal?.throwIfAborted();
@@ -390,6 +406,17 @@ export class Erasure {
       for (const [operator, keyOfEntry] of sink?.entryKeyFinders ?? []) {
         const detail = `operator ${operator} of pipeline ${name} keeps its state, because it has no keyOfEntry`;
         if (keyOfEntry === null) left.push({ kind: 'operator', detail });
+      }
+    }
+    for (const merge of this.#merging) {
+      for (const topic of inputsOf(merge).filter((one) => this.#topics.has(one))) {
+        if (!this.#topics.has(merge.topic))
+          left.push({ kind: 'pipeline', detail: `pipeline ${merge.name} keeps what it has read from topic ${topic}` });
+        if (this.#external().includes(topic))
+          left.push({
+            kind: 'external',
+            detail: `pipeline ${merge.name} still merges the unread records of topic ${topic}: if it lags, erase again after catchUp`,
+          });
       }
     }
     for (const other of this.#options.config.pipelines) {

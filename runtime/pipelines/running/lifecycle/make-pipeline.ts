@@ -8,10 +8,11 @@
 import { wordForTasks } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
-import { flowOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import { abandonAfterMs } from '../../../../core/events/scheduling/generator-rules.ts';
 import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
+import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, StepContext } from '../../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../../core/hooks/tree-access.ts';
@@ -62,6 +63,8 @@ import { type Requests, replyTopicFor } from '../requests.ts';
 import { batchWarnings } from '../sink/batch-settings.ts';
 import type { BlockWatch } from '../sink/block-watch.ts';
 import { Sink } from '../sink/sink.ts';
+import type { Feeders } from './feeders.ts';
+import type { Merges } from './merges.ts';
 import type { Pauses } from './pauses.ts';
 import { Pipeline, type SinkStage, type SourceStage } from './pipeline.ts';
 import { inFlightMaxOf, SinkLimits } from './sink-limits.ts';
@@ -106,6 +109,9 @@ export interface PipelineServices {
   /** The key states of the pipelines whose handler has state, by name. */
   readonly keyStates: Map<string, KeyStates>;
   readonly pauses: Pauses;
+  /** Both are created at their first use. */
+  readonly feeders: () => Feeders;
+  readonly merges: () => Merges;
   readonly limiters: Limiters;
   readonly timeline: TimelineClock;
   readonly crashGuard: CrashGuard;
@@ -305,6 +311,7 @@ async function makeSource(
 ): Promise<SourceStage> {
   const { name: pipeline, storedName } = checked.config;
   const { znodes, seams, hooks, run, sharing, untilBackedUp } = services;
+  checkMergedTopics(checked, generator.plugin, services);
   const lease = sharing?.leases.get(storedName) ?? null;
   const place = placeOf(checked, sharing);
   const path = checkpointPath(storedName, place);
@@ -371,15 +378,28 @@ async function makeSource(
   };
 }
 
+/** The check of the configuration refuses topics in memory. What a user's own propagator can do shows only once it is open. */
+function checkMergedTopics({ config }: CheckedPipeline, plugin: string, { topics }: PipelineServices): void {
+  const inputs = inputsOf(config);
+  if (inputs.length === 0) return;
+  const unfit = [config.topic, ...inputs]
+    .map((name) => topics.get(name))
+    .find((topic) => topic && !topic.propagator.bounds);
+  if (unfit) throw new PluginError(plugin, 'generate', new Error(`merge needs topic ${unfit.name} on log or kafka`));
+}
+
 function generatorContextOf(
   { config }: CheckedPipeline,
   { topic, lease }: { readonly topic: Topic; readonly lease: GeneratorLease | null },
   services: PipelineServices,
 ): StepContext {
-  const { topics, requests, untilBackedUp } = services;
+  const { topics, requests, untilBackedUp, seams } = services;
+  const batchSize = batchSizeFor(topic, config);
+  const mergeTopics = (request: MergeRequest) => services.merges().run(config, request, { seams, batchSize });
   return {
     ...contextOf(config.storedName, topic.name, services),
-    batchSize: batchSizeFor(topic, config),
+    batchSize,
+    ...(inputsOf(config).length > 0 && { mergeTopics }),
     ...(lease === null ? {} : { standbySince: lease.standbySince }),
     faultsOf: (events: readonly EventInit[]) => topics.faultsFor(topic, events),
     request: async (event: EventInit, options: RequestOptions, send: (event: EventInit) => Promise<void>) => {
@@ -572,7 +592,14 @@ async function makeRunner(
   if (operators.length > 0) {
     const { subscription, store } = intake;
     const runner = await makeOperatorRunner(
-      { checked, subscription, stateTopic: store.topic, context, states },
+      {
+        checked,
+        subscription,
+        stateTopic: store.topic,
+        context,
+        states,
+        isSourceDown: () => services.feeders().isSourceDown(config),
+      },
       services,
     );
     return { runner, states: runner.states };

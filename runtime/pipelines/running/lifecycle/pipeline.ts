@@ -121,6 +121,7 @@ export class Pipeline {
   sourceFault: string | null = null;
   /** The abandoned generators that were still running at the last removal. */
   #abandoned: readonly GeneratorWait[] = [];
+  readonly onResume = new Set<() => void>();
   readonly #log: PluginLog;
   readonly #clock: Clock;
   #topic: Topic;
@@ -274,6 +275,7 @@ export class Pipeline {
     this.pausedAtMs = null;
     this.#source?.resume();
     this.#sink?.resume();
+    for (const listener of this.onResume) listener();
   }
 
   /**

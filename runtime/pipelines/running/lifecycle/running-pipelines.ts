@@ -5,6 +5,7 @@
 
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { type IsForRun, markPublished } from '../../../../core/events/envelope/shared-ids.ts';
+import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { RequestError, type RequestOptions } from '../../../../core/events/results/reply.ts';
 import { noSuchPipeline } from '../../../../core/events/results/unknown-pipeline.ts';
 import type { BrokerGroups, EventLogAccess } from '../../../../core/hooks/steps.ts';
@@ -31,7 +32,9 @@ import { BlockWatch } from '../sink/block-watch.ts';
 import { attributeHints } from './attribute-hints.ts';
 import { type CatalogAccess, NO_CATALOG } from './catalog-access.ts';
 import { hasCalls } from './end-pipelines.ts';
+import { type AskOthers, Feeders } from './feeders.ts';
 import type { PipelineServices } from './make-pipeline.ts';
+import { Merges } from './merges.ts';
 import { openOwnTopic } from './open-topics.ts';
 import { OtherPools } from './other-pools.ts';
 import { Pauses } from './pauses.ts';
@@ -67,6 +70,8 @@ export interface RunningOptions {
   readonly catalog?: CatalogAccess;
   /** This process's names among the processes that share the configuration. Default: not shared. */
   readonly sharing?: SharingNames | null;
+  /** @internal Asks those processes how far a pipeline has come. */
+  readonly askOthers?: AskOthers | null;
   /** Called immediately and in order with all events that a topic accepts. Must not throw. Default: does nothing. */
   readonly onPublished?: (topic: string, events: readonly CloudEvent[]) => void;
   /** Wraps handlers that run on the main thread. Default: does nothing. */
@@ -99,6 +104,9 @@ export class RunningPipelines {
   #endingMs = Number.POSITIVE_INFINITY;
   #backlog: 'handle' | 'keep' = 'handle';
   #runs = 0;
+  readonly #askOthers: AskOthers | null;
+  #feeders: Feeders | undefined;
+  #merges: Merges | undefined;
 
   constructor(
     options: RunningOptions,
@@ -107,6 +115,7 @@ export class RunningPipelines {
     redriveRequests: PipelineServices['redriveRequests'],
   ) {
     this.loader = loader;
+    this.#askOthers = options.askOthers ?? null;
     this.catalog = options.catalog ?? NO_CATALOG;
     this.origin = options.origin ?? 'configuration';
     this.wrapHandler = options.wrapHandler;
@@ -154,6 +163,8 @@ export class RunningPipelines {
         signal: this.ended.signal,
       }),
       discards: new Map(),
+      feeders: () => (this.#feeders ??= new Feeders(this, this.#askOthers)),
+      merges: () => (this.#merges ??= new Merges(this, this.services.feeders())),
       keyStates: new Map(),
       pauses: new Pauses({ znodes, time: seams, signal: this.closing.signal }),
       timeline: { keepMs: () => this.config.timeline?.keepMs ?? 0, lastStamp: 0 },
@@ -182,6 +193,17 @@ export class RunningPipelines {
     const config = this.config.pipelines.find((one) => one.name === name);
     if (config === undefined) throw this.#unknown(name);
     return config;
+  }
+
+  /** The pipeline's configuration if its generator is `merge`, and otherwise null. */
+  mergeOf(name: string): PipelineConfig | null {
+    return (
+      this.checked.pipelines.find(({ config }) => config.name === name && inputsOf(config).length > 0)?.config ?? null
+    );
+  }
+
+  longWaitOf(pipeline: Pipeline): string | null {
+    return this.#feeders?.longWaitOf(pipeline) ?? null;
   }
 
   /** The services for stages that replace others, with a `run` that no stage has used. */

@@ -875,6 +875,11 @@ export class Sink implements IntakeReader {
     while (!holds() && !this.#closing.signal.aborted) await this.#change();
   }
 
+  /** Calls the listener once at the next change, however often it is passed until then. */
+  watchOnce(listener: () => void): void {
+    if (!this.#waiting.includes(listener)) this.#waiting.push(listener);
+  }
+
   /** Resolves at the next change. */
   #change(): Promise<void> {
     return new Promise((resolve) => this.#waiting.push(resolve));

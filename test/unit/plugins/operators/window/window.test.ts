@@ -1,6 +1,6 @@
-import { accumulate, resultsOf } from '../../../../../plugins/operators/window/aggregates.ts';
 import type { OperatorOutput } from '../../../../../core/hooks/operator.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
+import { accumulate, resultsOf } from '../../../../../plugins/operators/window/aggregates.ts';
 import window from '../../../../../plugins/operators/window/index.ts';
 import { operatorBench, second } from '../../../../support/operator-bench.ts';
 import { assert, suite } from '../../../../support/suite.ts';
@@ -149,7 +149,10 @@ windows('contradictory options are refused with the reason', async () => {
 });
 
 windows('take gives a part of the extreme event, whatever the order of arrival', async () => {
-  const aggregates = { low: { by: 'min', of: 'data', take: 'subject' }, high: { by: 'max', of: 'data', take: 'subject' } };
+  const aggregates = {
+    low: { by: 'min', of: 'data', take: 'subject' },
+    high: { by: 'max', of: 'data', take: 'subject' },
+  };
   const events = [
     { ...at(0, 9), subject: 'earlier' },
     { ...at(8, 9), subject: 'a later one' },
@@ -161,7 +164,10 @@ windows('take gives a part of the extreme event, whatever the order of arrival',
     for (const order of [events, events.toReversed()]) {
       const bench = await operatorBench(window, { ...kind, outOfOrderMs: 10_000, aggregates });
       const results = bench.feed(...order, at(2000)).map(({ event }) => propertiesOf(event.data));
-      assert.equal(results.map(({ low, high }) => [low, high]), [['a', 'earlier']]);
+      assert.equal(
+        results.map(({ low, high }) => [low, high]),
+        [['a', 'earlier']],
+      );
     }
   }
 });
@@ -170,7 +176,8 @@ windows('an open window keeps its extreme value if a deploy adds or removes take
   const rules = (take: string | null) => ({ top: { by: 'max', of: 'data', take, max: 1 } }) as const;
   const event = (data: number) => ({ specversion: '1.0', source: '/', type: 't', id: `e${data}`, data }) as const;
   const result = (before: string | null, after: string | null, value: number) =>
-    resultsOf(rules(after), accumulate(rules(after), accumulate(rules(before), null, event(5), 0), event(value), 1)).top;
+    resultsOf(rules(after), accumulate(rules(after), accumulate(rules(before), null, event(5), 0), event(value), 1))
+      .top;
   assert.equal([result('id', null, 3), result(null, 'id', 3), result(null, 'id', 7)], [5, null, 'e7']);
 });
 

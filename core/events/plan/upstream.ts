@@ -1,0 +1,67 @@
+/**
+ * Finds the generators and the readers whose events reach a topic, directly or through other pipelines.
+ */
+
+import { inputsOf, isReader, outputsOf, type PipelineShape, sideOutputsOf } from './config-shape.ts';
+
+/** One half of a pipeline. */
+export interface Feeder<Pipeline> {
+  readonly pipeline: Pipeline;
+  readonly kind: 'source' | 'merge' | 'reader';
+  readonly reads: readonly string[];
+  readonly writes: readonly string[];
+}
+
+export function declaredTopicsOf(pipeline: PipelineShape): readonly string[] {
+  return [...outputsOf(pipeline), ...sideOutputsOf(pipeline)].map(({ topic }) => topic);
+}
+
+/** @param emitsTo  the topics that a pipeline is known to write to, beside those that it declares */
+export function feedersOf<Pipeline extends PipelineShape>(
+  pipelines: readonly Pipeline[],
+  emitsTo: (pipeline: Pipeline) => readonly string[] = () => [],
+): readonly Feeder<Pipeline>[] {
+  const feeders: Feeder<Pipeline>[] = [];
+  for (const pipeline of pipelines) {
+    const { topic, generator } = pipeline;
+    const reads = inputsOf(pipeline);
+    if (generator !== null)
+      feeders.push({ pipeline, kind: reads.length > 0 ? 'merge' : 'source', reads, writes: [topic] });
+    if (isReader(pipeline))
+      feeders.push({
+        pipeline,
+        kind: 'reader',
+        reads: [topic],
+        writes: [...declaredTopicsOf(pipeline), ...emitsTo(pipeline)],
+      });
+  }
+  return feeders;
+}
+
+/** Each feeder comes after those that feed it, except in a cycle. */
+export function upstreamOf<Pipeline>(
+  all: readonly Feeder<Pipeline>[],
+  topics: readonly string[],
+): readonly Feeder<Pipeline>[] {
+  const visited = new Set<Feeder<Pipeline>>();
+  const ordered: Feeder<Pipeline>[] = [];
+  const visit = (topic: string): void => {
+    for (const feeder of all) {
+      if (visited.has(feeder) || !feeder.writes.includes(topic)) continue;
+      visited.add(feeder);
+      feeder.reads.forEach(visit);
+      ordered.push(feeder);
+    }
+  };
+  topics.forEach(visit);
+  return ordered;
+}
+
+/** Leaves out those that get events of this topic. A merge that waited for them would wait for itself. */
+export function notFedBy<Pipeline>(all: readonly Feeder<Pipeline>[], topic: string): readonly Feeder<Pipeline>[] {
+  const reached = new Set([topic]);
+  for (const one of reached) {
+    for (const next of all.flatMap(({ reads, writes }) => (reads.includes(one) ? writes : []))) reached.add(next);
+  }
+  return all.filter(({ reads }) => !reads.some((one) => reached.has(one)));
+}

@@ -1,0 +1,45 @@
+/**
+ * Tells whether a generator is still bringing what it has missed before a start, or during a pause or an outage.
+ *
+ * No generator says when it has caught up. It counts as caught up once it stores an event from after the interruption, or has had
+ * nothing to store for `QUIET_MS`.
+ */
+
+import type { CloudEvent } from '../envelope/envelope.ts';
+import type { Instant } from '../envelope/event-times.ts';
+
+const QUIET_MS = 1000;
+
+export class SourceProgress {
+  #last: CloudEvent['time'];
+  /** Null once it has caught up. */
+  #behind: { readonly beganWallMs: number; activeMs: number } | null = null;
+  #storing = 0;
+
+  /** The time of its last stored event. Null before the first. */
+  get reachedMs(): number | null {
+    return this.#last === undefined ? null : Date.parse(this.#last);
+  }
+
+  /** It starts or continues. */
+  begin({ wallMs, elapsedMs }: Instant): void {
+    this.#behind = { beganWallMs: wallMs, activeMs: elapsedMs };
+  }
+
+  isBehind(elapsedMs: number): boolean {
+    return this.#behind !== null && (this.#storing > 0 || elapsedMs - this.#behind.activeMs < QUIET_MS);
+  }
+
+  onStoring(): void {
+    this.#storing += 1;
+  }
+
+  /** @param stored  empty if storing has failed */
+  onStored(stored: readonly CloudEvent[], elapsedMs: number): void {
+    this.#storing -= 1;
+    this.#last = stored.at(-1)?.time ?? this.#last;
+    if (this.#behind === null || stored.length === 0) return;
+    if ((this.reachedMs ?? -Infinity) >= this.#behind.beganWallMs) this.#behind = null;
+    else this.#behind.activeMs = elapsedMs;
+  }
+}

@@ -1,0 +1,27 @@
+/**
+ * The internal interfaces of `merge`: what it asks of the engine, and what the engine asks of a propagator.
+ */
+
+import type { CloudEvent } from '../events/envelope/envelope.ts';
+
+export interface MergeRequest {
+  readonly inputs: readonly { readonly topic: string; readonly convert: (event: CloudEvent) => CloudEvent }[];
+  readonly checkpoint: unknown;
+  readonly signal: AbortSignal;
+}
+
+export interface TopicExtent {
+  /** Offsets mean nothing in a topic with another id. */
+  readonly topicId: string;
+  /** By partition. They include open transactions, because committed events may wait behind those. */
+  readonly ends: readonly number[];
+}
+
+/** Lets a reader without a group follow a topic. It reads with `scanPartition`. */
+export interface TopicBounds {
+  extent(signal: AbortSignal): Promise<TopicExtent>;
+  /** The first offset that retention has left. */
+  startOf(partition: number, signal: AbortSignal): Promise<number>;
+  /** Calls the listener when another program may have written, until the signal aborts. It may miss partitions that are added. */
+  watch(listener: () => void, signal: AbortSignal): void;
+}

@@ -1,0 +1,57 @@
+/**
+ * The `merge` generator: follows topics, and yields their events in the order of their times, each under a new key if you ask for one.
+ *
+ *     { "use": "merge", "options": { "inputs": [{ "topic": "persons" }, { "topic": "auctions", "key": "data.seller" }] } }
+ *
+ * Use it to bring topics together, or to change their key, before `window`, `join` or `lookup`. It starts with the oldest stored events.
+ * Each partition keeps its order, and equal times go by the order of `inputs`. Each event comes once, also through crashes. For that, the
+ * inputs and the pipeline's own topic must be on `log` or `kafka`, and `overflow` must be `wait`.
+ *
+ * An event that lacks the part `key` gets no key, and the log warns once. [Streams](streams.md) has examples, and says what `merge`
+ * waits for.
+ */
+
+import {
+  type CloudEvent,
+  defineGenerator,
+  fields,
+  keyAt,
+  list,
+  NonRetryableError,
+  object,
+  optional,
+  text,
+  warnOnce,
+} from 'threadkeeper/plugin';
+
+const shape = {
+  /** The topics to follow, each as `{ "topic": … }`. Add `key` to name the part of an event that becomes its key. */
+  inputs: list(object({ topic: text(), key: optional(text()) })),
+};
+
+export default defineGenerator({
+  name: 'merge',
+  options: fields(shape, ({ inputs }) => {
+    if (inputs.length === 0) return 'at least one topic in inputs';
+    return new Set(inputs.map(({ topic }) => topic)).size === inputs.length ? null : 'each topic only once in inputs';
+  }),
+  restart: true,
+  flow: ({ inputs }) => ({ merges: inputs }),
+  generate({ inputs }, { mergeTopics, checkpoint, signal, log }) {
+    if (mergeTopics === undefined) throw new NonRetryableError('the merge generator runs only in a pipeline');
+    const converted = inputs.map(({ topic, key }) => {
+      const warn = warnOnce(log);
+      const convert = (event: CloudEvent): CloudEvent => {
+        if (key === null) return event;
+        const partitionkey = keyAt(event, key);
+        if (partitionkey !== null) return Object.assign({}, event, { partitionkey });
+        warn(`merge: event ${event.id} of topic ${topic} has no ${key}. Such events get no key`);
+        // Its old key means something else, and could match a wrong partner.
+        const { partitionkey: _, ...withoutKey } = event;
+        return withoutKey;
+      };
+      return { topic, convert };
+    });
+    return mergeTopics({ inputs: converted, checkpoint, signal });
+  },
+});

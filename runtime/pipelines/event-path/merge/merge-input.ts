@@ -1,0 +1,120 @@
+/**
+ * Reads one input of a merge, a piece of a partition at a time, and says when events are missing from it.
+ */
+
+import { type CloudEvent, keyOf, UndecodedEvent } from '../../../../core/events/envelope/envelope.ts';
+import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
+import {
+  type Clearance,
+  MergeQueue,
+  type OrderedInput,
+  type StoredInput,
+} from '../../../../core/events/operators/merge-order.ts';
+import { DEFAULT_AHEAD_MS } from '../../../../core/hooks/keyed-operators.ts';
+import type { MergeRequest, TopicBounds } from '../../../../core/hooks/merge-access.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import type { Topic } from '../../base/topics/topic.ts';
+import type { Topics } from '../../base/topics/topics.ts';
+
+interface InputOptions {
+  readonly stored: InputPosition | undefined;
+  readonly topics: Topics;
+  readonly seams: Seams;
+  readonly onMore: () => void;
+  readonly signal: AbortSignal;
+}
+
+export function boundsOf({ name, propagator }: Topic): TopicBounds {
+  if (propagator.bounds === undefined) throw new Error(`merge needs topic ${name} on log or kafka`);
+  return propagator.bounds;
+}
+
+export class MergeInput implements OrderedInput {
+  readonly name: string;
+  queues: MergeQueue[];
+  clearance: Clearance | null = null;
+  readonly #convert: (event: CloudEvent) => CloudEvent;
+  readonly #options: InputOptions;
+  #topicId: string | undefined;
+  #watched: Topic | null = null;
+
+  constructor({ topic, convert }: MergeRequest['inputs'][number], options: InputOptions) {
+    this.name = topic;
+    this.#convert = convert;
+    this.#options = options;
+    this.#topicId = options.stored?.topicId;
+    this.queues = options.stored?.offsets.map((next, partition) => new MergeQueue(partition, next)) ?? [];
+  }
+
+  get position(): InputPosition {
+    return { topic: this.name, topicId: this.#topicId ?? '', offsets: this.queues.map(({ next }) => next) };
+  }
+
+  /** Finds out where the partitions end now. */
+  async look(): Promise<void> {
+    const { signal } = this.#options;
+    const bounds = boundsOf(this.#topic());
+    const { topicId, ends } = await bounds.extent(signal);
+    if (topicId !== (this.#topicId ?? topicId)) {
+      this.#warn('it was created again, so it is read from its start');
+      this.queues = [];
+    }
+    this.#topicId = topicId;
+    for (const [partition, end] of ends.entries()) {
+      const queue =
+        this.queues[partition] ?? new MergeQueue(partition, Math.min(end, await bounds.startOf(partition, signal)));
+      this.queues[partition] = queue;
+      queue.end = end;
+      if (queue.next <= end) continue;
+      this.#warn(`partition ${partition} now ends at offset ${end}, before ${queue.next}, so it continues there`);
+      queue.seek(end);
+    }
+  }
+
+  /** @returns false if the next events are not visible yet */
+  async read(queue: MergeQueue): Promise<boolean> {
+    const { signal, seams } = this.#options;
+    const { partition, next: from } = queue;
+    const topic = this.#topic();
+    let piece: { readonly events: readonly StoredInput[]; readonly next: number } = { events: [], next: from };
+    for await (piece of topic.propagator.scanPartition(partition, from, signal)) break;
+    const first = piece.events[0]?.offset ?? Infinity;
+    const start = first === from ? from : Math.min(first, await boundsOf(topic).startOf(partition, signal));
+    if (start > from)
+      this.#warn(`retention removed offsets ${from} to ${start - 1} of partition ${partition} before they were merged`);
+    const next = Math.max(from, start, piece.next);
+    queue.fill(await decoded(topic, partition, piece.events), next, seams.clock.now() + DEFAULT_AHEAD_MS);
+    return next > from;
+  }
+
+  /** A record that fails its topic's schema becomes a dead letter. */
+  outputOf({ event, schemaFault }: StoredInput): CloudEvent | UndecodedEvent {
+    return schemaFault === undefined ? this.#convert(event) : new UndecodedEvent(event, schemaFault);
+  }
+
+  /** A reload may open the topic again. */
+  #topic(): Topic {
+    const { topics, onMore, signal } = this.#options;
+    signal.throwIfAborted();
+    const topic = topics.named(this.name);
+    if (topic === this.#watched) return topic;
+    this.#watched = topic;
+    boundsOf(topic).watch(onMore, signal);
+    topic.listeners.add(onMore);
+    signal.addEventListener('abort', () => topic.listeners.delete(onMore), { once: true });
+    return topic;
+  }
+
+  #warn(text: string): void {
+    this.#options.seams.log.warn(`merge: topic ${this.name}: ${text}`);
+  }
+}
+
+async function decoded(
+  topic: Topic,
+  partition: number,
+  events: readonly StoredInput[],
+): Promise<readonly StoredInput[]> {
+  if (topic.schema === null) return events;
+  return await topic.read(events.map((one) => ({ ...one, topic: topic.name, partition, key: keyOf(one.event) })));
+}

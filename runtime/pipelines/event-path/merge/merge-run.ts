@@ -1,0 +1,180 @@
+/**
+ * One run of the `merge` generator: does the reading and waiting that merge-order.ts asks for.
+ *
+ * Each batch has the offsets after it as its checkpoint, and both are one transaction. So each event comes once.
+ * Bound: one piece of each partition, and one batch of events from those pieces.
+ */
+
+import type { CloudEvent, UndecodedEvent } from '../../../../core/events/envelope/envelope.ts';
+import { type MergePosition, mergePositionIn, type SeenOutput } from '../../../../core/events/groups/merge-position.ts';
+import { type Clearance, nextStep } from '../../../../core/events/operators/merge-order.ts';
+import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
+import type { CheckpointedEvents } from '../../../../core/hooks/steps.ts';
+import { backoffMs } from '../../../../core/kit/retry.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
+import type { Topics } from '../../base/topics/topics.ts';
+import { MergeInput } from './merge-input.ts';
+import { Wakeups } from './wakeups.ts';
+
+/** Nothing announces a new partition, or the end of a transaction on Kafka. */
+const LOOKS = { delayMs: 20, maxDelayMs: 2000 };
+
+export interface FeederWait {
+  /** The time of the event that waits. */
+  readonly timeMs: number;
+  readonly onWait: (cause: string) => void;
+  readonly signal: AbortSignal;
+}
+
+/** What a merge needs to know of the other pipelines. */
+export interface MergeHost {
+  readonly topics: Topics;
+  readonly seams: Seams;
+  readonly batchSize: number;
+  /** Step 2 of a clearance. @returns its `beforeMs` */
+  untilFed(topic: string, wait: FeederWait): Promise<number>;
+  seenOutputs(): readonly SeenOutput[];
+  /** During a pause or an erase. */
+  isSuspended(): boolean;
+  /** Null: it waits no longer. */
+  onWait(cause: string | null): void;
+  onStored(): void;
+}
+
+/** A clearance in the making. */
+interface Clearing {
+  cause: string;
+  isDone: boolean;
+  readonly result: Promise<Clearance>;
+}
+
+export class MergeRun {
+  readonly wakeups: Wakeups;
+  /** Whether a batch is on its way to the topic. */
+  isStoring = false;
+  readonly #host: MergeHost;
+  readonly #signal: AbortSignal;
+  readonly #inputs: readonly MergeInput[];
+  /** The positions of inputs that were removed. They stay, so that a rollback of the deploy merges nothing twice. */
+  readonly #removed: MergePosition['merged'];
+  readonly #clearings = new Map<MergeInput, Clearing>();
+  #storedText: string;
+  #isStale = false;
+  #sleeps = 0;
+
+  constructor({ inputs, checkpoint, signal }: MergeRequest, host: MergeHost) {
+    const { topics, seams } = host;
+    const { merged } = mergePositionIn(checkpoint);
+    this.#host = host;
+    this.#signal = signal;
+    this.#storedText = JSON.stringify(checkpoint);
+    this.wakeups = new Wakeups(seams.clock);
+    this.#removed = merged.filter((one) => !inputs.some(({ topic }) => topic === one.topic));
+    this.#inputs = inputs.map((input) => {
+      const stored = merged.find(({ topic }) => topic === input.topic);
+      return new MergeInput(input, { stored, topics, seams, onMore: this.wakeups.wake, signal });
+    });
+  }
+
+  /** An erase may have removed events that it has read ahead. */
+  readAgain(): void {
+    this.#isStale = true;
+    this.wakeups.wake();
+  }
+
+  async *batches(): AsyncGenerator<CheckpointedEvents> {
+    for (;;) {
+      const { count } = this.wakeups;
+      await raceAbort(this.#look(), this.#signal);
+      const cause = yield* this.#mergeAll();
+      if (!this.#host.isSuspended()) yield* this.#store([]);
+      this.#host.onWait(cause);
+      this.#sleeps += 1;
+      const needsNoLook = cause === null && this.#host.seams.clock.isVirtual === true;
+      await this.wakeups.after(count, needsNoLook ? Infinity : backoffMs(LOOKS, this.#sleeps), this.#signal);
+    }
+  }
+
+  /** Step 3 of the clearances whose feeders are done. */
+  async #look(): Promise<void> {
+    const done = [...this.#clearings].filter(([, { isDone }]) => isDone);
+    await Promise.all(this.#inputs.map((input) => input.look()));
+    for (const [input, { result }] of done) {
+      input.clearance = await result;
+      this.#clearings.delete(input);
+    }
+  }
+
+  /** @returns what its next event waits for, or null */
+  async *#mergeAll(): AsyncGenerator<CheckpointedEvents, string | null> {
+    const { clock } = this.#host.seams;
+    while (!this.#host.isSuspended()) {
+      if (this.#isStale) for (const queue of this.#queues) queue.seek(queue.next);
+      this.#isStale = false;
+      const step = nextStep(this.#inputs);
+      if (step.type === 'rest') break;
+      if (step.type === 'clear') return step.inputs.map((input) => this.#clear(input, step.timeMs).cause)[0] ?? null;
+      if (step.type === 'take') yield* this.#store(this.#takeBatch());
+      else if (!(await raceAbort(step.input.read(step.queue), this.#signal)))
+        return `topic ${step.input.name} has an open transaction in partition ${step.queue.partition}`;
+      if (isTurnOver(clock)) await takeTurn(clock);
+    }
+    return null;
+  }
+
+  get #queues() {
+    return this.#inputs.flatMap(({ queues }) => queues);
+  }
+
+  #takeBatch(): readonly (CloudEvent | UndecodedEvent)[] {
+    const events = [];
+    while (events.length < this.#host.batchSize) {
+      const step = nextStep(this.#inputs);
+      if (step.type !== 'take') break;
+      const stored = step.queue.take();
+      if (stored !== undefined) events.push(step.input.outputOf(stored));
+    }
+    this.#sleeps = 0;
+    this.#host.onWait(null);
+    return events;
+  }
+
+  /** The position also moves without events, as past the marker of a transaction. */
+  *#store(events: CheckpointedEvents['events']): Generator<CheckpointedEvents> {
+    const merged = [...this.#inputs.map(({ position }) => position), ...this.#removed];
+    const checkpoint: MergePosition = { merged, seen: this.#host.seenOutputs() };
+    const text = JSON.stringify(checkpoint);
+    if (events.length === 0 && text === this.#storedText) return;
+    this.isStoring = true;
+    try {
+      yield { events, checkpoint };
+      this.#storedText = text;
+    } finally {
+      this.isStoring = false;
+      this.#host.onStored();
+    }
+  }
+
+  /** Steps 1 and 2 of a clearance. They run beside the merge, which continues as soon as the input gets later events. */
+  #clear(input: MergeInput, timeMs: number): Clearing {
+    const known = this.#clearings.get(input);
+    if (known !== undefined) return known;
+    const ends = new Map(this.#queues.map((queue) => [queue, queue.end]));
+    const state = { cause: `topic ${input.name} is being written`, isDone: false };
+    const onWait = (cause: string): void => {
+      state.cause = cause;
+    };
+    const onDone = (): void => {
+      state.isDone = true;
+      this.wakeups.wake();
+    };
+    const fed = this.#host.untilFed(input.name, { timeMs, onWait, signal: this.#signal });
+    const clearing = Object.assign(state, { result: fed.then((beforeMs) => ({ ends, beforeMs })) });
+    // `#look` throws its error.
+    clearing.result.then(onDone, onDone);
+    this.#clearings.set(input, clearing);
+    return clearing;
+  }
+}

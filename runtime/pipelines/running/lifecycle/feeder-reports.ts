@@ -1,0 +1,85 @@
+/**
+ * How far the halves of a pipeline have come in this process. Other processes ask for it too, so only add members.
+ */
+
+import { flowOf, type PipelineShape } from '../../../../core/events/plan/config-shape.ts';
+import type { Clock } from '../../../../core/hooks/steps.ts';
+import { instantOf } from '../../../events/shared/seams.ts';
+import { takeTurn } from '../../../kit/take-turn.ts';
+import type { Intake } from '../../event-path/intake/intake.ts';
+import { hasBacklog } from '../../key-features/unhandled/stored-backlog.ts';
+import type { Pipeline } from './pipeline.ts';
+
+export interface FeederRequest {
+  readonly pipeline: string;
+  /** Asks whether its reader has come this far in each partition. Empty to ask only about its generator. */
+  readonly ends: readonly number[];
+}
+
+export interface FeederReport {
+  /** The partitions in which it has. */
+  readonly passed: readonly number[];
+  /** Null if the generator does not run in this process. */
+  readonly source: SourceReport | null;
+}
+
+export interface SourceReport {
+  /** Why it stores nothing now, although it will bring the missed events later. Otherwise null. */
+  readonly down: string | null;
+  /** See `SourceProgress`. */
+  readonly isBehind: boolean;
+  readonly reachedMs: number | null;
+}
+
+/** Ticks are made in the present, so nothing waits for their generators. */
+export function mayBringOldEvents({ generator }: PipelineShape): boolean {
+  return generator !== null && flowOf(generator).ticks === undefined;
+}
+
+export function sourceReportOf({ name, state, stages }: Pipeline, clock: Clock): SourceReport | null {
+  if (stages.source === null) return null;
+  const {
+    supervisor,
+    source: { progress },
+  } = stages.source;
+  const { reachedMs } = progress;
+  const isOver = supervisor.state !== 'running' || state === 'draining' || state === 'drained';
+  const condition = state === 'paused' ? state : supervisor.condition.generator;
+  const isStopped = condition === 'paused' || condition === 'failing';
+  if (isOver || (isStopped && !supervisor.canCatchUp)) return { down: null, isBehind: false, reachedMs };
+  if (!isStopped) return { down: null, isBehind: progress.isBehind(clock.elapsedMs()), reachedMs };
+  // A generator that reports its own outage continues without a new start.
+  progress.begin(instantOf(clock));
+  return { down: `the generator of ${name} is ${condition}`, isBehind: true, reachedMs };
+}
+
+export async function passedPartitions(
+  { intake }: Pipeline,
+  ends: readonly number[],
+  clock: Clock,
+): Promise<readonly number[]> {
+  if (intake === null || intake.loadingSinceMs !== null) return [];
+  const own = [...ends.entries()].filter(
+    ([partition]) => !intake.subscription.hasAssignments || intake.subscription.assignments().has(partition),
+  );
+  // A partition may move meanwhile, and its next owner then reports it.
+  const answers = await Promise.all(
+    own.map(([partition, end]) => hasPassed(intake, partition, end, clock).catch(() => false)),
+  );
+  return own.flatMap(([partition], at) => (answers[at] ? partition : []));
+}
+
+/** Parked and delayed events may wait for ever, and don't count. */
+async function hasPassed(intake: Intake, partition: number, end: number, clock: Clock): Promise<boolean> {
+  const { scheduler, subscription } = intake;
+  if (scheduler.stoppedPartitions.includes(partition)) return true;
+  const { unsettled, next } = await subscription.offsetsOf(partition);
+  if (unsettled < end) {
+    if (next < end || scheduler.creditsAside === 0) return false;
+    // What was just pulled is not in the scheduler yet.
+    await takeTurn(clock);
+    if (intake.arriving > 0 || scheduler.countCredits((one) => one.partition === partition && one.offset < end) > 0)
+      return false;
+  }
+  return !(await hasBacklog(intake, { [partition]: end }));
+}

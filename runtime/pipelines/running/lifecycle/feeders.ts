@@ -1,0 +1,143 @@
+/**
+ * Knows what feeds each topic of the running pipelines, and which pipelines wait for that.
+ *
+ * Two things depend on it. A topic is not idle while a source before it is down, and a merge waits for its feeders (merges.ts).
+ */
+
+import type { SeenOutput } from '../../../../core/events/groups/merge-position.ts';
+import { fieldOf } from '../../../../core/events/plan/config-shape.ts';
+import { type Feeder, feedersOf, upstreamOf } from '../../../../core/events/plan/upstream.ts';
+import { spanText } from '../../../../core/kit/findings/finding.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import type { Znodes } from '../../../events/shared/znodes.ts';
+import type { CheckedConfig } from '../../base/config/check-pipelines.ts';
+import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
+import type { Topics } from '../../base/topics/topics.ts';
+import {
+  type FeederReport,
+  type FeederRequest,
+  mayBringOldEvents,
+  passedPartitions,
+  type SourceReport,
+  sourceReportOf,
+} from './feeder-reports.ts';
+import type { Pipeline } from './pipeline.ts';
+
+/** A longer wait is logged, and is a finding. */
+const LONG_WAIT_MS = 60_000;
+/** A merge waits a moment for most events. After this time, it counts as a source that is down. */
+const MERGE_DOWN_MS = 500;
+const WHAT_WAITS = { merge: 'its merge', idle: 'idleMs' } as const;
+
+export type AskOthers = (request: FeederRequest) => Promise<readonly FeederReport[]>;
+
+export interface FeedersHost {
+  readonly checked: CheckedConfig;
+  readonly byName: ReadonlyMap<string, Pipeline>;
+  readonly services: {
+    readonly topics: Topics;
+    readonly seams: Seams;
+    readonly znodes: Znodes;
+    readonly closing: AbortSignal;
+  };
+}
+
+interface Wait {
+  readonly cause: string;
+  readonly sinceMs: number;
+  readonly isLong: boolean;
+}
+
+export class Feeders {
+  /** Null if no other process shares the pipelines. */
+  readonly askOthers: AskOthers | null;
+  readonly #host: FeedersHost;
+  /** By stage, so that a wait ends with the stage that a reload replaces. */
+  readonly #waits = new WeakMap<object, Wait>();
+
+  constructor(host: FeedersHost, askOthers: AskOthers | null) {
+    this.#host = host;
+    this.askOthers = askOthers;
+  }
+
+  /** @param seen  what handlers have emitted to in earlier runs */
+  all(seen: readonly SeenOutput[] = []): readonly Feeder<PipelineConfig>[] {
+    const { checked, services } = this.#host;
+    const emitsTo = ({ storedName }: PipelineConfig): readonly string[] => [
+      ...services.topics.emittedTo(storedName),
+      ...seen.flatMap(([pipeline, topic]) => (pipeline === storedName ? topic : [])),
+    ];
+    return feedersOf(
+      checked.pipelines.map(({ config }) => config),
+      emitsTo,
+    );
+  }
+
+  async report({ pipeline: name, ends }: FeederRequest): Promise<FeederReport> {
+    const pipeline = this.#host.byName.get(name);
+    const passed =
+      pipeline === undefined ? [] : await passedPartitions(pipeline, ends, this.#host.services.seams.clock);
+    return { passed, source: this.#ownSource(name) };
+  }
+
+  /** One report for each process that runs the generator. */
+  async sourcesOf(pipeline: string): Promise<readonly SourceReport[]> {
+    const own = this.#ownSource(pipeline);
+    const generator = this.#host.checked.pipelines.find(({ config }) => config.name === pipeline)?.generator;
+    if (own !== null && (generator?.recipe.instances ?? 'one') === 'one') return [own];
+    const others = (await this.askOthers?.({ pipeline, ends: [] })) ?? [];
+    return [own, ...others.map(({ source }) => source)].filter((report) => report !== null);
+  }
+
+  /** Whether silence in the pipeline's topic may be due to a source that is down. */
+  async isSourceDown({ name, topic, operators }: PipelineConfig): Promise<boolean> {
+    // Asking other processes takes writes, each second. An operator may also tick for other reasons.
+    const hasIdleMs = operators.some(({ options }) => fieldOf(options, 'idleMs') != null);
+    const sources = upstreamOf(this.all(), [topic]).filter(
+      ({ kind, pipeline }) => kind !== 'reader' && mayBringOldEvents(pipeline),
+    );
+    const reports = await Promise.all(
+      sources.map(({ pipeline }) => (hasIdleMs ? this.sourcesOf(pipeline.name) : [this.#ownSource(pipeline.name)])),
+    );
+    const cause = reports.flat().find((report) => report?.down)?.down ?? null;
+    if (hasIdleMs) this.noteWait(name, 'idle', cause);
+    return cause !== null;
+  }
+
+  /** @param cause  null ends the wait */
+  noteWait(name: string, what: keyof typeof WHAT_WAITS, cause: string | null): void {
+    const pipeline = this.#host.byName.get(name);
+    const stage = what === 'merge' ? pipeline?.stages.source : pipeline?.stages.sink;
+    if (stage == null) return;
+    if (cause === null) return void this.#waits.delete(stage);
+    const { sinceMs = this.#nowMs, isLong: wasLong = false } = this.#waits.get(stage) ?? {};
+    const wait = { cause, sinceMs, isLong: this.#nowMs - sinceMs >= LONG_WAIT_MS };
+    this.#waits.set(stage, wait);
+    if (wait.isLong && !wasLong) pipeline?.warn(this.#textOf(what, wait));
+  }
+
+  /** For `status`. Null unless the pipeline has waited for long. */
+  longWaitOf({ stages: { source, sink }, state }: Pipeline): string | null {
+    if (state === 'paused') return null;
+    const [merge, idle] = [source && this.#waits.get(source), sink && this.#waits.get(sink)];
+    if (merge?.isLong) return this.#textOf('merge', merge);
+    return idle?.isLong ? this.#textOf('idle', idle) : null;
+  }
+
+  #ownSource(name: string): SourceReport | null {
+    const pipeline = this.#host.byName.get(name);
+    if (pipeline?.stages.source == null) return null;
+    const wait = this.#waits.get(pipeline.stages.source);
+    if (wait !== undefined && this.#nowMs - wait.sinceMs >= MERGE_DOWN_MS)
+      return { down: wait.cause, isBehind: true, reachedMs: null };
+    return sourceReportOf(pipeline, this.#host.services.seams.clock);
+  }
+
+  #textOf(what: keyof typeof WHAT_WAITS, { cause, sinceMs }: Wait): string {
+    return `${WHAT_WAITS[what]} has waited for ${spanText(this.#nowMs - sinceMs)}, because ${cause}`;
+  }
+
+  get #nowMs(): number {
+    return this.#host.services.seams.clock.elapsedMs();
+  }
+}
