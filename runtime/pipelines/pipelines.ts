@@ -292,8 +292,9 @@ export class Pipelines {
    */
   async lag(pipeline: string): Promise<number | null> {
     const merge = this.#running.mergeOf(pipeline);
-    if (merge === null) return await this.#running.named(pipeline).lag();
-    const late = AbortSignal.timeout(MEASURE_MS.one);
+    // Only the process that runs the merge counts its inputs, so that the lags of all processes add up.
+    if (merge === null || this.#running.named(pipeline).stages.source === null) return await this.#running.named(pipeline).lag();
+    const late = AbortSignal.timeout(MEASURE_MS.all);
     // The inputs first, so that an event that is merged meanwhile is not missed.
     const unmerged = await raceAbort(this.#running.services.merges().lag(merge, late), late).catch(() => null);
     const unhandled = this.#running.named(pipeline).intake === null ? 0 : await this.#running.named(pipeline).lag();

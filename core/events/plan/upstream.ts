@@ -12,8 +12,13 @@ export interface Feeder<Pipeline> {
   readonly writes: readonly string[];
 }
 
+/** A merge asks for each batch. */
+const declaredTopics = new WeakMap<PipelineShape, readonly string[]>();
+
 export function declaredTopicsOf(pipeline: PipelineShape): readonly string[] {
-  return [...outputsOf(pipeline), ...sideOutputsOf(pipeline)].map(({ topic }) => topic);
+  const topics = declaredTopics.get(pipeline) ?? [...outputsOf(pipeline), ...sideOutputsOf(pipeline)].map(({ topic }) => topic);
+  declaredTopics.set(pipeline, topics);
+  return topics;
 }
 
 /** @param emitsTo  the topics that a pipeline is known to write to, beside those that it declares */

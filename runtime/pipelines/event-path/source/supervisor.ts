@@ -58,6 +58,11 @@ export class GeneratorSupervisor {
     return { generator: this.#state, generatorProblem: this.#fault };
   }
 
+  /** By a stop, a reload or the loss of its lease. Its successor may have more events. */
+  get isStopped(): boolean {
+    return this.#options.context.signal.aborted;
+  }
+
   /** Whether its source keeps the events that it misses in a pause or an outage. */
   get canCatchUp(): boolean {
     return this.#options.traits.acknowledges || this.#run.progress.hasCheckpoint;

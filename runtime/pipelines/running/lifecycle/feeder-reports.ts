@@ -37,7 +37,7 @@ export function mayBringOldEvents({ generator }: PipelineShape): boolean {
 }
 
 export function sourceReportOf({ name, state, stages }: Pipeline, clock: Clock): SourceReport | null {
-  if (stages.source === null) return null;
+  if (stages.source === null || stages.source.supervisor.isStopped) return null;
   const {
     supervisor,
     source: { progress },
@@ -74,8 +74,9 @@ async function hasPassed(intake: Intake, partition: number, end: number, clock: 
   const { scheduler, subscription } = intake;
   if (scheduler.stoppedPartitions.includes(partition)) return true;
   const { unsettled, next } = await subscription.offsetsOf(partition);
-  if (unsettled < end) {
-    if (next < end || scheduler.creditsAside === 0) return false;
+  if (next < end || (unsettled < end && scheduler.creditsAside === 0)) return false;
+  // A topic in memory calls an event settled once it is pulled.
+  if (unsettled < end || !subscription.isTransactional) {
     // What was just pulled is not in the scheduler yet.
     await takeTurn(clock);
     if (intake.arriving > 0 || scheduler.countCredits((one) => one.partition === partition && one.offset < end) > 0)

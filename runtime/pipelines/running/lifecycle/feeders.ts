@@ -63,8 +63,8 @@ export class Feeders {
   /** @param seen  what handlers have emitted to in earlier runs */
   all(seen: readonly SeenOutput[] = []): readonly Feeder<PipelineConfig>[] {
     const { checked, services } = this.#host;
-    const emitsTo = ({ storedName }: PipelineConfig): readonly string[] => [
-      ...services.topics.emittedTo(storedName),
+    const emitsTo = ({ name, storedName }: PipelineConfig): readonly string[] => [
+      ...services.topics.emittedTo(name),
       ...seen.flatMap(([pipeline, topic]) => (pipeline === storedName ? topic : [])),
     ];
     return feedersOf(
