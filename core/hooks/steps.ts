@@ -159,6 +159,8 @@ export interface StepContext {
    * same topic.
    */
   readonly siblings?: readonly unknown[];
+  /** @internal For `lookup`, during `apply`. It counts once the event is committed. */
+  readonly onMissingRow?: () => void;
   /** @internal For a generator whose flow has `merges`. */
   readonly mergeTopics?: (request: MergeRequest) => Generator;
   /**

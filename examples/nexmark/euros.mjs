@@ -6,6 +6,8 @@ export default defineOperator({
   name: 'euros',
   stateless: true,
   create: () => ({
-    apply: (bid) => [{ topic: null, event: { ...bid, data: { ...bid.data, price: Math.round(bid.data.price * 0.908) } } }],
+    apply: (bid) => [
+      { topic: null, event: { ...bid, data: { ...bid.data, price: Math.round(bid.data.price * 0.908) } } },
+    ],
   }),
 });

@@ -22,7 +22,11 @@ export function eventsOf(seed, second) {
   });
   const bids = Array.from({ length: 9 }, (_, at) => {
     const auction = recent(2 * second + 1, 10);
-    return event('bid', auction, 105 + 97 * at, { auction, bidder: recent(second, 20), price: 100 * below(256) + below(100) });
+    return event('bid', auction, 105 + 97 * at, {
+      auction,
+      bidder: recent(second, 20),
+      price: 100 * below(256) + below(100),
+    });
   });
   return [person, ...auctions, ...bids];
 }

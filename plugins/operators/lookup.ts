@@ -20,6 +20,7 @@ import {
   optional,
   partitionCheck,
   text,
+  warnOnce,
 } from 'threadkeeper/plugin';
 
 const options = fields({
@@ -38,7 +39,8 @@ const options = fields({
 export default defineOperator({
   name: 'lookup',
   options,
-  create({ table, by, as, missing, discarded }, { log }) {
+  create({ table, by, as, missing, discarded }, { log, onMissingRow }) {
+    const missed = new MissedRows(warnOnce(log));
     const checkPartition = partitionCheck(log, by, 'events miss their rows');
     return {
       keyOfEntry: (name) => name,
@@ -50,9 +52,14 @@ export default defineOperator({
           const data = dataOf(event);
           if (data === null) state.delete(key);
           else state.put(key, data);
+          if (data !== null) missed.onRow(key, event);
           return [];
         }
         const row = key === null ? undefined : state.get(key);
+        if (row === undefined) {
+          onMissingRow?.();
+          if (key !== null) missed.onMiss(key, event);
+        }
         if (row === undefined && missing === 'drop') return [];
         const data = { ...fieldsOf(dataOf(event)), [as]: row ?? null };
         const bytesGone = event.data_base64 === undefined ? {} : { data_base64: undefined, datacontenttype: undefined };
@@ -61,6 +68,34 @@ export default defineOperator({
     };
   },
 });
+
+/** A sample of the keys is enough for one warning. */
+const MISSED_KEYS_MAX = 4096;
+
+/** Notices a row that comes after an event that should have found it. */
+class MissedRows {
+  readonly #warn: (text: string) => void;
+  /** By key: the time of the last event that found no row. */
+  readonly #times = new Map<string, CloudEvent['time']>();
+
+  constructor(warn: (text: string) => void) {
+    this.#warn = warn;
+  }
+
+  onMiss(key: string, { time }: CloudEvent): void {
+    if (this.#times.size >= MISSED_KEYS_MAX) this.#times.clear();
+    this.#times.set(key, time);
+  }
+
+  onRow(key: string, { id, time = '' }: CloudEvent): void {
+    const missedAt = this.#times.get(key);
+    this.#times.delete(key);
+    if (missedAt !== undefined && Date.parse(time) < Date.parse(missedAt))
+      this.#warn(
+        `lookup: row ${id} from ${time} came after an event from ${missedAt}, which found no row: bring rows and events together with merge`,
+      );
+  }
+}
 
 /** Null for an event without data. */
 function dataOf({ data = null, data_base64 }: CloudEvent): unknown {

@@ -247,7 +247,7 @@ export class Pipelines {
     const signs = own?.generator ? scheduleSigns(pipeline, own.config, services.seams.clock.now()) : {};
     const inputWait = this.#running.longWaitOf(pipeline);
     const counted = pipeline.status(inputWait === null ? signs : { ...signs, inputWait });
-    const status = services.discards.get(name)?.applyTo(counted) ?? counted;
+    const status = services.discards.get(name)?.applyTo(counted, services.seams.clock.elapsedMs()) ?? counted;
     if (lock.heldFor !== null) return { ...status, stall: { cause: 'commit-waits', detail: lock.heldFor } };
     const isElsewhere = own !== undefined && own.generator !== null && !runsHere(own, services.sharing);
     return status.generator === 'no generator' && isElsewhere ? { ...status, generator: 'standby' } : status;
@@ -293,7 +293,8 @@ export class Pipelines {
   async lag(pipeline: string): Promise<number | null> {
     const merge = this.#running.mergeOf(pipeline);
     // Only the process that runs the merge counts its inputs, so that the lags of all processes add up.
-    if (merge === null || this.#running.named(pipeline).stages.source === null) return await this.#running.named(pipeline).lag();
+    if (merge === null || this.#running.named(pipeline).stages.source === null)
+      return await this.#running.named(pipeline).lag();
     const late = AbortSignal.timeout(MEASURE_MS.all);
     // The inputs first, so that an event that is merged meanwhile is not missed.
     const unmerged = await raceAbort(this.#running.services.merges().lag(merge, late), late).catch(() => null);

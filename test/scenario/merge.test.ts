@@ -1,8 +1,8 @@
 /** The order of `merge`, what it waits for and what waits for it, and what a source that is down does to `idleMs`. */
 
-import { loadConfig } from '../../runtime/app/config/load.ts';
 import type { EventInit } from '../../core/events/envelope/envelope.ts';
 import { defineGenerator } from '../../core/hooks/define.ts';
+import { loadConfig } from '../../runtime/app/config/load.ts';
 import { start } from '../../runtime/app/index.ts';
 import { findingsOfPipeline } from '../../runtime/app/services/health/pipeline-findings.ts';
 import { type TestTopology, testTopology } from '../../runtime/app/testing.ts';
@@ -15,9 +15,18 @@ t.after.each(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-const merging = (...inputs: object[]) => ({ name: 'm', topic: 'out', generator: { use: 'merge', options: { inputs } } });
+const merging = (...inputs: object[]) => ({
+  name: 'm',
+  topic: 'out',
+  generator: { use: 'merge', options: { inputs } },
+});
 const MERGE = merging({ topic: 'a' }, { topic: 'b' });
-const FEEDER = { name: 'feeder', topic: 'raw', operators: [{ use: 'filter', options: { where: { part: 'data', isNot: 'noise' } } }], to: 'a' };
+const FEEDER = {
+  name: 'feeder',
+  topic: 'raw',
+  operators: [{ use: 'filter', options: { where: { part: 'data', isNot: 'noise' } } }],
+  to: 'a',
+};
 const BASE = { propagator: 'log', topics: { a: {}, b: {} } };
 
 function at(second: number, data: unknown = second, partitionkey = 'k') {
@@ -31,7 +40,10 @@ async function open(pipelines: readonly object[], more: object = {}): Promise<Te
 }
 
 const dataIn = (topology: TestTopology, topic = 'out') => topology.events(topic).map(({ event }) => event.data);
-const findings = async (topology: TestTopology, name: string) => findingsOfPipeline(await topology.statusOf(name)).map(({ code, detail }) => `${code}: ${detail}`).join();
+const findings = async (topology: TestTopology, name: string) =>
+  findingsOfPipeline(await topology.statusOf(name))
+    .map(({ code, detail }) => `${code}: ${detail}`)
+    .join();
 const errorOf = (work: Promise<unknown>) => work.then(() => 'no error', String);
 
 /** A broker that keeps its messages while it is down, and delivers them one by one. */
@@ -66,7 +78,10 @@ t('events go by time, then by input, and a partition keeps its order, also behin
 t('an event without the new key loses its old one, and the log says so once', async () => {
   const topology = await open([merging({ topic: 'a', key: 'data.user' })]);
   await topology.publish('a', [at(1, { user: 7 }), at(2), at(3)]);
-  assert.equal(topology.events('out').map(({ event }) => event.partitionkey), ['7', undefined, undefined]);
+  assert.equal(
+    topology.events('out').map(({ event }) => event.partitionkey),
+    ['7', undefined, undefined],
+  );
   assert.is(topology.lines.filter((line) => line.includes('has no data.user')).length, 1);
 });
 
@@ -98,13 +113,21 @@ t('it does not wait for a parked or delayed event, or for a pipeline that it fee
   const topology = await open([feeder, MERGE, { ...FEEDER, name: 'loop', topic: 'out' }]);
   await topology.pause('loop');
   await topology.publish('raw', [at(1), at(2, 'poison'), at(3)]);
-  for (const ms of [500, 3_600_000]) await topology.publish('raw', { ...at(4, 4, 'other'), notbefore: new Date(topology.clock.now() + ms).toISOString() });
+  for (const ms of [500, 3_600_000])
+    await topology.publish('raw', {
+      ...at(4, 4, 'other'),
+      notbefore: new Date(topology.clock.now() + ms).toISOString(),
+    });
   await topology.publish('b', at(9));
   assert.equal(dataIn(topology), [1, 9]);
 });
 
 t('after a restart, it repeats nothing, and still waits for a handler that does not declare its output', async () => {
-  const feeder = { name: 'feeder', topic: 'raw', handler: ({ data }: EventInit) => ({ events: [{ topic: 'a', event: at(Number(data)) }] }) };
+  const feeder = {
+    name: 'feeder',
+    topic: 'raw',
+    handler: ({ data }: EventInit) => ({ events: [{ topic: 'a', event: at(Number(data)) }] }),
+  };
   const before = await open([feeder, MERGE]);
   await before.publish('raw', at(1));
   assert.match(before.lines.join(), 'its flow does not declare that it emits to a');
@@ -132,25 +155,40 @@ t('it waits for a source that is down, and then for the events that the source h
   assert.equal(dataIn(topology), [1, 2, 3, 4, 5]);
 });
 
-const WINDOW = { name: 'w', topic: 'a', operators: [{ use: 'window', options: { tumbling: { sizeMs: 10_000 }, idleMs: 2000 } }, { use: 'map', options: { data: { count: 'data.count' } } }], to: 'counts' };
+const WINDOW = {
+  name: 'w',
+  topic: 'a',
+  operators: [
+    { use: 'window', options: { tumbling: { sizeMs: 10_000 }, idleMs: 2000 } },
+    { use: 'map', options: { data: { count: 'data.count' } } },
+  ],
+  to: 'counts',
+};
 
-for (const [outage, acknowledges, count] of [['fails', true, 2], ['is paused', true, 2], ['fails', false, 1]] as const) {
-  t(`idleMs ${acknowledges ? 'waits for' : 'ignores'} a source that ${outage}, with acknowledges: ${acknowledges}`, async () => {
-    const source = broker(acknowledges);
-    const topology = await open([source.pipeline, FEEDER, WINDOW]);
-    source.messages.push(at(1));
-    await topology.advance(500);
-    if (outage === 'fails') source.isDown = true;
-    else await topology.pause('ingest');
-    source.messages.push(at(2));
-    await topology.advance(65_000);
-    assert.is((await findings(topology, 'w')).includes('input-waits: idleMs has waited'), acknowledges);
-    source.isDown = false;
-    await topology.resume('ingest');
-    await topology.advance(45_000);
-    assert.equal(dataIn(topology, 'counts'), [{ count }]);
-    assert.not.match(await findings(topology, 'w'), 'input-waits');
-  });
+for (const [outage, acknowledges, count] of [
+  ['fails', true, 2],
+  ['is paused', true, 2],
+  ['fails', false, 1],
+] as const) {
+  t(
+    `idleMs ${acknowledges ? 'waits for' : 'ignores'} a source that ${outage}, with acknowledges: ${acknowledges}`,
+    async () => {
+      const source = broker(acknowledges);
+      const topology = await open([source.pipeline, FEEDER, WINDOW]);
+      source.messages.push(at(1));
+      await topology.advance(500);
+      if (outage === 'fails') source.isDown = true;
+      else await topology.pause('ingest');
+      source.messages.push(at(2));
+      await topology.advance(65_000);
+      assert.is((await findings(topology, 'w')).includes('input-waits: idleMs has waited'), acknowledges);
+      source.isDown = false;
+      await topology.resume('ingest');
+      await topology.advance(45_000);
+      assert.equal(dataIn(topology, 'counts'), [{ count }]);
+      assert.not.match(await findings(topology, 'w'), 'input-waits');
+    },
+  );
 }
 
 t('the topic of a merge that waits is not idle', async () => {
@@ -190,10 +228,40 @@ t('a start refuses settings that could lose or repeat an event', async () => {
 });
 
 t("a user's own generator called merge is left alone", async () => {
-  const own = defineGenerator({ name: 'merge', async *generate() { yield at(1); } });
-  const topology = await open([{ name: 'm', topic: 'out', propagator: 'memory', generator: 'merge' }], { plugins: [own] });
+  const own = defineGenerator({
+    name: 'merge',
+    async *generate() {
+      yield at(1);
+    },
+  });
+  const topology = await open([{ name: 'm', topic: 'out', propagator: 'memory', generator: 'merge' }], {
+    plugins: [own],
+  });
   await topology.advance(0);
   assert.equal(dataIn(topology), [1]);
+});
+
+t('without merge, lookup counts the events that miss their rows, and names the remedy once', async () => {
+  const lookup = { use: 'lookup', options: { table: { part: 'data', is: 'row' }, missing: 'drop' } };
+  const topology = await open([{ ...WINDOW, operators: [lookup] }]);
+  const warnings = () => topology.lines.filter((line) => line.includes('together with merge')).length;
+  await topology.publish('a', [at(1), at(2, 'row'), at(3)]);
+  assert.is(warnings(), 0);
+  for (const key of ['x', 'y']) await topology.publish('a', [at(5, 5, key), at(4, 'row', key)]);
+  assert.equal([warnings(), (await topology.statusOf('w')).withoutRow], [1, 3]);
+});
+
+t('without merge, late events are a finding while they are more than a hundredth of the recent ones', async () => {
+  const topology = await open([WINDOW]);
+  await topology.publish('a', [...Array.from({ length: 99 }, () => at(100)), at(1)]);
+  assert.is(await findings(topology, 'w'), '');
+  await topology.publish('a', at(2));
+  assert.match(
+    await findings(topology, 'w'),
+    'discards: operator window has discarded 2 of 101 recent events (late): raise',
+  );
+  await topology.advance(600_000);
+  assert.is(await findings(topology, 'w'), '');
 });
 
 const ensemble = { replicas: 1, clientPort: 0, inMemory: true };
@@ -202,7 +270,10 @@ t('a reload adds a merge together with its feeder, and renames it', async () => 
   const config = { ...BASE, ensemble, topics: { a: {}, b: {}, raw: {}, out: {} } };
   const runtime = await start({ config, log: () => {} });
   ends.push(() => runtime.close());
-  const reload = async (...pipelines: object[]) => runtime.pipelines.reload((await loadConfig({ inline: { ...config, pipelines }, env: {}, cwd: process.cwd() })).config);
+  const reload = async (...pipelines: object[]) =>
+    runtime.pipelines.reload(
+      (await loadConfig({ inline: { ...config, pipelines }, env: {}, cwd: process.cwd() })).config,
+    );
   const seen: unknown[] = [];
   runtime.pipelines.events('out').subscribe(({ data }) => seen.push(data));
   await runtime.publish('raw', at(1));

@@ -40,7 +40,8 @@ async function inTopology(partitions: number, paused: readonly string[], seconds
   const topology = await testTopology(configOf(partitions));
   ends.push(() => topology.close());
   for (const name of paused) await topology.pause(name);
-  for (let from = 0; from < SECONDS.length; from += secondsAtOnce) await topology.publish('events', SECONDS.slice(from, from + secondsAtOnce).flat());
+  for (let from = 0; from < SECONDS.length; from += secondsAtOnce)
+    await topology.publish('events', SECONDS.slice(from, from + secondsAtOnce).flat());
   // The readers first, so that they have every chance to run ahead.
   for (const name of paused.toReversed()) await topology.resume(name);
   await topology.advance(1000);
@@ -51,7 +52,11 @@ async function throughKills(partitions: number): Promise<ResultsOf> {
   const directory = makeTemporaryDirectory('nexmark');
   ends.push(() => directory.remove());
   const pipelines = [...pipelinesOf('q1').slice(0, 1), ...configOf(partitions).pipelines.slice(1)];
-  const config = { ...configOf(partitions), pipelines, ensemble: { replicas: 1, clientPort: 0, dataDir: join(directory.path, 'data') } };
+  const config = {
+    ...configOf(partitions),
+    pipelines,
+    ensemble: { replicas: 1, clientPort: 0, dataDir: join(directory.path, 'data') },
+  };
   const file = join(directory.path, 'threadkeeper.json');
   writeFileSync(file, JSON.stringify({ ...config, plugins: [testPlugin('dies-while-merging')] }));
   for (let kills = 0; kills < 2; kills += 1) {
@@ -61,7 +66,10 @@ async function throughKills(partitions: number): Promise<ResultsOf> {
   }
   const runtime = await start({ config, log });
   ends.push(() => runtime.close());
-  await eventually(() => runtime.pipelines.statusOf('source').generator === 'ended', { withinMs: 120_000, everyMs: 100 });
+  await eventually(() => runtime.pipelines.statusOf('source').generator === 'ended', {
+    withinMs: 120_000,
+    everyMs: 100,
+  });
   for (const { name } of pipelines) await runtime.catchUp(name);
   return async (query) => {
     const events: EventInit[] = [];
@@ -72,7 +80,12 @@ async function throughKills(partitions: number): Promise<ResultsOf> {
 
 const WAYS: Readonly<Record<string, (partitions: number) => Promise<ResultsOf>>> = {
   live: (partitions) => inTopology(partitions, [], 4),
-  'as a backlog': (partitions) => inTopology(partitions, configOf(partitions).pipelines.map(({ name }) => name), SECONDS.length),
+  'as a backlog': (partitions) =>
+    inTopology(
+      partitions,
+      configOf(partitions).pipelines.map(({ name }) => name),
+      SECONDS.length,
+    ),
   'with paused feeders': (partitions) => inTopology(partitions, ['feeder', 'q5-counts'], 20),
   'through kills': throughKills,
 };

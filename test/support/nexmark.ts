@@ -7,12 +7,16 @@ import type { EventInit } from '../../core/events/envelope/envelope.ts';
 const FOLDER = new URL('../../../examples/nexmark/', import.meta.url);
 const DIRECTORY = fileURLToPath(FOLDER);
 
-type Fields = Readonly<Record<'id' | 'seller' | 'category' | 'auction' | 'bidder' | 'price', number> & Record<'name' | 'state', string>>;
+type Fields = Readonly<
+  Record<'id' | 'seller' | 'category' | 'auction' | 'bidder' | 'price', number> & Record<'name' | 'state', string>
+>;
 type SiteEvent = EventInit & { readonly time: string; readonly data: Fields };
 type Row = Fields & { readonly ms: number };
 type Result = readonly [ms: number, data: unknown];
 
-const source: { eventsOf(seed: number, second: number): SiteEvent[] } = await import(new URL('source.mjs', FOLDER).href);
+const source: { eventsOf(seed: number, second: number): SiteEvent[] } = await import(
+  new URL('source.mjs', FOLDER).href
+);
 export const SECONDS = Array.from({ length: 60 }, (_, second) => source.eventsOf(1, second));
 const START_MS = Date.UTC(2020, 0, 1);
 /** Results are compared up to here. The later events close their windows. */
@@ -23,12 +27,17 @@ function rowsOf(type: string): readonly Row[] {
 }
 
 const [persons, auctions, bids] = [rowsOf('person'), rowsOf('auction'), rowsOf('bid')];
-const sales = auctions.flatMap((auction) => persons.filter(({ id }) => id === auction.seller).map((person) => ({ auction, person })));
+const sales = auctions.flatMap((auction) =>
+  persons.filter(({ id }) => id === auction.seller).map((person) => ({ auction, person })),
+);
 const starts = (...seconds: number[]) => seconds.map((second) => START_MS + second * 1000);
 const tenSeconds = (rows: readonly Row[], from: number) => rows.filter(({ ms }) => ms >= from && ms < from + 10_000);
 const bidOf = ({ auction, bidder, price }: Row) => ({ auction, bidder, price });
 const highest = (rows: readonly Row[]) => rows.toSorted((a, b) => b.price - a.price).slice(0, 1);
-const saleOf = ({ auction, person }: (typeof sales)[number]): Result => [auction.ms, { name: person.name, auction: auction.id }];
+const saleOf = ({ auction, person }: (typeof sales)[number]): Result => [
+  auction.ms,
+  { name: person.name, auction: auction.id },
+];
 
 function windowOf(key: unknown, from: number, to: number, values: object): Result {
   return [to, { key: String(key), start: new Date(from).toISOString(), end: new Date(to).toISOString(), ...values }];
@@ -38,11 +47,16 @@ function meanPrice(category: number, from: number): Result {
   const won = tenSeconds(auctions, from)
     .filter((auction) => auction.category === category)
     .flatMap(({ id, ms }) => highest(bids.filter((bid) => bid.auction === id && bid.ms <= ms + 3000)));
-  return windowOf(category, from, from + 10_000, { price: won.reduce((sum, { price }) => sum + price, 0) / won.length });
+  return windowOf(category, from, from + 10_000, {
+    price: won.reduce((sum, { price }) => sum + price, 0) / won.length,
+  });
 }
 
 function hottest(from: number): Result {
-  const counts = auctions.map(({ id }) => ({ auction: String(id), bids: tenSeconds(bids, from).filter(({ auction }) => auction === id).length }));
+  const counts = auctions.map(({ id }) => ({
+    auction: String(id),
+    bids: tenSeconds(bids, from).filter(({ auction }) => auction === id).length,
+  }));
   const [top = {}] = counts.sort((a, b) => b.bids - a.bids || (a.auction < b.auction ? -1 : 1));
   return windowOf('window', from, from + 5000, top);
 }
@@ -59,11 +73,17 @@ function sessionsOf({ id }: Row): Result[] {
 
 const ANSWERS: Readonly<Record<string, readonly Result[]>> = {
   q1: bids.map((bid) => [bid.ms, { ...bidOf(bid), price: Math.round(bid.price * 0.908) }]),
-  q2: bids.filter(({ auction }) => [7, 20, 41, 63].includes(auction)).map(({ ms, auction, price }) => [ms, { auction, price }]),
-  q3: sales.filter(({ auction, person }) => auction.category === 1 && ['OR', 'ID', 'CA'].includes(person.state)).map(saleOf),
+  q2: bids
+    .filter(({ auction }) => [7, 20, 41, 63].includes(auction))
+    .map(({ ms, auction, price }) => [ms, { auction, price }]),
+  q3: sales
+    .filter(({ auction, person }) => auction.category === 1 && ['OR', 'ID', 'CA'].includes(person.state))
+    .map(saleOf),
   q4: starts(0, 10, 20).flatMap((from) => [0, 1, 2].map((category) => meanPrice(category, from))),
   q5: starts(-5, 0, 5, 10, 15, 20, 25).map(hottest),
-  q7: starts(0, 10, 20).map((from) => windowOf('bid', from, from + 10_000, { bid: highest(tenSeconds(bids, from)).map(bidOf)[0] })),
+  q7: starts(0, 10, 20).map((from) =>
+    windowOf('bid', from, from + 10_000, { bid: highest(tenSeconds(bids, from)).map(bidOf)[0] }),
+  ),
   q8: sales.filter(({ auction, person }) => auction.ms - person.ms <= 10_000).map(saleOf),
   q11: persons.flatMap(sessionsOf),
   q13: bids.map(({ ms, price, auction }) => [ms, { price, category: auctions[auction]?.category }]),
@@ -86,5 +106,7 @@ export function foundLines(events: readonly EventInit[]): readonly string[] {
 /** The pipelines of a query's rc file, in the order of the flow: its source, its own, and the one that prints. */
 export function pipelinesOf(query: string): readonly { readonly name: string; readonly topic: string }[] {
   const text = readFileSync(new URL(`${query}.json`, FOLDER), 'utf8');
-  return JSON.parse(text, (_, value) => (typeof value === 'string' && value.startsWith('./') ? DIRECTORY + value.slice(2) : value)).pipelines;
+  return JSON.parse(text, (_, value) =>
+    typeof value === 'string' && value.startsWith('./') ? DIRECTORY + value.slice(2) : value,
+  ).pipelines;
 }

@@ -14,11 +14,11 @@ export const BUILT_IN_FLOWS = new Map<string, (options: Options) => StepFlow>([
   ['forward', ({ topic }) => ({ outputs: outputs(topic, 'topic', 'all') })],
   ['join', discarding],
   ['lookup', (options) => ({ ...discarding(options), passesAll: true })],
-  ['map', () => ({ passesAll: true, reshapes: true })],
+  ['map', mapping],
   ['route', routing],
   ['split', () => ({ reshapes: true })],
   ['tee', copying],
-  ['window', discarding],
+  ['window', (options) => ({ ...discarding(options), timeFrom: 'window-end' })],
 
   ['cron', scheduled],
   ['file-tail', keyed],
@@ -29,6 +29,10 @@ export const BUILT_IN_FLOWS = new Map<string, (options: Options) => StepFlow>([
   ['topic-replay', () => ({ needs: 'eventLog' })],
   ['znode-watch', () => ({ needs: 'tree' })],
 ]);
+
+function mapping({ key, time }: Options): StepFlow {
+  return { passesAll: true, reshapes: true, rekeys: key != null, ...(time != null && { timeFrom: 'part' }) };
+}
 
 function keyed({ key }: Options): StepFlow {
   return { keyedBy: textsIn(key)[0] ?? null };
@@ -60,6 +64,7 @@ function replaying(options: Options): StepFlow {
 function discarding({ by, discarded, late }: Options): StepFlow {
   return {
     stateBy: textsIn(by),
+    needsOrder: true,
     outputs: [...outputs(discarded, 'discarded', 'discarded'), ...outputs(late, 'late', 'discarded')],
   };
 }

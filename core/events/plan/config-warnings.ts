@@ -19,6 +19,7 @@ import {
   sideOutputsOf,
   topicsOf,
 } from './config-shape.ts';
+import { type OrderWarning, orderWarnings } from './order-warnings.ts';
 
 type WarningCode =
   | 'unfed-topic'
@@ -28,6 +29,7 @@ type WarningCode =
   | 'endless-circle'
   | 'dead-letter-circle'
   | 'not-partitioned'
+  | OrderWarning['code']
   | 'taken-port';
 
 interface ConfigWarning {
@@ -50,6 +52,7 @@ export function flowWarnings(
     ...circles(pipelines, 'endless-circle'),
     ...circles(pipelines, 'dead-letter-circle'),
     ...pipelines.flatMap((pipeline) => notPartitioned(pipeline, pipelines)),
+    ...orderWarnings(pipelines),
   ];
 }
 

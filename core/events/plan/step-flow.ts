@@ -19,6 +19,12 @@ export interface StepFlow {
   readonly stateBy?: readonly string[];
   /** For operators: the parts of its output may have other names than those of its input. Default false. */
   readonly reshapes?: boolean;
+  /** @internal For operators: its result depends on the order of the events' times. */
+  readonly needsOrder?: boolean;
+  /** @internal For operators: its output has another key than its input. */
+  readonly rekeys?: boolean;
+  /** @internal For operators: where the time of its output comes from. Default: from its input. */
+  readonly timeFrom?: 'window-end' | 'part';
   /** For generators: the part of an event that becomes its key, such as `data.user`. Null: its events have no key. */
   readonly keyedBy?: string | null;
   /** @internal For `merge`: the topics that it reads, each with the part that becomes the key. */

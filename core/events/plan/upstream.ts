@@ -16,7 +16,8 @@ export interface Feeder<Pipeline> {
 const declaredTopics = new WeakMap<PipelineShape, readonly string[]>();
 
 export function declaredTopicsOf(pipeline: PipelineShape): readonly string[] {
-  const topics = declaredTopics.get(pipeline) ?? [...outputsOf(pipeline), ...sideOutputsOf(pipeline)].map(({ topic }) => topic);
+  const topics =
+    declaredTopics.get(pipeline) ?? [...outputsOf(pipeline), ...sideOutputsOf(pipeline)].map(({ topic }) => topic);
   declaredTopics.set(pipeline, topics);
   return topics;
 }

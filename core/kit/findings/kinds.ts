@@ -283,6 +283,12 @@ export const FINDING_KINDS = {
     means: 'Stored work names a limiter that was removed.',
     advice: 'Add the limiter to your configuration again.',
   },
+  discards: {
+    level: 'warn',
+    label: 'Events discarded',
+    means: "An operator has discarded more than a hundredth of its pipeline's events in the last five to ten minutes.",
+    advice: "Follow the advice for its cause. To keep such events, name a topic in the operator's option `discarded`.",
+  },
   'input-waits': {
     level: 'warn',
     label: 'Waiting for input',

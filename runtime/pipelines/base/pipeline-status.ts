@@ -112,6 +112,8 @@ export interface HealthSigns {
   readonly waitingLetters?: { readonly keys: number; readonly cause: string };
   /** Why its merge or its `idleMs` has waited for long. */
   readonly inputWait?: string;
+  /** Which operator discards many events, and what to do. */
+  readonly discarding?: string;
   readonly heldSchedules?: readonly HeldSchedule[];
   /** In a pause: how long ago a schedule was first due. */
   readonly missedTimeAgoMs?: number;
@@ -189,6 +191,8 @@ export interface PipelineStatus extends SinkStatus {
    * handled. Absent without operators.
    */
   readonly discarded?: Readonly<Record<string, number>>;
+  /** Events for which `lookup` found no row. They also count as handled. Absent instead of 0. */
+  readonly withoutRow?: number;
   /** Poison events dropped without a dead letter. */
   readonly skipped: number;
   /** Events that expired before they started. */

@@ -148,8 +148,13 @@ function tasksNote({ tasks, signs }: PipelineStatus): string | null {
   return `tasks: ${tasks.running} running, ${tasks.failed} failed, ${requests}${waiting}`;
 }
 
-/** A line such as `clicks: its operators discarded 7 events: 6 lines, 1 too-early`; none if they discarded nothing. */
-export function discardLines(name: string, flows: readonly Pick<PipelineStatus, 'discarded'>[]): readonly string[] {
+/** A line such as `clicks: its operators discarded 7 events: 6 lines, 1 too-early`, and one for events without a row, if any. */
+export function discardLines(
+  name: string,
+  flows: readonly Pick<PipelineStatus, 'discarded' | 'withoutRow'>[],
+): readonly string[] {
+  const withoutRow = flows.reduce((sum, flow) => sum + (flow.withoutRow ?? 0), 0);
+  const ofLookup = withoutRow === 0 ? [] : [`${name}: lookup found no row for ${withoutRow} of its events`];
   const counts = new Map<string, number>();
   for (const [cause, count] of flows.flatMap(({ discarded = {} }) => Object.entries(discarded))) {
     counts.set(cause, (counts.get(cause) ?? 0) + count);
@@ -157,8 +162,8 @@ export function discardLines(name: string, flows: readonly Pick<PipelineStatus, 
   const total = [...counts.values()].reduce((sum, count) => sum + count, 0);
   const causes = [...counts].map(([cause, count]) => `${count} ${cause}`).join(', ');
   return total === 0
-    ? []
-    : [`${name}: its operators discarded ${total} ${total === 1 ? 'event' : 'events'}: ${causes}`];
+    ? ofLookup
+    : [`${name}: its operators discarded ${total} ${total === 1 ? 'event' : 'events'}: ${causes}`, ...ofLookup];
 }
 
 /** The number of events that a pipeline still has to handle: each process reports that of its own partitions. Null: unknown. */

@@ -49,6 +49,7 @@ function* ofGenerator({ generator, generatorProblem, stall }: PipelineStatus): P
 
 function* ofStreams({ signs = {} }: PipelineStatus): Problems {
   if (signs.inputWait !== undefined) yield ['input-waits', signs.inputWait];
+  if (signs.discarding !== undefined) yield ['discards', signs.discarding];
 }
 
 function* ofLimits({

@@ -3,19 +3,30 @@
  * process and survive reloads.
  */
 
+import { DiscardRate } from '../../../../core/events/operators/discard-rate.ts';
 import type { ChainDiscard } from '../../../../core/hooks/operator-chain.ts';
-import type { PluginLog } from '../../../../core/hooks/steps.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
 import type { PipelineStatus } from '../../base/pipeline-status.ts';
 
 /** Causes become labels of metrics. Beyond this many in one pipeline, new ones count as `other`. */
 const CAUSES_MAX = 32;
 
+export interface BatchCounts {
+  readonly events: number;
+  readonly discards: readonly ChainDiscard[];
+  readonly withoutRow: number;
+}
+
 export class Discards {
+  readonly #rate = new DiscardRate();
+  #withoutRow = 0;
   readonly #byCause = new Map<string, number>();
   readonly #logged = new Set<string>();
 
   /** Call it once the batch is committed: a batch that runs again must not count twice. */
-  add(discards: readonly ChainDiscard[], log: PluginLog): void {
+  add({ events, discards, withoutRow }: BatchCounts, { log, clock }: Seams): void {
+    this.#rate.add(events, discards, clock.elapsedMs());
+    this.#withoutRow += withoutRow;
     for (const { operator, cause, detail } of discards) {
       const name = this.#byCause.has(cause) || this.#byCause.size < CAUSES_MAX ? cause : 'other';
       this.#byCause.set(name, (this.#byCause.get(name) ?? 0) + 1);
@@ -25,8 +36,14 @@ export class Discards {
     }
   }
 
-  applyTo(status: PipelineStatus): PipelineStatus {
-    return { ...status, discarded: Object.fromEntries(this.#byCause) };
+  applyTo(status: PipelineStatus, elapsedMs: number): PipelineStatus {
+    const discarding = this.#rate.problemAt(elapsedMs);
+    return {
+      ...status,
+      discarded: Object.fromEntries(this.#byCause),
+      ...(this.#withoutRow > 0 && { withoutRow: this.#withoutRow }),
+      ...(discarding !== null && { signs: { ...status.signs, discarding } }),
+    };
   }
 }
 

@@ -50,7 +50,7 @@ import { changesOf, OperatorStates } from '../../base/state/operator-states.ts';
 import type { StateTopic } from '../../base/state/state-topic.ts';
 import type { Topics } from '../../base/topics/topics.ts';
 import type { Limiters } from '../limiters.ts';
-import { Discards, type DiscardsByPipeline } from './discards.ts';
+import { type BatchCounts, Discards, type DiscardsByPipeline } from './discards.ts';
 import { HandlerStage, pastOperators, type StageResult } from './handler-stage.ts';
 import { TickGate } from './tick-gate.ts';
 
@@ -67,6 +67,8 @@ interface OperatorRunnerOptions {
   readonly states: OperatorStates;
   readonly changeLog: StateTopic | null;
   readonly discards: Discards;
+  /** How often `lookup` has found no row for the event that is being applied. */
+  readonly misses: { count: number };
   readonly isSourceDown: () => Promise<boolean>;
   /** Handles what passes the last operator; null: it goes to the topic `to`. */
   readonly stage: HandlerStage | null;
@@ -83,6 +85,7 @@ interface OperatorRunnerOptions {
 /** What one batch or tick has produced so far. */
 interface BatchOutput {
   readonly discards: ChainDiscard[];
+  withoutRow: number;
   /** The events that led to a discard, as `partition/offset`. */
   readonly unhandled: Set<string>;
   readonly states: Map<number, PartitionState>;
@@ -302,6 +305,7 @@ class OperatorRunner implements HandlerRunner {
     const { state, replyId, output, roomMax } = options;
     const undo = state.savepoint();
     const changedBefore = state.changedKeys;
+    this.#options.misses.count = 0;
     try {
       const outputs = act();
       const size = sizeOf(output) + outputs.length + (output.states.has(state.partition) ? 0 : state.changedKeys);
@@ -311,6 +315,7 @@ class OperatorRunner implements HandlerRunner {
       }
       if (outputs.length > 0 || state.changedKeys > changedBefore) this.#take(outputs, options);
       if (replyId !== undefined && !outputs.some(isPassed)) output.replies.push(filtered(replyId, outputs));
+      output.withoutRow += this.#options.misses.count;
       return 'applied';
     } catch (error) {
       undo();
@@ -368,7 +373,11 @@ class OperatorRunner implements HandlerRunner {
       events,
       result: { ...result, events: published, replies: [...output.replies, ...(result.replies ?? [])] },
       batch: {
-        staged: this.#staged([...states.values()], output.discards),
+        staged: this.#staged([...states.values()], {
+          events: events.length,
+          discards: output.discards,
+          withoutRow: output.withoutRow,
+        }),
         unhandled: output.unhandled.size,
         letters,
         skipped,
@@ -376,13 +385,13 @@ class OperatorRunner implements HandlerRunner {
     };
   }
 
-  #staged(states: readonly PartitionState[], discards: readonly ChainDiscard[]) {
+  #staged(states: readonly PartitionState[], counts: BatchCounts) {
     const partitions = states.map(({ partition }) => partition);
     return {
       partitions,
       committed: () => {
         for (const state of states) state.commit();
-        this.#options.discards.add(discards, this.#options.seams.log);
+        this.#options.discards.add(counts, this.#options.seams);
       },
       aborted: (why: 'refused' | 'fenced') => {
         this.#rollbacks += 1;
@@ -410,7 +419,7 @@ class OperatorRunner implements HandlerRunner {
 }
 
 function emptyOutput(): BatchOutput {
-  return { states: new Map(), emitted: [], passed: [], replies: [], discards: [], unhandled: new Set() };
+  return { states: new Map(), emitted: [], passed: [], replies: [], discards: [], withoutRow: 0, unhandled: new Set() };
 }
 
 function isPassed({ topic, discard }: ChainOutput): boolean {
@@ -468,9 +477,13 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
   const { seams, topics } = services;
   const closing = sharedAbort();
   const links: ChainLink[] = [];
+  const misses = { count: 0 };
+  const onMissingRow = (): void => {
+    misses.count += 1;
+  };
   for (const step of checked.operators) {
     const { name, plugin, recipe } = step;
-    const operator = await makeStep(step, 'operator', context);
+    const operator = await makeStep(step, 'operator', { ...context, onMissingRow });
     links.push({ name, plugin, operator, isStateless: recipe.stateless === true });
   }
   const log = subscription.isTransactional ? topics.get(stateTopicOf(storedName)) : undefined;
@@ -490,6 +503,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
         : new OperatorStates({ operators: loggedNames(links), subscription, changeLog, signal: closing.signal }),
     changeLog,
     discards,
+    misses,
     isSourceDown: parts.isSourceDown,
     stage: await makeStage(parts, services, closing.signal),
     to,

@@ -72,4 +72,17 @@ joins('passes on events of neither side unchanged', async () => {
   assert.is(bench.feed({ type: 'other', data: 1 })[0]?.event.type, 'other');
 });
 
+joins('an event reads none of the waiting events that it does not match, and perKeyMax still holds', async () => {
+  const bench = await operatorBench(join, { ...SIDES, perKeyMax: 1200 });
+  const range = bench.state.range.bind(bench.state);
+  let read = 0;
+  bench.state.range = (...bounds) => {
+    read += range(...bounds).length;
+    return range(...bounds);
+  };
+  for (let at = 0; at < 1200; at += 1) bench.feed(order(0, at, 'a'), order(0, at), order(0, at, 'z'));
+  assert.is(read, 0);
+  assert.throws(() => bench.feed(order(0, 'one more')), /1200 events of "k" already wait/);
+});
+
 joins.run();

@@ -1,0 +1,63 @@
+/** Warns where `window`, `join` or `lookup` get events in an order that depends on speed, or with the times of other windows' ends. */
+
+import { flowOf, type PipelineShape, type StepShape } from './config-shape.ts';
+import { type Feeder, feedersOf, upstreamOf } from './upstream.ts';
+
+export interface OrderWarning {
+  readonly code: 'unordered-input' | 'window-time';
+  readonly key: string;
+  readonly message: string;
+}
+
+type Feeders = readonly Feeder<PipelineShape>[];
+
+const WINDOW_TIME =
+  'it gets the results of another window, whose times are their ends, so each may count in the next window: add { "use": "map", "options": { "time": "data.start" } } after the first window';
+
+export function orderWarnings(pipelines: readonly PipelineShape[]): readonly OrderWarning[] {
+  const feeders = feedersOf(pipelines);
+  const warnings: OrderWarning[] = [];
+  for (const [index, { topic, operators }] of pipelines.entries()) {
+    for (const [at, operator] of operators.entries()) {
+      const key = `pipelines[${index}].operators[${at}]`;
+      const { needsOrder, timeFrom } = flowOf(operator);
+      const cause = needsOrder ? disorderOf(feeders, topic) : null;
+      if (cause !== null) {
+        const message = `${cause}, so on a backlog ${operator.use} may get events out of order: use the generator merge for that`;
+        warnings.push({ code: 'unordered-input', key, message });
+      }
+      if (timeFrom === 'window-end' && hasWindowEnds(feeders, [topic], operators.slice(0, at)))
+        warnings.push({ code: 'window-time', key, message: WINDOW_TIME });
+    }
+  }
+  return warnings;
+}
+
+/** It also looks before a merge, which does not sort within a partition. */
+function disorderOf(feeders: Feeders, topic: string): string | null {
+  const upstream = upstreamOf(feeders, [topic]);
+  for (const one of new Set([topic, ...upstream.flatMap(({ reads }) => reads)])) {
+    const writers = upstream.flatMap(({ kind, writes, pipeline }) =>
+      kind === 'reader' && writes.includes(one) ? pipeline : [],
+    );
+    if (writers.length > 1)
+      return `pipelines ${writers.map(({ name }) => name).join(' and ')} bring events together in topic ${one}`;
+    const rekeying = writers.find(({ operators }) => operators.some((step) => flowOf(step).rekeys));
+    if (rekeying !== undefined) return `pipeline ${rekeying.name} changes the keys for topic ${one}`;
+  }
+  return null;
+}
+
+/** Whether events of these topics may have a window's end as their time, after these operators. */
+function hasWindowEnds(feeders: Feeders, topics: readonly string[], operators: readonly StepShape[]): boolean {
+  const last = operators.map((step) => flowOf(step).timeFrom).findLast((from) => from !== undefined);
+  if (last !== undefined) return last === 'window-end';
+  // Other outputs than `to` leave before the last operator.
+  const writers = feeders.filter(({ kind, pipeline }) =>
+    topics.includes((kind === 'reader' ? pipeline.to : pipeline.topic) ?? ''),
+  );
+  const others = feeders.filter((one) => !writers.includes(one));
+  return writers.some(({ kind, reads, pipeline }) =>
+    hasWindowEnds(others, reads, kind === 'reader' ? pipeline.operators : []),
+  );
+}
