@@ -271,9 +271,9 @@ t('a reload adds a merge together with its feeder, and renames it', async () => 
   const runtime = await start({ config, log: () => {} });
   ends.push(() => runtime.close());
   const reload = async (...pipelines: object[]) =>
-    runtime.pipelines.reload(
-      (await loadConfig({ inline: { ...config, pipelines }, env: {}, cwd: process.cwd() })).config,
-    );
+    runtime.pipelines.reload({
+      wanted: (await loadConfig({ inline: { ...config, pipelines }, env: {}, cwd: process.cwd() })).config,
+    });
   const seen: unknown[] = [];
   runtime.pipelines.events('out').subscribe(({ data }) => seen.push(data));
   await runtime.publish('raw', at(1));
