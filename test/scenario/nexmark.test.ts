@@ -20,6 +20,8 @@ t.after.each(async () => {
 });
 
 const ownOf = (query: string) => pipelinesOf(query).slice(1, -1);
+/** Real processes are costly, so they run one query of each kind: a window over windows, a join, and a new key. */
+const KILLED = ['q5', 'q8', 'q11'];
 const FEEDER = { name: 'feeder', topic: 'new-auctions', operators: [{ use: 'map' }], to: 'auctions' };
 const TOPICS = { person: 'persons', auction: 'new-auctions', bid: 'bids' };
 const rules = Object.entries(TOPICS).map(([is, to]) => ({ where: { part: 'type', is }, to }));
@@ -51,7 +53,7 @@ async function inTopology(partitions: number, paused: readonly string[], seconds
 async function throughKills(partitions: number): Promise<ResultsOf> {
   const directory = makeTemporaryDirectory('nexmark');
   ends.push(() => directory.remove());
-  const pipelines = [...pipelinesOf('q1').slice(0, 1), ...configOf(partitions).pipelines.slice(1)];
+  const pipelines = [...pipelinesOf('q1').slice(0, 1), FEEDER, ...KILLED.flatMap(ownOf)];
   const config = {
     ...configOf(partitions),
     pipelines,
@@ -92,9 +94,9 @@ const WAYS: Readonly<Record<string, (partitions: number) => Promise<ResultsOf>>>
 
 for (const [way, run] of Object.entries(WAYS)) {
   for (const partitions of [1, 4]) {
-    t(`all queries are exact ${way}, with partitions: ${partitions}`, async () => {
+    t(`the queries are exact ${way}, with partitions: ${partitions}`, async () => {
       const resultsOf = await run(partitions);
-      for (const query of QUERIES) {
+      for (const query of run === throughKills ? KILLED : QUERIES) {
         assert.ok(expectedLines(query).length >= 3, query);
         assert.equal(foundLines(await resultsOf(query)), expectedLines(query), query);
       }
