@@ -280,7 +280,7 @@ t('a reload adds a merge together with its feeder, and renames it', async () => 
   await runtime.publish('b', at(2));
   await reload(MERGE, { ...FEEDER, name: 'z' });
   await runtime.catchUp('m');
-  await reload({ ...MERGE, name: 'n', formerly: ['m'] }, { ...FEEDER, name: 'z' });
+  await reload({ ...MERGE, name: 'n', formerly: 'm' }, { ...FEEDER, name: 'z' });
   await runtime.publish('b', at(3));
   await eventually(() => seen.length >= 3);
   assert.equal(seen, [1, 2, 3]);

@@ -201,6 +201,7 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
   const pipelines = checked.map(withFlows).map((one, _, all) => withScheduleWarnings(withSiblings(one, all), all));
   const topics = checkedTopics(appliedConfig(config, { pipelines }), checked, propagators);
   const ofMerges = pipelines.flatMap((one) => {
+    if (one.generator === null) return [];
     const at = config.pipelines.findIndex(({ name }) => name === one.config.name);
     return mergeProblems(one, topics).map((problem) => ({
       ...problem,
