@@ -91,6 +91,11 @@ export class Feeders {
 
   /** Whether silence in the pipeline's topic may be due to a source that is down. */
   async isSourceDown({ name, topic, operators }: PipelineConfig): Promise<boolean> {
+    // Each tick asks, and a test may advance by days.
+    if (!this.#host.checked.pipelines.some(({ config }) => mayBringOldEvents(config))) {
+      this.noteWait(name, 'idle', null);
+      return false;
+    }
     // Asking other processes takes writes, each second. An operator may also tick for other reasons.
     const hasIdleMs = operators.some(({ options }) => fieldOf(options, 'idleMs') != null);
     const sources = upstreamOf(this.all(), [topic]).filter(
