@@ -1,6 +1,6 @@
 /**
- * Tells a call that waits for something real from one that the test holds back with a promise of its own. Real time is wasted on the
- * latter. We cannot see what a promise waits for, so any real work in the process counts for every call.
+ * Looks for real work in the process. We cannot see what a promise waits for, so any such work counts for every call. Finding none
+ * proves nothing, because Node.js does not list what is unref'd: held-calls.ts decides then.
  */
 
 import { type AsyncHook, createHook } from 'node:async_hooks';

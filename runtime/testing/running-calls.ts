@@ -5,7 +5,7 @@
  *     the call                                   the clock
  *     waits for the virtual clock                moves. It reports which call begins a wait
  *     has outlasted its timeout in real time     moves, so that the call times out as it would in an app
- *     is held back by the test (real-work.ts)    moves in `advance`
+ *     is held back by the test (held-calls.ts)   moves in `advance`
  *     has outlasted `realWaitMs`: it hangs       moves. Its pipeline gets no more real time, until the test gives it new work or that
  *                                                call ends after all
  */
@@ -16,32 +16,30 @@ import type { StartTimer } from '../events/shared/seams.ts';
 import { monotonicMs } from '../kit/clock.ts';
 import { untilAborted } from '../kit/race-abort.ts';
 import { sharedAbort } from '../kit/shared-abort.ts';
+import { HeldCalls, type QuietCall } from './held-calls.ts';
 import { RealWork } from './real-work.ts';
 import { type VirtualClock, waitObserversOf } from './virtual-clock.ts';
 
 /** If a pause of 1 ms takes longer, the machine held up the process, and that is not the handler's time. */
 const PAUSE_MAX_MS = 50;
 const REAL_WAIT_MS = 1000;
-/** A test that has not awaited its `advance` has this many pauses to let a call go. */
-const HELD_PAUSES = 10;
 /** A pipeline hangs too once timeouts in a row have taken this many times `realWaitMs`. A virtual day may have thousands. */
 const TIMEOUTS_FACTOR = 3;
 
-interface Call {
-  /** Names its pipeline or its consumer. */
-  readonly owner: string;
+interface Call extends QuietCall {
+  /** In virtual time. */
+  readonly startedMs: number;
   readonly signal: AbortSignal | undefined;
   /** How many of its waits on the virtual clock are pending. */
   waits: number;
   waitedMs: number;
-  /** The pauses in a row after which nothing real was under way. */
-  quietPauses: number;
   /** The virtual time at which it has outlasted its timeout, and the move that was waiting for it. */
   overrun: { readonly atMs: number; readonly move: Move } | null;
 }
 
 /** One call of `advance`. */
 interface Move {
+  readonly ms: number;
   readonly isDone: () => boolean;
   /** A move to a result has no end. It would time out a held call that the test is about to let go. */
   readonly skipsHeldCalls: boolean;
@@ -57,6 +55,7 @@ export class RunningCalls {
   readonly #onHang: (owner: string, what: string) => void;
   /** Null if the test has said how long to wait. */
   readonly #realWork: RealWork | null;
+  readonly #held: HeldCalls;
   readonly #onSameClock: Set<RunningCalls>;
   readonly #calls = new Set<Call>();
   /** By owner: the call that has used up its time. */
@@ -70,6 +69,7 @@ export class RunningCalls {
     this.#clock = clock;
     this.#realWaitMs = realWaitMs ?? REAL_WAIT_MS;
     this.#realWork = realWaitMs === undefined ? new RealWork(() => this.isInside) : null;
+    this.#held = new HeldCalls(this.#realWaitMs);
     this.#onHang = onHang;
     this.#onSameClock = (byClock.get(clock) ?? new Set()).add(this);
     byClock.set(clock, this.#onSameClock);
@@ -87,13 +87,15 @@ export class RunningCalls {
   };
 
   async track<Result>(owner: string, signal: AbortSignal | undefined, act: () => Result): Promise<Awaited<Result>> {
-    const call: Call = { owner, signal, waits: 0, waitedMs: 0, quietPauses: 0, overrun: null };
+    const startedMs = this.#clock.elapsedMs();
+    const call: Call = { owner, signal, startedMs, waits: 0, waitedMs: 0, quietPauses: 0, quietMs: 0, overrun: null };
     this.#calls.add(call);
     try {
       return await this.#current.run(call, act);
     } finally {
       this.#calls.delete(call);
       if (this.#hanging.get(owner) === call && !signal?.aborted) this.#hanging.delete(owner);
+      if (!signal?.aborted) this.#held.onEnded(call);
       if (call.waitedMs > 0 && call.overrun === null) this.#timedOutMs.delete(owner);
       // The clock has stood still for a slower call, which must not save this one from its timeout.
       if (signal && call.overrun?.atMs === this.#clock.elapsedMs())
@@ -105,15 +107,18 @@ export class RunningCalls {
   forgetHangs(): void {
     if (this.isInside) return;
     this.#timedOutMs.clear();
-    if (this.#hanging.size === 0) return;
-    for (const call of this.#calls) if (this.#hanging.has(call.owner) && call.signal?.aborted) this.#calls.delete(call);
+    for (const call of this.#calls) {
+      const hasHung = this.#hanging.has(call.owner) || this.#held.hasHadItsTime(call, this.#timeoutMsOf(call));
+      if (hasHung && call.signal?.aborted) this.#calls.delete(call);
+    }
     this.#hanging.clear();
+    this.#held.onChange();
   }
 
   /** Advances the clock by `ms` or until `isDone`, but not while a call waits for something real. */
   async advance(ms: number, isDone?: () => boolean): Promise<void> {
     const ending = sharedAbort();
-    const move = { isDone: isDone ?? (() => false), skipsHeldCalls: isDone === undefined, ended: ending.signal };
+    const move = { ms, isDone: isDone ?? (() => false), skipsHeldCalls: isDone === undefined, ended: ending.signal };
     // The caller may itself be a handler.
     const endWait = this.#onWait();
     try {
@@ -154,12 +159,17 @@ export class RunningCalls {
     return leftMs;
   }
 
-  #awaited({ skipsHeldCalls }: Move): Call[] {
+  #awaited(move: Move): Call[] {
     const awaited = [...this.#calls]
       .filter(({ waits, owner }) => waits === 0 && !this.#hanging.has(owner))
       .filter(({ waitedMs, overrun }) => waitedMs < this.#realWaitMs && overrun === null);
-    const seemHeld = awaited.length > 0 && awaited.every(({ quietPauses }) => quietPauses >= HELD_PAUSES);
-    return skipsHeldCalls && seemHeld && this.#isQuiet ? [] : awaited;
+    const seemHeld = awaited.length > 0 && awaited.every((call) => this.#seemsHeld(call, move));
+    return move.skipsHeldCalls && seemHeld && this.#isQuiet ? [] : awaited;
+  }
+
+  #seemsHeld(call: Call, move: Move): boolean {
+    const ms = this.#timeoutMsOf(call);
+    return this.#held.seemsHeld(call, { ms, isInMove: call.startedMs + ms <= this.#clock.elapsedMs() + move.ms });
   }
 
   get #isQuiet(): boolean {
@@ -171,13 +181,17 @@ export class RunningCalls {
     const before = this.#awaited(move).map((call) => ({ call, waitedMs: call.waitedMs }));
     const startedMs = monotonicMs();
     await pause(1);
-    const isQuiet = this.#isQuiet;
+    const waiting = before.filter(({ call }) => this.#calls.has(call) && call.overrun === null);
+    if (move.skipsHeldCalls && this.#isQuiet) {
+      const calls = waiting.map(({ call }) => call);
+      return this.#held.onQuietPause(calls, countedSince(startedMs));
+    }
     /** By owner, because calls that time out together have taken the same time. */
     const timedOut = new Map<string, Call>();
-    for (const { call, waitedMs } of before.filter(({ call }) => this.#calls.has(call) && call.overrun === null)) {
+    for (const { call, waitedMs } of waiting) {
       // Concurrent requests wait during the same time.
       call.waitedMs = Math.max(call.waitedMs, waitedMs + countedSince(waitedMs === 0 ? startedMs : lastPauseMs));
-      call.quietPauses = isQuiet ? call.quietPauses + 1 : 0;
+      call.quietPauses = 0;
       if (call.waitedMs >= this.#timeoutMsOf(call)) {
         call.overrun = { atMs: this.#clock.elapsedMs(), move };
         timedOut.set(call.owner, call);
@@ -201,6 +215,7 @@ export class RunningCalls {
   #noteHang(call: Call, what: string): void {
     this.#hanging.set(call.owner, call);
     this.#realWork?.onHang();
+    this.#held.onHang(call.owner);
     this.#onHang(call.owner, what);
   }
 
