@@ -159,11 +159,19 @@ function contentOf(level: WrittenLine['level'], first: unknown, rest: readonly u
 /** Puts values into the placeholders of a message. */
 function fillIn(message: string, values: readonly unknown[]): { readonly text: string; readonly used: number } {
   let used = 0;
-  const text = message.replace(PLACEHOLDERS, (placeholder) => {
+  const text = message.replace(PLACEHOLDERS, (placeholder, at: number) => {
     if (placeholder === '%%') return '%';
-    return used < values.length ? textOf(values[used++]) : placeholder;
+    return used < values.length && takesValue(message, at, values[used]) ? textOf(values[used++]) : placeholder;
   });
   return { text: used === 0 ? message : text, used };
+}
+
+/** `5%off` and `LIKE '%size'` only seem to have a placeholder. `%dms` has one, but not for the line's fields or its error. */
+function takesValue(message: string, at: number, value: unknown): boolean {
+  const followsNumber = /\d/.test(message.charAt(at - 1));
+  const beginsWord = /[\p{L}\d]/u.test(message.charAt(at + '%s'.length));
+  if (isFields(value) || isError(value)) return !followsNumber && !beginsWord;
+  return !(followsNumber && beginsWord);
 }
 
 function textOf(value: unknown): string {

@@ -47,7 +47,7 @@ export function plainField(field: unknown): unknown {
     if (size > valuesLeft || parents.length >= DEPTH_MAX) return '[too large]';
     valuesLeft -= size;
     const path = [...parents, value];
-    if (Array.isArray(shown)) return shown.map((item) => copy(item, path));
+    if (Array.isArray(shown)) return Array.from(shown, (item) => copy(item, path));
     const entries = Object.entries(shown).filter(([, item]) => item !== undefined);
     return Object.fromEntries(entries.map(([name, item]) => [name, copy(item, path)]));
   };

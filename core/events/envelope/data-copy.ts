@@ -28,7 +28,7 @@ export function copyForHandler(event: CloudEvent): CloudEvent {
 
 /** Copies the event or the events of a call. An invalid one stays as it is, for the message of its refusal. */
 export function copyGiven<Events>(events: Events, instances: Instances = 'as JSON'): Events {
-  if (Array.isArray(events)) return events.map((event) => copyGiven(event, instances)) as Events;
+  if (Array.isArray(events)) return Array.from(events, (event) => copyGiven(event, instances)) as Events;
   if (!isRecord(events) || !Object.hasOwn(events, 'type')) return events;
   if (dataTextOf(events) !== undefined) return keepingText(events, (event) => copyGiven(event, instances));
   const copy: Record<string, unknown> = { ...events };
@@ -52,20 +52,33 @@ function copyOf(value: unknown, depth: number, seen: Seen, instances: Instances)
   if (seen === null && depth === TREE_DEPTH_MAX) throw new RangeError('it may be a cycle');
   const known = seen?.get(value);
   if (known !== undefined) return known;
+  if (Array.isArray(value)) return copyOfList(value, depth, seen, instances);
   const prototype = Object.getPrototypeOf(value);
-  if (Array.isArray(value)) {
-    const list = value.slice();
-    seen?.set(value, list);
-    for (let at = 0; at < list.length; at += 1) {
-      if (typeof list[at] === 'object') list[at] = copyOf(list[at], depth + 1, seen, instances);
-    }
-    return list;
-  }
   // Another realm, such as Jest's sandbox, has its own `Object.prototype`.
   const isPlain = prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
   if (isPlain && (instances === 'shared' || !('toJSON' in value))) return copyOfFields(value, depth, seen, instances);
   const builtIn = copyOfBuiltIn(value, depth, seen, instances);
   return builtIn ?? (instances === 'shared' ? value : copyAsJson(value, depth, seen));
+}
+
+function copyOfList(value: unknown[], depth: number, seen: Seen, instances: Instances): unknown {
+  // In every realm, `Array.prototype` is an array itself, and the prototype of a subclass is not.
+  const isPlain = Array.isArray(Object.getPrototypeOf(value));
+  if (!isPlain && instances === 'as JSON' && 'toJSON' in value) return copyAsJson(value, depth, seen);
+  const list = isPlain ? value.slice() : sliceOfSubclass(value, instances);
+  seen?.set(value, list);
+  for (let at = 0; at < list.length; at += 1) {
+    if (typeof list[at] === 'object') list[at] = copyOf(list[at], depth + 1, seen, instances);
+  }
+  return list;
+}
+
+/** `slice` would call the subclass's constructor with a length, which it may not expect. */
+function sliceOfSubclass(value: unknown[], instances: Instances): unknown[] {
+  const items = Array.from(value);
+  const wantsPlainCopies = Reflect.get(value.constructor ?? Array, Symbol.species) === Array;
+  if (instances === 'as JSON' || wantsPlainCopies) return items;
+  return Object.setPrototypeOf(Object.assign(items, value), Object.getPrototypeOf(value));
 }
 
 function copyOfFields(value: object, depth: number, seen: Seen, instances: Instances): object {

@@ -93,4 +93,20 @@ t('the console prints fields in both formats, and no debug lines', () => {
   assert.equal([level, _level, pipeline, key, attempt], [30, 'gold', 'mail', 'k', 2]);
 });
 
+t('a percent sign in a word takes neither the fields nor the error', () => {
+  const lines: unknown[] = [];
+  const log: ContextLog = new LineLog(({ text, fields }) => lines.push([text, fields]));
+  const err = new Error('down');
+  for (const message of ['5%off', '10%discount', "LIKE '%size%'", '/%dF%90', '100%s']) {
+    log.info(message, { to: 1 });
+    log.error(message, err);
+    assert.equal(lines.splice(0), [
+      [message, { to: 1 }],
+      [message, { err }],
+    ]);
+  }
+  log.info('5%off for %s, cart=%o', 'ada', { n: 1 }, { to: 1 });
+  assert.equal(lines, [['5%off for ada, cart={"n":1}', { to: 1 }]]);
+});
+
 t.run();
