@@ -11,6 +11,14 @@ export interface RunHost {
   isInBackoff?(task: string): Promise<boolean>;
   /** Only for a task. Its first attempt adopts these settings, and later ones keep those (E472). Returns the ones that apply. */
   offerSettings?(present: AttemptSettings): AttemptSettings | Promise<AttemptSettings>;
+  /** Only for a task. While this is true, the user's code has not been called, so a cancel leaves nothing uncertain. */
+  setPreparing?(isPreparing: boolean): void;
+}
+
+/** What the engine adds to the error of their tasks' outcomes. */
+export interface RunTaskError extends Error {
+  /** An earlier call has failed without using up the first attempt. */
+  readonly wasTried?: true;
 }
 
 /** What the engine adds to the context of their `create`. */

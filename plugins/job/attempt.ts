@@ -39,11 +39,13 @@ export async function callRun(attempt: Attempt): Promise<TaskResult> {
   const { definition, key, job, task, context, warn } = attempt;
   const runId = job.start.id;
   if (job.result !== undefined) return { runId, value: (await readValue(job.result, task.entries)).value };
+  task.setPreparing?.(true);
   const attempts = await applySettings(task, retryOf(definition, job, 'run'), job.run);
   const event = await eventOf(attempt);
   let { resumed } = task;
   if (resumed === undefined && job.checkpoint) resumed = (await readValue(job.checkpoint, task.entries)).value;
   task.signal.throwIfAborted();
+  task.setPreparing?.(false);
   // A task that returns loses its checkpoint, so one that asks to wait has to pass it on.
   let saved = copyOf(task.resumed);
   const checkpoint = async (value: unknown): Promise<void> => {

@@ -185,7 +185,7 @@ export class JobHandler {
     return await this.#apply(call, { type: 'look' });
   }
 
-  async runTask({ key, name, data }: Task<TaskData>, task: Provided<TaskContext>): Promise<unknown> {
+  async runTask({ key, name, data }: Task<TaskData>, task: Provided<TaskContext> & RunHost): Promise<unknown> {
     const stored = { key, state: task.state, entries: task.entries };
     const { record } = loadNow(stored) ?? (await load(stored, 'without result'));
     const changed = this.#changes.size === 0 ? undefined : this.#changes.get(`${data.ref}/${key}`);
@@ -193,6 +193,7 @@ export class JobHandler {
       changed !== undefined && changed.order > (record?.order ?? 0) ? structuredClone(changed.job) : record?.job;
     const isWanted = job?.task === data.ref && (name === TASKS.onFailure || job.phase === 'queued');
     if (!isWanted) {
+      task.setPreparing?.(true);
       if (changed !== undefined) await this.#context.clock.wait(ABORT_WAIT_MS, task.signal);
       throw skipped('its job no longer waits for it');
     }

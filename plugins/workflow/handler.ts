@@ -141,6 +141,7 @@ export class WorkflowHandler {
 
   async runTask({ key, data }: Task<TaskData>, task: Provided<TaskContext> & RunHost): Promise<unknown> {
     const { signal, attempt, entries } = task;
+    task.setPreparing?.(true);
     const state = stateIn(task);
     if (!isHead(state) || state.status !== 'running') throw skipped('its run is gone');
     const onEnd = this.#cache.noteRunning(key, { step: data.step, attempt });
@@ -158,6 +159,7 @@ export class WorkflowHandler {
       const attempts = await applySettings(task, step.options, record.undo ?? record);
       signal.throwIfAborted();
       if (isOver()) throw skipped(NOT_AWAITED);
+      task.setPreparing?.(false);
       if (record.undo !== undefined) return await step.undo(record, task, attempts);
       const isLast = () => this.#cache.peek(key)?.stepOf(data)?.lastAttempt !== undefined;
       return await step.attempt(record, task, attempts, isLast);

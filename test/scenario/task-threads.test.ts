@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { MessageChannel } from 'node:worker_threads';
-import type { Plugin } from '../../core/hooks/index.ts';
-import { defineJob, runsOf } from '../../plugins/workflow/index.ts';
+import { NonRetryableError, type Plugin } from '../../core/hooks/index.ts';
+import { defineJob, defineWorkflow, runsOf } from '../../plugins/workflow/index.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { blockFor, narrow, single, steps, wide } from '../support/plugins/thread-work.ts';
@@ -139,6 +139,27 @@ t('jobs that block the main thread for 3 seconds together are named in a warning
   const jobs = runsOf(await startWith(job), job);
   await Promise.all(keysOf(2).map((key) => jobs.start(null, { key })));
   await eventually(() => warnings.some((text) => /blocked for \d+ s by resize.*file: import\.meta\.url/.test(text)));
+});
+
+t('a run that fails while its steps wait for their thread undoes only those that have begun', async () => {
+  const [charged, refunded] = [new Set<string>(), new Set<string>()];
+  const charge = (name: string) => {
+    charged.add(name);
+    blockFor(10);
+  };
+  const order = defineWorkflow({
+    name: 'order',
+    version: 1,
+    async run(_, { step }) {
+      const check = step('check', () => Promise.reject(new NonRetryableError('fraud')));
+      const charges = keysOf(40).map((name) => step(name, () => charge(name), { undo: () => void refunded.add(name) }));
+      await Promise.all([check, ...charges]);
+    },
+  });
+  const orders = runsOf(await startWith(order), order);
+  await orders.start(null, { key: 'a' });
+  await assert.rejects(orders.result('a'), /fraud/);
+  assert.equal([...refunded].sort(), [...charged].sort());
 });
 
 t.run();

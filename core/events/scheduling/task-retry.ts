@@ -16,8 +16,12 @@ const THREAD_WEIGHT = 2;
 const FAILURE_MAX = 500;
 const RETRY_NAMES = ['attempts', 'delayMs', 'maxDelayMs', 'jitter', 'unavailableMs'] as const;
 
-/** `adopted`: the attempt has run with these settings instead of its task's (E472). */
-export type AttemptEnd = CallOutcome & { readonly adopted?: AttemptSettings | undefined };
+export type AttemptEnd = CallOutcome & {
+  /** The attempt has run with these settings instead of its task's (E472). */
+  readonly adopted?: AttemptSettings | undefined;
+  /** It was sent to a thread, and has ended before the user's code was called. */
+  readonly isUnbegun?: true;
+};
 
 type CallOutcome =
   | { readonly type: 'returned'; readonly result: string }
@@ -51,6 +55,8 @@ interface Circumstances {
 }
 
 export const INTERRUPTED = { isUncertain: true, started: undefined } as const;
+
+export const UNBEGUN: AttemptEnd = { type: 'interrupted', isUnbegun: true };
 
 export function isSuspect({ crashes = 0 }: Pick<TaskProgress, 'crashes'>): boolean {
   return crashes >= CRASH_STAGES.isolated;

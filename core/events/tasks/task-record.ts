@@ -142,7 +142,13 @@ export interface PlainError {
 /** A result is JSON, or empty for undefined. */
 export type TaskEnd =
   | { readonly type: 'done'; readonly result: string }
-  | { readonly type: 'failed' | 'cancelled'; readonly error: PlainError; readonly checkpoint?: string };
+  | {
+      readonly type: 'failed' | 'cancelled';
+      readonly error: PlainError;
+      readonly checkpoint?: string;
+      /** An earlier call has failed without using up the first attempt, as in an outage. */
+      readonly wasTried?: true;
+    };
 
 /** What `onTask` is called for. */
 export interface EndedTask<Task = Pick<StoredTask, 'id' | 'name' | 'key' | 'attempt' | 'data' | 'isUncertain'>> {

@@ -55,10 +55,11 @@ export function reportOutliving({ run, warn }: Turn, record: StoredStep): void {
   warn('outlives', `${labelOf(record)} to ${record.child?.topic} goes on, although the run is undone. ${fix}`);
 }
 
-function mayHaveEffect(run: Run, { isUncertain, heldIn, task, attempts, hasLost }: StoredStep): boolean {
+function mayHaveEffect(run: Run, record: StoredStep): boolean {
+  const { isUncertain, isUnbegun, heldIn, task, attempts, hasLost, hasRawId } = record;
   // A held call keeps its task, and its dead letter may have been redriven.
   if (isUncertain || task !== undefined) return true;
   // Data format 6 ran steps without tasks.
-  if (!run.rules.holdsErrors && !hasLost) return true;
-  return heldIn === undefined && attempts !== undefined;
+  if (hasRawId && !run.rules.holdsErrors && !hasLost) return true;
+  return heldIn === undefined && attempts !== undefined && !isUnbegun;
 }

@@ -12,7 +12,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { SKIPPED } from '../../../core/events/entries/run-kind.ts';
 import type { TaskContext, TaskOutcome } from '../../../core/hooks/index.ts';
-import type { RunHost } from '../../../core/hooks/run-host.ts';
+import type { RunHost, RunTaskError } from '../../../core/hooks/run-host.ts';
 import { resolveSettings } from '../../../core/kit/resolve-settings.ts';
 import {
   asksToWait,
@@ -160,6 +160,8 @@ export class Step extends Request {
 export function endStep(run: Run, record: StoredStep, outcome: TaskOutcome): void {
   const { result, error, checkpoint = record.checkpoint } = outcome;
   const attempts = (record.attempts ?? 0) + outcome.attempt;
+  if (attempts === 1 && isStillUnbegun(record, error)) record.isUnbegun = true;
+  else record.isUnbegun &&= undefined;
   if (error === undefined) return run.end(record, 'done', { attempts, result, checkpoint: undefined });
   if (error.isUncertain || error.code === USAGE_CODE) record.isUncertain = true;
   record.checkpoint = checkpoint;
@@ -168,6 +170,15 @@ export function endStep(run: Run, record: StoredStep, outcome: TaskOutcome): voi
   if (error.code === SKIPPED || record.lastAttempt === 0) return void run.save(record, { attempts: attempts - 1 });
   if (error.code === DECLARED) return run.end(record, 'failed', { attempts, ...failureOf(error.cause) });
   failOrHold(run, record, error, attempts);
+}
+
+/** @param error  has ended the step's task in its first attempt */
+function isStillUnbegun(record: StoredStep, error: (TaskOutcome['error'] & RunTaskError) | undefined): boolean {
+  const hasBegunBefore = record.attempts !== undefined && !record.isUnbegun;
+  if (hasBegunBefore || error === undefined || error.isUncertain || error.wasTried) return false;
+  // A skip has a cause if the action has thrown.
+  if (error.code === SKIPPED) return error.cause === undefined;
+  return error.code === 'cancelled' && record.lastAttempt === 0;
 }
 
 /** The step has used up its attempts, or has returned an invalid result. */

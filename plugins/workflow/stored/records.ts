@@ -54,6 +54,8 @@ export interface StoredStep extends StepRecord, TaskOwner, StoredFailure {
   isKeyTaken?: true | undefined;
   /** For a held child: its start or its cancel is a dead letter. */
   hasLetter?: true | undefined;
+  /** All its tasks have ended before its action was called. */
+  isUnbegun?: true | undefined;
   /** It is abandoned, and was never started or has thrown in every attempt. */
   hasNoEffect?: true;
   /** The checkpoint of the step's last task. */

@@ -3,7 +3,7 @@
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { BusyTime } from '../../../../core/events/scheduling/slot-wait.ts';
-import { type AttemptEnd, attemptFailure, isSuspect } from '../../../../core/events/scheduling/task-retry.ts';
+import { type AttemptEnd, attemptFailure, isSuspect, UNBEGUN } from '../../../../core/events/scheduling/task-retry.ts';
 import type { AttemptSettings, StoredTask } from '../../../../core/events/tasks/task-record.ts';
 import type { AttemptInfo } from '../../../../core/hooks/attempts.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
@@ -164,7 +164,7 @@ export class SentTasks {
       if (place === null && !call.isAborted) continue;
       this.#recalled.delete(call);
       if (place !== null) this.#place(call, place);
-      else queueMicrotask(() => this.options.onUnsent(callId, { type: 'interrupted' }));
+      else queueMicrotask(() => this.options.onUnsent(callId, UNBEGUN));
     }
   }
 

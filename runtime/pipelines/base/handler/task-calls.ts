@@ -13,6 +13,7 @@ import {
   adopts,
   attemptFailure,
   attemptTimeout,
+  UNBEGUN,
 } from '../../../../core/events/scheduling/task-retry.ts';
 import { parseState } from '../../../../core/events/state/key-record.ts';
 import { type AttemptSettings, type StoredTask, valueIn } from '../../../../core/events/tasks/task-record.ts';
@@ -84,6 +85,8 @@ interface TaskCall {
   state: unknown;
   /** Null until it writes a chunk or a checkpoint. */
   writes: TaskWrites | null;
+  /** See `RunHost.setPreparing`. */
+  isPreparing: boolean;
   watch?: CallWatch;
 }
 
@@ -152,7 +155,8 @@ export class TaskCalls {
   }
 
   #start(message: StartTask, ticket: number): void {
-    const attempt = new Attempt(this.#caller, { message, state: undefined, writes: null }, message.task.timeoutMs);
+    const call = { message, state: undefined, writes: null, isPreparing: false };
+    const attempt = new Attempt(this.#caller, call, message.task.timeoutMs);
     if (message.attemptContexts !== undefined) attempt.work.watch = this.#newWatch(message);
     if (message.hasWritten) this.#writesOf(attempt).reset();
     this.#attempts.set(message.callId, attempt);
@@ -202,6 +206,9 @@ export class TaskCalls {
     if (declares?.view?.runs !== undefined) {
       context.watch = watch;
       context.offerSettings = (present) => this.#offerSettings(attempt, present);
+      context.setPreparing = (isPreparing) => {
+        attempt.work.isPreparing = isPreparing;
+      };
     } else if (watch !== undefined) return watch.enter(handler.runTask.bind(handler, given, context));
     return handler.runTask(given, context);
   }
@@ -226,15 +233,15 @@ export class TaskCalls {
   }
 
   #abort(callId: number, reason: string): void {
-    if (this.#queued.delete(callId)) this.#report(callId, INTERRUPTED);
+    if (this.#queued.delete(callId)) this.#report(callId, UNBEGUN);
     else this.#attempts.get(callId)?.abort(new DOMException(reason, 'AbortError'));
   }
 
-  #onEnd({ message: { callId }, writes, watch }: TaskCall, ending: Ending<unknown>): void {
+  #onEnd({ message: { callId }, writes, watch, isPreparing }: TaskCall, ending: Ending<unknown>): void {
     this.#attempts.delete(callId);
     this.#activity.onEnd();
     this.time.onEnd(this.#options.loaded.clock.elapsedMs());
-    const end = endOf(ending);
+    const end: AttemptEnd = isPreparing ? { ...endOf(ending), isUnbegun: true } : endOf(ending);
     if (ending.type === 'threw') watch?.threw(ending.error);
     // What a call throws after its abort is not the cause.
     const notes = 'reason' in ending ? undefined : watch?.notes;

@@ -32,6 +32,8 @@ export function outcomeOf({ task, end }: EndedTask): TaskOutcome {
   const data = valueIn(task.data);
   if (end.type === 'done') return { id, name, key, attempt, data, result: valueIn(end.result) };
   const error = Object.assign(errorFrom(end.error), { isUncertain });
+  // For `RunTaskError`. Other handlers may store their errors, so it is not enumerable.
+  if (end.wasTried) Object.defineProperty(error, 'wasTried', { value: true });
   return { id, name, key, attempt, data, error, ...(end.checkpoint && { checkpoint: valueIn(end.checkpoint) }) };
 }
 

@@ -449,7 +449,7 @@ export class TaskAttempts {
     this.#reports.end(attempt.callId, abortedBy === null ? end : null, notes);
     this.#tellOwner(attempt, { type: 'ended', end, lingersMs });
     if (attempt.isDetached) this.#detachedCount -= 1;
-    else if (abortedBy === 'cancelled') this.conclude(task, afterAbort(task, attempt.isRunning));
+    else if (abortedBy === 'cancelled') this.conclude(task, afterAbort(task, attempt.isRunning && !end.isUnbegun));
     else if (abortedBy !== null) onFree(task);
     else this.#concludeAttempt(task, end);
   }

@@ -112,7 +112,7 @@ export class TaskOutcomes implements CommitPart {
   end(ready: StoredTask, { progress, end: given }: Required<TaskVerdict>): void {
     const { clock, records, isCommitDeferred } = this.#options;
     const checkpoint = given.type === 'failed' && records.checkpointOf(ready);
-    const end = checkpoint ? { ...given, checkpoint } : given;
+    const end = withEarlierCalls(checkpoint ? { ...given, checkpoint } : given, ready);
     const task = Object.assign(merged(ready, progress), { dueMs: Math.floor(clock.now()) });
     // After a crash, we commit the outcome before we call `onTask`, because `onTask` may have caused the crash.
     const pending = ready.started === undefined ? this.offer(task) : null;
@@ -239,6 +239,11 @@ function isOnItsWay(outcome: PendingEvent): boolean {
   if (outcome.status !== 'queued') return ON_ITS_WAY.includes(outcome.status);
   const { cursor, mayHaveGap } = queueOf(outcome);
   return cursor === outcome && outcome.next === null && !mayHaveGap;
+}
+
+/** The end replaces the task's `failure`, which may be the only trace of an earlier call. */
+function withEarlierCalls(end: EndedTask['end'], { attempt, failure }: StoredTask): EndedTask['end'] {
+  return end.type !== 'done' && attempt === 1 && failure !== undefined ? { ...end, wasTried: true } : end;
 }
 
 /** Keeps only what `onTask` needs, because the result is copied to the handler's thread. */

@@ -238,16 +238,10 @@ class Model {
 
 function checkEffects({ status, effects }: Ending, seed: string): void {
   const idsOf = (kinds: RegExp) => effects.filter((one) => kinds.test(one)).map((one) => one.slice('step '.length));
-  const [taken, undone, all] = [idsOf(/^(step|hang)/), idsOf(/^undo/), idsOf(/^(step|hang|fail)/)];
+  const [taken, undone] = [idsOf(/^(step|hang)/), idsOf(/^undo/)];
   assert.is(new Set(effects).size, effects.length, seed);
   if (status === 'done') assert.equal(undone, [], seed);
-  // A step that was only scheduled is undone too.
-  else
-    assert.equal(
-      undone.filter((id) => all.includes(id)),
-      taken.reverse(),
-      seed,
-    );
+  else assert.equal(undone, taken.reverse(), seed);
 }
 
 t('a run ends alike whether it is cached, replayed at every turn, or killed after every commit', async () => {
