@@ -28,6 +28,12 @@ export const EXCEPTIONS: readonly (Exception | Correction)[] = [
     correct: withOneCall,
   },
   {
+    program: 'workflows',
+    reason: 'a corrected wrong result: a step that has not begun has no undo',
+    // The subject is a step, and it has had no call.
+    correct: (lines) => (lines.join() === 'undo undefined' ? [] : lines),
+  },
+  {
     what: 'plugins/workflow, repeats: a run takes each event of one publish, and none of its repeat',
     reason: 'a corrected wrong result: an exact copy in one publish counts once',
   },
