@@ -52,7 +52,12 @@ const flags = (['release', 'change', 'jobs'] as const).flatMap((name) =>
 );
 const repeat = [command.name(), ...flags].join(' ');
 // Our own tests of two releases always take this checkout as the newer one.
-const ownTests = options.change === undefined ? findTestFiles(THIS_CHECKOUT, [RELEASE]).map(({ name }) => name) : [];
+const ownTests =
+  options.change === undefined
+    ? findTestFiles(THIS_CHECKOUT, [RELEASE])
+        .map(({ name }) => name)
+        .filter((name) => name.startsWith(RELEASE))
+    : [];
 const oldTests = OLD_TESTS.map((name) => `${name}.test.ts`);
 const sum = { passed: 0, failed: 0, skipped: 0 };
 
