@@ -230,7 +230,7 @@ for (const [first, second] of [
     const { mails } = await deploy('old');
     // Every other job fails again, and so matches the selection again.
     await Promise.all(keys.map((key, at) => mails.start({ failsUntil: at % 2 === 0 ? 1 : 9 }, { key, attempts: 1 })));
-    await eventually(async () => (await mails.counts()).failed === keys.length);
+    await eventually(async () => (await mails.counts()).failed === keys.length, { everyMs: 200 });
     await end('stop');
     await deploy(first, { diesInRetry: true });
     assert.is(await running?.worker.ended, null);
