@@ -3,6 +3,8 @@
  * because no release promises it.
  */
 
+import { propertiesOf } from '../../../core/kit/properties.ts';
+
 export type Lines = readonly string[];
 export type Subjects = Readonly<Record<string, Lines>>;
 
@@ -49,7 +51,7 @@ export function ownMessage(text: string): string {
 /** What a program can act on. The product's own wording may change, but a user's message has to come through. */
 export function errorOf(error: unknown): unknown {
   if (error === undefined || error === null) return error;
-  const { name, code, reason, step, hook, cause, message = error } = Object(error);
+  const { name, code, reason, step, hook, cause, message = error } = propertiesOf(error);
   return { name, code, reason, step, hook, message: /<<.*?>>/.exec(String(message))?.[0], cause: errorOf(cause) };
 }
 
