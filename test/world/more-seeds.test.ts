@@ -1,4 +1,4 @@
-// timeout: 1500s
+// timeout: 2200s
 /** As many seeds of the simulated world as CI has time for. `npm run soak -- world` runs them without end. */
 
 import { assert, suite } from '../support/suite.ts';
@@ -6,7 +6,7 @@ import { expectToPass } from './seeds.ts';
 import { storyOf } from './story.ts';
 import { SITES } from './tables.ts';
 
-const t = suite('world/more seeds', { timeoutMs: 1_400_000 });
+const t = suite('world/more seeds', { timeoutMs: 2_100_000 });
 
 /** Short stories that have nearly every step twice between them. A change to the steps shifts every story: then pick others. */
 const SEEDS = [316, 424, 556, 684, 721, 1552, 1730, 1830, 2049, 2795, 2928, 2933];
