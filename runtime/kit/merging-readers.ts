@@ -31,13 +31,13 @@ export type OpenReader<Item> = (output: ReaderOutput<Item>) => () => void;
 
 interface Reader {
   readonly subject: string;
-  readonly members: Set<Member>;
+  readonly members: Set<ReaderSubscriber>;
   isNew: boolean;
   position?: string | undefined;
   close?: () => void;
 }
 
-interface Member {
+interface ReaderSubscriber {
   readonly subscriber: Subscriber<unknown>;
   /** Otherwise it would see the `AsyncLocalStorage` of the request that has opened the reader. */
   readonly context: AsyncResource;
@@ -111,7 +111,7 @@ export class MergingReaders {
     }
   }
 
-  #leave(member: Member): void {
+  #leave(member: ReaderSubscriber): void {
     const { reader } = member;
     reader.members.delete(member);
     if (reader.members.size > 0) return;

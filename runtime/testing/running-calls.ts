@@ -26,7 +26,7 @@ const REAL_WAIT_MS = 1000;
 /** A pipeline hangs too once timeouts in a row have taken this many times `realWaitMs`. A virtual day may have thousands. */
 const TIMEOUTS_FACTOR = 3;
 
-interface Call extends QuietCall {
+interface TimedCall extends QuietCall {
   /** In virtual time. */
   readonly startedMs: number;
   readonly signal: AbortSignal | undefined;
@@ -57,13 +57,13 @@ export class RunningCalls {
   readonly #realWork: RealWork | null;
   readonly #held: HeldCalls;
   readonly #onSameClock: Set<RunningCalls>;
-  readonly #calls = new Set<Call>();
+  readonly #calls = new Set<TimedCall>();
   /** By owner: the call that has used up its time. */
-  readonly #hanging = new Map<string, Call>();
+  readonly #hanging = new Map<string, TimedCall>();
   /** By owner: the real time that its last timeouts in a row have taken. */
   readonly #timedOutMs = new Map<string, number>();
   readonly #timeouts = new WeakMap<AbortSignal, number>();
-  readonly #current = new AsyncLocalStorage<Call>();
+  readonly #current = new AsyncLocalStorage<TimedCall>();
 
   constructor(clock: VirtualClock, realWaitMs: number | undefined, onHang: (owner: string, what: string) => void) {
     this.#clock = clock;
@@ -88,7 +88,16 @@ export class RunningCalls {
 
   async track<Result>(owner: string, signal: AbortSignal | undefined, act: () => Result): Promise<Awaited<Result>> {
     const startedMs = this.#clock.elapsedMs();
-    const call: Call = { owner, signal, startedMs, waits: 0, waitedMs: 0, quietPauses: 0, quietMs: 0, overrun: null };
+    const call: TimedCall = {
+      owner,
+      signal,
+      startedMs,
+      waits: 0,
+      waitedMs: 0,
+      quietPauses: 0,
+      quietMs: 0,
+      overrun: null,
+    };
     this.#calls.add(call);
     try {
       return await this.#current.run(call, act);
@@ -159,7 +168,7 @@ export class RunningCalls {
     return leftMs;
   }
 
-  #awaited(move: Move): Call[] {
+  #awaited(move: Move): TimedCall[] {
     const awaited = [...this.#calls]
       .filter(({ waits, owner }) => waits === 0 && !this.#hanging.has(owner))
       .filter(({ waitedMs, overrun }) => waitedMs < this.#realWaitMs && overrun === null);
@@ -167,7 +176,7 @@ export class RunningCalls {
     return move.skipsHeldCalls && seemHeld && this.#isQuiet ? [] : awaited;
   }
 
-  #seemsHeld(call: Call, move: Move): boolean {
+  #seemsHeld(call: TimedCall, move: Move): boolean {
     const ms = this.#timeoutMsOf(call);
     return this.#held.seemsHeld(call, { ms, isInMove: call.startedMs + ms <= this.#clock.elapsedMs() + move.ms });
   }
@@ -187,7 +196,7 @@ export class RunningCalls {
       return this.#held.onQuietPause(calls, countedSince(startedMs));
     }
     /** By owner, because calls that time out together have taken the same time. */
-    const timedOut = new Map<string, Call>();
+    const timedOut = new Map<string, TimedCall>();
     for (const { call, waitedMs } of waiting) {
       // Concurrent requests wait during the same time.
       call.waitedMs = Math.max(call.waitedMs, waitedMs + countedSince(waitedMs === 0 ? startedMs : lastPauseMs));
@@ -201,18 +210,18 @@ export class RunningCalls {
     for (const call of timedOut.values()) this.#noteTimeout(call);
   }
 
-  #timeoutMsOf({ signal }: Call): number {
+  #timeoutMsOf({ signal }: TimedCall): number {
     return (signal && this.#timeouts.get(signal)) ?? Infinity;
   }
 
-  #noteTimeout(call: Call): void {
+  #noteTimeout(call: TimedCall): void {
     const totalMs = (this.#timedOutMs.get(call.owner) ?? 0) + call.waitedMs;
     this.#timedOutMs.set(call.owner, totalMs);
     if (totalMs >= TIMEOUTS_FACTOR * this.#realWaitMs)
       this.#noteHang(call, `has kept timing out for ${totalMs} real ms`);
   }
 
-  #noteHang(call: Call, what: string): void {
+  #noteHang(call: TimedCall, what: string): void {
     this.#hanging.set(call.owner, call);
     this.#realWork?.onHang();
     this.#held.onHang(call.owner);
@@ -228,7 +237,7 @@ export class RunningCalls {
     };
   };
 
-  #callThatWaits(signal: AbortSignal | undefined): Call | undefined {
+  #callThatWaits(signal: AbortSignal | undefined): TimedCall | undefined {
     const current = this.#current.getStore();
     // A step runs in the async context of its workflow's `run`, so only its signal identifies it.
     const bySignal = signal && current && [...this.#calls].find((call) => call.signal === signal);

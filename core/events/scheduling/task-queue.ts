@@ -27,7 +27,7 @@ interface TaskQueueOptions extends TaskLanes {
   readonly limiterOf: (name: string | undefined) => LimiterMember | null;
 }
 
-type Call = Pick<ReadyEntry, 'key' | 'limiter'>;
+type LimitedTask = Pick<ReadyEntry, 'key' | 'limiter'>;
 
 /** A key that has a slot. */
 interface BusyKey {
@@ -143,7 +143,7 @@ export class TaskQueue {
    * Returns what an eager task, which is not stored yet, would have to wait for. Null means that it may start. Call `peek` first,
    * because that finds out what the stored tasks wait for.
    */
-  holdOf({ key, limiter }: Call, elapsedMs: number): 'slots' | 'limits' | null {
+  holdOf({ key, limiter }: LimitedTask, elapsedMs: number): 'slots' | 'limits' | null {
     if (this.heldBy === 'slots') return 'slots';
     // A stored task waits for a limit, or the search goes on after a turn.
     if (this.heldBy !== null || this.nextMs <= elapsedMs) return 'limits';
@@ -155,7 +155,7 @@ export class TaskQueue {
   }
 
   /** Call this when a task starts: either the last one that `peek` returned, or one for which `holdOf` returned null. */
-  onStarted({ key, limiter }: Call, elapsedMs: number): void {
+  onStarted({ key, limiter }: LimitedTask, elapsedMs: number): void {
     const { calls = 0, starts = 0 } = this.#busy.get(key) ?? {};
     this.#calls += 1;
     this.#busy.set(key, { calls: calls + 1, starts: starts + 1 });
@@ -167,13 +167,13 @@ export class TaskQueue {
     this.onChanged(key);
   }
 
-  onFailed({ key, limiter }: Call, failure: Failure, elapsedMs: number): void {
+  onFailed({ key, limiter }: LimitedTask, failure: Failure, elapsedMs: number): void {
     const shared = this.#options.limiterOf(limiter);
     if (shared !== null) shared.onFailed(failure, elapsedMs);
     else if (pauseMsOf(failure) > 0) this.fair?.pause(tenantOf(key), pauseMsOf(failure), elapsedMs);
   }
 
-  onEnded({ key, limiter }: Call): void {
+  onEnded({ key, limiter }: LimitedTask): void {
     const shared = this.#options.limiterOf(limiter);
     shared?.setRunning(shared.running - 1);
     const busy = this.#busy.get(key);

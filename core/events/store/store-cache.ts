@@ -10,7 +10,7 @@ const REPORT_BYTES = 64 << 10;
 /** It learns of their use after so many lookups. Caches with fewer in `SHORT_KEEP_MS` save too little time to be worth their memory. */
 const REPORT_LOOKUPS = 1024;
 
-interface Member {
+interface BudgetedCache {
   readonly limitBytes: number;
   youngBytes: number;
   age(): void;
@@ -18,7 +18,7 @@ interface Member {
 
 /** The budget is the largest limit among its caches. */
 export class CacheBudget {
-  readonly #members = new Set<Member>();
+  readonly #members = new Set<BudgetedCache>();
   #limitBytes = 0;
   #youngBytes = 0;
   #oldBytes = 0;
@@ -31,19 +31,19 @@ export class CacheBudget {
     this.#account = account;
   }
 
-  join(member: Member): void {
+  join(member: BudgetedCache): void {
     this.#members.add(member);
     this.#limitBytes = Math.max(this.#limitBytes, member.limitBytes);
   }
 
-  leave(member: Member): void {
+  leave(member: BudgetedCache): void {
     this.charge(member, -member.youngBytes);
     this.#members.delete(member);
     this.#limitBytes = Math.max(0, ...[...this.#members].map(({ limitBytes }) => limitBytes));
     if (this.#members.size === 0) this.#clear();
   }
 
-  charge(member: Member, bytes: number): void {
+  charge(member: BudgetedCache, bytes: number): void {
     member.youngBytes += bytes;
     this.#youngBytes += bytes;
     if (this.#youngBytes > this.#limitBytes / 2) this.#age();
@@ -100,7 +100,7 @@ export class TreeBudgets {
   }
 }
 
-export class StoreCache<Key, Value> implements Member {
+export class StoreCache<Key, Value> implements BudgetedCache {
   readonly limitBytes: number;
   youngBytes = 0;
   readonly #budget: CacheBudget;

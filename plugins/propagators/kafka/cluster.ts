@@ -74,7 +74,7 @@ export function leadersOf({ partitions }: TopicLayout, chosen: Iterable<number>)
 }
 
 /** One request to a broker. */
-export type Call = <Request extends unknown[], Response>(
+export type CallBroker = <Request extends unknown[], Response>(
   name: string,
   node: number,
   request: Request,
@@ -234,7 +234,7 @@ export class KafkaCluster {
     this.forgetLeaders();
   }
 
-  readonly call: Call = (name, node, request) =>
+  readonly call: CallBroker = (name, node, request) =>
     this.#whileOpen(() => this.#link.call(name, node, request, this.signal));
 
   /** The errors of single partitions are part of the result. */

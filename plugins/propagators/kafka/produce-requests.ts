@@ -9,7 +9,7 @@ import {
   type produceV9,
   ResponseError,
 } from '@platformatic/kafka';
-import type { Call } from './cluster.ts';
+import type { CallBroker } from './cluster.ts';
 
 export const ALL_REPLICAS = -1;
 export const WRITE_TIMEOUT_MS = 25_000;
@@ -34,11 +34,11 @@ interface Batch {
 }
 
 export class ProduceRequests {
-  readonly #call: Call;
+  readonly #call: CallBroker;
   readonly #compression: CompressionAlgorithmValue;
   readonly #gathered = new Map<Sender, Map<number, Batch[]>>();
 
-  constructor(call: Call, compression: CompressionAlgorithmValue) {
+  constructor(call: CallBroker, compression: CompressionAlgorithmValue) {
     this.#call = call;
     // Node.js writes zstd from 22.15 on. Each batch names its own codec.
     this.#compression = compressionsAlgorithms[compression].available ? compression : 'gzip';

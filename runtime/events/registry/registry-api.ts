@@ -51,7 +51,7 @@ export class PlainText {
 }
 
 /** `deleted` is the query parameter. */
-interface Call extends Visibility {
+interface RouteInput extends Visibility {
   readonly store: RegistryStore;
   readonly state: RegistryState;
   readonly query: URLSearchParams;
@@ -61,7 +61,7 @@ interface Call extends Visibility {
 }
 
 /** Gets the parts of the path that match `*`. */
-type Route = (call: Call, ...parts: string[]) => unknown;
+type Route = (call: RouteInput, ...parts: string[]) => unknown;
 
 const ROUTES: Readonly<Record<string, Readonly<Record<string, Route>>>> = {
   '': { GET: () => ({}) },
@@ -146,34 +146,34 @@ function decodePart(part: string): string {
   }
 }
 
-function idIn({ state }: Call, text: string): number {
+function idIn({ state }: RouteInput, text: string): number {
   if (/^\d+$/.test(text) && state.schemas.has(Number(text))) return Number(text);
   throw new RegistryError('schemaNotFound', `Schema ${text} not found`);
 }
 
-function versionAt(call: Call, subject: string, version: string): Version {
+function versionAt(call: RouteInput, subject: string, version: string): Version {
   return findVersion(call.state, subject, versionIn(version), call);
 }
 
-async function showSchema({ state, query }: Call, id: number) {
+async function showSchema({ state, query }: RouteInput, id: number) {
   const { schemaType, references, metadata, guid } = schemaOf(state, id);
   const parsed = await parsedOf(state, id);
   const schema = (query.get('format') === 'serialized' ? parsed.serialized : undefined) ?? parsed.text;
   return { guid, schemaType, ...(references.length === 0 ? {} : { references }), metadata, schema };
 }
 
-async function showVersion(call: Call, subject: string, version: Version) {
+async function showVersion(call: RouteInput, subject: string, version: Version) {
   return { subject, ...version, ...(await showSchema(call, version.id)) };
 }
 
-function usesOf(call: Call, text: string) {
+function usesOf(call: RouteInput, text: string) {
   const id = idIn(call, text);
   return allVersions(call.state, call).flatMap(({ subject, version, ...one }) =>
     one.id === id ? { subject, version } : [],
   );
 }
 
-function listSubjects(call: Call): readonly string[] {
+function listSubjects(call: RouteInput): readonly string[] {
   const isListed = (subject: string): boolean =>
     call.flag('deletedOnly')
       ? versionsOf(call.state, subject, LIVE).length === 0 && versionsOf(call.state, subject, WITH_DELETED).length > 0
@@ -181,23 +181,23 @@ function listSubjects(call: Call): readonly string[] {
   return pageOf(call, [...call.state.subjects.keys()].filter((name) => hasPrefix(call, name) && isListed(name)).sort());
 }
 
-function listSchemas(call: Call): Promise<unknown> {
+function listSchemas(call: RouteInput): Promise<unknown> {
   const all = allVersions(call.state, call).filter(({ subject }) => hasPrefix(call, subject));
   const chosen = call.flag('latestOnly') ? all.filter(({ subject }, at) => all[at + 1]?.subject !== subject) : all;
   return Promise.all(pageOf(call, chosen).map((one) => showVersion(call, one.subject, one)));
 }
 
 /** `:*:` means all contexts, and there is only one. */
-function hasPrefix({ query }: Call, subject: string): boolean {
+function hasPrefix({ query }: RouteInput, subject: string): boolean {
   return subject.startsWith((query.get('subjectPrefix') ?? '').replace(/^:[*.]:/, ''));
 }
 
-function pageOf<Item>({ query }: Call, items: readonly Item[]): readonly Item[] {
+function pageOf<Item>({ query }: RouteInput, items: readonly Item[]): readonly Item[] {
   const [offset, limit] = [Number(query.get('offset')) || 0, Number(query.get('limit'))];
   return items.slice(offset, limit > 0 ? offset + limit : undefined);
 }
 
-async function lookUp(call: Call, subject: string) {
+async function lookUp(call: RouteInput, subject: string) {
   existingVersions(call.state, subject, call);
   const options = { subject, normalize: call.flag('normalize'), mayBeOld: true };
   const { stored } = await candidateOf(call.state, sourceIn(call.body), options);
@@ -206,7 +206,7 @@ async function lookUp(call: Call, subject: string) {
   return await showVersion(call, subject, found);
 }
 
-async function testCompatibility({ state, body, flag }: Call, subject: string, version?: string) {
+async function testCompatibility({ state, body, flag }: RouteInput, subject: string, version?: string) {
   const name = version === undefined ? null : versionIn(version);
   const all = versionsOf(state, subject, LIVE);
   // Any schema may be the first of a subject, so `latest` may be missing.
@@ -229,7 +229,7 @@ function hasConfig({ subjects }: RegistryState, subject: string): boolean {
   return (subjects.get(subject)?.compatibility ?? subjects.get(subject)?.normalize) !== undefined;
 }
 
-function showConfig({ state, flag }: Call, subject?: string) {
+function showConfig({ state, flag }: RouteInput, subject?: string) {
   const isOwn = subject !== undefined && !flag('defaultToGlobal');
   if (isOwn && !hasConfig(state, subject)) {
     throw new RegistryError(
@@ -242,11 +242,11 @@ function showConfig({ state, flag }: Call, subject?: string) {
   return { compatibilityLevel: settings.compatibility, ...(normalize === undefined ? {} : { normalize }) };
 }
 
-async function setConfig(call: Call, subject?: string) {
+async function setConfig(call: RouteInput, subject?: string) {
   return await save(call, subject, configIn(call.body));
 }
 
-async function resetConfig(call: Call, subject?: string) {
+async function resetConfig(call: RouteInput, subject?: string) {
   if (subject !== undefined && !hasConfig(call.state, subject)) {
     throw new RegistryError('subjectNotFound', `Subject '${subject}' not found.`);
   }
@@ -254,14 +254,14 @@ async function resetConfig(call: Call, subject?: string) {
   return showConfig(call, subject);
 }
 
-function showMode({ state, flag }: Call, subject?: string) {
+function showMode({ state, flag }: RouteInput, subject?: string) {
   if (subject !== undefined && state.subjects.get(subject)?.mode === undefined && !flag('defaultToGlobal')) {
     throw new RegistryError('noSubjectMode', `Subject '${subject}' does not have subject-level mode configured`);
   }
   return { mode: settingsOf(state, subject ?? null).mode };
 }
 
-async function setMode(call: Call, subject?: string) {
+async function setMode(call: RouteInput, subject?: string) {
   const mode = modeIn(call.body);
   const begins = mode === 'IMPORT' && settingsOf(call.state, subject ?? null).mode !== mode;
   const existing = subject === undefined ? allVersions(call.state, LIVE) : versionsOf(call.state, subject, LIVE);
@@ -271,13 +271,13 @@ async function setMode(call: Call, subject?: string) {
   return await save(call, subject, { mode });
 }
 
-async function resetMode(call: Call, subject: string) {
+async function resetMode(call: RouteInput, subject: string) {
   const before = showMode(call, subject);
   await save(call, subject, { mode: undefined });
   return before;
 }
 
-function save({ store }: Call, subject: string | undefined, settings: Settings): Promise<Settings> {
+function save({ store }: RouteInput, subject: string | undefined, settings: Settings): Promise<Settings> {
   const name = subject === undefined ? null : subjectIn(subject);
   return store.change((state) => ({ state: changeSettings(state, name, settings), result: settings }));
 }

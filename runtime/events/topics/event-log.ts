@@ -57,7 +57,7 @@ import type { ReadBudget } from './event-count.ts';
 import { ConsumerGroup, type MembershipOptions } from './groups/consumer-group.ts';
 import { GroupCoordinator } from './groups/group-coordinator.ts';
 import { OffsetsOfGroups } from './groups/group-offsets.ts';
-import type { Member } from './groups/member.ts';
+import type { LogMember } from './groups/member.ts';
 import type { StartPosition } from './groups/place.ts';
 import type { OwnerHosts } from './owners/owner-hosts.ts';
 import { type MoveReport, OwnerPlacement } from './owners/owner-placement.ts';
@@ -355,7 +355,7 @@ export class EventLog implements EventLogAccess {
   }
 
   /** Joins a group. Close the member to leave. */
-  async join(topic: string, group: string, options: Partial<MembershipOptions> = {}): Promise<Member> {
+  async join(topic: string, group: string, options: Partial<MembershipOptions> = {}): Promise<LogMember> {
     this.checkNotMoved(topic);
     const opened = await this.openTopic(topic);
     return this.#groupOf(checkName('group', group), opened).join({

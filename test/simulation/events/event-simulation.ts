@@ -14,7 +14,7 @@ import { OwnerService } from '../../../runtime/events/broker/owner-service.ts';
 import { EventZnodes } from '../../../runtime/events/shared/event-znodes.ts';
 import { memoryFileSystem } from '../../../runtime/events/storage/segments/memory-file-system.ts';
 import { EventLog } from '../../../runtime/events/topics/event-log.ts';
-import type { Member } from '../../../runtime/events/topics/groups/member.ts';
+import type { LogMember } from '../../../runtime/events/topics/groups/member.ts';
 import type { OwnerHosts } from '../../../runtime/events/topics/owners/owner-hosts.ts';
 import type { TopicLog } from '../../../runtime/events/topics/topic-log.ts';
 import { Prng } from '../prng.ts';
@@ -53,7 +53,7 @@ interface Life {
   readonly listeners: Set<() => void>;
   /** Replicas whose threads are up. */
   readonly alive: Set<number>;
-  readonly relays: Member[];
+  readonly relays: LogMember[];
   readonly end: AbortController;
   die(): void;
 }
@@ -300,7 +300,7 @@ class EventWorld {
     return batches.filter((batch) => batch.length > 0);
   }
 
-  async #relay(life: Life, member: Member, out: TopicLog, batch: readonly Delivery[]): Promise<void> {
+  async #relay(life: Life, member: LogMember, out: TopicLog, batch: readonly Delivery[]): Promise<void> {
     const { signal } = life.end;
     while (!signal.aborted) {
       const parts: TransactionPart[] = [];

@@ -36,7 +36,7 @@ const NOTHING = new Uint8Array(0);
 
 type ClassicState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable';
 
-interface Member {
+interface ClassicMember {
   readonly id: string;
   readonly instanceId: string | null;
   readonly caller: Caller;
@@ -67,7 +67,7 @@ export interface ClassicGroupOptions {
 export class ClassicGroup implements MemberGroup {
   readonly type = 'classic';
   readonly #initialDelayMs: number;
-  readonly #members = new Map<string, Member>();
+  readonly #members = new Map<string, ClassicMember>();
   /** Ids by instance. */
   readonly #statics = new Map<string, string>();
   /** Ids that clients were given and have not joined with, each with the time when it is forgotten. */
@@ -161,7 +161,7 @@ export class ClassicGroup implements MemberGroup {
     return this.#generation;
   }
 
-  get members(): Iterable<Readonly<Member>> {
+  get members(): Iterable<Readonly<ClassicMember>> {
     return this.#members.values();
   }
 
@@ -312,7 +312,7 @@ export class ClassicGroup implements MemberGroup {
 
   #admit(id: string, call: number, request: JoinRequest, caller: Caller, nowMs: number): void {
     const { groupInstanceId: instanceId, protocolType } = request;
-    const member: Member = {
+    const member: ClassicMember = {
       id,
       instanceId,
       caller,
@@ -331,7 +331,7 @@ export class ClassicGroup implements MemberGroup {
     this.#rebalance(nowMs);
   }
 
-  #rejoin(member: Member, call: number, request: JoinRequest, nowMs: number): void {
+  #rejoin(member: ClassicMember, call: number, request: JoinRequest, nowMs: number): void {
     const isSame = isSameProtocols(member.protocols, request.protocols);
     // A leader that joins again wants to assign again, perhaps because a topic has changed.
     const isLeaderOfStable = this.#state === 'Stable' && member.id === this.#leader;
@@ -344,7 +344,7 @@ export class ClassicGroup implements MemberGroup {
   }
 
   /** A static member has restarted. The new instance replaces the old one, which is fenced. */
-  #replace(before: Member, member: Member, call: number, request: JoinRequest, nowMs: number): void {
+  #replace(before: ClassicMember, member: ClassicMember, call: number, request: JoinRequest, nowMs: number): void {
     const leader = this.#leader;
     this.#revision += 1;
     this.#answerJoin(before, KafkaErrorCode.fencedInstanceId, nowMs);
@@ -401,7 +401,7 @@ export class ClassicGroup implements MemberGroup {
   }
 
   #completeJoin(nowMs: number): void {
-    const joined: Member[] = [];
+    const joined: ClassicMember[] = [];
     for (const member of this.#members.values()) {
       if (member.joinCall !== null) joined.push(member);
       else if (member.instanceId === null) this.#remove(member, nowMs);
@@ -433,7 +433,7 @@ export class ClassicGroup implements MemberGroup {
   }
 
   /** Answers what waits for it: the member has gone, or we think so. */
-  #remove(member: Member, nowMs: number): void {
+  #remove(member: ClassicMember, nowMs: number): void {
     this.#answerJoin(member, KafkaErrorCode.unknownMemberId, nowMs);
     this.#answerSync(member, KafkaErrorCode.unknownMemberId, nowMs);
     this.#members.delete(member.id);
@@ -446,7 +446,7 @@ export class ClassicGroup implements MemberGroup {
     if (this.#members.size < before || this.#state === 'PreparingRebalance') this.#rebalance(nowMs);
   }
 
-  #answerJoin(member: Member, errorCode: number, nowMs: number): void {
+  #answerJoin(member: ClassicMember, errorCode: number, nowMs: number): void {
     if (member.joinCall === null) return;
     const refused = { errorCode, memberId: member.id, protocolName: '', leader: '', members: [] };
     const response = errorCode === KafkaErrorCode.none ? this.#joined(member) : refused;
@@ -456,7 +456,7 @@ export class ClassicGroup implements MemberGroup {
     keepAlive(member, nowMs);
   }
 
-  #answerSync(member: Member, errorCode: number, nowMs: number): void {
+  #answerSync(member: ClassicMember, errorCode: number, nowMs: number): void {
     if (member.syncCall === null) return;
     const isRefused = errorCode !== KafkaErrorCode.none;
     const chosen = isRefused ? {} : { protocolType: this.#protocolType, protocolName: this.#protocol };
@@ -466,7 +466,7 @@ export class ClassicGroup implements MemberGroup {
     keepAlive(member, nowMs);
   }
 
-  #joined(member: Member): JoinResponse {
+  #joined(member: ClassicMember): JoinResponse {
     const members = member.id === this.#leader ? [...this.#members.values()] : [];
     return {
       generationId: this.#generation,
@@ -482,12 +482,12 @@ export class ClassicGroup implements MemberGroup {
     };
   }
 
-  #metadataOf({ protocols }: Member): Uint8Array {
+  #metadataOf({ protocols }: ClassicMember): Uint8Array {
     return protocols.find(({ name }) => name === this.#protocol)?.metadata ?? NOTHING;
   }
 
   /** @throws KafkaError when it is not a member, no longer this one, or of another generation */
-  #memberOf(id: string, instanceId: string | null, generation = this.#generation): Member {
+  #memberOf(id: string, instanceId: string | null, generation = this.#generation): ClassicMember {
     const current = instanceId === null ? id : this.#statics.get(instanceId);
     if (current !== undefined && current !== id) throw new KafkaError(KafkaErrorCode.fencedInstanceId);
     const member = this.#members.get(current ?? '');
@@ -530,7 +530,7 @@ export class ClassicGroup implements MemberGroup {
     return longest;
   }
 
-  #isAll(is: (member: Member) => boolean): boolean {
+  #isAll(is: (member: ClassicMember) => boolean): boolean {
     for (const member of this.#members.values()) if (!is(member)) return false;
     return true;
   }
@@ -545,12 +545,12 @@ function termsOf({ sessionTimeoutMs, rebalanceTimeoutMs, protocols }: JoinReques
   };
 }
 
-function keepAlive(member: Member, nowMs: number): void {
+function keepAlive(member: ClassicMember, nowMs: number): void {
   if (!member.isNew) member.aliveUntilMs = nowMs + member.sessionTimeoutMs;
 }
 
 /** Members that wait for an answer send no heartbeats. A new member does not count: it may never receive the answer. */
-function isExcused({ isNew, joinCall, syncCall }: Member): boolean {
+function isExcused({ isNew, joinCall, syncCall }: ClassicMember): boolean {
   return !isNew && (joinCall !== null || syncCall !== null);
 }
 

@@ -57,7 +57,7 @@ interface Identity {
   readonly caller: Omit<Caller, 'unique'>;
 }
 
-interface Member extends Identity {
+interface ModernMember extends Identity {
   epoch: number;
   /** Still accepted, because the response with the newer epoch may have been lost. */
   previousEpoch: number;
@@ -113,7 +113,7 @@ export type TopicSizes = ReadonlyMap<string, number>;
 export class ModernGroup implements MemberGroup {
   readonly type = 'consumer';
   readonly protocolType = CONSUMER_PROTOCOL;
-  readonly #members = new Map<string, Member>();
+  readonly #members = new Map<string, ModernMember>();
   /** Ids by instance. */
   readonly #statics = new Map<string, string>();
   /** The member that has a partition, or has not given it up yet. */
@@ -225,7 +225,7 @@ export class ModernGroup implements MemberGroup {
     return this.#assignor;
   }
 
-  get members(): Iterable<Readonly<Member>> {
+  get members(): Iterable<Readonly<ModernMember>> {
     return this.#members.values();
   }
 
@@ -469,7 +469,7 @@ export class ModernGroup implements MemberGroup {
   }
 
   /** A member joins: as a new one, or in the place that it had. @param isBack  it says so itself */
-  #enter(identity: Identity, isBack: boolean): Member {
+  #enter(identity: Identity, isBack: boolean): ModernMember {
     const { id, kind, instanceId } = identity;
     const before = this.#members.get((instanceId === null ? id : this.#statics.get(instanceId)) ?? '');
     if (isBack && instanceId !== null) this.#memberOf(id, instanceId);
@@ -485,8 +485,8 @@ export class ModernGroup implements MemberGroup {
     return this.#replace(before, identity);
   }
 
-  #put(identity: Identity): Member {
-    const member: Member = {
+  #put(identity: Identity): ModernMember {
+    const member: ModernMember = {
       ...identity,
       rackId: null,
       epoch: 0,
@@ -510,7 +510,7 @@ export class ModernGroup implements MemberGroup {
   }
 
   /** With all that the earlier one had, so that nothing moves. */
-  #replace(before: Member, identity: Identity): Member {
+  #replace(before: ModernMember, identity: Identity): ModernMember {
     this.#members.delete(before.id);
     const { topics, pattern, matches, assignor } = before;
     const member = Object.assign(this.#put(identity), { topics, pattern, matches, assignor });
@@ -534,14 +534,14 @@ export class ModernGroup implements MemberGroup {
     this.#retarget();
   }
 
-  #remove(member: Member): void {
+  #remove(member: ModernMember): void {
     for (const partition of [...member.assigned, ...member.revoking]) this.#holders.delete(partition);
     this.#members.delete(member.id);
     if (member.instanceId !== null) this.#statics.delete(member.instanceId);
   }
 
   /** @throws KafkaError for an unknown member, and for a static one that was replaced */
-  #memberOf(id: string, instanceId: string | null): Member {
+  #memberOf(id: string, instanceId: string | null): ModernMember {
     const current = instanceId === null ? id : this.#statics.get(instanceId);
     if (current !== undefined && current !== id) throw new KafkaError(KafkaErrorCode.fencedInstanceId);
     const member = this.#members.get(current ?? '');
@@ -549,7 +549,7 @@ export class ModernGroup implements MemberGroup {
     return member;
   }
 
-  #classicMember(id: string, instanceId: string | null, generation: number, nowMs: number): Member {
+  #classicMember(id: string, instanceId: string | null, generation: number, nowMs: number): ModernMember {
     const member = this.#memberOf(id, instanceId);
     if (member.kind !== 'classic') throw new KafkaError(KafkaErrorCode.unknownMemberId);
     if (generation !== member.epoch) throw new KafkaError(KafkaErrorCode.illegalGeneration);
@@ -557,7 +557,7 @@ export class ModernGroup implements MemberGroup {
     return member;
   }
 
-  #current({ memberId, memberEpoch, instanceId, owned }: ConsumerHeartbeat): Member {
+  #current({ memberId, memberEpoch, instanceId, owned }: ConsumerHeartbeat): ModernMember {
     const member = this.#memberOf(memberId, instanceId);
     if (member.kind !== 'consumer') throw new KafkaError(KafkaErrorCode.unknownMemberId);
     if (memberEpoch === member.epoch) return member;
@@ -568,13 +568,13 @@ export class ModernGroup implements MemberGroup {
     throw new KafkaError(KafkaErrorCode.fencedMemberEpoch, text);
   }
 
-  #hold(member: Member, partition: TopicPartition): void {
+  #hold(member: ModernMember, partition: TopicPartition): void {
     this.#holders.set(partition, member.id);
     member.assigned.add(partition);
     this.#revision += 1;
   }
 
-  #release(member: Member, partition: TopicPartition): void {
+  #release(member: ModernMember, partition: TopicPartition): void {
     member.revoking.delete(partition);
     this.#revision += 1;
     this.#holders.delete(partition);
@@ -582,7 +582,7 @@ export class ModernGroup implements MemberGroup {
   }
 
   /** @returns whether the member may have other partitions than before */
-  #reconcile(member: Member, owned: ReadonlySet<TopicPartition> | null, nowMs: number): boolean {
+  #reconcile(member: ModernMember, owned: ReadonlySet<TopicPartition> | null, nowMs: number): boolean {
     let isMoved = false;
     for (const partition of member.epoch === this.#epoch ? [] : member.assigned) {
       if (this.#target.get(partition) === member.id) continue;
@@ -610,7 +610,7 @@ export class ModernGroup implements MemberGroup {
     return isMoved;
   }
 
-  #isShort({ id, assigned, revoking }: Member): boolean {
+  #isShort({ id, assigned, revoking }: ModernMember): boolean {
     return revoking.size > 0 || assigned.size < this.targetOf(id).length;
   }
 
@@ -648,14 +648,14 @@ export class ModernGroup implements MemberGroup {
   }
 
   /** The existing topics that the member subscribes to. */
-  #topicsOf({ topics: named, matches }: Member, topics: TopicSizes): readonly string[] {
+  #topicsOf({ topics: named, matches }: ModernMember, topics: TopicSizes): readonly string[] {
     const all = new Set(named.filter((topic) => topics.has(topic)));
     if (matches !== null) for (const topic of topics.keys()) if (matches(topic)) all.add(topic);
     return [...all];
   }
 }
 
-type Subscription = Partial<Pick<Member, 'topics' | 'pattern' | 'matches' | 'assignor'>>;
+type Subscription = Partial<Pick<ModernMember, 'topics' | 'pattern' | 'matches' | 'assignor'>>;
 
 /** The parts that a heartbeat contains; the others do not change. */
 function subscriptionOf(request: ConsumerHeartbeat): Subscription {
@@ -667,7 +667,7 @@ function subscriptionOf(request: ConsumerHeartbeat): Subscription {
   };
 }
 
-function isChange(member: Member, { topics, pattern, assignor }: Subscription): boolean {
+function isChange(member: ModernMember, { topics, pattern, assignor }: Subscription): boolean {
   if (topics !== undefined && !isSame(topics, member.topics)) return true;
   return (pattern ?? member.pattern) !== member.pattern || (assignor ?? member.assignor) !== member.assignor;
 }

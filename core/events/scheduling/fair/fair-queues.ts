@@ -54,7 +54,7 @@ export interface QueueHost {
 }
 
 interface LaneWork {
-  readonly ready: DueQueue<Member>;
+  readonly ready: DueQueue<OpenQueue>;
   /** The stored events before this position are taken, or their queues are open. Null: all are. */
   from: string | null;
   /** The first from there on, if it has been read. */
@@ -62,7 +62,7 @@ interface LaneWork {
 }
 
 /** An open queue. */
-interface Member extends DueItem {
+interface OpenQueue extends DueItem {
   readonly queue: KeyQueue;
   readonly tenant: string;
   /** Where it is ready. */
@@ -85,7 +85,7 @@ export class FairQueues {
   readonly #host: QueueHost;
   readonly #rotation: Rotation<LaneWork>;
   /** Queues that became ready, and have no lane yet. */
-  readonly #arrived = new Fifo<Member>();
+  readonly #arrived = new Fifo<OpenQueue>();
   /** Ready queues that begin with work that overtakes. They wait for no tenant. */
   readonly #overtaking = new Set<KeyQueue>();
   /** Queues with waiting events that could leave memory: since the last `shelve`, and since before it. */
@@ -265,7 +265,7 @@ export class FairQueues {
   }
 
   /** A key has the rank of its oldest waiting event. Within a lane, begun work goes first. */
-  #assignLane(member: Member): void {
+  #assignLane(member: OpenQueue): void {
     const { queue, tenant } = member;
     // Behind a backlog, most new queues leave memory before their turn. Their keys' stored events are in their lanes anyway.
     const isNew = queue.first === queue.cursor && queue.first?.hasCredit === true && member.passed.length === 0;
@@ -296,7 +296,7 @@ export class FairQueues {
     if (isAtGap(queue) && queue.active === 0) this.#fillGap(member, now);
   }
 
-  #fillGap(member: Member, now: Instant): void {
+  #fillGap(member: OpenQueue, now: Instant): void {
     const { queue } = member;
     const page = member.isDropping ? PAGE_MAX : Math.min(PAGE_MAX, queue.length - queue.credits);
     const size = Math.max(this.#fairness.runMax, page);
@@ -307,7 +307,7 @@ export class FairQueues {
     this.#host.load(queue, events, now);
   }
 
-  #gapOf({ queue: { key }, tenant }: Member, limit: number): WaitingEvent[] {
+  #gapOf({ queue: { key }, tenant }: OpenQueue, limit: number): WaitingEvent[] {
     // Operators have replaced a handler that left a backlog.
     if (this.#host.by === 'partition') return this.#backlog.eventsIn(Number(key?.split(' ')[1]), limit);
     return this.#backlog.byTenant.has(tenant) ? this.#backlog.eventsOf(key, limit) : [];
@@ -391,9 +391,9 @@ export class FairQueues {
     return open;
   }
 
-  #memberOf(queue: KeyQueue): Member {
+  #memberOf(queue: KeyQueue): OpenQueue {
     // Only this method sets it.
-    if (queue.member !== null) return queue.member as Member;
+    if (queue.member !== null) return queue.member as OpenQueue;
     const tenant = tenantOf(queue.key);
     const member = {
       queue,

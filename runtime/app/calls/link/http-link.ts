@@ -102,7 +102,7 @@ interface CallOptions extends SendOptions {
 }
 
 /** A call, and how far it has come. */
-interface Call {
+interface LinkCall {
   readonly name: string;
   body: string;
   readonly repeat: SendOptions['repeat'];
@@ -349,7 +349,7 @@ export class HttpLink {
     for (const agent of Object.values(this.#agents)) agent.destroy();
   }
 
-  async #send<Answer>(call: Call, agent: http.Agent, signal: AbortSignal): Promise<Answer> {
+  async #send<Answer>(call: LinkCall, agent: http.Agent, signal: AbortSignal): Promise<Answer> {
     this.pending += 1;
     try {
       return await this.#untilAccepted(call, agent, signal);
@@ -362,7 +362,7 @@ export class HttpLink {
     }
   }
 
-  async #untilAccepted<Answer>(call: Call, agent: http.Agent, signal: AbortSignal): Promise<Answer> {
+  async #untilAccepted<Answer>(call: LinkCall, agent: http.Agent, signal: AbortSignal): Promise<Answer> {
     let startedMs = monotonicMs();
     for (let attempt = 0; ; attempt += 1) {
       signal.throwIfAborted();
@@ -384,7 +384,7 @@ export class HttpLink {
     }
   }
 
-  async #attempt(call: Call, agent: http.Agent, signal: AbortSignal): Promise<unknown> {
+  async #attempt(call: LinkCall, agent: http.Agent, signal: AbortSignal): Promise<unknown> {
     if (this.direct?.isOpen === true)
       return await this.#responseTo(
         call,
@@ -409,7 +409,7 @@ export class HttpLink {
   }
 
   /** For a call that has no connection of its own, and counts as sent at once. */
-  #responseTo(call: Call, response: Promise<unknown>): Promise<unknown> {
+  #responseTo(call: LinkCall, response: Promise<unknown>): Promise<unknown> {
     call.isSent = true;
     return response.catch((error: unknown) => {
       throw error === this.#closing.signal.reason ? this.#lost(error) : error;
@@ -526,7 +526,7 @@ export class HttpLink {
     };
   }
 
-  async #post(call: Call, options: http.RequestOptions): Promise<http.IncomingMessage> {
+  async #post(call: LinkCall, options: http.RequestOptions): Promise<http.IncomingMessage> {
     const { url, owner } = this.#options;
     const isRead = READS.has(call.name);
     const expects = this.#expect === (isRead ? 'unknown' : 'answered');
@@ -605,7 +605,7 @@ function onceConnected(request: http.ClientRequest, { protocol }: URL, act: () =
   });
 }
 
-function callOf(name: string, body: string, { repeat, onStored, isRepeated = false }: SendOptions = {}): Call {
+function callOf(name: string, body: string, { repeat, onStored, isRepeated = false }: SendOptions = {}): LinkCall {
   return { name, body, repeat, onStored, isSent: false, isRepeated, away: null };
 }
 

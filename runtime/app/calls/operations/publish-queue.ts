@@ -47,7 +47,7 @@ interface Size {
   readonly pieceShare: number;
 }
 
-interface Call {
+interface QueuedPublish {
   readonly topic: TopicRef;
   readonly events: Events;
   readonly size: Size;
@@ -60,7 +60,7 @@ interface Line {
   readonly topic: string;
   readonly memory: WorkAccount;
   /** Functions are called when their turn comes. */
-  readonly waiting: Fifo<Call | (() => void)>;
+  readonly waiting: Fifo<QueuedPublish | (() => void)>;
   /** What the waiting calls will take on their way. */
   waitingBytes: number;
   /** What the current piece can still take. */

@@ -5,7 +5,7 @@
 
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 
-interface Call {
+interface WaitingCall {
   /** The number of the first moment that surely has its change. */
   readonly moment: number;
   end(failure: string | null): void;
@@ -13,7 +13,7 @@ interface Call {
 
 export class WaitingCalls {
   /** Oldest first. */
-  readonly #calls = new Set<Call>();
+  readonly #calls = new Set<WaitingCall>();
   readonly #problemOf: () => string | null;
   #begun = 0;
   #wanted = sharedAbort();

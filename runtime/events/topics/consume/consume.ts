@@ -33,7 +33,7 @@ import {
   STOP_TIMEOUT_MS,
   UNACKED_MAX,
 } from './consumer-options.ts';
-import { ConsumerReports } from './consumer-reports.ts';
+import { type ConsumerCall, ConsumerReports } from './consumer-reports.ts';
 import type { DeliverySource, HoldUp } from './delivery-source.ts';
 import { type OpenConsumer, type OpenConsumers, settlesWithin } from './open-consumers.ts';
 import { describeEvents, holdUpBy } from './stuck-groups.ts';
@@ -187,8 +187,6 @@ function windowOf({ concurrency = 1, batch }: Plan['options']): number {
   return Math.min(UNACKED_MAX, Math.max(PULL_MAX, 2 * concurrency * (batch?.max ?? 1)));
 }
 
-type Call = Attempt<readonly Delivery[], void>;
-
 /** A warning is no reason to keep the process alive. */
 const warningTimer: StartTimer = (ms, onTime) => {
   const timer = setTimeout(onTime, ms).unref();
@@ -204,7 +202,7 @@ class Calls {
   readonly #acks: Acks;
   readonly #reports: ConsumerReports;
   readonly #queue: WorkQueue<Delivery>;
-  readonly #running = new Set<Call>();
+  readonly #running = new Set<ConsumerCall>();
   readonly #caller: Caller<readonly Delivery[], void> = {
     kind: 'consume',
     timeoutMs: STALL_MS,
@@ -214,7 +212,7 @@ class Calls {
     onEnd: (call, ending) => void this.#onEnd(call, ending),
   };
   /** When each running call began that has outlasted `STALL_MS`, the oldest first. */
-  readonly #hanging = new Map<Call, number>();
+  readonly #hanging = new Map<ConsumerCall, number>();
   /** The longest duration of a call that the log has. */
   #slowestMs = 0;
   /** The number of events that have started, and whose commit has no outcome yet. */
@@ -328,7 +326,7 @@ class Calls {
     call.run();
   }
 
-  async #work({ work: deliveries, signal }: Call): Promise<void> {
+  async #work({ work: deliveries, signal }: ConsumerCall): Promise<void> {
     const { work, options } = this.#plan;
     const events = deliveries.map(({ event }) => event);
     try {
@@ -344,7 +342,7 @@ class Calls {
   }
 
   /** Logs only a new record, so that work which is always slow does not flood the log. A call that hangs soon sets one. */
-  #onSlow(call: Call, afterMs: number): void {
+  #onSlow(call: ConsumerCall, afterMs: number): void {
     const { work, isAborted } = call;
     if (isAborted) return;
     this.#hanging.set(call, monotonicMs() - afterMs);
@@ -369,7 +367,7 @@ class Calls {
   }
 
   /** Never rejects. After an abort, the log has the cause, and the group gets the events again. */
-  async #onEnd(call: Call, ending: Ending<void>): Promise<void> {
+  async #onEnd(call: ConsumerCall, ending: Ending<void>): Promise<void> {
     const deliveries = call.work;
     if (ending.type === 'threw') {
       this.#reportHoldUp(deliveries, holdUpBy(ending.error));
@@ -440,7 +438,7 @@ class Calls {
     this.#step();
   }
 
-  #abort(calls: readonly Call[], cause: string): void {
+  #abort(calls: readonly ConsumerCall[], cause: string): void {
     const fresh = calls.filter(({ isAborted }) => !isAborted);
     if (fresh.length === 0) return;
     const what = describe(fresh.flatMap(({ work }) => work));

@@ -8,7 +8,7 @@ import type { Attempt, EnterContexts } from '../../shared/attempt.ts';
 import { type AttemptOutcome, AttemptReport, dueAtMsOf } from '../../shared/attempt-reports.ts';
 import { loadCallContexts } from '../../shared/call-contexts.ts';
 
-type Call = Attempt<readonly Delivery[], void>;
+export type ConsumerCall = Attempt<readonly Delivery[], void>;
 
 interface ConsumerReportsOptions {
   readonly group: string;
@@ -33,13 +33,13 @@ export class ConsumerReports {
   }
 
   /** Settles as `work` does. */
-  around(call: Call, work: () => Promise<void>): Promise<void> {
+  around(call: ConsumerCall, work: () => Promise<void>): Promise<void> {
     const hooks = this.#options.hooks();
     if (hooks instanceof Promise) return hooks.then((loaded) => this.#watch(loaded, call, work));
     return hooks?.watchesAttempts ? this.#watch(hooks, call, work) : work();
   }
 
-  async #watch(hooks: HookTable, call: Call, work: () => Promise<void>): Promise<void> {
+  async #watch(hooks: HookTable, call: ConsumerCall, work: () => Promise<void>): Promise<void> {
     const { clock, group } = this.#options;
     const { all, loading } = this.#contextsOf(hooks);
     const enter = all.length === 0 ? null : await loading;

@@ -33,10 +33,10 @@ export interface MemberNotes {
   settled(deliveries: readonly Delivery[]): void;
 }
 
-type Member = Pick<DeliverySource, 'isOut' | 'ended'>;
+type StuckMember = Pick<DeliverySource, 'isOut' | 'ended'>;
 
 interface Note extends Omit<HoldUp, 'forMs'> {
-  readonly member: Member;
+  readonly member: StuckMember;
   readonly delivery: Delivery;
   readonly sinceMs: number;
   readonly notedMs: number;
@@ -46,7 +46,7 @@ interface Group {
   readonly topic: string;
   readonly group: string;
   /** When each member joined. */
-  readonly members: Map<Member, number>;
+  readonly members: Map<StuckMember, number>;
   /** The latest note of each partition. */
   readonly notes: Map<number, Note>;
 }
@@ -59,7 +59,7 @@ export class StuckGroups {
     this.#nowMs = nowMs;
   }
 
-  add(member: Member, names: Pick<Group, 'topic' | 'group'>): MemberNotes {
+  add(member: StuckMember, names: Pick<Group, 'topic' | 'group'>): MemberNotes {
     const group: Group = this.#groups.get(idOf(names)) ?? { ...names, members: new Map(), notes: new Map() };
     const { members, notes } = group;
     this.#groups.set(idOf(group), group);

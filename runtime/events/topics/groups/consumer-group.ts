@@ -37,7 +37,7 @@ import type { Partition } from '../partition.ts';
 import { exactLags, type PartitionLag } from './exact-lag.ts';
 import type { GroupCoordinator } from './group-coordinator.ts';
 import type { GroupOffsets } from './group-offsets.ts';
-import { Member } from './member.ts';
+import { LogMember } from './member.ts';
 import { OffsetCommits } from './offset-commits.ts';
 import { offsetAtPlace, type StartPosition } from './place.ts';
 import { PositionNotes, type PositionNotesOptions } from './position-notes.ts';
@@ -78,7 +78,7 @@ export class ConsumerGroup {
   readonly #options: GroupOptions;
   readonly #offsets: GroupOffsets;
   readonly #commits: OffsetCommits;
-  readonly #members = new Map<string, Member>();
+  readonly #members = new Map<string, LogMember>();
   /** Partitions between two members, with what the old one has settled. */
   readonly #released = new Map<number, { readonly member: string; readonly tracker: OffsetTracker }>();
   readonly #unfollow: () => void;
@@ -148,14 +148,14 @@ export class ConsumerGroup {
   }
 
   /** Adds a member, which gets its share of the partitions. */
-  join({ from, prefetchBytes }: MembershipOptions): Member {
+  join({ from, prefetchBytes }: MembershipOptions): LogMember {
     const { topic, partitions, coordinator, newMemberName, seams, signal } = this.#options;
     const name = newMemberName();
     const onProblem = throttled((text) => seams.log.warn(`group ${this.name}: ${text}`), throttling(seams, signal));
     const pause = (ms: number): Promise<void> => seams.clock.wait(ms, signal);
     const topicId = (): string | undefined => partitions[0]?.topicId;
     const commits = this.#commits;
-    const member = new Member({ name, topic, topicId, prefetchBytes, commits, group: this, onProblem, pause });
+    const member = new LogMember({ name, topic, topicId, prefetchBytes, commits, group: this, onProblem, pause });
     // `end` means the end at this moment: the group gets everything that is published from now on.
     if (this.#members.size === 0)
       this.#from = this.#options.partitions.map((partition) => beginningOf(partition, from));
@@ -181,7 +181,7 @@ export class ConsumerGroup {
   }
 
   /** Resolves once the other members have its partitions. */
-  async leave(member: Member): Promise<void> {
+  async leave(member: LogMember): Promise<void> {
     if (!this.#members.delete(member.name)) return;
     for (const partition of member.partitions) this.#release(partition, member);
     this.#commits.giveUp(member);
@@ -239,7 +239,7 @@ export class ConsumerGroup {
     });
   }
 
-  #readerOf(partition: number): ReturnType<Member['cursor']> {
+  #readerOf(partition: number): ReturnType<LogMember['cursor']> {
     for (const member of this.#members.values()) {
       const cursor = member.cursor(partition);
       if (cursor !== null) return cursor;
@@ -376,7 +376,7 @@ export class ConsumerGroup {
     this.notes.onSaved(partition);
   }
 
-  #release(partition: number, member: Member): void {
+  #release(partition: number, member: LogMember): void {
     const cursor = member.cursor(partition);
     if (cursor !== null) this.#released.set(partition, { member: member.name, tracker: cursor.tracker });
     member.revoke(partition);

@@ -26,7 +26,7 @@ interface MembersGroup {
   lag(): number;
   hasOneMember(): boolean;
   lags(): readonly { readonly partition: number; readonly lag: number }[];
-  leave(member: Member): Promise<void>;
+  leave(member: LogMember): Promise<void>;
 }
 
 /** Partitions share the room for fetched events: otherwise a few would take all of it, and the others would wait. No share is smaller. */
@@ -55,7 +55,7 @@ interface MemberOptions {
   readonly pause: (ms: number) => Promise<void>;
 }
 
-export class Member extends GroupMember<PartitionCursor> implements NotingSubscription {
+export class LogMember extends GroupMember<PartitionCursor> implements NotingSubscription {
   /** If set, a rebalance awaits it before it takes a partition. It must settle when the partition is revoked, and never reject. */
   beforeMove: ((partition: number) => Promise<void>) | null = null;
   readonly #options: MemberOptions;

@@ -69,7 +69,7 @@ interface LastFailure extends Pick<GivenUp, 'fate' | 'message'> {
   readonly thrown: PlainError | undefined;
 }
 
-type Call = Handling & { readonly lastFailure?: LastFailure; readonly ended?: EndedTask };
+type RoutedHandling = Handling & { readonly lastFailure?: LastFailure; readonly ended?: EndedTask };
 
 /** The delivery that calls `onFailure`. */
 export function failedDelivery(delivery: Delivery, { fate, message, letter, thrown }: GivenUp): Delivery {
@@ -158,7 +158,11 @@ export function unitOf({ handler, state }: LoadedHandler): 'event' | 'batch' {
 }
 
 /** Throws or rejects with what the handler does. */
-export function callBatch(loaded: LoadedHandler, handlings: readonly Call[], warn: WarnOnce): Maybe<CheckedResult> {
+export function callBatch(
+  loaded: LoadedHandler,
+  handlings: readonly RoutedHandling[],
+  warn: WarnOnce,
+): Maybe<CheckedResult> {
   const [first] = handlings;
   if (first !== undefined && (first.lastFailure !== undefined || isSet(first)))
     return callEvent(loaded, first, null, warn);
@@ -173,7 +177,7 @@ export function callBatch(loaded: LoadedHandler, handlings: readonly Call[], war
 /** Throws or rejects with what the handler does. */
 export function callEvent(
   loaded: LoadedHandler,
-  handling: Call,
+  handling: RoutedHandling,
   record: string | null,
   warn: WarnOnce,
 ): Maybe<CheckedResult> {
@@ -193,7 +197,7 @@ function withIds(checked: CheckedResult, { pipeline }: LoadedHandler, cause: () 
   return { ...checked, result: { ...result, events: withDerivedIds(result.events, { pipeline, cause }) } };
 }
 
-function callIdOf(handling: Call, record: string | null): string {
+function callIdOf(handling: RoutedHandling, record: string | null): string {
   const cause = causeOf(handling, record);
   return handling.lastFailure === undefined ? cause : deriveId(cause, 'onFailure');
 }
@@ -201,7 +205,7 @@ function callIdOf(handling: Call, record: string | null): string {
 const NO_EFFECT: CheckedResult = Object.freeze({ result: Object.freeze({}) });
 
 /** Calls `onFailure`, `onTask`, `onTimer` or `handle`. */
-function callMethod(handler: TaskHandler, handling: Call, timer: Timer | null): unknown {
+function callMethod(handler: TaskHandler, handling: RoutedHandling, timer: Timer | null): unknown {
   const { event, lastFailure, ended } = handling;
   if (lastFailure !== undefined) {
     const { message, stack = message, thrown } = lastFailure;
@@ -221,7 +225,7 @@ function callMethod(handler: TaskHandler, handling: Call, timer: Timer | null): 
   return handler.onTimer(timer, handling);
 }
 
-function withVerdict(checked: CheckedResult, { lastFailure }: Call, returned: unknown): CheckedResult {
+function withVerdict(checked: CheckedResult, { lastFailure }: RoutedHandling, returned: unknown): CheckedResult {
   return lastFailure === undefined ? checked : { ...checked, isHandled: propertiesOf(returned).handled === true };
 }
 
@@ -232,7 +236,12 @@ function withUnread(checked: CheckedResult, returned: unknown, { declares }: Loa
 }
 
 /** A timer that becomes a dead letter stays in its key's record, for a redrive. */
-function recordAfter(before: KeyRecord, timer: KeyTimer | null, { lastFailure }: Call, returned: unknown): KeyRecord {
+function recordAfter(
+  before: KeyRecord,
+  timer: KeyTimer | null,
+  { lastFailure }: RoutedHandling,
+  returned: unknown,
+): KeyRecord {
   if (timer === null) return before;
   const isDead = lastFailure?.fate === 'dead-letter' && propertiesOf(returned).handled !== true;
   return withoutTimer(before, timer, isDead ? 'dead' : 'gone');
@@ -240,7 +249,7 @@ function recordAfter(before: KeyRecord, timer: KeyTimer | null, { lastFailure }:
 
 function callWithState(
   loaded: LoadedHandler,
-  handling: Call,
+  handling: RoutedHandling,
   text: string | null,
   warn: WarnOnce,
 ): Maybe<CheckedResult> {
@@ -289,13 +298,13 @@ function callWithState(
 
 /** Gives a call its key's state, and whatever else the handler has declared. */
 function withKeyAccess(
-  handling: Call,
+  handling: RoutedHandling,
   { declares, callMain, clock }: LoadedHandler,
   key: string,
   state: unknown,
   { labels }: KeyRecord,
-): Call {
-  const own: Writable<Call & Partial<KeyAccess & TaskAccess & TaskPause>> & RunHost = handling;
+): RoutedHandling {
+  const own: Writable<RoutedHandling & Partial<KeyAccess & TaskAccess & TaskPause>> & RunHost = handling;
   own.state = state;
   if (declares === undefined) return own;
   if (declares.labels) own.labels = { ...labels };
@@ -313,7 +322,12 @@ function withKeyAccess(
 type Writable<Fields> = { -readonly [Name in keyof Fields]: Fields[Name] };
 
 /** The handler is not called, and the stored state is not checked: it may be what needs the repair. */
-function setState(loaded: LoadedHandler, handling: Call, record: string | null, warn: WarnOnce): Maybe<CheckedResult> {
+function setState(
+  loaded: LoadedHandler,
+  handling: RoutedHandling,
+  record: string | null,
+  warn: WarnOnce,
+): Maybe<CheckedResult> {
   const { state, declares, callMain } = loaded;
   if (state === null) throw new RefusedError('the handler no longer has state');
   const [key, change] = [handling.key ?? '', handling.event.data as StateChange];
@@ -335,7 +349,7 @@ function setState(loaded: LoadedHandler, handling: Call, record: string | null, 
 
 function applyChange(
   loaded: LoadedHandler,
-  handling: Call,
+  handling: RoutedHandling,
   { change, text }: { readonly change: KeyChange; readonly text: string | null },
   warn: WarnOnce,
 ): Maybe<CheckedResult> {

@@ -7,14 +7,14 @@
 import { Observable } from 'rxjs/internal/Observable';
 import type { PluginApp } from '../../../../core/hooks/define.ts';
 
-type Call = () => Promise<never>;
+type RefusedCall = () => Promise<never>;
 
 const RESULTS = {
-  promise: (call: Call) => call(),
+  promise: (call: RefusedCall) => call(),
   observable: () => new Observable<never>(),
-  list: (call: Call) => ({ [Symbol.asyncIterator]: () => ({ next: call }) }),
-  response: (call: Call) => new Response(new ReadableStream({ pull: call })),
-  route: (call: Call) => call,
+  list: (call: RefusedCall) => ({ [Symbol.asyncIterator]: () => ({ next: call }) }),
+  response: (call: RefusedCall) => new Response(new ReadableStream({ pull: call })),
+  route: (call: RefusedCall) => call,
 };
 
 /** An app's methods, by what they return. `runsOf` also calls the internal ones. A test compares the list with a real app. */

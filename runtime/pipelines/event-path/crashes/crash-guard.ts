@@ -17,7 +17,7 @@ const HEAD_START_MS = 1000;
 const QUIET = { lookMs: 100, waitMsMax: 600_000 };
 
 /** The events or the tasks of one pipeline. */
-interface Member {
+interface GuardedWork {
   /** Isolated suspects don't count. */
   runsLeftovers(): boolean;
   /** Work that has waited may be able to start. */
@@ -39,7 +39,7 @@ export class CrashGuard {
   /** Null unless this process has restored a backup after a crash. */
   readonly backup: BackupWait | null;
   readonly #clock: Clock;
-  readonly #members = new Set<Member>();
+  readonly #members = new Set<GuardedWork>();
   readonly #turns = new SerialQueue();
   #isolated: Suspect | null = null;
 
@@ -53,7 +53,7 @@ export class CrashGuard {
     return this.#turns.size > 0;
   }
 
-  join(member: Member, until: AbortSignal): void {
+  join(member: GuardedWork, until: AbortSignal): void {
     this.#members.add(member);
     until.addEventListener('abort', () => this.#members.delete(member), { once: true });
   }

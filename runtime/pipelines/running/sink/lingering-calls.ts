@@ -12,7 +12,7 @@ export const LINGER_LOOK_MS = 1000;
 
 const NOTES = { from: 'lingers/', before: 'lingers0', limit: Infinity } as const;
 
-export interface Call {
+export interface LingeringCall {
   /** Names the queue that has to wait. */
   readonly ref: string;
   readonly home: number;
@@ -35,13 +35,13 @@ export class LingeringCalls {
     return !store.isShared || store.notes(NOTES).filter(({ name }) => this.#heartbeats.isAlive(name)).length === 0;
   }
 
-  has(call: Call): boolean {
+  has(call: LingeringCall): boolean {
     const { store } = this.#options.intake;
     return store.isShared && this.#heartbeats.isAlive(nameOf(call));
   }
 
   /** Keeps the note until the call has ended. Never rejects. */
-  async announce(call: Call, isRunning: () => boolean): Promise<void> {
+  async announce(call: LingeringCall, isRunning: () => boolean): Promise<void> {
     const { seams, signal } = this.#options;
     const pause = () => seams.clock.wait(LINGER_LOOK_MS, signal).catch(() => {}); // closed
     this.unannounced += 1;
@@ -55,7 +55,7 @@ export class LingeringCalls {
     }
   }
 
-  #write(call: Call, text: 'true' | null): Promise<boolean> {
+  #write(call: LingeringCall, text: 'true' | null): Promise<boolean> {
     const { seams, onChange } = this.#options;
     const committed = commitNotes(this.#options, [heartbeat(nameOf(call), call.home, seams.clock.now(), text)]);
     onChange();
@@ -64,6 +64,6 @@ export class LingeringCalls {
 }
 
 /** By a hash, so that an erase need not find it. */
-function nameOf({ ref }: Call): string {
+function nameOf({ ref }: LingeringCall): string {
   return `lingers/${ringHash(ref)}`;
 }

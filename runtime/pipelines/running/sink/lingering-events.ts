@@ -7,15 +7,15 @@ import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { LeavingEvents } from '../../event-path/intake/handover.ts';
 import type { SharedNotesOptions } from '../../key-features/tasks/shared-notes.ts';
-import { type Call, LINGER_LOOK_MS, LingeringCalls } from './lingering-calls.ts';
+import { LINGER_LOOK_MS, type LingeringCall, LingeringCalls } from './lingering-calls.ts';
 
 export class LingeringEvents implements LeavingEvents {
   readonly #options: SharedNotesOptions;
   readonly #calls: LingeringCalls;
   /** Events that have failed by their timeout, while their calls still run. */
-  readonly #timedOut = new Map<PendingEvent, Call>();
+  readonly #timedOut = new Map<PendingEvent, LingeringCall>();
   /** The calls that keys wait for, each with the function that ends the hold. */
-  readonly #held = new Map<Call, () => void>();
+  readonly #held = new Map<LingeringCall, () => void>();
   /** `intake.loads` when the store last had no notes. They come only with a partition, so most events need no read. */
   #clearAtLoads = -1;
   /** The elapsed time at which it reads the notes again. */
@@ -95,7 +95,7 @@ export class LingeringEvents implements LeavingEvents {
   }
 
   /** Names the event's queue: its key, itself if it has none, or its partition where operators run. */
-  #callOf({ partition, delivery }: PendingEvent): Call {
+  #callOf({ partition, delivery }: PendingEvent): LingeringCall {
     const queue = this.#options.intake.settings.by === 'key' ? (delivery.key ?? [delivery.event.id]) : partition;
     return { ref: `event ${JSON.stringify(queue)}`, home: partition };
   }

@@ -7,7 +7,7 @@ import { FencedError } from '../../../../../../core/events/results/failure.ts';
 import { TOPIC_DEFAULTS } from '../../../../../../core/events/topics/topic-settings.ts';
 import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
 import { memoryFileSystem } from '../../../../../../runtime/events/storage/segments/memory-file-system.ts';
-import type { Member } from '../../../../../../runtime/events/topics/groups/member.ts';
+import type { LogMember } from '../../../../../../runtime/events/topics/groups/member.ts';
 import { FETCH_BYTES } from '../../../../../../runtime/events/topics/groups/partition-cursor.ts';
 import { EventLogWorld } from '../../../../../support/event-log-world.ts';
 import { eventually } from '../../../../../support/eventually.ts';
@@ -38,14 +38,14 @@ function eventsOf(count: number): readonly CloudEvent[] {
   });
 }
 
-async function pullAtLeast(member: Member, count: number): Promise<readonly Delivery[]> {
+async function pullAtLeast(member: LogMember, count: number): Promise<readonly Delivery[]> {
   const pulled: Delivery[] = [];
   while (pulled.length < count) pulled.push(...((await member.pull(1000)) ?? []));
   return pulled;
 }
 
 /** As many partitions as it should have at last. */
-async function untilHas(member: Member, count: number): Promise<void> {
+async function untilHas(member: LogMember, count: number): Promise<void> {
   await eventually(() => member.partitions.length === count);
 }
 
@@ -386,7 +386,7 @@ t('settle waits for the transaction with its offsets, and for no later one', asy
 });
 
 /** A member that waits for events, and has all partitions of a topic that was written to before. */
-async function caughtUp(log: EventLogWorld['log'], group: string, options = {}): Promise<Member> {
+async function caughtUp(log: EventLogWorld['log'], group: string, options = {}): Promise<LogMember> {
   const member = await log.join('t', group, options);
   await untilHas(member, PARTITIONS);
   await member.settle(await pullAtLeast(member, 40));

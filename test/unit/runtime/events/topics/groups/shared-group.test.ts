@@ -8,7 +8,7 @@ import { encodeSubscription, readAssignment } from '../../../../../../core/event
 import { FencedError } from '../../../../../../core/events/results/failure.ts';
 import { TOPIC_DEFAULTS } from '../../../../../../core/events/topics/topic-settings.ts';
 import { memoryFileSystem } from '../../../../../../runtime/events/storage/segments/memory-file-system.ts';
-import type { Member } from '../../../../../../runtime/events/topics/groups/member.ts';
+import type { LogMember } from '../../../../../../runtime/events/topics/groups/member.ts';
 import { EventLogWorld } from '../../../../../support/event-log-world.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { GroupsWorld, idOf } from '../../../../../support/groups-world.ts';
@@ -35,7 +35,7 @@ async function begin() {
   return { log: begun.log, znodes: begun.znodes, kafka: new GroupsWorld(begun) };
 }
 
-async function pullAll(member: Member, count: number): Promise<readonly Delivery[]> {
+async function pullAll(member: LogMember, count: number): Promise<readonly Delivery[]> {
   const pulled: Delivery[] = [];
   while (pulled.length < count) pulled.push(...((await member.pull(1000)) ?? []));
   return pulled;
