@@ -1,8 +1,8 @@
 /** Reads a key's record for a call of the handler, or for a view. */
 
 import { type Entries, NonRetryableError, type ViewedKey } from '../../core/hooks/index.ts';
+import { convert, isOldRun } from '../compat/job/old-runs.ts';
 import { readValue } from './large-values.ts';
-import { convert, isOldRun } from './old-runs.ts';
 import type { Loaded } from './record.ts';
 import { isStoredRecord, recordOf } from './stored.ts';
 

@@ -18,6 +18,9 @@ import {
   traceOf,
 } from '../../core/hooks/index.ts';
 import type { RunHost } from '../../core/hooks/run-host.ts';
+import type { StoredState } from '../compat/workflow/formats.ts';
+import { isRetried } from '../compat/workflow/label-retry.ts';
+import { giveResults } from '../compat/workflow/result-requests.ts';
 import { applySettings, skipped } from '../runs/attempts.ts';
 import { BrokenInvariant } from '../runs/broken-invariant.ts';
 import { carriesStart } from '../runs/carried-start.ts';
@@ -29,9 +32,6 @@ import { hasEnded, idOf, ON_FAILURE } from '../runs/run-state.ts';
 import { catchRejections } from '../runs/scope.ts';
 import { copyOf } from '../runs/values.ts';
 import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
-import type { StoredState } from './earlier-releases/formats.ts';
-import { isRetried } from './earlier-releases/label-retry.ts';
-import { giveResults } from './earlier-releases/result-requests.ts';
 import type { HandlerCall } from './inputs.ts';
 import { applyRetry, obey } from './life/commands.ts';
 import { reportIgnored, takeEvent, takeEventAlone, takeRefusedStart } from './life/events.ts';

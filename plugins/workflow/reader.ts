@@ -2,6 +2,8 @@
 
 import type { OpenRun, Standing } from '../../core/events/entries/run-kind.ts';
 import type { CloudEvent, CurrentKey, Delivery, Reading } from '../../core/hooks/index.ts';
+import { type KeyWithHead, versionInOldHold, withHead } from '../compat/workflow/formats.ts';
+import { isRetried, withRetry } from '../compat/workflow/label-retry.ts';
 import { carriedStartOf, carriesStart } from '../runs/carried-start.ts';
 import { type Cancel, commandOfEvent, dueAtMsOf, isLater, type RunOutcome, storedAtMsOf } from '../runs/commands.ts';
 import { runIdOf } from '../runs/ids.ts';
@@ -12,8 +14,6 @@ import type { RunReader, WantedRun } from '../runs/reader.ts';
 import { isShownRefusal } from '../runs/refused-start.ts';
 import { hasEnded, type RunPhase, type StepRecord, type WorkflowRun } from '../runs/run-state.ts';
 import { snapshotOf } from './check/snapshot.ts';
-import { type KeyWithHead, versionInOldHold, withHead } from './earlier-releases/formats.ts';
-import { isRetried, withRetry } from './earlier-releases/label-retry.ts';
 import { outcomeOf } from './life/results.ts';
 import type { Workflow } from './replay/replay.ts';
 import { isHead, type RunHead } from './stored/head.ts';

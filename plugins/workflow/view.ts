@@ -2,10 +2,10 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { StateView } from '../../core/hooks/index.ts';
+import { editOptionsFor, isWholeRun } from '../compat/workflow/formats.ts';
+import { isRetried } from '../compat/workflow/label-retry.ts';
 import { parseRun } from '../runs/run-schema.ts';
 import { heapBytesOf } from '../runs/values.ts';
-import { editOptionsFor, isWholeRun } from './earlier-releases/formats.ts';
-import { isRetried } from './earlier-releases/label-retry.ts';
 import { cancelOfOrphan } from './steps/child.ts';
 import { editRun, removeRun } from './stored/edit.ts';
 import { isHead, type RunHead } from './stored/head.ts';

@@ -164,7 +164,13 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   },
   ...EVENT_FOLDERS.map((folder, index) => events(folder, EVENT_FOLDERS.slice(0, index))),
   // The definition of an older copy brings no `RunKind`.
-  core('runtime/pipelines/base/plugins/older-runs.ts', 'core/events/entries/', 'plugins/workflow/index.ts'),
+  core('runtime/compat/pipelines/older-runs.ts', 'core/events/entries/', 'plugins/workflow/index.ts'),
+  { ...core('core/events/', ...upTo('client', 'core')), from: 'core/compat/' },
+  ...[runtime('events'), PIPELINES, runtime('app'), tool('cli')].map((rule) => ({
+    ...rule,
+    from: rule.from.replace('/', '/compat/'),
+  })),
+  { from: 'plugins/compat/', areas: [...RUNS, 'plugins/'], packages: ['rxjs'], node: true },
   ...inOrder(PIPELINES, PIPELINE_FOLDERS),
   events('registry', ['shared']),
   events('store', []),
@@ -239,6 +245,8 @@ export function importProblem(
   if (rule === undefined) return `${from} has no rule`;
   const problem = `${from} may not import ${specifier}`;
   if (target !== undefined) {
+    const layer = layerServedBy(target);
+    if (layer !== undefined && [rule.from, ...rule.areas].some((area) => area.startsWith(layer))) return undefined;
     return rule.areas.some((area) => isWithin(target, area)) || isSamePlugin(from, target) ? undefined : problem;
   }
   if (specifier.startsWith('node:')) return rule.node ? undefined : problem;
@@ -249,6 +257,14 @@ export function importProblem(
   }
   const known = rule.packages === 'dependencies' ? dependencies : rule.packages;
   return known.includes(packageOf(specifier)) ? undefined : problem;
+}
+
+/** A file in compat/ belongs to the layer that it translates for. Any file that may import a part of that layer may import it. */
+function layerServedBy(path: string): string | undefined {
+  const [top, folder, layer] = path.split('/');
+  if (folder !== 'compat') return undefined;
+  if (top === 'plugins') return 'plugins/';
+  return top === 'core' ? 'core/events/' : `runtime/${layer}/`;
 }
 
 /** `ajv/dist/2020.js` is of package ajv, `@a/b/c` of @a/b. */

@@ -1,12 +1,12 @@
 /** What a turn does with an event. */
 
 import type { CloudEvent } from '../../../core/hooks/index.ts';
+import { askForResult } from '../../compat/workflow/result-requests.ts';
 import { isOwned } from '../../runs/owner.ts';
 import { showsRefusal } from '../../runs/refused-start.ts';
 import { repliesForReplaced } from '../../runs/replaced-child.ts';
 import { hasEnded } from '../../runs/run-state.ts';
 import type { Warn } from '../../runs/scope.ts';
-import { askForResult } from '../earlier-releases/result-requests.ts';
 import { type HandlerCall, inputOf } from '../inputs.ts';
 import { noteDecision, noteRefusal } from '../stored/transitions.ts';
 import { startIfNeeded } from './carried-starts.ts';

@@ -2,10 +2,10 @@
 
 import type { RunExpiry } from '../../../core/events/entries/run-kind.ts';
 import type { TimerSetting, ViewedKey } from '../../../core/hooks/index.ts';
+import { isWholeRun } from '../../compat/workflow/formats.ts';
+import { isRetried } from '../../compat/workflow/label-retry.ts';
 import { parentOf } from '../../runs/ids.ts';
 import { hasEnded } from '../../runs/run-state.ts';
-import { isWholeRun } from '../earlier-releases/formats.ts';
-import { isRetried } from '../earlier-releases/label-retry.ts';
 import { isHead } from '../stored/head.ts';
 import type { StoredStart } from '../stored/records.ts';
 import { Run } from '../stored/run.ts';

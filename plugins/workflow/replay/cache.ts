@@ -6,8 +6,8 @@
  */
 
 import { type CacheAccount, type Entries, SerialQueue } from '../../../core/hooks/index.ts';
+import { loadRun, type StoredState } from '../../compat/workflow/formats.ts';
 import { heapBytesOf } from '../../runs/values.ts';
-import { loadRun, type StoredState } from '../earlier-releases/formats.ts';
 import { isHead, type RunHead } from '../stored/head.ts';
 import type { StoredStep } from '../stored/records.ts';
 import { Run } from '../stored/run.ts';

@@ -22,6 +22,7 @@ import {
 import { messageOf } from '../../../core/kit/errors.ts';
 import type { ClientOptions, ObservableClient, ZnodeState } from '../../client/index.ts';
 import type { LocalClient } from '../../client/local/local-client.ts';
+import type { FormatRequest } from '../../compat/app/raise-format.ts';
 import { backedUpReply } from '../../events/shared/backed-up-reply.ts';
 import { pipelineSeams, systemClock } from '../../events/shared/seams.ts';
 import { consume } from '../../events/topics/consume/consume.ts';
@@ -63,7 +64,6 @@ import type { MomentKeeper } from '../data/backup/moment.ts';
 import type { AbsentRuns } from '../services/catalog/absent-runs.ts';
 import type { Comparison } from '../services/catalog/comparison.ts';
 import type { Forgotten, PipelineCatalog } from '../services/catalog/pipeline-catalog.ts';
-import type { FormatRequest } from '../services/catalog/raise-format.ts';
 import type { EnsembleState, ReplicaConnections } from '../services/ensemble/ensemble.ts';
 import type { ProcessStatus } from '../services/health/process-reports.ts';
 import type { RuntimeStatus } from '../services/health/runtime-status.ts';

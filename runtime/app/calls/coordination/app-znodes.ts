@@ -6,13 +6,13 @@
 import { decodeData, encodeValue, pathOf, type ZnodeDefinition } from '../../../../core/hooks/znode-definition.ts';
 import { SerialQueues } from '../../../../core/kit/serial-queue.ts';
 import type { ZnodeState } from '../../../client/watches/observe.ts';
+import { afterOlderOwner, isOfOlderOwner, OLDER_OWNER } from '../../../compat/app/older-owner.ts';
 import { pauseIn } from '../../../events/shared/safe-subscribers.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { describeInvalid, stringOf, ZnodeValues } from '../../../events/shared/znode-values.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
 import type { SentZnode } from '../operations/znode-host.ts';
-import { afterOlderOwner, isOfOlderOwner, OLDER_OWNER } from './older-owner.ts';
 
 /** Each conflict means that another writer has succeeded, so only an overloaded znode gets this far. */
 const CONFLICTS_MAX = 1000;

@@ -1,11 +1,11 @@
 /** The recipes of a process that reaches its runtime through an `HttpLink`: an owner, a guest or a remote client. */
 
 import { ObservableClient } from '../../../client/observable-client.ts';
+import { afterOlderOwner } from '../../../compat/app/older-owner.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { HttpLink } from '../link/http-link.ts';
 import { CARRIED_SERVER, carriedTransport, type SessionSettings } from './carrier.ts';
 import { DeadSessions } from './dead-sessions.ts';
-import { afterOlderOwner } from './older-owner.ts';
 import { SessionRecipes } from './session-recipes.ts';
 
 export function linkRecipes(link: HttpLink, seams: Seams): SessionRecipes {

@@ -3,10 +3,10 @@
 import type { Observable } from 'rxjs';
 import type { Fields, ValuesOf } from '../../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import type { FormatRequest } from '../../../compat/app/raise-format.ts';
 import type { FeedBatch, FeedOutlet } from '../../../kit/shared-feeds.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { AbsentRuns } from '../../services/catalog/absent-runs.ts';
-import type { FormatRequest } from '../../services/catalog/raise-format.ts';
 import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
 import type { AllProcesses } from '../../services/processes/all-processes.ts';
 import { withCurrentNames } from './former-names.ts';

@@ -33,6 +33,7 @@ import {
   withForgotten,
 } from '../../../../core/events/task-requests/forgotten.ts';
 import { ConfigError, messageOf } from '../../../../core/kit/errors.ts';
+import type { FormatHost, FormatRequest } from '../../../compat/app/raise-format.ts';
 import { changeMoves } from '../../../events/move/stored-moves.ts';
 import { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import { type Seams, seamsWith } from '../../../events/shared/seams.ts';
@@ -55,7 +56,6 @@ import { AwaitedTopics } from './awaited-topics.ts';
 import { CATALOG_PATH, pipelinesIn, readCatalog, writeCatalog } from './catalog-znodes.ts';
 import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
 import { readPartitionCounts } from './partition-counts.ts';
-import type { FormatHost, FormatRequest } from './raise-format.ts';
 import { RenamedTopics } from './renamed-topics.ts';
 import type { StoredTopics, StoredTopicsOptions } from './stored-topics.ts';
 import { UnreadOnKafka } from './unread-on-kafka.ts';
@@ -215,7 +215,7 @@ export class PipelineCatalog implements CatalogAccess {
   }
 
   async raiseFormat(request: FormatRequest, { hasWorkersData }: Pick<FormatHost, 'hasWorkersData'>): Promise<void> {
-    const { raiseFormat } = await import('./raise-format.ts');
+    const { raiseFormat } = await import('../../../compat/app/raise-format.ts');
     const { seams } = this.#options;
     const znodes = new EventZnodes(this.#options.znodes, seams, this.#closing.signal);
     await raiseFormat(request, { znodes, log: seams.log, hasWorkersData });

@@ -19,6 +19,7 @@ import type { Generator, Handler, Propagator, StepContext, StepRecipe } from '..
 import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/kit/errors.ts';
 import { nearestName } from '../../../../core/kit/nearest-name.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { completeOlderView } from '../../../compat/pipelines/older-runs.ts';
 import { loadCallContexts } from '../../../events/shared/call-contexts.ts';
 import { namedLog } from '../../../events/shared/pipeline-log.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
@@ -33,7 +34,6 @@ import { HandlerWatches } from '../handler/watches.ts';
 import { builtInNames } from '../plugins/built-in.ts';
 import { checkOptions, filledOptions } from '../plugins/check-options.ts';
 import { threadSourceOf } from '../plugins/handler-file.ts';
-import { completeOlderView } from '../plugins/older-runs.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { acknowledgeProblems, mergeProblems } from './generator-problems.ts';
 import { configuredOf, withDefaults } from './handler-defaults.ts';

@@ -7,9 +7,9 @@ import { type Entries, faultInReply } from '../../../core/hooks/index.ts';
 import { withAsker } from '../../runs/callers.ts';
 import type { RunOutcome } from '../../runs/commands.ts';
 import { lostOutcome, outcomeEntry } from '../../runs/outcomes.ts';
-import { outcomeOf } from '../life/results.ts';
-import type { Turn } from '../life/turn.ts';
-import { setAskers } from '../stored/transitions.ts';
+import { outcomeOf } from '../../workflow/life/results.ts';
+import type { Turn } from '../../workflow/life/turn.ts';
+import { setAskers } from '../../workflow/stored/transitions.ts';
 
 /** @param wanted  the run's number. Without one, the reply comes at once */
 export async function askForResult(

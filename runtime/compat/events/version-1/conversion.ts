@@ -9,12 +9,8 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { readBatchHeader } from '../../../../core/events/batch-bytes/batch-header.ts';
-import { emptyBatch } from '../../../../core/events/log/partition/empty-batch.ts';
-import { LeaderEpochs } from '../../../../core/events/log/partition/leader-epochs.ts';
-import { ProducerStates } from '../../../../core/events/log/partition/producer-states.ts';
-import { BatchFormatError } from '../../../../core/events/log/version-1/byte-reader.ts';
-import { convertBatch } from '../../../../core/events/log/version-1/conversion.ts';
+import { BatchFormatError } from '../../../../core/compat/version-1/byte-reader.ts';
+import { convertBatch } from '../../../../core/compat/version-1/conversion.ts';
 import {
   type FoundSegment,
   isOfVersion1,
@@ -23,15 +19,19 @@ import {
   SEGMENT_HEADER_SIZE,
   segmentFileName,
   segmentsThatCount,
-} from '../../../../core/events/log/version-1/segment-header.ts';
+} from '../../../../core/compat/version-1/segment-header.ts';
+import { readBatchHeader } from '../../../../core/events/batch-bytes/batch-header.ts';
+import { emptyBatch } from '../../../../core/events/log/partition/empty-batch.ts';
+import { LeaderEpochs } from '../../../../core/events/log/partition/leader-epochs.ts';
+import { ProducerStates } from '../../../../core/events/log/partition/producer-states.ts';
 import { readFully } from '../../../ensemble/storage/file-system.ts';
-import { settled } from '../partition/group-sync.ts';
-import type { Takeover } from '../partition/recovery.ts';
-import type { CleanupOffsets } from '../partition/sealing.ts';
-import { Segment } from '../partition/segment.ts';
-import { SegmentDraft } from '../partition/segment-draft.ts';
-import { compressBatch } from '../records/batch-compression.ts';
-import { EpochFencedError } from '../segments/errors.ts';
+import { settled } from '../../../events/storage/partition/group-sync.ts';
+import type { Takeover } from '../../../events/storage/partition/recovery.ts';
+import type { CleanupOffsets } from '../../../events/storage/partition/sealing.ts';
+import { Segment } from '../../../events/storage/partition/segment.ts';
+import { SegmentDraft } from '../../../events/storage/partition/segment-draft.ts';
+import { compressBatch } from '../../../events/storage/records/batch-compression.ts';
+import { EpochFencedError } from '../../../events/storage/segments/errors.ts';
 import { recordsOf } from './batch-body.ts';
 import { type Scanned, SegmentScan } from './segment-scan.ts';
 

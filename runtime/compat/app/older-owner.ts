@@ -3,13 +3,13 @@
  * next owner, just as they do while there is no owner.
  */
 
-import { hasCode } from '../../../../core/kit/errors.ts';
-import { propertiesOf } from '../../../../core/kit/properties.ts';
-import type { RetryPolicy } from '../../../../core/kit/retry.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
-import { retry } from '../../../kit/retry.ts';
-import { NEVER } from '../../../kit/shared-abort.ts';
-import { RuntimeConnectionError } from '../link/http-link.ts';
+import { hasCode } from '../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
+import type { RetryPolicy } from '../../../core/kit/retry.ts';
+import { RuntimeConnectionError } from '../../app/calls/link/http-link.ts';
+import type { Seams } from '../../events/shared/seams.ts';
+import { retry } from '../../kit/retry.ts';
+import { NEVER } from '../../kit/shared-abort.ts';
 
 export const OLDER_OWNER = 'the process with the data still runs a version of Threadkeeper without coordination';
 

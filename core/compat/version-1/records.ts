@@ -14,8 +14,8 @@
  *     kind       = 0 nothing: deletes its key (a tombstone), 1 `data` as JSON, 2 the bytes of `data_base64`
  */
 
-import { parseStoredJson } from '../../../kit/json-text.ts';
-import type { CloudEvent } from '../../envelope/envelope.ts';
+import type { CloudEvent } from '../../events/envelope/envelope.ts';
+import { parseStoredJson } from '../../kit/json-text.ts';
 import type { BatchHeader } from './batch-header.ts';
 import { BatchFormatError, ByteReader } from './byte-reader.ts';
 

@@ -5,11 +5,11 @@
  * gaps. Kafka's numbers are smaller: a producer's sequence begins again at 0 after 2^31 - 1, and its epoch after 2^15 - 1.
  */
 
-import type { ProducerStamp } from '../../batch-bytes/batch-buffer.ts';
-import { stampPlace } from '../../batch-bytes/batch-header.ts';
-import { writeKafkaRecord } from '../../envelope/kafka-binding.ts';
-import { EventBatchWriter } from '../../records/event-batch-writer.ts';
-import { RecordBatchWriter } from '../../records/record-batch-writer.ts';
+import type { ProducerStamp } from '../../events/batch-bytes/batch-buffer.ts';
+import { stampPlace } from '../../events/batch-bytes/batch-header.ts';
+import { writeKafkaRecord } from '../../events/envelope/kafka-binding.ts';
+import { EventBatchWriter } from '../../events/records/event-batch-writer.ts';
+import { RecordBatchWriter } from '../../events/records/record-batch-writer.ts';
 import type { BatchHeader } from './batch-header.ts';
 import type { EventRecord } from './records.ts';
 

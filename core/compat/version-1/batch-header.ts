@@ -19,11 +19,11 @@
  *               66 sequence        8  of the first record; -1: none
  *               74 voidMark        1  0: visible, 0xff: aborted
  *               75 reserved        1  0
- *     body    = 76 records, see record.ts; compressed, see runtime/events/storage/version-1/batch-body.ts; then masked
+ *     body    = 76 records, see records.ts; compressed, see runtime/compat/events/version-1/batch-body.ts; then masked
  */
 
-import { crc32 } from '../../../kit/crc32.ts';
-import { readLong } from '../../batch-bytes/batch-header.ts';
+import { readLong } from '../../events/batch-bytes/batch-header.ts';
+import { crc32 } from '../../kit/crc32.ts';
 
 export const BATCH_HEADER_SIZE = 76;
 /** A longer body is damage. */

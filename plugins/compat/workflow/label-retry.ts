@@ -2,8 +2,8 @@
 
 import type { LabelSettings } from '../../../core/hooks/index.ts';
 import { isLabelledRunning } from '../../runs/commands.ts';
-import type { RunHead } from '../stored/head.ts';
-import { type Life, rowOf } from '../stored/phases.ts';
+import type { RunHead } from '../../workflow/stored/head.ts';
+import { type Life, rowOf } from '../../workflow/stored/phases.ts';
 
 /** Whether such a retry has changed the run's label, and the run has not handled it yet. */
 export function isRetried(life: Life, labels: LabelSettings): boolean {

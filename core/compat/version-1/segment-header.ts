@@ -14,7 +14,7 @@
  *     file   = header { batch }                                 offsets ascend
  */
 
-import { readLong } from '../../batch-bytes/batch-header.ts';
+import { readLong } from '../../events/batch-bytes/batch-header.ts';
 import { checksum } from './batch-header.ts';
 
 export const SEGMENT_HEADER_SIZE = 56;

@@ -1,13 +1,13 @@
 /** Raises the data format, just before a feature stores its first record (E122). From then on, older releases refuse to start. */
 
-import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
-import { jsonBytes, parseJsonZnode } from '../../../../core/events/topics/json-znode.ts';
-import { PRODUCER_IDS_PATH } from '../../../../core/events/topics/names.ts';
-import type { PluginLog } from '../../../../core/hooks/steps.ts';
-import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
-import { formatFieldsOf, READABLE_FORMAT } from '../../../events/topics/transactions/producer-ids.ts';
-import { PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';
-import { CATALOG_PATH, formatAmong, formatPathOf } from './catalog-znodes.ts';
+import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
+import { jsonBytes, parseJsonZnode } from '../../../core/events/topics/json-znode.ts';
+import { PRODUCER_IDS_PATH } from '../../../core/events/topics/names.ts';
+import type { PluginLog } from '../../../core/hooks/steps.ts';
+import { CATALOG_PATH, formatAmong, formatPathOf } from '../../app/services/catalog/catalog-znodes.ts';
+import { PROCESSES_PATH, parseFacts } from '../../app/services/health/process-facts.ts';
+import type { EventZnodes } from '../../events/shared/event-znodes.ts';
+import { formatFieldsOf, READABLE_FORMAT } from '../../events/topics/transactions/producer-ids.ts';
 
 export interface FormatRequest {
   readonly format: number;

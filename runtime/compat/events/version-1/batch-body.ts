@@ -12,9 +12,9 @@ import {
   BATCH_BODY_BYTES_MAX,
   BATCH_HEADER_SIZE,
   type BatchHeader,
-} from '../../../../core/events/log/version-1/batch-header.ts';
-import { BatchFormatError } from '../../../../core/events/log/version-1/byte-reader.ts';
-import { type EventRecord, readRecords } from '../../../../core/events/log/version-1/records.ts';
+} from '../../../../core/compat/version-1/batch-header.ts';
+import { BatchFormatError } from '../../../../core/compat/version-1/byte-reader.ts';
+import { type EventRecord, readRecords } from '../../../../core/compat/version-1/records.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { decodeBlock } from '../../../ensemble/storage/snappy-block.ts';
 

@@ -6,10 +6,10 @@
 import type { Entries, LabelSettings, ViewedKey } from '../../../core/hooks/index.ts';
 import { issueInRun } from '../../runs/run-schema.ts';
 import type { WorkflowRun } from '../../runs/run-state.ts';
-import { type EditOptions, editRun } from '../stored/edit.ts';
-import { isHead, type RunHead, type Stuck } from '../stored/head.ts';
-import { labelsOf } from '../stored/labels.ts';
-import { Run } from '../stored/run.ts';
+import { type EditOptions, editRun } from '../../workflow/stored/edit.ts';
+import { isHead, type RunHead, type Stuck } from '../../workflow/stored/head.ts';
+import { labelsOf } from '../../workflow/stored/labels.ts';
+import { Run } from '../../workflow/stored/run.ts';
 
 /** A key's state in any format. */
 export type StoredState = RunHead | WorkflowRun;

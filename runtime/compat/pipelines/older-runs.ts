@@ -3,9 +3,9 @@
  * no `RunKind`. It stores the same records as ours do, so it gets the `RunKind` of an equal definition of ours.
  */
 
-import type { RunExpiry } from '../../../../core/events/entries/run-kind.ts';
-import type { StateView } from '../../../../core/events/entries/state-view.ts';
-import type { RunPlugin } from '../../../../plugins/workflow/index.ts';
+import type { RunExpiry } from '../../../core/events/entries/run-kind.ts';
+import type { StateView } from '../../../core/events/entries/state-view.ts';
+import type { RunPlugin } from '../../../plugins/workflow/index.ts';
 
 interface OlderView extends StateView {
   readonly startRules?: Pick<RunPlugin, 'runs'>;
@@ -16,7 +16,7 @@ interface OlderView extends StateView {
 export async function completeOlderView(view: OlderView | undefined): Promise<readonly string[]> {
   const { input, isJob, settings } = view?.startRules?.runs ?? {};
   if (view?.expiry === undefined || settings === undefined) return [];
-  const { defineJob, defineWorkflow } = await import('../../../../plugins/workflow/index.ts');
+  const { defineJob, defineWorkflow } = await import('../../../plugins/workflow/index.ts');
   const { keepMs } = view.expiry;
   // The cast is safe, because the older copy has accepted these settings.
   const common = { ...(settings as { name: string }), input, run: async () => {} };

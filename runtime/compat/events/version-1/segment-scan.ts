@@ -14,9 +14,9 @@ import {
   indexOfMagic,
   nextOffsetOf,
   readBatchHeader,
-} from '../../../../core/events/log/version-1/batch-header.ts';
+} from '../../../../core/compat/version-1/batch-header.ts';
 import type { FileSystem } from '../../../ensemble/storage/file-system.ts';
-import { ChunkReader } from '../segments/chunk-reader.ts';
+import { ChunkReader } from '../../../events/storage/segments/chunk-reader.ts';
 
 export type Scanned =
   | { readonly type: 'batch'; readonly header: BatchHeader; readonly bytes: Buffer }

@@ -5,14 +5,14 @@
  * Reads convert it in memory. The key's next turn stores the record, and removes the old entries.
  */
 
-import type { CloudEvent, Entry } from '../../core/hooks/index.ts';
-import { propertiesOf } from '../runs/errors.ts';
-import { OUTCOME_KEEP_MS, outcomeEntry } from '../runs/outcomes.ts';
-import { RUN_SCHEMA } from '../runs/run-schema.ts';
-import type { StepRecord, WorkflowRun } from '../runs/run-state.ts';
-import type { SchemaOutput } from '../runs/values.ts';
-import { jobOfRun, startOfRun } from './from-run.ts';
-import type { Job, JobRecord, Loaded, Next, Start } from './record.ts';
+import type { CloudEvent, Entry } from '../../../core/hooks/index.ts';
+import { jobOfRun, startOfRun } from '../../job/from-run.ts';
+import type { Job, JobRecord, Loaded, Next, Start } from '../../job/record.ts';
+import { propertiesOf } from '../../runs/errors.ts';
+import { OUTCOME_KEEP_MS, outcomeEntry } from '../../runs/outcomes.ts';
+import { RUN_SCHEMA } from '../../runs/run-schema.ts';
+import type { StepRecord, WorkflowRun } from '../../runs/run-state.ts';
+import type { SchemaOutput } from '../../runs/values.ts';
 
 /** How many entries one commit removes. A job has a few. The rest of a workflow's go when its key is forgotten. */
 const REMOVED_MAX = 1000;
