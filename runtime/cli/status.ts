@@ -13,8 +13,8 @@ import {
   type Queue,
   queueOf,
 } from '../app/services/health/combined-flows.ts';
-import { findingsOf } from '../app/services/health/findings.ts';
 import type { ProcessStatus } from '../app/services/health/process-reports.ts';
+import { currentStatus, UNKNOWN_WORK } from '../compat/app/status.ts';
 import { settlesWithin } from '../events/topics/consume/open-consumers.ts';
 import type { MemoryStatus, PipelineStatus } from '../pipelines/base/pipeline-status.ts';
 import { type AskFlags, ask, asking, printAnswer } from './base/asking.ts';
@@ -52,10 +52,9 @@ const PORT_COLUMNS = [
   { key: 'metricsPort', head: 'metrics' },
 ] as const;
 
-export function formatStatus(status: RuntimeStatus): string {
-  const { connection, pipelines, processes = [], plugins } = status;
-  // A process of an older release sends only the facts.
-  const findings = status.findings ?? findingsOf(status);
+export function formatStatus(sent: RuntimeStatus): string {
+  const status = currentStatus(sent);
+  const { connection, pipelines, processes, plugins, findings } = status;
   const parts = [
     connection === undefined ? formatReplicas(status) : describeConnection(connection),
     ...(processes.length === 0
@@ -85,7 +84,7 @@ function formatFinding(found: Finding): string {
   return `${problemText(found)}\n  [${found.level}: ${found.code}] ${found.advice}`;
 }
 
-function formatReplicas({ replicas, version = '-' }: RuntimeStatus): string {
+function formatReplicas({ replicas, version }: ReturnType<typeof currentStatus>): string {
   // Only the kinds of ports that are open have a column.
   const portColumns = PORT_COLUMNS.filter(({ key }) => replicas.some((replica) => replica[key] !== null));
   const newest = toZxid(Math.max(...replicas.map(({ zxid }) => Number(zxid))));
@@ -172,11 +171,11 @@ function formatQueues(pipelines: readonly CombinedFlow[], noun: Queue['noun']): 
   return rows.length === 0 ? [] : ['', formatTable([...QUEUE_HEADS[noun], 'longest wait', 'per attempt'], rows)];
 }
 
-/** Events and tasks alike. A process of an older release reports none. */
+/** Events and tasks alike. */
 function formatWork(pipelines: readonly CombinedFlow[]): readonly string[] {
   const counts = ['waiting', 'delayed', 'running', 'failed'] as const;
   const rows = pipelines
-    .filter(({ slots, work }) => slots > 0 && work !== undefined)
+    .filter(({ slots, work }) => slots > 0 && work !== UNKNOWN_WORK)
     .map(({ name, work }) => [
       name,
       ...counts.map((count) => String(work[count])),

@@ -79,16 +79,13 @@ export function Findings({ findings, linkable = [] }: FindingsProps): JSX.Elemen
 function FindingItem(finding: LinkedFinding & { readonly hasLinks: boolean }): JSX.Element {
   const { code, level, label, detail, advice, pipeline, tab, phase, hasLinks } = finding;
   const view = linkTo('pipelines', { name: pipeline, tab });
-  // A worker of an older release sends no code, and may send no advice.
   return (
     <li class={level}>
       <Icon name={level} />
       <p>
         {pipeline !== undefined && <>{hasLinks ? <a href={view}>{pipeline}</a> : pipeline} · </>}
-        <b>{label}:</b> {detail} {code && <span class="quiet">({code})</span>}
-        {advice && (
-          <small>{advice.split('`').map((part, at) => (at % 2 === 0 ? part : <code key={at}>{part}</code>))}</small>
-        )}
+        <b>{label}:</b> {detail} <span class="quiet">({code})</span>
+        <small>{advice.split('`').map((part, at) => (at % 2 === 0 ? part : <code key={at}>{part}</code>))}</small>
         {tab === 'problems' && hasLinks && (
           <small>
             {phase === undefined ? (

@@ -4,6 +4,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ListedRun } from '#runtime/app/api/requests/listed-runs.js';
 import { ask, type Params, wordsOf } from './api.js';
+import { undoCountsOf } from './compat.js';
 import { Action, countText, Dialog, Problem, Repair } from './widgets.js';
 
 const CHANGES_AT_ONCE = 100;
@@ -164,11 +165,6 @@ function SkipUndoEffect({ runs }: { readonly runs: readonly Affected[] }): JSX.E
       <Undos runs={runs} fate="will be skipped" detail="so you have to clean up after these steps:" />
     </>
   );
-}
-
-/** A worker of an older release sends only the names. */
-function undoCountsOf({ undos, undoCounts }: Affected): NonNullable<Affected['undoCounts']> {
-  return undoCounts ?? { certain: undos.length, byName: undos.map(() => 1), possible: 0, unreadSteps: 0 };
 }
 
 function Undos({ runs, fate, detail }: { runs: readonly Affected[]; fate: string; detail: string }): JSX.Element {

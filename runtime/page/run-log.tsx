@@ -6,7 +6,7 @@ import { When } from './widgets.js';
 
 const CLASSES = { info: '', warn: 'warning', error: 'problem' } as const;
 
-export function RunLog({ part: { pipeline, lines = [] } }: { readonly part: KeyPart }): JSX.Element | null {
+export function RunLog({ part: { pipeline, lines } }: { readonly part: KeyPart }): JSX.Element | null {
   if (lines.length === 0) return null;
   return (
     <div class="block">

@@ -26,10 +26,9 @@ export const NO_WORK: WorkStatus = Object.freeze({
   oldestWaitingMs: null,
 });
 
-/** @param parts  undefined for a process of an older release */
-export function sumWork(parts: readonly (Partial<WorkStatus> | undefined)[]): WorkStatus {
-  const sum = (name: keyof WorkStatus): number => parts.reduce((all, part) => all + (part?.[name] ?? 0), 0);
-  const ages = parts.flatMap((part) => part?.oldestWaitingMs ?? []);
+export function sumWork(parts: readonly Partial<WorkStatus>[]): WorkStatus {
+  const sum = (name: keyof WorkStatus): number => parts.reduce((all, part) => all + (part[name] ?? 0), 0);
+  const ages = parts.flatMap((part) => part.oldestWaitingMs ?? []);
   return {
     waiting: sum('waiting'),
     delayed: sum('delayed'),

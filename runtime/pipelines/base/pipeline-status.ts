@@ -95,7 +95,7 @@ export interface SinkStatus {
   readonly handlerMs: number | null;
   /** Why the pipeline is stalled. Null if it is making progress, paused or idle. */
   readonly stall: Stall | null;
-  /** @internal Absent in older releases. */
+  /** @internal */
   readonly signs?: HealthSigns;
 }
 

@@ -2,6 +2,7 @@
 
 import { optional, text } from '../../../../core/kit/fields.ts';
 import type { Finding } from '../../../../core/kit/findings/finding.ts';
+import { currentFlow } from '../../../compat/app/status.ts';
 import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -51,11 +52,11 @@ async function dashboardOf(host: Runtime, sampler: FlowSampler): Promise<Dashboa
     asking,
     ownCards(host, sampler, asking).then((cards) => Promise.all(cards.map((card) => withLetters(host, card)))),
     // The status says if the ensemble is unreachable.
-    host.allProcesses?.gather('cards', null),
+    host.allProcesses?.gather('cards', null).then((all) => all.flat().map(currentFlow)),
   ]);
   const { findings = [], processes = [] } = status;
   const cards = own.map((card) => {
-    const merged = mergeCard(card, others.flat());
+    const merged = mergeCard(card, others);
     return { ...merged, findings: findings.flatMap((one) => (one.pipeline === card.name ? linked(one, merged) : [])) };
   });
   const serving = status.replicas.filter(({ role }) => role.active).length;

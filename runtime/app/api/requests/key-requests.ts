@@ -36,8 +36,8 @@ export interface KeyPart {
   readonly timers: readonly KeyTimer[];
   /** Its newest dead letters that were neither redriven nor discarded. */
   readonly letters: readonly ShownLetter[];
-  /** What its attempts have logged lately in this process. A worker of an earlier release leaves it out. */
-  readonly lines?: readonly RecentKeyLine[];
+  /** What its attempts have logged lately in this process. */
+  readonly lines: readonly RecentKeyLine[];
 }
 
 export interface KeyReport {

@@ -87,8 +87,8 @@ export function withOthersWork(own: PipelineStatus, others: readonly ProcessStat
 
 /**
  * Adds up the work of all processes. A frozen process drops out of the list of processes a while before it loses its partitions. So we
- * count partitions to find out whether some work is missing from the sum. That is not possible if each process has the topic in its
- * own memory, or if an older release does not report its partitions.
+ * count partitions to find out whether some work is missing from the sum. That is not possible if a process reports no `partitions`,
+ * as when it has the topic in its own memory.
  */
 function workOf(flows: readonly PipelineStatus[], processes: readonly ProcessStatus[]): WorkStatus {
   const work = sumWork(flows.map((flow) => flow.work));
@@ -117,8 +117,7 @@ export function callMsOf({ handlerMs, tasks }: PipelineStatus): number | null {
 }
 
 export function sumCounts(flows: readonly PipelineStatus[]): Pick<PipelineStatus, (typeof COUNTS)[number]> {
-  // A process of an older version lacks some fields.
-  const counts = COUNTS.map((key) => [key, flows.reduce((sum, flow) => sum + (flow[key] ?? 0), 0)]);
+  const counts = COUNTS.map((key) => [key, flows.reduce((sum, flow) => sum + flow[key], 0)]);
   return Object.fromEntries(counts);
 }
 

@@ -13,7 +13,7 @@ export interface ProcessReport extends PipelinesStatus {
   readonly lags: Readonly<Record<string, number | null>>;
   readonly config: ConfigCondition;
   readonly plugins: readonly PluginHealth[];
-  /** @internal Absent in older releases. */
+  /** @internal */
   readonly stuckGroups?: readonly StuckGroup[];
   /** @internal */
   readonly threadDeath?: ThreadDeath | undefined;

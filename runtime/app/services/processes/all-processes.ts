@@ -9,6 +9,7 @@ import type { RemovalCutoff } from '../../../../core/events/scheduling/removal.t
 import type { UnfinishedSelection } from '../../../../core/events/scheduling/unfinished.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { currentProcess } from '../../../compat/app/status.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
 import type { StuckGroup } from '../../../events/topics/consume/stuck-groups.ts';
@@ -51,7 +52,6 @@ function responsesOf(
   report: (only: string | null) => Promise<ProcessReport>,
 ) {
   return {
-    // An older release ignores the name, and reports all pipelines.
     report: (only: string | null) => report(only),
     cards: (_: null) => ownCards(host, sampler),
     async runningTasks({ pipeline, ...request }: Of<TaskPageRequest>) {
@@ -260,5 +260,5 @@ function mayRun({ pipelines }: ProcessFacts, pipeline: string | null): boolean {
 
 function processStatusOf(reply: Reply<ProcessReport>): ProcessStatus {
   const { publicKey: _, pipelines: __, hasInbox: ___, ...facts } = reply.process;
-  return { ...facts, report: reply.type === 'value' ? reply.value : null };
+  return currentProcess({ ...facts, report: reply.type === 'value' ? reply.value : null });
 }

@@ -6,6 +6,7 @@ import {
 } from '../../../../../../runtime/app/services/health/combined-flows.ts';
 import { findingsOf } from '../../../../../../runtime/app/services/health/findings.ts';
 import type { ProcessStatus } from '../../../../../../runtime/app/services/health/process-reports.ts';
+import { currentProcess } from '../../../../../../runtime/compat/app/status.ts';
 import type { PipelineStatus } from '../../../../../../runtime/pipelines/base/pipeline-status.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
@@ -122,7 +123,7 @@ combined(
     const [flow] = combineFlows([
       processOf('one', { flow: { slots: 8, running: 2, oldestMs: 70, handlerMs: 3 } }),
       processOf('two', { flow: { slots: 8, oldestMs: 9000, stall } }),
-      JSON.parse(JSON.stringify({ ...processOf('old'), report: { pipelines: [older] } })),
+      currentProcess(JSON.parse(JSON.stringify({ ...processOf('old'), report: { pipelines: [older] } }))),
     ]);
     assert.equal([flow?.slots, flow?.running, flow?.oldestMs, flow?.handlerMs], [16, 2, 9000, 3]);
     assert.equal(flow?.notes, ['orders in two: all are busy (slots-busy)']);
