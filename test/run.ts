@@ -4,7 +4,7 @@
  * Runs a few processes at a time, prints a line for each file and the whole output of those that failed, and closes with
  * `N passed, N failed, N skipped`. Without a part of a path it runs what `npm test` runs (support/test-files.ts). A part that no
  * file has fails the run, and so does a run in which no test passed. `--slow` adds the files of support/slow-tests.ts.
- * `--affected` leaves out the tests against Apache ZooKeeper that no change can affect (support/zookeeper-tests.ts).
+ * `--affected` leaves out the tests of the protocols that no change can affect (support/protocol-tests.ts).
  * `--on` adds the files of these parts once more, on the Node.js whose program it names.
  * `--shake` changes the timing of disks and threads (support/shake-preload.cts).
  */
@@ -14,11 +14,11 @@ import { parseArgs } from 'node:util';
 import { summarizeFailures } from './support/failure-summary.ts';
 import { portVariables } from './support/free-ports.ts';
 import { fetchPackages } from './support/packages.ts';
+import { unaffectedSince } from './support/protocol-tests.ts';
 import { LAST_RELEASE } from './support/releases.ts';
 import { shakingVariables } from './support/shake.ts';
 import { findTestFiles, groupFiles, SLOW_FILES, type TestFile } from './support/test-files.ts';
 import { type FileResult, killRunning, runTestFiles } from './support/test-process.ts';
-import { unaffectedSince } from './support/zookeeper-tests.ts';
 
 /** Tests wait for timers, disks and other processes: with two a core, a tenth of the processor is idle. Three slow each other down. */
 const JOBS_A_CORE = 2.5;

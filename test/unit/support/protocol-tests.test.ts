@@ -1,18 +1,23 @@
-/** Which tests against Apache ZooKeeper a change needs. */
+/** Which tests of the protocols a change needs. */
 import { resolve } from 'node:path';
+import { COVERED, unaffectedBy, unaffectedSince } from '../../support/protocol-tests.ts';
 import { listProjectFiles } from '../../support/source-graph.ts';
 import { assert, suite } from '../../support/suite.ts';
-import { COVERED, unaffectedBy, unaffectedSince } from '../../support/zookeeper-tests.ts';
 
-const t = suite('support/zookeeper-tests');
+const t = suite('support/protocol-tests');
 const ROOT = resolve(import.meta.dirname, '../../../..');
 const ALL = unaffectedBy([]);
 
+const isOfKafka = (name: string) => name.includes('/kafka/');
 const neededBy = (path: string) => ALL.filter((name) => !unaffectedBy([path]).includes(name));
 
 t('a change needs the tests that cover it, and no others', () => {
   assert.equal(neededBy('plugins/job/handler.ts'), []);
-  assert.equal(neededBy('core/ensemble/zab/leading.ts'), ALL);
+  assert.equal(
+    neededBy('core/ensemble/zab/leading.ts'),
+    ALL.filter((name) => !isOfKafka(name)),
+  );
+  assert.equal(neededBy('core/events/kafka/frames.ts'), ALL.filter(isOfKafka));
   assert.equal(neededBy('test/interop/writes.test.ts'), ['interop/writes.test.ts']);
   assert.equal(neededBy('MIGRATION.md'), ['interop/migration-page.test.ts']);
 });

@@ -1,6 +1,7 @@
 /**
- * The tests against Apache ZooKeeper, and what each covers. They passed at the last release, and that code seldom changes, so CI runs
- * one only if its own file or something that it covers has changed since. A test that also runs an app is not listed, and always runs.
+ * The tests of our two protocols against other people's servers and clients, and what each covers. They passed at the last release, and
+ * that code seldom changes, so CI runs one only if its own file or something that it covers has changed since. A test that also runs an
+ * app or our brokers is not listed, and always runs.
  */
 import { spawnSync } from 'node:child_process';
 
@@ -22,6 +23,13 @@ const CLIENT = [
 ];
 const SHELL = [...CLIENT, 'runtime/cli/shell/'];
 const DIFFERENTIAL = [...SERVER, 'test/interop/differential'];
+const KAZOO = ['test/interop/kazoo_', 'test/support/kazoo-claim'];
+const KAFKA_BYTES = [
+  ...['kafka', 'records', 'batch-bytes'].map((name) => `core/events/${name}/`),
+  ...['crc', 'errors', 'jute-'].map((name) => `core/kit/${name}`),
+  'runtime/events/storage/records/',
+  ...['apache-kafka', 'kafka/messages', 'kafka/records'].map((name) => `test/interop/${name}/`),
+];
 
 /** By the test's name in test/interop. */
 export const COVERED: Readonly<Record<string, readonly string[]>> = {
@@ -32,14 +40,21 @@ export const COVERED: Readonly<Record<string, readonly string[]>> = {
   authentication: SERVER,
   'beside-apache': DIFFERENTIAL,
   'c-client-against-us': SERVER,
+  'client-against-us': [...SERVER, ...CLIENT],
   'client-cli': SHELL,
   'client-cli-ensemble': SHELL,
   'client-follows-config': [...SERVER, ...CLIENT],
   'data-directory': SERVER,
   differential: DIFFERENTIAL,
   'differential-39': DIFFERENTIAL,
+  'kafka/messages/apache-broker': KAFKA_BYTES,
+  'kafka/messages/messages': KAFKA_BYTES,
+  'kafka/records/record-batches': KAFKA_BYTES,
+  'kazoo-against-us': [...SERVER, ...KAZOO],
   'migration-page': [...SERVER, ...SHELL, 'MIGRATION.md', 'bin/', 'runtime/app/config/zoo'],
   monitors: SERVER,
+  'node-zookeeper-client-against-us': [...SERVER, 'test/support/node-example'],
+  'recipes-beside-kazoo': [...SERVER, ...CLIENT, ...KAZOO],
   sessions: SERVER,
   'special-znodes-directory': SERVER,
   'spent-numbers': CLIENT,
