@@ -67,6 +67,7 @@ export const SLOW: readonly string[] = [
   'scenario/true-reads',
   'unit/plugins/workflow/model-queue',
   'scenario/restore',
+  'scenario/run-backends',
   'scenario/operator-calls',
   'scenario/own-znodes',
   'scenario/propagator-contract',
