@@ -2,7 +2,7 @@
 
 import { faultInOptions } from './options.ts';
 import { promiseIn } from './plain-json.ts';
-import { checkKey } from './run-queries.ts';
+import { checkKey } from './queue.ts';
 import { PHASES, type RunPhase } from './run-state.ts';
 
 const STATUSES: readonly unknown[] = ['running', 'held', 'done', 'failed', 'cancelled'];

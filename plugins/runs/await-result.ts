@@ -5,12 +5,12 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { RequestError } from '../../core/hooks/index.ts';
-import { lacksWorker } from './absent-queue.ts';
 import { errorOf, propertiesOf } from './errors.ts';
 import { HANDLE_SOURCE } from './ids.ts';
+import { type ResultOptions, type RunQueries, WORKER_WAIT_MS } from './queue.ts';
 import type { AwaitedOutcome, WantedRun } from './reader.ts';
-import { type ResultOptions, type RunQueries, WORKER_WAIT_MS } from './run-queries.ts';
 import { type ReadStored, StoredOutcome } from './stored-outcome.ts';
+import { lacksWorker } from './stored-runs.ts';
 
 /** How long the worker may wait before it responds. The first time is short, because a lost call has to pick its run again. */
 const WAIT_MS = { first: 250, later: 3_600_000 };

@@ -1,7 +1,7 @@
 /** What a handle and the command line share with the check of a workflow, which is in workflow/check. */
 
-import type { AbsentMethods } from './absent-queue.ts';
-import type { RunsRuntime } from './run-queries.ts';
+import type { RunsRuntime } from './queue.ts';
+import type { AbsentMethods } from './stored-runs.ts';
 
 /** The runs for which `check` has found the same. */
 export interface RunGroup {

@@ -1,8 +1,8 @@
 /** What the labels and the status tell of the phases of runs. A handle and the web page both ask here, so they agree. */
 
+import { ifKnown } from '../compat/runs/complete-calls.ts';
 import { filterRuns, phaseOf } from './lists.ts';
-import { ifKnown } from './older-worker.ts';
-import type { RunQueries, RunsRuntime } from './run-queries.ts';
+import type { RunQueries, RunsRuntime } from './queue.ts';
 import type { RunCounts, RunPhase } from './run-state.ts';
 
 interface Counting extends RunsRuntime {

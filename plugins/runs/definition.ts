@@ -14,11 +14,11 @@ import {
   warnOfUnknownOptions,
   type ZnodeDefinition,
 } from '../../core/hooks/index.ts';
-import type { ReadSettings } from './absent-queue.ts';
 import type { CheckReport, CheckRequest } from './check.ts';
 import type { Provided, StepCall, StepRetry } from './context.ts';
 import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './options.ts';
 import { queriesOf, type RunReader, readsOf } from './reader.ts';
+import type { ReadSettings } from './stored-runs.ts';
 import type { EventSchemas } from './typed-events.ts';
 
 export const WEEK_MS = 7 * 86_400_000;

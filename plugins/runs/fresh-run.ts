@@ -4,7 +4,7 @@
  */
 
 import { within } from './await-result.ts';
-import type { RunQueries } from './run-queries.ts';
+import type { RunQueries } from './queue.ts';
 import type { WorkflowRun } from './run-state.ts';
 
 /** The worker gives up first, so that its last read reaches the caller. */

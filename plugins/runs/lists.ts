@@ -1,8 +1,8 @@
 /** A handle's `list`. The worker finds the runs in its indexes (E403). With an older worker, we read all candidates and filter them here. */
 
+import { fromNewWorker, ifKnown } from '../compat/runs/complete-calls.ts';
 import type { ListOptions, RunSelection } from './arguments.ts';
-import { fromNewWorker, ifKnown } from './older-worker.ts';
-import type { RunQueries, RunsRuntime } from './run-queries.ts';
+import type { RunQueries, RunsRuntime } from './queue.ts';
 import type { RunPhase, WorkflowRun } from './run-state.ts';
 import { labelsOf } from './selected.ts';
 

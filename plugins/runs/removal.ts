@@ -1,9 +1,9 @@
 /** The handle's side of `remove`: checks what the caller has chosen, and sends that to the worker. */
 
 import { ENDED_STATUSES } from '../../core/events/entries/run-kind.ts';
+import { fromNewWorker } from '../compat/runs/complete-calls.ts';
 import { checkPrefix, checkSelection, type RunSelection } from './arguments.ts';
-import { fromNewWorker } from './older-worker.ts';
-import { checkKey, type RunsRuntime, storedKey } from './run-queries.ts';
+import { checkKey, type RunsRuntime, storedKey } from './queue.ts';
 import { endedStatusesOf } from './selected.ts';
 
 interface Removing extends RunsRuntime {

@@ -1,9 +1,9 @@
 /** `retryRun`, for jobs and workflows. */
 
 import type { LabelSettings, TimerSetting } from '../../core/hooks/index.ts';
+import { isUnknownCall } from '../compat/runs/complete-calls.ts';
 import { phaseOfRun, takes } from '../job/phases.ts';
 import { propertiesOf } from './errors.ts';
-import { isUnknownCall } from './older-worker.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
 
 /**

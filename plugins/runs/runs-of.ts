@@ -9,7 +9,7 @@ import {
   type StreamHold,
   type TopicRef,
 } from '../../core/hooks/index.ts';
-import { type AbsentMethods, AbsentQueue, lacksWorker } from './absent-queue.ts';
+import { commandAll } from '../compat/runs/command-each.ts';
 import {
   type CancelOptions,
   check,
@@ -35,9 +35,6 @@ import { type RunPlugin, WEEK_MS } from './definition.ts';
 import { propertiesOf } from './errors.ts';
 import { freshRun } from './fresh-run.ts';
 import { listRuns } from './lists.ts';
-import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
-import { removeRuns } from './removal.ts';
-import { keyFor, newId, withKeyAndId } from './repeatable.ts';
 import {
   checkKey,
   eventOf,
@@ -46,12 +43,15 @@ import {
   type RunsRuntime,
   storedKey,
   WORKER_WAIT_MS,
-} from './run-queries.ts';
+} from './queue.ts';
+import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
+import { removeRuns } from './removal.ts';
+import { keyFor, newId, withKeyAndId } from './repeatable.ts';
 import type { RunChange, RunCounts, RunPhase, WorkflowRun } from './run-state.ts';
 import { cancelledStatuses, endsBackoffs, retriedStatuses, retryOfKey } from './selected.ts';
-import { commandAll } from './selections.ts';
 import { storeInOrder, withCarriedStart } from './send-with-start.ts';
 import { type KeptEvent, keepEvent, keepStart } from './start-data.ts';
+import { type AbsentMethods, AbsentQueue, lacksWorker } from './stored-runs.ts';
 import { type EventSchemas, type SentData, topicForEvent } from './typed-events.ts';
 
 const ENDS = ['done', 'failed', 'cancelled'] as const;

@@ -6,11 +6,11 @@
 import { copyGiven } from '../../core/events/envelope/data-copy.ts';
 import type { EventInit, TopicRef } from '../../core/hooks/index.ts';
 import { andThen, type Maybe, writeEvent } from '../../core/hooks/topic-definition.ts';
+import { fromNewWorker } from '../compat/runs/complete-calls.ts';
 import { check, checkStartOptions, checkStartSize, jsonOf, refusePromise, type SendOptions } from './arguments.ts';
 import { carryingAttributes } from './carried-start.ts';
 import type { RunPlugin } from './definition.ts';
-import { fromNewWorker } from './older-worker.ts';
-import type { RunsRuntime } from './run-queries.ts';
+import type { RunsRuntime } from './queue.ts';
 
 const NEEDS = { format: 14, feature: 'send with start' } as const;
 

@@ -14,8 +14,8 @@ export type {
 export type { CheckReport, RunGroup } from '../runs/check.ts';
 export type { StepCall, StepContext, StepRetry, Stored } from '../runs/context.ts';
 export type { RunPlugin, RunSettings, StartData, StartEvent } from '../runs/definition.ts';
+export type { ResultOptions, RunsRuntime } from '../runs/queue.ts';
 export { retryRun } from '../runs/retry-run.ts';
-export type { ResultOptions, RunsRuntime } from '../runs/run-queries.ts';
 export type {
   Attempts,
   EarlyEvent,

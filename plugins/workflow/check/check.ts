@@ -2,10 +2,10 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { StandardSchema } from '../../../core/hooks/index.ts';
-import { AbsentQueue, type ReadSettings } from '../../runs/absent-queue.ts';
 import type { CheckReport, CheckRequest, RunGroup } from '../../runs/check.ts';
 import { messageOf, propertiesOf } from '../../runs/errors.ts';
 import { catchRejections } from '../../runs/scope.ts';
+import { AbsentQueue, type ReadSettings } from '../../runs/stored-runs.ts';
 import { check } from '../../runs/values.ts';
 import { CachedRun } from '../replay/cache.ts';
 import type { RunServices, Workflow } from '../replay/replay.ts';

@@ -5,10 +5,10 @@
  */
 
 import type { Entry } from '../../../core/hooks/index.ts';
-import type { AbsentQueue } from '../../runs/absent-queue.ts';
 import type { CheckSource } from '../../runs/check.ts';
 import { propertiesOf } from '../../runs/errors.ts';
 import type { RunQuery } from '../../runs/reader.ts';
+import type { AbsentQueue } from '../../runs/stored-runs.ts';
 import { heapBytesOf } from '../../runs/values.ts';
 import { type Snapshot, snapshotOfState } from './snapshot.ts';
 

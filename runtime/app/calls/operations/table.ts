@@ -65,7 +65,7 @@ export const STATE_CHANGE = {
   raw: maybe(flag(false)),
 };
 
-/** See plugins/runs/absent-queue.ts. */
+/** See plugins/runs/stored-runs.ts. */
 const absentQuery = {
   type: oneOf(['counts', 'list', 'cancel', 'pause', 'snapshots'] as const),
   prefix: maybe(page.prefix),

@@ -1,5 +1,5 @@
 /**
- * Reads and pauses the runs of a job or a workflow that this process lacks, for plugins/runs/absent-queue.ts (E441).
+ * Reads and pauses the runs of a job or a workflow that this process lacks, for plugins/runs/stored-runs.ts (E441).
  *
  * It has neither the definition nor a store of keys. So each page scans the stored topics, and previews every key as `get` would.
  * Nothing is handled, because only the real definition can check a start or undo a step.
@@ -17,11 +17,11 @@ import { memoryStore } from '../../../../core/events/store/ordered-store.ts';
 import { checkName } from '../../../../core/events/topics/names.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { readerOf as jobReaderOf } from '../../../../plugins/job/reader.ts';
-import type { AbsentPage, ReadSettings } from '../../../../plugins/runs/absent-queue.ts';
 import { WEEK_MS } from '../../../../plugins/runs/definition.ts';
 import { currentRun, queriesOf } from '../../../../plugins/runs/reader.ts';
 import { isShownRefusal } from '../../../../plugins/runs/refused-start.ts';
 import type { WorkflowRun } from '../../../../plugins/runs/run-state.ts';
+import type { AbsentPage, ReadSettings } from '../../../../plugins/runs/stored-runs.ts';
 import { wholeSnapshotOf } from '../../../../plugins/workflow/check/snapshot.ts';
 import { readerOf as workflowReaderOf } from '../../../../plugins/workflow/reader.ts';
 import { erasedKeyHash } from '../../../events/shared/erased-key-hash.ts';

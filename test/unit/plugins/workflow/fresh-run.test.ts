@@ -1,7 +1,7 @@
 /** How long `get` waits for a sent event, on a virtual clock. A topology's own `get` never waits, so these tests call the parts. */
 
 import { freshRun } from '../../../../plugins/runs/fresh-run.ts';
-import { RunQueries } from '../../../../plugins/runs/run-queries.ts';
+import { RunQueries } from '../../../../plugins/runs/queue.ts';
 import { defineWorkflow, type Runs, runsOf } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';

@@ -6,9 +6,9 @@
  * selected key, as `cancel(key)` does.
  */
 
+import { isUnknownCall } from '../compat/runs/complete-calls.ts';
 import type { CancelOptions, ListOptions, RunSelection, StartOptions } from './arguments.ts';
 import { propertiesOf } from './errors.ts';
-import { isUnknownCall } from './older-worker.ts';
 import type { RunPhase, WorkflowRun } from './run-state.ts';
 
 const CANCELS_AT_ONCE = 1000;

@@ -3,7 +3,7 @@
  * that worker refuses as unknown. A hand-written runtime lacks the operation's method.
  */
 
-import { propertiesOf } from './errors.ts';
+import { propertiesOf } from '../../runs/errors.ts';
 
 export function isUnknownCall(error: unknown): boolean {
   return propertiesOf(propertiesOf(error).cause).code === 'UNKNOWN_REQUEST';

@@ -7,9 +7,9 @@
 
 import type { Observable } from 'rxjs';
 import type { Entry, EventInit, TopicRef } from '../../core/hooks/index.ts';
+import { isUnknownCall } from '../compat/runs/complete-calls.ts';
 import { COMMANDS, type RunOutcome } from './commands.ts';
 import { propertiesOf } from './errors.ts';
-import { isUnknownCall } from './older-worker.ts';
 import type { AwaitedOutcome, EventPlace, RunBeforeEvents, RunQuery, WantedRun } from './reader.ts';
 import type { RunChange, RunCounts, WorkflowRun } from './run-state.ts';
 

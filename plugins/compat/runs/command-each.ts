@@ -3,14 +3,14 @@
  * worker and a hand-written runtime cannot, so they get a request for each run.
  */
 
-import type { CancelOptions, RetryRunOptions, RunSelection } from './arguments.ts';
-import { within } from './await-result.ts';
-import { COMMANDS, type Conditions } from './commands.ts';
-import { filterRuns } from './lists.ts';
-import { isUnknownCall } from './older-worker.ts';
-import { newId } from './repeatable.ts';
-import type { RunQueries, RunsRuntime } from './run-queries.ts';
-import { conditionsOf, labelsOf, type Selection } from './selected.ts';
+import type { CancelOptions, RetryRunOptions, RunSelection } from '../../runs/arguments.ts';
+import { within } from '../../runs/await-result.ts';
+import { COMMANDS, type Conditions } from '../../runs/commands.ts';
+import { filterRuns } from '../../runs/lists.ts';
+import type { RunQueries, RunsRuntime } from '../../runs/queue.ts';
+import { newId } from '../../runs/repeatable.ts';
+import { conditionsOf, labelsOf, type Selection } from '../../runs/selected.ts';
+import { isUnknownCall } from './complete-calls.ts';
 
 const COMMANDS_AT_ONCE = 200;
 /** Bounds the memory of commands that wait for their responses. */
