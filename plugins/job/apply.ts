@@ -4,11 +4,12 @@
  */
 
 import { RequestError } from '../../core/hooks/index.ts';
+import { isRetried } from '../compat/job/older-handles.ts';
 import { type Conditions, isLater, withDecision } from '../runs/commands.ts';
 import { isSameChild } from '../runs/owner.ts';
 import { CANCEL_ACTIONS, discardTask, OUTCOME_ACTIONS, queue, retry } from './actions.ts';
 import type { CancelInput, Input, OutcomeInput, StartInput } from './inputs.ts';
-import { isEnd, isRetried, rowOf, statusOf } from './phases.ts';
+import { isEnd, rowOf, statusOf } from './phases.ts';
 import { proceed } from './proceed.ts';
 import { type Job, type JobRecord, type Next, shownRefusal } from './record.ts';
 import { answerRepeat, isKeyTaken, refuseTakenKey, rememberStart } from './repeats.ts';

@@ -1,10 +1,10 @@
 /** Turns a finished turn into the handler's result: the record, its labels, timers and entries, and the replies that are due. */
 
 import type { HandlerContext, TypedResult } from '../../core/hooks/index.ts';
+import { entryChangesOf } from '../compat/job/old-runs.ts';
 import { traceAndPriorityOf } from '../runs/attempts.ts';
 import type { RunOutcome } from '../runs/commands.ts';
 import { dropOutcomes, keepOutcome, OUTCOME_KEEP_MS } from '../runs/outcomes.ts';
-import { moveLargeValues } from './large-values.ts';
 import { tellParent } from './parent.ts';
 import { type Loaded, labelsOf, timersOf } from './record.ts';
 import { answerAskers, outcomeOfJob, repliesToCallers } from './replies.ts';
@@ -29,7 +29,7 @@ export function commitOf(turn: Turn, loaded: Loaded, key: string, { isShared }: 
   for (const ended of turn.answers) replies.push(...repliesToCallers(ended));
   // Read the result first, because a large one is about to leave the record.
   const result = job?.result?.value;
-  const entries = { ...moveLargeValues(record, loaded), ...updateOutcomes(turn) };
+  const entries = { ...entryChangesOf(record, loaded), ...updateOutcomes(turn) };
   if (record.asked !== undefined) answerAskers(turn, result);
 
   const timers = timersOf(record, turn.rules.keepMs);

@@ -14,12 +14,11 @@ import type {
   TypedResult,
 } from '../../core/hooks/index.ts';
 import type { RunHost } from '../../core/hooks/run-host.ts';
+import { askForResult } from '../compat/job/older-handles.ts';
 import { skipped } from '../runs/attempts.ts';
-import { withAsker } from '../runs/callers.ts';
-import { COMMANDS, commandOfTimer, isCommand, isCommandFor, type RunOutcome } from '../runs/commands.ts';
+import { COMMANDS, commandOfTimer, isCommand, isCommandFor } from '../runs/commands.ts';
 import type { Provided } from '../runs/context.ts';
-import { messageOf, propertiesOf, UsageError } from '../runs/errors.ts';
-import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
+import { messageOf, UsageError } from '../runs/errors.ts';
 import { isOwned } from '../runs/owner.ts';
 import { copyOfParsed } from '../runs/plain-json.ts';
 import { repliesForReplaced } from '../runs/replaced-child.ts';
@@ -36,7 +35,6 @@ import { awaitEnd, noteOwner } from './parent.ts';
 import { IF_OPEN } from './phases.ts';
 import { forgetAtMs, type JobRecord, type Loaded, TASKS, taskNameOf } from './record.ts';
 import { originalOf, startsOf } from './repeats.ts';
-import { outcomeOf, replyOf } from './replies.ts';
 import { reportEnds } from './reports.ts';
 import type { Turn } from './turn.ts';
 
@@ -146,20 +144,9 @@ export class JobHandler {
     return originalOf(record, call.event, this.#definition, this.#context.clock.now()) !== undefined;
   }
 
-  /** The handle of earlier releases asks which job the key's latest start has led to, and then waits for that number. */
   async #onAsk(call: JobHandling): Promise<TypedResult> {
-    const to = call.replyLater() ?? '';
-    const { run: wanted }: { readonly run?: number } = propertiesOf(call.event.data);
     const { record } = await load(call);
-    const outcome = outcomeOf(this.#look(record, call), wanted);
-    if (outcome?.status === 'open' && wanted !== undefined)
-      return await this.#apply(call, { type: 'look' }, ({ record, replies }) => {
-        record.asked = withAsker(record.asked, [to, wanted], replies);
-      });
-    if (outcome !== undefined) return { replies: [replyOf(to, outcome)] };
-    const entry = outcomeEntry(wanted ?? 0);
-    const kept = await call.entries.get<RunOutcome>(entry);
-    return { replies: [replyOf(to, { ...(kept ?? lostOutcome(wanted ?? 0)), entry })] };
+    return await askForResult(call, this.#look(record, call), (addTo) => this.#apply(call, { type: 'look' }, addTo));
   }
 
   #onOtherEvent(event: CloudEvent, call: JobHandling): TypedResult {
@@ -244,7 +231,7 @@ export class JobHandler {
     return await this.#apply(call, { type: 'refusal', error: messageOf(error) });
   }
 
-  /** Returns the record as the next call will find it, after a repair by hand or a retry from an older release. */
+  /** Returns the record as the next call will find it, after a repair by hand or a retry by its label. */
   #look(record: JobRecord | undefined, { labels }: JobHandling): JobRecord | undefined {
     if (record === undefined) return undefined;
     return apply(record, { type: 'look' }, this.#definition, { nowMs: this.#context.clock.now(), labels }).record;

@@ -4,7 +4,7 @@ import { textEntry } from '../../core/events/envelope/text-data.ts';
 import type { Entries, ViewedKey } from '../../core/hooks/index.ts';
 import { digestOfJson } from '../runs/ids.ts';
 import { plainSizeOf } from '../runs/plain-json.ts';
-import type { JobRecord, Loaded, Next, Value } from './record.ts';
+import type { JobRecord, Next, Value } from './record.ts';
 import type { StoredRecord } from './stored.ts';
 
 const INLINE_CHARS_MAX = 8192;
@@ -15,16 +15,15 @@ const SMALL_BYTES = 32 << 10;
  * @param before  the record before its change
  * @returns the entries to write, and null for those that it no longer needs
  */
-export function moveLargeValues(record: JobRecord, before: Loaded): Record<string, object | null> {
-  if (before.oldEntries === undefined && isInline(before.record) && isSmall(record, before.record)) return {};
+export function moveLargeValues(record: JobRecord, before: JobRecord | undefined): Record<string, object | null> {
+  if (isInline(before) && isSmall(record, before)) return {};
   return moveValues(record, before);
 }
 
 /** A function of its own, because its closures would make every small job allocate. */
-function moveValues(record: JobRecord, before: Loaded): Record<string, object | null> {
-  // A job that was just converted has stored none of its values in this form.
-  const stored = before.oldEntries === undefined ? valuesIn(before.record) : [];
-  const entries: Record<string, object | null> = { ...before.oldEntries };
+function moveValues(record: JobRecord, before: JobRecord | undefined): Record<string, object | null> {
+  const stored = valuesIn(before);
+  const entries: Record<string, object | null> = {};
   const move = (name: string, given: Value): Value => {
     if (given.entry !== undefined) return { entry: given.entry, chars: given.chars, digest: given.digest };
     if (stored.includes(given) || isSurelySmall(given)) return given;

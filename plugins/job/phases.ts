@@ -10,8 +10,7 @@
  * starts.ts and actions.ts say what each action does, and invariants.ts what is true after it.
  */
 
-import type { Labels, TaskStage } from '../../core/hooks/index.ts';
-import { isLabelledRunning } from '../runs/commands.ts';
+import type { TaskStage } from '../../core/hooks/index.ts';
 
 /** The phase of a job as it is stored. */
 export type Phase =
@@ -94,9 +93,4 @@ export function phaseOfRun({
   if (status === 'held' || status === 'done' || status === 'failed' || status === 'cancelled') return status;
   if (undoing !== undefined) return undoing === 'failed' ? 'failing' : 'cancelling';
   return dueAtMs === undefined ? 'queued' : 'delayed';
-}
-
-/** Whether a retry in its older form is on its way: it has already changed the job's label, but the job has not handled it yet. */
-export function isRetried(phase: Phase, labels: Labels | undefined): boolean {
-  return isLabelledRunning(labels) && statusOf(phase) !== 'running' && takes(phase, 'retry');
 }

@@ -17,7 +17,7 @@ import { isEnd, type Phase, statusOf } from './phases.ts';
 
 const LABEL_MAX = 200;
 
-/** The names of a job's two tasks. Readers of its stream see them, and tasks that data format 10 has stored have them too. */
+/** The names of a job's two tasks. Stored tasks have them, and readers of its stream see them. */
 export const TASKS = { run: 'run', onFailure: 'onFailure#step0' } as const;
 
 export interface JobRecord {
@@ -40,8 +40,6 @@ export interface JobRecord {
 /** A record as a call or a view has read it. */
 export interface Loaded {
   readonly record: JobRecord | undefined;
-  /** Set for a job of data format 10: the changes that remove its old entries. */
-  readonly oldEntries?: Readonly<Record<string, null>>;
 }
 
 export interface Next {
@@ -69,8 +67,6 @@ export interface Job extends Next {
   result?: Value | undefined;
   /** Why it has failed, is cancelled or is held. */
   error?: string | undefined;
-  /** The stack of a hold that data format 10 has stored. */
-  readonly heldStack?: string | undefined;
   retries?: number | undefined;
   /** It is retried once `onFailure` has ended. */
   wantsRetry?: true | undefined;

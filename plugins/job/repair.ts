@@ -2,11 +2,12 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, NonRetryableError, type StateView, type ViewedKey } from '../../core/hooks/index.ts';
+import { entryChangesOf } from '../compat/job/old-runs.ts';
 import { isShownRefusal } from '../runs/refused-start.ts';
 import { parseRun } from '../runs/run-schema.ts';
 import type { WorkflowRun } from '../runs/run-state.ts';
 import { jobOfRun } from './from-run.ts';
-import { moveLargeValues, valueIn } from './large-values.ts';
+import { valueIn } from './large-values.ts';
 import { loadViewed } from './load.ts';
 import { type Job, type JobRecord, labelsOf, type Start, shownRefusal, taskNameOf } from './record.ts';
 import { copyToChange, type Rules } from './turn.ts';
@@ -23,7 +24,7 @@ export function storeRepair(shown: unknown, key: ViewedKey, rules: Rules): Retur
   const before = loaded.record ?? { queue: rules.name, order: 0 };
   if (shown === null) return { ...REMOVED, ...abortLostTask(before.job, undefined) };
   const record = edited(before, parseRun(shown), key);
-  const entries = moveLargeValues(record, loaded);
+  const entries = entryChangesOf(record, loaded);
   return {
     // A view does not know whether its pipeline is shared, so it leaves the short form to the key's next turn.
     state: record,

@@ -2,6 +2,8 @@
 
 import type { RunExpiry } from '../../core/events/entries/run-kind.ts';
 import type { StateView, ViewedKey } from '../../core/hooks/index.ts';
+import { heldStackOf } from '../compat/job/old-runs.ts';
+import { isRetried } from '../compat/job/older-handles.ts';
 import { propertiesOf } from '../runs/errors.ts';
 import { parentOf } from '../runs/ids.ts';
 import { refusalText } from '../runs/refused-start.ts';
@@ -9,7 +11,7 @@ import type { StepRecord, WorkflowRun } from '../runs/run-state.ts';
 import { apply } from './apply.ts';
 import { heapBytesOf, valueIn } from './large-values.ts';
 import { loadViewed } from './load.ts';
-import { isEnd, isRetried, type Phase, statusOf } from './phases.ts';
+import { isEnd, type Phase, statusOf } from './phases.ts';
 import { isEndedByHand } from './proceed.ts';
 import { forgetAtMs, type Job, type JobRecord, type KeepTimes, shownRefusal, TASKS } from './record.ts';
 import { storeRepair } from './repair.ts';
@@ -91,7 +93,7 @@ export function show(record: JobRecord, key: ViewedKey): WorkflowRun {
     endedAtMs,
     dueAtMs,
     error,
-    stack: phase === 'held' ? job.heldStack : job.run?.stack,
+    stack: phase === 'held' ? heldStackOf(job) : job.run?.stack,
     callers: [...(job.callers ?? [])],
     parent: parentOf(start.event),
     event: data === undefined ? start.event : { ...start.event, data },

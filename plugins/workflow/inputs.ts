@@ -17,7 +17,7 @@ export type Input =
   | { readonly type: 'command'; readonly command: Command }
   | { readonly type: 'cancelOn'; readonly command: Command }
   | { readonly type: 'parentCommand'; readonly command: Command }
-  /** Only handles of earlier releases send it. */
+  /** See compat/workflow/result-requests.ts. */
   | { readonly type: 'resultRequest'; readonly run: number | undefined }
   /** It is meant for a `waitFor`. */
   | { readonly type: 'event' }

@@ -1,14 +1,23 @@
 /** Makes the responses of an older worker current ones. It is not in runtime/compat, because the browser loads only this folder. */
 
 import type { Dashboard } from '#runtime/app/api/page-server/dashboard.js';
-import type { KeyReport } from '#runtime/app/api/requests/key-requests.js';
+import type { KeyPart, KeyReport } from '#runtime/app/api/requests/key-requests.js';
 import type { ListedRun } from '#runtime/app/api/requests/listed-runs.js';
+import type { ShownLetter } from '#runtime/app/api/requests/pipeline-requests.js';
 
 /** By the name of the request. */
 export const TO_CURRENT: Readonly<Record<string, (sent: never) => unknown>> = {
   dashboard: (sent: Dashboard) => ({ ...withAdvice(sent), pipelines: sent.pipelines.map(withAdvice) }),
-  'keys.show': (sent: KeyReport) => ({ ...sent, parts: sent.parts.map((part: object) => ({ lines: [], ...part })) }),
+  'keys.show': (sent: KeyReport) => ({ ...sent, parts: sent.parts.map(currentPart) }),
 };
+
+function currentPart({ lines = [], letters, ...sent }: KeyPart): KeyPart {
+  return { ...sent, lines, letters: letters.map(withDetail) };
+}
+
+export function withDetail(sent: ShownLetter): ShownLetter {
+  return { ...sent, detail: sent.detail ?? sent.cause.message };
+}
 
 /** Its findings have no code, and may have no advice. */
 function withAdvice({ findings = [], ...sent }: { readonly findings?: readonly object[] }) {

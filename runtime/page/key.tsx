@@ -254,7 +254,7 @@ interface LetterProps {
 
 function Letter({ name, pipeline, letter, isOfRun }: LetterProps): JSX.Element {
   const { id, type } = fieldsOf(letter);
-  const { cause, attempts } = letter;
+  const { detail, attempts } = letter;
   const one = { pipeline, filter: { key: name, id: String(id) }, limit: 1 };
   const redrive = async (): Promise<void> => {
     const { redriven } = await ask<{ readonly redriven: number }>('letters.redrive', one);
@@ -263,7 +263,6 @@ function Letter({ name, pipeline, letter, isOfRun }: LetterProps): JSX.Element {
   };
   const own = OWN_EVENTS.get(String(type));
   const what = own !== undefined && isOfRun ? "The run's next turn" : (own ?? String(type));
-  const detail = letter.detail ?? cause.message;
   return (
     <Item
       tone="bad"

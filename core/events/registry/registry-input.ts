@@ -102,3 +102,18 @@ function hasContent(value: unknown): boolean {
 function isId(value: unknown): value is number {
   return typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= ID_MAX;
 }
+
+const CODE_KEYWORD = 'x-standard-schema';
+
+export function jsonSource(schema: unknown): SchemaSource {
+  return { schemaType: 'JSON', schema: JSON.stringify(schema), references: [] };
+}
+
+/** A schema that is code is registered as a JSON Schema that names it, and accepts everything. */
+export function codeSource({ vendor, version }: { readonly vendor: unknown; readonly version: unknown }): SchemaSource {
+  return jsonSource({ [CODE_KEYWORD]: { vendor, version } });
+}
+
+export function standsForCode({ schema }: SchemaSource): boolean {
+  return schema.startsWith(`{"${CODE_KEYWORD}":`);
+}

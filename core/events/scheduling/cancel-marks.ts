@@ -5,6 +5,7 @@
  * everything before those ends is finished.
  */
 
+import { coversByTime, type MarkFormat } from '../../compat/old-records.ts';
 import type { Delivery } from '../contracts.ts';
 import { timerIn } from '../state/key-record.ts';
 import type { StoredEvent } from '../state/record-format.ts';
@@ -22,7 +23,7 @@ export interface CancelSelection {
   readonly id?: string | undefined;
 }
 
-export interface CancelMark extends CancelSelection {
+export interface CancelMark extends CancelSelection, MarkFormat {
   /** The name and partition of its note. */
   readonly name: string;
   readonly partition: number;
@@ -33,8 +34,6 @@ export interface CancelMark extends CancelSelection {
   readonly ends: Readonly<Record<number, number>>;
   /** The ids of the events that it covers although they have no offset in that topic: see `hasOffset`. */
   readonly redriven: readonly string[];
-  /** Absent up to format 9, which moved topics whose cancelled events were unread. Only the records' times identify those. */
-  readonly ignoresTimes?: true;
 }
 
 /** @throws TypeError, RangeError */
@@ -64,9 +63,9 @@ export function hasOffset(mark: CancelMark, { offset, topic, topicId }: Delivery
 /** @param stored  has the time at which it began to wait in the backlog, of which a cancel reads only a part */
 export function covers(mark: CancelMark, delivery: Delivery, stored?: StoredEvent | null): boolean {
   if (!isSelected(mark, delivery)) return false;
-  const { partition, offset, timeMs = Infinity, event } = delivery;
+  const { partition, offset, event } = delivery;
   if (hasOffset(mark, delivery)) return offset < (mark.ends[partition] ?? 0);
-  if (!mark.ignoresTimes && offset >= 0 && timeMs < mark.atMs) return true;
+  if (coversByTime(mark, delivery)) return true;
   return mark.redriven.includes(event.id) || (stored?.rank?.stamp ?? Infinity) / STAMPS_PER_MS < mark.atMs;
 }
 

@@ -9,11 +9,10 @@
  * recorded first. A process that ends then moves that event on through the stages of crash-stages.ts.
  */
 
+import { oldCrashIdOf } from '../../compat/old-records.ts';
 import { ringHash } from '../../kit/placement/hash-ring.ts';
 import { CRASH_STAGES } from './crash-stages.ts';
 import type { PendingEvent } from './pending-event.ts';
-
-const ID_MAX = 200;
 
 /** What is durable about one partition. */
 export interface StartRecord {
@@ -68,7 +67,6 @@ export function idOf({ delivery: { offset, event } }: PendingEvent): string {
   return offset >= 0 ? String(offset) : `#${ringHash(event.id)}`;
 }
 
-/** Earlier releases recorded the event's id itself. */
 export function isIdOf(event: PendingEvent, id: string): boolean {
-  return id === idOf(event) || id === `~${event.delivery.event.id}`.slice(0, ID_MAX);
+  return id === idOf(event) || id === oldCrashIdOf(event.delivery);
 }

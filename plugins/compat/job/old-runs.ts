@@ -1,12 +1,13 @@
 /**
  * Converts a job that data format 10 has stored as a workflow's run with one step: a head as its state, and entries for its start, its
- * steps and its result. It keeps its task, id, attempts, checkpoint, callers and next start.
+ * steps and its result. It keeps its task, id, attempts, checkpoint, callers and next start. So `TASKS` must keep the names of those steps.
  *
  * Reads convert it in memory. The key's next turn stores the record, and removes the old entries.
  */
 
 import type { CloudEvent, Entry } from '../../../core/hooks/index.ts';
 import { jobOfRun, startOfRun } from '../../job/from-run.ts';
+import { moveLargeValues } from '../../job/large-values.ts';
 import type { Job, JobRecord, Loaded, Next, Start } from '../../job/record.ts';
 import { propertiesOf } from '../../runs/errors.ts';
 import { OUTCOME_KEEP_MS, outcomeEntry } from '../../runs/outcomes.ts';
@@ -53,11 +54,26 @@ interface OldEntries {
   readonly starts?: JobRecord['starts'];
 }
 
+interface Converted extends Loaded {
+  /** The changes that remove its old entries. */
+  readonly oldEntries?: Readonly<Record<string, null>>;
+}
+
+/** Only a converted job has the stack of its hold, and keeps it in its record. */
+type ConvertedJob = Job & { readonly heldStack?: string | undefined };
+
+export const heldStackOf = (job: ConvertedJob) => job.heldStack;
+
+/** Like `moveLargeValues`, also for a job that was just converted, and has stored none of its values in today's form. */
+export function entryChangesOf(record: JobRecord, { record: before, oldEntries }: Converted) {
+  return oldEntries ? { ...oldEntries, ...moveLargeValues(record, undefined) } : moveLargeValues(record, before);
+}
+
 export function isOldRun(state: unknown): state is OldHead {
   return propertiesOf(RUN_SCHEMA['~standard'].validate(state)).issues === undefined;
 }
 
-export function convert(head: OldHead, entries: readonly Entry[]): Loaded {
+export function convert(head: OldHead, entries: readonly Entry[]): Converted {
   const byName = Object.fromEntries(entries.map(({ name, value }) => [name, value]));
   const { next, starts }: OldEntries = byName;
   const { workflow: queue, order = 0, deadStart, refusedAtMs = 0, asked } = head;
@@ -97,7 +113,7 @@ function jobOf(head: OldHead, { start, result }: OldEntries, entries: readonly E
   return head.status === 'running' ? { ...job, phase: 'failing', error: WAS_WORKFLOW, dueAtMs: undefined } : job;
 }
 
-function withTask(job: Job, { retries, retry, held }: OldHead, steps: readonly OldStep[]): Job {
+function withTask(job: Job, { retries, retry, held }: OldHead, steps: readonly OldStep[]): ConvertedJob {
   const run = steps.find(({ name }) => name === 'run');
   const isRequeued = job.phase === 'queued' && run?.task !== undefined && run.lastAttempt === 0;
   return {

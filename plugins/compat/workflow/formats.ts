@@ -9,6 +9,7 @@ import type { WorkflowRun } from '../../runs/run-state.ts';
 import { type EditOptions, editRun } from '../../workflow/stored/edit.ts';
 import { isHead, type RunHead, type Stuck } from '../../workflow/stored/head.ts';
 import { labelsOf } from '../../workflow/stored/labels.ts';
+import type { StoredStep } from '../../workflow/stored/records.ts';
 import { Run } from '../../workflow/stored/run.ts';
 
 /** A key's state in any format. */
@@ -57,4 +58,14 @@ function upgrade(old: WorkflowRun): Run {
 export function versionInOldHold({ error }: Stuck): number | undefined {
   const found = VERSION_ADVICE.exec(error);
   return found === null ? undefined : Number(found[1]);
+}
+
+/** Data format 6 has committed an emit in the turn after its step. */
+export function isPendingEmit({ kind, record }: { kind?: unknown; record?: StoredStep | undefined }): boolean {
+  return kind === 'emit' && record?.dueAtMs !== undefined;
+}
+
+/** Data format 6 ran steps without tasks, so nothing shows whether such a step has begun. */
+export function mayRunWithoutTask(run: Run, { hasRawId, hasLost }: StoredStep): boolean {
+  return hasRawId === true && !run.rules.holdsErrors && !hasLost;
 }

@@ -1,8 +1,9 @@
 /** Ends a run that has returned, has failed or is cancelled. That may take many turns, and each goes through the stages from the top. */
 
+import { isPendingEmit } from '../../compat/workflow/formats.ts';
 import { idOf, ON_FAILURE } from '../../runs/run-state.ts';
 import { recordEmits, recordRequests } from '../replay/record.ts';
-import type { Replay, Request } from '../replay/replay.ts';
+import type { Replay } from '../replay/replay.ts';
 import { isStartedChild, stopChild } from '../steps/child.ts';
 import { hasReturnedMarker } from '../steps/continue-as-new.ts';
 import { cancelChild } from '../steps/send.ts';
@@ -60,11 +61,6 @@ async function passOnDuringCancel(turn: Turn, replay: Replay): Promise<boolean> 
   turn.warn('late cancel', 'its cancel is ignored: run has returned after the step that was running');
   await conclude(turn, replay);
   return turn.run.result !== undefined;
-}
-
-/** Data format 6 has committed an emit in the turn after its step. */
-function isPendingEmit({ kind, record }: Request): boolean {
-  return kind === 'emit' && record?.dueAtMs !== undefined;
 }
 
 /** Lets running attempts finish, and abandons everything else. */

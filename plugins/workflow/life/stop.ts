@@ -1,5 +1,6 @@
 /** Stops the pending steps of a run that is ending, or of a branch that has lost a `race`, and logs what the run leaves behind. */
 
+import { mayRunWithoutTask } from '../../compat/workflow/formats.ts';
 import { labelOf } from '../../runs/run-state.ts';
 import { cancelChild } from '../steps/send.ts';
 import { undoesSteps } from '../stored/phases.ts';
@@ -56,10 +57,8 @@ export function reportOutliving({ run, warn }: Turn, record: StoredStep): void {
 }
 
 function mayHaveEffect(run: Run, record: StoredStep): boolean {
-  const { isUncertain, isUnbegun, heldIn, task, attempts, hasLost, hasRawId } = record;
+  const { isUncertain, isUnbegun, heldIn, task, attempts } = record;
   // A held call keeps its task, and its dead letter may have been redriven.
-  if (isUncertain || task !== undefined) return true;
-  // Data format 6 ran steps without tasks.
-  if (hasRawId && !run.rules.holdsErrors && !hasLost) return true;
+  if (isUncertain || task !== undefined || mayRunWithoutTask(run, record)) return true;
   return heldIn === undefined && attempts !== undefined && !isUnbegun;
 }

@@ -3,6 +3,7 @@
 import { ENDED_STATUSES } from '../../../core/events/entries/run-kind.ts';
 import type { PageRequest } from '../../../core/events/state/state-pages.ts';
 import { isCancelledWithAll, type RunPhase, type RunRow } from '../../app/api/requests/listed-runs.ts';
+import { checkLabels, hasAllLabels } from '../../compat/cli/older-process.ts';
 import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
 import { wallMs } from '../../kit/clock.ts';
@@ -198,35 +199,6 @@ async function removeSelection(client: AdminClient, pipeline: string, { prefix, 
   if (!(await confirm(`Delete ${count} ended ${count === 1 ? 'run' : 'runs'} of ${pipeline} for good?`)))
     throw new Error('nothing was removed: answer yes, or add --yes');
   return await ask(client, 'runs.removeAll', { pipeline, prefix, status, untilMs });
-}
-
-export async function upgradeRuns(
-  pipeline: string,
-  { clientPort, json, prefix }: AskFlags & Selection,
-): Promise<number> {
-  return await asking(clientPort, async (client) => {
-    const { unlabeled } = await ask(client, 'runs.count', { pipeline });
-    const keys = listPages((page) => ask(client, 'runs.upgrade', { pipeline, ...page, limit: CHANGES_AT_ONCE }), {
-      prefix,
-    });
-    let upgraded = 0;
-    for await (const _ of unlabeled > 0 ? keys : []) upgraded += 1;
-    const text = `upgraded ${upgraded} ${upgraded === 1 ? 'run' : 'runs'} of ${pipeline}`;
-    console.log(json ? JSON.stringify({ pipeline, upgraded }) : text);
-    return ExitCode.ok;
-  });
-}
-
-function checkLabels(flag: string, pipeline: string, { unlabeled }: { readonly unlabeled: number }): void {
-  if (unlabeled === 0) return;
-  throw new Error(
-    `${flag} would miss ${unlabeled} older runs. First run: threadkeeper events runs upgrade ${pipeline}`,
-  );
-}
-
-/** A decision finds runs by their labels, which those of data format 6 lack. */
-async function hasAllLabels(client: AdminClient, pipeline: string): Promise<boolean> {
-  return (await ask(client, 'runs.count', { pipeline })).unlabeled === 0;
 }
 
 /** In key order, so a run that fails again is not listed twice. */

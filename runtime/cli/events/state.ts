@@ -6,7 +6,8 @@ import type { LabelFilter } from '../../../core/events/labels/labels.ts';
 import type { KeyTask } from '../../../core/events/results/key-tasks.ts';
 import { type KeyEntry, PAGE_KEYS_MAX, type StatesOptions } from '../../../core/events/state/state-pages.ts';
 import { perform } from '../../app/calls/link/admin-calls.ts';
-import { type AdminClient, RefusedError } from '../../ensemble/admin/admin-client.ts';
+import { rawIfKnown } from '../../compat/cli/older-process.ts';
+import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
 import type { TimerOfKey } from '../../pipelines/base/state/key-states.ts';
 import { listStates } from '../../pipelines/base/state/list-states.ts';
@@ -27,18 +28,13 @@ export function statesOf(client: AdminClient, pipeline: string, options: StatesO
   return listStates((request) => perform(client, 'states', { pipeline, ...request }), options);
 }
 
-/** The keys as they are stored. A process of an earlier release refuses `raw`, and has no use for it. */
+/** The keys as they are stored. */
 export async function* storedKeysOf(
   client: AdminClient,
   pipeline: string,
   options: StatesOptions,
 ): AsyncIterable<KeyEntry> {
-  const raw = await perform(client, 'states', { pipeline, prefix: '', after: null, limit: 1, raw: true }).then(
-    () => true,
-    // Only wrong parameters cause a refusal without a code. The operation's own errors come in its response.
-    (error: unknown) => (error instanceof RefusedError && error.code === null ? undefined : Promise.reject(error)),
-  );
-  yield* statesOf(client, pipeline, { ...options, raw });
+  yield* statesOf(client, pipeline, { ...options, raw: await rawIfKnown(client, pipeline) });
 }
 
 /** A key's entries come before its own line, because its timers may fire as soon as that is imported. Its tasks come last. */

@@ -1,6 +1,7 @@
 /** `threadkeeper events topics`, `grow`, `groups`, `offsets`, `seek` and `lag`: topics, their consumer groups, and the groups' positions. */
 
 import type { TopicReport } from '../../app/api/requests/event-requests.ts';
+import { countByOffsets } from '../../compat/cli/older-process.ts';
 import type { GroupSummary } from '../../events/topics/admin/summaries.ts';
 import type { StartPosition } from '../../events/topics/groups/place.ts';
 import { type AskFlags, ask, asking, printAnswer } from '../base/asking.ts';
@@ -25,11 +26,9 @@ function formatTopic({ topic, log, flow, count, movedTo }: TopicReport): readonl
   if (log === null)
     return [topic, movedTo === undefined ? 'not in the log' : `moved to ${movedTo}`, '-', '-', '-', here];
   const { partitions } = log;
-  // A process of an older version sends no count.
-  const offsets = partitions.reduce((sum, { start, highWater }) => sum + highWater - start, 0);
-  const events = `${count?.isExact === false ? '~' : ''}${count?.events ?? offsets}`;
+  const { isExact, events } = count ?? countByOffsets(log);
   const owners = partitions.map(({ owner }) => owner ?? '-').join(',');
-  return [topic, 'log', String(partitions.length), events, owners, here];
+  return [topic, 'log', String(partitions.length), `${isExact ? '' : '~'}${events}`, owners, here];
 }
 
 export async function growTopic(topic: string, flags: AskFlags & { readonly partitions: number }): Promise<number> {

@@ -1,12 +1,10 @@
-/**
- * During the first deploy that uses coordination, the owner or the worker may still run a version without it. Calls then wait for the
- * next owner, just as they do while there is no owner.
- */
+/** What a guest or a remote caller does while the owner or the worker has an earlier release. It may lack any request `join.…`. */
 
 import { hasCode } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import type { RetryPolicy } from '../../../core/kit/retry.ts';
 import { RuntimeConnectionError } from '../../app/calls/link/http-link.ts';
+import type { DeliveriesPiece } from '../../app/calls/link/messages.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { retry } from '../../kit/retry.ts';
 import { NEVER } from '../../kit/shared-abort.ts';
@@ -20,7 +18,10 @@ export function isOfOlderOwner(error: unknown): boolean {
   return hasCode(propertiesOf(error).cause, 'UNKNOWN_REQUEST');
 }
 
-/** @throws RuntimeConnectionError UNREACHABLE if the older owner stays */
+/**
+ * During the first deploy that uses coordination, the owner may lack it. Calls then wait for the next owner, as if there were none.
+ * @throws RuntimeConnectionError UNREACHABLE if the older owner stays
+ */
 export async function afterOlderOwner<Result>(
   call: () => Promise<Result>,
   time: Seams,
@@ -31,4 +32,24 @@ export async function afterOlderOwner<Result>(
   } catch (error) {
     throw isOfOlderOwner(error) ? new RuntimeConnectionError('UNREACHABLE', `${OLDER_OWNER}: upgrade it`) : error;
   }
+}
+
+/** How a check fails once the owner's stop has begun. Earlier releases send no code with it. */
+export const OWNER_STOPS = 'the runtime closes';
+
+/** An owner of an earlier version sends only the first 64 KiB of a znode. The check is then left to the takeover. */
+export class ZnodeTooLarge extends Error {}
+
+export function skipIfTooLarge(error: unknown): void {
+  if (!(error instanceof ZnodeTooLarge)) throw error;
+}
+
+type Added = 'leaving' | 'lost' | 'handsOver' | 'sessionTimeoutMs';
+export type SentDeliveries = Omit<DeliveriesPiece, Added> & Partial<Pick<DeliveriesPiece, Added>>;
+
+/** Also says which routes the process lacks, so that we don't call them. It may respond to `runtime.ack` without a value, too. */
+export function currentDeliveries(sent: SentDeliveries): readonly [DeliveriesPiece, lackedRoutes: readonly string[]] {
+  const lacked = sent.leaving === undefined ? ['runtime.handOver'] : [];
+  if (sent.sessionTimeoutMs === undefined) lacked.push('runtime.heartbeat', 'runtime.holdUp');
+  return [{ leaving: [], lost: [], handsOver: true, sessionTimeoutMs: Infinity, ...sent }, lacked];
 }

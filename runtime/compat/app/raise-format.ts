@@ -4,10 +4,10 @@ import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import { jsonBytes, parseJsonZnode } from '../../../core/events/topics/json-znode.ts';
 import { PRODUCER_IDS_PATH } from '../../../core/events/topics/names.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
-import { CATALOG_PATH, formatAmong, formatPathOf } from '../../app/services/catalog/catalog-znodes.ts';
+import { CATALOG_PATH } from '../../app/services/catalog/catalog-znodes.ts';
 import { PROCESSES_PATH, parseFacts } from '../../app/services/health/process-facts.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
-import { formatFieldsOf, READABLE_FORMAT } from '../../events/topics/transactions/producer-ids.ts';
+import { formatAmong, formatFieldsOf, READABLE_FORMAT } from '../events/data-format.ts';
 
 export interface FormatRequest {
   readonly format: number;
@@ -31,7 +31,9 @@ export async function raiseFormat(request: FormatRequest, host: FormatHost): Pro
     await refuseOlderProcesses(request, znodes);
     const ofEventLog = await raiseInEventLog(request, host);
     await znodes.ensure(CATALOG_PATH);
-    const ofCatalog: ZnodeOp = { type: 'create', path: formatPathOf(format), data: jsonBytes({ format }) };
+    // The error of an earlier release shows this path, so its name says what to do.
+    const path = `${CATALOG_PATH}/@format-${format}-needs-a-newer-threadkeeper`;
+    const ofCatalog: ZnodeOp = { type: 'create', path, data: jsonBytes({ format }) };
     if ((await znodes.commit([...ofEventLog, ofCatalog])) === 'conflict') continue;
     return log.info(`${feature} has raised the data format to ${format}, which older releases cannot open`);
   }

@@ -26,12 +26,12 @@ export interface LettersReport extends Omit<RedriveReport, 'letters'> {
   readonly keptMax: number;
 }
 
-/** `detail` is the error without the names of the plugin and the hook. An owner of an earlier release does not send it. */
-export type ShownLetter = DeadLetter & { readonly detail?: string | undefined };
+/** `detail` is the error without the names of the plugin and the hook. */
+export type ShownLetter = DeadLetter & { readonly detail: string };
 
 export type LettersPiece =
   | LettersReport
-  | { readonly type: 'letter'; readonly letter: DeadLetter; readonly detail?: string };
+  | { readonly type: 'letter'; readonly letter: DeadLetter; readonly detail: string };
 
 const pipeline = text();
 /** Also in the other processes that share the pipeline. */

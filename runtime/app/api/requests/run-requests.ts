@@ -5,7 +5,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { TIMER_EVENT } from '../../../../core/events/state/key-record.ts';
-import { type KeyEntry, PAGE_KEYS_MAX } from '../../../../core/events/state/state-pages.ts';
+import { PAGE_KEYS_MAX } from '../../../../core/events/state/state-pages.ts';
 import { flag, list, number, optional, text, type ValuesOf } from '../../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { COMMANDS, type Conditions } from '../../../../plugins/runs/commands.ts';
@@ -20,6 +20,7 @@ import {
   retryOfKey,
   type Selection,
 } from '../../../../plugins/runs/selected.ts';
+import { countUnlabeled, labelRuns } from '../../../compat/app/unlabeled-runs.ts';
 import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { page, peeksOf, removeRuns } from '../../calls/operations/table.ts';
@@ -28,7 +29,7 @@ import { FILTER, firstRun, hasRuns, matchingRuns } from './run-search.ts';
 
 export interface RunCounts {
   readonly byStatus: Readonly<Record<string, number>>;
-  /** Runs of data format 6 get labels at their next turn. Until then no index has them. It counts the whole pipeline. */
+  /** See `countUnlabeled`. It counts the whole pipeline. */
   readonly unlabeled: number;
 }
 
@@ -44,10 +45,7 @@ export const RUN_REQUESTS = {
     'read',
     { pipeline, prefix: page.prefix },
     async ({ pipeline, prefix }, { host }): Promise<RunCounts> => {
-      const unlabeled = await host.pipelines.keysOf(pipeline).query(({ counts, labels }) => {
-        const all = sum(Object.values(counts.partitions).map(({ keys }) => keys));
-        return all - sum([...labels.counts('workflow', PAGE_KEYS_MAX).values()]);
-      });
+      const unlabeled = await countUnlabeled(host, pipeline);
       if (unlabeled > 0 && !(await hasRuns(host, pipeline)))
         throw new RangeError(`pipeline ${pipeline} has no runs: its handler is not a workflow`);
       return { byStatus: await host.countStates(pipeline, { by: 'status', prefix }), unlabeled };
@@ -158,25 +156,8 @@ export const RUN_REQUESTS = {
     const narrow = keysThatPass(host, pipeline, filter);
     return { removed: await removeRuns(pipeline, which, host, { narrow, signal }) };
   }),
-  /** Writes back the runs of data format 6 in one page of keys, so that the workflow labels them. */
-  'runs.upgrade': answered('change', { pipeline, ...page }, async ({ pipeline, ...range }, { host }) => {
-    const { entries, next } = await host.pipelines.keysOf(pipeline).entries({ ...range, raw: true });
-    const unlabeled = entries.filter(({ labels }) => labels?.workflow === undefined);
-    const runs = new Set((await listingsOf(host, pipeline, unlabeled)).map(({ row }) => row.key));
-    const old = unlabeled.filter(({ key }) => runs.has(key));
-    await Promise.all(old.map((one) => writeBack(host, pipeline, one)));
-    return { entries: old.map(({ key }) => key), next };
-  }),
+  'runs.upgrade': answered('change', { pipeline, ...page }, (params, { host }) => labelRuns(host, params)),
 } satisfies AdminRequestGroup<Runtime>;
-
-async function writeBack(host: Runtime, pipeline: string, { key, state }: KeyEntry): Promise<void> {
-  try {
-    await host.setState(pipeline, key, { state }, { ifState: state });
-  } catch (error) {
-    // A run that has changed meanwhile has its labels, or is gone.
-    if (propertiesOf(error).reason !== 'conflict') throw error;
-  }
-}
 
 function checkKeyCount({ length }: readonly string[]): void {
   if (length > PAGE_KEYS_MAX) throw new RangeError(`expected up to ${PAGE_KEYS_MAX} keys, found ${length}`);
@@ -238,8 +219,4 @@ async function decide(host: Runtime, pipeline: string, command: 'cancel' | 'retr
   // The starts have to pass the pipeline's operators first.
   if (discarded !== undefined) await host.catchUp(pipeline);
   return await host.pipelines.keys.commandRuns(pipeline, { ...selection, command, id: randomUUID() });
-}
-
-function sum(counts: readonly number[]): number {
-  return counts.reduce((total, count) => total + count, 0);
 }

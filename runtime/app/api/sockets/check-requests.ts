@@ -1,4 +1,4 @@
-/** What an owner tells its guests for their checks. Only the socket for guests has these requests, and earlier versions lack them. */
+/** What an owner tells its guests for their checks. Only the socket for guests has these requests. */
 
 import { fieldOf } from '../../../../core/events/plan/config-shape.ts';
 import { text } from '../../../../core/kit/fields.ts';

@@ -77,14 +77,14 @@ export interface MemberStatus {
 export interface DeliveriesPiece extends MemberStatus, WithRecords {
   readonly member: string;
   readonly deliveries: readonly Delivery[];
-  /** The partitions that wait for `runtime.release`. Older versions send neither this nor `lost`. */
-  readonly leaving?: readonly number[];
+  /** The partitions that wait for `runtime.release`. */
+  readonly leaving: readonly number[];
   /** The numbers of earlier deliveries that can no longer be committed. */
-  readonly lost?: readonly number[];
-  /** Whether `runtime.handOver` has arrived. Older versions don't say. */
-  readonly handsOver?: boolean;
-  /** How long the reader may be silent. Older versions don't say, and have neither `runtime.heartbeat` nor `runtime.holdUp`. */
-  readonly sessionTimeoutMs?: number;
+  readonly lost: readonly number[];
+  /** Whether `runtime.handOver` has arrived. */
+  readonly handsOver: boolean;
+  /** How long the reader may be silent. */
+  readonly sessionTimeoutMs: number;
 }
 
 /** Responses to a guest's batch of requests, each with its index in the batch. */

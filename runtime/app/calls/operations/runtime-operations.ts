@@ -290,7 +290,7 @@ export abstract class Operations {
     return await this.perform('pauseAbsent', request);
   }
 
-  /** @internal For `runsOf`, before it stores what an older release would misread. */
+  /** @internal For `runsOf`, before it stores a record that needs a later data format. */
   async raiseFormat(request: ParamsOf<'raiseFormat'>): Promise<void> {
     await this.perform('raiseFormat', request);
   }

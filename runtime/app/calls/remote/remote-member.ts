@@ -8,6 +8,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import { withRecordJson } from '../../../../core/events/envelope/record-json.ts';
 import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
+import { currentDeliveries, type SentDeliveries } from '../../../compat/app/older-owner.ts';
 import type { ConsumerOptions } from '../../../events/topics/consume/consumer-options.ts';
 import type { DeliverySource, HoldUp } from '../../../events/topics/consume/delivery-source.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
@@ -33,14 +34,12 @@ class Membership {
   readonly ending = new AbortController();
   /** Numbers for the next acknowledgment, and those of them that it has not committed. */
   next: { readonly numbers: number[]; readonly lost: Promise<ReadonlySet<number>> } | null = null;
-  /** Null: the process is of an older version, which hands nothing over. */
-  leaving: readonly number[] | null = null;
+  leaving = NONE;
   /** Those of `leaving` that the reader has released. */
   released: readonly number[] = [];
   /** Until the process has confirmed that it hands partitions over, it may give them to another member at any time. */
   awaitsHandovers = true;
-  /** False if the process is of an older version. */
-  takesHoldUps = false;
+  lackedRoutes: readonly string[] = [];
   /** The latest report, until it is sent. */
   holdUp: (HoldUp & { readonly delivery: number }) | null = null;
 
@@ -78,13 +77,13 @@ export class RemoteMember implements DeliverySource {
     const joining = new Promise<void>((resolve) => {
       onJoined = resolve;
     });
-    const following = link.follow<DeliveriesPiece>('runtime.consume', {
+    const following = link.follow<SentDeliveries>('runtime.consume', {
       subject: `consumer ${group} of topic ${topic}`,
       params: () => ({ topic, group, from, prefetchBytes, unackedMax }),
       signal: this.#stream.signal,
       isEarly,
       onPiece: (piece) => {
-        this.#take(piece);
+        this.#take(...currentDeliveries(piece));
         onJoined();
       },
       onBreak: () => this.#drop(),
@@ -142,7 +141,7 @@ export class RemoteMember implements DeliverySource {
   reportHoldUp(delivery: Delivery, holdUp: HoldUp): void {
     const membership = this.#membership;
     const number = membership?.out.get(placeOf(delivery));
-    if (!membership?.takesHoldUps || number === undefined) return;
+    if (membership === null || number === undefined) return;
     membership.holdUp = { ...holdUp, delivery: number };
     // In the queue of acknowledgments, for which `close` waits.
     this.#acks.run(() => this.#sendHoldUp(membership)).catch(() => {}); // this process's log has it
@@ -184,21 +183,21 @@ export class RemoteMember implements DeliverySource {
     await this.#leave(membership);
   }
 
-  #take({ sessionTimeoutMs, ...piece }: DeliveriesPiece): void {
-    const { member, deliveries, records, leaving, lost = NONE, handsOver = true, ...status } = piece;
+  #take(piece: DeliveriesPiece, lackedRoutes: readonly string[]): void {
+    const { member, deliveries, records, leaving, lost, handsOver, sessionTimeoutMs, ...status } = piece;
     if (member === this.#left) return;
     const isNew = this.#membership?.id !== member;
     if (this.#membership === null || isNew) {
       this.#membership = new Membership(member);
       this.#joins += 1;
-      this.#membership.takesHoldUps = sessionTimeoutMs !== undefined;
-      if (sessionTimeoutMs !== undefined) this.#startHeartbeats(this.#membership, sessionTimeoutMs);
+      this.#membership.lackedRoutes = lackedRoutes;
+      if (sessionTimeoutMs < Infinity) this.#startHeartbeats(this.#membership, sessionTimeoutMs);
     }
     const membership = this.#membership;
-    const hasChanged = lost.length + (leaving?.length ?? 0) + this.leaving().length > 0;
+    const hasChanged = lost.length + leaving.length + this.leaving().length > 0;
     this.#status = status;
-    membership.leaving = leaving ?? null;
-    membership.released = membership.released.filter((partition) => leaving?.includes(partition));
+    membership.leaving = leaving;
+    membership.released = membership.released.filter((partition) => leaving.includes(partition));
     if (handsOver) membership.awaitsHandovers = false;
     if (isNew) this.#askForHandovers();
     const gone = new Set(lost);
@@ -241,7 +240,7 @@ export class RemoteMember implements DeliverySource {
 
   #askForHandovers(): void {
     const membership = this.#membership;
-    if (membership !== null && membership.leaving !== null && this.#handoverMs !== null)
+    if (membership !== null && this.#handoverMs !== null)
       this.#tell(membership, 'runtime.handOver', { withinMs: this.#handoverMs });
   }
 
@@ -260,16 +259,15 @@ export class RemoteMember implements DeliverySource {
     const numbers = membership.next?.numbers ?? [];
     membership.next = null;
     const outcome = numbers.length === 0 ? null : await this.#send(membership, 'runtime.ack', { numbers });
-    // An older version responds without a value.
     return new Set(outcome === null ? numbers : valueIn(outcome));
   }
 
-  /** @returns null if the membership has ended first */
+  /** @returns null if the membership has ended first, or the process lacks the route */
   async #send(membership: Membership, route: string, params: object): Promise<Outcome<number[] | undefined> | null> {
     const body = JSON.stringify({ member: membership.id, ...params });
     // Try until it arrives. A repeated request does no harm, but after a lost acknowledgment, its deliveries would count against
     // `unackedMax` forever.
-    while (membership === this.#membership) {
+    while (membership === this.#membership && !membership.lackedRoutes.includes(route)) {
       try {
         return await this.#link.call(route, body, { signal: membership.ending.signal });
       } catch (error) {

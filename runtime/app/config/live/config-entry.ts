@@ -103,11 +103,6 @@ export function sectionsOf(
   };
 }
 
-/** Whether an earlier release has stored values in it that are hidden now. */
-export function hasSecrets({ config }: ConfigEntry, declared: DeclaredSecrets): boolean {
-  return canonicalJson(redact(config, secretsIn(config, declared)).value) !== canonicalJson(config);
-}
-
 /** @throws RangeError for one that is too large */
 export function encodeEntry(entry: ConfigEntry): Uint8Array {
   const data = Buffer.from(JSON.stringify(entry));

@@ -6,11 +6,9 @@
  * ConfigConflictError. Numbers have no gaps.
  */
 
-import type { DeclaredSecrets } from '../../../../core/events/plan/declared-secrets.ts';
-import { shown } from '../../../../core/events/plan/redaction.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
-import { type ConfigEntry, type EntryHead, encodeEntry, hasSecrets, parseEntry } from './config-entry.ts';
+import { type ConfigEntry, type EntryHead, encodeEntry, parseEntry } from './config-entry.ts';
 
 export const APPLIED_PATH = '/threadkeeper/config/applied';
 export const HISTORY_PATH = '/threadkeeper/config/history';
@@ -51,7 +49,7 @@ export class ConfigHistory {
     const found = await this.#znodes.read(APPLIED_PATH);
     const entry = found === null || found.data.length === 0 ? null : parseEntry(APPLIED_PATH, found.data);
     // Also correct if someone has deleted only the last one.
-    const next = Math.max(entry?.number ?? 0, (await this.#numbers()).at(-1) ?? 0) + 1;
+    const next = Math.max(entry?.number ?? 0, (await this.numbers()).at(-1) ?? 0) + 1;
     return { entry, version: found?.version ?? null, next };
   }
 
@@ -60,7 +58,7 @@ export class ConfigHistory {
     const path = pathOf(number);
     const found = await this.#znodes.read(path);
     if (found !== null) return parseEntry(path, found.data);
-    const kept = await this.#numbers();
+    const kept = await this.numbers();
     const range = kept.length === 0 ? 'none' : `${kept[0]} to ${kept.at(-1)}`;
     throw new RangeError(`there is no configuration ${number} (kept: ${range}); config history lists them`);
   }
@@ -72,19 +70,13 @@ export class ConfigHistory {
 
   /** Newest first. */
   async entries(): Promise<readonly ConfigEntry[]> {
-    const numbers = [...(await this.#numbers())].reverse();
+    const numbers = [...(await this.numbers())].reverse();
     const read = await Promise.all(numbers.map((number) => this.#znodes.read(pathOf(number))));
     return read.flatMap((found, index) => {
       // A newer entry may have replaced it meanwhile.
       if (found === null) return [];
       return parseEntry(pathOf(numbers[index] ?? 0), found.data);
     });
-  }
-
-  /** The numbers of the entries in which an earlier release has stored what is hidden now. */
-  async withSecrets(declared: DeclaredSecrets): Promise<readonly number[]> {
-    const entries = await Promise.all((await this.#numbers()).map((number) => this.entry(number).catch(() => null)));
-    return entries.flatMap((entry) => (entry !== null && hasSecrets(entry, declared) ? entry.number : []));
   }
 
   /**
@@ -94,7 +86,7 @@ export class ConfigHistory {
   async append(entry: ConfigEntry, { version }: Applied): Promise<void> {
     const data = encodeEntry(entry);
     await this.#znodes.ensure(HISTORY_PATH, new Uint8Array(0));
-    const oldest = (await this.#numbers()).filter((number) => number <= entry.number - HISTORY_MAX);
+    const oldest = (await this.numbers()).filter((number) => number <= entry.number - HISTORY_MAX);
     const first: ZnodeOp =
       version === null
         ? { type: 'create', path: APPLIED_PATH, data }
@@ -110,24 +102,12 @@ export class ConfigHistory {
   }
 
   /** Ascending. */
-  async #numbers(): Promise<readonly number[]> {
+  async numbers(): Promise<readonly number[]> {
     const names = await this.#znodes.children(HISTORY_PATH);
     return names
       .filter((name) => /^\d{1,15}$/.test(name))
       .map(Number)
       .sort((a, b) => a - b);
-  }
-}
-
-/** The data of a znode as it may be shown: earlier releases stored URLs and headers in the history. */
-export function shownZnodeData(path: string, data: Buffer): Buffer {
-  if (path !== APPLIED_PATH && !path.startsWith(`${HISTORY_PATH}/`)) return data;
-  try {
-    const entry = JSON.parse(data.toString());
-    return Buffer.from(JSON.stringify({ ...entry, config: shown(entry.config) }));
-  } catch {
-    // It is not an entry.
-    return data;
   }
 }
 

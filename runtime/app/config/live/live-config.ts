@@ -20,6 +20,7 @@ import { type DeclaredSecrets, secretsIn } from '../../../../core/events/plan/de
 import { codeOf, type Plan } from '../../../../core/events/plan/plan.ts';
 import { redact, shown } from '../../../../core/events/plan/redaction.ts';
 import { asError, ConfigError } from '../../../../core/kit/errors.ts';
+import { warnOfSecrets, withoutSecrets } from '../../../compat/app/old-history.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
 import { wallMs } from '../../../kit/clock.ts';
@@ -171,9 +172,7 @@ export class LiveConfig {
 
   /** Returns an applied configuration, without its secrets. @throws RangeError if the number is not in the history */
   async entry(number: number): Promise<ConfigEntry> {
-    const entry = await this.#history.entry(number);
-    // Earlier releases stored URLs, headers and declared secrets.
-    return { ...entry, config: shown(entry.config, [], secretsIn(entry.config, this.#secrets)) };
+    return withoutSecrets(await this.#history.entry(number), this.#secrets);
   }
 
   /** Also by `use` as it is written, which may have variables. */
@@ -260,7 +259,8 @@ export class LiveConfig {
       const last = await this.#history.applied();
       this.#next = last.next;
       const { digest } = entryOf(this.#sections, this.#secrets);
-      if (last.entry !== null && last.entry.digest !== digest) await this.#warnOfSecrets();
+      if (last.entry !== null && last.entry.digest !== digest)
+        await warnOfSecrets(this.#history, this.#secrets, this.#options.log);
       if (last.entry !== null && (await own.readTrusted(APPLIED_PATH)) === null) {
         await own.claim();
         await this.#append(this.#sections, last, { comment: DEPLOY_COMMENTS.start });
@@ -295,15 +295,6 @@ export class LiveConfig {
     const all = await this.#history.list();
     const deploy = this.#adjust === undefined ? -1 : all.findIndex(isDeploy);
     return deploy < 0 ? all : all.slice(0, deploy + 1);
-  }
-
-  /** They are not rewritten: a rollback needs them, and a znode that is written again would count as trusted. */
-  async #warnOfSecrets(): Promise<void> {
-    const numbers = await this.#history.withSecrets(this.#secrets);
-    if (numbers.length === 0) return;
-    const found = `an earlier release has stored secret options, URLs or headers in configurations ${numbers.join(', ')}`;
-    const advice = `replace their tokens, or delete these znodes below ${HISTORY_PATH}`;
-    this.#options.log('warn', `${found}; clients that may read the znodes can see them: ${advice}`);
   }
 
   async #follow(data: Uint8Array): Promise<void> {

@@ -5,8 +5,7 @@
 
 import { hostname } from 'node:os';
 import { bootId } from '../../../ensemble/storage/process-identity.ts';
-import { machineMs, wallMs } from '../../../kit/clock.ts';
-import { timeOf } from './moments.ts';
+import { machineMs } from '../../../kit/clock.ts';
 
 const MACHINE = bootId() || hostname();
 
@@ -26,18 +25,6 @@ export function readClock(last: ClockReading | undefined, ageMs = 0): ClockReadi
   if (last === undefined) return { ...now, elapsedMs: 0 };
   const isSameClock = last.machine === MACHINE && last.machineMs <= now.machineMs;
   return { ...now, elapsedMs: last.elapsedMs + (isSameClock ? now.machineMs - last.machineMs : ageMs) };
-}
-
-/** Dates moments of format 6 by their names. One from the future is as old as the next. @param moments  ascending */
-export function dateMoments(moments: readonly string[], known: TakenAt, { elapsedMs }: ClockReading): TakenAt {
-  const endMs = Math.min(wallMs(), ...moments.slice(-1).map(timeOf));
-  const takenAt: Record<string, number> = {};
-  let atMs = elapsedMs;
-  for (const name of moments.toReversed()) {
-    atMs = known[name] ?? (timeOf(name) > endMs ? atMs : elapsedMs - (endMs - timeOf(name)));
-    takenAt[name] = atMs;
-  }
-  return takenAt;
 }
 
 /** The last moment that has expired together with all before it. */

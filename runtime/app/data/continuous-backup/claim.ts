@@ -3,9 +3,10 @@
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import { join } from 'node:path';
+import { hasCounted, historyIn, type OldClaim } from '../../../compat/app/old-backups.ts';
 import { nodeFileSystem, readSmallFile, replaceFile } from '../../../ensemble/storage/file-system.ts';
 import { wallMs } from '../../../kit/clock.ts';
-import { FORMAT_VERSION, numberOf } from './moments.ts';
+import { FORMAT_VERSION } from './moments.ts';
 
 export const CLAIM_FILE = 'threadkeeper.continuous';
 
@@ -21,17 +22,13 @@ export interface Sent {
   readonly moments: readonly string[];
 }
 
-export interface Claim {
+export interface Claim extends OldClaim {
   /** Identifies the data directory. A restored one gets its own. */
   readonly id: string;
   /** The moment that it was restored from. */
   readonly restored: string | null;
   /** The latest backup is last. A copy of the directory falls behind. */
   readonly sent: readonly Sent[];
-  /** Format 6 has only this in place of `sent`. */
-  readonly counted: { readonly to: string; readonly number: number } | null;
-  /** The last moment that it has tried to commit, for an earlier release that takes over during a deploy. */
-  readonly number: number;
   /** The location that the times below are about, with the directory's inode: they don't hold for a copy. */
   readonly place: string;
   /** Until then, no other directory takes the lease. */
@@ -50,9 +47,7 @@ export function readClaim(dataDir: string, to: string): Claim {
   try {
     const { id, restored, number, heldUntilMs, safeAtMs, ...stored } = JSON.parse(text);
     if (typeof id !== 'string' || !Number.isSafeInteger(number)) return blank;
-    const history = Array.isArray(stored.sent)
-      ? { sent: stored.sent, counted: stored.counted }
-      : { counted: number === 0 ? null : { to: String(stored.place).replace(/^\S+ /, ''), number } };
+    const history = historyIn(stored, number);
     return { ...blank, id, restored, number, ...history, ...(stored.place === place ? { heldUntilMs, safeAtMs } : {}) };
   } catch {
     return blank;
@@ -75,8 +70,7 @@ export function descendsFrom(
   { newest, writer, to }: { readonly newest: string; readonly writer: string | null; readonly to: string },
 ): boolean {
   if (newest === restored || sent.some(({ moments }) => moments.includes(newest))) return true;
-  if (counted === null || writer !== id) return false;
-  return numberOf(newest) === counted.number || (to === counted.to && numberOf(newest) === counted.number - 1);
+  return writer === id && hasCounted(counted, newest, to);
 }
 
 export function heldFor(ms: number): Pick<Claim, 'heldUntilMs'> {

@@ -8,9 +8,10 @@
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
+import { currentHeadFields } from '../../../compat/app/old-backups.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { BackupError } from '../directory/folder.ts';
-import { type ClockReading, dateMoments, readClock, type TakenAt } from './backup-clock.ts';
+import { type ClockReading, readClock, type TakenAt } from './backup-clock.ts';
 import { type Claim, descendsFrom, heldFor, withSent, writeClaim } from './claim.ts';
 import { type Location, SILENCE_MS_MAX, STALL_MS, type StoredHead, UnreachableError } from './location.ts';
 import { FORMAT_VERSION, isMomentName, numberOf, timeOf } from './moments.ts';
@@ -31,7 +32,6 @@ export interface Committed {
 
 export interface Head extends Committed {
   readonly version: number;
-  /** Empty in a backup that began in format 6. */
   readonly backupId: string;
   /** When this version was written. */
   readonly clock: ClockReading;
@@ -304,10 +304,7 @@ function parseHead(text: string): Head | null {
     const head: Head = JSON.parse(text);
     const hasNames = (head.newest === null || isMomentName(head.newest)) && head.cuts.every(isMomentName);
     if (!(head.version === FORMAT_VERSION && hasNames && head.validMs >= 0 && head.revision > 0)) return null;
-    // Format 6 lacks these.
-    const { backupId = '', clock = readClock(undefined), takenAt = {} } = head;
-    const moments = head.newest === null ? [] : [...head.cuts, head.newest];
-    return { ...head, backupId, clock, takenAt: dateMoments(moments, takenAt, clock) };
+    return { ...head, ...currentHeadFields(head.newest === null ? [] : [...head.cuts, head.newest], head) };
   } catch {
     return null;
   }

@@ -10,12 +10,13 @@
 import fs from 'node:fs';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { formatZxid } from '../../../../core/kit/zxid.ts';
+import { dateMoments } from '../../../compat/app/old-backups.ts';
 import type { BackupSettings } from '../../../ensemble/replica/ensemble-config.ts';
 import { systemCodeOf } from '../../../ensemble/storage/errors.ts';
 import { machineMs, monotonicMs } from '../../../kit/clock.ts';
 import { checkContinues } from '../backup/check.ts';
 import type { BackupPoint } from '../backup/moment.ts';
-import { dateMoments, lastExpired, readClock } from './backup-clock.ts';
+import { lastExpired, readClock } from './backup-clock.ts';
 import { type ExaminedFile, examineMoment, readRange } from './changes.ts';
 import {
   checkCurrent,

@@ -1,34 +1,18 @@
-/**
- * The catalog of pipelines in znodes: `/threadkeeper/catalog/<stored name>` has each entry as JSON.
- *
- * Data from before the catalog has only the history of configurations, which names its pipelines too. It is read until the catalog's
- * own znode has data, which is set after the last of those entries.
- *
- * From format 14 on, one more child names the data format (raise-format.ts). Earlier releases take it for a damaged entry, and don't
- * start. Nothing else would stop them on an external ensemble.
- */
+/** The catalog of pipelines in znodes: `/threadkeeper/catalog/<stored name>` has each entry as JSON. */
 
-import {
-  type CatalogChange,
-  type CatalogEntry,
-  changeCatalog,
-  type WantedPipeline,
-} from '../../../../core/events/plan/catalog.ts';
-import { fieldOf, handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
+import type { CatalogChange, CatalogEntry } from '../../../../core/events/plan/catalog.ts';
 import { isSame } from '../../../../core/events/plan/differences.ts';
 import { jsonBytes, parseJsonZnode } from '../../../../core/events/topics/json-znode.ts';
 import { type Report, readSetting } from '../../../../core/kit/config-problems.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import { flag, list, number, object, optional, text } from '../../../../core/kit/fields.ts';
-import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { fromHistory } from '../../../compat/app/old-history.ts';
+import { checkFormat, FORMAT_NAME, formatAmong } from '../../../compat/events/data-format.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
-import { checkFormat } from '../../../events/topics/transactions/producer-ids.ts';
-import { HISTORY_PATH } from '../../config/live/config-history.ts';
 
 export const CATALOG_PATH = '/threadkeeper/catalog';
 /** How many znodes one request reads, or one transaction writes. */
 const AT_ONCE = 100;
-const FORMAT_NAME = /^@format-(\d+)-/;
 
 export type CatalogReader = Pick<EventZnodes, 'read' | 'readMany' | 'children'>;
 
@@ -69,16 +53,6 @@ export async function readCatalog(znodes: CatalogReader): Promise<StoredCatalog>
   return { entries: [...stored.map(({ entry }) => entry), ...older], versions, isComplete };
 }
 
-/** The error of an earlier release shows this path, so its name says what to do. */
-export function formatPathOf(format: number): string {
-  return `${CATALOG_PATH}/@format-${format}-needs-a-newer-threadkeeper`;
-}
-
-/** @param names  the catalog's children. @returns 0 unless a feature has raised the format */
-export function formatAmong(names: readonly string[]): number {
-  return names.reduce((latest, name) => Math.max(latest, Number(FORMAT_NAME.exec(name)?.[1] ?? 0)), 0);
-}
-
 /** Writes the entries that differ. @returns false if another process has changed one of them: read the catalog again */
 export async function writeCatalog(
   znodes: EventZnodes,
@@ -113,53 +87,4 @@ async function readChildren(znodes: CatalogReader, parent: string, names: readon
     found.push(...paths.flatMap((path, index) => (values[index] == null ? [] : { path, ...values[index] })));
   }
   return found;
-}
-
-/** Each pipeline as the last configuration that had it. */
-async function fromHistory(znodes: CatalogReader): Promise<readonly CatalogEntry[]> {
-  const latest = new Map<string, WantedPipeline>();
-  const numbers = (await znodes.children(HISTORY_PATH)).map(Number).filter(Number.isInteger);
-  for (const number of numbers.sort((a, b) => a - b)) {
-    const data = (await znodes.read(`${HISTORY_PATH}/${number}`))?.data;
-    for (const pipeline of pipelinesIn(data)) latest.set(pipeline.name, pipeline);
-  }
-  return changeCatalog([], [...latest.values()]).changes.map(({ after }) => after);
-}
-
-/** Such entries have only the long form. What is not understood is left out: the history reports its own damage. */
-export function pipelinesIn(data: Uint8Array | undefined): readonly WantedPipeline[] {
-  const at = (value: unknown, ...path: readonly string[]): unknown => path.reduce(fieldOf, value);
-  let written: readonly unknown[];
-  try {
-    written = Object.values(propertiesOf(at(JSON.parse(Buffer.from(data ?? []).toString()), 'config', 'pipelines')));
-  } catch {
-    return [];
-  }
-  const propagatorOf = (topic: unknown): unknown =>
-    written.map((one) => (at(one, 'topic') === topic ? at(one, 'propagator', 'use') : undefined)).find(Boolean);
-  return written.flatMap((one): WantedPipeline[] => {
-    const [name, topic] = [at(one, 'name'), at(one, 'topic')];
-    if (typeof name !== 'string' || typeof topic !== 'string' || `${name}${topic}`.includes('$')) return [];
-    const propagator = String(propagatorOf(topic) ?? 'memory');
-    const dead = at(one, 'handler', 'deadLetter', 'topic') ?? at(one, 'handling', 'deadLetter', 'topic');
-    const letters =
-      typeof dead === 'string' ? { topic: dead, propagator: String(propagatorOf(dead) ?? propagator) } : null;
-    const hasOperators = at(one, 'operators', '0') !== undefined;
-    const isReader = hasOperators || (at(one, 'handler') ?? null) !== null;
-    const whole = {
-      name,
-      topic,
-      propagator,
-      letters,
-      isReader,
-      key: '',
-      formerly: null,
-      splitFrom: null,
-      partitions: null,
-    };
-    const part = handlerPipelineOf(name);
-    return hasOperators && at(one, 'handler', 'order') === 'key'
-      ? [whole, { ...whole, name: part, topic: part }]
-      : [whole];
-  });
 }

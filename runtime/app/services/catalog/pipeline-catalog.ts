@@ -33,6 +33,7 @@ import {
   withForgotten,
 } from '../../../../core/events/task-requests/forgotten.ts';
 import { ConfigError, messageOf } from '../../../../core/kit/errors.ts';
+import { pipelinesIn } from '../../../compat/app/old-history.ts';
 import type { FormatHost, FormatRequest } from '../../../compat/app/raise-format.ts';
 import { changeMoves } from '../../../events/move/stored-moves.ts';
 import { EventZnodes } from '../../../events/shared/event-znodes.ts';
@@ -53,7 +54,7 @@ import { absentTopicsOnKafka } from './absent-pipelines.ts';
 import type { AbsentRuns } from './absent-runs.ts';
 import { AppPipelines, type OtherProcesses, readPoolFacts } from './app-pipelines.ts';
 import { AwaitedTopics } from './awaited-topics.ts';
-import { CATALOG_PATH, pipelinesIn, readCatalog, writeCatalog } from './catalog-znodes.ts';
+import { CATALOG_PATH, readCatalog, writeCatalog } from './catalog-znodes.ts';
 import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
 import { readPartitionCounts } from './partition-counts.ts';
 import { RenamedTopics } from './renamed-topics.ts';

@@ -5,8 +5,8 @@ import { hostname, networkInterfaces } from 'node:os';
 import { threadId } from 'node:worker_threads';
 import type { GeneratorHost } from '../../../../core/events/groups/generator-places.ts';
 import { hasCode } from '../../../../core/kit/errors.ts';
+import { READABLE_FORMAT } from '../../../compat/events/data-format.ts';
 import { readVersion } from '../../../ensemble/admin/server-version.ts';
-import { READABLE_FORMAT } from '../../../events/topics/transactions/producer-ids.ts';
 import { phases } from '../../../kit/plugin-phases.ts';
 
 export const PROCESSES_PATH = '/threadkeeper/processes';

@@ -17,6 +17,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '../../../../core/kit/errors.ts';
+import { OWNER_STOPS } from '../../../compat/app/older-owner.ts';
 import { AdminClient, RefusedError } from '../../../ensemble/admin/admin-client.ts';
 import { StandbyThreads } from '../../../ensemble/replica/standby-threads.ts';
 import { type DirectoryLock, lockDirectory } from '../../../ensemble/storage/directory-lock.ts';
@@ -62,8 +63,6 @@ const POLL_MS = { first: 5, later: 100, firstFor: 3000 };
 const HEAD_START_MS = 2000;
 const ASK_EVERY_MS = 500;
 const NEWS_AFTER_MS = 5000;
-/** How a check fails once the owner's stop has begun. Earlier releases send no code with it. */
-const OWNER_STOPS = 'the runtime closes';
 
 /** The options of `start`, and one of `connectRuntime`. */
 export interface JoinOptions extends StartOptions {
@@ -307,7 +306,7 @@ export class Succession {
       const warning = (await import('../../api/sockets/owners-code.ts')).otherCodeWarning(this.start.loaded, code);
       if (warning !== null) this.log('warn', warning);
     } catch {
-      // An earlier release lacks the request, and no hint is worth a failed start. Only the owner's end matters.
+      // No hint is worth a failed start. Only the owner's end matters.
       signal.throwIfAborted();
     }
   }

@@ -2,6 +2,7 @@
 
 import { judge, refusalOf } from '../../../../core/events/plan/mismatches.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
+import { skipIfTooLarge, ZnodeTooLarge } from '../../../compat/app/older-owner.ts';
 import { ensemblePorts } from '../../../ensemble/replica/ensemble-ports.ts';
 import { readSecurity } from '../../../ensemble/security/read-security.ts';
 import { checkDataDirectory } from '../../../ensemble/storage/data-directory.ts';
@@ -90,13 +91,6 @@ export async function checkSchemas(
   const services = { znodes: ownerZnodes(link, signal), seams: pipelineSeams(log), closing: signal };
   const origin = file ?? 'configuration';
   await schemasOf({ schemas: config.schemas, directory, origin, services, registers: false }).catch(skipIfTooLarge);
-}
-
-/** An owner of an earlier version sends only the first 64 KiB of a znode. The check is then left to the takeover. */
-class ZnodeTooLarge extends Error {}
-
-function skipIfTooLarge(error: unknown): void {
-  if (!(error instanceof ZnodeTooLarge)) throw error;
 }
 
 /** The link reports the 404 for a missing znode or an unknown request as a refusal. */

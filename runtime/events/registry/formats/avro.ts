@@ -4,6 +4,7 @@
  */
 
 import { canonicalJson, parseJsonConfig } from '../../../../core/kit/json-text.ts';
+import { withoutLength } from '../../../compat/events/format-4.ts';
 import { asJavaPrints, unescapeNames } from './avro-names.ts';
 import { type AvroType, avroTypeOf, defaultOf, kindOf, readAvro, types, writtenAs } from './avro-types.ts';
 import { fromAvro, toAvro } from './avro-values.ts';
@@ -70,15 +71,6 @@ class AvroSchema implements ParsedSchema {
   encode(value: unknown): Uint8Array {
     const converted = toAvro(this.#type, value);
     return this.#isBytes && Buffer.isBuffer(converted) ? converted : this.#type.toBuffer(converted);
-  }
-}
-
-/** A payload that does not begin with its length was not encoded by us, but only passed on. */
-function withoutLength(type: AvroType, payload: Buffer): Buffer {
-  try {
-    return type.fromBuffer(payload);
-  } catch {
-    return payload;
   }
 }
 

@@ -1,8 +1,9 @@
 /** What the registry needs from each schema format. Values are plain JSON, so that they can cross threads and be stored. */
 
 import type { SchemaSource } from '../../../../core/events/registry/registry-state.ts';
+import type { ReadsFormat4 } from '../../../compat/events/format-4.ts';
 
-export interface ParsedSchema {
+export interface ParsedSchema extends ReadsFormat4 {
   /** What the API returns as the schema. */
   readonly text: string;
   /** Equal for schemas that differ only in formatting. */
@@ -24,11 +25,6 @@ export interface ParsedSchema {
   problemsReading(writer: ParsedSchema): readonly string[];
   /** @throws Error for bytes that do not match the schema */
   decode(payload: Buffer): unknown;
-  /**
-   * Decodes a payload that Threadkeeper encoded in data format 4. Only schemas whose payloads differed from the standard
-   * then have this.
-   */
-  readonly decodeFormat4?: ((payload: Buffer) => unknown) | undefined;
   /**
    * @param message  Protobuf only: the message's name. Default: the first message
    * @throws Error that names the mismatch

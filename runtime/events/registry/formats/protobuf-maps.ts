@@ -91,3 +91,8 @@ function isEntryOf(entry: protobuf.Type, field: protobuf.FieldBase): boolean {
 function isMarked({ options }: protobuf.Type): boolean {
   return options?.map_entry === true;
 }
+
+/** As in the descriptor: with the entry types of maps. */
+export function nestedIn(parent: protobuf.Type): readonly protobuf.Type[] {
+  return parent.nestedArray.filter((one) => one instanceof protobuf.Type);
+}

@@ -10,12 +10,12 @@ import { readMessagePath, writeMessagePath } from '../../../../core/events/regis
 import { isKeywords } from '../../../../core/events/schemas/schema-document.ts';
 import { canonicalJson } from '../../../../core/kit/json-text.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { oldNestingOf } from '../../../compat/events/format-4-protobuf.ts';
 import { type Dependency, OTHER_TYPE, type ParsedSchema, type ParseSchema } from './parsed-schema.ts';
 import { messagesIn, protobufProblems, withNested } from './protobuf-compatibility.ts';
 import { describeFile, normalizeFile, serializeFile } from './protobuf-descriptor.ts';
 import { isSerialized, parseFile, textOf } from './protobuf-file.ts';
-import { isImplied, mapOf } from './protobuf-maps.ts';
-import { ENTRY_NOTE } from './protobuf-text.ts';
+import { mapOf, nestedIn } from './protobuf-maps.ts';
 
 export const parseProtobuf: ParseSchema = ({ schema }, dependencies) => new ProtobufSchema(schema, dependencies);
 
@@ -39,14 +39,8 @@ class ProtobufSchema implements ParsedSchema {
     this.normalized = canonicalJson(normalizeFile(descriptor));
     this.serialized = isSerialized(schema) ? schema : serializeFile(descriptor);
     this.#messages = messagesIn(file.objects);
-    // Format 4 counted an entry type only where the registered text spelled it out.
-    const isLeftOut = this.text.includes(ENTRY_NOTE) ? (type: protobuf.Type) => mapOf(type) !== undefined : isImplied;
-    const format4: NestedAt = (parent, index) => nestedIn(parent).filter((one) => !isLeftOut(one))[index];
-    const hasMoved = (parent: protobuf.Type): boolean =>
-      nestedIn(parent).some((one, index) => mapOf(one) === undefined && format4(parent, index) !== one);
-    if (this.#messages.flatMap(withNested).some(hasMoved)) {
-      this.decodeFormat4 = (payload) => this.#decode(payload, (...step) => format4(...step) ?? nestedAt(...step));
-    }
+    const oldAt = oldNestingOf(this.text, this.#messages);
+    if (oldAt) this.decodeFormat4 = (payload) => this.#decode(payload, (...at) => oldAt(...at) ?? nestedAt(...at));
   }
 
   problemsReading(writer: ParsedSchema): readonly string[] {
@@ -88,11 +82,6 @@ class ProtobufSchema implements ParsedSchema {
     if (!(parent instanceof protobuf.Type)) return [this.#messages.indexOf(type)];
     return [...this.#pathOf(parent), nestedIn(parent).indexOf(type)];
   }
-}
-
-/** As in the descriptor: with the entry types of maps. */
-function nestedIn(parent: protobuf.Type): readonly protobuf.Type[] {
-  return parent.nestedArray.filter((one) => one instanceof protobuf.Type);
 }
 
 /**

@@ -2,18 +2,12 @@
  * Registers the schema that the configuration names for a topic in the ensemble's schema registry.
  *
  * A schema that the configuration named before adds no version, even if clients have added later ones. Any other is compared
- * with the latest version. Earlier releases kept the versions in `/threadkeeper/schemas/<topic>/<number>`: those move to the
- * registry first, with their numbers.
+ * with the latest version.
  */
 
-import {
-  addVersion,
-  type Change,
-  changeSubject,
-  checkWritable,
-} from '../../../../core/events/registry/registry-changes.ts';
+import { addVersion, changeSubject, checkWritable } from '../../../../core/events/registry/registry-changes.ts';
 import { RegistryError } from '../../../../core/events/registry/registry-error.ts';
-import { fieldsOf } from '../../../../core/events/registry/registry-input.ts';
+import { standsForCode } from '../../../../core/events/registry/registry-input.ts';
 import {
   type Level,
   LIVE,
@@ -24,12 +18,11 @@ import {
   versionsOf,
 } from '../../../../core/events/registry/registry-state.ts';
 import type { Compatibility } from '../../../../core/events/schemas/schema-compatibility.ts';
+import { type Apply, moveEarlierVersions } from '../../../compat/pipelines/old-schemas.ts';
 import type { ParsedSchema } from '../../../events/registry/formats/parsed-schema.ts';
 import { candidateOf, parsedOf, problemsOf, registryIn } from '../../../events/registry/schema-registry.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
 
-const EARLIER_ROOT = '/threadkeeper/schemas';
-const CODE_KEYWORD = 'x-standard-schema';
 const LEVEL_OF = { none: 'NONE', backward: 'BACKWARD', forward: 'FORWARD', full: 'FULL' } as const;
 
 export interface Registration {
@@ -48,17 +41,6 @@ export interface Registered {
   readonly sinceMs: number;
   /** The subject's other versions. */
   readonly others: readonly ParsedSchema[];
-}
-
-type Apply = <Result>(decide: (state: RegistryState) => Promise<Change<Result>>) => Promise<Result>;
-
-export function jsonSource(schema: unknown): SchemaSource {
-  return { schemaType: 'JSON', schema: JSON.stringify(schema), references: [] };
-}
-
-/** A schema that is code is registered as a JSON Schema that names it, and accepts everything. */
-export function codeSource({ vendor, version }: { readonly vendor: unknown; readonly version: unknown }): SchemaSource {
-  return jsonSource({ [CODE_KEYWORD]: { vendor, version } });
 }
 
 /** @throws RegistryError for an incompatible schema, with no version added; any error of `znodes` */
@@ -105,34 +87,4 @@ async function configure(before: RegistryState, { topic, subject, source, compat
   }
   const configured = { id: latest.id, sinceMs: nowMs };
   return { state: changeSubject(state, subject, { configured }), result: configured };
-}
-
-function standsForCode({ schema }: SchemaSource): boolean {
-  return schema.startsWith(`{"${CODE_KEYWORD}":`);
-}
-
-/** Can be repeated after a crash: the old znodes go last. They stay if clients have given the subject other versions. */
-async function moveEarlierVersions(znodes: Znodes, { topic, subject, registers }: Registration, apply: Apply) {
-  const path = `${EARLIER_ROOT}/${topic}`;
-  const read = async (at: string) => {
-    const found = await znodes.read(at);
-    return found === null ? null : fieldsOf(JSON.parse(Buffer.from(found.data).toString()));
-  };
-  const head = await read(path);
-  if (head === null) return;
-  const moved: string[] = [];
-  for (let version = 1; version <= Number(head.latest); version += 1) {
-    const text = await read(`${path}/${version}`);
-    if (text === null) continue;
-    const { kind, schema, vendor } = text;
-    const source = kind === 'json-schema' ? jsonSource(schema) : codeSource({ vendor, version: text.version });
-    try {
-      await apply(async (state) => addVersion(state, subject, (await candidateOf(state, source)).stored, { version }));
-    } catch (error) {
-      if (error instanceof RegistryError && error.status === 422) return;
-      throw error;
-    }
-    moved.push(`${path}/${version}`);
-  }
-  if (registers) await znodes.commit([...moved, path].map((one) => ({ type: 'delete', path: one, version: -1 })));
 }

@@ -7,7 +7,7 @@
 import { readFile } from 'node:fs/promises';
 import { extname, resolve } from 'node:path';
 import { REGISTRY_CODES, RegistryError } from '../../../../core/events/registry/registry-error.ts';
-import { fieldsOf } from '../../../../core/events/registry/registry-input.ts';
+import { codeSource, fieldsOf, jsonSource } from '../../../../core/events/registry/registry-input.ts';
 import { EMPTY_REGISTRY, type SchemaSource } from '../../../../core/events/registry/registry-state.ts';
 import { isKeywords } from '../../../../core/events/schemas/schema-document.ts';
 import { ConfigError, type ConfigProblem, isError, messageOf } from '../../../../core/kit/errors.ts';
@@ -21,7 +21,7 @@ import { candidateOf, registryIn } from '../../../events/registry/schema-registr
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
 import { reportingWait } from '../../../kit/plugin-phases.ts';
-import { codeSource, jsonSource, registerConfigured } from './configured-schemas.ts';
+import { registerConfigured } from './configured-schemas.ts';
 import type { TopicSchemaConfig } from './schema-settings.ts';
 import { onlyFor, plainSchema, RegisteredSchema, type TopicSchema } from './topic-schema.ts';
 import { loadStandardSchema, standardSchemaValidator, type Validator, withDatesRevived } from './validator.ts';

@@ -4,17 +4,14 @@
  *
  * With `schema` alone, data is stored as JSON. With a registry, it is stored in the registry's wire format, and decoded
  * for readers. Events wait for an unavailable registry instead of failing.
- *
- * Data format 4 encoded some schemas unlike Confluent's serializers. Its records keep their meaning: they are those whose value
- * we wrote, without the attribute `wireformat`. Only records with such a schema get that attribute.
  */
 
 import { carriedBy, RECORD } from '../../../../core/events/envelope/carried-record.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import { CONTENT_TYPE, TYPES, typesIn } from '../../../../core/events/envelope/kafka-binding.ts';
 import { recordToWrite, withDecodedData } from '../../../../core/events/envelope/passed-record.ts';
 import { readFrame, writeFrame } from '../../../../core/events/registry/wire-format.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
+import { decode, looksLikeFormat4, marked } from '../../../compat/events/format-4.ts';
 import type { ParsedSchema } from '../../../events/registry/formats/parsed-schema.ts';
 import { isFinal, type SchemaCache } from '../../../events/registry/schema-cache.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
@@ -201,21 +198,6 @@ export async function decodedIfPossible(event: CloudEvent, schemas: SchemaCache)
   } catch {
     return event;
   }
-}
-
-function marked(event: CloudEvent, schema: ParsedSchema): CloudEvent {
-  return schema.decodeFormat4 === undefined ? event : { ...event, wireformat: 'confluent' };
-}
-
-function decode(event: CloudEvent, schema: ParsedSchema, payload: Buffer): unknown {
-  return looksLikeFormat4(event, schema) ? schema.decodeFormat4?.(payload) : schema.decode(payload);
-}
-
-/** Other programs write `ce_` headers too, but only we name the kind of a value, and only of one that we wrote. */
-function looksLikeFormat4(event: CloudEvent, schema: ParsedSchema): boolean {
-  if (schema.decodeFormat4 === undefined || event.wireformat !== undefined) return false;
-  const headers = new Map(recordToWrite(event).headers);
-  return typesIn(headers.get(TYPES)?.toString()).get('data') === 'bytes' && !headers.has(CONTENT_TYPE);
 }
 
 const NO_FRAME = "the value is not in the schema registry's wire format, which begins with a zero byte and a schema id";

@@ -6,6 +6,7 @@
  * one that the caller sends to another topic. Only if the index cannot take an event does it go through its topic, with a mark.
  */
 
+import { hasFailedHere } from '../../../../core/compat/old-records.ts';
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, EventFormatError, type EventInit, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
@@ -25,9 +26,6 @@ import type { Topics } from '../../base/topics/topics.ts';
 import type { Intake, StoreView } from '../intake/intake.ts';
 
 type RedriveIntake = StoreView & Pick<Intake, 'topic' | 'settings' | 'isStarted' | 'takeRedriven'>;
-
-/** Earlier releases gave the dead letter of a timer no partition, so its hook has to tell. */
-const OF_PIPELINE = /^(handler|operator)/;
 
 /** Records for each dead letter: its event, and the two notes of a request that stays open. */
 const LETTER_RECORDS_MAX = 3;
@@ -235,9 +233,4 @@ function partitionFor(event: CloudEvent, letter: DeadLetter, topic: Topic): numb
 /** Its key keeps a timer or an outcome until the dead letter is redriven or discarded. */
 function isRemembered(event: CloudEvent): boolean {
   return timerIn(event) !== null || taskOfEvent(event) !== null;
-}
-
-/** False for what a generator yielded, and for an emitted event that its topic did not accept. */
-function hasFailedHere({ partition, cause }: DeadLetter): boolean {
-  return partition !== null || OF_PIPELINE.test(cause.hook);
 }

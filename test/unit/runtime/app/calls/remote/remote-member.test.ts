@@ -2,6 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { HttpLink } from '../../../../../../runtime/app/calls/link/http-link.ts';
 import type { DeliveriesPiece } from '../../../../../../runtime/app/calls/link/messages.ts';
 import { RemoteMember } from '../../../../../../runtime/app/calls/remote/remote-member.ts';
+import type { SentDeliveries } from '../../../../../../runtime/compat/app/older-owner.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
 const t = suite('app/calls/remote/remote member');
@@ -11,7 +12,7 @@ const EVENT = { specversion: '1.0', id: '1', source: '/', type: 'order' } as con
 /** A member that is sent one delivery as it joins, and then asks for handovers as `consume` does. */
 async function join(first: Partial<DeliveriesPiece>, call = async (_route: string) => ({})) {
   let send = (_: Partial<DeliveriesPiece>): void => {};
-  const follow = (_: string, { onPiece }: { onPiece(piece: DeliveriesPiece): void }) => {
+  const follow = (_: string, { onPiece }: { onPiece(piece: SentDeliveries): void }) => {
     send = (piece) => onPiece({ member: 'm', partitions: [0], leaving: [], lag: 0, deliveries: [], ...piece });
     return new Promise(() => {});
   };

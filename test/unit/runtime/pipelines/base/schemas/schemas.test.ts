@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { RegistryError } from '../../../../../../core/events/registry/registry-error.ts';
+import { codeSource, jsonSource } from '../../../../../../core/events/registry/registry-input.ts';
 import type { JsonSchema } from '../../../../../../core/events/schemas/schema-compatibility.ts';
 import { ConfigError } from '../../../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../../../core/kit/properties.ts';
@@ -11,8 +12,6 @@ import { RegistryStore } from '../../../../../../runtime/events/registry/registr
 import { SYSTEM_SEAMS } from '../../../../../../runtime/events/shared/seams.ts';
 import { NEVER } from '../../../../../../runtime/kit/shared-abort.ts';
 import {
-  codeSource,
-  jsonSource,
   type Registration,
   registerConfigured,
 } from '../../../../../../runtime/pipelines/base/schemas/configured-schemas.ts';

@@ -1,0 +1,39 @@
+/** Continues a continuous backup of data format 6, which only counted its moments, and had neither an id nor a clock. */
+
+import { type ClockReading, readClock, type TakenAt } from '../../app/data/continuous-backup/backup-clock.ts';
+import { numberOf, timeOf } from '../../app/data/continuous-backup/moments.ts';
+import { wallMs } from '../../kit/clock.ts';
+
+export interface OldClaim {
+  /** Format 6 has only this in place of `sent`. */
+  readonly counted: { readonly to: string; readonly number: number } | null;
+  /** The last moment that it has tried to commit, for an earlier release that takes over during a deploy. */
+  readonly number: number;
+}
+
+export function historyIn({ sent, counted, place }: OldClaim & Record<'sent' | 'place', unknown>, number: number) {
+  if (Array.isArray(sent)) return { sent, counted };
+  return { counted: number === 0 ? null : { to: String(place).replace(/^\S+ /, ''), number } };
+}
+
+export function hasCounted(counted: OldClaim['counted'], newest: string, to: string): boolean {
+  if (counted === null) return false;
+  return numberOf(newest) === counted.number || (to === counted.to && numberOf(newest) === counted.number - 1);
+}
+
+/** The id of such a backup stays empty. */
+export function currentHeadFields(moments: string[], { backupId = '', clock = readClock(undefined), takenAt = {} }) {
+  return { backupId, clock, takenAt: dateMoments(moments, takenAt, clock) };
+}
+
+/** Dates moments of format 6 by their names. One from the future is as old as the next. @param moments  ascending */
+export function dateMoments(moments: readonly string[], known: TakenAt, { elapsedMs }: ClockReading): TakenAt {
+  const endMs = Math.min(wallMs(), ...moments.slice(-1).map(timeOf));
+  const takenAt: Record<string, number> = {};
+  let atMs = elapsedMs;
+  for (const name of moments.toReversed()) {
+    atMs = known[name] ?? (timeOf(name) > endMs ? atMs : elapsedMs - (endMs - timeOf(name)));
+    takenAt[name] = atMs;
+  }
+  return takenAt;
+}

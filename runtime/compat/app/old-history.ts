@@ -1,0 +1,94 @@
+/**
+ * The history of configurations, as earlier releases have left it. They stored URLs, headers and declared secrets there.
+ *
+ * Data from before the catalog has only that history, which names its pipelines too. It is read until the catalog's own znode has
+ * data, which is set after the last of those entries.
+ */
+
+import { type CatalogEntry, changeCatalog, type WantedPipeline } from '../../../core/events/plan/catalog.ts';
+import { fieldOf, handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
+import { type DeclaredSecrets, secretsIn } from '../../../core/events/plan/declared-secrets.ts';
+import { redact, shown } from '../../../core/events/plan/redaction.ts';
+import { canonicalJson } from '../../../core/kit/json-text.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
+import type { ConfigEntry } from '../../app/config/live/config-entry.ts';
+import { APPLIED_PATH, type ConfigHistory, HISTORY_PATH } from '../../app/config/live/config-history.ts';
+import type { EventZnodes } from '../../events/shared/event-znodes.ts';
+import type { Log } from '../../kit/logger.ts';
+
+export function withoutSecrets(entry: ConfigEntry, declared: DeclaredSecrets): ConfigEntry {
+  return { ...entry, config: shown(entry.config, [], secretsIn(entry.config, declared)) };
+}
+
+/** The data of a znode as it may be shown. */
+export function shownZnodeData(path: string, data: Buffer): Buffer {
+  if (path !== APPLIED_PATH && !path.startsWith(`${HISTORY_PATH}/`)) return data;
+  try {
+    const entry = JSON.parse(data.toString());
+    return Buffer.from(JSON.stringify({ ...entry, config: shown(entry.config) }));
+  } catch {
+    // It is not an entry.
+    return data;
+  }
+}
+
+/** The entries are not rewritten: a rollback needs them, and a znode that is written again would count as trusted. */
+export async function warnOfSecrets(history: ConfigHistory, declared: DeclaredSecrets, log: Log): Promise<void> {
+  const hasSecrets = ({ config }: ConfigEntry): boolean =>
+    canonicalJson(redact(config, secretsIn(config, declared)).value) !== canonicalJson(config);
+  const entries = await Promise.all((await history.numbers()).map((number) => history.entry(number).catch(() => null)));
+  const numbers = entries.flatMap((entry) => (entry !== null && hasSecrets(entry) ? entry.number : []));
+  if (numbers.length === 0) return;
+  const found = `an earlier release has stored secret options, URLs or headers in configurations ${numbers.join(', ')}`;
+  const advice = `replace their tokens, or delete these znodes below ${HISTORY_PATH}`;
+  log('warn', `${found}; clients that may read the znodes can see them: ${advice}`);
+}
+
+/** Each pipeline as the last configuration that had it. */
+export async function fromHistory(znodes: Pick<EventZnodes, 'read' | 'children'>): Promise<readonly CatalogEntry[]> {
+  const latest = new Map<string, WantedPipeline>();
+  const numbers = (await znodes.children(HISTORY_PATH)).map(Number).filter(Number.isInteger);
+  for (const number of numbers.sort((a, b) => a - b)) {
+    const data = (await znodes.read(`${HISTORY_PATH}/${number}`))?.data;
+    for (const pipeline of pipelinesIn(data)) latest.set(pipeline.name, pipeline);
+  }
+  return changeCatalog([], [...latest.values()]).changes.map(({ after }) => after);
+}
+
+/** Such entries have only the long form. What is not understood is left out: the history reports its own damage. */
+export function pipelinesIn(data: Uint8Array | undefined): readonly WantedPipeline[] {
+  const at = (value: unknown, ...path: readonly string[]): unknown => path.reduce(fieldOf, value);
+  let written: readonly unknown[];
+  try {
+    written = Object.values(propertiesOf(at(JSON.parse(Buffer.from(data ?? []).toString()), 'config', 'pipelines')));
+  } catch {
+    return [];
+  }
+  const propagatorOf = (topic: unknown): unknown =>
+    written.map((one) => (at(one, 'topic') === topic ? at(one, 'propagator', 'use') : undefined)).find(Boolean);
+  return written.flatMap((one): WantedPipeline[] => {
+    const [name, topic] = [at(one, 'name'), at(one, 'topic')];
+    if (typeof name !== 'string' || typeof topic !== 'string' || `${name}${topic}`.includes('$')) return [];
+    const propagator = String(propagatorOf(topic) ?? 'memory');
+    const dead = at(one, 'handler', 'deadLetter', 'topic') ?? at(one, 'handling', 'deadLetter', 'topic');
+    const letters =
+      typeof dead === 'string' ? { topic: dead, propagator: String(propagatorOf(dead) ?? propagator) } : null;
+    const hasOperators = at(one, 'operators', '0') !== undefined;
+    const isReader = hasOperators || (at(one, 'handler') ?? null) !== null;
+    const whole = {
+      name,
+      topic,
+      propagator,
+      letters,
+      isReader,
+      key: '',
+      formerly: null,
+      splitFrom: null,
+      partitions: null,
+    };
+    const part = handlerPipelineOf(name);
+    return hasOperators && at(one, 'handler', 'order') === 'key'
+      ? [whole, { ...whole, name: part, topic: part }]
+      : [whole];
+  });
+}

@@ -1,0 +1,55 @@
+/**
+ * The number of the data format keeps older releases away from data that they would misread. It is in the znode of the producer ids.
+ *
+ * Every release reads that znode before it opens a topic. Releases before format 10 would ignore the
+ * position notes, and repeat events after a crash. They expect a number as `next`, and stop with what they find there.
+ *
+ * Format 11 stores a job as one record, which format 10 cannot read. Format 12 shortens that record, and lets runs remember ids.
+ * Format 13 adds the rounds of a run, and decisions about many runs, which format 12 would ignore. Format 14 adds events that
+ * carry a start, which format 13 would drop after a run's end.
+ *
+ * A start never writes a later format than 13, so that an upgrade can be rolled back (E122). A later one is for the feature that needs it
+ * to write, just before its first record: see "Change what is stored" in docs/contributing.md.
+ */
+
+import { wholeNumber } from '../../../core/events/topics/json-znode.ts';
+import { PRODUCER_IDS_PATH } from '../../../core/events/topics/names.ts';
+
+/** The latest format that this release can open. */
+export const READABLE_FORMAT = 14;
+/** What a worker's start writes. It does not rise with `READABLE_FORMAT`. */
+const START_FORMAT = 13;
+/** A stand-in runs no pipeline, and writes nothing that this format lacks. So an upgraded web process does not lock its worker out. */
+const STAND_IN_FORMAT = 11;
+
+export function checkFormat(format: number): void {
+  if (format > READABLE_FORMAT) throw new Error(`the data has format ${format}, which needs a newer Threadkeeper`);
+}
+
+export function formatFieldsOf(format: number) {
+  return { format, next: `data format ${format} needs a newer Threadkeeper: upgrade, and keep this znode` };
+}
+
+/** @throws Error for a later format */
+export function firstFreeIdIn(fields: Readonly<Record<string, unknown>>): number {
+  checkFormat(Number(fields.format));
+  return wholeNumber(PRODUCER_IDS_PATH, fields, fields.format === undefined ? 'next' : 'free');
+}
+
+/** The znode's fields after a reservation. */
+export function withFormat(free: number, before: Readonly<Record<string, unknown>>, isStandIn: boolean) {
+  const format = Math.max(isStandIn ? STAND_IN_FORMAT : START_FORMAT, Number(before.format) || 0);
+  // An older worker drops `workerReads`. So a stand-in can tell whether a later format would lock its worker out.
+  return { ...formatFieldsOf(format), free, workerReads: isStandIn ? before.workerReads : READABLE_FORMAT };
+}
+
+/**
+ * From format 14 on, a child of the catalog names the format too. Earlier releases take it for a damaged entry, and don't start.
+ * Nothing else would stop them on an external ensemble.
+ */
+export const FORMAT_NAME = /^@format-(\d+)-/;
+
+/** @param names  the catalog's children. @returns 0 unless a feature has raised the format */
+export function formatAmong(names: readonly string[]): number {
+  return names.reduce((latest, name) => Math.max(latest, Number(FORMAT_NAME.exec(name)?.[1] ?? 0)), 0);
+}
