@@ -43,10 +43,7 @@ const ABORT_WAIT_MS = 5000;
 /** How many entries `#changes` keeps. An entry is needed only until its commit, so the latest ones are enough. */
 const CHANGES_MAX = 1000;
 
-type JobHandling = Handling &
-  KeyAccess &
-  RunHost &
-  Partial<TaskAccess & TaskPause> & { readonly isUncertain?: boolean };
+type JobCall = Handling & KeyAccess & RunHost & Partial<TaskAccess & TaskPause> & { readonly isUncertain?: boolean };
 type Result = TypedResult | Promise<TypedResult>;
 /** Adds what only one kind of call needs, such as a command's reply. */
 type AddToTurn = (turn: Turn) => void;
@@ -72,18 +69,18 @@ export class JobHandler {
     catchRejections();
   }
 
-  handle(event: CloudEvent, call: JobHandling): Result {
+  handle(event: CloudEvent, call: JobCall): Result {
     const mayBeReplaced = isOwned(event) && call.state !== undefined;
     return mayBeReplaced ? this.#unlessReplaced(event, call) : this.#onEvent(event, call);
   }
 
-  async #unlessReplaced(event: CloudEvent, call: JobHandling): Promise<TypedResult> {
+  async #unlessReplaced(event: CloudEvent, call: JobCall): Promise<TypedResult> {
     const { record } = await load(call, 'without result');
     const replies = await repliesForReplaced(startsOf(record ?? {}), call);
     return replies === undefined ? await this.#onEvent(event, call) : { replies };
   }
 
-  #onEvent(event: CloudEvent, call: JobHandling): Result {
+  #onEvent(event: CloudEvent, call: JobCall): Result {
     const { pipeline, pipelineNames = [pipeline] } = this.#context;
     if (event.type === this.#definition.startOn) return this.#onStart(event, call);
     if (isCommand(event) && !isCommandFor(call, pipelineNames)) return {};
@@ -99,7 +96,7 @@ export class JobHandler {
   }
 
   /** A backoff belongs to the job's task, so the job's phase stays as it is. */
-  async #retryNow(call: JobHandling, retry: Input): Promise<TypedResult> {
+  async #retryNow(call: JobCall, retry: Input): Promise<TypedResult> {
     const isInBackoff = await call.isInBackoff?.(TASKS.run);
     return await this.#apply(call, retry, ({ record, tasks, replies, hasActed = false }) => {
       const endsBackoff = isInBackoff === true && record.job?.phase === 'queued' && !(TASKS.run in tasks);
@@ -108,18 +105,18 @@ export class JobHandler {
     });
   }
 
-  async #onParent(call: JobHandling, cancel: Input): Promise<TypedResult> {
+  async #onParent(call: JobCall, cancel: Input): Promise<TypedResult> {
     const isPaused = await call.areTasksPaused?.();
     return await this.#apply(call, cancel, (turn) => awaitEnd(turn, call.event, call.replyLater(), { isPaused }));
   }
 
-  #onStart(event: CloudEvent, call: JobHandling): Result {
+  #onStart(event: CloudEvent, call: JobCall): Result {
     if (event.workflowifopen !== undefined && ifOpenIn(event) === undefined)
       throw new UsageError(`ifOpen needs one of ${IF_OPEN.join(', ')}, found ${JSON.stringify(event.workflowifopen)}`);
     return this.#definition.input === undefined ? this.#start(call, 'same') : this.#checkAndStart(call);
   }
 
-  async #checkAndStart(call: JobHandling): Promise<TypedResult> {
+  async #checkAndStart(call: JobCall): Promise<TypedResult> {
     const data = dataOf(call.event);
     const checked = await check(this.#definition.input, data, 'the event that starts the run', copyOfParsed);
     if ('value' in checked) return await this.#start(call, writeOutput(data, checked.value));
@@ -129,7 +126,7 @@ export class JobHandler {
   }
 
   /** Applies a start. `output` is what the `input` schema has made of its data. */
-  #start(call: JobHandling, output: SchemaOutput): Result {
+  #start(call: JobCall, output: SchemaOutput): Result {
     const { pipeline, clock } = this.#context;
     const reading = { pipeline, nowMs: clock.now(), ifOpen: this.#definition.ifOpen };
     const caller = call.replyLater();
@@ -138,18 +135,18 @@ export class JobHandler {
     return this.#apply(call, start, (turn) => noteOwner(turn, call.event, caller));
   }
 
-  async #isRepeat(call: JobHandling): Promise<boolean> {
+  async #isRepeat(call: JobCall): Promise<boolean> {
     const { record } = await load(call, 'without result');
     if (record === undefined || call.event.workflowcall !== undefined) return false;
     return originalOf(record, call.event, this.#definition, this.#context.clock.now()) !== undefined;
   }
 
-  async #onAsk(call: JobHandling): Promise<TypedResult> {
+  async #onAsk(call: JobCall): Promise<TypedResult> {
     const { record } = await load(call);
     return await askForResult(call, this.#look(record, call), (addTo) => this.#apply(call, { type: 'look' }, addTo));
   }
 
-  #onOtherEvent(event: CloudEvent, call: JobHandling): TypedResult {
+  #onOtherEvent(event: CloudEvent, call: JobCall): TypedResult {
     const [expected, found] = [this.#definition.startOn, event.type].map((type) => JSON.stringify(type));
     const { status } = call.labels;
     if (status !== 'done' && status !== 'cancelled')
@@ -158,11 +155,11 @@ export class JobHandler {
     return {};
   }
 
-  #ignore({ type }: CloudEvent, { key }: JobHandling): void {
+  #ignore({ type }: CloudEvent, { key }: JobCall): void {
     this.#warn(key, `late ${type}`, `event ${JSON.stringify(type)} is ignored: the run has ended`);
   }
 
-  async onTimer(timer: Timer, call: JobHandling): Promise<TypedResult> {
+  async onTimer(timer: Timer, call: JobCall): Promise<TypedResult> {
     const { name } = timer;
     const command = commandOfTimer(timer);
     if (command !== null) return await this.#apply(call, command);
@@ -200,7 +197,7 @@ export class JobHandler {
     return await (name === TASKS.onFailure ? callOnFailure(attempt) : callRun(attempt));
   }
 
-  onTask(outcome: OutcomeInput['outcome'], call: JobHandling): Result {
+  onTask(outcome: OutcomeInput['outcome'], call: JobCall): Result {
     const { reply } = this.#definition;
     const { key, data, result } = outcome;
     const end = (fault?: string): Result => this.#apply(call, { type: 'outcome', outcome, fault });
@@ -212,7 +209,7 @@ export class JobHandler {
   }
 
   /** A call of this handler has failed for good. */
-  async onFailure({ event, task, error }: FailedCall, call: JobHandling): Promise<TypedResult & { handled?: boolean }> {
+  async onFailure({ event, task, error }: FailedCall, call: JobCall): Promise<TypedResult & { handled?: boolean }> {
     if (task !== undefined) {
       // We turn the failure into an outcome. Otherwise the job would stay open, without a task.
       const cause = new Error(`its outcome could not be stored: ${messageOf(error)}`);
@@ -232,26 +229,26 @@ export class JobHandler {
   }
 
   /** Returns the record as the next call will find it, after a repair by hand or a retry by its label. */
-  #look(record: JobRecord | undefined, { labels }: JobHandling): JobRecord | undefined {
+  #look(record: JobRecord | undefined, { labels }: JobCall): JobRecord | undefined {
     if (record === undefined) return undefined;
     return apply(record, { type: 'look' }, this.#definition, { nowMs: this.#context.clock.now(), labels }).record;
   }
 
   /** Applies an input. Most jobs need no reads, so this usually returns without a promise. */
-  #apply(call: JobHandling, input: Input, addTo?: AddToTurn): Result {
+  #apply(call: JobCall, input: Input, addTo?: AddToTurn): Result {
     const loaded = loadNow(call);
     if (loaded === null || needsStage(loaded.record, input)) return this.#readAndApply(call, input, addTo);
     return this.#takeTurn(call, input, loaded, addTo);
   }
 
-  async #readAndApply(call: JobHandling, input: Input, addTo?: AddToTurn): Promise<TypedResult> {
+  async #readAndApply(call: JobCall, input: Input, addTo?: AddToTurn): Promise<TypedResult> {
     const loaded = await load(call);
     if (!needsStage(loaded.record, input)) return this.#takeTurn(call, input, loaded, addTo);
     const stage = await call.stageOf?.(taskNameOf(loaded.record?.job));
     return this.#takeTurn(call, input, { ...loaded, stage }, addTo);
   }
 
-  #takeTurn(call: JobHandling, input: Input, loaded: Loaded & Pick<Turn, 'stage'>, addTo?: AddToTurn): TypedResult {
+  #takeTurn(call: JobCall, input: Input, loaded: Loaded & Pick<Turn, 'stage'>, addTo?: AddToTurn): TypedResult {
     const { labels, isUncertain } = call;
     const { record: before, stage } = loaded;
     const key = call.key ?? '';

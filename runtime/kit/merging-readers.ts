@@ -39,13 +39,13 @@ interface Reader {
 
 interface ReaderSubscriber {
   readonly subscriber: Subscriber<unknown>;
-  /** Otherwise it would see the `AsyncLocalStorage` of the request that has opened the reader. */
+  /** The subscriber runs in this context. Otherwise it would see the `AsyncLocalStorage` of the request that has opened the reader. */
   readonly context: AsyncResource;
   reader: Reader;
 }
 
 export class MergingReaders {
-  /** By subject, the oldest first. */
+  /** Has the readers of each subject, the oldest first. */
   readonly #readers = new Map<string, readonly Reader[]>();
   readonly #copy: (item: unknown) => unknown;
 

@@ -29,7 +29,7 @@ import type { DeclaredSecrets } from '../../core/events/plan/declared-secrets.ts
 import type { Plan } from '../../core/events/plan/plan.ts';
 import type { RequestOptions } from '../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
-import type { ParkedSelection } from '../../core/events/scheduling/scheduler.ts';
+import type { ParkedSelection } from '../../core/events/scheduling/parked-events.ts';
 import type { UnfinishedEvent, UnfinishedSelection } from '../../core/events/scheduling/unfinished.ts';
 import type { KeyChange } from '../../core/events/state/key-record.ts';
 import type { SetStateOptions } from '../../core/events/state/set-state.ts';

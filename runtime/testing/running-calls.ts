@@ -27,7 +27,7 @@ const REAL_WAIT_MS = 1000;
 const TIMEOUTS_FACTOR = 3;
 
 interface TimedCall extends QuietCall {
-  /** In virtual time. */
+  /** The virtual time at which the call began. */
   readonly startedMs: number;
   readonly signal: AbortSignal | undefined;
   /** How many of its waits on the virtual clock are pending. */
@@ -53,14 +53,14 @@ export class RunningCalls {
   readonly #clock: VirtualClock;
   readonly #realWaitMs: number;
   readonly #onHang: (owner: string, what: string) => void;
-  /** Null if the test has said how long to wait. */
+  /** Looks for real work. It is null if the test has said how long to wait. */
   readonly #realWork: RealWork | null;
   readonly #held: HeldCalls;
   readonly #onSameClock: Set<RunningCalls>;
   readonly #calls = new Set<TimedCall>();
-  /** By owner: the call that has used up its time. */
+  /** Has, for each owner, the call that has used up its time. */
   readonly #hanging = new Map<string, TimedCall>();
-  /** By owner: the real time that its last timeouts in a row have taken. */
+  /** Has, for each owner, the real time that its last timeouts in a row have taken. */
   readonly #timedOutMs = new Map<string, number>();
   readonly #timeouts = new WeakMap<AbortSignal, number>();
   readonly #current = new AsyncLocalStorage<TimedCall>();
@@ -87,17 +87,8 @@ export class RunningCalls {
   };
 
   async track<Result>(owner: string, signal: AbortSignal | undefined, act: () => Result): Promise<Awaited<Result>> {
-    const startedMs = this.#clock.elapsedMs();
-    const call: TimedCall = {
-      owner,
-      signal,
-      startedMs,
-      waits: 0,
-      waitedMs: 0,
-      quietPauses: 0,
-      quietMs: 0,
-      overrun: null,
-    };
+    const unwaited = { waits: 0, waitedMs: 0, quietPauses: 0, quietMs: 0, overrun: null };
+    const call: TimedCall = { owner, signal, startedMs: this.#clock.elapsedMs(), ...unwaited };
     this.#calls.add(call);
     try {
       return await this.#current.run(call, act);

@@ -59,7 +59,8 @@ class World {
       this.#disturb();
       this.#scheduler.checkAll();
     }
-    const { held, credits, out, stored, storedBytes, counts } = this.#scheduler;
+    const { held, credits, out, stored, storedBytes } = this.#scheduler.totals;
+    const { counts } = this.#scheduler;
     const dropped = this.#runs.flat().length + this.#commits.length;
     this.#check(held === dropped && this.#index.size === 0, 'something is left');
     if (dropped === 0)

@@ -17,9 +17,9 @@ interface BatchWaitOptions {
 
 export class BatchWait {
   readonly #options: BatchWaitOptions;
-  /** Of the batch that waited last. */
+  /** The oldest event of the latest batch that had to wait. */
   #oldest: PendingEvent | null = null;
-  /** The stops and drains that are in progress. */
+  /** Counts the stops and drains that are in progress. */
   #suspensions = 0;
   /** `scheduler.requestsJoined` when no request was queued. It saves a search for each event. */
   #requestsSeen = 0;
@@ -55,18 +55,18 @@ export class BatchWait {
     };
   }
 
-  /** Events that are out make room when they are committed. */
+  /** Whether more events can join the batch. Running events make room when they are committed. */
   get #canGrow(): boolean {
     const { scheduler, batchMax, hasRoom } = this.#options;
-    return scheduler.counts.queued < batchMax && (scheduler.out > 0 || hasRoom());
+    return scheduler.counts.queued < batchMax && (scheduler.totals.out > 0 || hasRoom());
   }
 
   #hasRequest(): boolean {
     const { scheduler } = this.#options;
     if (this.#requestsSeen === scheduler.requestsJoined) return false;
-    if (scheduler.hasQueuedRequest()) return true;
-    // One that is out may come back unstarted.
-    if (scheduler.out === 0) this.#requestsSeen = scheduler.requestsJoined;
+    if (scheduler.unfinished.hasQueuedRequest()) return true;
+    // A request that the runner has may return to the queue, so we look again until the runner is idle.
+    if (scheduler.totals.out === 0) this.#requestsSeen = scheduler.requestsJoined;
     return false;
   }
 }

@@ -210,11 +210,15 @@ for (const { status, number } of Object.values(ROWS)) {
 }
 type ByStatus = Tally & Readonly<Record<Status, number>>;
 
+/** The sums that other parts of a pipeline may read. */
+export type Totals = Readonly<Omit<StatusCounts, 'events' | 'withCredit' | 'onViolation' | 'move' | 'store'>>;
+
 /** Changes statuses, and counts the events in each. `new` is the negative of all that have ever arrived. */
 export class StatusCounts {
   readonly events = new Tally() as ByStatus;
-  /** Of those, the ones that hold a credit. */
+  /** Counts only the events that hold a credit. */
   readonly withCredit = new Tally() as ByStatus;
+  /** Counts the events that are in the index. */
   stored = 0;
   storedBytes = 0;
   /** Called before `move` throws. Some callers take any error for the end of the pipeline, and would hide this one. */
@@ -244,15 +248,35 @@ export class StatusCounts {
     this.#countStored(event, 1);
   }
 
-  /** Events whose offsets are not committed. */
+  /** Counts the events whose offsets are not committed. */
   get credits(): number {
     return 0 - this.withCredit.new - this.withCredit.done;
   }
 
-  /** Events, and timers in the queues of their keys, that are not finished. */
+  /** Counts the events, and the timers in the queues of their keys, that are not finished. */
   get held(): number {
     const { events } = this;
     return 0 - events.new - events.done - events.armed - events.overdue;
+  }
+
+  /** Counts the credits of parked, blocked and delayed events. */
+  get creditsAside(): number {
+    return this.withCredit.parked + this.withCredit.blocked + this.withCredit.delayed;
+  }
+
+  /** Counts the events that keep their keys busy: those that run, and those whose results will be discarded. */
+  get active(): number {
+    return this.events.running + this.events.stale + this.events.revoked;
+  }
+
+  /** Counts the events that the runner or the committer has. */
+  get out(): number {
+    return this.active + this.events.committing;
+  }
+
+  /** Counts the stored events that are due. Their offsets are committed, but they are still part of the backlog. */
+  get storedDue(): number {
+    return this.stored - (this.events.delayed - this.withCredit.delayed);
   }
 
   #violation(seen: { readonly from: Status; readonly input: Input }): InvariantViolation {

@@ -30,12 +30,13 @@ import type { Fairness } from './fair/ranks.ts';
 import { AttemptLimiter, type HandlingLimits, NO_LIMITS } from './handling-limits.ts';
 import { IndexPlan, type IndexPolicy, LONG_WAIT_MS } from './index-plan.ts';
 import { type KeyQueue, KeyQueues, queueOf } from './key-queue.ts';
-import { PendingEvent, type Status, StatusCounts } from './pending-event.ts';
+import { ParkedEvents, type ParkedSelection, type Poison } from './parked-events.ts';
+import { PendingEvent, type Status, StatusCounts, type Totals } from './pending-event.ts';
 import type { Retry } from './poison.ts';
 import { checkScheduler } from './scheduler-invariants.ts';
 import type { LimiterMember } from './shared-limiter.ts';
 import { type KeyAddress, PendingTimer, Timers } from './timers.ts';
-import { pendingOfKey, type UnfinishedEvent, type UnfinishedSelection, unfinishedIn } from './unfinished.ts';
+import { UnfinishedEvents } from './unfinished.ts';
 import { kindOfStored, WORK_KINDS } from './work-kinds.ts';
 
 /** While more queues than this are ready, delayed events that are due wait in the due queue, where they are smaller. */
@@ -44,8 +45,6 @@ const READY_MAX = 4096;
 const READY_TIMERS_MAX = 256;
 /** Timers and events from the index hold no credits. While this many of their results wait for a commit, nothing starts. */
 const COMMITTING_MAX = 4096;
-/** How many of a parked key's events in the backlog are counted. */
-const COUNTED_MAX = 10_000;
 /** The part of `storedBytesMax` that events may fill while nothing succeeds. */
 const OUTAGE_BYTES_SHARE = 0.25;
 /** A larger step between the two clocks means that the wall clock was set. */
@@ -54,9 +53,9 @@ const CLOCK_STEP_MS = 100;
 export interface SchedulerSettings {
   readonly topic: string;
   readonly limits: HandlingLimits;
-  /** The named limiter that its calls count against. */
+  /** The named limiter that the handler's calls count against. */
   readonly shared: LimiterMember | null;
-  /** `partition`: all events of a partition are one queue. */
+  /** With `partition`, all events of a partition share one queue. */
   readonly by: 'key' | 'partition';
   /** With so many delayed events outside the index, further ones are stored even if they are due soon. */
   readonly setAsideMax: number;
@@ -64,10 +63,10 @@ export interface SchedulerSettings {
   readonly hasTimes: boolean;
   /** Whether timers fire. */
   readonly hasTimers: boolean;
-  /** See `HandlerRunner.startOn`. */
+  /** The type of the events that start a run: see `HandlerRunner.startOn`. */
   readonly startOn?: string | undefined;
   readonly index: IndexPolicy;
-  /** Null: first come, first served. It needs `backlog`. */
+  /** Orders the ready queues by tenant and priority, and needs `backlog`. If null, they start first come, first served. */
   readonly fairness: Fairness | null;
   readonly backlog: Backlog | null;
   /** With more bytes of stored events in memory, those in the backlog stay there. */
@@ -88,29 +87,8 @@ const DEFAULTS: SchedulerSettings = Object.freeze({
   storedBytesMax: Infinity,
 });
 
-/** For the backlog that a handler with such settings has left. */
+/** Orders the backlog that an earlier handler with tenants or priorities has left, if the current one has neither. */
 const BY_AGE: Fairness = { perTenant: null, priorities: false, runMax: 16, warn: () => {} };
-
-/** What a parked event blocks, and its dead letter in case it is given up. */
-export interface Poison {
-  readonly scope: 'key' | 'partition';
-  readonly letter: DeadLetter;
-}
-
-/** A poison event that blocks others. */
-export interface ParkedKey extends Poison {
-  readonly key: string | null;
-  readonly partition: number;
-  /** The number of waiting events with this key, including the poison event. */
-  readonly waiting: number;
-}
-
-/** Selects the poison events that match all given fields. With no fields, it selects all of them. */
-export interface ParkedSelection {
-  /** Null matches events without a key. */
-  readonly key?: string | null;
-  readonly partition?: number;
-}
 
 /** An event as it was when `dropKeys` dropped it. Its offset and its record in the index are still to be committed. */
 export type DroppedEvent = Pick<PendingEvent, 'delivery' | 'partition' | 'stored' | 'hasCredit'>;
@@ -119,12 +97,12 @@ export class Scheduler {
   /** How far the clock was set back, during downtime, since the event was stored. */
   gapOf = (_stored: StoredEvent): number => 0;
   readonly index = new IndexPlan();
-  readonly timers: Timers;
+  readonly parked = new ParkedEvents();
   /** Events that these cover are cancelled when they arrive. */
   readonly marks = new CancelMarks();
   /** Cancelled events that are not finished. */
   readonly cancelled = new Set<PendingEvent>();
-  /** Nothing starts, except the timers of `letTimerPass`. */
+  /** While this is true, nothing starts except the timers of `letTimerPass`. */
   areStartsBlocked = false;
   /** How many requests have joined their key's queue since the start. */
   requestsJoined = 0;
@@ -136,14 +114,15 @@ export class Scheduler {
   readonly #queues = new KeyQueues();
   /** Queues that may start, first come, first served. */
   readonly #ready = new Fifo<KeyQueue>();
-  /** Queues whose timers go first. Those that were ready before stay in that list too. */
+  /** Queues whose timers go first. A queue that was in `#ready` before stays there too. */
   readonly #passing = new Set<KeyQueue>();
   readonly #due = new DueQueue<PendingEvent>();
-  /** In the order in which they were parked. */
-  readonly #parked = new Map<PendingEvent, Poison>();
-  /** By stopped partition: how many parked events stop it, and the queues that wait for them. */
-  readonly #stopped = new Map<number, { poisons: number; readonly queues: Set<KeyQueue> }>();
-  /** By partition that is about to move: what ends the holds of its queues. */
+  /** Counts the events in each status. */
+  readonly counts: Readonly<Record<Exclude<Status, 'new' | 'done'>, number>> = this.#counts.events;
+  readonly totals: Totals = this.#counts;
+  readonly timers = new Timers(this.#counts, this.#due);
+  readonly unfinished = new UnfinishedEvents(this.#counts, this.#queues, this.#due);
+  /** Has, for each partition that is about to move, the functions that end the holds of its queues. */
   readonly #leaving = new Map<number, (() => void)[]>();
   #fair: FairQueues | null = null;
   #settings = DEFAULTS;
@@ -156,69 +135,15 @@ export class Scheduler {
   /** @param onViolation  see `StatusCounts` */
   constructor(settings: Partial<SchedulerSettings> = {}, onViolation?: (violation: InvariantViolation) => void) {
     if (onViolation !== undefined) this.#counts.onViolation = onViolation;
-    this.timers = new Timers(this.#counts, this.#due);
     this.configure(settings);
   }
 
-  /** The number of events in each status. */
-  get counts(): Readonly<Record<Exclude<Status, 'new' | 'done'>, number>> {
-    return this.#counts.events;
-  }
-
-  /** Events, and timers in the queues of their keys, that are not finished. */
-  get held(): number {
-    return this.#counts.held;
-  }
-
-  /** Events whose offsets are not committed. */
-  get credits(): number {
-    return this.#counts.credits;
-  }
-
-  /** How many of `credits` are parked, blocked or delayed. */
-  get creditsAside(): number {
-    const { parked, blocked, delayed } = this.#counts.withCredit;
-    return parked + blocked + delayed;
-  }
-
-  /** How many of the other `credits` match. It looks at every queue. */
-  countCredits(matches: (delivery: Delivery) => boolean): number {
-    const counts = (event: PendingEvent): boolean =>
-      event.hasCredit && event.status !== 'parked' && event.status !== 'blocked' && matches(event.delivery);
-    return this.#queues.all().reduce((sum, queue) => sum + queue.events().filter(counts).length, 0);
-  }
-
-  /** Whether a request waits for its start. It looks at every queue. */
-  hasQueuedRequest(): boolean {
-    const matches = (event: PendingEvent): boolean => event.status === 'queued' && event.delivery.replyId !== undefined;
-    return this.#queues.all().some((queue) => queue.events().some(matches));
-  }
-
-  /** Events that the runner or the committer has. */
-  get out(): number {
-    return this.#active + this.counts.committing;
-  }
-
-  /** Events in the index, and their size. */
-  get stored(): number {
-    return this.#counts.stored;
-  }
-
-  get storedBytes(): number {
-    return this.#counts.storedBytes;
-  }
-
-  /** Stored events that are due. Their offsets are committed, but they are still part of the backlog. */
-  get storedDue(): number {
-    return this.stored - (this.counts.delayed - this.#counts.withCredit.delayed);
-  }
-
-  /** Queues that wait for nothing but a slot, or for the common limits. */
+  /** Counts the queues that wait for nothing but a slot, or for the common limits. */
   get ready(): number {
     return this.#fair?.ready ?? this.#ready.size;
   }
 
-  /** Timers of `letTimerPass` that have not started. */
+  /** Counts the timers of `letTimerPass` that have not started. */
   get passing(): number {
     return this.#passing.size;
   }
@@ -228,7 +153,7 @@ export class Scheduler {
     return (this.#fair === null ? this.#ready.size : this.#fair.waiting + this.index.wanted) >= READY_MAX;
   }
 
-  /** Null while ready queues start first come, first served. */
+  /** Orders the ready queues by tenant and priority. It is null while they start first come, first served. */
   get fair(): FairQueues | null {
     return this.#fair;
   }
@@ -237,25 +162,12 @@ export class Scheduler {
     return this.#settings.shared;
   }
 
-  get parkedKeys(): readonly ParkedKey[] {
-    return Array.from(this.#parked, ([event, poison]) => {
-      const { key, length } = queueOf(event);
-      const stored = key === null ? 0 : (this.#settings.backlog?.countOf(key, COUNTED_MAX) ?? 0);
-      return { ...poison, key, partition: event.partition, waiting: length + stored };
-    });
-  }
-
-  /** Partitions that a poison event has stopped, ascending. */
-  get stoppedPartitions(): readonly number[] {
-    return [...this.#stopped.keys()].sort((a, b) => a - b);
-  }
-
   /** Whether delayed events are due and wait for room in the ready list. New deliveries would overtake them. */
   isOverdue(wallMs: number): boolean {
     return this.#isDueHeldUp && (this.#due.first?.dueMs ?? Infinity) <= wallMs;
   }
 
-  /** Events that wait for their `notbefore` or a backoff, without those that are due and wait for room in the ready list. */
+  /** Counts the events that wait for their `notbefore` or a backoff, without those that are due and wait for room in the ready list. */
   delayedAfter(wallMs: number): number {
     if (!this.isOverdue(wallMs)) return this.counts.delayed + this.counts.retrying;
     return this.#due.items.filter(
@@ -273,53 +185,18 @@ export class Scheduler {
     return waitMs === Infinity ? null : Math.max(0, waitMs);
   }
 
-  /** How long the oldest event that is due has been here; null if no event is due. Visits every queue. */
-  oldestMs(elapsedMs: number): number | null {
-    let sinceMs = Infinity;
-    for (let queue = this.#queues.newest; queue !== null; queue = queue.older) {
-      sinceMs = Math.min(sinceMs, queue.first?.joinedMs ?? Infinity);
-    }
-    return sinceMs === Infinity ? null : Math.max(0, elapsedMs - sinceMs);
-  }
-
-  /** Of the events and timers that are due and have not started, the one that has been here longest. Visits every queue. */
-  firstWaiting(): PendingEvent | null {
-    let first: PendingEvent | null = null;
-    for (let queue = this.#queues.newest; queue !== null; queue = queue.older) {
-      const next = queue.cursor?.status === 'retrying' ? queue.cursor.next : queue.cursor;
-      if (next !== null && next.joinedMs <= (first?.joinedMs ?? Infinity)) first = next;
-    }
-    return first;
-  }
-
-  /** The earliest events of a kind. Visits every queue, or everything that waits for a time. */
-  unfinished(selection: UnfinishedSelection, now: Instant): readonly UnfinishedEvent[] {
-    return unfinishedIn({ queues: this.#queues, due: this.#due.items }, selection, now);
-  }
-
-  /** A key's first unfinished events: those in its queue, then delayed ones. */
-  pendingOf(key: string, limit: number): readonly PendingEvent[] {
-    const queues = this.#settings.by === 'key' ? [this.#queues.find(key)] : this.#queues.all();
-    return pendingOfKey({ queues, due: this.#due.items }, key, limit);
-  }
-
-  /** The first events in a key's own queue. Unlike `pendingOf`, it visits nothing else. */
-  queuedOf(key: string, limit: number): readonly PendingEvent[] {
-    const events: PendingEvent[] = [];
-    for (let at = this.#queues.find(key)?.first ?? null; at !== null && events.length < limit; at = at.next)
-      events.push(at);
-    return events;
-  }
-
   /**
    * Applies the settings of a new handler. Nothing may be running. Retries keep their time and their attempt; parked events start
    * again, because the new handler may cope with them.
    */
   configure(settings: Partial<SchedulerSettings>): void {
-    invariant(this.out === this.#expired.length, 'E38: nothing is out when the handler changes', { out: this.out });
+    invariant(this.#counts.out === this.#expired.length, 'E38: nothing is out when the handler changes', {
+      out: this.#counts.out,
+    });
     const { by } = this.#settings;
     this.#settings = { ...DEFAULTS, ...settings };
     this.#limiter = new AttemptLimiter(this.#settings.limits);
+    this.unfinished.by = this.#settings.by;
     this.index.policy = this.#settings.index;
     this.unpark({});
     this.#endThrottling();
@@ -352,7 +229,7 @@ export class Scheduler {
     if (fairness !== null || this.#fair !== null) this.#useOrder(fairness ?? (backlog?.bytes ? BY_AGE : null));
   }
 
-  /** Call it when partitions have arrived, or the store was loaded or swept. */
+  /** Looks for stored events that wait. Call it when partitions have arrived, or the store was loaded or swept. */
   findBacklog(): void {
     if (!this.#settings.backlog?.bytes) return this.#fair?.restart();
     if (this.#fair === null) return this.#useOrder(BY_AGE);
@@ -413,7 +290,8 @@ export class Scheduler {
     while (!this.#isDueHeldUp) {
       const event = this.#due.takeDue(now.wallMs);
       if (event === undefined) break;
-      if (event.status === 'delayed') this.#joinDelayed(event, now);
+      if (event.status === 'delayed' && event.delivery.schemaFault !== undefined) this.#expire(event, now);
+      else if (event.status === 'delayed') this.#join(event, now);
       else if (event.status === 'armed' && event instanceof PendingTimer) this.timers.onDue(event);
       else this.#resume(event);
     }
@@ -428,7 +306,7 @@ export class Scheduler {
       while (this.timers.hasReleased && this.#hasRoomForTimer && this.#admitTimer(now));
       const queue = this.#fair === null ? this.#ready.peek() : this.#fair.peek(now);
       if (queue === 'again') continue;
-      if (queue === undefined || this.#limiter.room(this.#active, now.elapsedMs) <= 0) return null;
+      if (queue === undefined || this.#limiter.room(this.#counts.active, now.elapsedMs) <= 0) return null;
       if (this.#mayStart(queue, now))
         return this.#sharedFor(queue.cursor)?.room(now.elapsedMs) === 0 ? null : queue.cursor;
       this.#ready.shift();
@@ -445,7 +323,7 @@ export class Scheduler {
     const { key } = address;
     this.wake(now);
     // Delayed events that are due may still be in the due queue.
-    if (this.isOverdue(now.wallMs) && this.pendingOf(key, 1)[0]?.status === 'delayed') return false;
+    if (this.isOverdue(now.wallMs) && this.unfinished.pendingOf(key, 1)[0]?.status === 'delayed') return false;
     const known = this.#queues.find(key);
     if (known !== undefined) return this.#letPass(known);
     const timer = this.timers.takeEarly(address, dueMs);
@@ -455,7 +333,7 @@ export class Scheduler {
     return true;
   }
 
-  /** The same for a key whose timer has moved to the backlog. It reads the store. */
+  /** Works like `letTimerPass`, for a key whose timer has moved to the backlog. It reads the store. */
   letStoredTimerPass(key: string, now: Instant): boolean {
     const known = this.#queues.find(key);
     if (known !== undefined) return known.first?.stored != null && this.#letPass(known);
@@ -473,7 +351,7 @@ export class Scheduler {
 
   #peekPassing(now: Instant): PendingEvent | null {
     const { elapsedMs } = now;
-    if (this.#limiter.room(this.#active, elapsedMs) <= 0 || this.shared?.room(elapsedMs) === 0) return null;
+    if (this.#limiter.room(this.#counts.active, elapsedMs) <= 0 || this.shared?.room(elapsedMs) === 0) return null;
     for (const queue of this.#passing) {
       if (!beginsWithTimer(queue) || !this.#mayStart(queue, now)) {
         this.#passing.delete(queue);
@@ -540,17 +418,6 @@ export class Scheduler {
     if (this.timers.takeOutcome(outcome) !== null) this.#joinTimer(outcome, now);
   }
 
-  /** Whether the first event of some key matches, and is ready, running or being committed. Visits every queue. */
-  hasActive(matches: (delivery: Delivery) => boolean): boolean {
-    for (let queue = this.#queues.newest; queue !== null; queue = queue.older) {
-      const { first } = queue;
-      if (first === null || !first.kind.isPublished) continue;
-      if (first.status !== 'queued' && !first.isInProgress) continue;
-      if (matches(first.delivery)) return true;
-    }
-    return false;
-  }
-
   /** The event is committed, or it is another member's now. */
   finish(event: PendingEvent): void {
     const queue = this.#comeBack(event, 'finish');
@@ -585,7 +452,7 @@ export class Scheduler {
   /** Slots are idle, because waiting events hold all the credits. Moves some of them to the index. */
   relieve(elapsedMs: number, meanMs: number): void {
     this.index.relieve(elapsedMs, { meanMs });
-    if (this.storedBytes < this.#settings.storedBytesMax * OUTAGE_BYTES_SHARE)
+    if (this.#counts.storedBytes < this.#settings.storedBytesMax * OUTAGE_BYTES_SHARE)
       this.index.relieveOutage(this.#queues, elapsedMs);
   }
 
@@ -610,14 +477,9 @@ export class Scheduler {
     return this.#hold(queueOf(event));
   }
 
-  /** The same for a key that may have no event. */
+  /** Works like `hold`, for a key that may have no event. */
   holdKey(key: string, elapsedMs: number): () => void {
     return this.#hold(this.#queues.open(key, elapsedMs));
-  }
-
-  /** Whether the key has unfinished events in memory, or is held. */
-  hasQueue(key: string): boolean {
-    return this.#queues.find(key) !== undefined;
   }
 
   #hold(queue: KeyQueue): () => void {
@@ -633,18 +495,13 @@ export class Scheduler {
     // Events of one key can fail together, in a batch. Only the first is parked.
     if (event.isDiscarded || queueOf(event).cursor?.status === 'parked') return this.putBack(event);
     const queue = this.#requeue(event, 'park');
-    this.#parked.set(event, poison);
-    if (poison.scope === 'partition') {
-      const stopped = this.#stopped.get(event.partition) ?? { poisons: 0, queues: new Set() };
-      stopped.poisons += 1;
-      this.#stopped.set(event.partition, stopped);
-    }
+    this.parked.add(event, poison);
     this.#reschedule(queue);
   }
 
   /** Poison events start again with their first attempt, and the events behind them follow. @returns how many */
   unpark(selection: ParkedSelection): number {
-    const selected = this.#selectParked(selection);
+    const selected = this.parked.select(selection);
     for (const { event } of selected) {
       event.attempt = 1;
       event.failure = null;
@@ -658,7 +515,7 @@ export class Scheduler {
     selection: ParkedSelection,
     matches = (_letter: DeadLetter) => true,
   ): readonly { readonly event: PendingEvent; readonly letter: DeadLetter }[] {
-    return this.#selectParked(selection).filter(({ event, letter }) => {
+    return this.parked.select(selection).filter(({ event, letter }) => {
       const queue = queueOf(event);
       if (!matches(letter) || queue.active > 0 || queue.cursor !== event) return false;
       queue.active = 1;
@@ -679,10 +536,8 @@ export class Scheduler {
     running: 'discard' | 'finish',
     now: Instant,
   ): readonly PendingEvent[] {
-    const delayed = this.#due.items.filter(({ status }) => status === 'delayed');
-    const held = [...this.#queues.all().flatMap((queue) => queue.events()), ...delayed];
     const stopped: PendingEvent[] = [];
-    for (const event of held) {
+    for (const event of this.unfinished.all()) {
       const isMatch = event.kind.isCancellable && !event.isCancelled && matches(event);
       event.shrink();
       if (!isMatch) continue;
@@ -741,22 +596,13 @@ export class Scheduler {
     return this.#leaving.has(partition);
   }
 
-  /** Visits every queue. */
-  eventsIn(partition: number, status: 'running' | 'stale' | 'committing'): readonly PendingEvent[] {
-    const found: PendingEvent[] = [];
-    for (const { first, cursor } of this.counts[status] === 0 ? [] : this.#queues.all())
-      for (let at = first; at !== null && at !== cursor; at = at.next)
-        if (at.partition === partition && at.status === status) found.push(at);
-    return found;
-  }
-
   /** Drops the events of a partition that was taken away or assigned again. Those that are out are finished when they come back. */
   dropPartition(partition: number): void {
     const isWaiting = (event: PendingEvent): boolean => event.partition === partition && !event.isInProgress;
     this.timers.dropPartition(partition);
     this.#fair?.restart();
     for (const event of this.cancelled) if (isWaiting(event)) this.cancelled.delete(event);
-    for (const { event } of this.#selectParked({ partition })) this.#unpark(event);
+    for (const { event } of this.parked.select({ partition })) this.#unpark(event);
     for (const event of this.#due.items.filter(isWaiting)) {
       this.#due.remove(event);
       if (event.status === 'delayed') this.#counts.move(event, 'drop');
@@ -775,9 +621,7 @@ export class Scheduler {
    * @returns what it has dropped, and whether others have to come back from the runner or the committer first
    */
   dropKeys(keys: KeyMatcher): { readonly dropped: readonly DroppedEvent[]; readonly isBusy: boolean } {
-    const queued = this.#queues.all().flatMap((queue) => queue.events());
-    const delayed = this.#due.items.filter(({ status }) => status === 'delayed');
-    const theirs = [...queued, ...delayed].filter((event) => {
+    const theirs = this.unfinished.all().filter((event) => {
       const { key } = event.delivery;
       event.shrink();
       return event.status !== 'revoked' && keys.has(key);
@@ -807,18 +651,13 @@ export class Scheduler {
     return { dropped, isBusy: events.size < theirs.length };
   }
 
-  /** For tests: see scheduler-invariants.ts. @returns how many events it has visited */
+  /** Checks the whole state, in tests: see scheduler-invariants.ts. @returns how many events it has visited */
   checkAll(): number {
     const ready = new Set(this.#ready.items());
     const isListed = (queue: KeyQueue): boolean =>
       this.#passing.has(queue) || (this.#fair === null ? ready.has(queue) : queue.isReady);
     const due = this.#due.items;
-    return checkScheduler({ counts: this.#counts, queues: this.#queues, due, parked: this.#parked, isListed });
-  }
-
-  get #active(): number {
-    const { running, stale, revoked } = this.counts;
-    return running + stale + revoked;
+    return checkScheduler({ counts: this.#counts, queues: this.#queues, due, parked: this.parked.poisons, isListed });
   }
 
   get #isDueHeldUp(): boolean {
@@ -842,10 +681,10 @@ export class Scheduler {
         load: (queue, events, now) => this.#load(queue, events, now),
         unload: (queue, events) => this.#unload(queue, new Set(events)),
         store: (queue) => this.index.want(queue),
-        isStopped: (partition) => this.#stopped.has(partition) || this.isLeaving(partition),
+        isStopped: (partition) => this.parked.stopped.has(partition) || this.isLeaving(partition),
         willDrop: (delivery, { wallMs }) =>
           isExpired(timesOf(delivery.event), wallMs) || (this.marks.size > 0 && this.marks.cover(delivery)),
-        isFull: () => this.storedBytes >= storedBytesMax,
+        isFull: () => this.#counts.storedBytes >= storedBytesMax,
       });
     const queues = this.#queues.all();
     for (const event of queues.flatMap((queue) => queue.events()).sort((a, b) => a.sequence - b.sequence)) {
@@ -902,7 +741,7 @@ export class Scheduler {
     for (const outcome of outcomes) if (outcome.dueMs > wallMs) this.#due.add(Math.floor(wallMs), outcome);
   }
 
-  /** The index has its backoff by a clock that was set back since, and the next start would wait for that date. */
+  /** Stores a retry's time again after the clock was set back. Otherwise a restart would wait for the old date. */
   #storeAgain(event: PendingEvent): void {
     if (event.stored === null) return;
     // The index takes only a time that is later than the one that it has.
@@ -925,12 +764,7 @@ export class Scheduler {
     else this.#expire(pending, now);
   }
 
-  #joinDelayed(event: PendingEvent, now: Instant): void {
-    if (event.delivery.schemaFault !== undefined) this.#expire(event, now);
-    else this.#join(event, now);
-  }
-
-  /** The event or timer that waited in its key's queue when it was stored. */
+  /** Recreates an event or timer that waited in its key's queue when it was stored. */
   #revive({ text }: StoredEvent, partition: number): PendingEvent {
     const delivery = deliveryIn(text ?? '');
     const kind = kindOfStored(delivery);
@@ -1024,7 +858,7 @@ export class Scheduler {
     }
   }
 
-  /** Its key does not wait for it, so it gets a queue of its own. */
+  /** Ends an event without a call. Its key does not wait for it, so it gets a queue of its own. */
   #expire(event: PendingEvent, now: Instant): void {
     const queue = this.#queues.open(null, now.elapsedMs);
     if (event.status !== 'queued') this.#counts.move(event, 'join');
@@ -1067,7 +901,7 @@ export class Scheduler {
     return event.expiresAtMs !== null && event.expiresAtMs <= wallMs && this.#settings.hasTimes;
   }
 
-  /** A queue may have changed since it became ready. */
+  /** Whether the queue's next event may start. The queue may have changed since it became ready. */
   #mayStart(queue: KeyQueue, now: Instant): boolean {
     if (queue.active > 0 || queue.holds > 0) return false;
     let next = queue.cursor;
@@ -1077,7 +911,7 @@ export class Scheduler {
       // The key's next event has another rank.
       if (this.#fair !== null) return false;
     }
-    if (next?.status !== 'queued' || this.#isStopped(next)) return false;
+    if (next?.status !== 'queued' || this.parked.stops(next)) return false;
     if (this.#leaving.size > 0) this.#leaving.get(next.partition)?.push(this.hold(next));
     if (queue.holds > 0) return false;
     if (this.#limiter.roomOf(queue.key, now.elapsedMs) > 0) return true;
@@ -1094,10 +928,6 @@ export class Scheduler {
     return this.#passing.size > 0 && this.#passing.has(queue);
   }
 
-  #isStopped({ partition, kind }: PendingEvent): boolean {
-    return this.#stopped.size > 0 && !kind.overtakes && this.#stopped.has(partition);
-  }
-
   /** Starts the event that `peek` has found, and those after it, which it adds to `taken`: at most `max` in all. */
   #start(first: PendingEvent, max: number, now: Instant, taken: PendingEvent[]): void {
     const queue = queueOf(first);
@@ -1110,7 +940,7 @@ export class Scheduler {
       const limiter = this.#limiter;
       const room = Math.min(
         max,
-        limiter.room(this.#active, elapsedMs),
+        limiter.room(this.#counts.active, elapsedMs),
         limiter.roomOf(queue.key, elapsedMs),
         this.shared?.room(elapsedMs) ?? max,
       );
@@ -1134,7 +964,7 @@ export class Scheduler {
     this.#sharedFor(first)?.onStarted(count, elapsedMs);
   }
 
-  /** Its key waits until it has come back. */
+  /** Marks an event's result as unwanted. Its key waits until the runner or the committer has returned the event. */
   #discard(event: PendingEvent, input: 'invalidate' | 'drop'): void {
     if (event.status === 'committing') queueOf(event).active += 1;
     this.#counts.move(event, input);
@@ -1167,21 +997,11 @@ export class Scheduler {
     this.#reschedule(queue);
   }
 
-  #selectParked({ key, partition }: ParkedSelection): { readonly event: PendingEvent; readonly letter: DeadLetter }[] {
-    return Array.from(this.#parked, ([event, { letter }]) => ({ event, letter })).filter(
-      ({ event }) =>
-        (key === undefined || queueOf(event).key === key) && (partition ?? event.partition) === event.partition,
-    );
-  }
-
   #unpark(event: PendingEvent): void {
-    const stopped = this.#parked.get(event)?.scope === 'partition' ? this.#stopped.get(event.partition) : undefined;
-    this.#parked.delete(event);
+    const freed = this.parked.remove(event);
     this.#counts.move(event, 'unpark');
-    if (stopped !== undefined) stopped.poisons -= 1;
-    if (stopped?.poisons === 0) this.#stopped.delete(event.partition);
-    if (stopped?.poisons === 0) this.#fair?.restart();
-    for (const queue of [queueOf(event), ...(stopped?.poisons === 0 ? stopped.queues : [])]) {
+    if (freed !== null) this.#fair?.restart();
+    for (const queue of [queueOf(event), ...(freed ?? [])]) {
       this.#unblock(queue);
       this.#reschedule(queue);
     }
@@ -1189,7 +1009,7 @@ export class Scheduler {
 
   #block(queue: KeyQueue, next: PendingEvent): void {
     queue.isBlocked = true;
-    this.#stopped.get(next.partition)?.queues.add(queue);
+    this.parked.stopped.get(next.partition)?.queues.add(queue);
     for (const event of queue.events()) if (event.status === 'queued') this.#counts.move(event, 'block');
     this.index.want(queue);
   }
@@ -1202,14 +1022,14 @@ export class Scheduler {
   #letOvertake(queue: KeyQueue): void {
     const { first } = queue;
     if (first === null || first !== queue.cursor || queue.active > 0) return;
-    const isStuck = first.status === 'parked' || first.status === 'retrying' || this.#isStopped(first);
+    const isStuck = first.status === 'parked' || first.status === 'retrying' || this.parked.stops(first);
     const isNext = first.kind.overtakes || (isStuck && queue.promoteOvertaker());
     if (isNext && queue.isBlocked) this.#unblock(queue);
   }
 
   /** Makes a queue ready, blocks it or forgets it, as its next event says. Every change of a queue ends here. */
   #reschedule(queue: KeyQueue): void {
-    this.shared?.setRunning(this.#active);
+    this.shared?.setRunning(this.#counts.active);
     if (queue.mayHaveOvertaker) this.#letOvertake(queue);
     const { cursor: next } = queue;
     if (queue.isStoreDeferred) this.index.want(queue);
@@ -1220,7 +1040,7 @@ export class Scheduler {
       return this.#fair?.onClosed(queue);
     }
     if (queue.isBlocked || this.#isPassing(queue)) return;
-    if (next?.status === 'parked' || (next?.status === 'queued' && this.#isStopped(next))) this.#block(queue, next);
+    if (next?.status === 'parked' || (next?.status === 'queued' && this.parked.stops(next))) this.#block(queue, next);
     else if ((next?.status === 'queued' || isAtGap(queue)) && queue.holds === 0 && !queue.isReady) {
       queue.isReady = true;
       (this.#fair ?? this.#ready).push(queue);

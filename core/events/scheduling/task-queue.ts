@@ -32,7 +32,7 @@ type LimitedTask = Pick<ReadyEntry, 'key' | 'limiter'>;
 /** A key that has a slot. */
 interface BusyKey {
   calls: number;
-  /** Since it got the slot. */
+  /** Counts the tasks that the key has started since it got the slot. */
   starts: number;
 }
 
@@ -40,7 +40,7 @@ export class TaskQueue {
   /** After `peek` has found nothing: the elapsed time at which it may, even if no call ends, and what stopped it. */
   nextMs = Infinity;
   heldBy: 'slots' | 'limits' | 'limiter' | 'key' | 'tenant' | null = null;
-  /** Null unless tenants take turns. */
+  /** Orders the tasks by tenant. It is null unless tenants take turns. */
   fair: FairTasks | null;
   #options: TaskQueueOptions;
   readonly #limiter: AttemptLimiter;

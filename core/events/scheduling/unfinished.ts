@@ -1,8 +1,10 @@
-/** Lists the events that run, wait for a retry, or are not due yet, for people who look at a pipeline. */
+/** Searches the events that a scheduler has. It changes no status, and decides nothing. */
 
+import type { Delivery } from '../contracts.ts';
 import type { Instant } from '../envelope/event-times.ts';
+import type { DueQueue } from './due-queue.ts';
 import type { KeyQueue, KeyQueues } from './key-queue.ts';
-import type { PendingEvent } from './pending-event.ts';
+import type { PendingEvent, StatusCounts } from './pending-event.ts';
 
 export const UNFINISHED_KINDS = ['running', 'retrying', 'delayed'] as const;
 export type UnfinishedKind = (typeof UNFINISHED_KINDS)[number];
@@ -17,7 +19,7 @@ export interface UnfinishedEvent {
   readonly type: string;
   readonly key: string | null;
   readonly partition: number;
-  /** Null for a timer, and for a redriven event. */
+  /** The offset is null for a timer, and for a redriven event. */
   readonly offset: number | null;
   /** The number of the current or next attempt, starting at 1. */
   readonly attempt: number;
@@ -27,43 +29,120 @@ export interface UnfinishedEvent {
   readonly failure: string | null;
 }
 
-/** The earliest events of a kind. Of a key's running events, only the first. */
-export function unfinishedIn(
-  { queues, due }: { readonly queues: KeyQueues; readonly due: readonly PendingEvent[] },
-  { kind, limit }: UnfinishedSelection,
-  { wallMs, elapsedMs }: Instant,
-): readonly UnfinishedEvent[] {
-  if (kind !== 'running') {
-    const waiting = due.filter(({ status }) => status === kind);
-    return earliest(waiting, ({ dueMs }) => dueMs, limit).map((event) => describe(event, event.dueMs));
-  }
-  const busy = queues.all().filter(({ active }) => active > 0);
-  return earliest(busy, ({ movedMs }) => movedMs, limit).flatMap((queue) => {
-    const event = runningIn(queue);
-    return event === null ? [] : describe(event, wallMs + queue.movedMs - elapsedMs);
-  });
-}
+export class UnfinishedEvents {
+  /** Whether the scheduler has a queue for each key, or for each partition. */
+  by: 'key' | 'partition' = 'key';
+  readonly #counts: StatusCounts;
+  readonly #queues: KeyQueues;
+  readonly #due: DueQueue<PendingEvent>;
 
-/** The first events of a key in these queues, then its delayed events. */
-export function pendingOfKey(
-  { queues, due }: { readonly queues: readonly (KeyQueue | undefined)[]; readonly due: readonly PendingEvent[] },
-  key: string,
-  limit: number,
-): readonly PendingEvent[] {
-  const field = `"key":${JSON.stringify(key)}`;
-  const isOfKey = (event: PendingEvent): boolean => {
-    // Searching a stored event's text is much cheaper than parsing it.
-    const isOwn = event.stored?.text?.includes(field) !== false && event.delivery.key === key;
-    event.shrink();
-    return isOwn;
-  };
-  const found: PendingEvent[] = [];
-  for (const queue of queues) {
-    for (let at = queue?.first ?? null; at !== null && found.length < limit; at = at.next)
-      if (isOfKey(at)) found.push(at);
+  constructor(counts: StatusCounts, queues: KeyQueues, due: DueQueue<PendingEvent>) {
+    this.#counts = counts;
+    this.#queues = queues;
+    this.#due = due;
   }
-  const delayed = due.filter((event) => event.status === 'delayed' && isOfKey(event));
-  return [...found, ...earliest(delayed, ({ dueMs }) => dueMs, limit - found.length)];
+
+  /** Returns the earliest events of a kind, with at most one running event for each key. Visits all events of that kind. */
+  list({ kind, limit }: UnfinishedSelection, { wallMs, elapsedMs }: Instant): readonly UnfinishedEvent[] {
+    if (kind !== 'running') {
+      const waiting = this.#due.items.filter(({ status }) => status === kind);
+      return earliest(waiting, ({ dueMs }) => dueMs, limit).map((event) => describe(event, event.dueMs));
+    }
+    const busy = this.#queues.all().filter(({ active }) => active > 0);
+    return earliest(busy, ({ movedMs }) => movedMs, limit).flatMap((queue) => {
+      const event = runningIn(queue);
+      return event === null ? [] : describe(event, wallMs + queue.movedMs - elapsedMs);
+    });
+  }
+
+  /** Returns a key's first unfinished events: those in its queue, then delayed ones. */
+  pendingOf(key: string, limit: number): readonly PendingEvent[] {
+    const field = `"key":${JSON.stringify(key)}`;
+    const isOfKey = (event: PendingEvent): boolean => {
+      // Searching a stored event's text is much cheaper than parsing it.
+      const isOwn = event.stored?.text?.includes(field) !== false && event.delivery.key === key;
+      event.shrink();
+      return isOwn;
+    };
+    const found: PendingEvent[] = [];
+    for (const queue of this.by === 'key' ? [this.#queues.find(key)] : this.#queues.all()) {
+      for (let at = queue?.first ?? null; at !== null && found.length < limit; at = at.next)
+        if (isOfKey(at)) found.push(at);
+    }
+    const delayed = this.#due.items.filter((event) => event.status === 'delayed' && isOfKey(event));
+    return [...found, ...earliest(delayed, ({ dueMs }) => dueMs, limit - found.length)];
+  }
+
+  /** Returns the events of all queues, and then the delayed ones. */
+  all(): readonly PendingEvent[] {
+    const delayed = this.#due.items.filter(({ status }) => status === 'delayed');
+    return [...this.#queues.all().flatMap((queue) => queue.events()), ...delayed];
+  }
+
+  /** Returns the first events in a key's own queue. Unlike `pendingOf`, it visits nothing else. */
+  queuedOf(key: string, limit: number): readonly PendingEvent[] {
+    const events: PendingEvent[] = [];
+    for (let at = this.#queues.find(key)?.first ?? null; at !== null && events.length < limit; at = at.next)
+      events.push(at);
+    return events;
+  }
+
+  /** Whether the key has unfinished events in memory, or is held. */
+  hasQueue(key: string): boolean {
+    return this.#queues.find(key) !== undefined;
+  }
+
+  /** Counts the matching events that hold a credit, and are not parked, blocked or delayed. Visits every queue. */
+  countCredits(matches: (delivery: Delivery) => boolean): number {
+    const counts = (event: PendingEvent): boolean =>
+      event.hasCredit && event.status !== 'parked' && event.status !== 'blocked' && matches(event.delivery);
+    return this.#queues.all().reduce((sum, queue) => sum + queue.events().filter(counts).length, 0);
+  }
+
+  /** Whether a request waits for its start. Visits every queue. */
+  hasQueuedRequest(): boolean {
+    const matches = (event: PendingEvent): boolean => event.status === 'queued' && event.delivery.replyId !== undefined;
+    return this.#queues.all().some((queue) => queue.events().some(matches));
+  }
+
+  /** Whether the first event of some key matches, and is ready, running or being committed. Visits every queue. */
+  hasActive(matches: (delivery: Delivery) => boolean): boolean {
+    for (let queue = this.#queues.newest; queue !== null; queue = queue.older) {
+      const { first } = queue;
+      if (first === null || !first.kind.isPublished) continue;
+      if (first.status !== 'queued' && !first.isInProgress) continue;
+      if (matches(first.delivery)) return true;
+    }
+    return false;
+  }
+
+  /** How long the oldest event that is due has been here; null if no event is due. Visits every queue. */
+  oldestMs(elapsedMs: number): number | null {
+    let sinceMs = Infinity;
+    for (let queue = this.#queues.newest; queue !== null; queue = queue.older) {
+      sinceMs = Math.min(sinceMs, queue.first?.joinedMs ?? Infinity);
+    }
+    return sinceMs === Infinity ? null : Math.max(0, elapsedMs - sinceMs);
+  }
+
+  /** Returns the due event or timer that has waited longest for its start. Visits every queue. */
+  firstWaiting(): PendingEvent | null {
+    let first: PendingEvent | null = null;
+    for (let queue = this.#queues.newest; queue !== null; queue = queue.older) {
+      const next = queue.cursor?.status === 'retrying' ? queue.cursor.next : queue.cursor;
+      if (next !== null && next.joinedMs <= (first?.joinedMs ?? Infinity)) first = next;
+    }
+    return first;
+  }
+
+  /** Returns the partition's events that have this status. Visits every queue. */
+  eventsIn(partition: number, status: 'running' | 'stale' | 'committing'): readonly PendingEvent[] {
+    const found: PendingEvent[] = [];
+    for (const { first, cursor } of this.#counts.events[status] === 0 ? [] : this.#queues.all())
+      for (let at = first; at !== null && at !== cursor; at = at.next)
+        if (at.partition === partition && at.status === status) found.push(at);
+    return found;
+  }
 }
 
 /** A million events may be waiting, which is too many to sort. */

@@ -115,7 +115,7 @@ export class StoreCache<Key, Value> implements BudgetedCache {
     budget.join(this);
   }
 
-  /** It does not count as a use. */
+  /** Whether the key is cached. Asking does not count as a use. */
   has(key: Key): boolean {
     return this.#young.has(key) || this.#old.has(key);
   }

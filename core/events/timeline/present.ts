@@ -1,8 +1,8 @@
 /** Describes the unfinished events of a key as timeline entries: what each is doing, and why it waits. */
 
 import type { Delivery } from '../contracts.ts';
+import type { ParkedKey } from '../scheduling/parked-events.ts';
 import type { PendingEvent } from '../scheduling/pending-event.ts';
-import type { ParkedKey } from '../scheduling/scheduler.ts';
 import { FORWARDED_MS_MAX } from '../state/key-homes.ts';
 import { timerIn } from '../state/key-record.ts';
 import { taskOfEvent } from '../tasks/task-record.ts';

@@ -89,7 +89,7 @@ export class KafkaRefusal extends Error {
 export class KafkaCluster {
   /** What precedes every name in Kafka. */
   readonly prefix: string;
-  /** Its name in Kafka. The runtime knows it as `context.topic`. */
+  /** The topic's name in Kafka. The runtime knows it as `context.topic`. */
   readonly topic: string;
   readonly clients: KafkaClients;
   readonly context: StepContext;
@@ -102,7 +102,7 @@ export class KafkaCluster {
   readonly #requests = new Set<(reason: unknown) => void>();
   readonly #brokers: string;
   readonly #closing = new AbortController();
-  /** By transactional id, until something fails. */
+  /** Remembers the coordinator of each transactional id, until something fails. */
   readonly #coordinators = new Map<string, number>();
   /** The calls of `withRetries` that are under way, oldest first. */
   #waits = new Set<Wait>();
@@ -113,7 +113,7 @@ export class KafkaCluster {
   readonly #others: KafkaCluster[] = [];
   #hasStarted = false;
   #brokerCount = INTERNAL_REPLICAS;
-  /** As last seen. */
+  /** The topic's id, as a broker last reported it. */
   topicId = '';
   /** The most that a broker has reported for this topic id. Null before the first response. */
   partitionCount: number | null = null;
@@ -152,7 +152,7 @@ export class KafkaCluster {
     this.#degrade('loss', `${this.topic}/${partition}: ${what}`);
   }
 
-  /** For a loss that can still be prevented. `status` shows each until the process ends. */
+  /** Reports a loss that can still be prevented. `status` shows each until the process ends. */
   reportRisk(detail: string): void {
     if (!this.#health.has(detail)) this.#degrade(detail, detail);
   }
@@ -261,7 +261,7 @@ export class KafkaCluster {
     });
   }
 
-  /** All brokers. */
+  /** Returns the ids of all brokers. */
   async nodes(): Promise<readonly number[]> {
     const { brokers } = await this.#whileOpen(() => this.#link.metadata.renewBrokers());
     return brokers.map(({ nodeId }) => nodeId);
@@ -413,7 +413,7 @@ interface RetryOptions {
 interface Wait {
   readonly what: string;
   readonly sinceMs: number;
-  /** Of the last failure, once the wait is worth reporting. */
+  /** The cause of the last failure, once the wait is worth reporting. */
   cause: string | null;
 }
 

@@ -17,7 +17,7 @@ export const WRITE_TIMEOUT_MS = 25_000;
 export interface ProducerIdentity {
   readonly producerId: bigint;
   readonly producerEpoch: number;
-  /** Of a transactional producer. */
+  /** Only a transactional producer has this id. */
   readonly transactionalId?: string;
 }
 
@@ -44,7 +44,7 @@ export class ProduceRequests {
     this.#compression = compressionsAlgorithms[compression].available ? compression : 'gzip';
   }
 
-  /** One batch at a time for each partition. @returns the offset of its first record */
+  /** Sends one batch at a time for each partition. @returns the offset of its first record */
   send(sender: Sender, leader: number, batch: Pick<Batch, 'partition' | 'records'>): Promise<number> {
     if (this.#gathered.size === 0) setImmediate(() => this.#flush());
     const leaders = this.#gathered.get(sender) ?? new Map<number, Batch[]>();

@@ -6,7 +6,7 @@ import { nextLookMs, refuseIfIdle } from '../replay/plain-awaits.ts';
 import { recordRequests } from '../replay/record.ts';
 import type { Misfit, Replay } from '../replay/replay.ts';
 import { isStartedChild, stopChild } from '../steps/child.ts';
-import { CallStep } from '../steps/send.ts';
+import { PipelineCall } from '../steps/send.ts';
 import { isDeclared } from '../steps/step-error.ts';
 import { endNextWait } from '../steps/waits.ts';
 import type { Stuck } from '../stored/head.ts';
@@ -70,7 +70,8 @@ function closeLosers(turn: Turn, replay: Replay): boolean {
     const { record } = request;
     if (record === undefined || run.isFull) break;
     if (request.hasLost) record.hasLost = true;
-    if (isStartedChild(record)) stopChild(run, record, turn, request instanceof CallStep ? request.undoer : undefined);
+    if (isStartedChild(record))
+      stopChild(run, record, turn, request instanceof PipelineCall ? request.undoer : undefined);
     else stopStep(run, record, record.abortOnCancel ? undefined : running.get(request.id));
     if (record.status !== 'pending') replay.update(request);
   }

@@ -7,7 +7,7 @@ import { skipTo } from '../old-rules/skip-to-undo.ts';
 import type { CachedRun } from '../replay/cache.ts';
 import { isNewer } from '../replay/fit.ts';
 import type { Replay, Request } from '../replay/replay.ts';
-import { CallStep } from '../steps/send.ts';
+import { PipelineCall } from '../steps/send.ts';
 import { Step } from '../steps/step.ts';
 import type { RunHead } from '../stored/head.ts';
 import { byOrder, type StoredStep } from '../stored/records.ts';
@@ -114,7 +114,7 @@ export async function findUndo(cached: CachedRun, record: StoredStep): Promise<S
 
 function stepWithUndo(replay: Replay, record: StoredStep): Step | undefined {
   const request = replay.requests.get(idOf(record));
-  const step = request instanceof CallStep ? request.undoer : request;
+  const step = request instanceof PipelineCall ? request.undoer : request;
   return step instanceof Step && step.options.undo !== undefined ? step : undefined;
 }
 

@@ -28,7 +28,7 @@ import { undoesSteps } from '../stored/phases.ts';
 import type { ChildAddress, ChildStop, StoredStep, TaskData } from '../stored/records.ts';
 import type { Run } from '../stored/run.ts';
 import { addressOfChild, causeIn, childIdOf } from './ids.ts';
-import { type CallError, CallStep, endCall } from './send.ts';
+import { type CallError, endCall, PipelineCall } from './send.ts';
 import type { Step } from './step.ts';
 
 const OPTIONS = ['undo', 'timeoutMs', 'pipeline', 'topic', 'key'];
@@ -67,7 +67,7 @@ function faultInKey({ key }: ChildOptions): string | null {
     : 'needs a string that is not empty for key';
 }
 
-class Child extends CallStep {
+class Child extends PipelineCall {
   readonly #chosenKey: string | undefined;
   readonly #pipeline: string;
 

@@ -54,7 +54,7 @@ export function call(
   event: EventInit,
   options: CallOptions = {},
 ): Promise<never> {
-  const request = new CallStep(replay, name, topic, event, { ...options });
+  const request = new PipelineCall(replay, name, topic, event, { ...options });
   return replay.add(request, request.fault ?? faultInOptions(options, CALL_OPTIONS) ?? faultInCancel(options, event));
 }
 
@@ -110,13 +110,13 @@ class Emit extends Send {
   async begin(run: Run): Promise<void> {
     const emitted = await this.checked();
     for (const request of this.replay.unstarted)
-      if (request instanceof CallStep) request.beforeEmit?.(run, emitted.event);
+      if (request instanceof PipelineCall) request.beforeEmit?.(run, emitted.event);
     run.emit(emitted);
     run.end(run.begin(this), 'done');
   }
 }
 
-export class CallStep extends Send {
+export class PipelineCall extends Send {
   readonly options: CallOptions;
   /** Runs its undo, if it has one. */
   readonly undoer: Step | undefined;

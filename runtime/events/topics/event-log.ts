@@ -122,7 +122,7 @@ export class EventLog implements EventLogAccess {
   readonly #producerIds: ProducerIds;
   readonly #transactions: Transactions;
   readonly #placement: OwnerPlacement;
-  /** By topic: openings, deletions and added partitions. */
+  /** Runs each topic's openings, deletions and growths one at a time. */
   readonly #changes = new SerialQueues<string>();
   readonly #caseGuard: CaseGuard | null;
   readonly #uses = new TopicUses();
@@ -511,7 +511,7 @@ export class EventLog implements EventLogAccess {
     for (const group of this.#groups.values()) group.end();
   }
 
-  /** Idempotent. */
+  /** Closes the log. You may call it again. */
   close(): Promise<void> {
     this.#closed ??= this.#close();
     return this.#closed;
@@ -718,7 +718,7 @@ export class EventLog implements EventLogAccess {
     );
   }
 
-  /** As in Kafka: a random UUID, in base64url. */
+  /** Returns a random UUID in base64url, as Kafka does. */
   #newTopicId(): string {
     const bytes = Buffer.from(Array.from({ length: 16 }, () => Math.floor(this.#options.seams.random() * 256)));
     bytes[6] = ((bytes[6] ?? 0) & 0x0f) | 0x40;

@@ -2,7 +2,7 @@
 
 import type { FailureStreak } from '../../../core/events/scheduling/failure-streaks.ts';
 import type { TenantStatus } from '../../../core/events/scheduling/fair/waiting-tenants.ts';
-import type { ParkedKey } from '../../../core/events/scheduling/scheduler.ts';
+import type { ParkedKey } from '../../../core/events/scheduling/parked-events.ts';
 import type { LateTimers, Stall } from '../../../core/events/scheduling/stall.ts';
 import type { WorkStatus } from '../../../core/events/scheduling/work.ts';
 import type { GeneratorState } from '../../ensemble/admin/metrics/runtime-report.ts';

@@ -22,9 +22,10 @@ import { type RefusalReason, refusal } from '../../../core/events/results/reply.
 import type { BatchWait } from '../../../core/events/scheduling/batch-wait.ts';
 import { FailureStreaks } from '../../../core/events/scheduling/failure-streaks.ts';
 import { LONG_WAIT_MS } from '../../../core/events/scheduling/index-plan.ts';
+import type { ParkedSelection } from '../../../core/events/scheduling/parked-events.ts';
 import type { PendingEvent } from '../../../core/events/scheduling/pending-event.ts';
 import { decideAfterFailure, type GivenUp, type Retry } from '../../../core/events/scheduling/poison.ts';
-import type { ParkedSelection, Scheduler } from '../../../core/events/scheduling/scheduler.ts';
+import type { Scheduler } from '../../../core/events/scheduling/scheduler.ts';
 import { pauseMsOf } from '../../../core/events/scheduling/shared-limiter.ts';
 import { PendingTimer } from '../../../core/events/scheduling/timers.ts';
 import { keyRecordText, parseKeyRecord, timerDelivery, withoutTimer } from '../../../core/events/state/key-record.ts';
@@ -219,7 +220,10 @@ export class Executor implements RunSource, CommitListener {
       }
       if (this.#isUncertain(next)) next.delivery = merged(next.delivery, { isUncertain: true } as const);
       const ended = next.kind.taskOf ? this.#ended : null;
-      if (gate?.admitsEvent(next, { record: this.#record, ended }, this.#scheduler.out, this.#now.elapsedMs) === false)
+      if (
+        gate?.admitsEvent(next, { record: this.#record, ended }, this.#scheduler.totals.out, this.#now.elapsedMs) ===
+        false
+      )
         return null;
       const verdict = guard?.check(next) ?? 'start';
       if (verdict === 'skip') continue;

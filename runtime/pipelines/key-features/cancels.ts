@@ -21,9 +21,10 @@ import {
 } from '../../../core/events/scheduling/cancel-marks.ts';
 import type { PendingEvent } from '../../../core/events/scheduling/pending-event.ts';
 import type { Note, NoteChange } from '../../../core/events/state/record-format.ts';
-import { instantOf, type Seams } from '../../events/shared/seams.ts';
+import { instantOf } from '../../events/shared/seams.ts';
 import type { HandlerRunner } from '../base/handler/handler-runner.ts';
-import type { Commit, Commits, RecordWriter } from '../event-path/commit/commit.ts';
+import type { SinkContext } from '../base/handler/sink-context.ts';
+import { type Commit, type Commits, writerFor } from '../event-path/commit/commit.ts';
 import { redrivesPath } from '../event-path/dead-letters/resend.ts';
 import type { Intake, PartitionView } from '../event-path/intake/intake.ts';
 
@@ -36,13 +37,11 @@ const NEVER_MS = 253_402_300_799_999;
 
 export type TopicEnds = Pick<CancelMark, 'topicId' | 'ends'>;
 
-interface CancelsOptions {
+interface CancelsOptions extends SinkContext {
   readonly intake: PartitionView & Pick<Intake, 'pipeline' | 'scheduler' | 'store' | 'feed' | 'isUpToDate' | 'loads'>;
   readonly runner: Pick<HandlerRunner, 'unit' | 'recall' | 'abort'>;
   readonly commits: Commits;
-  readonly seams: Seams;
   readonly isRunning: () => boolean;
-  readonly onChange: () => void;
 }
 
 export class Cancels {
@@ -183,12 +182,7 @@ export class Cancels {
   }
 
   #commit(notes: readonly NoteChange[], rest: Pick<Commit, 'result' | 'onSettled'>): void {
-    const writer: RecordWriter = {
-      countOf: () => notes.length,
-      addRecords(_, draft) {
-        for (const note of notes) draft.add({ type: 'note', ...note });
-      },
-    };
+    const writer = writerFor(notes.map((note) => ({ type: 'note', ...note })));
     this.#options.commits.add({ type: 'records', what: 'a cancel', events: [], writer, isRetried: false, ...rest });
     this.#options.onChange();
   }

@@ -16,7 +16,7 @@ import type { Clock } from '../../../core/hooks/steps.ts';
 import { takeTurn } from '../../kit/take-turn.ts';
 import type { HandlerRunner } from '../base/handler/handler-runner.ts';
 import { removalOf } from '../base/state/pipeline-store.ts';
-import type { Commits, RecordsCommit, RecordWriter } from '../event-path/commit/commit.ts';
+import { type Commits, type RecordsCommit, type RecordWriter, writerFor } from '../event-path/commit/commit.ts';
 import type { Executor } from '../event-path/executor.ts';
 import type { Intake } from '../event-path/intake/intake.ts';
 
@@ -48,7 +48,7 @@ interface Search {
   loads?: number;
 }
 
-interface SinkParts {
+interface EraseParts {
   readonly intake: Pick<Intake, 'scheduler' | 'store' | 'feed' | 'partitionOf' | 'loaded' | 'loads'>;
   readonly runner: Pick<HandlerRunner, 'recall' | 'abort' | 'erase'>;
   readonly executor: Pick<Executor, 'commitResult'>;
@@ -62,7 +62,7 @@ interface SinkParts {
 }
 
 /** @throws Error if its commits keep being refused */
-export async function eraseInSink(keys: KeySelection, parts: SinkParts): Promise<void> {
+export async function eraseInSink(keys: KeySelection, parts: EraseParts): Promise<void> {
   const { intake, runner, executor, commits, signal, nextChange } = parts;
   const { mirror } = intake.store;
   let [pending, refusals] = [0, 0];
@@ -107,7 +107,7 @@ export async function eraseInSink(keys: KeySelection, parts: SinkParts): Promise
 }
 
 /** @returns what to commit, by partition, because one that moves fails its whole commit */
-function drop(keys: KeySelection, search: Search, { intake, runner, view, onDropped }: SinkParts) {
+function drop(keys: KeySelection, search: Search, { intake, runner, view, onDropped }: EraseParts) {
   const { scheduler, store, feed } = intake;
   const { prefix, listed } = keys;
   const isOwn = (home: number): boolean => intake.partitionOf(home) !== null;
@@ -150,7 +150,7 @@ function drop(keys: KeySelection, search: Search, { intake, runner, view, onDrop
 
 function withdrawalsFor(
   tombstones: readonly StoreRecord[],
-  intake: SinkParts['intake'],
+  intake: EraseParts['intake'],
   view?: StateView,
 ): Withdrawal[] {
   return tombstones.flatMap((one) => {
@@ -163,7 +163,7 @@ function withdrawalsFor(
 
 /** If it is refused, as for a removed topic, that is logged, and the erase continues. */
 function commitOfWithdrawal({ partition, emitted }: Withdrawal): RecordsCommit {
-  const writer: RecordWriter = { countOf: () => 0, addRecords: (_, draft) => void draft.guards.add(partition) };
+  const writer = writerFor([], partition);
   const what = "withdrawing an erased key's request";
   return { type: 'records', what, partition, events: [], result: { events: [emitted] }, writer, isRetried: false };
 }

@@ -3,20 +3,18 @@
 import type { Instant } from '../../../core/events/envelope/event-times.ts';
 import type { KeySelection } from '../../../core/events/envelope/key-selection.ts';
 import type { MarkNote } from '../../../core/events/erase/erase-marks.ts';
-import type { Seams } from '../../events/shared/seams.ts';
-import type { Commits, RecordWriter } from '../event-path/commit/commit.ts';
+import type { SinkContext } from '../base/handler/sink-context.ts';
+import { type Commits, writerFor } from '../event-path/commit/commit.ts';
 import type { Intake } from '../event-path/intake/intake.ts';
 
 const SWEEP_MS = 3000;
 /** Not `NEVER`, with which a pipeline would wait if it may not create its state topic. */
 const NEVER_MS = 253_402_300_799_999;
 
-interface ErasedUnreadOptions {
+interface ErasedUnreadOptions extends SinkContext {
   readonly intake: Pick<Intake, 'topic' | 'subscription' | 'store' | 'gate' | 'partitions' | 'stillOwns'>;
   readonly commits: Commits;
-  readonly seams: Seams;
   readonly isRunning: () => boolean;
-  readonly onChange: () => void;
 }
 
 export class ErasedUnread {
@@ -75,14 +73,9 @@ export class ErasedUnread {
   async #commit(notes: readonly MarkNote[]): Promise<boolean> {
     const { commits, onChange } = this.#options;
     const outcomes = notes.map((note) => {
-      const writer: RecordWriter = {
-        countOf: () => 1,
-        addRecords(_, draft) {
-          // The offsets of the skipped events may be unsaved, and a guard commits them with the removal.
-          if (note.text === null) draft.guards.add(note.partition);
-          draft.add({ type: 'note', ...note, expiresMs: NEVER_MS });
-        },
-      };
+      // The offsets of the skipped events may be unsaved, and a guard commits them with the removal.
+      const guard = note.text === null ? note.partition : undefined;
+      const writer = writerFor([{ type: 'note', ...note, expiresMs: NEVER_MS }], guard);
       return new Promise<boolean>((onSettled) =>
         commits.add({ type: 'records', what: 'an erase', events: [], result: {}, writer, isRetried: true, onSettled }),
       );

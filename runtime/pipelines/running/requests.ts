@@ -351,7 +351,7 @@ export class Requests {
 
   /** @returns whether the first request has been handled here */
   #deliverEarlier({ config }: CheckedPipeline, id: string): boolean {
-    const reply = this.#options.sinkOf(this.handlerNameOf(config))?.earlierReply(id) ?? null;
+    const reply = this.#options.sinkOf(this.handlerNameOf(config))?.keys.earlierReply(id) ?? null;
     if (reply !== null) this.deliver(reply);
     return reply !== null;
   }
@@ -411,7 +411,7 @@ export class Requests {
     const handling = this.handlerNameOf(replier.config);
     const { sinkOf } = this.#options;
     await sinkOf(handling)?.intake.loaded();
-    for (const name of sinkOf(handling)?.hasReplied(id) ? [] : new Set([replier.config.name, handling])) {
+    for (const name of sinkOf(handling)?.keys.hasReplied(id) ? [] : new Set([replier.config.name, handling])) {
       const sink = sinkOf(name);
       if (sink === undefined || (await sink.lag()) !== 0 || sink.inFlight + sink.setAside > 0) return;
     }

@@ -42,14 +42,14 @@ interface ClassicMember {
   readonly caller: Caller;
   sessionTimeoutMs: number;
   rebalanceTimeoutMs: number;
-  /** In order of preference. */
+  /** The protocols that the member supports, in order of preference. */
   protocols: JoinRequest['protocols'];
   /** The last assignment that the leader sent. */
   assignment: Uint8Array;
-  /** Its pending requests. */
+  /** The member's requests that wait for a response. */
   joinCall: number | null;
   syncCall: number | null;
-  /** In this generation. */
+  /** Whether the member has synced in this generation. */
   hasSynced: boolean;
   /** It has never received a join response. */
   isNew: boolean;
@@ -60,7 +60,7 @@ interface ClassicMember {
 export interface ClassicGroupOptions {
   /** A group that was empty waits this long for more members. */
   readonly initialDelayMs: number;
-  /** The last one that was used. */
+  /** The last generation that the group has used. */
   readonly generation: number;
 }
 
@@ -68,7 +68,7 @@ export class ClassicGroup implements MemberGroup {
   readonly type = 'classic';
   readonly #initialDelayMs: number;
   readonly #members = new Map<string, ClassicMember>();
-  /** Ids by instance. */
+  /** Maps each static member's instance id to its member id. */
   readonly #statics = new Map<string, string>();
   /** Ids that clients were given and have not joined with, each with the time when it is forgotten. */
   readonly #promised = new Map<string, number>();
@@ -441,7 +441,7 @@ export class ClassicGroup implements MemberGroup {
     if (member.instanceId !== null) this.#statics.delete(member.instanceId);
   }
 
-  /** One that was only promised an id holds up the join phase, and nothing else. */
+  /** A member that was only promised an id holds up the join phase, and nothing else. */
   #onFewer(before: number, nowMs: number): void {
     if (this.#members.size < before || this.#state === 'PreparingRebalance') this.#rebalance(nowMs);
   }

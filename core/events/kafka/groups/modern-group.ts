@@ -59,7 +59,7 @@ interface Identity {
 
 interface ModernMember extends Identity {
   epoch: number;
-  /** Still accepted, because the response with the newer epoch may have been lost. */
+  /** This epoch is still accepted, because the response with the newer epoch may have been lost. */
   previousEpoch: number;
   rackId: string | null;
   topics: readonly string[];
@@ -75,7 +75,7 @@ interface ModernMember extends Identity {
   /** The partitions that it still has to revoke. */
   readonly revoking: Set<TopicPartition>;
   aliveUntilMs: number;
-  /** Its deadline to revoke partitions, join again, or sync. */
+  /** The member's deadline to revoke partitions, join again, or sync. */
   actByMs: number;
 }
 
@@ -100,7 +100,7 @@ interface ConsumerAnswer {
 
 /** A member of this process, which reads one topic. */
 interface ProcessMember {
-  /** Unique among all members. */
+  /** This name is unique among all members. */
   readonly name: string;
   readonly topic: string;
   /** The topic's partition count. */
@@ -114,7 +114,7 @@ export class ModernGroup implements MemberGroup {
   readonly type = 'consumer';
   readonly protocolType = CONSUMER_PROTOCOL;
   readonly #members = new Map<string, ModernMember>();
-  /** Ids by instance. */
+  /** Maps each static member's instance id to its member id. */
   readonly #statics = new Map<string, string>();
   /** The member that has a partition, or has not given it up yet. */
   readonly #holders = new Map<TopicPartition, string>();
@@ -418,7 +418,7 @@ export class ModernGroup implements MemberGroup {
     if (isClassic) member.aliveUntilMs = nowMs + member.sessionTimeoutMs;
   }
 
-  /** For a client that asks for offsets; it need not be a member. @throws KafkaError */
+  /** Checks a client that asks for offsets, which need not be a member. @throws KafkaError */
   checkFetch(memberId: string | null, epoch: number): void {
     if (memberId === null || epoch < 0) return;
     if (epoch !== this.#memberOf(memberId, null).epoch) throw new KafkaError(KafkaErrorCode.staleMemberEpoch);
@@ -447,7 +447,7 @@ export class ModernGroup implements MemberGroup {
     if (this.#members.size < before) this.#retarget();
   }
 
-  /** For tools that know the classic protocol only. */
+  /** Describes the group for tools that know the classic protocol only. */
   describe(): ClassicDescription {
     const isMoving = this.state === 'Reconciling';
     return {
@@ -509,7 +509,7 @@ export class ModernGroup implements MemberGroup {
     return member;
   }
 
-  /** With all that the earlier one had, so that nothing moves. */
+  /** Replaces a member. The new one gets all that the earlier one had, so that nothing moves. */
   #replace(before: ModernMember, identity: Identity): ModernMember {
     this.#members.delete(before.id);
     const { topics, pattern, matches, assignor } = before;

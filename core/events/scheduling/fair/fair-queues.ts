@@ -61,11 +61,11 @@ interface LaneWork {
   first: LaneEntry | null;
 }
 
-/** An open queue. */
+/** What the fair order knows of a key's queue in memory. */
 interface OpenQueue extends DueItem {
   readonly queue: KeyQueue;
   readonly tenant: string;
-  /** Where it is ready. */
+  /** The lane in which the queue waits for a slot; null if it is not ready. */
   lane: OpenLane<LaneWork> | null;
   /** What it adds to its tenant's counts. */
   running: number;
@@ -245,7 +245,7 @@ export class FairQueues {
     else if (!this.#isByAge) this.#rotation.move(lane);
   }
 
-  /** Null if the lane has changed instead. */
+  /** Returns the lane's next queue, or null if the lane has changed instead. */
   #nextIn(lane: OpenLane<LaneWork>, now: Instant): KeyQueue | null {
     const { work, tenant } = lane;
     if (work.from !== null && work.first === null) {

@@ -12,7 +12,7 @@ interface WaitingCall {
 }
 
 export class WaitingCalls {
-  /** Oldest first. */
+  /** The calls that wait, the oldest first. */
   readonly #calls = new Set<WaitingCall>();
   readonly #problemOf: () => string | null;
   #begun = 0;
@@ -59,7 +59,7 @@ export class WaitingCalls {
     };
   }
 
-  /** No more moments follow. */
+  /** Ends all waits, because no more moments will be backed up. */
   close(): void {
     this.#isClosed = true;
     for (const call of this.#calls) call.end('the process has stopped before it reached the backup');

@@ -12,7 +12,7 @@ export type ConsumerCall = Attempt<readonly Delivery[], void>;
 
 interface ConsumerReportsOptions {
   readonly group: string;
-  /** Asked for each call, because a process may become the owner while it consumes. */
+  /** Returns the hooks. We ask for each call, because a process may become the owner while it consumes. */
   readonly hooks: () => HookTable | Promise<HookTable> | undefined;
   readonly clock: Clock;
   readonly warn: (text: string) => void;
@@ -32,7 +32,7 @@ export class ConsumerReports {
     this.#options = options;
   }
 
-  /** Settles as `work` does. */
+  /** Reports the call to the hooks, and settles as `work` does. */
   around(call: ConsumerCall, work: () => Promise<void>): Promise<void> {
     const hooks = this.#options.hooks();
     if (hooks instanceof Promise) return hooks.then((loaded) => this.#watch(loaded, call, work));

@@ -134,7 +134,7 @@ export class ConsumerGroup {
     return this.#members.size;
   }
 
-  /** For metrics. */
+  /** Returns the group's metrics. */
   report(): EventLogReport['groups'][number] {
     return {
       group: this.name,
@@ -209,7 +209,7 @@ export class ConsumerGroup {
     while (this.#seeks.size > 0) await Promise.allSettled(this.#seeks);
   }
 
-  /** For a group without members. Resolves once assignments and commits that had begun are over. */
+  /** Closes a group that has no members. Resolves once assignments and commits that had begun are over. */
   async close(): Promise<void> {
     this.#unfollow();
     await this.settled();
@@ -228,7 +228,7 @@ export class ConsumerGroup {
     }, 0);
   }
 
-  /** By partition, ascending; as far as the offsets are known here. */
+  /** Returns each partition's lag, in ascending order, as far as the offsets are known here. */
   lags(): readonly PartitionLag[] {
     return this.#options.partitions.map(({ index, committedEnd, start, jumps }) => {
       // Its reader knows best: after the committed offset, there may be only ends of transactions.
@@ -414,7 +414,7 @@ export class ConsumerGroup {
     }
   }
 
-  /** Until then, partitions that were revoked for the failed change have no member. */
+  /** Repeats a failed change later. Until then, the partitions that it has revoked have no member. */
   #tryAgainLater(error: unknown): void {
     const { seams, topic, signal } = this.#options;
     if (signal.aborted) return;

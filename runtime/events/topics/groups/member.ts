@@ -62,7 +62,7 @@ export class LogMember extends GroupMember<PartitionCursor> implements NotingSub
   #closing: Promise<void> | null = null;
   #isServing = false;
   #waiting: NodeJS.Immediate | null = null;
-  /** The total of all cursors. */
+  /** The bytes that all of this member's cursors hold. */
   #bytes = 0;
   #unpackedBytes = 0;
   readonly #memory = new FetchMemory(turns, {

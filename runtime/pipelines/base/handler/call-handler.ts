@@ -51,7 +51,7 @@ export interface LoadedHandler {
   /** The stored name of its pipeline. Without one, emitted events get no ids. */
   readonly pipeline?: string;
   readonly handler: TaskHandler;
-  /** As its plugin declares it; null: it has neither state nor timers. */
+  /** The state that the plugin declares; null if the handler has neither state nor timers. */
   readonly state: StandardSchema | true | null;
   readonly clock: Clock;
   readonly declares?: KeyDeclarations & { readonly tasks?: boolean | undefined };
@@ -59,7 +59,7 @@ export interface LoadedHandler {
   readonly get?: ZnodeReader['get'] | undefined;
   /** The `log` of its context, for its tasks. Default: the console. */
   readonly log?: PluginLog;
-  /** Set by its slots. */
+  /** Calls a service on the main thread. The handler's slots set it. */
   readonly callMain?: CallMain;
 }
 
@@ -69,7 +69,7 @@ interface LastFailure extends Pick<GivenUp, 'fate' | 'message'> {
   readonly thrown: PlainError | undefined;
 }
 
-type RoutedHandling = Handling & { readonly lastFailure?: LastFailure; readonly ended?: EndedTask };
+type AnyCall = Handling & { readonly lastFailure?: LastFailure; readonly ended?: EndedTask };
 
 /** The delivery that calls `onFailure`. */
 export function failedDelivery(delivery: Delivery, { fate, message, letter, thrown }: GivenUp): Delivery {
@@ -158,11 +158,7 @@ export function unitOf({ handler, state }: LoadedHandler): 'event' | 'batch' {
 }
 
 /** Throws or rejects with what the handler does. */
-export function callBatch(
-  loaded: LoadedHandler,
-  handlings: readonly RoutedHandling[],
-  warn: WarnOnce,
-): Maybe<CheckedResult> {
+export function callBatch(loaded: LoadedHandler, handlings: readonly AnyCall[], warn: WarnOnce): Maybe<CheckedResult> {
   const [first] = handlings;
   if (first !== undefined && (first.lastFailure !== undefined || isSet(first)))
     return callEvent(loaded, first, null, warn);
@@ -177,7 +173,7 @@ export function callBatch(
 /** Throws or rejects with what the handler does. */
 export function callEvent(
   loaded: LoadedHandler,
-  handling: RoutedHandling,
+  handling: AnyCall,
   record: string | null,
   warn: WarnOnce,
 ): Maybe<CheckedResult> {
@@ -197,7 +193,7 @@ function withIds(checked: CheckedResult, { pipeline }: LoadedHandler, cause: () 
   return { ...checked, result: { ...result, events: withDerivedIds(result.events, { pipeline, cause }) } };
 }
 
-function callIdOf(handling: RoutedHandling, record: string | null): string {
+function callIdOf(handling: AnyCall, record: string | null): string {
   const cause = causeOf(handling, record);
   return handling.lastFailure === undefined ? cause : deriveId(cause, 'onFailure');
 }
@@ -205,7 +201,7 @@ function callIdOf(handling: RoutedHandling, record: string | null): string {
 const NO_EFFECT: CheckedResult = Object.freeze({ result: Object.freeze({}) });
 
 /** Calls `onFailure`, `onTask`, `onTimer` or `handle`. */
-function callMethod(handler: TaskHandler, handling: RoutedHandling, timer: Timer | null): unknown {
+function callMethod(handler: TaskHandler, handling: AnyCall, timer: Timer | null): unknown {
   const { event, lastFailure, ended } = handling;
   if (lastFailure !== undefined) {
     const { message, stack = message, thrown } = lastFailure;
@@ -225,7 +221,7 @@ function callMethod(handler: TaskHandler, handling: RoutedHandling, timer: Timer
   return handler.onTimer(timer, handling);
 }
 
-function withVerdict(checked: CheckedResult, { lastFailure }: RoutedHandling, returned: unknown): CheckedResult {
+function withVerdict(checked: CheckedResult, { lastFailure }: AnyCall, returned: unknown): CheckedResult {
   return lastFailure === undefined ? checked : { ...checked, isHandled: propertiesOf(returned).handled === true };
 }
 
@@ -239,7 +235,7 @@ function withUnread(checked: CheckedResult, returned: unknown, { declares }: Loa
 function recordAfter(
   before: KeyRecord,
   timer: KeyTimer | null,
-  { lastFailure }: RoutedHandling,
+  { lastFailure }: AnyCall,
   returned: unknown,
 ): KeyRecord {
   if (timer === null) return before;
@@ -249,7 +245,7 @@ function recordAfter(
 
 function callWithState(
   loaded: LoadedHandler,
-  handling: RoutedHandling,
+  handling: AnyCall,
   text: string | null,
   warn: WarnOnce,
 ): Maybe<CheckedResult> {
@@ -298,13 +294,13 @@ function callWithState(
 
 /** Gives a call its key's state, and whatever else the handler has declared. */
 function withKeyAccess(
-  handling: RoutedHandling,
+  handling: AnyCall,
   { declares, callMain, clock }: LoadedHandler,
   key: string,
   state: unknown,
   { labels }: KeyRecord,
-): RoutedHandling {
-  const own: Writable<RoutedHandling & Partial<KeyAccess & TaskAccess & TaskPause>> & RunHost = handling;
+): AnyCall {
+  const own: Writable<AnyCall & Partial<KeyAccess & TaskAccess & TaskPause>> & RunHost = handling;
   own.state = state;
   if (declares === undefined) return own;
   if (declares.labels) own.labels = { ...labels };
@@ -324,7 +320,7 @@ type Writable<Fields> = { -readonly [Name in keyof Fields]: Fields[Name] };
 /** The handler is not called, and the stored state is not checked: it may be what needs the repair. */
 function setState(
   loaded: LoadedHandler,
-  handling: RoutedHandling,
+  handling: AnyCall,
   record: string | null,
   warn: WarnOnce,
 ): Maybe<CheckedResult> {
@@ -349,7 +345,7 @@ function setState(
 
 function applyChange(
   loaded: LoadedHandler,
-  handling: RoutedHandling,
+  handling: AnyCall,
   { change, text }: { readonly change: KeyChange; readonly text: string | null },
   warn: WarnOnce,
 ): Maybe<CheckedResult> {

@@ -4,6 +4,7 @@ import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts'
 import type { RefusalReason, RepliedResult } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
+import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
 import type { OperatorBatch } from '../../base/handler/outcome.ts';
 import type { Draft } from './draft.ts';
 
@@ -69,6 +70,22 @@ export interface RecordWriter {
    * draft, so it changes nothing else. If it throws, the commit is refused.
    */
   addRecords(commit: Commit, draft: Draft): void;
+}
+
+/** How many records a value of this length counts as. It overestimates, so the limit on records also bounds a transaction's size. */
+export function valueRecordsOf(chars: number): number {
+  return chars >>> 13;
+}
+
+/** Writes these records as they are. @param guard  a partition that must still be ours at the commit */
+export function writerFor(records: readonly StoreRecord[], guard?: number): RecordWriter {
+  return {
+    countOf: () => records.reduce((sum, { text }) => sum + 1 + valueRecordsOf(text?.length ?? 0), 0),
+    addRecords(_, draft) {
+      if (guard !== undefined) draft.guards.add(guard);
+      for (const record of records) draft.add(record);
+    },
+  };
 }
 
 /** A feature that sees every commit. After `onAdded`, it gets one of the other two calls, unless the sink closes first. */

@@ -29,13 +29,13 @@ import { Fifo } from '../../../../core/kit/fifo.ts';
 import { PieceSize } from '../../../../core/kit/piece-size.ts';
 import { SerialQueues } from '../../../../core/kit/serial-queue.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { pauseAfter, retry } from '../../../kit/retry.ts';
 import { TURN_MS } from '../../../kit/take-turn.ts';
 import { runsExpensiveChecks } from '../../../kit/test-checks.ts';
 import type { TopicEvents } from '../../base/effects/transaction.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
+import type { SinkContext } from '../../base/handler/sink-context.ts';
 import { whyNoStore } from '../../base/plugins/propagator-features.ts';
 import { type LostEvent, logRepeat, publishOrGiveUp, type TopicEvent } from '../../base/topics/emitted-publish.ts';
 import { publishWithRetries, type Topic } from '../../base/topics/topic.ts';
@@ -78,7 +78,7 @@ export interface Replies {
   onErased(keys: KeyMatcher): void;
 }
 
-interface CommitterOptions {
+interface CommitterOptions extends SinkContext {
   readonly pipeline: string;
   readonly intake: IndexIntake & Pick<Intake, 'dropReassigned' | 'topic'>;
   readonly writer: TransactionWriter;
@@ -94,16 +94,11 @@ interface CommitterOptions {
   /** Decides whether a new commit waits for `release`. The parts get the commit at once in either case. */
   readonly holds: (commit: Commit) => boolean;
   readonly listener: () => CommitListener;
-  readonly seams: Seams;
-  /** Aborted when the sink closes. */
-  readonly signal: AbortSignal;
-  /** Something has been committed, or has failed. */
-  readonly onChange: () => void;
 }
 
 interface Composed {
   readonly znodes: ZnodeEffect[];
-  /** For topics that can prepare, and for the other durable ones. */
+  /** `publishes` go to topics that can prepare, and `earlier` to the other durable topics. */
   readonly publishes: readonly DurableEvents[];
   readonly earlier: readonly DurableEvents[];
   readonly draft: Draft;
@@ -165,7 +160,7 @@ export class Committer implements Commits, HeldCommits {
     return topic ? `topic ${topic.name} cannot be written: ${topic.writeProblem}` : null;
   }
 
-  /** Adds the part of a feature that is created at its first use. */
+  /** Queues a commit, unless it is held back for an eager task. */
   add(commit: Commit): void {
     this.#parts.onAdded(commit);
     if (!this.#options.holds(commit)) this.#queue.push(commit);

@@ -12,8 +12,8 @@ import type { PendingEvent } from '../../../../core/events/scheduling/pending-ev
 import { packed } from '../../../../core/events/state/packs.ts';
 import { AS_DELAYED, type StoreRecord, type WaitingRecord } from '../../../../core/events/state/record-format.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
+import type { SinkContext } from '../../base/handler/sink-context.ts';
 import { whyNoStore } from '../../base/plugins/propagator-features.ts';
 import type { Encoded } from '../../base/state/pipeline-store.ts';
 import type { Intake, PartitionView, StoreView } from '../intake/intake.ts';
@@ -27,12 +27,9 @@ export type IndexIntake = StoreView &
   PartitionView &
   Pick<Intake, 'scheduler' | 'feed' | 'settings' | 'storeBytes' | 'haltIfBug'>;
 
-interface IndexMovesOptions {
+interface IndexMovesOptions extends SinkContext {
   readonly intake: IndexIntake;
   readonly writer: TransactionWriter;
-  readonly seams: Seams;
-  readonly signal: AbortSignal;
-  readonly onChange: () => void;
 }
 
 interface Move {

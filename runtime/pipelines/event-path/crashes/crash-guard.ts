@@ -18,7 +18,7 @@ const QUIET = { lookMs: 100, waitMsMax: 600_000 };
 
 /** The events or the tasks of one pipeline. */
 interface GuardedWork {
-  /** Isolated suspects don't count. */
+  /** Whether work from before the crash is running. Isolated suspects don't count. */
   runsLeftovers(): boolean;
   /** Work that has waited may be able to start. */
   onChange(): void;
@@ -36,7 +36,7 @@ interface Suspect {
 }
 
 export class CrashGuard {
-  /** Null unless this process has restored a backup after a crash. */
+  /** Makes suspects wait for the backup. It is null unless this process has restored a backup after a crash. */
   readonly backup: BackupWait | null;
   readonly #clock: Clock;
   readonly #members = new Set<GuardedWork>();

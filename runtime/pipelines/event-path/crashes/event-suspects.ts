@@ -290,7 +290,7 @@ export class EventSuspects {
 
   #checkSuspect(event: PendingEvent, record: StartRecord): Verdict {
     event.isAlone = true;
-    this.#waiting = this.#options.scheduler.out > 0 ? event : null;
+    this.#waiting = this.#options.scheduler.totals.out > 0 ? event : null;
     if (this.#waiting !== null) return 'wait';
     if (crashesOf(record, event) < CRASH_STAGES.givenUp) {
       this.#beginSoloRun(event, record);
@@ -304,7 +304,7 @@ export class EventSuspects {
 
   /** The sink calls this after every change, so that the records follow what becomes of a suspect. */
   step(): void {
-    if (this.#options.scheduler.out === 0) this.#mayRunLeftovers = false;
+    if (this.#options.scheduler.totals.out === 0) this.#mayRunLeftovers = false;
     if (!this.isActive) return;
     if (this.#hasSoloRun) this.#expectSuspect();
     const solo = this.#solo;
@@ -341,9 +341,9 @@ export class EventSuspects {
    */
   async #mayForgetEager(): Promise<boolean> {
     const { scheduler } = this.#options;
-    if (scheduler.out > 0) return false;
+    if (scheduler.totals.out > 0) return false;
     if (this.#uncertain.size === 0) return this.#eager !== 'no';
-    if (scheduler.stored > 0 || scheduler.fair?.hasBacklog) return false;
+    if (scheduler.totals.stored > 0 || scheduler.fair?.hasBacklog) return false;
     const offsets = await this.offsetsOf([...this.#uncertain.keys()]);
     return [...this.#uncertain].every(([partition, { end }]) => (offsets.get(partition)?.unsettled ?? -1) >= end);
   }

@@ -8,18 +8,14 @@
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
+import type { SinkContext } from '../../base/handler/sink-context.ts';
 import type { HealthSigns } from '../../base/pipeline-status.ts';
 import { CREATE_AGAIN_MS, type DeadLetters } from './dead-letters.ts';
 
-interface WaitingLettersOptions {
+interface WaitingLettersOptions extends SinkContext {
   readonly letters: DeadLetters;
   readonly scheduler: Scheduler;
-  readonly seams: Seams;
-  /** Aborted when the sink closes. */
-  readonly signal: AbortSignal;
   readonly isPaused: () => boolean;
-  readonly onChange: () => void;
   readonly onError: (error: unknown) => void;
 }
 

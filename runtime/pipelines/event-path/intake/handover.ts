@@ -44,7 +44,7 @@ export async function finishPartition(partition: number, options: HandoverOption
     for (const endMs = seams.clock.elapsedMs() + ms; isOurs() && holds() && seams.clock.elapsedMs() < endMs; )
       await seams.clock.wait(LOOK_MS, signal);
   };
-  const countOf = (status: 'running' | 'committing'): number => scheduler.eventsIn(partition, status).length;
+  const countOf = (status: 'running' | 'committing'): number => scheduler.unfinished.eventsIn(partition, status).length;
   const reason = `partition ${partition} moves, and stopTimeoutMs has passed`;
   await waitWhile(() => countOf('running'), stopTimeoutMs);
   await waitWhile(() => tasks()?.runningIn(partition), SHORT_TASK_MS);

@@ -93,7 +93,7 @@ export interface IntakeReader {
   /** Finished events whose offsets are not committed yet. */
   readonly settling: number;
   readonly tasks: (LeavingTasks & { readonly leavesStartsUnread: boolean }) | null;
-  readonly lingering: LeavingEvents;
+  readonly parts: { readonly lingering: LeavingEvents };
   /** A partition is about to move. */
   onLeaving(): void;
   /** The scheduler has more to do. */
@@ -318,7 +318,7 @@ export class Intake {
 
   /** The memory that waiting events take, and keys too unless their store is on disk. */
   get storeBytes(): number {
-    return this.scheduler.storedBytes + (this.store.mirror.isOnDisk ? 0 : this.feed.counts.bytes);
+    return this.scheduler.totals.storedBytes + (this.store.mirror.isOnDisk ? 0 : this.feed.counts.bytes);
   }
 
   /** Bytes that `stateMiB` leaves. Where waiting events can stay on disk, the thread's budget limits them too. */
@@ -502,7 +502,7 @@ export class Intake {
     await finishPartition(partition, {
       scheduler,
       tasks: () => this.#reader?.tasks,
-      events: () => this.#reader?.lingering,
+      events: () => this.#reader?.parts.lingering,
       isOurs,
       stopTimeoutMs: settings.stopTimeoutMs,
       seams: this.#options.seams,
@@ -687,7 +687,7 @@ export class Intake {
    */
   get #room(): number {
     const { inFlightMax, setAsideMax } = this.settings;
-    const { credits, creditsAside } = this.scheduler;
+    const { credits, creditsAside } = this.scheduler.totals;
     const settling = Math.max(0, (this.#reader?.settling ?? 0) - inFlightMax);
     return Math.max(0, inFlightMax - credits + Math.min(creditsAside, setAsideMax) - settling);
   }

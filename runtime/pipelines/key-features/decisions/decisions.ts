@@ -23,11 +23,10 @@ import { NEVER, type StoreRecord } from '../../../../core/events/state/record-fo
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
-import type { Commit, CommitPart, Commits, RecordWriter } from '../../event-path/commit/commit.ts';
+import { type Commit, type CommitPart, type Commits, writerFor } from '../../event-path/commit/commit.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
 import { redrivesPath } from '../../event-path/dead-letters/resend.ts';
 import type { TopicEnds } from '../cancels.ts';
-import { valueRecordsOf } from '../tasks/task-records.ts';
 import { Sweep, type SweepOptions } from './sweep.ts';
 
 const OPEN_MAX = 10_000;
@@ -268,12 +267,7 @@ export class Decisions implements CommitPart {
 
   async #commit(notes: readonly StoreRecord[]): Promise<void> {
     const { intake, commits, seams, signal, onChange } = this.#options;
-    const writer: RecordWriter = {
-      countOf: () => notes.reduce((sum, { text }) => sum + 1 + valueRecordsOf(text?.length ?? 0), 0),
-      addRecords(_, draft) {
-        for (const note of notes) draft.add(note);
-      },
-    };
+    const writer = writerFor(notes);
     // The other processes watch this znode.
     const notice = { type: 'put', path: redrivesPath(intake.pipeline), data: String(seams.clock.now()) } as const;
     const result = intake.store.isShared ? { znodes: [notice] } : {};

@@ -112,7 +112,7 @@ export class Sweep {
 
   #warnOfParked(): void {
     const { intake, seams } = this.#options;
-    const parked = intake.scheduler.parkedKeys.find(({ key }) => key !== null && this.#open.has(key));
+    const parked = intake.scheduler.parked.keys().find(({ key }) => key !== null && this.#open.has(key));
     if (parked === undefined) return;
     const which = `parked keys, such as ${JSON.stringify(parked.key)}`;
     seams.log.warn(`the ${this.decision.command} of a selection cannot finish until you release its ${which}`);
@@ -165,7 +165,9 @@ export class Sweep {
   homeOf(key: string): number {
     const { intake, bars } = this.#options;
     const stored = this.#read((records) => records.key(key));
-    return stored?.partition ?? intake.scheduler.queuedOf(key, 1)[0]?.partition ?? bars.unhandled.partitionOf(key);
+    return (
+      stored?.partition ?? intake.scheduler.unfinished.queuedOf(key, 1)[0]?.partition ?? bars.unhandled.partitionOf(key)
+    );
   }
 
   /** Null unless the key's run is selected, once it has handled these events. */
@@ -219,7 +221,7 @@ export class Sweep {
     const { intake, tasks, isPausedOrErasing } = this.#options;
     if (this.signal.aborted || isPausedOrErasing()) return;
     // A parked key's start may be unhandled, so no label leads to it.
-    const first = this.#after === null ? [...tasks.attempts.running, ...intake.scheduler.parkedKeys] : [];
+    const first = this.#after === null ? [...tasks.attempts.running, ...intake.scheduler.parked.keys()] : [];
     for (const { key } of first) if (key !== null) this.#visitEarly(key);
     const keys = this.#pageAfter(this.#after);
     for (const key of keys) {

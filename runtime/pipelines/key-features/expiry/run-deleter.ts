@@ -62,7 +62,7 @@ export class RunDeleter {
 
   isIdle(key: string): boolean {
     const { scheduler, feed } = this.#options.intake;
-    return !scheduler.hasQueue(key) && feed.backlog.eventsOf(key, 1).length === 0;
+    return !scheduler.unfinished.hasQueue(key) && feed.backlog.eventsOf(key, 1).length === 0;
   }
 
   /** Call it in the step that has found these keys ended and idle. `onSettled` is not called if the sink closes first. */

@@ -12,8 +12,8 @@ import type { Reply } from '../../../../core/events/results/reply.ts';
 import { afterReply, requestFailure, taskReplyId } from '../../../../core/events/task-requests/task-reply.ts';
 import type { StoredTask } from '../../../../core/events/tasks/task-record.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
 import { retry } from '../../../kit/retry.ts';
+import type { SinkContext } from '../../base/handler/sink-context.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import type { Tasks } from '../tasks/tasks.ts';
@@ -22,15 +22,11 @@ import type { RequestPeers } from './request-peers.ts';
 /** An upper bound on the records of one report: the task, and the two notes of its outcome. */
 const REPORT_RECORDS = 8;
 
-interface HeldRequestsOptions {
+interface HeldRequestsOptions extends SinkContext {
   readonly intake: Pick<Intake, 'pipeline'>;
   readonly tasks: Pick<Tasks, 'attempts' | 'records'>;
   readonly peers: Pick<RequestPeers, 'redrive' | 'stagesOf' | 'otherPools'>;
   readonly lookFor: (taskId: string) => void;
-  readonly seams: Seams;
-  /** Aborted when the sink closes. */
-  readonly signal: AbortSignal;
-  readonly onChange: () => void;
 }
 
 type Letter = NonNullable<StoredTask['letter']>;

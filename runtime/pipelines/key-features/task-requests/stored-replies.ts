@@ -27,20 +27,21 @@ import {
 } from '../../../../core/events/task-requests/task-reply.ts';
 import type { SentRequest } from '../../../../core/events/tasks/task-record.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
-import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
+import { systemTimer } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { retry } from '../../../kit/retry.ts';
+import type { SinkContext } from '../../base/handler/sink-context.ts';
 import {
   addressOf,
   type Commit,
   type CommitPart,
   type Commits,
   type RecordWriter,
+  valueRecordsOf,
 } from '../../event-path/commit/commit.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
 import { redrivesPath } from '../../event-path/dead-letters/resend.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
-import { valueRecordsOf } from '../tasks/task-records.ts';
 import { openRequests } from './open-requests.ts';
 import type { ReadablePeer, RequestPeers } from './request-peers.ts';
 
@@ -54,15 +55,11 @@ const REQUEST_RECORDS_MAX = 20;
 /** Sweeps get rarer while no new reply comes. */
 const SWEEP = { delayMs: 1000, maxDelayMs: 3_600_000 };
 
-interface StoredRepliesOptions {
+interface StoredRepliesOptions extends SinkContext {
   readonly intake: Pick<Intake, 'store' | 'pipeline' | 'partitionOf'>;
   readonly peers: Pick<RequestPeers, 'all' | 'isKnown' | 'otherPools'>;
   readonly commits: Pick<Commits, 'add'>;
   readonly isPaused: () => boolean;
-  readonly seams: Seams;
-  /** Aborted when the sink closes. */
-  readonly signal: AbortSignal;
-  readonly onChange: () => void;
 }
 
 export class StoredReplies implements CommitPart {

@@ -25,9 +25,9 @@ import {
 } from '../../../../core/events/tasks/task-record.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
+import type { SinkContext } from '../../base/handler/sink-context.ts';
 import { HandlerWatches } from '../../base/handler/watches.ts';
 import type { Topics } from '../../base/topics/topics.ts';
 import type { Commit } from '../../event-path/commit/commit.ts';
@@ -45,7 +45,7 @@ const LOOKS_MAX = 10_000;
 /** How long a timeout waits for a store that may have the reply. */
 const LOAD_WAIT_MS = 30_000;
 
-interface TaskRequestsOptions {
+interface TaskRequestsOptions extends SinkContext {
   readonly intake: Pick<Intake, 'store' | 'pipeline' | 'partitionOf'>;
   readonly tasks: Pick<Tasks, 'attempts' | 'outcomes' | 'mayEnd' | 'overdueRequests' | 'records'>;
   readonly view: StateView | undefined;
@@ -53,10 +53,6 @@ interface TaskRequestsOptions {
   readonly peers: RequestPeers;
   readonly topics: Topics;
   readonly isPaused: () => boolean;
-  readonly seams: Seams;
-  /** Aborted when the sink closes. */
-  readonly signal: AbortSignal;
-  readonly onChange: () => void;
 }
 
 export class TaskRequests {

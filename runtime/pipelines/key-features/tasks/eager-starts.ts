@@ -205,7 +205,7 @@ export class EagerStarts implements CommitPart {
     const { intake, freeSlots } = this.#options;
     if (this.#waiting.size > 0 && !this.#mayWait(elapsedMs)) for (const key of this.#waiting.keys()) this.store(key);
     // A held start still counts against the intake's limit of unfinished events. Too many would keep events unread while slots are free.
-    const needsCredits = this.#begun.size > intake.scheduler.credits / 2 && !intake.hasRoom && freeSlots() > 0;
+    const needsCredits = this.#begun.size > intake.scheduler.totals.credits / 2 && !intake.hasRoom && freeSlots() > 0;
     if (needsCredits) this.#endHolds(Infinity);
     else if (elapsedMs >= this.#firstEndMs) this.#endHolds(elapsedMs);
   }

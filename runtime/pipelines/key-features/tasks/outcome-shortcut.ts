@@ -7,20 +7,17 @@
 
 import type { PendingTimer } from '../../../../core/events/scheduling/timers.ts';
 import { dueMsOf } from '../../../../core/events/state/key-record.ts';
-import { instantOf, type Seams } from '../../../events/shared/seams.ts';
+import { instantOf } from '../../../events/shared/seams.ts';
+import type { SinkContext } from '../../base/handler/sink-context.ts';
 import type { UnhandledEvents } from '../unhandled/unhandled-events.ts';
 import type { TaskIntake } from './task-records.ts';
 
 /** A pipeline with free credits reads so many events sooner than a scan would. */
 const NEAR_EVENTS = 256;
 
-interface OutcomeShortcutOptions {
+interface OutcomeShortcutOptions extends SinkContext {
   readonly intake: TaskIntake;
   readonly unhandled: UnhandledEvents;
-  readonly seams: Seams;
-  /** Aborted when the sink closes. */
-  readonly signal: AbortSignal;
-  readonly onChange: () => void;
 }
 
 export class OutcomeShortcut {

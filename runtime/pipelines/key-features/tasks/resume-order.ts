@@ -93,7 +93,7 @@ export class ResumeOrder {
   #hasMoreUrgent(priority: number): boolean {
     const { intake, unhandled, hasSlot } = this.#options;
     if (unhandled.hasMoreUrgent(priority)) return true;
-    return intake.scheduler.hasActive(({ event, key }) => {
+    return intake.scheduler.unfinished.hasActive(({ event, key }) => {
       const isMoreUrgent = (priorityIn(event.priority) ?? DEFAULT_PRIORITY) < priority;
       // The event of an eager task is still uncommitted while that task runs.
       return isMoreUrgent && !hasSlot(key ?? '');

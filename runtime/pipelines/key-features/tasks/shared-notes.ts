@@ -4,18 +4,14 @@
  */
 
 import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
-import type { Commits, RecordWriter } from '../../event-path/commit/commit.ts';
+import type { SinkContext } from '../../base/handler/sink-context.ts';
+import { type Commits, writerFor } from '../../event-path/commit/commit.ts';
 import { redrivesPath } from '../../event-path/dead-letters/resend.ts';
-import { type TaskIntake, valueRecordsOf } from './task-records.ts';
+import type { TaskIntake } from './task-records.ts';
 
-export interface SharedNotesOptions {
+export interface SharedNotesOptions extends SinkContext {
   readonly intake: TaskIntake;
   readonly commits: Pick<Commits, 'add'>;
-  readonly seams: Seams;
-  /** Aborted when the sink closes. */
-  readonly signal: AbortSignal;
-  readonly onChange: () => void;
 }
 
 /**
@@ -28,13 +24,7 @@ export function commitNotes(
   records: readonly StoreRecord[],
   guard?: number,
 ): Promise<boolean> {
-  const writer: RecordWriter = {
-    countOf: () => records.reduce((sum, { text }) => sum + 1 + valueRecordsOf(text?.length ?? 0), 0),
-    addRecords(_, draft) {
-      if (guard !== undefined) draft.guards.add(guard);
-      for (const record of records) draft.add(record);
-    },
-  };
+  const writer = writerFor(records, guard);
   const notice = { type: 'put', path: redrivesPath(intake.pipeline), data: String(seams.clock.now()) } as const;
   const commit = { type: 'records', what: 'a call that still runs', events: [], result: { znodes: [notice] } } as const;
   return new Promise((onSettled) => commits.add({ ...commit, writer, isRetried: false, onSettled }));

@@ -45,9 +45,9 @@ import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { TransientMap, TransientSet } from '../../../../core/kit/transient-map.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import { logRetry } from '../../../events/shared/retry-log.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
 import type { CallNotes } from '../../base/handler/call-watch.ts';
 import type { SentTasks } from '../../base/handler/sent-tasks.ts';
+import type { SinkContext } from '../../base/handler/sink-context.ts';
 import type { StartGate } from '../../base/memory/start-gate.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
 import type { LongBlocks } from '../../event-path/crashes/event-suspects.ts';
@@ -84,7 +84,7 @@ interface Attempt {
   abortedBy: AbortCause | null;
 }
 
-interface TaskAttemptsOptions {
+export interface TaskEnvironment extends SinkContext {
   readonly pipeline: string;
   readonly view: StateView | undefined;
   readonly retry: EventRetryPolicy;
@@ -92,6 +92,11 @@ interface TaskAttemptsOptions {
   readonly sent: SentTasks;
   readonly gate: StartGate;
   readonly bars: TaskBars;
+  readonly blocks: LongBlocks | null;
+  readonly hooks: HookTable;
+}
+
+interface TaskAttemptsOptions extends TaskEnvironment {
   readonly queue: TaskQueue;
   readonly records: TaskRecords;
   readonly outcomes: TaskOutcomes;
@@ -99,14 +104,8 @@ interface TaskAttemptsOptions {
   readonly order: ResumeOrder;
   readonly detached: DetachedCalls;
   readonly awaited: Pick<AwaitedCalls, 'has' | 'size' | 'tasks' | 'startOf'>;
-  readonly blocks: LongBlocks | null;
-  readonly hooks: HookTable;
-  readonly seams: Seams;
-  /** Aborted when the sink closes. */
-  readonly signal: AbortSignal;
   /** The task is no longer busy, and has no outcome. */
   readonly onFree: (task: StoredTask) => void;
-  readonly onChange: () => void;
 }
 
 export class TaskAttempts {

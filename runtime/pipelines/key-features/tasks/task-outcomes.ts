@@ -21,11 +21,11 @@ import { merged } from '../../../../core/kit/merged.ts';
 import { TransientMap, TransientSet } from '../../../../core/kit/transient-map.ts';
 import { instantOf } from '../../../events/shared/seams.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
-import type { Commit, CommitPart } from '../../event-path/commit/commit.ts';
+import { type Commit, type CommitPart, valueRecordsOf } from '../../event-path/commit/commit.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
 import { HOLD_MS } from './eager-starts.ts';
 import type { OutcomeShortcut } from './outcome-shortcut.ts';
-import { type TaskIntake, type TaskRecords, valueRecordsOf } from './task-records.ts';
+import type { TaskIntake, TaskRecords } from './task-records.ts';
 
 /** The records that a task's end writes: for the task, its replacement and its stream. */
 const END_RECORDS = 6;

@@ -30,17 +30,13 @@ import {
   type CommitPart,
   type Commits,
   type RecordWriter,
+  valueRecordsOf,
 } from '../../event-path/commit/commit.ts';
 import { type Draft, taskNote } from '../../event-path/commit/draft.ts';
 import type { Intake, StoreView } from '../../event-path/intake/intake.ts';
 import type { StreamWriter } from '../streams/stream-writer.ts';
 
 const REBALANCE_KEEP_MS = 86_400_000;
-
-/** How many records a value of this length counts as. It overestimates, so the limit on records also bounds a transaction's size. */
-export function valueRecordsOf(chars: number): number {
-  return chars >>> 13;
-}
 
 export function charsIn(write: CallWrite): number {
   return (write.type === 'checkpoint' ? write.text : (write.lines ?? '')).length;

@@ -11,8 +11,8 @@ import { afterTakeover, CrashGroup, type TaskTurn, turnOf } from '../../../../co
 import type { TaskQueue } from '../../../../core/events/scheduling/task-queue.ts';
 import { isLeftover, isSuspect, type TaskVerdict } from '../../../../core/events/scheduling/task-retry.ts';
 import type { StoredTask, TaskProgress } from '../../../../core/events/tasks/task-record.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
+import type { SinkContext } from '../../base/handler/sink-context.ts';
 import { WAITS_FOR_BACKUP } from '../../event-path/crashes/backup-wait.ts';
 import type { CrashGuard } from '../../event-path/crashes/crash-guard.ts';
 import type { TaskOutcomes } from './task-outcomes.ts';
@@ -24,18 +24,14 @@ const REASONS = {
   others: 'the process has ended repeatedly, so its tasks wait while other work runs alone',
 } as const;
 
-interface TaskSuspectsOptions {
+interface TaskSuspectsOptions extends SinkContext {
   readonly retry: EventRetryPolicy;
   readonly intake: TaskIntake;
   readonly queue: Pick<TaskQueue, 'nextMs'>;
   readonly records: TaskRecords;
   readonly outcomes: Pick<TaskOutcomes, 'commitHeld'>;
-  readonly seams: Seams;
-  /** Aborted when the sink closes. */
-  readonly signal: AbortSignal;
   /** Commits progress of a task that has a slot. @returns false if the task is no longer ours */
   readonly update: (task: StoredTask, progress: Partial<TaskProgress>) => Promise<boolean>;
-  readonly onChange: () => void;
 }
 
 /** A start that has to be recorded. */

@@ -12,11 +12,9 @@
  */
 
 import { wordForTasks } from '../../../../core/events/entries/run-kind.ts';
-import type { StateView } from '../../../../core/events/entries/state-view.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
-import type { EventRetryPolicy } from '../../../../core/events/scheduling/poison.ts';
 import type { LimiterMember } from '../../../../core/events/scheduling/shared-limiter.ts';
 import { TaskQueue } from '../../../../core/events/scheduling/task-queue.ts';
 import { afterAbort, isLeftover } from '../../../../core/events/scheduling/task-retry.ts';
@@ -30,57 +28,39 @@ import {
   timedEntryOf,
 } from '../../../../core/events/tasks/task-index.ts';
 import { type EndedTask, isTaskNote, type StoredTask, taskIn } from '../../../../core/events/tasks/task-record.ts';
-import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
 import { TASKS_PAUSED } from '../../base/handler/key-reads.ts';
 import type { MainServices } from '../../base/handler/main-calls.ts';
 import type { SentTasks } from '../../base/handler/sent-tasks.ts';
 import { CHECKPOINT, WRITE } from '../../base/handler/task-writes.ts';
-import type { StartGate } from '../../base/memory/start-gate.ts';
 import type { CommitPart, Commits, HeldCommits } from '../../event-path/commit/commit.ts';
-import type { LongBlocks } from '../../event-path/crashes/event-suspects.ts';
 import type { LeavingTasks } from '../../event-path/intake/handover.ts';
 import { StreamWriter } from '../streams/stream-writer.ts';
-import type { TaskBars } from '../unhandled/task-bars.ts';
 import { AwaitedCalls } from './awaited-calls.ts';
 import { BackoffShift } from './backoff-shift.ts';
 import { DetachedCalls } from './detached-calls.ts';
 import { EagerStarts } from './eager-starts.ts';
 import { OutcomeShortcut } from './outcome-shortcut.ts';
 import { ResumeOrder } from './resume-order.ts';
-import { TaskAttempts } from './task-attempts.ts';
+import { TaskAttempts, type TaskEnvironment } from './task-attempts.ts';
 import { TaskOutcomes } from './task-outcomes.ts';
-import { type TaskIntake, TaskRecords } from './task-records.ts';
+import { TaskRecords } from './task-records.ts';
 import { UnreadStarts } from './unread-starts.ts';
 
 /** How many entries of a partition it takes at a time. */
 const TAKE_MAX = 512;
 const SEARCH_REST_MS = 20;
 
-interface TasksOptions {
-  readonly pipeline: string;
-  readonly view: StateView | undefined;
-  readonly retry: EventRetryPolicy;
+interface TasksOptions extends TaskEnvironment {
   readonly timeoutMs: number;
-  readonly hooks: HookTable;
-  readonly intake: TaskIntake;
-  readonly sent: SentTasks;
-  readonly gate: StartGate;
-  readonly bars: TaskBars;
-  readonly blocks: LongBlocks | null;
   readonly limiterOf: (name: string | undefined) => LimiterMember | null;
   readonly main: MainServices;
   readonly hasStreamReader: (key: string) => boolean;
   readonly areTasksPaused: () => boolean;
   readonly commits: Pick<Commits, 'add'> & HeldCommits;
-  readonly seams: Seams;
-  /** Aborted when the sink closes. */
-  readonly signal: AbortSignal;
-  readonly onChange: () => void;
 }
 
 export class Tasks implements LeavingTasks {
-  /** In this order, so that `onTask` can start a task with the name of the one that has ended. */
+  /** These parts add to each commit in this order, so that `onTask` can start a task with the name of the one that has ended. */
   readonly parts: readonly CommitPart[];
   readonly queue: TaskQueue;
   readonly attempts: TaskAttempts;
@@ -89,9 +69,9 @@ export class Tasks implements LeavingTasks {
   readonly order: ResumeOrder;
   /** Requests whose time is up, by task id, with the pipeline that replies. `TaskRequests` takes them. */
   readonly overdueRequests = new Map<string, string>();
-  /** The stop's time is over. */
+  /** Whether the stop's timeout has passed. */
   isStopped = false;
-  /** No task starts, although the pipeline may run. */
+  /** While this is true, no task starts, although the pipeline may run. */
   isPaused: boolean;
   readonly #options: TasksOptions;
   readonly #records: TaskRecords;
@@ -177,7 +157,7 @@ export class Tasks implements LeavingTasks {
     });
   }
 
-  /** Null makes the queue forget the key, until `#follow` finds its tasks again. */
+  /** Returns the key's next task. Null makes the queue forget the key, until `#follow` finds its tasks again. */
   #firstOf(key: string, limiter: string | undefined): ReadyEntry | null {
     if (this.#erasing?.has(key) || !this.#records.hasStored || this.#options.bars.awaitsDecision?.(key)) return null;
     // The queue counts only this process's calls.
@@ -229,7 +209,7 @@ export class Tasks implements LeavingTasks {
     return this.attempts.size + this.outcomes.held + this.#detached.size === 0;
   }
 
-  /** What messages call them. */
+  /** The word that messages use for these tasks, such as "steps". */
   get word(): string {
     return wordForTasks(this.#options.view?.runs);
   }
@@ -317,7 +297,7 @@ export class Tasks implements LeavingTasks {
     else this.#options.onChange();
   }
 
-  /** The pipeline is paused. */
+  /** Takes back the tasks that have not begun, because the pipeline is paused. */
   recall(): void {
     this.eager.storeAll();
     this.attempts.recall(() => true);
@@ -468,7 +448,7 @@ export class Tasks implements LeavingTasks {
     this.#loads = intake.loads;
   }
 
-  /** Its backoff or its request's time is over, or it is aborted. */
+  /** Acts on a task that is aborted, or whose backoff or request timeout is over. */
   #wake(task: StoredTask): void {
     const { request } = task;
     if (request !== undefined && !task.isAborted) this.overdueRequests.set(task.id, request.pipeline);

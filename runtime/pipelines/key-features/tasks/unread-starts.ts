@@ -9,20 +9,16 @@
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { BulkAdd } from '../../../../core/events/scheduling/bulk-add.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
+import type { SinkContext } from '../../base/handler/sink-context.ts';
 import type { EagerStarts } from './eager-starts.ts';
 import type { TaskIntake } from './task-records.ts';
 
 /** Once the oldest held start has waited this long, the slots have enough work ahead. */
 const ENOUGH_AHEAD_MS = 500;
 
-interface UnreadStartsOptions {
+interface UnreadStartsOptions extends SinkContext {
   readonly intake: TaskIntake;
   readonly eager: Pick<EagerStarts, 'waitingSinceMs'>;
-  readonly seams: Seams;
-  /** Aborted when the sink closes. */
-  readonly signal: AbortSignal;
-  readonly onChange: () => void;
 }
 
 export class UnreadStarts {

@@ -15,7 +15,7 @@ export async function hasBacklog(intake: Intake, ends: Readonly<Record<string, n
 
 /** The oldest events are on the first page, unless parked keys fill that. */
 function hasOld({ store, scheduler }: Intake, partition: number, end: number): boolean {
-  const parked = new Set(scheduler.parkedKeys.map(({ key }) => key));
+  const parked = new Set(scheduler.parked.keys().map(({ key }) => key));
   const pageFrom = (from: string) => store.mirror.read((records) => records.unseekedIn(partition, ANY_SEEK, from));
   for (let page = pageFrom('p0'); ; page = pageFrom(page.next)) {
     let hasParked = false;

@@ -16,7 +16,8 @@ import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { ownString } from '../../../../core/kit/own-string.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
-import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
+import { systemTimer } from '../../../events/shared/seams.ts';
+import type { SinkContext } from '../../base/handler/sink-context.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import { UnhandledEvents } from './unhandled-events.ts';
 
@@ -29,14 +30,10 @@ const UNTOLD_MAX = 10_000;
 /** After this time, the log says why no task starts. */
 const SLOW_SCAN_MS = 3000;
 
-interface TaskBarsOptions {
+interface TaskBarsOptions extends SinkContext {
   readonly intake: Intake;
   /** Undefined if no event bars tasks. */
   readonly stopsTasks: ((event: CloudEvent) => boolean) | undefined;
-  readonly seams: Seams;
-  /** Aborted when the sink closes. */
-  readonly signal: AbortSignal;
-  readonly onChange: () => void;
 }
 
 export class TaskBars {

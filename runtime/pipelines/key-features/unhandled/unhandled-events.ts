@@ -84,7 +84,7 @@ export class UnhandledEvents {
     const partition = this.#partition(this.partitionOf(key));
     const next = this.#likelyEndOf(partition);
     // The store may have the result of such an event already: see `read`.
-    const isCommitting = scheduler.queuedOf(key, 1)[0]?.status === 'committing';
+    const isCommitting = scheduler.unfinished.queuedOf(key, 1)[0]?.status === 'committing';
     if (next === null || isCommitting) return null;
     const unread = { key, partition, deliveries: [] };
     const read = store.mirror.attempt(() => {
@@ -173,7 +173,7 @@ export class UnhandledEvents {
   queuedOf(key: string): readonly Delivery[] {
     const { scheduler, feed } = this.#options.intake;
     const deliveries: Delivery[] = [];
-    for (const event of withGap(scheduler.queuedOf(key, EVENTS_MAX), feed.queuedOf(key, EVENTS_MAX))) {
+    for (const event of withGap(scheduler.unfinished.queuedOf(key, EVENTS_MAX), feed.queuedOf(key, EVENTS_MAX))) {
       const { delivery } = event;
       event.shrink();
       const isEvent = event.kind.isPublished || event.kind === WORK_KINDS.command;

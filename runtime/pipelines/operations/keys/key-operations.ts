@@ -251,7 +251,7 @@ export class KeyOperations {
     if (!isReader(this.#running.configOf(pipeline)))
       throw new RangeError(`pipeline ${pipeline} has neither a handler nor operators, so it has nothing to cancel`);
     for (;;) {
-      const count = (await this.#running.named(pipeline).stages.sink?.sink.cancel(selection)) ?? null;
+      const count = (await this.#running.named(pipeline).stages.sink?.sink.keys.cancel(selection)) ?? null;
       if (count !== null) return count;
       await this.#running.services.seams.clock.wait(SINK_POLL_MS, this.#running.ended.signal);
     }

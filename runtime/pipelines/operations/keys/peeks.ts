@@ -227,11 +227,11 @@ export class Peeks {
     const sink = this.#sinkNow;
     if (sink === undefined) return [];
     if (key === null) return sink.tasks?.attempts.running.map((task) => [task.key, task.name, 'running']) ?? [];
-    if (sink.intake.partitionOf(sink.bars.unhandled.partitionOf(key)) === null) return [];
-    await sink.bars.lookFor(key);
+    if (sink.intake.partitionOf(sink.parts.bars.unhandled.partitionOf(key)) === null) return [];
+    await sink.parts.bars.lookFor(key);
     return await this.#states.query((records) => {
       const refs = records.noteNames({ ...keyNoteRange('j', key), limit: STAGES_MAX });
-      return refs.map((ref) => namesIn(ref).name).map((name): KeyStage => [key, name, sink.stageOf(key, name)]);
+      return refs.map((ref) => namesIn(ref).name).map((name): KeyStage => [key, name, sink.keys.stageOf(key, name)]);
     }, 'local');
   }
 
@@ -251,10 +251,10 @@ export class Peeks {
 
   async #readIn<Result>(sink: Sink, probe: Probe, use: (key: CurrentKey) => Result) {
     const { key } = probe;
-    const { unhandled } = sink.bars;
+    const { unhandled } = sink.parts.bars;
     // If we have stored a cancel for another process's key, tell that process first. The scan below may take longer than the cancel's
     // caller waits.
-    const told = sink.bars.takeUntold(key) ? await this.#others?.(key) : undefined;
+    const told = sink.parts.bars.takeUntold(key) ? await this.#others?.(key) : undefined;
     if (probe.scanned?.sink !== sink) {
       const read = await unhandled.readNow(key, (unread, records, events) => {
         probe.scanned = { sink, unread };
@@ -300,7 +300,9 @@ export class Peeks {
     const { name, storedName, formerNames, splitFrom } = this.#config;
     const stageOf = (task: string): TaskStage => {
       known.onStage?.();
-      return stages?.find((one) => one[0] === key && one[1] === task)?.[2] ?? sink?.stageOf(key, task) ?? 'waiting';
+      return (
+        stages?.find((one) => one[0] === key && one[1] === task)?.[2] ?? sink?.keys.stageOf(key, task) ?? 'waiting'
+      );
     };
     return {
       ...committedKey(records, key),

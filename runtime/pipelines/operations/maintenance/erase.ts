@@ -212,12 +212,12 @@ export class Erasure {
       if (intent.ends === null) {
         await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.gate.passed())));
         await this.#wait(this.#findInStores());
-        await this.#wait(Promise.all(this.#sinks.map((sink) => sink.erase(this.#keys))));
+        await this.#wait(Promise.all(this.#sinks.map((sink) => sink.keys.erase(this.#keys))));
         if (role !== undefined) await this.#forgetForwarded(role);
         for (const { letters } of this.#pipelines) letters.erase(this.#keys);
         await this.#wait(Promise.resolve(role?.untilAllForgot?.()));
         if (this.#isLeader) await this.#writeTombstones();
-        await this.#wait(Promise.all(this.#sinks.map(({ erasedUnread }) => erasedUnread.mark(this.#keys))));
+        await this.#wait(Promise.all(this.#sinks.map(({ parts }) => parts.erasedUnread.mark(this.#keys))));
       }
       const ends = intent.ends ?? (await this.#localEnds());
       local.writeIntent({ ...intent, ends });
@@ -242,7 +242,7 @@ export class Erasure {
     await this.#wait(Promise.all(sinks.map(({ intake }) => intake.forwarded())));
     await this.#wait(Promise.resolve(untilAllForgot?.()));
     await this.#wait(Promise.all(sinks.map(({ intake }) => intake.store.mirror.catchUp())));
-    await this.#wait(Promise.all(sinks.map((sink) => sink.erase(this.#keys))));
+    await this.#wait(Promise.all(sinks.map((sink) => sink.keys.erase(this.#keys))));
   }
 
   /** The events of these requests are gone, or the addresses for their replies. So only their callers can still find them. */
@@ -355,7 +355,7 @@ export class Erasure {
   async #operatorEntries(topic: string, left: NotErased[]): Promise<readonly string[]> {
     const { running, services } = this.#options;
     const { name = '' } = this.#configs.find(({ storedName }) => stateTopicOf(storedName) === topic) ?? {};
-    const keyFinders = running.get(name)?.stages.sink?.sink.entryKeyFinders;
+    const keyFinders = running.get(name)?.stages.sink?.sink.keys.entryKeyFinders;
     if (keyFinders === undefined) return [];
     const [entries, removed] = [new Set<string>(), new Set<string>()];
     for await (const events of services.topics.get(topic)?.propagator.scan(services.closing) ?? []) {
@@ -403,7 +403,7 @@ export class Erasure {
         !sink.intake.hasAllPartitions
       )
         left.push({ kind: 'process', detail: `other processes run partitions of pipeline ${name}: erase there too` });
-      for (const [operator, keyOfEntry] of sink?.entryKeyFinders ?? []) {
+      for (const [operator, keyOfEntry] of sink?.keys.entryKeyFinders ?? []) {
         const detail = `operator ${operator} of pipeline ${name} keeps its state, because it has no keyOfEntry`;
         if (keyOfEntry === null) left.push({ kind: 'operator', detail });
       }

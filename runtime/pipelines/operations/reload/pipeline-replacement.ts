@@ -202,7 +202,7 @@ export class PipelineReplacement {
 
   /** A durable topic keeps its events for the next pipeline of this name. */
   async #endIntake(intake: Intake): Promise<void> {
-    const held = intake.scheduler.held + intake.feed.counts.delayed;
+    const held = intake.scheduler.totals.held + intake.feed.counts.delayed;
     const isLost = this.#oldTopic.propagator.guarantee === 'at-most-once' && held > 0;
     if (isLost) this.pipeline.warn(`it no longer reads ${this.#oldTopic.name}, and discards ${held} waiting events`);
     await intake.close();

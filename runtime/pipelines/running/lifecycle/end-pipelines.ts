@@ -116,7 +116,7 @@ class LastRequests {
     this.#options = options;
     const { calls, running } = pipeline.status();
     this.#started = calls + running;
-    pipeline.stages.sink?.sink.batchWait?.suspend();
+    pipeline.stages.sink?.sink.parts.batchWait?.suspend();
   }
 
   get leftMs(): number {
@@ -136,7 +136,7 @@ class LastRequests {
     if (hasStarted && this.#isServing) this.#startedMs = monotonicMs();
     // Behind a long backlog, the stop would use up its time and still not reach the requests.
     const neededMs = (handlerMs ?? 0) * (1 + backlog / Math.max(1, slots));
-    const isAwaited = requests > 0 || this.#pipeline.stages.sink?.sink.batchWait?.isUnfinished === true;
+    const isAwaited = requests > 0 || this.#pipeline.stages.sink?.sink.parts.batchWait?.isUnfinished === true;
     this.#setServing(isAwaited && state !== 'paused' && neededMs < this.leftMs);
     this.#quietPolls = this.#isServing && !hasStarted && this.#mayBeStuck(status) ? this.#quietPolls + 1 : 0;
     return hasCalls(status) || (this.#isServing && this.#quietPolls * POLL_MS < QUIET_MS);

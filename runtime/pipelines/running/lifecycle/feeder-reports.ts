@@ -72,14 +72,17 @@ export async function passedPartitions(
 /** Parked and delayed events may wait for ever, and don't count. */
 async function hasPassed(intake: Intake, partition: number, end: number, clock: Clock): Promise<boolean> {
   const { scheduler, subscription } = intake;
-  if (scheduler.stoppedPartitions.includes(partition)) return true;
+  if (scheduler.parked.stoppedPartitions.includes(partition)) return true;
   const { unsettled, next } = await subscription.offsetsOf(partition);
-  if (next < end || (unsettled < end && scheduler.creditsAside === 0)) return false;
+  if (next < end || (unsettled < end && scheduler.totals.creditsAside === 0)) return false;
   // A topic in memory calls an event settled once it is pulled.
   if (unsettled < end || !subscription.isTransactional) {
     // What was just pulled is not in the scheduler yet.
     await takeTurn(clock);
-    if (intake.arriving > 0 || scheduler.countCredits((one) => one.partition === partition && one.offset < end) > 0)
+    if (
+      intake.arriving > 0 ||
+      scheduler.unfinished.countCredits((one) => one.partition === partition && one.offset < end) > 0
+    )
       return false;
   }
   return !(await hasBacklog(intake, { [partition]: end }));

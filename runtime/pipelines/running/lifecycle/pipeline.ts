@@ -8,7 +8,7 @@
  * dead letters stay. The caller's signal bounds everything that takes time; the log names what did not finish.
  */
 
-import type { ParkedSelection } from '../../../../core/events/scheduling/scheduler.ts';
+import type { ParkedSelection } from '../../../../core/events/scheduling/parked-events.ts';
 import { NO_WORK, sumWork } from '../../../../core/events/scheduling/work.ts';
 import type { Clock, PluginLog } from '../../../../core/hooks/steps.ts';
 import { pluginMessageOf } from '../../../../core/kit/errors.ts';
@@ -430,7 +430,7 @@ export class Pipeline {
   }
 
   async release(selection: ParkedSelection, mode: ReleaseMode): Promise<number> {
-    return (await this.#sink?.release(selection, mode)) ?? 0;
+    return (await this.#sink?.keys.release(selection, mode)) ?? 0;
   }
 
   parked(): readonly ParkedEvent[] {

@@ -16,7 +16,7 @@ interface BatchFacts {
 export function batchWaitOf({ handler: { batchWaitMs = 0, batchMax }, intake }: BatchFacts): BatchWait | null {
   if (batchWaitMs === 0) return null;
   const { scheduler, topic } = intake;
-  const hasRoom = (): boolean => intake.hasRoom && scheduler.credits < topic.propagator.unsettledMax;
+  const hasRoom = (): boolean => intake.hasRoom && scheduler.totals.credits < topic.propagator.unsettledMax;
   return new BatchWait({ waitMs: batchWaitMs, batchMax, scheduler, hasRoom });
 }
 

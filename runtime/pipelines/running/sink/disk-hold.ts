@@ -69,10 +69,11 @@ export class DiskHold {
     const disk = topic.propagator.diskGate;
     if (room.problem !== null) return true;
     if (disk === undefined || disk.freeBytes >= SMALL_DISK_BYTES) return false;
-    const excess = scheduler.credits - scheduler.creditsAside + feed.backlog.size - (tasks ? HARMLESS_EVENTS : 0);
+    const excess =
+      scheduler.totals.credits - scheduler.totals.creditsAside + feed.backlog.size - (tasks ? HARMLESS_EVENTS : 0);
     if (excess <= 0) return false;
     if (store.mirror.isSaveLate) return true;
     // Cancels are a way out, so they don't count.
-    return this.isCritical && excess > scheduler.countCredits(({ event }) => isRunCancel(event));
+    return this.isCritical && excess > scheduler.unfinished.countCredits(({ event }) => isRunCancel(event));
   }
 }

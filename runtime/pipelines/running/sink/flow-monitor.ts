@@ -6,8 +6,9 @@
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import { type LateTimers, STALL_MS, type Stall } from '../../../../core/events/scheduling/stall.ts';
-import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
+import { systemTimer } from '../../../events/shared/seams.ts';
 import type { HandlerRunner } from '../../base/handler/handler-runner.ts';
+import type { SinkContext } from '../../base/handler/sink-context.ts';
 import type { SinkReport } from './sink-status.ts';
 
 /** A cause that comes back within this time is not logged again. */
@@ -16,18 +17,17 @@ const REPEAT_MS = 60_000;
 const WAITING_SHARE = 0.5;
 const WAITING_MIN_MS = 2;
 
-interface FlowMonitorOptions {
-  readonly flow: {
-    readonly isPaused: boolean;
-    readonly limits: HandlingLimits;
-    readonly report: SinkReport;
-    lag(): Promise<number | null>;
-  };
+export interface Flow {
+  readonly isPaused: boolean;
+  readonly limits: HandlingLimits;
+  readonly report: SinkReport;
+  lag(): Promise<number | null>;
+}
+
+interface FlowMonitorOptions extends SinkContext {
+  readonly flow: Flow;
   readonly runner: HandlerRunner;
   readonly scheduler: Scheduler;
-  readonly seams: Seams;
-  readonly signal: AbortSignal;
-  readonly onChange: () => void;
 }
 
 export class FlowMonitor {

@@ -41,8 +41,8 @@ export class LingeringEvents implements LeavingEvents {
     const late = [...this.#timedOut.keys()].filter((event) => event.partition === partition);
     const byRef = new Map<string, PendingEvent[]>();
     for (const event of [
-      ...scheduler.eventsIn(partition, 'running'),
-      ...scheduler.eventsIn(partition, 'stale'),
+      ...scheduler.unfinished.eventsIn(partition, 'running'),
+      ...scheduler.unfinished.eventsIn(partition, 'stale'),
       ...late,
     ]) {
       const { ref } = this.#timedOut.get(event) ?? this.#callOf(event);

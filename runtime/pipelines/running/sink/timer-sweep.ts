@@ -10,7 +10,8 @@ import { KeyFilter } from '../../../../core/events/disk/key-filter.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import type { DueEntry } from '../../../../core/events/state/key-store.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import { instantOf, type Seams } from '../../../events/shared/seams.ts';
+import { instantOf } from '../../../events/shared/seams.ts';
+import type { SinkContext } from '../../base/handler/sink-context.ts';
 import type { DiskRoom } from '../../event-path/commit/disk-room.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 
@@ -21,12 +22,9 @@ const PAGE_SIZE = 256;
 const IDLE_MS_MAX = 5000;
 const LOOK_MS = 10;
 
-export interface TimerSweepOptions {
+export interface TimerSweepOptions extends SinkContext {
   readonly intake: Intake;
   readonly room: DiskRoom;
-  readonly seams: Seams;
-  readonly signal: AbortSignal;
-  readonly onChange: () => void;
 }
 
 interface Unread {

@@ -77,7 +77,7 @@ export class WorkMeter {
     const [stored, { open, ended, delayed: backingOff = 0 }] = [feed.counts, taskCountsOf(sink.intake)];
     const dueRuns = this.#dueRuns().count;
     // A run whose delay is over counts by its timer. Timers that have found no room are in none of these three places.
-    const queued = Math.max(scheduler.held + counts.overdue + feed.backlog.size, dueRuns);
+    const queued = Math.max(scheduler.totals.held + counts.overdue + feed.backlog.size, dueRuns);
     const events = this.#unread.count + queued + stored.delayed;
     // The scheduler's outcomes are among its events.
     const tasks = Math.max(0, open + ended - scheduler.timers.outcomes);
@@ -117,7 +117,7 @@ export class WorkMeter {
   #askLag(): void {
     const { sink, clock } = this.#options;
     const take = (lag: number | null): void => {
-      const count = Math.max(0, (lag ?? 0) - sink.intake.scheduler.credits - sink.settling);
+      const count = Math.max(0, (lag ?? 0) - sink.intake.scheduler.totals.credits - sink.settling);
       this.#unread = { count, sinceMs: count === 0 ? Infinity : Math.min(this.#unread.sinceMs, clock.now()) };
     };
     const ask = async (): Promise<void> => {
@@ -149,7 +149,7 @@ export class WorkMeter {
   }
 
   #heldSinceMs({ wallMs, elapsedMs }: Instant): number {
-    const first = this.#options.sink.intake.scheduler.firstWaiting();
+    const first = this.#options.sink.intake.scheduler.unfinished.firstWaiting();
     if (first === null) return Infinity;
     const { event, offset, timeMs } = first.delivery;
     first.shrink();

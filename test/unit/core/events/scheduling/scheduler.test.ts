@@ -160,7 +160,7 @@ t('a parked key blocks its later events, other keys continue, and a release resu
   poison.attempt = 5;
   scheduler.park(poison, { scope: 'key', letter });
   scheduler.offer([delivery(3, 'a')], at(0));
-  assert.equal([offsets(take(scheduler, 1e9)), parked(scheduler), scheduler.parkedKeys[0]?.waiting], [[2], 3, 3]);
+  assert.equal([offsets(take(scheduler, 1e9)), parked(scheduler), scheduler.parked.keys()[0]?.waiting], [[2], 3, 3]);
   assert.equal([scheduler.unpark({ key: 'c' }), scheduler.unpark({ key: 'a' }), parked(scheduler)], [0, 1, 0]);
   assert.equal([offsets(take(scheduler)), poison.attempt], [[0, 1, 3], 1]);
 });
@@ -169,11 +169,11 @@ t('a stopped partition waits as a whole, events without a key too, until its poi
   const scheduler = schedulerOf(['a', 'b', null]);
   scheduler.offer([delivery(3, 'c', { partition: 1 })], at(0));
   scheduler.park(first(scheduler), { scope: 'partition', letter });
-  assert.equal([offsets(take(scheduler)), parked(scheduler), scheduler.stoppedPartitions], [[3], 3, [0]]);
+  assert.equal([offsets(take(scheduler)), parked(scheduler), scheduler.parked.stoppedPartitions], [[3], 3, [0]]);
   assert.equal(scheduler.takeParked({ partition: 1 }), []);
   const [taken] = scheduler.takeParked({ partition: 0 });
   assert.equal([taken?.event.delivery.offset, taken?.letter], [0, letter]);
-  assert.equal([offsets(take(scheduler)), parked(scheduler), scheduler.stoppedPartitions], [[1, 2], 0, []]);
+  assert.equal([offsets(take(scheduler)), parked(scheduler), scheduler.parked.stoppedPartitions], [[1, 2], 0, []]);
 });
 
 t('delayed events join their key by due time, then by offset', () => {
@@ -219,7 +219,7 @@ t('a partition that moves takes its waiting events along, and its running ones e
   scheduler.park(poison, { scope: 'partition', letter });
   scheduler.dropPartition(0);
   assert.equal(
-    [scheduler.held, parked(scheduler), scheduler.counts.delayed, scheduler.stoppedPartitions],
+    [scheduler.totals.held, parked(scheduler), scheduler.counts.delayed, scheduler.parked.stoppedPartitions],
     [2, 0, 0, []],
   );
   scheduler.offer([delivery(10, 'a')], at(0));
@@ -234,7 +234,10 @@ t('long delays and pauses go to the index and give their credits back; short one
   scheduler.offer([delivery(4, 'c', { notbefore: iso(900) }), delivery(5, 'c', { notbefore: iso(5000) })], at(0));
   scheduler.retry(first(scheduler), retryAt(5000), at(0));
   scheduler.retry(first(scheduler), retryAt(900), at(0));
-  assert.equal([store(scheduler), scheduler.credits, scheduler.stored, scheduler.storedDue], [[0, 2, 5], 3, 3, 2]);
+  assert.equal(
+    [store(scheduler), scheduler.totals.credits, scheduler.totals.stored, scheduler.totals.storedDue],
+    [[0, 2, 5], 3, 3, 2],
+  );
   scheduler.offer([delivery(6, 'a'), delivery(7, 'b')], at(0));
   assert.equal(store(scheduler), [6]);
 });
@@ -246,7 +249,7 @@ t('a slow key is stored from its running event on, but only when asked for relie
   scheduler.index.relieve(10, { meanMs: 1 });
   assert.equal(store(scheduler), []);
   scheduler.index.relieve(10, { meanMs: 500 });
-  assert.equal([store(scheduler), scheduler.credits], [[0, 1, 2, 3, 4], 1]);
+  assert.equal([store(scheduler), scheduler.totals.credits], [[0, 1, 2, 3, 4], 1]);
 });
 
 /** Timers for these keys come due at 100 ms, when their partition ends at the offset `end`. */
@@ -271,7 +274,7 @@ t('a timer runs after the events that were stored before it came due, and before
     scheduler.timers.set({ partition: 0, key: 'a' }, order.includes(-1) ? null : 100);
     for (const event of run) scheduler.finish(event);
   }
-  assert.equal([order, scheduler.held, scheduler.counts.armed], [[0, 1, -1, 2], 0, 0]);
+  assert.equal([order, scheduler.totals.held, scheduler.counts.armed], [[0, 1, -1, 2], 0, 0]);
 });
 
 t('a partition that is not read holds up only its own timers', () => {
