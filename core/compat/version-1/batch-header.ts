@@ -29,7 +29,7 @@ export const BATCH_HEADER_SIZE = 76;
 /** A longer body is damage. */
 export const BATCH_BODY_BYTES_MAX = 16 << 20;
 const MAGIC = 0x544b4201;
-const MAGIC_BYTES = Buffer.from([0x54, 0x4b, 0x42, 1]);
+export const MAGIC_BYTES = Buffer.from([0x54, 0x4b, 0x42, 1]);
 const CHECKED_FROM = 8;
 const CHECKED_TO = 74;
 const VOID_FLAG_AT = 74;
@@ -38,37 +38,7 @@ const ATTRIBUTES_MASK = 7;
 const CONTROL = 4;
 const COMPRESSIONS = ['none', 'gzip', 'snappy'] as const;
 
-export interface BatchHeader {
-  readonly bodyBytes: number;
-  readonly bodyChecksum: number;
-  readonly firstOffset: number;
-  readonly epoch: number;
-  readonly count: number;
-  readonly lastOffsetDelta: number;
-  readonly firstTimeMs: number;
-  readonly producerId: number;
-  readonly producerEpoch: number;
-  readonly sequence: number;
-  readonly compression: (typeof COMPRESSIONS)[number];
-  /** Its three bytes as one number. */
-  readonly mask: number;
-  readonly isControl: boolean;
-  readonly isVoid: boolean;
-}
-
-/** The offset after a batch. */
-export function nextOffsetOf({ firstOffset, lastOffsetDelta }: BatchHeader): number {
-  return firstOffset + lastOffsetDelta + 1;
-}
-
-export function batchBytesOf({ bodyBytes }: BatchHeader): number {
-  return BATCH_HEADER_SIZE + bodyBytes;
-}
-
-/** Where the magic stands from `at` on; -1 where it does not. */
-export function indexOfMagic(bytes: Buffer, at: number): number {
-  return bytes.indexOf(MAGIC_BYTES, at);
-}
+export type BatchHeader = Readonly<ReturnType<typeof readBatchHeader>>;
 
 /** Why the bytes at `at` are not a batch header, or null if they are. */
 export function headerFault(bytes: Buffer, at: number): string | null {
@@ -95,7 +65,7 @@ export function bodyFault(bytes: Buffer, header: BatchHeader, at: number): strin
 }
 
 /** Reads a header in which `headerFault` found nothing. */
-export function readBatchHeader(bytes: Buffer, at: number): BatchHeader {
+export function readBatchHeader(bytes: Buffer, at: number) {
   const attributes = bytes[at + 62] as number;
   return {
     bodyBytes: bytes.readUInt32BE(at + 8),

@@ -56,12 +56,7 @@ export class ByteReader {
   }
 
   readText(): string {
-    const size = this.readVarint();
-    const from = this.skip(size);
-    return textOf(this.bytes, from, from + size);
+    const from = this.skip(this.readVarint());
+    return this.bytes.toString('utf8', from, this.at);
   }
-}
-
-export function textOf(bytes: Buffer, from: number, to: number): string {
-  return bytes.toString('utf8', from, to);
 }

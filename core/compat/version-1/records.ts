@@ -52,12 +52,7 @@ export interface EventRecord {
 }
 
 /** An event under construction. */
-interface EventFields {
-  [name: string]: unknown;
-  specversion: '1.0';
-  data?: unknown;
-  data_base64?: unknown;
-}
+type EventFields = Record<string, unknown>;
 
 /** All records of a body, which is unpacked. @throws BatchFormatError */
 export function readRecords(body: Buffer, { firstOffset, firstTimeMs, count }: BatchHeader): EventRecord[] {

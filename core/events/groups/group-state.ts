@@ -5,6 +5,7 @@
  * offsets get new versions, and a later commit by the previous member fails its version check: it is fenced.
  */
 
+import { unlessSkipped } from '../../compat/old-records.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import { EventZnodeError, type JsonFields, jsonBytes, parseJsonZnode, wholeNumber } from '../topics/json-znode.ts';
 import type { Assignment } from './assignment.ts';
@@ -136,8 +137,7 @@ function ranges(path: string, value: unknown): readonly OffsetRange[] {
   if (!Array.isArray(value)) throw new EventZnodeError(path, `ahead is ${JSON.stringify(value)}, not a list of ranges`);
   return value.flatMap((entry): readonly OffsetRange[] => {
     const [first, next] = numbers(path, entry);
-    // Earlier builds wrote a range that they had skipped with its end before its start.
-    if (first !== undefined && next !== undefined) return next > first ? [[first, next]] : [];
+    if (first !== undefined && next !== undefined) return unlessSkipped(first, next);
     throw new EventZnodeError(path, `${JSON.stringify(entry)} is not a range of offsets`);
   });
 }

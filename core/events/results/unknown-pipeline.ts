@@ -1,13 +1,12 @@
 /**
  * The errors for a call that names the wrong pipeline. They come before the call has any effect, so it is safe to try another name.
- *
- * Releases up to data format 9 send no code, and recognize these errors by their first words. Keep those words for rolling deploys.
+ * Keep their first words: see `pipelineInMessage`.
  */
 
+import { pipelineInMessage } from '../../compat/old-records.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 
 const CODE = 'UNKNOWN_PIPELINE';
-const WITHOUT_CODE = /^there is no pipeline (\S+) |^pipeline (\S+) does not handle topic /;
 
 export function noSuchPipeline(pipeline: string, hint: string): RangeError {
   return Object.assign(new RangeError(`there is no pipeline ${pipeline} (${hint})`), { code: CODE, pipeline });
@@ -34,6 +33,5 @@ export function notPipelineOfTopic(pipeline: string, topic: string, hint: string
 export function unknownPipelineIn(error: unknown): string | undefined {
   const { code, pipeline } = propertiesOf(error);
   if (code !== undefined) return code === CODE ? String(pipeline) : undefined;
-  const found = error instanceof RangeError ? WITHOUT_CODE.exec(error.message) : null;
-  return found?.[1] ?? found?.[2];
+  return pipelineInMessage(error);
 }

@@ -1,6 +1,7 @@
 /** What the commands do if the process has an earlier release, or runs of data format 6, which have no labels. */
 
 import { perform } from '../../app/calls/link/admin-calls.ts';
+import type { PartitionEnd } from '../../app/data/backup/moment.ts';
 import { type AskFlags, ask, asking } from '../../cli/base/asking.ts';
 import { ExitCode } from '../../cli/base/exit-code.ts';
 import { type AdminClient, RefusedError } from '../../ensemble/admin/admin-client.ts';
@@ -20,6 +21,9 @@ export function rawIfKnown(client: AdminClient, pipeline: string): Promise<true 
 export function countByOffsets({ partitions }: TopicSummary) {
   return { isExact: true, events: partitions.reduce((sum, { start, highWater }) => sum + highWater - start, 0) };
 }
+
+/** It sends the files of a backup without the ends of their partitions. */
+export const endsIn = ({ ends = [] }: { readonly ends?: readonly PartitionEnd[] }) => ends;
 
 export async function upgradeRuns(
   pipeline: string,

@@ -10,7 +10,7 @@
  *     start   = startOffset seenTo seenAtMs
  *     segment = baseOffset endOffset bytes maxTimeMs sealedAtMs cleanTo [ abortedChecksum [ indexChecksum ] ]
  *
- * Kafka's index files have no checksums, so theirs are here. Earlier releases wrote none.
+ * Kafka's index files have no checksums, so theirs are here. For a line without them, see `mayHaveExpired`.
  */
 
 import { crc32c } from '../../../kit/crc32c.ts';

@@ -11,8 +11,7 @@ const FILES_PER_PIECE = 500;
 /** Any number of `waiting`, any number of `files`, and then one `moment`. */
 export type BackupPiece =
   | { readonly type: 'waiting'; readonly reason: string }
-  /** A process of an earlier release sends no `ends`. */
-  | { readonly type: 'files'; readonly files: readonly MomentFile[]; readonly ends?: readonly PartitionEnd[] }
+  | { readonly type: 'files'; readonly files: readonly MomentFile[]; readonly ends: readonly PartitionEnd[] }
   | { readonly type: 'moment'; readonly moment: Omit<BackupPoint, 'files' | 'ends'> };
 
 export const BACKUP_REQUESTS = {

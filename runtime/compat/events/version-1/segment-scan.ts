@@ -8,11 +8,9 @@
 import {
   BATCH_HEADER_SIZE,
   type BatchHeader,
-  batchBytesOf,
   bodyFault,
   headerFault,
-  indexOfMagic,
-  nextOffsetOf,
+  MAGIC_BYTES,
   readBatchHeader,
 } from '../../../../core/compat/version-1/batch-header.ts';
 import type { FileSystem } from '../../../ensemble/storage/file-system.ts';
@@ -20,12 +18,11 @@ import { ChunkReader } from '../../../events/storage/segments/chunk-reader.ts';
 
 export type Scanned =
   | { readonly type: 'batch'; readonly header: BatchHeader; readonly bytes: Buffer }
-  | { readonly type: 'damage'; readonly position: number; readonly reason: string };
+  | { readonly type: 'damage'; readonly reason: string };
 
 const UNREADABLE = 'the disk cannot read it (EIO)';
 /** The part that a disk cannot read is about so large. */
 const PAGE_BYTES = 4096;
-const MAGIC_SIZE = 4;
 const CHUNK_BYTES = 1 << 20;
 
 export class SegmentScan {
@@ -48,18 +45,18 @@ export class SegmentScan {
     const header = this.#headerAt(position);
     if (typeof header === 'string') {
       this.position = this.#search(position + 1);
-      return { type: 'damage', position, reason: header };
+      return { type: 'damage', reason: header };
     }
-    const size = batchBytesOf(header);
+    const size = BATCH_HEADER_SIZE + header.bodyBytes;
     this.position = position + size;
-    this.#nextOffset = nextOffsetOf(header);
+    this.#nextOffset = header.firstOffset + header.lastOffsetDelta + 1;
     const at = this.#chunk.load(position, size);
-    if (at === null) return { type: 'damage', position, reason: UNREADABLE };
+    if (at === null) return { type: 'damage', reason: UNREADABLE };
     const { bytes } = this.#chunk;
     const reason = header.isVoid ? null : bodyFault(bytes, header, at);
     return reason === null
       ? { type: 'batch', header, bytes: bytes.subarray(at, at + size) }
-      : { type: 'damage', position, reason };
+      : { type: 'damage', reason };
   }
 
   /** The header at a position, or why it cannot be read. */
@@ -83,9 +80,9 @@ export class SegmentScan {
         continue;
       }
       const { bytes, at: chunkAt } = this.#chunk;
-      const found = indexOfMagic(bytes, at);
+      const found = bytes.indexOf(MAGIC_BYTES, at);
       // The magic may cross the border of two chunks.
-      position = found < 0 ? Math.max(position, chunkAt + bytes.length - MAGIC_SIZE) + 1 : chunkAt + found;
+      position = found < 0 ? Math.max(position, chunkAt + bytes.length - MAGIC_BYTES.length) + 1 : chunkAt + found;
       if (found < 0) continue;
       if (typeof this.#headerAt(position) !== 'string') return position;
       position += 1;

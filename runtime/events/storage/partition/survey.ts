@@ -6,6 +6,7 @@
  * write: batches that are cut off, or that follow a sector that was never written.
  */
 
+import { mayHaveExpired } from '../../../../core/compat/old-records.ts';
 import { FILE_NAMES, type OffsetFile, offsetFileName } from '../../../../core/events/log/partition/file-names.ts';
 import { NOWHERE } from '../../../../core/events/log/partition/leader-epochs.ts';
 import {
@@ -63,11 +64,7 @@ export function surveyPartition(files: PartitionFiles, listed: readonly OffsetFi
     closed?.endOffset ?? 0,
     snapshot?.offset ?? 0,
   );
-  // Earlier releases, which wrote no checksums, left segments in the checkpoint when retention removed them.
-  const expected = sealed.filter(
-    ({ baseOffset, endOffset, abortedChecksum }) =>
-      endOffset > startOffset && (abortedChecksum !== undefined || baseOffset > (logs[0] ?? NOWHERE)),
-  );
+  const expected = sealed.filter((one) => one.endOffset > startOffset && !mayHaveExpired(one, logs[0] ?? NOWHERE));
   const { segments, obsolete } = segmentsOf(files, {
     logs,
     expected: expected.map(({ baseOffset }) => baseOffset),

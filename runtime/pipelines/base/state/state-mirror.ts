@@ -11,6 +11,7 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { hasOldBacklog, OLD_BACKLOG, type StoreFormat } from '../../../../core/compat/old-records.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { KeyStore, noRecords, type RecordCounts } from '../../../../core/events/state/key-store.ts';
 import type { StandingRule } from '../../../../core/events/state/phase-index.ts';
@@ -68,12 +69,8 @@ const READ_ERRORS_MS = 60_000;
 const unsavedChanges = new UnsavedChanges();
 
 /** What is saved with the store. */
-interface Saved extends StorePosition {
+interface Saved extends StorePosition, StoreFormat {
   readonly counts: RecordCounts;
-  /** Absent before data format 8, which indexes a backlog differently. */
-  readonly hasPacks?: true;
-  /** The position for which the phase index is right. An older release keeps this field, while it moves on without that index. */
-  readonly phasesAt?: string | undefined;
 }
 
 export interface MirrorOptions {
@@ -417,8 +414,7 @@ export class StateMirror {
       this.#store = opened ?? this.#store;
       const saved: Saved | null = JSON.parse(this.#store.mark ?? 'null');
       this.#continueAt(saved);
-      if (!saved?.hasPacks && Object.values(this.counts.partitions).some(({ backlog }) => backlog?.events))
-        throw new OutdatedStore('it has a backlog of data format 7');
+      if (hasOldBacklog(saved, Object.values(this.counts.partitions))) throw new OutdatedStore(OLD_BACKLOG);
     }
     if (this.#repair !== 'clear') return;
     this.#continueAt(null);
