@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { importProblem } from './support/import-rules.ts';
+import { NAMES_THE_PAST, PAST_OUTSIDE_COMPAT } from './support/past-outside-compat.ts';
 import {
   fileExists,
   findCycles,
@@ -264,6 +265,17 @@ repository('errors are told apart by their codes, and not by their messages', ()
   const shipped = files.filter((path) => /^(core|runtime|plugins|examples)\/.*\.(tsx?|m?js)$/.test(path));
   const found = shipped.filter((path) => !/\btest[./]/.test(path) && SEARCHES_MESSAGE.test(read(path)));
   assert.equal(found.sort(), Object.keys(MESSAGE_READERS).sort());
+});
+
+repository('what knows of earlier releases is in compat/, or is listed with its reason', () => {
+  const found = files
+    .filter((path) => /^(core|runtime|plugins)\/(?!compat\/|page\/compat\.tsx|runs\/).*\.tsx?$/.test(path))
+    // A phrase may continue on the comment's next line.
+    .filter((path) => NAMES_THE_PAST.test(read(path).replaceAll(/\n *(\*|\/\/)/g, '')));
+  const unlisted = found.filter((path) => !PAST_OUTSIDE_COMPAT.includes(path));
+  assertNone(unlisted.map((path) => `${path} names the past: see "The past" in ARCHITECTURE.md`));
+  const clean = PAST_OUTSIDE_COMPAT.filter((path) => !found.includes(path));
+  assertNone(clean.map((path) => `remove ${path} from support/past-outside-compat.ts`));
 });
 
 repository('every test file is run, by npm test, by a stage of .ci/run or by a soak', () => {

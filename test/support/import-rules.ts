@@ -263,7 +263,7 @@ export function importProblem(
 function layerServedBy(path: string): string | undefined {
   const [top, folder, layer] = path.split('/');
   if (folder !== 'compat') return undefined;
-  if (top === 'plugins') return 'plugins/';
+  if (top === 'plugins') return 'plugins/runs/';
   return top === 'core' ? 'core/events/' : `runtime/${layer}/`;
 }
 

@@ -1,7 +1,7 @@
 /**
  * The topics that a pipeline has left, and what becomes of events that are still addressed to them (E121).
  *
- * A job's topic has the job's name, so a rename changes both. Older processes, and parents that have stored the address of a child,
+ * A job's topic has the job's name, so a rename changes both. Processes with the old name, and parents that have stored the address of a child,
  * still use the old topic. Their events go to the new one. Events that reach any topic which a pipeline has left are reported.
  */
 

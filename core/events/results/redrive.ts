@@ -8,7 +8,7 @@
  * - It no longer expires, because someone asked for it to be handled.
  *
  * It goes to its pipeline's index of waiting events, so the topic's other readers never see it. Only a pipeline without an index gets it
- * through the topic, as in earlier releases: `redrivefor` then names that pipeline, and the others skip the event.
+ * through the topic: `redrivefor` then names that pipeline, and the others skip the event.
  */
 
 import { messageOf } from '../../kit/errors.ts';

@@ -1,12 +1,12 @@
 /**
  * Reads the open runs of a pipeline, each at one commit, and keeps only a page of them in memory.
  *
- * It passes over all keys. A pass for each open status would miss a run that is held or retried in between, and runs of data format 6.
+ * It passes over all keys. A pass for each open status would miss a run that is held or retried in between, and runs without labels.
  */
 
 import type { Entry } from '../../../core/hooks/index.ts';
+import { mayLackSnapshots, needsSnapshots } from '../../compat/workflow/older-workers.ts';
 import type { CheckSource } from '../../runs/check.ts';
-import { propertiesOf } from '../../runs/errors.ts';
 import type { RunQuery } from '../../runs/reader.ts';
 import type { AbsentQueue } from '../../runs/stored-runs.ts';
 import { heapBytesOf } from '../../runs/values.ts';
@@ -49,8 +49,7 @@ export class OpenRuns {
       const listed = await collect(this.#source.states<Snapshot>(this.#pipeline, { ...range, query: QUERY }));
       return listed.map(({ key, state }) => [key, state]);
     } catch (error) {
-      // An older worker refuses the query, without a code. Any other cause fails the next read too.
-      if (propertiesOf(error).name !== 'RangeError') throw error;
+      if (!mayLackSnapshots(error)) throw error;
       return await this.#heads(range);
     }
   }
@@ -79,10 +78,7 @@ export async function* runsWithoutWorker(absent: AbsentQueue, unknownPipeline: u
   try {
     yield* absent.snapshots() as KeyedSnapshots;
   } catch (error) {
-    // An older process refuses that request. It can still show that no run has anything to replay.
-    if (!(error instanceof TypeError)) throw error;
-    for (const status of ['running', 'held'] as const)
-      for await (const { run } of absent.list({ status })) if (run.steps.length > 0) throw unknownPipeline;
+    if (await needsSnapshots(error, (status) => absent.list({ status }))) throw unknownPipeline;
   }
 }
 

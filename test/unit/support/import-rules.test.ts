@@ -6,6 +6,8 @@ import { assert, suite } from '../../support/suite.ts';
 const rules = suite('support/import-rules');
 
 const good = [
+  'runtime/app/start/start.ts ../../compat/events/data-format.ts',
+  'plugins/job/load.ts ../compat/job/old-runs.ts',
   'core/ensemble/jute/txn.ts ../../kit/zxid.ts',
   'core/ensemble/zab/peer.ts ../jute/quorum.ts',
   'core/ensemble/server/replica.ts ../zab/peer.ts',
@@ -29,6 +31,10 @@ const good = [
 ];
 
 const bad = [
+  'runtime/events/topics/event-log.ts ../../compat/app/status.ts',
+  'runtime/compat/events/data-format.ts ../../app/index.ts',
+  'core/kit/zxid.ts ../compat/old-records.ts',
+  'plugins/handlers/log.ts ../compat/job/old-runs.ts',
   'core/kit/zxid.ts ../ensemble/tree/data-tree.ts',
   'core/ensemble/jute/txn.ts ../tree/data-tree.ts',
   'core/ensemble/zab/peer.ts ../tree/data-tree.ts',

@@ -68,7 +68,7 @@ export interface PartitionLogOptions {
   /** See `GroupSyncOptions`. Only for an owner with a journal. */
   readonly onJournalNeeded?: (error: Error) => void;
   /**
-   * For a partition that an earlier release wrote, which has to be converted: where its committed events end, by its znode. Null: no
+   * For a partition that `convertPartition` has to convert: where its committed events end, by its znode. Null: no
    * conversion is needed. After the first opening it has no effect.
    */
   readonly version1: { readonly highWater: number } | null;

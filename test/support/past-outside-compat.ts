@@ -1,0 +1,82 @@
+/** The files outside compat/ that may speak of earlier releases, by their reason. Remove a file when you can, and avoid adding one. */
+
+/** How our comments and messages name the past. */
+export const NAMES_THE_PAST =
+  /\b(?:older|earlier) (?:release|build|worker|copy of|threadkeeper)|\bolder (?:process|owner|client|guest)|\b(?:older|earlier) versions?\b(?! of)|\bformat \d+\b(?!\.\d)|(?<![\d.^-])0\.1\.0\b/i;
+
+const BY_REASON = {
+  'it writes or sends something so that an earlier release can read it': [
+    'core/events/envelope/shared-ids.ts',
+    'plugins/job/stored.ts',
+    'runtime/app/calls/link/messages.ts',
+    'runtime/app/calls/remote/http-transport.ts',
+    'runtime/app/calls/remote/remote-runtime.ts',
+    'runtime/app/data/continuous-backup/lease.ts',
+    'runtime/app/services/health/pipeline-cards.ts',
+    'runtime/pipelines/event-path/intake/due-timers.ts',
+    'runtime/pipelines/operations/keys/removal.ts',
+  ],
+  'it only warns of a mistake, because such programs used to run': [
+    'core/events/results/handler-result.ts',
+    'plugins/workflow/replay/replay.ts',
+    'runtime/pipelines/base/config/handler-defaults.ts',
+    'runtime/pipelines/base/plugins/check-options.ts',
+  ],
+  'old data lacks a fact that no translation can supply, or has one that must stay stored': [
+    'core/events/state/key-store.ts',
+    'core/events/tasks/task-index.ts',
+    'core/events/tasks/task-record.ts',
+    'plugins/workflow/stored/head.ts',
+    'plugins/workflow/stored/known-events.ts',
+    'plugins/workflow/stored/records.ts',
+    'runtime/app/data/continuous-backup/moments.ts',
+    'runtime/app/data/directory/folder.ts',
+    'runtime/app/data/directory/handler-list.ts',
+    'runtime/app/services/catalog/renamed-topics.ts',
+    'runtime/events/registry/schema-registry.ts',
+    'runtime/events/storage/partition/verify-partition.ts',
+    'runtime/events/store/sqlite-engine.ts',
+    'runtime/page/run-changes.tsx',
+  ],
+  'an older process lacks a call or a fact, and this file does without it': [
+    'runtime/app/api/requests/relayed-member.ts',
+    'runtime/app/api/requests/run-search.ts',
+    'runtime/app/calls/link/http-link.ts',
+    'runtime/app/calls/relay/relayed-feed.ts',
+    'runtime/app/services/catalog/comparison.ts',
+    'runtime/app/services/health/process-facts.ts',
+    'runtime/app/services/processes/process-calls.ts',
+    'runtime/cli/events/tail.ts',
+    'runtime/page/runs.tsx',
+  ],
+  'it tells the user, in a message or in the doc comment of a public type': [
+    'core/events/contracts.ts',
+    'core/events/results/unknown-pipeline.ts',
+    'runtime/app/services/health/runtime-status.ts',
+    'runtime/cli/events-options.ts',
+    'runtime/cli/events/check-runs.ts',
+    'runtime/pipelines/operations/maintenance/erase.ts',
+  ],
+  'a plugin could be a package of its own, so it keeps its own past': [
+    'plugins/generators/lines/file-tail.ts',
+    'plugins/generators/lines/tailed-files.ts',
+    'plugins/generators/outbox/rows.ts',
+    'plugins/handlers/sql/handled-table.ts',
+    'plugins/propagators/kafka/assigner.ts',
+    'plugins/propagators/kafka/copy-format.ts',
+    'plugins/propagators/kafka/other-apps.ts',
+    'plugins/propagators/kafka/transactions.ts',
+  ],
+  'the ensemble is below every compat folder': [
+    'core/ensemble/jute/extensions.ts',
+    'runtime/ensemble/storage/data-directory.ts',
+  ],
+  "it means the user's own code or schema": [
+    'core/client/recipes/migration-plan.ts',
+    'runtime/app/api/sockets/owners-code.ts',
+    'runtime/client/recipes/migrations.ts',
+    'runtime/pipelines/base/config/lint.ts',
+  ],
+};
+
+export const PAST_OUTSIDE_COMPAT: readonly string[] = Object.values(BY_REASON).flat();
