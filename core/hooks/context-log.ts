@@ -51,11 +51,15 @@ export function noticeLine(
   failure?: { readonly message: string; readonly stack?: string | undefined },
 ): WrittenLine {
   const { message = '', stack } = failure ?? {};
-  // Messages often name the event, so words with digits do not make a new cause. Status codes, such as 404, do.
-  const cause = withCauses(message.slice(0, CAUSE_MAX), stack).replace(/[\w-]+/g, (word) =>
+  const cause = throttleCauseOf(message, stack);
+  return { level, text: withCauses(text, stack), stack, repeating: { kind, cause, key: key ?? undefined } };
+}
+
+/** Messages often name the event, so words with digits do not make a new cause. Status codes, such as 404, do. */
+export function throttleCauseOf(message: string, stack: string | undefined): string {
+  return withCauses(message.slice(0, CAUSE_MAX), stack).replace(/[\w-]+/g, (word) =>
     /^(\D+|\d{3})$/.test(word) ? word : '#',
   );
-  return { level, text: withCauses(text, stack), stack, repeating: { kind, cause, key: key ?? undefined } };
 }
 
 /** The attempt that has written a line. */

@@ -11,7 +11,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Subscriber } from 'rxjs';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { WorkQueue } from '../../../../core/events/groups/work-queue.ts';
-import { failureOf } from '../../../../core/events/results/failure.ts';
+import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
+import { throttleCauseOf } from '../../../../core/hooks/context-log.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { EventDataError, type TopicRef, topicName } from '../../../../core/hooks/topic-definition.ts';
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
@@ -173,7 +174,7 @@ class Membership implements OpenConsumer {
         joining.then((source) => source.close()).catch(() => {}); // nobody needs this member
         return null;
       }
-      this.#host.warn(`cannot join its group: ${messageOf(error)}`);
+      warnOfFailure(this.#host, this.#plan, 'cannot join its group', { message: messageOf(error) });
       throw error;
     }
   }
@@ -426,7 +427,7 @@ class Calls {
   }
 
   #fail(error: unknown, what: string): void {
-    this.#host.warn(`${what}: ${messageOf(error)}`, failureOf(error).stack);
+    warnOfFailure(this.#host, this.#plan, what, { message: messageOf(error), stack: failureOf(error).stack });
     this.#failure ??= { error };
   }
 
@@ -449,6 +450,19 @@ class Calls {
     }
     this.#reportOldestCall();
   }
+}
+
+/** With `retry`, a lasting fault comes again in each subscription. Only its first line has the stack. */
+function warnOfFailure(
+  { consumers, clock, warn }: ConsumeHost,
+  { topic, options }: Plan,
+  what: string,
+  { message, stack }: Pick<Failure, 'message' | 'stack'>,
+): void {
+  const write = (summary: string): void => warn(`${what}: ${message}${summary}`, summary === '' ? stack : undefined);
+  // After the stop has begun, no summary would follow.
+  if (consumers.isEnding) return write('');
+  consumers.throttle(clock).offer(`${options.group} ${topicName(topic)}`, throttleCauseOf(message, stack), write);
 }
 
 function describe([first, ...more]: readonly Delivery[]): string {

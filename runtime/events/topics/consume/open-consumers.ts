@@ -1,6 +1,8 @@
 /** The consumers of one runtime, so that its stop can wait for the events that they are working on. */
 
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
+import type { Clock } from '../../../../core/hooks/steps.ts';
+import { LogThrottle } from '../../../kit/log-throttle.ts';
 
 export interface OpenConsumer {
   /** Whether it belongs to a `consume`, whose work may call the runtime. */
@@ -24,6 +26,14 @@ export class OpenConsumers {
   ownerHooks: () => HookTable | undefined = () => undefined;
   /** Loads an app's plugins, for a process that runs no pipelines. */
   guestHooks: (() => HookTable | Promise<HookTable>) | undefined;
+  readonly #finished = new AbortController();
+  #throttle: LogThrottle | undefined;
+
+  /** A failure ends its subscription, so the throttle of its log lines has to outlive that. */
+  throttle(clock: Clock): LogThrottle {
+    this.#throttle ??= new LogThrottle({ elapsedMs: () => clock.elapsedMs(), signal: this.#finished.signal });
+    return this.#throttle;
+  }
 
   /** The hooks that see the consumers' attempts. */
   hooks(): HookTable | Promise<HookTable> | undefined {
@@ -46,6 +56,7 @@ export class OpenConsumers {
   /** @returns false if one of them did not finish in time */
   async finish(which: 'work' | 'all'): Promise<boolean> {
     this.isEnding = true;
+    this.#finished.abort();
     const chosen = [...this.all].filter(({ isWork }) => isWork || which === 'all');
     return (await Promise.all(chosen.map((consumer) => consumer.finish()))).every(Boolean);
   }
