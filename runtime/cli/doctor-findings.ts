@@ -83,7 +83,7 @@ export function judgeCache({ isFilled, isWritable }: CacheFact): Finding {
 /** @param availableBytes  that this process may still allocate */
 export function judgeMemory(availableBytes: number, replicas: number): Finding {
   const needed = PROCESS_BYTES + replicas * REPLICA_BYTES;
-  const found = `${mebibytes(availableBytes)} available, ${mebibytes(needed)} needed for ${replicas} replicas`;
+  const found = `${mebibytes(availableBytes)} available, ${mebibytes(needed)} needed for ${replicas} ${replicas === 1 ? 'replica' : 'replicas'}`;
   return finding(
     'memory',
     availableBytes < needed ? 'warn' : 'ok',

@@ -10,6 +10,7 @@ import {
   accessSync,
   closeSync,
   constants,
+  existsSync,
   fdatasyncSync,
   openSync,
   readdirSync,
@@ -21,13 +22,13 @@ import {
 import { freemem } from 'node:os';
 import { dirname, join } from 'node:path';
 import { ConfigError, messageOf } from '../../core/kit/errors.ts';
-import { loadConfig } from '../app/config/load.ts';
+import { type LoadedConfig, loadConfig } from '../app/config/load.ts';
 import { FolderLocation } from '../app/data/continuous-backup/folder-location.ts';
 import { isBucket } from '../app/data/continuous-backup/open-location.ts';
 import { placesOf } from '../app/data/directory/data-directories.ts';
 import { backupProblem, unfinishedStep } from '../app/data/directory/folder.ts';
 import { holdsSockets } from '../app/data/directory/join-folder.ts';
-import { commandOptions } from '../app/start/define-app/app-config.ts';
+import { adjustFor, commandOptions } from '../app/start/define-app/app-config.ts';
 import { readVersion } from '../ensemble/admin/server-version.ts';
 import type { EnsembleConfig } from '../ensemble/replica/ensemble-config.ts';
 import { allPorts } from '../ensemble/replica/ensemble-ports.ts';
@@ -55,6 +56,7 @@ import {
   judgeRunning,
   type PortFact,
 } from './doctor-findings.ts';
+import { starterAppIn } from './init.ts';
 import { lookAtCache } from './warm-cache.ts';
 
 /** Writes per directory; the median counts. */
@@ -63,8 +65,8 @@ const SYNCS = 9;
 /** @param files  empty: search for the configuration, as `start` does */
 export async function runDoctor(files: readonly string[], { json }: { readonly json: boolean }): Promise<ExitCode> {
   try {
-    const { config, warnings } = await loadConfig(await commandOptions(files));
-    const findings = [...(await examine(config.ensemble)), ...warnings.map(toFinding)];
+    const { config, warnings, notes } = await configToCheck(files);
+    const findings = [...notes, ...(await examine(config.ensemble)), ...warnings.map(toFinding)];
     const version = readVersion();
     const own: Finding = { check: 'version', level: 'ok', found: `Threadkeeper ${version}`, advice: null };
     console.log(
@@ -76,6 +78,20 @@ export async function runDoctor(files: readonly string[], { json }: { readonly j
     console.error(error.message);
     return ExitCode.usage;
   }
+}
+
+/** Until its first start, only its module shows that a project is an app, which has one replica and no ports. */
+async function configToCheck(files: readonly string[]): Promise<LoadedConfig & { readonly notes: readonly Finding[] }> {
+  const options = await commandOptions(files);
+  const loaded = await loadConfig(options);
+  const hasData = loaded.config.ensemble.servers.some(({ dataDir }) => existsSync(dataDir));
+  const isKnown = files.length > 0 || options.adjust !== undefined || hasData;
+  const app = isKnown ? undefined : starterAppIn(loaded.directory);
+  if (app === undefined) return { ...loaded, notes: [] };
+  const advice = 'to check for `threadkeeper start` instead, pass the rc file to this command';
+  const note: Finding = { check: 'config', level: 'ok', found: `these checks are for the app in ${app}`, advice };
+  const adjust = adjustFor({ handlers: [], plugins: [] }, loaded);
+  return { ...(await loadConfig({ ...options, adjust })), notes: [note] };
 }
 
 async function examine(ensemble: EnsembleConfig): Promise<readonly Finding[]> {

@@ -22,7 +22,7 @@ const DAY_MS = 86_400_000;
 export function declareEvents(program: Command, run: RunCommand): void {
   const events = program
     .command('events')
-    .description('inspect and manage topics, consumer groups, pipelines and dead letters');
+    .description('inspect and manage jobs and workflows (events runs), dead letters, pipelines, keys and topics');
   declareReading(events, run);
   declareProduce(events, run);
   declareMove(events, run);
@@ -277,7 +277,7 @@ function declareRuns(events: Command, run: RunCommand): void {
   const ofRuns = (name: string, description: string): Command =>
     runsCommand(runs, name, description).option('--prefix <P>', 'only runs whose key starts with P');
   const statuses = ['running', 'held', 'failed', 'done', 'cancelled', 'not-started'];
-  const problems = 'only runs that need attention: not those in which run itself threw a NonRetryableError';
+  const problems = 'only runs that need attention: not those of a workflow whose run itself threw a NonRetryableError';
   ofRuns('list', 'list runs in key order, with what each waits for or why it is held or has failed')
     .addOption(new Option('--status <STATUS>', 'only runs with this status').choices(statuses))
     .addOption(new Option('--phase <PHASE>', 'only runs in this phase').choices(PHASES))

@@ -11,6 +11,7 @@ import { ExitCode } from './base/exit-code.ts';
 import { wholeNumberIn } from './base/start-arguments.ts';
 import { declareStart, wholeNumber } from './base/start-options.ts';
 import { declareEvents } from './events-options.ts';
+import { GROUPED_HELP } from './help-groups.ts';
 
 /** @param argv  as process.argv @param threads  for `start` @returns the exit code */
 export async function runProgram(argv: readonly string[], threads: StandbyThreads | null): Promise<number> {
@@ -21,7 +22,7 @@ export async function runProgram(argv: readonly string[], threads: StandbyThread
     .helpOption('-h, --help', 'print help')
     .exitOverride()
     .enablePositionalOptions()
-    .configureHelp({ optionDescription: describeOption })
+    .configureHelp({ ...GROUPED_HELP, optionDescription: describeOption })
     .hook('preAction', (_, command) => completeClientPort(command))
     .showHelpAfterError('(threadkeeper --help lists the commands)');
 
@@ -46,6 +47,7 @@ export async function runProgram(argv: readonly string[], threads: StandbyThread
   declareSteps(program, run);
   declareEvents(program, run);
   declareDebug(program, run);
+  pointToEvents(program);
 
   try {
     await program.parseAsync([...argv]);
@@ -55,6 +57,20 @@ export async function runProgram(argv: readonly string[], threads: StandbyThread
     return error.exitCode === 0 ? ExitCode.ok : ExitCode.usage;
   }
   return exitCode;
+}
+
+/** People try `threadkeeper runs` or `threadkeeper dlq` first, and commander suggests only commands of the same level. */
+function pointToEvents(program: Command): void {
+  const events = program.commands.find((one) => one.name() === 'events');
+  for (const command of events?.commands ?? []) {
+    const name = command.name();
+    program
+      .command(name, { hidden: true })
+      .helpOption(false)
+      .allowUnknownOption()
+      .allowExcessArguments()
+      .action(() => program.error(`error: unknown command '${name}'\n(Did you mean threadkeeper events ${name}?)`));
+  }
 }
 
 const MOMENT_HELP = 'a time (2024-05-01T10:00:00Z) or an age (15m, 2h, 1d) (default: the newest)';
@@ -122,7 +138,7 @@ function declareDirectories(program: Command, run: RunCommand): void {
 }
 
 function declareChecks(program: Command, run: RunCommand): void {
-  askingCommand(program, 'status', 'show the replicas and pipelines of a running threadkeeper').action(
+  askingCommand(program, 'status', 'show whether a running threadkeeper is healthy, and what it is doing').action(
     run(async () => (await import('./status.ts')).printStatus),
   );
 

@@ -13,6 +13,7 @@ import { type HistoryDirectories, VERSION_DIRECTORY } from '../ensemble/storage/
 import { CompressionError } from '../ensemble/storage/snapshot-compression.ts';
 import { readSnapshot } from '../ensemble/storage/snapshot-files.ts';
 import { ExitCode } from './base/exit-code.ts';
+import { explainNoChange } from './base/printing.ts';
 
 /**
  * Prints each file removed.
@@ -29,9 +30,14 @@ export function runPurge(directories: readonly string[], { n: count }: { readonl
     );
     return ExitCode.usage;
   }
+  let removed = 0;
   for (const place of places) {
-    for (const path of purge(nodeFileSystem, place, { keep: count, isSound })) console.log(`Removed ${path}`);
+    for (const path of purge(nodeFileSystem, place, { keep: count, isSound })) {
+      console.log(`Removed ${path}`);
+      removed += 1;
+    }
   }
+  if (removed === 0) explainNoChange(`it keeps the last ${count} snapshots with their logs, and no file is older`);
   return ExitCode.ok;
 }
 

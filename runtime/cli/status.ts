@@ -56,7 +56,6 @@ export function formatStatus(sent: RuntimeStatus): string {
   const status = currentStatus(sent);
   const { connection, pipelines, processes, plugins, findings } = status;
   const parts = [
-    connection === undefined ? formatReplicas(status) : describeConnection(connection),
     ...(processes.length === 0
       ? formatFlows(pipelines.pipelines.map(alone))
       : [...formatProcesses(processes), ...formatFlows(combineFlows(processes))]),
@@ -64,6 +63,8 @@ export function formatStatus(sent: RuntimeStatus): string {
     ...pipelines.topics.flatMap(({ name, dropped }) =>
       dropped === 0 ? [] : `topic ${name} has dropped ${dropped} duplicate events (dedupeMs)`,
     ),
+    '',
+    connection === undefined ? formatReplicas(status) : describeConnection(connection),
     ...formatBackup(status),
     ...(plugins.length === 0
       ? []
@@ -76,8 +77,15 @@ export function formatStatus(sent: RuntimeStatus): string {
         ]),
   ];
   const problems = new Set(findings.map(problemText));
-  const verdict = findings.length === 0 ? [] : ['', 'findings:', ...findings.map(formatFinding)];
-  return [...parts.filter((line) => !problems.has(line)), ...verdict].join('\n');
+  const listed = findings.length === 0 ? [] : ['', 'findings:', ...findings.map(formatFinding)];
+  return [formatVerdict(findings), ...listed, ...parts.filter((line) => !problems.has(line))].join('\n');
+}
+
+/** In the words of the web page. */
+function formatVerdict(findings: readonly Finding[]): string {
+  if (findings.length === 0) return 'healthy';
+  const verdict = findings.some(({ level }) => level === 'bad') ? 'unhealthy' : 'needs attention';
+  return `${verdict} (${findings.length} ${findings.length === 1 ? 'finding' : 'findings'})`;
 }
 
 function formatFinding(found: Finding): string {
@@ -152,7 +160,7 @@ function formatFlows(pipelines: readonly CombinedFlow[]): readonly string[] {
   if (flows.length === 0) return [];
   const handlers = pipelines.filter(({ queue }) => queue === undefined);
   const queues = [...formatQueues(pipelines, 'job'), ...formatQueues(pipelines, 'run')];
-  return ['', formatTable(FLOW_HEADS, flows), ...queues, ...formatWork(handlers), ...formatCalls(handlers), ...notes];
+  return [...queues, '', formatTable(FLOW_HEADS, flows), ...formatWork(handlers), ...formatCalls(handlers), ...notes];
 }
 
 const QUEUE_HEADS = {

@@ -217,7 +217,7 @@ started('--admin-port 0 finds free ports, the status shows them, and pipelines a
   });
   const clientPort = String(running.clientPorts[0]);
   const { stdout } = await typeCommand(['status', '--client-port', clientPort]);
-  const [head = '', first = ''] = stdout.split('\n');
+  const [head = '', first = ''] = stdout.slice(stdout.search(/^replica +role/m)).split('\n');
   assert.match(head, /^replica +role +port +admin +metrics +zxid/);
   const [, , , adminPort] = first.split(/ {2,}/);
   await eventually(async () => {

@@ -19,7 +19,7 @@ t('the port is in the ready line and in the status, and nobody else can start on
   const running = await startThreadkeeper([...ONE, '--kafka-port', '0'], { cwd });
   const [, port = ''] = / kafkaPorts=(\d+)$/m.exec(running.stdout) ?? [];
   const { stdout } = await typeCommand(['status', '--client-port', String(running.clientPorts[0])]);
-  const [head = '', first = ''] = stdout.split('\n');
+  const [head = '', first = ''] = stdout.slice(stdout.search(/^replica +role/m)).split('\n');
   assert.match(head, /^replica +role +port +kafka +zxid/);
   assert.is(first.split(/ {2,}/)[3], port);
   const client = await KafkaClient.connect(`127.0.0.1:${port}`);

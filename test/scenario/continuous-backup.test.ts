@@ -216,7 +216,7 @@ t('damage in new or in replaced data is not sent, status says so, and the backup
   const status = await runtime.status();
   assert.match(
     formatStatus(status),
-    /the newest safe moment is .* old.*\nthe backup is failing, .*: the data directory is damaged/s,
+    /\nthe backup is failing, .*: the data directory is damaged.*the newest safe moment is .* old/s,
   );
   assert.equal(
     status.findings?.map(({ label }) => label),

@@ -37,7 +37,7 @@ t('a replica that is still in the epoch before has no number for its lag', async
   const shown = [first, second, third].map((replica, index) => ({ ...replica, zxid: zxids[index] ?? '' }));
   const rows = formatStatus({ ...status, replicas: shown })
     .split('\n')
-    .slice(1, 4);
+    .slice(-3);
   assert.equal(
     rows.map((row) => / 0x\w+ +(\S+)/.exec(row)?.[1]),
     ['0', '2', '-'],

@@ -47,7 +47,8 @@ function leaderOf({ replicas }: Status): number | undefined {
 
 status('names every replica with its role, as a table and as JSON', async () => {
   const { stdout } = await runThreadkeeper(['status', '--client-port', firstPort()]);
-  const [head, ...rows] = stdout.trim().split('\n');
+  const [verdict, , head, ...rows] = stdout.trim().split('\n');
+  assert.is(verdict, 'healthy');
   assert.match(head ?? '', /^replica +role +port +zxid +lag +znodes/);
   assert.is(rows.length, 3);
   assert.equal(

@@ -22,3 +22,8 @@ export function formatTable(heads: readonly string[], rows: readonly (readonly s
       .trimEnd();
   return [heads, ...rows].map(formatRow).join('\n');
 }
+
+/** Says why a command has had no effect. It uses stderr, because scripts read the result from stdout. */
+export function explainNoChange(why: string, { json }: { readonly json: boolean } = { json: false }): void {
+  if (!json) console.error(`nothing has changed: ${printable(why)}`);
+}

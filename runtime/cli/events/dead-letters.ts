@@ -6,7 +6,7 @@ import type { LettersReport } from '../../app/api/requests/pipeline-requests.ts'
 import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
 import { type AskFlags, asking, askStream, printAnswer } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
-import { formatTable, printable } from '../base/printing.ts';
+import { explainNoChange, formatTable, printable } from '../base/printing.ts';
 
 /** Longer causes are cut at a terminal, and only there. */
 const CAUSE_WIDTH = 80;
@@ -53,6 +53,8 @@ export async function redriveLetters(pipeline: string, flags: RedriveFlags): Pro
   const { filter, limit, dryRun, rate: perSecond, to } = flags;
   const params = { pipeline, filter, dryRun, perSecond, limit, to };
   return await printAnswer(flags, { name: 'letters.redrive', params }, ({ examined, matched, redriven, unfit }) => {
+    if (matched === 0 && !dryRun)
+      explainNoChange(examined === 0 ? `${pipeline} has no dead letters` : 'no dead letter matches the filter');
     const unfitText =
       unfit === 0
         ? ''

@@ -3,11 +3,12 @@
  * behind poison events, and cancels events.
  */
 
+import { perform } from '../../app/calls/link/admin-calls.ts';
 import type { ParkedEvent, PipelineStatus } from '../../pipelines/base/pipeline-status.ts';
 import type { ReleaseMode } from '../../pipelines/event-path/executor.ts';
-import { type AskFlags, ask, asking, askStream, printAnswer } from '../base/asking.ts';
+import { type AskFlags, ask, asking, askStream } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
-import { formatTable, printable } from '../base/printing.ts';
+import { explainNoChange, formatTable, printable } from '../base/printing.ts';
 
 const PARKED_HEADS = ['place', 'key', 'holds up', 'waiting', 'attempts', 'cause'];
 
@@ -30,15 +31,30 @@ interface CancelFlags extends AskFlags {
 }
 
 export async function pausePipeline(pipeline: string, flags: AskFlags): Promise<number> {
-  return await printAnswer(flags, { name: 'pipelines.pause', params: { pipeline } }, stateOf(pipeline));
+  return await changeFlow('pipelines.pause', { pipeline }, flags, ({ state }) => `${pipeline} is ${state}`);
 }
 
 export async function resumePipeline(pipeline: string, flags: AskFlags): Promise<number> {
-  return await printAnswer(flags, { name: 'pipelines.resume', params: { pipeline } }, stateOf(pipeline));
+  return await changeFlow('pipelines.resume', { pipeline }, flags, ({ state }) => `${pipeline} is ${state}`);
 }
 
-function stateOf(pipeline: string): (status: PipelineStatus) => string {
-  return ({ state }) => `${pipeline} is ${state}`;
+/** Pauses or resumes, and says so if the pipeline was in that state before. */
+export async function changeFlow(
+  request: 'pipelines.pause' | 'pipelines.resume',
+  params: { readonly pipeline: string; readonly only?: 'tasks' },
+  { clientPort, json }: AskFlags,
+  format: (status: PipelineStatus) => string,
+): Promise<number> {
+  const { pipeline } = params;
+  return await asking(clientPort, async (client) => {
+    // If the process refuses this, the change itself has the better message.
+    const before = json ? null : await perform(client, 'statusOf', { pipeline }).catch(() => null);
+    const after = await ask(client, request, params);
+    console.log(json ? JSON.stringify(after, null, 2) : format(after));
+    if (before?.state === after.state && before.tasks?.isPaused === after.tasks?.isPaused)
+      explainNoChange(`${pipeline} was ${request === 'pipelines.pause' ? 'already' : 'not'} paused`);
+    return ExitCode.ok;
+  });
 }
 
 /** @returns 1 if the time was too short; the pipeline continues to drain */
@@ -79,6 +95,8 @@ export async function releaseParked(pipeline: string, flags: ReleaseFlags): Prom
     const chosen = { ...(key === undefined ? {} : { key: key === '' ? null : key }), partition };
     const { released } = await ask(client, 'pipelines.release', { pipeline, by, ...chosen });
     console.log(json ? JSON.stringify({ pipeline, released }) : `released ${released} poison events of ${pipeline}`);
+    const where = (key ?? partition) === undefined ? '' : ' with that key or partition';
+    if (released === 0) explainNoChange(`${pipeline} has no parked event${where}`, flags);
     return ExitCode.ok;
   });
 }

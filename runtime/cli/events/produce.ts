@@ -9,6 +9,7 @@ import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
 import { type AskFlags, ask, asking, UsageError } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { readInputEvents } from '../base/input-events.ts';
+import { explainNoChange } from '../base/printing.ts';
 
 /** The maximum number of events per request. */
 const BATCH_EVENTS_MAX = 500;
@@ -40,6 +41,7 @@ export async function produceEvents(topic: string, data: readonly string[], flag
     const { published: produced } = publisher;
     const noun = produced === 1 ? 'event' : 'events';
     console.log(json ? JSON.stringify({ topic, produced }) : `produced ${produced} ${noun} to ${topic}`);
+    if (produced === 0) explainNoChange('the standard input had no events', flags);
     return ExitCode.ok;
   });
 }

@@ -7,11 +7,13 @@ import { checkLabels, hasAllLabels } from '../../compat/cli/older-process.ts';
 import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
 import { wallMs } from '../../kit/clock.ts';
-import { type AskFlags, ask, asking, printAnswer, UsageError } from '../base/asking.ts';
+import { type AskFlags, ask, asking, UsageError } from '../base/asking.ts';
 import { confirm } from '../base/confirm.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { formatTable, printable } from '../base/printing.ts';
+import { changeFlow } from './pipelines.ts';
 import { printRows } from './state.ts';
+import { explainUnchangedRuns } from './unchanged-runs.ts';
 
 const CHANGES_AT_ONCE = 100;
 
@@ -73,8 +75,8 @@ async function countPhases(client: AdminClient, pipeline: string, prefix: string
 }
 
 export async function pauseRuns(pipeline: string, flags: AskFlags): Promise<number> {
-  const request = { name: 'pipelines.pause', params: { pipeline, only: 'tasks' } } as const;
-  return await printAnswer(flags, request, () => `${pipeline} is paused: no job or step begins until you resume it`);
+  const done = `${pipeline} is paused: no job or step begins until you resume it`;
+  return await changeFlow('pipelines.pause', { pipeline, only: 'tasks' }, flags, () => done);
 }
 
 export async function retryRuns(
@@ -115,6 +117,7 @@ export async function retryRuns(
     if (key && retried === 0) throw new Error(`key ${printable(key)} of ${pipeline} has no ${wanted}`);
     const text = `retried ${retried} ${retried === 1 ? 'run' : 'runs'} of ${pipeline}`;
     console.log(json ? JSON.stringify({ pipeline, retried }) : text);
+    if (retried + stuck === 0) await explainUnchangedRuns(client, 'retry', pipeline, flags);
     if (stuck > 0)
       console.error(
         `${stuck} ${stuck === 1 ? 'run waits' : 'runs wait'} for a redrive: add --problems to retry those too`,
@@ -169,6 +172,7 @@ export async function cancelRuns(
     if (key && cancelled + stored === 0) throw new Error(`key ${printable(key)} of ${pipeline} has no run to cancel`);
     const text = `cancelled ${runs(cancelled)}${stored > 0 ? `. It is paused: ${stored} more get their cancels when you resume it` : ''}`;
     console.log(flags.json ? JSON.stringify({ pipeline, cancelled, ...(stored > 0 && { stored }) }) : text);
+    if (cancelled + stored === 0) await explainUnchangedRuns(client, 'cancel', pipeline, flags);
     return ExitCode.ok;
   });
 }
@@ -184,6 +188,7 @@ export async function removeRuns(pipeline: string, flags: ChangeFlags): Promise<
       throw new Error(`key ${printable(key)} of ${pipeline} has no ended run, or an open parent still needs it`);
     const text = `removed ${removed} ${removed === 1 ? 'run' : 'runs'} of ${pipeline}`;
     console.log(flags.json ? JSON.stringify({ pipeline, removed }) : text);
+    if (removed === 0) await explainUnchangedRuns(client, 'remove', pipeline, flags);
     return ExitCode.ok;
   });
 }

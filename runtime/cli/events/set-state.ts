@@ -12,7 +12,7 @@ import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
 import { type AskFlags, ask, asking, UsageError } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { readInputLines } from '../base/input-lines.ts';
-import { printable } from '../base/printing.ts';
+import { explainNoChange, printable } from '../base/printing.ts';
 import { storedKeysOf } from './state.ts';
 
 const BATCH_KEYS_MAX = 1000;
@@ -62,16 +62,20 @@ export async function setState(pipeline: string, state: string | undefined, flag
 export async function deleteState(pipeline: string, flags: SetFlags): Promise<number> {
   return await asking(flags.clientPort, async (client) => {
     const change = { state: null, timers: {} };
+    let isStored = false;
     for await (const { key, timers, labels, hasEntries, hasTasks } of storedKeysOf(client, pipeline, {
       prefix: flags.key,
       limit: 1,
     })) {
       if (key !== flags.key) break;
+      isStored = true;
       if (hasTasks) console.error('the key has tasks, which continue and may set a state again: erase it to end them');
       change.timers = Object.fromEntries(timers.map(({ name }) => [name, null]));
       Object.assign(change, labels && { labels: null }, hasEntries && { entries: null });
     }
-    return await changeKey(client, pipeline, change, flags, 'deleted');
+    const exitCode = await changeKey(client, pipeline, change, flags, 'deleted');
+    if (!isStored) explainNoChange(`${pipeline} had no key ${flags.key}`, flags);
+    return exitCode;
   });
 }
 
@@ -119,6 +123,7 @@ export async function importState(pipeline: string, { clientPort, json }: AskFla
       const text = `imported ${counts.imported} keys into ${pipeline}${counts.failed > 0 ? `; ${counts.failed} failed` : ''}`;
       console.log(json ? JSON.stringify({ pipeline, ...counts }) : text);
     }
+    if (counts.imported + counts.failed === 0) explainNoChange('the standard input had no keys', { json });
     return counts.failed > 0 ? ExitCode.failure : ExitCode.ok;
   });
 }

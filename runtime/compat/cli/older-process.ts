@@ -4,6 +4,7 @@ import { perform } from '../../app/calls/link/admin-calls.ts';
 import type { PartitionEnd } from '../../app/data/backup/moment.ts';
 import { type AskFlags, ask, asking } from '../../cli/base/asking.ts';
 import { ExitCode } from '../../cli/base/exit-code.ts';
+import { explainNoChange } from '../../cli/base/printing.ts';
 import { type AdminClient, RefusedError } from '../../ensemble/admin/admin-client.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
 import type { TopicSummary } from '../../events/topics/admin/summaries.ts';
@@ -36,6 +37,7 @@ export async function upgradeRuns(
     for await (const _ of unlabeled > 0 ? keys : []) upgraded += 1;
     const text = `upgraded ${upgraded} ${upgraded === 1 ? 'run' : 'runs'} of ${pipeline}`;
     console.log(json ? JSON.stringify({ pipeline, upgraded }) : text);
+    if (upgraded === 0) explainNoChange('these runs already have their labels', { json });
     return ExitCode.ok;
   });
 }

@@ -54,7 +54,7 @@ t('keeps the last snapshots with the logs that they need, and prints the removed
       .map((line) => line.replace(/^Removed .*version-2\//, '')),
     ['snapshot.0', 'log.1'],
   );
-  assert.is(run(['data']).printed, '');
+  assert.match(run(['data']).printed, /^nothing has changed: it keeps the last 3 snapshots.*\n$/);
 });
 
 t('handles each replica of an ensemble, and a separate directory for logs', () => {
