@@ -9,13 +9,17 @@ import { errorOfJob } from './replies.ts';
 import { isStoredRecord, recordOf } from './stored.ts';
 import type { Turn } from './turn.ts';
 
-export function attemptsOf(name: string): Pick<RunKind, 'describeTask' | 'labelOfTask' | 'problemOf'> {
+/** The beginning of a `TaskResult` with `wait`. Parsing each result would cost as much as it is long. */
+const POSTPONED = /^\{"runId":"[^"]*","wait":/;
+
+export function attemptsOf(name: string): Pick<RunKind, 'describeTask' | 'labelOfTask' | 'isPostponed' | 'problemOf'> {
   return {
     describeTask(task, data) {
       const { earlier, isCheck }: Partial<TaskData> = propertiesOf(data);
       return isCheck ? null : { kind: task === TASKS.onFailure ? 'onFailure' : 'job', name, earlier };
     },
     labelOfTask: (task, key) => `${task === TASKS.onFailure ? 'onFailure of ' : ''}job ${JSON.stringify(key)}`,
+    isPostponed: (result) => POSTPONED.test(result),
     problemOf(state, key) {
       const job = isStoredRecord(state) ? recordOf(state, key).job : undefined;
       if (job?.onFailure?.status === 'failed') return errorOf(recordIn(job.onFailure), job.onFailure.stack);

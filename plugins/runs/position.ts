@@ -20,9 +20,19 @@ export function positionOf(run: WorkflowRun | undefined, retryVersion: number | 
     steps: firstNames(open.map(placeOf)),
     ...(hasEnded(run) ? { undos: [] } : undosOf(run)),
     error: error?.slice(0, ERROR_CHARS_MAX),
+    causes: error === undefined ? undefined : causesOf(error, run),
     retryVersion: run.phase === 'held' ? retryVersion : undefined,
     isChild: isOwned(run.event) || undefined,
   };
+}
+
+/** Only a step's record has them. A failure that `run` has caught is not the cause of this error. */
+function causesOf(error: string, { steps }: WorkflowRun): readonly string[] {
+  const step = steps.findLast((one) => one.error !== undefined && error.includes(one.error.slice(0, ERROR_CHARS_MAX)));
+  const causes = step?.code === undefined ? [] : [`code ${step.code}`];
+  for (let cause = step?.cause; cause !== undefined; cause = cause.cause)
+    causes.push(cause.code === undefined ? cause.message : `${cause.message} (code ${cause.code})`);
+  return causes.filter((cause) => !error.slice(0, ERROR_CHARS_MAX).includes(cause));
 }
 
 function undosOf({ steps, stepsLeftOut = 0 }: WorkflowRun): Pick<RunPosition, 'undos' | 'undoCounts'> {

@@ -229,6 +229,7 @@ function listingOf(reader: RunReader, key: CurrentKey): Listing | undefined {
       canRetry: listed.actions.canRetry || hasBackoff(key, run),
     }),
     position: positionOf(run, reader.retryVersionOf?.(key)),
+    start: run?.event,
   };
 }
 

@@ -86,13 +86,13 @@ export function needsPosition({ phase, step, error, retryVersion }: RunFilter): 
 export function hasPosition(
   { phase, step, error, retryVersion }: RunFilter,
   key: string,
-  run: Pick<RunPosition, 'steps' | 'retryVersion'> & Pick<RunFilter, 'phase' | 'error'>,
+  run: Pick<RunPosition, 'steps' | 'retryVersion' | 'causes'> & Pick<RunFilter, 'phase' | 'error'>,
 ): boolean {
   if (phase != null && run.phase !== phase) return false;
   if (step != null && !run.steps.includes(step)) return false;
   if (retryVersion !== undefined && run.retryVersion !== retryVersion) return false;
   if (error == null) return true;
-  const texts = run.error == null ? [] : [run.error, causeOf(run.error, key)];
+  const texts = run.error == null ? [] : [run.error, causeOf(run.error, key), ...(run.causes ?? [])];
   return texts.some((one) => one.toLowerCase().includes(error.toLowerCase()));
 }
 

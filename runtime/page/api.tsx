@@ -124,6 +124,15 @@ export interface Children {
   readonly matching: number;
   readonly from: number;
   readonly children: readonly { readonly name: string; readonly stat: Stat | null }[];
+  readonly lock?: LockLine | null;
+}
+
+export interface LockLine {
+  readonly isElection: boolean;
+  /** The holder's znode. Readers hold a lock together. */
+  readonly first: Children['children'][number];
+  readonly holders: number;
+  readonly waiters: number;
 }
 
 export interface Mark {

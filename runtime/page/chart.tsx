@@ -5,7 +5,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type UPlot from 'uplot';
 import type { History } from '#runtime/app/api/page-server/dashboard.js';
 import { useAnswer } from './requests.js';
-import { durationText, rateText } from './widgets.js';
+import { capitalized, clockText, durationText, rateText } from './widgets.js';
 
 const HEIGHT = 150;
 /** Readable on light and dark, and distinct for color-blind people. The style sheet has the same for the captions. */
@@ -27,18 +27,25 @@ interface ChartProps {
   readonly unit: 'rate' | 'count' | 'ms';
 }
 
-/** @param pipeline  null: all together */
-export function HistoryCharts({ pipeline }: { readonly pipeline: string | null }): JSX.Element {
+interface HistoryProps {
+  /** Null: all together. */
+  readonly pipeline: string | null;
+  /** What they count, such as `jobs`. */
+  readonly noun: string;
+}
+
+export function HistoryCharts({ pipeline, noun }: HistoryProps): JSX.Element {
   const { answer } = useAnswer<History>('pipelines.history', { pipeline }, { everyMs: 5000 });
-  const { timeMs = 0, agesMs = [], handled = [], failed = [], waiting = [], callMs = [] } = answer ?? {};
+  const { timeMs = 0, agesMs = [], failed = [], waiting = [] } = answer ?? {};
+  const { handled = [], callMs = [] } = answer?.progress ?? answer ?? {};
   const times = agesMs.map((ageMs) => (timeMs - ageMs) / 1000);
   const rates: readonly Line[] = [
-    { label: 'handled', color: 'blue', values: handled },
+    { label: noun === 'events' ? 'handled' : 'done', color: 'blue', values: handled },
     { label: 'errors', color: 'red', values: failed },
   ];
   return (
     <div class="charts">
-      <Chart title="Events per second" unit="rate" times={times} lines={rates} />
+      <Chart title={`${capitalized(noun)} per second`} unit="rate" times={times} lines={rates} />
       <Chart
         title="Backlog"
         unit="count"
@@ -86,7 +93,7 @@ function Chart(props: ChartProps): JSX.Element {
   return (
     <figure class="card chart">
       <figcaption>
-        <b>{pointed === null ? title : new Date(1000 * (times[at] ?? 0)).toLocaleTimeString()}</b>
+        <b>{pointed === null ? title : clockText(1000 * (times[at] ?? 0))}</b>
         {lines.map((line) => (
           <span key={line.label} class={line.color}>
             {textOf(line)} {line.label}
@@ -115,8 +122,7 @@ function optionsOf(
     ticks: { show: false },
     grid: { stroke: '#88888826', width: 1 },
   };
-  const timeText = (seconds: number, step: number): string =>
-    new Date(1000 * seconds).toLocaleTimeString(undefined, { timeStyle: step < 60 ? 'medium' : 'short' });
+  const timeText = (seconds: number, step: number): string => clockText(1000 * seconds).slice(0, step < 60 ? 8 : 5);
   const valueText = (value: number): string =>
     unit === 'ms' && value > 0 ? durationText(value) : value.toLocaleString(undefined, { notation: 'compact' });
   const incrs = NUMBER_STEPS.filter((step) => unit !== 'count' || step >= 1);

@@ -7,7 +7,7 @@ import type { AppliedConfig, ConfigPlan } from '#runtime/app/config/live/live-co
 import { ask } from './api.js';
 import { useAnswer } from './requests.js';
 import type { ViewProps } from './route.js';
-import { Action, Dialog, Heading, Problem, Table, Text, TextArea, When } from './widgets.js';
+import { Action, Dialog, Heading, Pending, Problem, Table, Text, TextArea, When } from './widgets.js';
 
 interface InForce {
   readonly file: string | null;
@@ -36,7 +36,7 @@ export function ConfigView(_: ViewProps): JSX.Element {
   return (
     <>
       <Heading title="Configuration" />
-      <Problem text={inForce.problem} />
+      <Pending {...inForce} />
       {answer !== null && (
         <>
           <p>{answer.file === null ? 'The process was started without a file.' : `From ${answer.file}.`}</p>

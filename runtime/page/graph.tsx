@@ -4,7 +4,7 @@ import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Dashboard, PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
 import { connectedParts, type GraphEdge, type GraphNode, layOut } from './graph-layout.js';
-import { HealthBadge, isReader, verdictOf } from './health.js';
+import { HealthBadge, isReader, progressOf, verdictOf } from './health.js';
 import { Icon } from './icons.js';
 import { linkTo } from './route.js';
 import { rateText } from './widgets.js';
@@ -163,13 +163,13 @@ function Pill({ icon, label, note }: { icon: 'generator' | 'topics'; label: stri
 }
 
 function handlerNode(pipeline: PipelineCard): Node {
-  const { name, outline, rate, work } = pipeline;
+  const { name, outline, work } = pipeline;
   const content = (
     <>
       <b>{name}</b> <HealthBadge pipeline={pipeline} />{' '}
       <small>{[...outline.operators, outline.handler ?? []].flat().map(shortName).join(' → ')}</small>{' '}
       <span class="flow">
-        {rateText(rate)}/s · {work.waiting.toLocaleString()} waiting
+        {rateText(progressOf(pipeline).rate)}/s · {work.waiting.toLocaleString()} waiting
       </span>
     </>
   );

@@ -8,7 +8,7 @@ import type { GroupSummary } from '#runtime/events/topics/admin/summaries.js';
 import { ask } from './api.js';
 import { useAnswer } from './requests.js';
 import { linkTo, type ViewProps } from './route.js';
-import { Action, Badge, Count, Dialog, Field, Heading, Problem, Table } from './widgets.js';
+import { Action, Badge, Count, Dialog, Field, Heading, Pending, Table } from './widgets.js';
 
 export function GroupsView({ params }: ViewProps): JSX.Element {
   const { topic, group } = params;
@@ -23,7 +23,7 @@ function Groups(): JSX.Element {
   return (
     <>
       <Heading title="Consumer groups" />
-      <Problem text={problem} />
+      <Pending answer={answer} problem={problem} />
       {groups !== undefined && (
         <Table
           caption="Consumer groups"
@@ -70,7 +70,7 @@ function Group({ topic, group }: { readonly topic: string; readonly group: strin
     <>
       <Heading title={group} parent={{ title: 'Consumer groups', href: linkTo('groups') }} badge={badge}>
         {found !== undefined && (
-          <button type="button" onClick={() => setOpen(true)}>
+          <button type="button" class="danger" onClick={() => setOpen(true)}>
             Reset offsets
           </button>
         )}
@@ -78,7 +78,7 @@ function Group({ topic, group }: { readonly topic: string; readonly group: strin
       <p class="subtitle">
         Reads <a href={linkTo('topics', { topic })}>{topic}</a>
       </p>
-      <Problem text={problem} />
+      <Pending answer={answer} problem={problem} />
       {membership !== null && <Members members={membership.members} />}
       <h2>Offsets</h2>
       {answer !== null && (

@@ -23,6 +23,24 @@ export function isReader({ outline }: PipelineCard): boolean {
   return outline.handler !== null || outline.operators.length > 0;
 }
 
+export function isQueue({ signs }: PipelineCard): boolean {
+  return signs?.runNoun !== undefined;
+}
+
+/** The user's own work: a queue's jobs or steps, or a handler's events. */
+export function progressOf(pipeline: PipelineCard): NonNullable<PipelineCard['progress']> {
+  return pipeline.progress ?? pipeline;
+}
+
+/** What `progressOf` counts in these pipelines, such as `events and jobs`. */
+export function nounOf(pipelines: readonly PipelineCard[]): string {
+  const nouns = pipelines.filter(isReader).map(({ progress, signs }) => {
+    if (progress === undefined) return 'events';
+    return signs?.runNoun === 'job' ? 'jobs' : 'steps';
+  });
+  return new Intl.ListFormat('en-GB').format(new Set(nouns.sort()));
+}
+
 /** For sorting: 0 is the worst. */
 export function rankOf({ findings: [worst] }: PipelineCard): number {
   return worst === undefined ? 2 : Number(worst.level === 'warn');

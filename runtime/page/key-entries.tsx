@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks';
 import type { EntryPreview } from '#runtime/app/api/requests/key-requests.js';
 import { usePages } from './pages.js';
 import { useAnswer, useSettled } from './requests.js';
-import { Dialog, Field, Loading, Problem, pretty, Text } from './widgets.js';
+import { Dialog, Field, Loading, Pending, pretty, Text } from './widgets.js';
 
 const PAGE = 10;
 const [ASCENDING, DESCENDING] = ['First to last', 'Last to first'];
@@ -23,7 +23,7 @@ export function Entries({ pipeline, name: key }: { readonly pipeline: string; re
         <Field label="Name starts with" type="search" placeholder="All entries" value={typed} onValue={setTyped} />
         <Field label="Order" list={[ASCENDING, DESCENDING]} value={order} onValue={setOrder} />
       </div>
-      <Problem text={problem} />
+      <Pending answer={items} problem={problem} />
       <ul class="changes entries">
         {items?.map(({ name, preview }) => (
           <li key={name}>
@@ -47,6 +47,6 @@ export function Entries({ pipeline, name: key }: { readonly pipeline: string; re
 
 function Value({ params }: { readonly params: Record<'pipeline' | 'key' | 'name', string> }): JSX.Element {
   const { answer, problem } = useAnswer<{ readonly json: string | null }>('keys.entry', params);
-  if (answer === null) return problem === null ? <Loading /> : <Problem text={problem} />;
+  if (answer === null) return problem === null ? <Loading /> : <Pending answer={answer} problem={problem} />;
   return answer.json === null ? <p>This entry has been deleted.</p> : <Text label="Value" text={pretty(answer.json)} />;
 }

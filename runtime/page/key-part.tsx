@@ -12,7 +12,7 @@ import { Tasks } from './key-tasks.js';
 import { linkTo } from './route.js';
 import { RunActions } from './run-actions.js';
 import { RunLog } from './run-log.js';
-import { distanceText, Repair } from './widgets.js';
+import { distanceText, Repair, timeText } from './widgets.js';
 
 interface PartProps {
   readonly name: string;
@@ -56,7 +56,7 @@ export function Part({ name: key, part, hasStream }: PartProps & { readonly hasS
       {run === null ? (
         stored
       ) : (
-        <Run run={run} phase={part.run?.phase ?? null} address={{ pipeline, topic, key }}>
+        <Run run={run} preview={part.run?.preview} phase={part.run?.phase ?? null} address={{ pipeline, topic, key }}>
           {stored}
           {entries}
         </Run>
@@ -81,7 +81,7 @@ function Timers({ name: key, part: { pipeline, timers } }: PartProps): JSX.Eleme
           <Icon name="schedules" />
           <p>
             <b>{name}</b>
-            <small title={new Date(atMs).toLocaleString()}>due {distanceText(atMs)}</small>
+            <small title={timeText(atMs)}>due {distanceText(atMs)}</small>
           </p>
           <div class="actions">
             <Repair label="Fire now" act={setTimer(name, { afterMs: 0, data })}>

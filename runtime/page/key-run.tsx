@@ -65,11 +65,13 @@ interface RunProps {
   readonly run: RunState;
   readonly phase: RunPhase | null;
   readonly address: RunAddress;
+  /** Its input as the list of runs shows it. */
+  readonly preview?: string | undefined;
   /** Its labels, state and entries, which load when you open them. */
   readonly children: ComponentChildren;
 }
 
-export function Run({ run, phase, address, children }: RunProps): JSX.Element {
+export function Run({ run, phase, address, preview, children }: RunProps): JSX.Element {
   const { workflow, status, undoing, steps, error, version, round, isJob, parent } = run;
   const [isOpen, setOpen] = useState(false);
   const folded = useFolds(steps, { hasEnded: status !== 'running' && status !== 'held' });
@@ -101,7 +103,7 @@ export function Run({ run, phase, address, children }: RunProps): JSX.Element {
         </div>
       )}
       <Cause error={error} stack={isOfStep ? undefined : run.stack} />
-      <Value label="Input" value={run.event?.data} />
+      <Value label="Input" value={run.event?.data} preview={preview} />
       <Value label="Shows" value={run.shown} />
       <Value label="Result" value={run.result} />
       <Steps {...{ run, phase, address, folded }} />
@@ -185,13 +187,17 @@ function endOf({ startedAtMs, endedAtMs = startedAtMs }: Step): number {
 }
 
 /** Its beginning, and all of it once you open it. */
-function Value({ label, value }: { readonly label: string; readonly value: unknown }): JSX.Element | null {
+function Value({
+  label,
+  value,
+  preview,
+}: { label: string; value: unknown } & Pick<RunProps, 'preview'>): JSX.Element | null {
   const [isOpen, setOpen] = useState(false);
   if (value === undefined) return null;
   return (
     <details class="value" onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
       <summary>
-        {label} {!isOpen && <Excerpt value={value} />}
+        {label} {!isOpen && <Excerpt value={preview ?? value} />}
       </summary>
       {isOpen && <Text label={label} text={typeof value === 'string' ? value : JSON.stringify(value, null, 2)} />}
     </details>

@@ -6,7 +6,7 @@ import { ask } from './api.js';
 import { Icon } from './icons.js';
 import { KeyLink } from './key-search.js';
 import { usePages } from './pages.js';
-import { Badge, distanceText, Problem, Repair, type Tone } from './widgets.js';
+import { Badge, distanceText, Pending, Repair, type Tone } from './widgets.js';
 
 const PAGE = 10;
 const STATUSES: Readonly<Record<KeyTask['status'], readonly [label: string, tone: Tone]>> = {
@@ -36,7 +36,7 @@ export function Tasks({ pipeline, name: key, areSteps, isJob }: TasksProps): JSX
   return (
     <section class="block" aria-label={`Tasks in ${pipeline}`}>
       <h4>{areSteps ? 'In progress' : 'Tasks'}</h4>
-      <Problem text={problem} />
+      <Pending answer={items} problem={problem} />
       <ul class="list tasks">
         {items?.map((task) => {
           const { id, name, status, attempt, failure, isAborted, request } = task;

@@ -6,7 +6,7 @@ import type { TimelineEntry } from '#core/events/timeline/entry.js';
 import { Icon, type IconName } from './icons.js';
 import { linkTo } from './route.js';
 import { isRunEntry, isRunFailure, RunChanges, runTitleOf } from './run-changes.js';
-import { Badge, countText, durationText, type Tone } from './widgets.js';
+import { Badge, clockText, countText, durationText, type Tone } from './widgets.js';
 
 const CHANGES_MAX = 8;
 
@@ -94,7 +94,7 @@ function Entry({ entry, before, isWhole, isOfRun, isMarked }: EntryProps): JSX.E
   return (
     <li ref={row} class="entry" aria-current={isMarked ? 'true' : undefined}>
       <time dateTime={time.toISOString()} title={time.toISOString()}>
-        {cursor === undefined ? 'now' : time.toLocaleTimeString(undefined, { hourCycle: 'h23' })}
+        {cursor === undefined ? 'now' : clockText(atMs)}
       </time>
       <span class={`dot ${tone}`}>
         <Icon name={tone === 'good' && event.timer !== undefined && !isOfRun ? 'schedules' : icon} />

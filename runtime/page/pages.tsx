@@ -16,7 +16,11 @@ export function usePages<Item>(name: string, params: Params, { everyMs = 2000 } 
   const [visited, setVisited] = useState({ list, starts: [] as readonly string[] });
   if (visited.list !== list) setVisited({ list, starts: [] });
   const starts = visited.list === list ? visited.starts : [];
-  const { answer, problem, again } = useAnswer<Page<Item>>(name, { ...params, after: starts.at(-1) }, { everyMs });
+  const { answer, problem, isLoading, again } = useAnswer<Page<Item>>(
+    name,
+    { ...params, after: starts.at(-1) },
+    { everyMs },
+  );
   const next = answer?.next ?? null;
   const button = (label: string, to: readonly string[] | null): JSX.Element => (
     <button type="button" class="small" disabled={to === null} onClick={() => setVisited({ list, starts: to ?? [] })}>
@@ -25,7 +29,10 @@ export function usePages<Item>(name: string, params: Params, { everyMs = 2000 } 
   );
   const pager = (starts.length > 0 || next !== null) && (
     <div class="actions pager">
-      <small>Page {starts.length + 1}</small>
+      <small>
+        Page {starts.length + 1}
+        {isLoading && ' is loading…'}
+      </small>
       {button('Previous', starts.length === 0 ? null : starts.slice(0, -1))}
       {/* A second click before the response adds nothing. */}
       {button('Next', next === null ? null : [...new Set([...starts, next])])}
@@ -36,6 +43,7 @@ export function usePages<Item>(name: string, params: Params, { everyMs = 2000 } 
     isFirst: starts.length === 0,
     hasNext: next !== null,
     problem,
+    isLoading,
     again,
     pager,
   };

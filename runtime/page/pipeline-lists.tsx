@@ -11,7 +11,7 @@ import { KeyLink } from './key-search.js';
 import { usePages } from './pages.js';
 import { useAnswer, usePieces, useSettled } from './requests.js';
 import { linkTo } from './route.js';
-import { Action, distanceText, Excerpt, Field, Problem, Table, Text, When } from './widgets.js';
+import { Action, distanceText, Excerpt, Field, Pending, Table, Text, When } from './widgets.js';
 
 const SHOWN = 50;
 const REPEAT = { everyMs: 2000 };
@@ -26,7 +26,7 @@ export function Unfinished({ pipeline, kind }: { pipeline: PipelineCard; kind: U
   const { name, topic, outline } = pipeline;
   const params = { pipeline: name, kind, limit: SHOWN };
   const { answer, problem, again } = useAnswer<readonly UnfinishedEvent[]>('pipelines.unfinished', params, REPEAT);
-  if (answer === null) return <Problem text={problem} />;
+  if (answer === null) return <Pending answer={answer} problem={problem} />;
   const isInBatch = kind === 'retrying' && outline.operators.length > 0 && pipeline.retrying > 0;
   const linkOf = ({ id, partition, offset }: UnfinishedEvent): string =>
     linkTo('topics', { topic, search: id, field: 'id', partition, offset });
@@ -75,7 +75,7 @@ export function Unfinished({ pipeline, kind }: { pipeline: PipelineCard; kind: U
 
 export function Parked({ pipeline }: { readonly pipeline: string }): JSX.Element {
   const { answer, problem, again } = usePieces<ParkedEvent>('pipelines.parked', { pipeline, everywhere: true }, REPEAT);
-  if (answer === null) return <Problem text={problem} />;
+  if (answer === null) return <Pending answer={answer} problem={problem} />;
   const shown = answer.slice(0, SHOWN);
   const release =
     ({ key, partition }: ParkedEvent, by: string) =>
@@ -113,7 +113,7 @@ export function ProblemKeys({ pipeline }: { readonly pipeline: string }): JSX.El
     pipeline,
     limit: SHOWN,
   });
-  if (items === null) return <Problem text={problem} />;
+  if (items === null) return <Pending answer={items} problem={problem} />;
   return (
     <>
       <Table
@@ -147,7 +147,7 @@ export function Keys({ pipeline: { name, topic }, initial }: { pipeline: Pipelin
         {key !== null && <a href={linkTo('topics', { topic, search: key, field: 'key' })}>Events of this key</a>}
         {key !== null && <a href={linkTo('key', { key })}>Timeline</a>}
       </div>
-      <Problem text={states.problem ?? timers.problem} />
+      <Pending answer={states.answer} problem={states.problem ?? timers.problem} />
       <div class="columns">
         <div>
           {chosen !== undefined && <Text label={`State of ${key}`} text={JSON.stringify(chosen.state, null, 2)} />}

@@ -6,14 +6,14 @@ import type { Dashboard, PipelineCard } from '#runtime/app/api/page-server/dashb
 import { ask } from './api.js';
 import { HistoryCharts } from './chart.js';
 import { shortName } from './graph.js';
-import { Findings, HealthBadge, isReader } from './health.js';
+import { Findings, HealthBadge, isQueue, isReader, nounOf, progressOf } from './health.js';
 import { Letters } from './letters.js';
 import { Keys, Parked, ProblemKeys, Unfinished } from './pipeline-lists.js';
 import { useAnswer } from './requests.js';
 import { linkTo, type ViewProps } from './route.js';
 import { PhaseTiles, useOverviews } from './run-phases.js';
 import { Tenants } from './tenants.js';
-import { Action, countText, durationText, Heading, Problem, rateText } from './widgets.js';
+import { Action, capitalized, countText, durationText, Heading, Pending, Problem, rateText } from './widgets.js';
 
 const PARENT = { title: 'Pipelines', href: linkTo('pipelines') };
 /** The process keeps this many dead letters in memory, and counts no further. */
@@ -35,7 +35,7 @@ export function PipelineView({
     );
   }
   const { name, state } = pipeline;
-  const hasRuns = withRuns?.includes(name) === true;
+  const hasRuns = isQueue(pipeline) || withRuns?.includes(name) === true;
   const findings = [...dashboard.findings, ...pipeline.findings];
   // A spare process is no finding, because nobody must act on it.
   const hasSpareProcess =
@@ -57,7 +57,7 @@ export function PipelineView({
       {hasSpareProcess && <p class="quiet">One process reports: {pipeline.partitionProblem}</p>}
       {hasRuns && <RunTiles pipeline={name} />}
       <Tiles pipeline={pipeline} hasRuns={hasRuns} />
-      {isReader(pipeline) && <HistoryCharts pipeline={name} />}
+      {isReader(pipeline) && <HistoryCharts pipeline={name} noun={nounOf([pipeline])} />}
       <Tabs pipeline={pipeline} params={params} />
     </>
   );
@@ -65,7 +65,11 @@ export function PipelineView({
 
 function RunTiles({ pipeline }: { readonly pipeline: string }): JSX.Element {
   const { answer, problem } = useOverviews({ pipeline });
-  return answer?.[0] === undefined ? <Problem text={problem} /> : <PhaseTiles overview={answer[0]} />;
+  return answer?.[0] === undefined ? (
+    <Pending answer={answer} problem={problem} />
+  ) : (
+    <PhaseTiles overview={answer[0]} />
+  );
 }
 
 function lettersText({ letters }: PipelineCard): string {
@@ -124,14 +128,21 @@ function Tiles({ pipeline, hasRuns }: { readonly pipeline: PipelineCard; readonl
  * "running" would have two meanings.
  */
 function handlerTiles(pipeline: PipelineCard, { hasRuns }: { readonly hasRuns: boolean }): Tile[] {
-  const { handled, rate, work, slots, tasks, deadLetters, skipped, callMs, handlerMs, calls } = pipeline;
+  const { work, slots, tasks, deadLetters, skipped, handlerMs, calls } = pipeline;
+  const { handled, rate, callMs } = progressOf(pipeline);
+  const noun = nounOf([pipeline]);
+  const queued = noun === 'jobs' ? 'queued jobs' : 'events and steps';
   const oldest = work.oldestWaitingMs === null ? '' : `oldest ${durationText(work.oldestWaitingMs)}, `;
   const delayed = `${work.delayed.toLocaleString()} delayed`;
   const retried = pipeline.retried + (tasks?.retried ?? 0);
   const failed = retried + deadLetters + skipped + (tasks?.failed ?? 0);
   return [
-    ['Handled', handled.toLocaleString(), `${rateText(rate)} per second`],
-    [hasRuns ? 'Backlog' : 'Waiting', work.waiting.toLocaleString(), oldest + (hasRuns ? 'events and steps' : delayed)],
+    [
+      noun === 'events' ? 'Handled' : `${capitalized(noun)} done`,
+      handled.toLocaleString(),
+      `${rateText(rate)} per second`,
+    ],
+    [hasRuns ? 'Backlog' : 'Waiting', work.waiting.toLocaleString(), oldest + (hasRuns ? queued : delayed)],
     [hasRuns ? 'Busy' : 'Running', work.running.toLocaleString(), `of ${countText(slots, 'slot')}`],
     ['Errors', failed.toLocaleString(), `${retried.toLocaleString()} retried`],
     ['Per call', durationText(callMs), countText(callMs === handlerMs ? calls : (tasks?.calls ?? 0), 'call')],
@@ -150,16 +161,20 @@ function Tabs({
   readonly params: ViewProps['params'];
 }): JSX.Element {
   const { name, running, retrying, delayed, parked, hasState, findings, tenants, problemKeys: problems = 0 } = pipeline;
+  // "Running events 0" beside a queue's running jobs would only confuse.
+  const eventTabs = Object.entries({ running, retrying, delayed }).filter(
+    ([one, count]) => !isQueue(pipeline) || params.tab === one || (one !== 'running' && count > 0),
+  );
   const tabs = [
     ...(tenants === undefined ? [] : Object.entries({ tenants: tenants.length })),
-    ...(isReader(pipeline) ? Object.entries({ running, retrying, delayed }) : []),
+    ...(isReader(pipeline) ? eventTabs : []),
     ...(parked > 0 || params.tab === 'parked' ? Object.entries({ parked }) : []),
     ['failed', lettersText(pipeline)] as const,
     ...(problems > 0 || params.tab === 'problems' ? Object.entries({ problems }) : []),
     ...(hasState ? Object.entries({ state: pipeline.keys }) : []),
   ];
   // Chosen once: the list must not change under the reader when the health does.
-  const [initial] = useState(findings[0]?.tab ?? (hasState ? 'state' : null));
+  const [initial] = useState(findings[0]?.tab ?? (hasState && !isQueue(pipeline) ? 'state' : null));
   const wanted = params.tab ?? initial;
   const [tab = 'failed'] = tabs.find(([one]) => one === wanted) ?? tabs[0] ?? [];
   return (
@@ -168,7 +183,7 @@ function Tabs({
         {tabs.map(([one, count]) => (
           <li key={one}>
             <a href={linkTo('pipelines', { name, tab: one })} aria-current={one === tab ? 'true' : undefined}>
-              {TAB_NAMES[one] ?? one.charAt(0).toUpperCase() + one.slice(1)}
+              {TAB_NAMES[one] ?? capitalized(one)}
               {pipeline.tasks && EVENT_TABS.includes(one) && ' events'} <span>{count.toLocaleString()}</span>
             </a>
           </li>

@@ -1,21 +1,30 @@
 /** The opening view: whether work is getting done and why not, the graph, the last hour, and a row for each pipeline. */
 
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import type { Dashboard, PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
 import { HistoryCharts } from './chart.js';
 import { Graph } from './graph.js';
-import { Findings, HealthBadge, isReader, rankOf, summaryOf, workingPipelines } from './health.js';
+import { Findings, isQueue, isReader, nounOf, progressOf, rankOf, summaryOf, workingPipelines } from './health.js';
 import { Icon } from './icons.js';
 import { PipelineView } from './pipeline.js';
+import { type PipelineRow, PipelineTable } from './pipeline-table.js';
 import { linkTo, type ViewProps } from './route.js';
 import { useOverviews } from './run-phases.js';
 import { HeldRuns, RunsTable } from './run-summary.js';
-import { Badge, Count, countText, durationText, Field, Heading, Loading, rateText, Table } from './widgets.js';
+import { Badge, Count, countText, durationText, Heading, Loading, rateText, Table } from './widgets.js';
 
 const FINDINGS_MAX = 8;
 const GRAPHED_MAX = 30;
-const ROWS_MAX = 100;
+const HANDLER_HEADS = [
+  'Per second',
+  'Handled',
+  'Waiting',
+  'Longest wait',
+  'Running',
+  'Delayed',
+  'Problems',
+  'Per call',
+];
 
 export function PipelinesView({ dashboard, refresh, params }: ViewProps): JSX.Element {
   if (dashboard === null) return <Loading />;
@@ -29,31 +38,32 @@ function AllPipelines({ dashboard }: { readonly dashboard: Dashboard }): JSX.Ele
   const { answer, problem } = useOverviews({});
   const overviews = answer ?? [];
   const worstFirst = pipelines.toSorted((a, b) => rankOf(a) - rankOf(b) || Number(isReader(b)) - Number(isReader(a)));
-  const handlers = worstFirst.filter(
-    (one) => isReader(one) && !overviews.some(({ pipeline }) => pipeline === one.name),
-  );
-  const graphed = new Set(worstFirst.slice(0, GRAPHED_MAX));
+  const queues = pipelines.filter((one) => isQueue(one) || overviews.some(({ pipeline }) => pipeline === one.name));
+  const handlers = pipelines.filter((one) => isReader(one) && !queues.includes(one));
+  const connected = worstFirst.filter((one) => !isLoneQueue(one, pipelines));
+  const graphed = new Set(connected.slice(0, GRAPHED_MAX));
   return (
     <>
       <Heading title="Pipelines" />
       <Summary dashboard={dashboard} worstFirst={worstFirst} />
       <Damage damaged={dashboard.damaged} />
       <HeldRuns overviews={overviews} />
-      <RunsTable overviews={overviews} pipelines={worstFirst} />
+      <RunsTable overviews={answer} pipelines={queues} />
+      {queues.length > 0 && answer === null && problem === null && <Loading />}
       {problem !== null && (
         <p class="quiet" title={problem}>
           The runs could not be counted.
         </p>
       )}
-      {pipelines.length > 0 && <Graph pipelines={pipelines.filter((one) => graphed.has(one))} dashboard={dashboard} />}
-      {pipelines.length > GRAPHED_MAX && (
+      {graphed.size > 0 && <Graph pipelines={pipelines.filter((one) => graphed.has(one))} dashboard={dashboard} />}
+      {connected.length > GRAPHED_MAX && (
         <p class="quiet">
           The graph shows {GRAPHED_MAX} of {countText(pipelines.length, 'pipeline')}, unhealthy ones first. See all{' '}
           <a href={linkTo('topics')}>{countText(topics.length, 'topic')}</a>.
         </p>
       )}
-      {pipelines.some(isReader) && <HistoryCharts pipeline={null} />}
-      {handlers.length > 0 && <PipelineTable pipelines={handlers} />}
+      {pipelines.some(isReader) && <HistoryCharts pipeline={null} noun={nounOf(pipelines)} />}
+      <PipelineTable caption="Pipelines" subject="Pipeline" heads={HANDLER_HEADS} rows={handlers.map(handlerRow)} />
     </>
   );
 }
@@ -73,7 +83,8 @@ function Summary({
   const figures = [
     working > 0 && countText(working, 'pipeline'),
     working === 0 && tone === 'good' && 'Add a pipeline with a handler to your configuration',
-    pipelines.some(({ rate }) => rate !== null) && `${rateText(sum(({ rate }) => rate))} events per second`,
+    pipelines.some(({ rate }) => rate !== null) &&
+      `${rateText(sum((one) => progressOf(one).rate))} ${nounOf(pipelines)} per second`,
     pipelines.some(isReader) && `${sum(({ work }) => work.waiting).toLocaleString()} waiting`,
     replicas !== null && `${replicas.serving} of ${replicas.total} replicas serving`,
     processes > 1 && `${processes} processes; the charts show this one`,
@@ -115,53 +126,29 @@ export function Damage({ damaged }: Pick<Dashboard, 'damaged'>): JSX.Element | n
   return <Table caption="Damaged partitions" heads={['Damaged partition', 'State', 'Cause']} rows={rows} />;
 }
 
-function PipelineTable({ pipelines }: { readonly pipelines: readonly PipelineCard[] }): JSX.Element {
-  const [filter, setFilter] = useState('');
-  const found = pipelines.filter(({ name }) => name.toLowerCase().includes(filter.toLowerCase()));
-  const shown = found.slice(0, ROWS_MAX);
-  return (
+/** Its part of the graph would only repeat its row. */
+function isLoneQueue(queue: PipelineCard, all: readonly PipelineCard[]): boolean {
+  if (!isQueue(queue) || queue.outputs.length > 0 || queue.inputs !== undefined) return false;
+  return all.every((one) => one === queue || ![one.topic, ...one.outputs, ...(one.inputs ?? [])].includes(queue.topic));
+}
+
+function handlerRow(card: PipelineCard): PipelineRow {
+  const { rate, handled, work, slots, callMs } = card;
+  const count = (value: number, tone = '') => [value, <Count key="count" value={value} tone={tone} />] as const;
+  const running = (
     <>
-      {pipelines.length > 20 && <Field label="Filter by name" type="search" value={filter} onValue={setFilter} />}
-      <Table
-        caption="Pipelines"
-        heads={[
-          'Pipeline',
-          'Health',
-          'Per second',
-          'Handled',
-          'Waiting',
-          'Longest wait',
-          'Running',
-          'Delayed',
-          'Problems',
-          'Per call',
-        ]}
-        numbers={[2, 3, 4, 5, 6, 7, 8, 9]}
-        keys={shown.map(({ name }) => name)}
-        rows={shown.map((one) => [
-          <a key="name" href={linkTo('pipelines', { name: one.name })}>
-            {one.name}
-          </a>,
-          <HealthBadge key="health" pipeline={one} />,
-          rateText(one.rate),
-          <Count key="handled" value={one.handled} />,
-          <Count key="waiting" value={one.work.waiting} />,
-          durationText(one.work.oldestWaitingMs),
-          <>
-            <Count value={one.work.running} /> <span class="quiet">of {one.slots.toLocaleString()}</span>
-          </>,
-          <Count key="delayed" value={one.work.delayed} />,
-          <span key="failed" class={one.work.failed > 0 ? 'problem' : 'quiet'}>
-            {one.work.failed.toLocaleString()}
-          </span>,
-          durationText(one.callMs),
-        ])}
-      />
-      {found.length > ROWS_MAX && (
-        <p class="quiet">
-          The first {ROWS_MAX} of {found.length.toLocaleString()}.
-        </p>
-      )}
+      <Count value={work.running} /> <span class="quiet">of {slots.toLocaleString()}</span>
     </>
   );
+  const figures: PipelineRow['figures'] = [
+    [rate, rateText(rate)],
+    count(handled),
+    count(work.waiting),
+    [work.oldestWaitingMs, durationText(work.oldestWaitingMs)],
+    [work.running, running],
+    count(work.delayed),
+    count(work.failed, 'problem'),
+    [callMs, durationText(callMs)],
+  ];
+  return { card, figures };
 }

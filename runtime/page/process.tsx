@@ -6,7 +6,7 @@ import type { Overview } from '#runtime/app/api/requests/process-requests.js';
 import type { RuntimeStatus } from '#runtime/app/assembly/runtime.js';
 import { useAnswer } from './requests.js';
 import type { ViewProps } from './route.js';
-import { Badge, Field, Heading, Problem, Table, When } from './widgets.js';
+import { Badge, Field, Heading, Pending, Table, When } from './widgets.js';
 
 export function ReplicasView({ dashboard }: ViewProps): JSX.Element {
   const { answer, problem } = useAnswer<RuntimeStatus>('status', {}, { everyMs: 2000 });
@@ -25,7 +25,7 @@ export function ReplicasView({ dashboard }: ViewProps): JSX.Element {
           )
         }
       />
-      <Problem text={problem} />
+      <Pending answer={answer} problem={problem} />
       {connection !== undefined && (
         <p>
           This process uses the external ensemble at <code>{connection.connectString}</code>.{' '}
@@ -90,7 +90,7 @@ export function LogView(): JSX.Element {
   return (
     <>
       <Heading title="Log" />
-      <Problem text={problem} />
+      <Pending answer={answer} problem={problem} />
       <Field label="Filter" type="search" value={filter} onValue={setFilter} />
       {lines !== undefined && (
         <Table

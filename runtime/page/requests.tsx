@@ -6,6 +6,8 @@ import { ask, type Params, stream, wordsOf } from './api.js';
 export interface Asked<Answer> {
   readonly answer: Answer | null;
   readonly problem: string | null;
+  /** The request with these parameters has had no response yet, so `answer` is that of an earlier one. */
+  readonly isLoading: boolean;
   /** Repeats the request. */
   readonly again: () => void;
 }
@@ -36,7 +38,7 @@ function useLoaded<Answer>(
   load: (signal: AbortSignal) => Promise<Answer>,
   everyMs: number,
 ): Asked<Answer> {
-  const [state, setState] = useState<Omit<Asked<Answer>, 'again'>>({ answer: null, problem: null });
+  const [state, setState] = useState({ key: '', answer: null as Answer | null, problem: null as string | null });
   const [refreshes, setRefreshes] = useState(0);
   const again = useCallback(() => setRefreshes((last) => last + 1), []);
   useEffect(() => {
@@ -49,7 +51,7 @@ function useLoaded<Answer>(
     };
     const settle = (answer: Answer | null, problem: string | null): void => {
       if (signal.aborted) return;
-      setState((before) => ({ answer: problem !== null && everyMs > 0 ? before.answer : answer, problem }));
+      setState((before) => ({ key, answer: problem !== null && everyMs > 0 ? before.answer : answer, problem }));
       if (everyMs > 0) timer = setTimeout(repeat, everyMs);
     };
     load(everyMs === 0 ? signal : AbortSignal.any([signal, AbortSignal.timeout(POLL_TIMEOUT_MS)])).then(
@@ -61,7 +63,7 @@ function useLoaded<Answer>(
       clearTimeout(timer);
     };
   }, [key, refreshes]);
-  return { ...state, again };
+  return { answer: state.answer, problem: state.problem, isLoading: state.key !== key, again };
 }
 
 /** The text once the user has stopped typing. */

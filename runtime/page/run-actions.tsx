@@ -22,8 +22,10 @@ type Affected = Pick<ListedRun, 'phase' | 'undos' | 'undoCounts' | 'isJob' | 'is
 
 const ONLY_BACKOFFS =
   ' It is for jobs that wait after a failed attempt. For runs of a workflow, select them in the list.';
+const END_BACKOFFS = ' To end backoffs, show the delayed runs first.';
+const ALL_JOBS = ' That includes any that threw a NonRetryableError.';
 const ONLY_PROBLEMS =
-  ' It leaves out runs that ended themselves with a NonRetryableError. To end backoffs, show the delayed runs first.';
+  ' It leaves out failed runs that have a version, and those whose own code threw a NonRetryableError outside a step.';
 const STORED_TEXT = 'The pipeline is paused, so the cancel is stored. It acts once you resume the pipeline.';
 
 /** @returns how many runs it has changed, and for how many a paused pipeline has stored it */
@@ -227,6 +229,7 @@ interface ManyProps {
   readonly action: ActionName;
   /** For a retry: it covers only the runs whose holds advise this version, and gives it to them. */
   readonly version?: number | undefined;
+  readonly areJobs: boolean;
   /** The parameters of the list. */
   readonly filter: Params;
   /** Null: all that match. A cancel without undo is only for ticked runs. */
@@ -250,7 +253,7 @@ export function ChangeMany(props: ManyProps): JSX.Element {
   };
   return (
     <>
-      <button type="button" onClick={() => setDialog('open')}>
+      <button type="button" class={ACTIONS[action].kind === 'danger' ? 'danger' : ''} onClick={() => setDialog('open')}>
         {label}
       </button>
       {dialog !== 'closed' && (
@@ -260,6 +263,13 @@ export function ChangeMany(props: ManyProps): JSX.Element {
       )}
     </>
   );
+}
+
+/** A retry of all takes the runs with the label `problem`. Each failed job has it, but a workflow can fail on purpose. */
+function retryScopeOf({ filter, areJobs }: ManyProps, runs: readonly Affected[]): string {
+  if (filter.phase === 'delayed') return ONLY_BACKOFFS;
+  if (!areJobs) return ONLY_PROBLEMS + END_BACKOFFS;
+  return runs.some(({ phase }) => phase === 'failed') ? ALL_JOBS + END_BACKOFFS : END_BACKOFFS;
 }
 
 function suffixOf({ action, version }: ManyProps): string {
@@ -333,10 +343,7 @@ function Confirmation(props: ManyProps): JSX.Element {
           {keys.length === 0
             ? `No ${ticked === null ? 'run that matches' : 'selected run'} can be ${past}.`
             : `This covers ${phases.map(([phase, count]) => countText(count, `${phase} run`)).join(', ')}.`}
-          {action === 'retry' &&
-            version === undefined &&
-            ticked === null &&
-            (filter.phase === 'delayed' ? ONLY_BACKOFFS : ONLY_PROBLEMS)}
+          {action === 'retry' && version === undefined && ticked === null && retryScopeOf(props, runs)}
         </p>
         {keys.length > 0 && (version === undefined ? <Effect runs={runs} /> : <VersionEffect version={version} />)}
         {verb === 'Cancel' && <ParentEffect runs={runs} />}

@@ -3,10 +3,11 @@
 import type { JSX } from 'preact';
 import type { PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
 import type { RunsOverview } from '#runtime/app/api/requests/run-search.js';
-import { HealthBadge } from './health.js';
+import { verdictOf } from './health.js';
+import { type PipelineRow, PipelineTable } from './pipeline-table.js';
 import { linkTo } from './route.js';
 import { PHASE_NAMES, PHASES, Uncounted } from './run-phases.js';
-import { Count, countText, Table } from './widgets.js';
+import { Count, countText } from './widgets.js';
 
 const CAUSES_MAX = 8;
 
@@ -36,37 +37,51 @@ export function HeldRuns({ overviews }: { readonly overviews: readonly RunsOverv
 }
 
 interface TableProps {
-  readonly overviews: readonly RunsOverview[];
+  /** Null until they have arrived. */
+  readonly overviews: readonly RunsOverview[] | null;
   readonly pipelines: readonly PipelineCard[];
 }
 
-export function RunsTable({ overviews, pipelines }: TableProps): JSX.Element | null {
-  const rows = pipelines.flatMap((card) => {
-    const overview = overviews.find(({ pipeline }) => pipeline === card.name);
-    return overview === undefined ? [] : { card, ...overview };
-  });
-  return rows.length === 0 ? null : (
+export function RunsTable({ overviews, pipelines }: TableProps): JSX.Element {
+  const rows = pipelines.map((card) =>
+    rowOf(
+      card,
+      overviews?.find(({ pipeline }) => pipeline === card.name),
+      overviews !== null,
+    ),
+  );
+  return (
     <>
-      <Table
+      <PipelineTable
         caption="Workflows and jobs"
-        heads={['Workflow or job', 'Health', ...PHASE_NAMES.map((phase) => PHASES[phase][0])]}
-        numbers={PHASE_NAMES.map((_, at) => 2 + at)}
-        keys={rows.map(({ pipeline }) => pipeline)}
-        rows={rows.map(({ card, pipeline, byPhase }) => [
-          <a key="name" href={linkTo('pipelines', { name: pipeline })}>
-            {pipeline}
-          </a>,
-          <HealthBadge key="health" pipeline={card} />,
-          ...PHASE_NAMES.map((phase) => (
-            <a key={phase} href={linkTo('runs', { pipeline, phase })}>
-              <Count value={byPhase[phase]} />
-            </a>
-          )),
-        ])}
+        subject="Workflow or job"
+        heads={PHASE_NAMES.map((phase) => PHASES[phase][0])}
+        rows={rows}
       />
-      {overviews.map((overview) => (
+      {overviews?.map((overview) => (
         <Uncounted key={overview.pipeline} overview={overview} />
       ))}
     </>
   );
+}
+
+/** A pipeline without a stored run has no overview, but starts may wait in its topic. */
+function rowOf(card: PipelineCard, overview: RunsOverview | undefined, isCounted: boolean): PipelineRow {
+  const { name: pipeline, work, stall } = card;
+  const counts: Partial<RunsOverview['byPhase']> = overview?.byPhase ?? {
+    waiting: work.waiting,
+    running: work.running,
+  };
+  const isKnown = isCounted && stall?.cause !== 'loading';
+  const isUnused = isKnown && overview === undefined && verdictOf(card).label === 'Idle';
+  const figures = PHASE_NAMES.map((phase) => {
+    const count = isKnown ? (counts[phase] ?? 0) : null;
+    const link = (
+      <a href={linkTo('runs', { pipeline, phase })}>
+        <Count value={count} tone={phase === 'failed' || phase === 'held' ? 'problem' : ''} />
+      </a>
+    );
+    return [count, link] as const;
+  });
+  return { card, note: isUnused ? 'No runs' : undefined, figures };
 }

@@ -82,6 +82,7 @@ export function RunsView({ params, dashboard, refresh }: ViewProps): JSX.Element
       ) : (
         <Runs
           key={pipeline}
+          card={card}
           names={[...new Set([...names, pipeline])]}
           filter={{ pipeline, phase, step, error, prefix, since, until, order: ORDERS.has(order) ? order : '' }}
         />
@@ -98,7 +99,13 @@ function PauseQueue({ card, onDone }: { readonly card: PipelineCard; readonly on
   return <Action act={() => ask('pipelines.pause', { pipeline, only: 'tasks' }).then(onDone)}>Pause queue</Action>;
 }
 
-function Runs({ names, filter }: { readonly names: readonly string[]; readonly filter: Filter }): JSX.Element {
+interface RunsProps {
+  readonly names: readonly string[];
+  readonly filter: Filter;
+  readonly card: PipelineCard | undefined;
+}
+
+function Runs({ names, filter, card }: RunsProps): JSX.Element {
   const { pipeline, phase, step, error, prefix, since, until, order } = filter;
   const overviews = useOverviews({ pipeline, prefix });
   const [overview] = overviews.answer ?? [];
@@ -108,17 +115,17 @@ function Runs({ names, filter }: { readonly names: readonly string[]; readonly f
   const isByKey = order !== '' || (unlabeled > 0 && !phase && !isNarrowed);
   const reverse = order === 'reverse' || undefined;
   const list = usePages<ListedRun>(isByKey ? 'runs.byKey' : 'runs.newest', { ...wanted, reverse, limit: PAGE });
-  const ticks = useTicks(list.items ?? [], JSON.stringify(filter));
+  const ticks = useTicks(list.isLoading ? [] : (list.items ?? []), JSON.stringify(filter));
   const refresh = (): void => {
     list.again();
     overviews.again();
   };
-  const hasUndos = !list.items?.some(({ isJob }) => isJob);
+  const areJobs = card?.signs?.runNoun === 'job' || list.items?.some(({ isJob }) => isJob) === true;
   // We remember the advised version once we have seen it. Otherwise its dialog would vanish as soon as the retry has ended the holds.
   const [version, setVersion] = useState<number | undefined>(undefined);
   const advised = list.items?.find(({ retryVersion }) => retryVersion)?.retryVersion ?? version;
   if (advised !== version) setVersion(advised);
-  const many = { filter: wanted, ticked: ticks.runs, onDone: refresh, onClose: ticks.clear };
+  const many = { filter: wanted, areJobs, ticked: ticks.runs, onDone: refresh, onClose: ticks.clear };
   return (
     <div class="runs">
       <Filters names={names} filter={filter} steps={overview?.steps ?? []} />
@@ -139,31 +146,69 @@ function Runs({ names, filter }: { readonly names: readonly string[]; readonly f
         <ChangeMany action="retry" {...many} />
         {version !== undefined && <ChangeMany action="retry" version={version} {...many} />}
         <ChangeMany action="cancel" {...many} />
-        {ticks.runs !== null && hasUndos && <ChangeMany action="skipUndo" {...many} />}
+        {ticks.runs !== null && !areJobs && <ChangeMany action="skipUndo" {...many} />}
         <ChangeMany action="remove" {...many} />
       </div>
-      {list.items !== null && (
-        <Table
-          caption="Runs"
-          heads={['Key', 'Phase', 'Details', 'Started', 'Duration', 'Actions']}
-          numbers={[4, 5]}
-          keys={list.items.map(({ key }) => key)}
-          empty={emptyText(list)}
-          rows={list.items.map((run) => [
-            <div key="key" class="pick">
-              {ticks.one(run)}
-              <KeyLink name={run.key} />
-            </div>,
-            <PhaseBadge key="phase" phase={run.phase} />,
-            <Details key="details" run={run} />,
-            run.startedAtMs !== null && <When key="started" ms={run.startedAtMs} />,
-            run.startedAtMs !== null && durationText((run.endedAtMs ?? Date.now()) - run.startedAtMs),
-            <RunActions key="actions" pipeline={pipeline} run={run} isInList onDone={refresh} />,
-          ])}
-        />
-      )}
+      <RunList pipeline={pipeline} list={list} areJobs={areJobs} tick={ticks.one} onDone={refresh} />
       {list.pager}
     </div>
+  );
+}
+
+interface RunListProps {
+  readonly pipeline: string;
+  readonly list: ReturnType<typeof usePages<ListedRun>>;
+  readonly areJobs: boolean;
+  readonly tick: (run: ListedRun) => JSX.Element;
+  readonly onDone: () => void;
+}
+
+function RunList({ pipeline, list, areJobs, tick, onDone }: RunListProps): JSX.Element | null {
+  // The rows of the last filter must not pass for the result of this one.
+  if (list.isLoading) return <p class="card empty">Loading…</p>;
+  return list.items === null ? null : (
+    <Table
+      caption="Runs"
+      heads={['Key', 'Phase', 'Details', 'Started', areJobs ? 'Time' : 'Duration', 'Actions']}
+      numbers={[4, 5]}
+      keys={list.items.map(({ key }) => key)}
+      empty={emptyText(list)}
+      rows={list.items.map((run) => [
+        <>
+          <div class="pick">
+            {tick(run)}
+            <KeyLink name={run.key} />
+          </div>
+          {run.preview !== undefined && (
+            <code class="preview" title={run.preview}>
+              {run.preview}
+            </code>
+          )}
+        </>,
+        <PhaseBadge key="phase" phase={run.phase} />,
+        <Details key="details" run={run} />,
+        run.startedAtMs !== null && <When key="started" ms={run.startedAtMs} />,
+        <Times key="times" run={run} />,
+        <RunActions key="actions" pipeline={pipeline} run={run} isInList onDone={onDone} />,
+      ])}
+    />
+  );
+}
+
+function Times({ run }: { readonly run: ListedRun }): JSX.Element | null {
+  const { startedAtMs, endedAtMs, waitedMs, ranMs, isJob } = run;
+  if (startedAtMs === null) return null;
+  const line = (label: string, ms: number) => (
+    <div>
+      <span class="quiet">{label}</span> {durationText(Math.max(1, ms))}
+    </div>
+  );
+  if (waitedMs === undefined) return line(isJob ? 'in all' : '', (endedAtMs ?? Date.now()) - startedAtMs);
+  return (
+    <>
+      {line('waited', waitedMs)}
+      {ranMs !== undefined && line('ran', ranMs)}
+    </>
   );
 }
 
@@ -262,8 +307,9 @@ function useTicks(shown: readonly ListedRun[], filter: string) {
   return { runs: state.ids.length === 0 ? null : runs, one, all, clear: () => set([]) };
 }
 
-function Details({ run: { steps, error, phase } }: { readonly run: ListedRun }): JSX.Element {
-  const [first, ...others] = steps;
+function Details({ run: { steps, error, causes = [], phase, isJob } }: { readonly run: ListedRun }): JSX.Element {
+  // To its users, a job has no step `run`.
+  const [first, ...others] = steps.filter((step) => !isJob || step !== 'step "run"');
   return (
     <>
       {first !== undefined && !error?.startsWith(first) && (
@@ -274,6 +320,7 @@ function Details({ run: { steps, error, phase } }: { readonly run: ListedRun }):
         </div>
       )}
       {error !== null && <div class={phase === 'cancelled' ? 'quiet' : 'problem'}>{error}</div>}
+      {causes.length > 0 && <div class="quiet">Cause: {causes.join(', ')}</div>}
     </>
   );
 }

@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks';
 import type { SubjectReport } from '#runtime/app/api/requests/subjects.js';
 import { useAnswer } from './requests.js';
 import { go, linkTo, type ViewProps } from './route.js';
-import { Badge, Facts, Field, Heading, Problem, pretty, Table, Text } from './widgets.js';
+import { Badge, Facts, Field, Heading, Pending, pretty, Table, Text } from './widgets.js';
 
 const SHOWN = 500;
 const FORMATS: Readonly<Record<string, string>> = { AVRO: 'Avro', PROTOBUF: 'Protobuf', JSON: 'JSON Schema' };
@@ -20,8 +20,9 @@ export function SchemasView({ params }: ViewProps): JSX.Element {
   return (
     <>
       <Heading title="Schemas" />
-      <Problem
-        text={problem ?? (answer === null || subject === undefined ? null : `There is no subject ${subject}.`)}
+      <Pending
+        answer={answer}
+        problem={problem ?? (answer === null || subject === undefined ? null : `There is no subject ${subject}.`)}
       />
       {answer !== null && answer.length > 20 && (
         <Field label="Filter by name" type="search" value={filter} onValue={setFilter} />
@@ -93,7 +94,7 @@ interface Schema {
 
 function SchemaText({ id }: { readonly id: number }): JSX.Element {
   const { answer, problem } = useAnswer<Schema>('events.schema', { id });
-  if (answer === null) return <Problem text={problem} />;
+  if (answer === null) return <Pending answer={answer} problem={problem} />;
   const { schema, references = [] } = answer;
   return (
     <>

@@ -3,9 +3,10 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ReplicaConnections } from '#runtime/app/services/ensemble/ensemble.js';
+import { Ephemerals, peerText } from './lock.js';
 import { useAnswer } from './requests.js';
-import { linkTo, type ViewProps } from './route.js';
-import { Badge, Field, Heading, Problem, Table, When } from './widgets.js';
+import type { ViewProps } from './route.js';
+import { Badge, Field, Heading, Pending, Table, When } from './widgets.js';
 
 const SHOWN = 500;
 
@@ -19,7 +20,7 @@ export function SessionsView({ params }: ViewProps): JSX.Element {
   return (
     <>
       <Heading title="Sessions" />
-      <Problem text={problem} />
+      <Pending answer={answer} problem={problem} />
       <Field label="Session, address or znode" type="search" value={find} onValue={setFind} />
       {answer !== null && (
         <Table
@@ -29,20 +30,14 @@ export function SessionsView({ params }: ViewProps): JSX.Element {
           rows={found.slice(0, SHOWN).map((one) => [
             <code key="session">{one.session}</code>,
             <>
-              {one.peer.endsWith(':0') ? 'this process' : one.peer} {one.isSecure && <Badge tone="good">TLS</Badge>}
+              {peerText(one.peer)} {one.isSecure && <Badge tone="good">TLS</Badge>}
             </>,
             one.replica,
             <When key="since" ms={one.establishedMs} />,
             `${one.timeoutMs / 1000} s`,
             one.received.toLocaleString(),
             `${one.averageLatencyMs} ms, at most ${one.maxLatencyMs}`,
-            <ul key="ephemerals" class="list">
-              {one.ephemerals.map((path) => (
-                <li key={path}>
-                  <a href={linkTo('tree', { path })}>{path}</a>
-                </li>
-              ))}
-            </ul>,
+            <Ephemerals key="ephemerals" paths={one.ephemerals} />,
           ])}
         />
       )}

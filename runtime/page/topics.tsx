@@ -10,7 +10,7 @@ import { Damage } from './pipelines.js';
 import { Publish } from './publish.js';
 import { useAnswer } from './requests.js';
 import { linkTo, type ViewProps } from './route.js';
-import { Badge, bytesText, countText, Dialog, durationText, Field, Heading, Problem, Table } from './widgets.js';
+import { Badge, bytesText, countText, Dialog, durationText, Field, Heading, Pending, Table } from './widgets.js';
 
 const SHOWN = 500;
 
@@ -25,7 +25,7 @@ export function TopicsView({ dashboard, params }: ViewProps): JSX.Element {
   return (
     <>
       <Heading title="Topics" />
-      <Problem text={problem ?? (isMissing ? `There is no topic ${params.topic}.` : null)} />
+      <Pending answer={answer} problem={problem ?? (isMissing ? `There is no topic ${params.topic}.` : null)} />
       {answer !== null && answer.length > 20 && (
         <Field label="Filter by name" type="search" value={filter} onValue={setFilter} />
       )}

@@ -3,9 +3,10 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { type Changes, type Children, stream } from './api.js';
+import { FoldedLock } from './lock.js';
 import { useAnswer } from './requests.js';
 import { go, linkTo, type ViewProps } from './route.js';
-import { Action, Badge, bytesText, Field, Heading, Problem, Table, When } from './widgets.js';
+import { Action, Badge, bytesText, Field, Heading, Pending, Table, timeText, When } from './widgets.js';
 import { childOf, isEphemeral, ZnodeDetails } from './znode.js';
 
 const PAGE = 100;
@@ -56,16 +57,18 @@ function Breadcrumbs({ path, at }: { readonly path: string; readonly at: number 
 function ChildList({ path, at }: { readonly path: string; readonly at: number | null }): JSX.Element {
   const [from, setFrom] = useState(0);
   const [filter, setFilter] = useState('');
+  const [isUnfolded, setUnfolded] = useState(false);
   const question = { path, from, limit: PAGE, ...(at === null ? {} : { at }), ...(filter === '' ? {} : { filter }) };
   const { answer, problem } = useAnswer<Children>('znodes.children', question);
   const find = (text: string): void => {
     setFilter(text);
     setFrom(0);
   };
+  if (answer?.lock && !isUnfolded) return <FoldedLock line={answer.lock} onUnfold={() => setUnfolded(true)} />;
   return (
     <>
       <h2>Children {answer !== null && <span class="quiet">{answer.total.toLocaleString()}</span>}</h2>
-      <Problem text={problem} />
+      <Pending answer={answer} problem={problem} />
       {answer !== null && (answer.total > PAGE || filter !== '') && (
         <Field label="Filter by name" type="search" value={filter} onValue={find} />
       )}
@@ -174,7 +177,7 @@ function PastSlider({ path, at }: { readonly path: string; readonly at: number |
           min={0}
           max={STEPS}
           value={step}
-          aria-valuetext={at === null ? 'now' : new Date(at).toLocaleString()}
+          aria-valuetext={at === null ? 'now' : timeText(at)}
           onChange={({ currentTarget }) => slide(Number(currentTarget.value))}
         />
       </label>
@@ -189,7 +192,7 @@ function ChangesSince({ path, at }: { readonly path: string; readonly at: number
   return (
     <section>
       <h2>Changed since then {answer !== null && <span class="quiet">{answer.total.toLocaleString()}</span>}</h2>
-      <Problem text={problem} />
+      <Pending answer={answer} problem={problem} />
       {answer !== null && (
         <Table
           caption={`What has changed at and below ${path}`}

@@ -55,9 +55,25 @@ export interface TableProps {
   readonly empty?: string;
   /** Identify the rows of a table whose rows move, so that the focus moves with them. */
   readonly keys?: readonly string[];
+  /** Makes the heads buttons. The caller sorts the rows. */
+  readonly sorting?: Sorting;
 }
 
-export function Table({ caption, heads, rows, numbers = [], keys, empty = 'Nothing yet.' }: TableProps): JSX.Element {
+export interface Sorting {
+  readonly column: number;
+  readonly order: 'ascending' | 'descending';
+  readonly onColumn: (column: number) => void;
+}
+
+export function Table({
+  caption,
+  heads,
+  rows,
+  numbers = [],
+  keys,
+  sorting,
+  empty = 'Nothing yet.',
+}: TableProps): JSX.Element {
   const kindOf = (column: number): string => (numbers.includes(column) ? 'number' : '');
   return (
     <section class="table" aria-label={caption} tabIndex={0}>
@@ -66,8 +82,19 @@ export function Table({ caption, heads, rows, numbers = [], keys, empty = 'Nothi
         <thead>
           <tr>
             {heads.map((head, column) => (
-              <th key={head} scope="col" class={kindOf(column)}>
-                {head}
+              <th
+                key={head}
+                scope="col"
+                class={kindOf(column)}
+                aria-sort={sorting?.column === column ? sorting.order : undefined}
+              >
+                {sorting === undefined ? (
+                  head
+                ) : (
+                  <button type="button" class="link" onClick={() => sorting.onColumn(column)}>
+                    {head}
+                  </button>
+                )}
               </th>
             ))}
           </tr>
@@ -106,12 +133,23 @@ export function When({ ms }: { readonly ms: number | null }): JSX.Element {
   if (ms === null) return <span class="quiet">unknown</span>;
   if (ms <= 0) return <span class="quiet">never changed</span>;
   const time = new Date(ms);
-  const isToday = time.toDateString() === new Date().toDateString();
   return (
     <time dateTime={time.toISOString()} title={time.toISOString()}>
-      {time[isToday ? 'toLocaleTimeString' : 'toLocaleString'](undefined, { hourCycle: 'h23' })}
+      {timeText(ms)}
     </time>
   );
+}
+
+/** The one format of all clocks: 24 hours, in the browser's time zone. */
+export function clockText(ms: number): string {
+  return new Date(ms).toTimeString().slice(0, 8);
+}
+
+/** With its date, unless that is today. */
+export function timeText(ms: number): string {
+  const time = new Date(ms);
+  if (time.toDateString() === new Date().toDateString()) return clockText(ms);
+  return `${time.toLocaleDateString(undefined, { dateStyle: 'medium' })} ${clockText(ms)}`;
 }
 
 export function bytesText(bytes: number): string {
@@ -122,6 +160,11 @@ export function bytesText(bytes: number): string {
 
 export function Loading(): JSX.Element {
   return <p class="quiet">Loading…</p>;
+}
+
+/** Goes above a list: says why its request has failed, or that it is still loading. */
+export function Pending({ answer, problem }: { answer: unknown; problem: string | null }): JSX.Element {
+  return answer === null && problem === null ? <Loading /> : <Problem text={problem} />;
 }
 
 interface HeadingProps {
@@ -169,6 +212,10 @@ export function Count({ value, tone = '' }: { readonly value: number | null; rea
 /** The start of a value, on one line. */
 export function Excerpt({ value }: { readonly value: unknown }): JSX.Element {
   return <code class="excerpt">{(typeof value === 'string' ? value : JSON.stringify(value))?.slice(0, 200)}</code>;
+}
+
+export function capitalized(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
 export function countText(count: number, noun: string): string {
@@ -263,7 +310,7 @@ export function Repair({ label, confirm = label, kind = 'main', act, onOpen, chi
   };
   return (
     <>
-      <button type="button" class="small" onClick={open}>
+      <button type="button" class={kind === 'danger' ? 'small danger' : 'small'} onClick={open}>
         {label}
       </button>
       {isOpen && (

@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks';
 import { type Acl, ApiError, ask, type Mark, type Stat, urlOf, type Znode } from './api.js';
 import { useAnswer } from './requests.js';
 import { go, linkTo } from './route.js';
-import { Action, bytesText, Dialog, Field, Problem, pretty, Table, Text, TextArea, When } from './widgets.js';
+import { Action, bytesText, Dialog, Field, Pending, Problem, pretty, Table, Text, TextArea, When } from './widgets.js';
 
 export function childOf(path: string, name: string): string {
   return path === '/' ? `/${name}` : `${path}/${name}`;
@@ -22,7 +22,7 @@ interface ZnodeView {
 
 export function ZnodeDetails({ path, at }: ZnodeView): JSX.Element {
   const { answer, problem, again } = useAnswer<Znode>('znodes.read', { path, ...(at === null ? {} : { at }) });
-  if (answer === null) return <Problem text={problem} />;
+  if (answer === null) return <Pending answer={answer} problem={problem} />;
   return (
     <>
       <h2>Data</h2>
@@ -256,7 +256,7 @@ function Watchers({ path }: { readonly path: string }): JSX.Element {
   return (
     <>
       <h2>Watched by</h2>
-      <Problem text={problem} />
+      <Pending answer={answer} problem={problem} />
       {answer?.length === 0 && <p class="quiet">nobody</p>}
       <ul>
         {answer?.map((session) => (

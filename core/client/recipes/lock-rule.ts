@@ -47,6 +47,13 @@ export function lockVerdict({ names, czxids, own, alsoOwn }: LockInput): LockVer
   return blocker === undefined ? { type: 'held' } : { type: 'waits', behind: blocker.name };
 }
 
+/** The contenders that hold the lock: the first writer, or the readers before it. */
+export function holdersIn(line: readonly Contender[]): readonly Contender[] {
+  const firstWriter = line.findIndex(({ kind }) => kind === 'write');
+  if (firstWriter < 0) return line;
+  return firstWriter > 0 ? line.slice(0, firstWriter) : line.filter(({ sequence }) => sequence === line[0]?.sequence);
+}
+
 /** Whether the earlier of two contenders blocks the later one. */
 function blocks(earlier: Contender, later: Contender): boolean {
   return earlier.kind === 'write' || later.kind === 'write';

@@ -26,6 +26,8 @@ export interface RunKind {
   labelOfTask(name: string, key: string): string;
   /** Whether the task waits for a child run, which may take months, and tells its parent if it is held. */
   isChildTask?(name: string): boolean;
+  /** Whether a task's result, as JSON, only asks for another call later. */
+  isPostponed?(result: string): boolean;
   /** The error behind the label `problem`. */
   problemOf(state: unknown, key: string): Error | undefined;
   /** The run as a handle shows it. Undefined if the key has none. */

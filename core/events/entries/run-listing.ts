@@ -3,6 +3,8 @@
 export interface Listing {
   readonly row: RunRow;
   readonly position?: RunPosition | undefined;
+  /** The event that has started it. */
+  readonly start?: { readonly time?: string | undefined; readonly data?: unknown } | undefined;
 }
 
 /**
@@ -57,6 +59,8 @@ export interface RunPosition {
   readonly undoCounts?: UndoCounts | undefined;
   /** The run's error, or else that of a step that waits for its next attempt. */
   readonly error?: string | undefined;
+  /** What that error's message leaves out: its code, and its causes with theirs. */
+  readonly causes?: readonly string[] | undefined;
   /** The version that its hold advises for a retry. */
   readonly retryVersion?: number | undefined;
   /** Set for a child of `child`. */

@@ -33,16 +33,17 @@ export interface Dashboard {
 
 export interface History extends FlowSeries {
   readonly timeMs: number;
+  /** Here, a queue counts its jobs or steps that have succeeded, instead of its events. */
+  readonly progress: Pick<FlowSeries, 'handled' | 'callMs'>;
 }
 
 export function dashboardRequests(sampler: FlowSampler): AdminRequestGroup<Runtime> {
   return {
     dashboard: answered('read', {}, (_, { host }) => dashboardOf(host, sampler)),
-    'pipelines.history': answered(
-      'read',
-      { pipeline: optional(text()) },
-      ({ pipeline }): History => ({ timeMs: wallMs(), ...sampler.history.series(pipeline, monotonicMs()) }),
-    ),
+    'pipelines.history': answered('read', { pipeline: optional(text()) }, ({ pipeline }): History => {
+      const { handled, callMs } = sampler.progress.series(pipeline, monotonicMs());
+      return { timeMs: wallMs(), ...sampler.history.series(pipeline, monotonicMs()), progress: { handled, callMs } };
+    }),
   };
 }
 

@@ -2,8 +2,11 @@
 
 import type { RunKind } from '../../../../core/events/entries/run-kind.ts';
 import type { Listing, RunPhase, RunPosition, RunRow } from '../../../../core/events/entries/run-listing.ts';
+import { previewOf } from '../../../../core/events/plan/data-preview.ts';
+import { type JobTimes, jobTimesOf } from '../../../../core/events/scheduling/queue-calls.ts';
 import type { KeyEntry } from '../../../../core/events/state/state-pages.ts';
 import { hasEnded } from '../../../../plugins/runs/run-state.ts';
+import { wallMs } from '../../../kit/clock.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { peeksOf } from '../../calls/operations/table.ts';
 
@@ -12,7 +15,10 @@ export type { RunPhase, RunRow };
 
 export interface ListedRun
   extends RunRow,
-    Pick<RunPosition, 'steps' | 'undos' | 'undoCounts' | 'retryVersion' | 'isChild'> {
+    Pick<RunPosition, 'steps' | 'undos' | 'undoCounts' | 'retryVersion' | 'isChild' | 'causes'>,
+    JobTimes {
+  /** The beginning of its data, without what looks like a secret. */
+  readonly preview?: string | undefined;
   /** Null if the key has only early events. */
   readonly phase: RunPhase | null;
   /** Set for an ended run. A worker that cannot remove runs never sets it. */
@@ -41,7 +47,11 @@ export async function listedRuns(
   pipeline: string,
   stored: readonly Pick<KeyEntry, 'key'>[],
 ): Promise<ListedRun[]> {
-  return (await listingsOf(host, pipeline, stored)).map(({ row, position }) => {
+  const listings = await listingsOf(host, pipeline, stored);
+  if (listings.length === 0) return [];
+  const calls = host.pipelines.keys.queueCallsOf(pipeline)?.latest(new Set(stored.map(({ key }) => key)));
+  return listings.map((listing) => {
+    const { row, position, start } = listing;
     const {
       phase = null,
       steps = [],
@@ -50,9 +60,25 @@ export async function listedRuns(
       error = row.error,
       retryVersion,
       isChild,
+      causes,
     } = position ?? {};
     const canRemove = hasEnded(row) || undefined;
-    return { ...row, canRemove, phase, steps, undos, undoCounts, error, retryVersion, isChild };
+    const preview = start?.data === undefined ? undefined : previewOf(start.data);
+    const times = jobTimesOf(listing, calls?.get(row.key), wallMs());
+    return {
+      ...row,
+      ...times,
+      canRemove,
+      phase,
+      steps,
+      undos,
+      undoCounts,
+      error,
+      causes,
+      retryVersion,
+      isChild,
+      preview,
+    };
   });
 }
 

@@ -3,6 +3,9 @@
  * have a hundred thousand children.
  */
 
+import { lineOf, parseContender } from '../../../../core/client/recipes/contender.ts';
+import { holdersIn } from '../../../../core/client/recipes/lock-rule.ts';
+import { hasSpentNumber } from '../../../../core/client/recipes/sequence.ts';
 import type { Acl } from '../../../../core/ensemble/jute/acl.ts';
 import { isOutcome } from '../../../../core/kit/errors.ts';
 import { type Field, flag, list, number, oneOf, optional, text, textLike } from '../../../../core/kit/fields.ts';
@@ -165,6 +168,22 @@ async function listChildren(host: Runtime, { path, at, from, limit, filter }: Li
     matching: matching.length,
     from,
     children: names.map((name, index) => ({ name, stat: stats[index] ?? null })),
+    lock: at === null ? await lockAt(host, path, children) : null,
+  };
+}
+
+/** Null unless the children's names say who holds it. They don't for a semaphore, whose size only its clients know. */
+async function lockAt(host: Runtime, path: string, children: readonly string[]): Promise<JsonObject | null> {
+  const isOfLock = (name: string) =>
+    parseContender(name) !== null && !name.includes('-lease-') && !hasSpentNumber(name);
+  if (children.length === 0 || !children.every(isOfLock)) return null;
+  const holders = holdersIn(lineOf(children));
+  const name = holders[0]?.name ?? '';
+  return {
+    isElection: name.includes('-latch-'),
+    first: { name, stat: await statOf(host, childOf(path, name)) },
+    holders: holders.length,
+    waiters: children.length - holders.length,
   };
 }
 

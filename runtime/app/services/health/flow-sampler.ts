@@ -27,6 +27,8 @@ interface Lag {
 
 export class FlowSampler {
   readonly history = new FlowHistory();
+  /** The same, but a queue counts its jobs or steps. */
+  readonly progress = new FlowHistory();
   readonly #asking = new Map<string, Promise<Lag | null>>();
   #gaps: ReadonlyMap<string, number> = new Map();
   readonly #closing = new AbortController();
@@ -53,7 +55,12 @@ export class FlowSampler {
           ?.status()
           .pipelines.filter(({ slots }) => slots > 0) ?? [];
       const flows = readers.map((flow) => ({ ...flow, waiting: this.workOf(flow).waiting }));
-      this.history.add(flows, monotonicMs());
+      const nowMs = monotonicMs();
+      this.history.add(flows, nowMs);
+      this.progress.add(
+        flows.map((flow) => withoutBookkeeping(host, flow)),
+        nowMs,
+      );
       await pause(SAMPLE_MS, undefined, { signal, ref: false }).catch(() => undefined); // closed
     }
   }
@@ -86,6 +93,13 @@ export class FlowSampler {
   close(): void {
     this.#closing.abort();
   }
+}
+
+/** The handler of a job or a workflow only keeps the books: it handles a start at once, also if no job ever ends. */
+export function withoutBookkeeping({ pipelines }: PipelinesHost, flow: PipelineStatus): PipelineStatus {
+  if (flow.signs?.runNoun === undefined) return flow;
+  const calls = pipelines.keys.queueCallsOf(flow.name);
+  return { ...flow, handled: calls?.done ?? 0, calls: 0, callsMs: 0, handlerMs: null };
 }
 
 /** Null while they start, which a full disk or an external ensemble can delay. */

@@ -9,7 +9,7 @@ import type { PipelineConfig } from '../../../pipelines/base/config/pipeline-con
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
 import { callMsOf } from './combined-flows.ts';
 import type { FlowSeries } from './flow-history.ts';
-import type { FlowSampler } from './flow-sampler.ts';
+import { type FlowSampler, withoutBookkeeping } from './flow-sampler.ts';
 import { findingsOfPipeline } from './pipeline-findings.ts';
 import type { PipelinesHost } from './pipelines-host.ts';
 import type { RuntimeStatus } from './runtime-status.ts';
@@ -65,6 +65,8 @@ export interface PipelineCard extends PipelineStatus {
   readonly lag: number | null;
   /** Events handled per second in the last ten seconds; null: there is no sample. */
   readonly rate: number | null;
+  /** Only for a job or a workflow: the same figures for its jobs or steps that have succeeded, instead of its events. */
+  readonly progress?: Pick<PipelineCard, 'handled' | 'rate' | 'callMs'>;
   /** Dead letters that were neither redriven nor discarded, up to 1,000. */
   readonly letters: number;
   readonly findings: readonly LinkedFinding[];
@@ -83,13 +85,25 @@ export async function ownCards(
     const config = host.pipelines.config.pipelines.find(({ name }) => name === flow.name);
     if (config === undefined) return []; // a reload adds or removes it
     const recent = sampler.history.series(flow.name, monotonicMs(), RATE_SAMPLES);
-    return cardOf(host, {
+    const card = cardOf(host, {
       flow: { ...flow, work: sampler.workOf(flow) },
       config,
       recent,
       lag: lags.get(flow.name) ?? null,
     });
+    return flow.signs?.runNoun === undefined ? card : { ...card, progress: progressOf(host, sampler, flow) };
   });
+}
+
+function progressOf(host: PipelinesHost, sampler: FlowSampler, flow: PipelineStatus) {
+  const own = withoutBookkeeping(host, flow);
+  const recent = sampler.progress.series(flow.name, monotonicMs(), RATE_SAMPLES);
+  return { handled: own.handled, rate: rateOf(recent), callMs: callMsOf(own) };
+}
+
+function rateOf({ handled }: FlowSeries): number | null {
+  const rates = handled.filter((rate) => rate !== null);
+  return rates.length === 0 ? null : rates.reduce((sum, rate) => sum + rate) / rates.length;
 }
 
 interface CardParts {
@@ -105,7 +119,6 @@ function cardOf({ pipelines }: PipelinesHost, { flow, config, recent, lag }: Car
   const outputs = new Set([...configured.map(({ topic }) => topic), ...pipelines.emittedTo(name)]);
   outputs.delete(stateTopicOf(config.storedName));
   const inputs = pipelines.declared.flatMap((one) => (one.name === name ? inputsOf(one) : []));
-  const rates = recent.handled.filter((rate) => rate !== null);
   return {
     ...flow,
     outline: outlineOf(config),
@@ -114,7 +127,7 @@ function cardOf({ pipelines }: PipelinesHost, { flow, config, recent, lag }: Car
     hasState: pipelines.hasState(name),
     lag,
     callMs: callMsOf(flow),
-    rate: rates.length === 0 ? null : rates.reduce((sum, rate) => sum + rate) / rates.length,
+    rate: rateOf(recent),
     letters: 0,
     findings: findingsOfPipeline(flow).map((found) => linked(found, flow)),
   };

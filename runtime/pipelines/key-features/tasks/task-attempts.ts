@@ -24,6 +24,7 @@ import { errorFrom } from '../../../../core/events/results/task-changes.ts';
 import type { CallEnd, CallWrite } from '../../../../core/events/scheduling/call-note.ts';
 import { FailureStreaks } from '../../../../core/events/scheduling/failure-streaks.ts';
 import type { EventRetryPolicy } from '../../../../core/events/scheduling/poison.ts';
+import { QueueCalls } from '../../../../core/events/scheduling/queue-calls.ts';
 import { BusyTime } from '../../../../core/events/scheduling/slot-wait.ts';
 import type { TaskQueue } from '../../../../core/events/scheduling/task-queue.ts';
 import {
@@ -112,6 +113,8 @@ export class TaskAttempts {
   readonly counts = { retried: 0, failed: 0 };
   /** The number of ended calls, their total time, and their recent mean. It is null until a call has ended. */
   times: { readonly calls: number; readonly callsMs: number; readonly callMs: number } | null = null;
+  /** Only for a job or a workflow. */
+  readonly queueCalls: QueueCalls | undefined;
   readonly suspects: TaskSuspects;
   readonly streaks = new FailureStreaks();
   /** Why the gate holds the next task; null if it does not. */
@@ -139,6 +142,7 @@ export class TaskAttempts {
       ...options,
       update: (task, progress) => new Promise((resolve) => this.#update(task, progress, resolve)),
     });
+    this.queueCalls = options.view?.runs && new QueueCalls(options.view.runs, () => this.#byRef.values());
     this.#reports = new TaskReports(options);
     options.sent.onStart = (callId, task) => this.#reports.begin(callId, task);
     options.sent.onEnd = (callId, end, notes) => this.#end(this.#byCall.get(callId), end, notes);
@@ -443,6 +447,7 @@ export class TaskAttempts {
     queue.onEnded(task);
     this.#slotTime.onEnd(seams.clock.elapsedMs());
     if (attempt.isRunning) this.#countCall(seams.clock.elapsedMs() - attempt.startedElapsedMs);
+    this.#noteQueueCall(attempt, end);
     this.#options.gate.onTaskEnded(task, end.type === 'returned' ? end.result.length : null);
     if (end.type === 'failed') queue.onFailed(task, end.failure, seams.clock.elapsedMs());
     this.#reports.end(attempt.callId, abortedBy === null ? end : null, notes);
@@ -485,6 +490,13 @@ export class TaskAttempts {
       logRetry(seams.log, { name: this.#labelOf(task), key: task.key }, end.failure, verdict.retry);
     this.#countStreak(task, end, verdict.retry ? verdict.retry.atMs - nowMs : null);
     this.conclude(task, verdict);
+  }
+
+  #noteQueueCall(attempt: Attempt, end: AttemptEnd): void {
+    if (!attempt.isRunning || end.isUnbegun) return;
+    const tookMs = this.#options.seams.clock.elapsedMs() - attempt.startedElapsedMs;
+    // What an aborted call returns does not count.
+    this.queueCalls?.onEnded(attempt, tookMs, attempt.abortedBy === null ? end : { type: 'interrupted' });
   }
 
   #countStreak({ name, ref: id }: StoredTask, end: AttemptEnd, retryInMs: number | null): void {

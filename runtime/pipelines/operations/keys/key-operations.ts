@@ -11,6 +11,7 @@ import { type TaskPage, type TaskPageRequest, taskPageOf } from '../../../../cor
 import { RequestError } from '../../../../core/events/results/reply.ts';
 import { stateChangeOf } from '../../../../core/events/results/state-change.ts';
 import { type CancelSelection, checkSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
+import type { QueueCalls } from '../../../../core/events/scheduling/queue-calls.ts';
 import type { RemovalCutoff, RemovalFate } from '../../../../core/events/scheduling/removal.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import { type SetStateOptions, setEventOf } from '../../../../core/events/state/set-state.ts';
@@ -70,6 +71,11 @@ export class KeyOperations {
     );
     const startOf = (ref: string) => handling.stages.sink?.sink.tasks?.attempts.startOf(ref);
     return await states.show(request.key, (records) => taskPageOf(records, request, startOf));
+  }
+
+  /** @internal Undefined unless this process runs the pipeline's jobs or steps. */
+  queueCallsOf(pipeline: string): QueueCalls | undefined {
+    return this.#running.byName.get(pipeline)?.stages.sink?.sink.tasks?.attempts.queueCalls;
   }
 
   peeksOf(pipeline: string, others?: OtherStages): Peeks {
