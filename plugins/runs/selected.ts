@@ -32,6 +32,8 @@ export interface RunFilter extends Pick<Conditions, 'keepRunning' | 'undo' | 've
   readonly phase?: RunPhase | null | undefined;
   readonly step?: string | null | undefined;
   readonly error?: string | null | undefined;
+  /** Whether `error` may also be in the causes. You have to ask for that, because a cancel or a removal then covers more. */
+  readonly inCauses?: boolean | undefined;
   readonly sinceMs?: number | null | undefined;
   readonly untilMs?: number | null | undefined;
   /** Only the runs whose holds advise this version. */
@@ -84,7 +86,7 @@ export function needsPosition({ phase, step, error, retryVersion }: RunFilter): 
 }
 
 export function hasPosition(
-  { phase, step, error, retryVersion }: RunFilter,
+  { phase, step, error, inCauses, retryVersion }: RunFilter,
   key: string,
   run: Pick<RunPosition, 'steps' | 'retryVersion' | 'causes'> & Pick<RunFilter, 'phase' | 'error'>,
 ): boolean {
@@ -92,7 +94,8 @@ export function hasPosition(
   if (step != null && !run.steps.includes(step)) return false;
   if (retryVersion !== undefined && run.retryVersion !== retryVersion) return false;
   if (error == null) return true;
-  const texts = run.error == null ? [] : [run.error, causeOf(run.error, key), ...(run.causes ?? [])];
+  const texts = run.error == null ? [] : [run.error, causeOf(run.error, key)];
+  if (inCauses) texts.push(...(run.causes ?? []));
   return texts.some((one) => one.toLowerCase().includes(error.toLowerCase()));
 }
 

@@ -1,6 +1,6 @@
 /** Makes the responses of an older worker current ones. It is not in runtime/compat, because the browser loads only this folder. */
 
-import type { Dashboard } from '#runtime/app/api/page-server/dashboard.js';
+import type { Dashboard, PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
 import type { KeyPart, KeyReport } from '#runtime/app/api/requests/key-requests.js';
 import type { ListedRun } from '#runtime/app/api/requests/listed-runs.js';
 import type { ShownLetter } from '#runtime/app/api/requests/pipeline-requests.js';
@@ -28,4 +28,9 @@ function withAdvice({ findings = [], ...sent }: { readonly findings?: readonly o
 /** A worker of an older release sends only the names. */
 export function undoCountsOf({ undos, undoCounts }: Pick<ListedRun, 'undos' | 'undoCounts'>) {
   return undoCounts ?? { certain: undos.length, byName: undos.map(() => 1), possible: 0, unreadSteps: 0 };
+}
+
+/** A worker of 0.1.0 refuses the parameter `inCauses`. Its cards have no `progress`. */
+export function searchesCauses(card: PipelineCard | undefined): boolean {
+  return card?.progress !== undefined;
 }

@@ -102,7 +102,7 @@ function FindingItem(finding: LinkedFinding & { readonly hasLinks: boolean }): J
       <Icon name={level} />
       <p>
         {pipeline !== undefined && <>{hasLinks ? <a href={view}>{pipeline}</a> : pipeline} · </>}
-        <b>{label}:</b> {detail} <span class="quiet">({code})</span>
+        <b>{label}:</b> {detail} <span class="quiet nowrap">({code})</span>
         <small>{advice.split('`').map((part, at) => (at % 2 === 0 ? part : <code key={at}>{part}</code>))}</small>
         {tab === 'problems' && hasLinks && (
           <small>

@@ -9,6 +9,7 @@ import { Badge, Field, type Sorting, Table } from './widgets.js';
 
 const FIRST_ROWS = 12;
 const MORE_ROWS = 100;
+const BACKLOG_MS = 10_000;
 const FILTERED_FROM = 6;
 const [NAME, HEALTH, FIGURES] = [0, 1, 2];
 
@@ -92,9 +93,14 @@ function useSorting(): Sorting {
 
 function compare(a: PipelineRow, b: PipelineRow, column: number): number {
   if (column === NAME) return a.card.name.localeCompare(b.card.name, undefined, { numeric: true });
-  // Failed work still needs you after its finding has ended.
-  if (column === HEALTH)
-    return rankOf(a.card) - rankOf(b.card) || Math.sign(b.card.work.failed) - Math.sign(a.card.work.failed);
+  if (column === HEALTH) return rankOf(a.card) - rankOf(b.card) || interestOf(b) - interestOf(a);
   const figureOf = ({ figures }: PipelineRow): number => figures[column - FIGURES]?.[0] ?? -1;
   return figureOf(a) - figureOf(b);
+}
+
+/** Orders the rows without a finding. A short wait does not count, so that rows don't jump around. */
+function interestOf({ card: { work }, note }: PipelineRow): number {
+  if ((work.oldestWaitingMs ?? 0) > BACKLOG_MS) return 3;
+  if (work.failed > 0) return 2;
+  return note === undefined ? 1 : 0;
 }

@@ -131,9 +131,9 @@ function handlerTiles(pipeline: PipelineCard, { hasRuns }: { readonly hasRuns: b
   const { work, slots, tasks, deadLetters, skipped, handlerMs, calls } = pipeline;
   const { handled, rate, callMs } = progressOf(pipeline);
   const noun = nounOf([pipeline]);
-  const queued = noun === 'jobs' ? 'queued jobs' : 'events and steps';
   const oldest = work.oldestWaitingMs === null ? '' : `oldest ${durationText(work.oldestWaitingMs)}, `;
   const delayed = `${work.delayed.toLocaleString()} delayed`;
+  const note = hasRuns && noun !== 'jobs' ? 'events and steps' : delayed;
   const retried = pipeline.retried + (tasks?.retried ?? 0);
   const failed = retried + deadLetters + skipped + (tasks?.failed ?? 0);
   return [
@@ -142,7 +142,7 @@ function handlerTiles(pipeline: PipelineCard, { hasRuns }: { readonly hasRuns: b
       handled.toLocaleString(),
       `${rateText(rate)} per second`,
     ],
-    [hasRuns ? 'Backlog' : 'Waiting', work.waiting.toLocaleString(), oldest + (hasRuns ? queued : delayed)],
+    [hasRuns ? 'Backlog' : 'Waiting', work.waiting.toLocaleString(), oldest + note],
     [hasRuns ? 'Busy' : 'Running', work.running.toLocaleString(), `of ${countText(slots, 'slot')}`],
     ['Errors', failed.toLocaleString(), `${retried.toLocaleString()} retried`],
     ['Per call', durationText(callMs), countText(callMs === handlerMs ? calls : (tasks?.calls ?? 0), 'call')],

@@ -7,6 +7,7 @@ import type { ListedRun } from '#runtime/app/api/requests/listed-runs.js';
 import type { RunCounts } from '#runtime/app/api/requests/run-requests.js';
 import type { Groups } from '#runtime/app/api/requests/run-search.js';
 import { ask } from './api.js';
+import { searchesCauses } from './compat.js';
 import { Findings } from './health.js';
 import { KeyLink } from './key-search.js';
 import { usePages } from './pages.js';
@@ -110,7 +111,7 @@ function Runs({ names, filter, card }: RunsProps): JSX.Element {
   const overviews = useOverviews({ pipeline, prefix });
   const [overview] = overviews.answer ?? [];
   const unlabeled = useAnswer<RunCounts>('runs.count', { pipeline }, REPEAT).answer?.unlabeled ?? 0;
-  const wanted = paramsOf(filter);
+  const wanted = { ...paramsOf(filter), ...(error !== '' && searchesCauses(card) && { inCauses: true }) };
   const isNarrowed = Boolean(step || error || since || until);
   const isByKey = order !== '' || (unlabeled > 0 && !phase && !isNarrowed);
   const reverse = order === 'reverse' || undefined;

@@ -92,16 +92,13 @@ t('a list says that it loads, and tells waiting from running', async () => {
   await row(/Running .* waited .* ran /)
     .nth(1)
     .waitFor();
-  await page.route(
-    '**/runs.newest',
-    (route) =>
-      page
-        .getByText('Loading…')
-        .waitFor()
-        .then(() => route.continue()),
-    { times: 1 },
-  );
+  const seen = page.getByText('Loading…').waitFor();
+  await page.route('**/runs.newest', async (route) => {
+    if (route.request().postDataJSON().phase === 'waiting') await seen;
+    await route.continue();
+  });
   await open('runs?pipeline=video&phase=waiting');
+  await seen;
   await row(/Waiting .* waited [\d.]+ \w+ Cancel/)
     .first()
     .waitFor();
@@ -111,6 +108,17 @@ t('a schedule shows its last result, with clocks of 24 hours', async () => {
   await open('schedules');
   await row(/Failed .*\d\d:\d\d:\d\d fetch failed/).waitFor();
   assert.is(await row(/[AP]M/).count(), 0);
+});
+
+t('a request for many runs searches the causes only if it asks for that', async () => {
+  const retried = async (more: object): Promise<number> => {
+    const body = JSON.stringify({ pipeline: 'webhook', error: 'no route', ...more });
+    const headers = { 'content-type': 'application/json' };
+    const response = await fetch(`${served.address}api/runs.retryAll`, { method: 'POST', headers, body });
+    return JSON.parse(await response.text()).retried;
+  };
+  assert.equal([await retried({}), await retried({ inCauses: true })], [0, 1]);
+  await eventually(async () => (await runsOf(served.runtime, webhook).get('schedule'))?.phase === 'failed');
 });
 
 t('a failed job shows its data without secrets, and a retry covers what its dialog says', async () => {

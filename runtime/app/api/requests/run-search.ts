@@ -10,7 +10,7 @@ import { positionOf as cursorOf } from '../../../../core/events/labels/label-ind
 import type { LabelFilter } from '../../../../core/events/labels/labels.ts';
 import type { KeyEntry, StatePage } from '../../../../core/events/state/state-pages.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
-import { flag, number, oneOf, optional, text, type ValuesOf } from '../../../../core/kit/fields.ts';
+import { derived, flag, number, oneOf, optional, text, type ValuesOf } from '../../../../core/kit/fields.ts';
 import { countWork } from '../../../../plugins/runs/counts.ts';
 import { causeOf } from '../../../../plugins/runs/position.ts';
 import { PHASES, type RunPhase } from '../../../../plugins/runs/run-state.ts';
@@ -55,6 +55,7 @@ export const FILTER = {
   phase: optional(oneOf(PHASES)),
   step: optional(text()),
   error: optional(text()),
+  inCauses: derived<boolean | undefined>(flag()),
   sinceMs: time,
   untilMs: time,
 };
