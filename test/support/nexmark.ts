@@ -6,6 +6,7 @@ import type { EventInit } from '../../core/events/envelope/envelope.ts';
 
 const FOLDER = new URL('../../../examples/nexmark/', import.meta.url);
 const DIRECTORY = fileURLToPath(FOLDER);
+export const SOURCE_FILE = `${DIRECTORY}source.mjs`;
 
 type Fields = Readonly<
   Record<'id' | 'seller' | 'category' | 'auction' | 'bidder' | 'price', number> & Record<'name' | 'state', string>
@@ -17,7 +18,8 @@ type Result = readonly [ms: number, data: unknown];
 const source: { eventsOf(seed: number, second: number): SiteEvent[] } = await import(
   new URL('source.mjs', FOLDER).href
 );
-export const SECONDS = Array.from({ length: 60 }, (_, second) => source.eventsOf(1, second));
+export const { eventsOf } = source;
+export const SECONDS = Array.from({ length: 60 }, (_, second) => eventsOf(1, second));
 const START_MS = Date.UTC(2020, 0, 1);
 /** Results are compared up to here. The later events close their windows. */
 const LAST_MS = START_MS + 30_000;

@@ -5,7 +5,7 @@ import { definePlugin } from 'threadkeeper/plugin';
 export default definePlugin({
   name: 'dies-while-merging',
   apply({ hooks }) {
-    let left = 200;
+    let left = 500;
     hooks.generated.tap((events, { pipeline }) => {
       if (pipeline !== 'source') left -= events.length;
       if (left <= 0) setTimeout(() => process.kill(process.pid, 'SIGKILL'), 1);
