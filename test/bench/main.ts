@@ -1,6 +1,7 @@
 /** `npm run bench -- <name>`: finds the bench of that name and runs it. */
 
 import { backupBench } from './backup-bench.ts';
+import { chunksBench } from './chunks-bench.ts';
 import { clientBench } from './client-bench.ts';
 import { commitsBench } from './commits-bench.ts';
 import { entriesBench } from './entries-bench.ts';
@@ -46,6 +47,7 @@ const BENCHES = {
   keys: keysBench,
   commits: commitsBench,
   timeline: timelineBench,
+  chunks: chunksBench,
   streams: streamsBench,
   subscribers: subscribersBench,
   entries: entriesBench,

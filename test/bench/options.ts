@@ -72,7 +72,10 @@ export const HELP = `npm run bench -- <name> [options]
   kafka       Kafka's own performance tools against three replicas of ours and against Apache Kafka: records per second, latency, memory
   topics      durable topics of 8 partitions, each with a pipeline: first start, second start, status and metrics, end; files and memory
   segments    the log of one partition, on one thread: append, append and sync, read, decode; sizes and compressions
-  streams     200 streams of 50 chunks per second, from write to a reader (--quick: 10)
+  streams     windows beside Kafka Streams (fetched by Maven; needs a JDK), Nexmark's queries, a trickle of events, and the delay of merge.
+              --only tumbling, hopping, nexmark, trickle or delay, or several, separated by |. --only backlog: the memory of merge over
+              ten million events. --repeats counts warm rounds, --sizes N sets their bids, and --baseline takes several, with commas
+  chunks      200 streams of 50 chunks per second, from write to a reader (--quick: 10)
   subscribers the processor time of an event with 1 and with 200 subscribers of events
   timeline    requests with the timeline off and on; a key's last 100 entries among --keys entries, and among a tenth of them
   backup      the continuous backup, against SeaweedFS (weed on the path, or WEED): request throughput with and without it; bytes and

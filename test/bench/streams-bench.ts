@@ -1,57 +1,67 @@
-/** The time from a task's `write` on a pool thread to its reader, with many streams at once over `log`. */
+/** Windows beside Kafka Streams, Nexmark's queries, and what a single event and `merge` cost. */
 
+import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { type Runtime, start } from 'threadkeeper';
+import { basename, join, resolve } from 'node:path';
+import { promisify } from 'node:util';
 import { conditions, showConditions } from './conditions.ts';
-import type { BenchOptions } from './options.ts';
-import { recordSection } from './record.ts';
-import { markdownTable, showNumber } from './spread.ts';
-import { CHUNKS_PER_SECOND, machineMs } from './streams-handler.ts';
+import { type BenchOptions, UsageError } from './options.ts';
+import { recordSection, writeSamples } from './record.ts';
+import { measureKafkaStreams } from './rivals/kafka-streams.ts';
+import { markdownTable, showSpread, spreadOf } from './spread.ts';
+import { type Figures, LOADS, type Task } from './streams/contracts.ts';
 
-export async function streamsBench({ directory, isQuick, record }: BenchOptions): Promise<void> {
-  const taken = conditions(directory);
-  const [streams, seconds] = isQuick ? [10, 0.5] : [200, 10];
-  const dataDir = mkdtempSync(join(directory, 'threadkeeper-streams-'));
-  const handler = {
-    use: fileURLToPath(new URL('./streams-handler.js', import.meta.url)),
-    threads: 1,
-    concurrency: streams,
-  };
-  const pipelines = [{ name: 'chat', topic: 'chat', handler }];
-  const runtime = await start({
-    config: { ensemble: { clientPort: 0, replicas: 1, dataDir }, propagator: 'log', pipelines },
-  });
-  try {
-    const rows = [['round', 'median, ms', 'p99, ms', 'worst, ms', 'processor for a chunk, µs']];
-    for (const round of ['cold', '1', '2', '3']) {
-      const before = process.cpuUsage();
-      const reads = Array.from({ length: streams }, (_, n) => delaysOf(runtime, `k${n}`, seconds * CHUNKS_PER_SECOND));
-      const delays = (await Promise.all(reads)).flat().sort((a, b) => a - b);
-      const { user, system } = process.cpuUsage(before);
-      const quantiles = [0.5, 0.99, 1].map((share) => delays[Math.ceil(share * delays.length) - 1] ?? 0);
-      rows.push([round, ...[...quantiles, (user + system) / delays.length].map((one) => showNumber(one))]);
-    }
-    const what = `${streams} streams of ${CHUNKS_PER_SECOND} chunks per second, for ${seconds} s: from when a chunk is due to its reader.`;
-    const text = ['## Streams', showConditions(taken), what, markdownTable(rows)].join('\n\n');
-    process.stdout.write(`${text}\n`);
-    if (record) recordSection('streams', text);
-  } finally {
-    await runtime.close();
-    rmSync(dataDir, { recursive: true });
-  }
+interface Side {
+  readonly name: string;
+  readonly measure: (task: Task) => Promise<Figures>;
+  readonly figures: Figures;
 }
 
-function delaysOf(runtime: Runtime, key: string, count: number): Promise<number[]> {
-  const delays: number[] = [];
-  return new Promise((resolve, reject) => {
-    const subscription = runtime.stream<number>('chat', key).subscribe((chunk) => {
-      if (chunk.type === 'data') return void delays.push(machineMs() - chunk.data);
-      subscription.unsubscribe();
-      if (chunk.data === 'done' && delays.length === count) resolve(delays);
-      else reject(new Error(`key ${key} got ${JSON.stringify(chunk)} after ${delays.length} of ${count} chunks`));
-    });
-    runtime.publish('chat', { type: 'ask', partitionkey: key, data: count }).catch(reject);
+const AIMS = 'Aims: 0.7× the time of Kafka Streams; 3 syncs and 100 KB in a trickle; at most 50 ms in a merge.';
+
+export async function streamsBench(options: BenchOptions): Promise<void> {
+  const taken = conditions(options.directory);
+  const { only, isQuick, sizes, repeats: rounds } = options;
+  const loads = LOADS.filter((load) => (only === '' ? load !== 'backlog' : only.split('|').includes(load)));
+  if (loads.length === 0) throw new UsageError(`--only expects some of ${LOADS.join('|')}, not "${only}"`);
+  const bids = isQuick ? 10_000 : Math.max(...sizes);
+  const sides = sidesOf(options);
+  for (const load of loads) {
+    for (const { measure, figures } of sides) {
+      const directory = mkdtempSync(join(options.directory, 'threadkeeper-streams-'));
+      const remove = (): void => rmSync(directory, { recursive: true, force: true });
+      Object.assign(figures, await measure({ load, directory, bids, rounds }).finally(remove));
+    }
+  }
+  const title = only === '' ? 'Streams' : `Streams: ${loads.join(', ')}`;
+  const text = [`## ${title}`, showConditions(taken), tableOf(sides)].join('\n\n');
+  process.stdout.write(`${text}\n\n${AIMS}\n`);
+  writeSamples('streams', { taken, sides });
+  if (options.record) recordSection(title.toLowerCase().replace(/\W+/g, '-'), text);
+}
+
+function sidesOf({ sides, baseline }: BenchOptions): readonly Side[] {
+  const own = (name: string, checkout: string): Side => ({
+    name,
+    measure: (task) => measureCheckout(resolve(checkout), task),
+    figures: {},
   });
+  return [
+    ...(baseline?.split(',') ?? []).map((checkout) => own(basename(checkout), checkout)),
+    ...(sides === 'theirs' ? [] : [own('ours', join(import.meta.dirname, '../../..'))]),
+    ...(sides === 'ours' ? [] : [{ name: 'Kafka Streams', measure: measureKafkaStreams, figures: {} }]),
+  ];
+}
+
+async function measureCheckout(checkout: string, task: Task): Promise<Figures> {
+  const flags = ['--expose-gc', '--import', new URL('./commits/counters.js', import.meta.url).href];
+  const args = [...flags, join(import.meta.dirname, 'streams/side.js'), checkout, JSON.stringify(task)];
+  const { stdout } = await promisify(execFile)(process.execPath, args);
+  return JSON.parse(stdout.trim().split('\n').at(-1) ?? '');
+}
+
+function tableOf(sides: readonly Side[]): string {
+  const titles = new Set(sides.flatMap(({ figures }) => Object.keys(figures)));
+  const rowOf = (title: string) => [title, ...sides.map(({ figures }) => showSpread(spreadOf(figures[title] ?? [])))];
+  return markdownTable([['', ...sides.map(({ name }) => name)], ...Array.from(titles, rowOf)]);
 }
