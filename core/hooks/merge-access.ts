@@ -6,6 +6,7 @@ import type { CloudEvent } from '../events/envelope/envelope.ts';
 
 export interface MergeRequest {
   readonly inputs: readonly { readonly topic: string; readonly convert: (event: CloudEvent) => CloudEvent }[];
+  readonly idleMs: number | null;
   readonly checkpoint: unknown;
   readonly signal: AbortSignal;
 }

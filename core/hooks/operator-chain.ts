@@ -38,6 +38,8 @@ export interface ChainOutput {
 
 export interface ChainDiscard extends Discard {
   readonly operator: string;
+  /** The operator's position in the chain. */
+  readonly at: number;
 }
 
 /** An operator failed, or returned an invalid event. */
@@ -54,12 +56,15 @@ export class OperatorError extends Error {
 }
 
 export class OperatorChain {
+  /** How many events each operator has got in the last call. */
+  readonly inputs: number[];
   readonly #links: readonly ChainLink[];
   readonly #complete: (event: EventInit) => CloudEvent;
 
   /** @param complete  fills in an output's missing attributes, and throws if it is not an event */
   constructor(links: readonly ChainLink[], complete: (event: EventInit) => CloudEvent) {
     this.#links = links;
+    this.inputs = links.map(() => 0);
     this.#complete = complete;
   }
 
@@ -71,6 +76,12 @@ export class OperatorChain {
   /** @throws OperatorError, with the state rolled back */
   apply(event: CloudEvent, state: PartitionState, nowMs: number): readonly ChainOutput[] {
     return this.#whole(state, (outputs) => this.#pass({ event, at: 0, state, nowMs, outputs }));
+  }
+
+  /** For an event that has passed the operators before. */
+  bypass(event: CloudEvent): readonly ChainOutput[] {
+    this.inputs.fill(0);
+    return [{ event, topic: null }];
   }
 
   /**
@@ -113,6 +124,7 @@ export class OperatorChain {
   #whole(state: PartitionState, act: (outputs: ChainOutput[]) => void): readonly ChainOutput[] {
     const undo = state.savepoint();
     const outputs: ChainOutput[] = [];
+    this.inputs.fill(0);
     try {
       act(outputs);
       return outputs;
@@ -125,12 +137,12 @@ export class OperatorChain {
   #pass(step: Step & { readonly event: CloudEvent }): void {
     const { event, at, outputs } = step;
     const link = this.#links[at];
-    if (link === undefined) outputs.push({ event, topic: null });
-    else
-      this.#goOn(
-        attributed(link, () => link.operator.apply(event, scopeOf(link, step))),
-        step,
-      );
+    if (link === undefined) return void outputs.push({ event, topic: null });
+    this.inputs[at] = (this.inputs[at] ?? 0) + 1;
+    this.#goOn(
+      attributed(link, () => link.operator.apply(event, scopeOf(link, step))),
+      step,
+    );
   }
 
   #goOn(made: Iterable<OperatorOutput>, step: Step): void {
@@ -141,7 +153,8 @@ export class OperatorChain {
       const event = attributed(link, () => this.#wholeEvent(output, step.event));
       if (outputs.length >= OUTPUTS_MAX)
         throw new OperatorError(link, new RangeError(`more than ${OUTPUTS_MAX} events at once`));
-      if (output.discard !== undefined) outputs.push(discarded(event, output.topic, output.discard, link));
+      if (output.discard !== undefined)
+        outputs.push(discarded(event, output.topic, output.discard, { operator: link.name, at }));
       else if (output.topic === null) this.#pass({ event, at: at + 1, state, nowMs, outputs });
       else outputs.push({ event, topic: output.topic });
     }
@@ -152,10 +165,15 @@ export class OperatorChain {
   }
 }
 
-function discarded(event: CloudEvent, topic: string | null, discard: Discard, { name }: ChainLink): ChainOutput {
+function discarded(
+  event: CloudEvent,
+  topic: string | null,
+  discard: Discard,
+  by: Omit<ChainDiscard, keyof Discard>,
+): ChainOutput {
   // Plugins in JavaScript may return anything.
   const [cause, detail] = [String(discard.cause), String(discard.detail)];
-  return { event: { ...event, discardcause: cause }, topic, discard: { operator: name, cause, detail } };
+  return { event: { ...event, discardcause: cause }, topic, discard: { ...by, cause, detail } };
 }
 
 interface Step {

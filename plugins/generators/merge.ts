@@ -18,6 +18,7 @@ import {
   keyAt,
   list,
   NonRetryableError,
+  number,
   object,
   optional,
   text,
@@ -27,6 +28,8 @@ import {
 const shape = {
   /** The topics to follow, each as `{ "topic": … }`. Add `key` to name the part of an event that becomes its key. */
   inputs: list(object({ topic: text(), key: optional(text()) })),
+  /** How long a source that has just started or come back must be silent before the merge continues without it. By default, the longest `idleMs` of the operators that read the merged topic, or else 5000. */
+  idleMs: optional(number({ min: 1, max: 1e12, whole: true })),
 };
 
 export default defineGenerator({
@@ -37,7 +40,7 @@ export default defineGenerator({
   }),
   restart: true,
   flow: ({ inputs }) => ({ merges: inputs }),
-  generate({ inputs }, { mergeTopics, checkpoint, signal, log }) {
+  generate({ inputs, idleMs }, { mergeTopics, checkpoint, signal, log }) {
     if (mergeTopics === undefined) throw new NonRetryableError('the merge generator runs only in a pipeline');
     const converted = inputs.map(({ topic, key }) => {
       const warn = warnOnce(log);
@@ -52,6 +55,6 @@ export default defineGenerator({
       };
       return { topic, convert };
     });
-    return mergeTopics({ inputs: converted, checkpoint, signal });
+    return mergeTopics({ inputs: converted, idleMs, checkpoint, signal });
   },
 });

@@ -27,6 +27,7 @@ import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.
 import type { EraseOptions, EraseResult, KeysToErase } from '../../core/events/erase/erase-plan.ts';
 import type { DeclaredSecrets } from '../../core/events/plan/declared-secrets.ts';
 import type { Plan } from '../../core/events/plan/plan.ts';
+import type { PoolFeeder } from '../../core/events/plan/upstream.ts';
 import type { RequestOptions } from '../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
 import type { ParkedSelection } from '../../core/events/scheduling/parked-events.ts';
@@ -300,6 +301,11 @@ export class Pipelines {
     const unmerged = await raceAbort(this.#running.services.merges().lag(merge, late), late).catch(() => null);
     const unhandled = this.#running.named(pipeline).intake === null ? 0 : await this.#running.named(pipeline).lag();
     return unmerged === null || unhandled === null ? null : unmerged + unhandled;
+  }
+
+  /** @internal For a merge or a window in another pool. */
+  describeFeeders(): readonly PoolFeeder[] {
+    return this.#running.services.feeders().describe();
   }
 
   /** @internal For a merge or a window in another process. */

@@ -4,11 +4,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Runtime, start } from 'threadkeeper';
+import { CHUNKS_PER_SECOND, machineMs } from './chunks-handler.ts';
 import { conditions, showConditions } from './conditions.ts';
 import type { BenchOptions } from './options.ts';
 import { recordSection } from './record.ts';
 import { markdownTable, showNumber } from './spread.ts';
-import { CHUNKS_PER_SECOND, machineMs } from './chunks-handler.ts';
 
 export async function chunksBench({ directory, isQuick, record }: BenchOptions): Promise<void> {
   const taken = conditions(directory);

@@ -191,6 +191,27 @@ for (const [outage, acknowledges, count] of [
   );
 }
 
+const PATIENT_WINDOW = { use: 'window', options: { tumbling: { sizeMs: 1000 }, idleMs: 20_000 } };
+const PATIENT_MERGES = {
+  "its operators' idleMs": { ...MERGE, operators: [PATIENT_WINDOW], to: 'counts' },
+  'its own idleMs': { ...MERGE, generator: { use: 'merge', options: { ...MERGE.generator.options, idleMs: 20_000 } } },
+};
+
+for (const [setting, merge] of Object.entries(PATIENT_MERGES)) {
+  t(`it waits for a source that has come back, until that is silent for ${setting}`, async () => {
+    const source = broker();
+    const topology = await open([source.pipeline, FEEDER, merge]);
+    await topology.pause('ingest');
+    await topology.publish('b', at(2));
+    await topology.advance(25_000);
+    await topology.resume('ingest');
+    await topology.advance(18_000);
+    source.messages.push(at(1));
+    await topology.advance(22_000);
+    assert.equal(dataIn(topology), [1, 2]);
+  });
+}
+
 t('the topic of a merge that waits is not idle', async () => {
   const topology = await open([FEEDER, MERGE, { ...WINDOW, topic: 'out' }]);
   await topology.publish('b', at(1));
@@ -262,6 +283,12 @@ t('without merge, late events are a finding while they are more than a hundredth
   );
   await topology.advance(600_000);
   assert.is(await findings(topology, 'w'), '');
+});
+
+t("an operator's share of discards counts only the events that reach it", async () => {
+  const topology = await open([{ ...WINDOW, operators: [...FEEDER.operators, ...WINDOW.operators] }]);
+  await topology.publish('a', [...Array.from({ length: 200 }, () => at(100, 'noise')), at(100), at(1)]);
+  assert.match(await findings(topology, 'w'), 'operator window has discarded 1 of 2 recent events');
 });
 
 const ensemble = { replicas: 1, clientPort: 0, inMemory: true };

@@ -207,6 +207,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     packages: 'dependencies',
     node: true,
   },
+  core('plugins/generators/topic-replay/', 'core/events/operators/merge-queue.ts'),
   { from: 'plugins/generators/outbox/', areas: ['plugins/handlers/sql/connection.ts'], packages: [], node: true },
   { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
   { from: 'examples/next/', areas: [], packages: ['@/lib', 'zod'], node: true },

@@ -49,6 +49,7 @@ export const INSTALLS: Readonly<Record<string, Partial<Record<Manager, readonly 
   'interop/growing.test.ts': { npm: example('agent') },
   'interop/module-loaders.test.ts': { npm: [...LOADERS, NODE_22_20] },
   'interop/monitoring.test.ts': { npm: PRODUCT },
+  'interop/mqtt-outage.test.ts': { npm: dependenciesOf('examples/devices/threadkeeper-plugin-mqtt', ['dependencies']) },
   'interop/nats-jetstream.test.ts': {
     npm: dependenciesOf('examples/threadkeeper-plugin-nats-jetstream', ['dependencies']),
   },

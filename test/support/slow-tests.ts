@@ -55,6 +55,7 @@ export const SLOW: readonly string[] = [
   'scenario/live-workers',
   'scenario/local-reads',
   'scenario/merge',
+  'scenario/merge-on-kafka',
   'scenario/move-all',
   'scenario/move-coordinators',
   'scenario/moving-partitions',

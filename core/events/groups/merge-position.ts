@@ -13,8 +13,12 @@ export interface InputPosition {
   readonly offsets: readonly number[];
 }
 
-/** A handler has emitted to a topic without declaring it. */
+/** An output that the configuration does not show: a handler does not declare it, or runs in another pool. */
 export type SeenOutput = readonly [storedName: string, topic: string];
+
+export function seenTopicsOf(storedName: string, seen: readonly SeenOutput[]): readonly string[] {
+  return seen.flatMap(([pipeline, topic]) => (pipeline === storedName ? topic : []));
+}
 
 export interface MergePosition {
   readonly merged: readonly InputPosition[];
@@ -42,4 +46,41 @@ function isInput(value: unknown): boolean {
 /** Empty if nothing of this topic is merged. */
 export function mergedOffsets({ merged }: MergePosition, topic: string, topicId: string): readonly number[] {
   return merged.find((one) => one.topic === topic && one.topicId === topicId)?.offsets ?? [];
+}
+
+/** What `events move` has noted. Each entry lists the same position in the copies of one input. */
+export type MovedInputs = readonly (readonly InputPosition[])[];
+
+export function movedInputsPath(storedName: string): string {
+  return `/threadkeeper/pipelines/${storedName}/moved-inputs`;
+}
+
+export function movedInputsIn(value: unknown): MovedInputs {
+  return Array.isArray(value) ? value.filter((equal) => Array.isArray(equal) && equal.every(isInput)) : [];
+}
+
+export interface FoundPosition {
+  readonly position: InputPosition;
+  /** The entry of the checkpoint that it comes from. */
+  readonly stored: InputPosition;
+  /** Whether that entry has changed since the move. */
+  readonly isOutdated: boolean;
+}
+
+/** Where a merge continues in the topic with this id. Null if it has read neither that topic nor a copy of it. */
+export function positionIn(
+  topicId: string,
+  merged: readonly InputPosition[],
+  moved: MovedInputs,
+): FoundPosition | null {
+  const own = merged.find((one) => one.topicId === topicId);
+  if (own !== undefined) return { position: own, stored: own, isOutdated: false };
+  const equal = moved.find((sides) => sides.some((side) => side.topicId === topicId)) ?? [];
+  const position = equal.find((side) => side.topicId === topicId);
+  for (const stored of merged) {
+    const before = equal.find((side) => side.topicId === stored.topicId);
+    if (position !== undefined && before !== undefined)
+      return { position, stored, isOutdated: before.offsets.join() !== stored.offsets.join() };
+  }
+  return null;
 }

@@ -1,4 +1,4 @@
-/** Decides when an operator discards so much that it is a finding: more than a hundredth of the events of the last five to ten minutes. */
+/** Decides when an operator discards so much that it is a finding: more than a hundredth of its events of the last five to ten minutes. */
 
 const PERIOD_MS = 300_000;
 const SHARE_MAX = 0.01;
@@ -9,39 +9,46 @@ const ADVICE = new Map([
   ['no-key', 'check the option by, and the key of the events'],
 ]);
 
+interface Discard {
+  readonly operator: string;
+  readonly at: number;
+  readonly cause: string;
+}
+
 interface Period {
   readonly number: number;
-  events: number;
-  /** By operator, with the cause of its last one. */
-  readonly discards: Map<string, { readonly count: number; readonly cause: string }>;
+  readonly inputs: number[];
+  /** By the operator's position, with the cause of its last one. */
+  readonly discards: Map<number, Discard & { readonly count: number }>;
+}
+
+export function addCounts(sums: number[], counts: readonly number[]): void {
+  for (let at = 0; at < counts.length; at += 1) sums[at] = (sums[at] ?? 0) + (counts[at] ?? 0);
 }
 
 export class DiscardRate {
   /** At most two. */
   #periods: Period[] = [];
 
-  add(
-    events: number,
-    discards: readonly { readonly operator: string; readonly cause: string }[],
-    elapsedMs: number,
-  ): void {
+  /** @param inputs  how many events each operator has got */
+  add(inputs: readonly number[], discards: readonly Discard[], elapsedMs: number): void {
     const number = Math.floor(elapsedMs / PERIOD_MS);
     let period = this.#periods.at(-1);
     if (period?.number !== number) {
-      period = { number, events: 0, discards: new Map() };
+      period = { number, inputs: [], discards: new Map() };
       this.#periods = [...this.#recent(elapsedMs), period];
     }
-    period.events += events;
-    for (const { operator, cause } of discards)
-      period.discards.set(operator, { count: (period.discards.get(operator)?.count ?? 0) + 1, cause });
+    addCounts(period.inputs, inputs);
+    for (const { operator, at, cause } of discards)
+      period.discards.set(at, { operator, at, cause, count: (period.discards.get(at)?.count ?? 0) + 1 });
   }
 
   /** Null if no operator discards too much. */
   problemAt(elapsedMs: number): string | null {
     const recent = this.#recent(elapsedMs);
-    const events = recent.reduce((sum, period) => sum + period.events, 0);
-    for (const [operator, { cause }] of new Map(recent.flatMap(({ discards }) => [...discards]))) {
-      const count = recent.reduce((sum, { discards }) => sum + (discards.get(operator)?.count ?? 0), 0);
+    for (const [at, { operator, cause }] of new Map(recent.flatMap(({ discards }) => [...discards]))) {
+      const events = recent.reduce((sum, { inputs }) => sum + (inputs[at] ?? 0), 0);
+      const count = recent.reduce((sum, { discards }) => sum + (discards.get(at)?.count ?? 0), 0);
       if (count <= events * SHARE_MAX) continue;
       const advice = ADVICE.get(cause) ?? 'the log has the first of them';
       return `operator ${operator} has discarded ${count} of ${Math.max(count, events)} recent events (${cause}): ${advice}`;

@@ -12,6 +12,9 @@ export interface Feeder<Pipeline> {
   readonly writes: readonly string[];
 }
 
+/** All that another pool knows of a feeder. It is JSON. */
+export type PoolFeeder = Feeder<{ readonly name: string; readonly storedName: string; readonly topic: string }>;
+
 /** A merge asks for each batch. */
 const declaredTopics = new WeakMap<PipelineShape, readonly string[]>();
 

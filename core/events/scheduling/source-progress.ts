@@ -1,14 +1,12 @@
 /**
  * Tells whether a generator is still bringing what it has missed before a start, or during a pause or an outage.
  *
- * No generator says when it has caught up. It counts as caught up once it stores an event from after the interruption, or has had
- * nothing to store for `QUIET_MS`.
+ * No generator says when it has caught up. It has once it stores an event from after the interruption. Until then, this only
+ * measures its silence, and the `idleMs` of whatever waits for it decides.
  */
 
 import type { CloudEvent } from '../envelope/envelope.ts';
 import type { Instant } from '../envelope/event-times.ts';
-
-const QUIET_MS = 1000;
 
 export class SourceProgress {
   #last: CloudEvent['time'];
@@ -26,8 +24,10 @@ export class SourceProgress {
     this.#behind = { beganWallMs: wallMs, activeMs: elapsedMs };
   }
 
-  isBehind(elapsedMs: number): boolean {
-    return this.#behind !== null && (this.#storing > 0 || elapsedMs - this.#behind.activeMs < QUIET_MS);
+  /** How long it has had nothing to store. Null once it has caught up. */
+  silentMs(elapsedMs: number): number | null {
+    if (this.#behind === null) return null;
+    return this.#storing > 0 ? 0 : elapsedMs - this.#behind.activeMs;
   }
 
   onStoring(): void {

@@ -25,6 +25,7 @@ import {
   type TopicReader,
   text,
 } from 'threadkeeper/plugin';
+import { nextQueue } from '../../../core/events/operators/merge-queue.ts';
 import { PartitionTape } from './partition-tape.ts';
 import { beginReplay, place, type ReplayCheckpoint, readReplayPlace, type Selection } from './selection.ts';
 
@@ -141,18 +142,22 @@ async function* play(
     events = [];
     return { events: full, checkpoint: { selection, run, stretches: tapes.map(({ stretch }) => stretch) } };
   };
-  for (let tape = await earliest(tapes); tape?.head && !signal.aborted; tape = await earliest(tapes)) {
-    const dueMs = pace.dueAt(tape.dueMs);
+  for (let tape = nextQueue(tapes); tape !== null && !signal.aborted; tape = nextQueue(tapes)) {
+    const { partition, head } = tape;
+    if (head === undefined) {
+      await tape.read();
+      continue;
+    }
+    const dueMs = pace.dueAt(tape.timeMs);
     if (events.length >= batchMax || (dueMs > clock.elapsedMs() && events.length > 0)) yield batch();
     // Computed again, because the batch may have waited for room.
     const waitMs = dueMs - clock.elapsedMs();
-    const { partition } = tape.stretch;
     if (waitMs > LONG_WAIT_MS) {
-      const due = `${topic}/${partition}/${tape.head.offset} is due in ${Math.round(waitMs / 60_000)} minutes`;
+      const due = `${topic}/${partition}/${head.offset} is due in ${Math.round(waitMs / 60_000)} minutes`;
       context.log.info(`topic-replay: the next event ${due}; set gapMsMax to shorten such pauses`);
     }
     if (waitMs > 0) await clock.wait(waitMs, signal);
-    events.push(replayedEvent(tape.head, { topic, partition, ids: how.ids, run }));
+    events.push(replayedEvent(head, { topic, partition, ids: how.ids, run }));
     tape.take();
   }
   yield batch();
@@ -180,16 +185,6 @@ class Pace {
     this.#atMs += gapMs / speed;
     return this.#atMs;
   }
-}
-
-/** The tape whose head is due first; null when all have ended. */
-async function earliest(tapes: readonly PartitionTape[]): Promise<PartitionTape | null> {
-  let found: PartitionTape | null = null;
-  for (const tape of tapes) {
-    if (tape.isDry) await tape.fill();
-    if (tape.head !== null && (found === null || tape.dueMs < found.dueMs)) found = tape;
-  }
-  return found;
 }
 
 /** An event without a time of its own is due together with the one before it. */

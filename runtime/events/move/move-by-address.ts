@@ -65,7 +65,8 @@ export async function* moveByAddress(
     if (route === null)
       throw new RangeError(`there is no topic ${address.topic ?? topic} at ${address.options.brokers.join(',')}`);
     await checkMarks(new OpenMarks(topic, route.source, context.signal), direction, { address, log, context });
-    for await (const piece of moveTopic({ source: route.source, target: await route.open(), ...context }))
+    const target = await route.open();
+    for await (const piece of moveTopic({ source: route.source, target, znodes: log.znodes, ...context }))
       yield piece.type === 'report' ? { ...piece, stateTopics: await stateTopicsOf(piece, log) } : piece;
   } catch (error) {
     throw withCause(error, address);

@@ -13,7 +13,9 @@ import { isDeepStrictEqual } from 'node:util';
 import { recordBytesOf } from '../../../core/events/envelope/passed-record.ts';
 import { combinePlaces, type GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import type { RecordAtOffset } from '../../../core/events/move/moved-records.ts';
+import type { EventZnodes } from '../shared/event-znodes.ts';
 import { type ComparedSides, Comparison } from './comparison.ts';
+import { moveMerges } from './move-merges.ts';
 import { type CopiedRecords, firstOf, type MovedGroup, type MoveSide, type MoveTarget } from './move-sides.ts';
 
 /** The size limit per partition and transaction, unless a single record is larger. It fits into one Kafka batch. */
@@ -63,6 +65,8 @@ interface GroupOutcome {
 
 interface CopyOptions extends ComparedSides {
   readonly target: MoveTarget;
+  /** Where merges have their positions. */
+  readonly znodes?: EventZnodes;
 }
 
 export class TopicCopy {
@@ -116,7 +120,7 @@ export class TopicCopy {
   }
 
   /**
-   * Moves the groups.
+   * Moves the groups and the merges.
    * @param groups  `forward` keeps what a group has handled in the target; `exact` is for a source that stands still
    */
   async finish(groups: 'forward' | 'exact'): Promise<MoveReport> {
@@ -129,6 +133,7 @@ export class TopicCopy {
       const problem = await target.setOffsets({ group, positions });
       outcomes.push({ group, problem, ...((await this.#hasMissed(one)) && { hasMissed: true }) });
     }
+    await this.#moveMerges();
     const partitions = this.#partitions;
     const erasedThere = sum(partitions.map((one) => one.erasedThere));
     return {
@@ -145,6 +150,17 @@ export class TopicCopy {
       groups: outcomes,
       ...(source.settings.keepHandledMs != null && { keepHandledMs: source.settings.keepHandledMs }),
     };
+  }
+
+  async #moveMerges(): Promise<void> {
+    const { source, target, znodes } = this.#options;
+    const translate = async (offsets: readonly number[]): Promise<readonly number[]> => {
+      const moved: number[] = [];
+      for (const [partition, comparison] of this.#partitions.entries())
+        moved.push((await comparison.positionOf({ offset: offsets[partition] ?? 0, ahead: [] })).offset);
+      return moved;
+    };
+    if (znodes !== undefined) await moveMerges(znodes, { sourceId: source.id, targetId: target.id, translate });
   }
 
   async *#compare(): AsyncGenerator<MoveProgress> {

@@ -3,7 +3,15 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { App, EventInit } from 'threadkeeper';
 import { eventsOf, pipelinesOf, QUERIES } from '../../support/nexmark.ts';
-import { checkCounted, EVERY_MS, type Figures, type Task, WINDOW_MS, type WindowKind, windowFigures } from './contracts.ts';
+import {
+  checkCounted,
+  EVERY_MS,
+  type Figures,
+  type Task,
+  WINDOW_MS,
+  type WindowKind,
+  windowFigures,
+} from './contracts.ts';
 
 export type StartApp = (config: object) => Promise<App>;
 
@@ -85,7 +93,10 @@ export async function nexmark(startApp: StartApp, { bids, rounds }: Task): Promi
     }
   }
   return Object.fromEntries(
-    queries.map(({ name, micros }) => [`Nexmark ${name}: processor time for each event of the site, µs`, micros.slice(1)]),
+    queries.map(({ name, micros }) => [
+      `Nexmark ${name}: processor time for each event of the site, µs`,
+      micros.slice(1),
+    ]),
   );
 }
 

@@ -35,7 +35,10 @@ export async function trickle(startApp: StartApp, { bids }: Task): Promise<Figur
   const readings = new Subject<EventInit>();
   const generator = { use: defineGenerator({ name: 'readings', generate: () => readings }) };
   const handler = { use: fileURLToPath(new URL('./tally.js', import.meta.url)), threads: 1 };
-  const app = await startApp({ topics: { tallies: {} }, pipelines: [{ name: 'tally', topic: 'readings', generator, handler }] });
+  const app = await startApp({
+    topics: { tallies: {} },
+    pipelines: [{ name: 'tally', topic: 'readings', generator, handler }],
+  });
   const nextTally = follow(app, 'tallies');
   const send = async (events: number, gapMs: number): Promise<void> => {
     for (let at = 0; at < events; at += 1) {

@@ -177,7 +177,7 @@ export class PipelinesPart implements Part {
       directory,
       znodes: ensemble.znodes,
       wantsPipelines: role.runsPipelines,
-      others: processes.membership && othersOf(processes.membership),
+      others: processes.membership && othersOf(processes.membership, this.#uses.processes),
       isApp: adjust !== undefined,
       heldFor: () => this.running?.heldFor ?? null,
       eventLog: eventLog.opener,
@@ -219,9 +219,10 @@ export class PipelinesPart implements Part {
   }
 }
 
-function othersOf(membership: Processes): OtherProcesses {
+function othersOf(membership: Processes, processes: ProcessesPart): OtherProcesses {
   return {
     onGone: membership.names.neighbours.onGone,
+    feeders: async () => (await processes.all?.gather('feeders', null))?.flat() ?? [],
     async redrive(names, redrive) {
       const { redriveElsewhere } = await import('../../services/processes/request-redrives.ts');
       await redriveElsewhere(membership.calls, names, redrive);

@@ -4,6 +4,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CatalogEntry } from '../../../../core/events/plan/catalog.ts';
 import { fieldOf, handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
 import { type PoolFacts, type Replier, readersOf } from '../../../../core/events/plan/pools.ts';
+import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import type { PoolAccess, RequestRedrive } from '../../../pipelines/running/lifecycle/catalog-access.ts';
@@ -17,6 +18,7 @@ import type { StoredTopics } from './stored-topics.ts';
 /** The processes that share the ensemble. */
 export interface OtherProcesses {
   onGone(listener: () => void): void;
+  feeders(): Promise<readonly PoolFeeder[]>;
   /** Asks a process that runs the pipeline under one of these names. */
   redrive(names: readonly string[], redrive: RequestRedrive): Promise<void>;
 }
@@ -70,6 +72,22 @@ export class AppPipelines implements PoolAccess {
       return true;
     });
     if (isRead === null) throw new Error(`Kafka does not list topic ${topic}`);
+  }
+
+  async hasUnsettled({ storedName, topic }: Replier): Promise<boolean> {
+    const { znodes, topics } = this.#options;
+    const found = await (await topics()).use({ topic, propagator: 'kafka' }, async (stored) => {
+      const { deliveries } = await readUnsettled(znodes, stored, storedName);
+      for await (const some of deliveries) if (some.length > 0) return true;
+      return false;
+    });
+    return found === true;
+  }
+
+  async liveFeeders(own: readonly string[]): Promise<readonly PoolFeeder[]> {
+    const { znodes, others } = this.#options;
+    const live = await livePipelines(znodes);
+    return live.every((name) => own.includes(name)) ? [] : await others.feeders();
   }
 
   async redrive(redrive: RequestRedrive): Promise<void> {

@@ -18,7 +18,7 @@ import {
   topicsWhere,
 } from '../../../../core/events/move/topic-moves.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
-import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import { OWN_TOPICS_PATH, replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { type KafkaAddress, parseKafkaAddress } from '../../../events/move/kafka-address.ts';
 import {
@@ -81,7 +81,6 @@ export async function* moveOne(
 ): AsyncGenerator<MoveProgress | FinishedMove> {
   const { places, pipelines } = context;
   const { topic, direction } = request;
-  refuseMergedTopics(pipelines, topic);
   const address = parseKafkaAddress(request.address);
   const known = (await places.read()).get(topic);
   if (pipelines.heldFor !== null && known !== undefined) throw new RangeError(pipelines.heldFor);
@@ -100,7 +99,6 @@ export async function* moveOne(
 }
 
 export async function* moveAll(request: AllRequest, context: CommandContext): AsyncGenerator<AllProgress | AllMoved> {
-  refuseMergedTopics(context.pipelines, null);
   const end = context.places.begin();
   const move = new MoveOfAll(request, context);
   try {
@@ -109,15 +107,6 @@ export async function* moveAll(request: AllRequest, context: CommandContext): As
     throw withCause(error, parseKafkaAddress(request.address));
   } finally {
     await move.close().finally(end);
-  }
-}
-
-/** A move changes offsets, and translates only those of groups. @param only  null: all topics move */
-function refuseMergedTopics({ declared }: Pipelines, only: string | null): void {
-  for (const pipeline of declared) {
-    const topic = inputsOf(pipeline).find((one) => one === (only ?? one));
-    if (topic !== undefined)
-      throw new RangeError(`topic ${topic} cannot move: pipeline ${pipeline.name} would merge all of its events again`);
   }
 }
 
@@ -245,7 +234,7 @@ class MoveOfAll {
           `group ${group} has members at ${target.name}: stop them first. A killed process stays a member until its session expires`,
         );
     }
-    const copy = new TopicCopy({ ...this.#context, source, target });
+    const copy = new TopicCopy({ ...this.#context, source, target, znodes: this.#context.log.znodes });
     for await (const progress of copy.check()) yield { ...progress, topic };
     this.#copies.set(topic, copy);
     return target.places.some((place) => place > 0);

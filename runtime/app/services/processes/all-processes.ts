@@ -70,6 +70,7 @@ function responsesOf(
     stages: ({ pipeline, key }: Of<{ readonly key: string | null }>) =>
       host.pipelines.keys.peeksOf(pipeline).ownStages(key),
     settledOffsets: (pipeline: string) => host.pipelines.keys.settledOffsets(pipeline),
+    feeders: (_: null) => host.pipelines.describeFeeders(),
     feederReport: (request: FeederRequest) => host.pipelines.feederReport(request),
     readOffsets: (pipeline: string) => host.pipelines.keys.readOffsets(pipeline),
     awaitedRuns: (page: RemovalPage) => host.pipelines.keys.awaitedAmong(page),

@@ -3,13 +3,15 @@
  */
 
 import { type CloudEvent, keyOf, UndecodedEvent } from '../../../../core/events/envelope/envelope.ts';
-import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
+import type { FoundPosition, InputPosition } from '../../../../core/events/groups/merge-position.ts';
 import {
   type Clearance,
-  MergeQueue,
+  dueTimesOf,
+  type InputQueue,
   type OrderedInput,
   type StoredInput,
 } from '../../../../core/events/operators/merge-order.ts';
+import { MergeQueue } from '../../../../core/events/operators/merge-queue.ts';
 import { DEFAULT_AHEAD_MS } from '../../../../core/hooks/keyed-operators.ts';
 import type { MergeRequest, TopicBounds } from '../../../../core/hooks/merge-access.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
@@ -18,6 +20,8 @@ import type { Topics } from '../../base/topics/topics.ts';
 
 interface InputOptions {
   readonly stored: InputPosition | undefined;
+  /** Where the merge continues in a topic that `events move` has copied. */
+  readonly findMoved: (topicId: string) => Promise<FoundPosition | null>;
   readonly topics: Topics;
   readonly seams: Seams;
   readonly onMore: () => void;
@@ -31,7 +35,7 @@ export function boundsOf({ name, propagator }: Topic): TopicBounds {
 
 export class MergeInput implements OrderedInput {
   readonly name: string;
-  queues: MergeQueue[];
+  queues: InputQueue[];
   clearance: Clearance | null = null;
   readonly #convert: (event: CloudEvent) => CloudEvent;
   readonly #options: InputOptions;
@@ -43,7 +47,7 @@ export class MergeInput implements OrderedInput {
     this.#convert = convert;
     this.#options = options;
     this.#topicId = options.stored?.topicId;
-    this.queues = options.stored?.offsets.map((next, partition) => new MergeQueue(partition, next)) ?? [];
+    this.queues = queuesAt(options.stored);
   }
 
   get position(): InputPosition {
@@ -55,11 +59,7 @@ export class MergeInput implements OrderedInput {
     const { signal } = this.#options;
     const bounds = boundsOf(this.#topic());
     const { topicId, ends } = await bounds.extent(signal);
-    if (topicId !== (this.#topicId ?? topicId)) {
-      this.#warn('it was created again, so it is read from its start');
-      this.queues = [];
-    }
-    this.#topicId = topicId;
+    if (topicId !== this.#topicId) await this.#switchTo(topicId);
     for (const [partition, end] of ends.entries()) {
       const queue =
         this.queues[partition] ?? new MergeQueue(partition, Math.min(end, await bounds.startOf(partition, signal)));
@@ -72,7 +72,7 @@ export class MergeInput implements OrderedInput {
   }
 
   /** @returns false if the next events are not visible yet */
-  async read(queue: MergeQueue): Promise<boolean> {
+  async read(queue: InputQueue): Promise<boolean> {
     const { signal, seams } = this.#options;
     const { partition, next: from } = queue;
     const topic = this.#topic();
@@ -83,13 +83,23 @@ export class MergeInput implements OrderedInput {
     if (start > from)
       this.#warn(`retention removed offsets ${from} to ${start - 1} of partition ${partition} before they were merged`);
     const next = Math.max(from, start, piece.next);
-    queue.fill(await decoded(topic, partition, piece.events), next, seams.clock.now() + DEFAULT_AHEAD_MS);
+    const events = await decoded(topic, partition, piece.events);
+    queue.fill(events, dueTimesOf(events, seams.clock.now() + DEFAULT_AHEAD_MS), next);
     return next > from;
   }
 
   /** A record that fails its topic's schema becomes a dead letter. */
   outputOf({ event, schemaFault }: StoredInput): CloudEvent | UndecodedEvent {
     return schemaFault === undefined ? this.#convert(event) : new UndecodedEvent(event, schemaFault);
+  }
+
+  async #switchTo(topicId: string): Promise<void> {
+    const moved = await this.#options.findMoved(topicId);
+    if (moved === null && this.#topicId !== undefined) this.#warn('it was created again, so it is read from its start');
+    if (moved?.isOutdated)
+      this.#warn('it continues where it was at the last events move, so later events may come twice');
+    this.queues = queuesAt(moved?.position);
+    this.#topicId = topicId;
   }
 
   /** A reload may open the topic again. */
@@ -108,6 +118,10 @@ export class MergeInput implements OrderedInput {
   #warn(text: string): void {
     this.#options.seams.log.warn(`merge: topic ${this.name}: ${text}`);
   }
+}
+
+function queuesAt(position: InputPosition | undefined): InputQueue[] {
+  return position?.offsets.map((next, partition) => new MergeQueue(partition, next)) ?? [];
 }
 
 async function decoded(

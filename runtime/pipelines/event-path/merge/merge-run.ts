@@ -6,7 +6,13 @@
  */
 
 import type { CloudEvent, UndecodedEvent } from '../../../../core/events/envelope/envelope.ts';
-import { type MergePosition, mergePositionIn, type SeenOutput } from '../../../../core/events/groups/merge-position.ts';
+import {
+  type MergePosition,
+  type MovedInputs,
+  mergePositionIn,
+  positionIn,
+  type SeenOutput,
+} from '../../../../core/events/groups/merge-position.ts';
 import { type Clearance, nextStep } from '../../../../core/events/operators/merge-order.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { CheckpointedEvents } from '../../../../core/hooks/steps.ts';
@@ -36,6 +42,7 @@ export interface MergeHost {
   /** Step 2 of a clearance. @returns its `beforeMs` */
   untilFed(topic: string, wait: FeederWait): Promise<number>;
   seenOutputs(): readonly SeenOutput[];
+  readMoved(): Promise<MovedInputs>;
   /** During a pause or an erase. */
   isSuspended(): boolean;
   /** Null: it waits no longer. */
@@ -72,9 +79,10 @@ export class MergeRun {
     this.#storedText = JSON.stringify(checkpoint);
     this.wakeups = new Wakeups(seams.clock);
     this.#removed = merged.filter((one) => !inputs.some(({ topic }) => topic === one.topic));
+    const findMoved = async (topicId: string) => positionIn(topicId, this.#positions, await host.readMoved());
     this.#inputs = inputs.map((input) => {
       const stored = merged.find(({ topic }) => topic === input.topic);
-      return new MergeInput(input, { stored, topics, seams, onMore: this.wakeups.wake, signal });
+      return new MergeInput(input, { stored, findMoved, topics, seams, onMore: this.wakeups.wake, signal });
     });
   }
 
@@ -124,6 +132,10 @@ export class MergeRun {
     return null;
   }
 
+  get #positions(): MergePosition['merged'] {
+    return [...this.#inputs.map(({ position }) => position), ...this.#removed];
+  }
+
   get #queues() {
     return this.#inputs.flatMap(({ queues }) => queues);
   }
@@ -143,8 +155,7 @@ export class MergeRun {
 
   /** The position also moves without events, as past the marker of a transaction. */
   *#store(events: CheckpointedEvents['events']): Generator<CheckpointedEvents> {
-    const merged = [...this.#inputs.map(({ position }) => position), ...this.#removed];
-    const checkpoint: MergePosition = { merged, seen: this.#host.seenOutputs() };
+    const checkpoint: MergePosition = { merged: this.#positions, seen: this.#host.seenOutputs() };
     const text = JSON.stringify(checkpoint);
     if (events.length === 0 && text === this.#storedText) return;
     this.isStoring = true;

@@ -12,7 +12,8 @@ import type { PipelineStatus } from '../../base/pipeline-status.ts';
 const CAUSES_MAX = 32;
 
 export interface BatchCounts {
-  readonly events: number;
+  /** How many events each operator has got. */
+  readonly inputs: readonly number[];
   readonly discards: readonly ChainDiscard[];
   readonly withoutRow: number;
 }
@@ -24,8 +25,8 @@ export class Discards {
   readonly #logged = new Set<string>();
 
   /** Call it once the batch is committed: a batch that runs again must not count twice. */
-  add({ events, discards, withoutRow }: BatchCounts, { log, clock }: Seams): void {
-    this.#rate.add(events, discards, clock.elapsedMs());
+  add({ inputs, discards, withoutRow }: BatchCounts, { log, clock }: Seams): void {
+    this.#rate.add(inputs, discards, clock.elapsedMs());
     this.#withoutRow += withoutRow;
     for (const { operator, cause, detail } of discards) {
       const name = this.#byCause.has(cause) || this.#byCause.size < CAUSES_MAX ? cause : 'other';

@@ -15,6 +15,7 @@
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
+import { addCounts } from '../../../../core/events/operators/discard-rate.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
@@ -85,6 +86,7 @@ interface OperatorRunnerOptions {
 /** What one batch or tick has produced so far. */
 interface BatchOutput {
   readonly discards: ChainDiscard[];
+  readonly inputs: number[];
   withoutRow: number;
   /** The events that led to a discard, as `partition/offset`. */
   readonly unhandled: Set<string>;
@@ -291,7 +293,7 @@ class OperatorRunner implements HandlerRunner {
     const { chain, seams, stage, to, storedName: pipeline } = this.#options;
     const { event } = delivery;
     const handled = stage === null ? null : pastOperators(event);
-    if (handled !== null) return [{ event: handled, topic: null }];
+    if (handled !== null) return chain.bypass(handled);
     return chain.apply(event, state, seams.clock.now()).map((output, index) => {
       const topic = output.topic ?? (stage === null ? to : null) ?? delivery.topic;
       const cause = (): string => deriveId(causeOf(delivery, null), index);
@@ -316,6 +318,7 @@ class OperatorRunner implements HandlerRunner {
       if (outputs.length > 0 || state.changedKeys > changedBefore) this.#take(outputs, options);
       if (replyId !== undefined && !outputs.some(isPassed)) output.replies.push(filtered(replyId, outputs));
       output.withoutRow += this.#options.misses.count;
+      addCounts(output.inputs, this.#options.chain.inputs);
       return 'applied';
     } catch (error) {
       undo();
@@ -374,7 +377,7 @@ class OperatorRunner implements HandlerRunner {
       result: { ...result, events: published, replies: [...output.replies, ...(result.replies ?? [])] },
       batch: {
         staged: this.#staged([...states.values()], {
-          events: events.length,
+          inputs: output.inputs,
           discards: output.discards,
           withoutRow: output.withoutRow,
         }),
@@ -419,7 +422,16 @@ class OperatorRunner implements HandlerRunner {
 }
 
 function emptyOutput(): BatchOutput {
-  return { states: new Map(), emitted: [], passed: [], replies: [], discards: [], withoutRow: 0, unhandled: new Set() };
+  return {
+    states: new Map(),
+    emitted: [],
+    passed: [],
+    replies: [],
+    discards: [],
+    inputs: [],
+    withoutRow: 0,
+    unhandled: new Set(),
+  };
 }
 
 function isPassed({ topic, discard }: ChainOutput): boolean {

@@ -152,8 +152,13 @@ export class GeneratorSupervisor {
 
   /** @throws what `generate` throws */
   async #create(checkpoint: unknown): Promise<Generator> {
-    const { step, context, health, traits } = this.#options;
-    const own = { ...context, checkpoint, signal: this.#run.signal, report: health.report };
+    const { step, context, health, traits, source, seams } = this.#options;
+    const report: typeof health.report = (reported) => {
+      // A generator that reports its own outage continues without a new start.
+      if (health.condition.generator === 'failing') source.progress.begin(instantOf(seams.clock));
+      health.report(reported);
+    };
+    const own = { ...context, checkpoint, signal: this.#run.signal, report };
     const generator = await makeStep(step, 'generator', own).catch(({ cause }: PluginError) => Promise.reject(cause));
     if (!generator)
       throw new NonRetryableError(`expected generate to return an async iterable or an observable, found ${generator}`);

@@ -4,6 +4,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { RunExpiry } from '../../../../core/events/entries/run-kind.ts';
 import type { CatalogEntry, NameProblem } from '../../../../core/events/plan/catalog.ts';
 import type { Replier } from '../../../../core/events/plan/pools.ts';
+import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import type { Config } from '../../base/config/pipeline-config.ts';
 
@@ -35,6 +36,9 @@ export interface PoolAccess {
     ends: ReadonlyMap<number, number>,
     visit: (delivery: Delivery) => void,
   ): Promise<void>;
+  hasUnsettled(replier: Replier): Promise<boolean>;
+  /** What the other processes run. Empty if they run only these pipelines. */
+  liveFeeders(own: readonly string[]): Promise<readonly PoolFeeder[]>;
   /** @throws Error unless a live process has done it */
   redrive(redrive: RequestRedrive): Promise<void>;
 }

@@ -3,8 +3,8 @@
  */
 
 import { flowOf, type PipelineShape } from '../../../../core/events/plan/config-shape.ts';
+import type { TopicExtent } from '../../../../core/hooks/merge-access.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
-import { instantOf } from '../../../events/shared/seams.ts';
 import { takeTurn } from '../../../kit/take-turn.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import { hasBacklog } from '../../key-features/unhandled/stored-backlog.ts';
@@ -14,6 +14,8 @@ export interface FeederRequest {
   readonly pipeline: string;
   /** Asks whether its reader has come this far in each partition. Empty to ask only about its generator. */
   readonly ends: readonly number[];
+  /** Asks where these topics end. Another pool does not have them open. */
+  readonly topics?: readonly string[];
 }
 
 export interface FeederReport {
@@ -21,13 +23,16 @@ export interface FeederReport {
   readonly passed: readonly number[];
   /** Null if the generator does not run in this process. */
   readonly source: SourceReport | null;
+  readonly extents: Extents;
 }
+
+export type Extents = readonly (TopicExtent & { readonly topic: string })[];
 
 export interface SourceReport {
   /** Why it stores nothing now, although it will bring the missed events later. Otherwise null. */
   readonly down: string | null;
   /** See `SourceProgress`. */
-  readonly isBehind: boolean;
+  readonly silentMs: number | null;
   readonly reachedMs: number | null;
 }
 
@@ -46,11 +51,9 @@ export function sourceReportOf({ name, state, stages }: Pipeline, clock: Clock):
   const isOver = supervisor.state !== 'running' || state === 'draining' || state === 'drained';
   const condition = state === 'paused' ? state : supervisor.condition.generator;
   const isStopped = condition === 'paused' || condition === 'failing';
-  if (isOver || (isStopped && !supervisor.canCatchUp)) return { down: null, isBehind: false, reachedMs };
-  if (!isStopped) return { down: null, isBehind: progress.isBehind(clock.elapsedMs()), reachedMs };
-  // A generator that reports its own outage continues without a new start.
-  progress.begin(instantOf(clock));
-  return { down: `the generator of ${name} is ${condition}`, isBehind: true, reachedMs };
+  if (isOver || (isStopped && !supervisor.canCatchUp)) return { down: null, silentMs: null, reachedMs };
+  if (!isStopped) return { down: null, silentMs: progress.silentMs(clock.elapsedMs()), reachedMs };
+  return { down: `the generator of ${name} is ${condition}`, silentMs: 0, reachedMs };
 }
 
 export async function passedPartitions(

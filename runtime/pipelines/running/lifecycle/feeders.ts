@@ -4,16 +4,18 @@
  * Two things depend on it. A topic is not idle while a source before it is down, and a merge waits for its feeders (merges.ts).
  */
 
-import type { SeenOutput } from '../../../../core/events/groups/merge-position.ts';
+import { type SeenOutput, seenTopicsOf } from '../../../../core/events/groups/merge-position.ts';
 import { fieldOf } from '../../../../core/events/plan/config-shape.ts';
-import { type Feeder, feedersOf, upstreamOf } from '../../../../core/events/plan/upstream.ts';
+import { feedersOf, type PoolFeeder, upstreamOf } from '../../../../core/events/plan/upstream.ts';
 import { spanText } from '../../../../core/kit/findings/finding.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
 import type { CheckedConfig } from '../../base/config/check-pipelines.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { Topics } from '../../base/topics/topics.ts';
+import type { CatalogAccess } from './catalog-access.ts';
 import {
+  type Extents,
   type FeederReport,
   type FeederRequest,
   mayBringOldEvents,
@@ -22,6 +24,7 @@ import {
   sourceReportOf,
 } from './feeder-reports.ts';
 import type { Pipeline } from './pipeline.ts';
+import { PoolFeeders } from './pool-feeders.ts';
 
 /** A longer wait is logged, and is a finding. */
 const LONG_WAIT_MS = 60_000;
@@ -33,6 +36,7 @@ export type AskOthers = (request: FeederRequest) => Promise<readonly FeederRepor
 
 export interface FeedersHost {
   readonly checked: CheckedConfig;
+  readonly catalog: CatalogAccess;
   readonly byName: ReadonlyMap<string, Pipeline>;
   readonly services: {
     readonly topics: Topics;
@@ -48,9 +52,18 @@ interface Wait {
   readonly isLong: boolean;
 }
 
+export function idleTimesOf({ operators }: PipelineConfig): readonly number[] {
+  return operators
+    .flatMap(({ options }) => fieldOf(options, 'idleMs') ?? [])
+    .map(Number)
+    .filter(Number.isFinite);
+}
+
 export class Feeders {
   /** Null if no other process shares the pipelines. */
   readonly askOthers: AskOthers | null;
+  /** Null unless the app may have other pools. */
+  readonly pools: PoolFeeders | null;
   readonly #host: FeedersHost;
   /** By stage, so that a wait ends with the stage that a reload replaces. */
   readonly #waits = new WeakMap<object, Wait>();
@@ -58,26 +71,64 @@ export class Feeders {
   constructor(host: FeedersHost, askOthers: AskOthers | null) {
     this.#host = host;
     this.askOthers = askOthers;
+    const { pools } = host.catalog;
+    this.pools = pools === undefined ? null : new PoolFeeders(pools, host.services.seams.clock);
+  }
+
+  /** Call it before `all`, which includes what is known of other pools. */
+  async askPools(): Promise<void> {
+    await this.pools?.refresh([...this.#host.byName.keys()]);
   }
 
   /** @param seen  what handlers have emitted to in earlier runs */
-  all(seen: readonly SeenOutput[] = []): readonly Feeder<PipelineConfig>[] {
+  all(seen: readonly SeenOutput[] = []): readonly PoolFeeder[] {
+    const others = this.pools?.all(seen).filter(({ pipeline }) => this.configOf(pipeline) === undefined) ?? [];
+    return [...this.describe(seen), ...others];
+  }
+
+  /** The feeders of this process, without those that only tick. */
+  describe(seen: readonly SeenOutput[] = []): readonly PoolFeeder[] {
     const { checked, services } = this.#host;
     const emitsTo = ({ name, storedName }: PipelineConfig): readonly string[] => [
       ...services.topics.emittedTo(name),
-      ...seen.flatMap(([pipeline, topic]) => (pipeline === storedName ? topic : [])),
+      ...seenTopicsOf(storedName, seen),
     ];
-    return feedersOf(
-      checked.pipelines.map(({ config }) => config),
-      emitsTo,
-    );
+    const configs = checked.pipelines.map(({ config }) => config);
+    return feedersOf(configs, emitsTo)
+      .filter(({ kind, pipeline }) => kind === 'reader' || mayBringOldEvents(pipeline))
+      .map(({ pipeline: { name, storedName, topic }, kind, reads, writes }) => ({
+        pipeline: { name, storedName, topic },
+        kind,
+        reads,
+        writes,
+      }));
   }
 
-  async report({ pipeline: name, ends }: FeederRequest): Promise<FeederReport> {
+  /** Undefined for a pipeline of another pool. */
+  configOf({ storedName }: PoolFeeder['pipeline']): PipelineConfig | undefined {
+    return this.#host.checked.pipelines.find(({ config }) => config.storedName === storedName)?.config;
+  }
+
+  /** Where the topics end, with all that this process is publishing. It leaves out those that are neither on `log` nor on `kafka`. */
+  async extentsOf(topics: readonly string[], signal: AbortSignal): Promise<Extents> {
+    const extentOf = async (name: string) => {
+      const topic = this.#host.services.topics.get(name);
+      await topic?.untilPublished();
+      const extent = await topic?.propagator.bounds?.extent(signal);
+      return extent === undefined ? [] : { topic: name, ...extent };
+    };
+    return (await Promise.all(topics.map(extentOf))).flat();
+  }
+
+  async report({ pipeline: name, ends, topics = [] }: FeederRequest): Promise<FeederReport> {
     const pipeline = this.#host.byName.get(name);
     const passed =
       pipeline === undefined ? [] : await passedPartitions(pipeline, ends, this.#host.services.seams.clock);
-    return { passed, source: this.#ownSource(name) };
+    return {
+      passed,
+      source: this.#ownSource(name),
+      extents: await this.extentsOf(topics, this.#host.services.closing),
+    };
   }
 
   /** One report for each process that runs the generator. */
@@ -90,17 +141,17 @@ export class Feeders {
   }
 
   /** Whether silence in the pipeline's topic may be due to a source that is down. */
-  async isSourceDown({ name, topic, operators }: PipelineConfig): Promise<boolean> {
+  async isSourceDown(reader: PipelineConfig): Promise<boolean> {
+    const { name, topic } = reader;
     // Each tick asks, and a test may advance by days.
-    if (!this.#host.checked.pipelines.some(({ config }) => mayBringOldEvents(config))) {
+    if (this.pools === null && !this.#host.checked.pipelines.some(({ config }) => mayBringOldEvents(config))) {
       this.noteWait(name, 'idle', null);
       return false;
     }
     // Asking other processes takes writes, each second. An operator may also tick for other reasons.
-    const hasIdleMs = operators.some(({ options }) => fieldOf(options, 'idleMs') != null);
-    const sources = upstreamOf(this.all(), [topic]).filter(
-      ({ kind, pipeline }) => kind !== 'reader' && mayBringOldEvents(pipeline),
-    );
+    const hasIdleMs = idleTimesOf(reader).length > 0;
+    if (hasIdleMs) await this.askPools();
+    const sources = upstreamOf(this.all(), [topic]).filter(({ kind }) => kind !== 'reader');
     const reports = await Promise.all(
       sources.map(({ pipeline }) => (hasIdleMs ? this.sourcesOf(pipeline.name) : [this.#ownSource(pipeline.name)])),
     );
@@ -134,7 +185,7 @@ export class Feeders {
     if (pipeline?.stages.source == null) return null;
     const wait = this.#waits.get(pipeline.stages.source);
     if (wait !== undefined && this.#nowMs - wait.sinceMs >= MERGE_DOWN_MS)
-      return { down: wait.cause, isBehind: true, reachedMs: null };
+      return { down: wait.cause, silentMs: 0, reachedMs: null };
     return sourceReportOf(pipeline, this.#host.services.seams.clock);
   }
 

@@ -5,28 +5,42 @@
  * |---|---|
  * | a reader | it has handled what its topic had when the feeders before it were done |
  * | a merge | it has merged what its inputs had then |
- * | a source | it has caught up, or has stored a later event than the one that waits |
+ * | a source | it has stored a current event or a later one than the one that waits, or has been silent for `idleMs` |
  */
 
-import { mergedOffsets, mergePositionIn, type SeenOutput } from '../../../../core/events/groups/merge-position.ts';
+import {
+  mergedOffsets,
+  mergePositionIn,
+  movedInputsIn,
+  movedInputsPath,
+  type SeenOutput,
+  seenTopicsOf,
+} from '../../../../core/events/groups/merge-position.ts';
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
-import { declaredTopicsOf, notFedBy, upstreamOf } from '../../../../core/events/plan/upstream.ts';
-import type { MergeRequest, TopicExtent } from '../../../../core/hooks/merge-access.ts';
+import { declaredTopicsOf, notFedBy, type PoolFeeder, upstreamOf } from '../../../../core/events/plan/upstream.ts';
+import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { Generator } from '../../../../core/hooks/steps.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
-import { boundsOf } from '../../event-path/merge/merge-input.ts';
 import { type FeederWait, MergeRun } from '../../event-path/merge/merge-run.ts';
 import { Wakeups } from '../../event-path/merge/wakeups.ts';
 import { checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
-import { mayBringOldEvents } from './feeder-reports.ts';
-import type { Feeders, FeedersHost } from './feeders.ts';
+import type { Extents } from './feeder-reports.ts';
+import { type Feeders, type FeedersHost, idleTimesOf } from './feeders.ts';
 
 /** Sources and other processes don't announce their progress. */
 const LOOKS = { delayMs: 5, maxDelayMs: 500 };
+const DEFAULT_IDLE_MS = 5000;
 
-type Extents = readonly (TopicExtent & { readonly topic: string })[];
+type Names = PoolFeeder['pipeline'];
+
+interface Wait extends FeederWait {
+  readonly idleMs: number;
+  /** A reload ends a wait, because it may have changed the feeders. */
+  readonly checked: FeedersHost['checked'];
+}
 
 export class Merges {
   readonly #host: FeedersHost;
@@ -48,12 +62,18 @@ export class Merges {
     { seams, batchSize }: { readonly seams: Seams; readonly batchSize: number },
   ): Generator {
     const { name } = config;
+    const { znodes } = this.#host.services;
+    const moved = { znodes, path: movedInputsPath(config.storedName), seams, signal: request.signal };
+    // Its first checkpoint would otherwise forget the feeders of other pools.
+    await raceAbort(this.#feeders.askPools(), request.signal);
     let { seen } = mergePositionIn(request.checkpoint);
     const run: MergeRun = new MergeRun(request, {
       topics: this.#host.services.topics,
       seams,
       batchSize,
-      untilFed: (topic, wait) => this.#untilFed(config, seen, topic, wait),
+      untilFed: (topic, wait) =>
+        this.#untilFed(config, seen, topic, { ...wait, idleMs: request.idleMs ?? this.#idleMsOf(config) }),
+      readMoved: async () => movedInputsIn(await readCheckpoint(moved)),
       seenOutputs: () => (seen = this.#seenOutputs(config, seen)),
       isSuspended: () => this.#isSuspended || this.#host.byName.get(name)?.state !== 'running',
       onWait: (cause) => this.#feeders.noteWait(name, 'merge', cause),
@@ -87,12 +107,12 @@ export class Merges {
 
   /** How many offsets of its inputs the pipeline has not merged. */
   async lag(config: PipelineConfig, signal: AbortSignal): Promise<number> {
-    return await this.#leftOf(config, await this.#extentsOf(config, signal), signal);
+    return await this.#leftOf(config, await this.#feeders.extentsOf(inputsOf(config), signal), signal);
   }
 
   /** Resolves once the pipeline has merged what its inputs have now. Rejects with what `onWait` throws. */
   async untilMerged(config: PipelineConfig, { onWait, signal }: Omit<FeederWait, 'timeMs'>): Promise<void> {
-    const extents = await this.#extentsOf(config, signal);
+    const extents = await this.#feeders.extentsOf(inputsOf(config), signal);
     for (const [run, name] of this.#runs) if (name === config.name) run.wakeups.wake();
     await this.#until(async () => {
       if (!this.#isCurrent(config) || (await this.#leftOf(config, extents, signal)) === 0) return true;
@@ -109,25 +129,59 @@ export class Merges {
     merge: PipelineConfig,
     seen: readonly SeenOutput[],
     topic: string,
-    wait: FeederWait,
+    wait: Omit<Wait, 'checked'>,
   ): Promise<number> {
     const { checked, services } = this.#host;
+    await this.#feeders.askPools();
+    const current = { ...wait, checked };
     let beforeMs = Infinity;
-    for (const { kind, pipeline } of this.#upstreamOf(merge, seen, [topic])) {
-      if (kind === 'reader') await this.#untilHandled(pipeline, wait);
-      else if (kind === 'merge') await this.untilMerged(pipeline, wait);
-      else if (mayBringOldEvents(pipeline)) beforeMs = Math.min(beforeMs, await this.#untilGenerated(pipeline, wait));
+    for (const feeder of this.#upstreamOf(merge, seen, [topic])) {
+      const { kind, pipeline } = feeder;
+      const config = this.#feeders.configOf(pipeline);
+      if (kind === 'source') beforeMs = Math.min(beforeMs, await this.#untilGenerated(pipeline, current));
+      else if (config === undefined) await this.#untilPoolHasPassed(feeder, current);
+      else if (kind === 'reader') await this.#untilHandled(config, wait);
+      else await this.untilMerged(config, wait);
     }
     await services.topics.get(topic)?.untilPublished();
-    // A reload ends the waits above, and may have changed the feeders.
     return checked === this.#host.checked ? beforeMs : await this.#untilFed(merge, seen, topic, wait);
   }
 
+  /** A silence that is too short to close a window must not let the merge run ahead either. */
+  #idleMsOf({ topic }: PipelineConfig): number {
+    const times = this.#host.checked.pipelines.flatMap(({ config }) =>
+      config.topic === topic ? idleTimesOf(config) : [],
+    );
+    return times.length === 0 ? DEFAULT_IDLE_MS : Math.max(...times);
+  }
+
+  async #untilPoolHasPassed({ kind, pipeline, reads }: PoolFeeder, wait: Wait): Promise<void> {
+    const { name } = pipeline;
+    let extents: Extents | undefined;
+    await this.#until(async () => {
+      if (await this.#isGone(pipeline, kind, wait)) return true;
+      const [report] = (await this.#feeders.askOthers?.({ pipeline: name, ends: [], topics: reads })) ?? [];
+      if (report === undefined) {
+        wait.onWait(`pipeline ${name} has events left, and no process: start its pool, or run events forget ${name}`);
+        return kind === 'reader' && (await this.#feeders.pools?.access.hasUnsettled(pipeline)) === false;
+      }
+      extents ??= report.extents;
+      wait.onWait(`pipeline ${name} of another pool has events left`);
+      if (kind === 'merge') return (await this.#leftOf(pipeline, extents, wait.signal)) === 0;
+      return await this.#hasHandled(name, extents[0]?.ends ?? []);
+    }, wait.signal);
+  }
+
+  async #isGone({ name }: Names, kind: PoolFeeder['kind'], { checked }: Wait): Promise<boolean> {
+    if (checked !== this.#host.checked) return true;
+    await this.#feeders.askPools();
+    return !this.#feeders.all().some((one) => one.kind === kind && one.pipeline.name === name);
+  }
+
   async #untilHandled(config: PipelineConfig, { onWait, signal }: FeederWait): Promise<void> {
-    const topic = this.#host.services.topics.get(config.topic);
     onWait(this.#causeOf(config));
-    await topic?.untilPublished();
-    const ends = (await topic?.propagator.bounds?.extent(signal))?.ends ?? (await this.#ownEnds(config));
+    const [extent] = await this.#feeders.extentsOf([config.topic], signal);
+    const ends = extent?.ends ?? (await this.#ownEnds(config));
     await this.#until(async () => {
       if (!this.#isCurrent(config)) return true;
       const sink = this.#host.byName.get(config.name)?.stages.sink?.sink;
@@ -156,14 +210,16 @@ export class Merges {
   }
 
   /** @returns the time up to which the source has stored its events */
-  async #untilGenerated(config: PipelineConfig, { timeMs, onWait, signal }: FeederWait): Promise<number> {
+  async #untilGenerated(pipeline: Names, wait: Wait): Promise<number> {
+    const { timeMs, idleMs, onWait, signal } = wait;
     let reachedMs = -Infinity;
     await this.#until(async () => {
-      if (!this.#isCurrent(config)) return true;
-      const reports = await this.#feeders.sourcesOf(config.name);
-      const behind = reports.filter(({ isBehind }) => isBehind);
-      const state = reports.length === 0 ? 'runs in no process that responds' : 'is catching up';
-      onWait(behind[0]?.down ?? `the generator of ${config.name} ${state}`);
+      if (await this.#isGone(pipeline, 'source', wait)) return true;
+      const reports = await this.#feeders.sourcesOf(pipeline.name);
+      const behind = reports.filter(({ silentMs }) => silentMs !== null && silentMs < idleMs);
+      const state =
+        reports.length === 0 ? 'runs in no process that responds' : `may still be catching up (idleMs is ${idleMs})`;
+      onWait(behind[0]?.down ?? `the generator of ${pipeline.name} ${state}`);
       reachedMs = Math.min(...behind.map((report) => report.reachedMs ?? -Infinity));
       return reports.length > 0 && reachedMs > timeMs;
     }, signal);
@@ -178,17 +234,8 @@ export class Merges {
     }
   }
 
-  #extentsOf(config: PipelineConfig, signal: AbortSignal): Promise<Extents> {
-    const extentOf = async (name: string) => {
-      const topic = this.#host.services.topics.named(name);
-      await topic.untilPublished();
-      return { topic: name, ...(await boundsOf(topic).extent(signal)) };
-    };
-    return Promise.all(inputsOf(config).map(extentOf));
-  }
-
   /** It goes by the stored checkpoint, because another process may run the merge. */
-  async #leftOf({ storedName }: PipelineConfig, extents: Extents, signal: AbortSignal): Promise<number> {
+  async #leftOf({ storedName }: Names, extents: Extents, signal: AbortSignal): Promise<number> {
     const { znodes, seams } = this.#host.services;
     const position = mergePositionIn(await readCheckpoint({ znodes, path: checkpointPath(storedName), seams, signal }));
     let left = 0;
@@ -199,16 +246,17 @@ export class Merges {
     return left;
   }
 
-  /** The outputs on the way to the merge that no step declares. It warns of new ones. */
+  /** The outputs on the way to the merge that no step of this process declares. It warns of its own new ones. */
   #seenOutputs(merge: PipelineConfig, known: readonly SeenOutput[]): readonly SeenOutput[] {
     const upstream = this.#upstreamOf(merge, known, inputsOf(merge));
     const topics = new Set([...inputsOf(merge), ...upstream.flatMap(({ reads }) => reads)]);
     const seen: SeenOutput[] = [];
     for (const { pipeline, writes } of upstream.filter(({ kind }) => kind === 'reader')) {
-      const declared = declaredTopicsOf(pipeline);
+      const config = this.#feeders.configOf(pipeline);
+      const declared = config === undefined ? [] : declaredTopicsOf(config);
       for (const topic of [...topics].filter((one) => writes.includes(one) && !declared.includes(one))) {
         seen.push([pipeline.storedName, topic]);
-        if (known.some(([name, to]) => name === pipeline.storedName && to === topic)) continue;
+        if (config === undefined || seenTopicsOf(pipeline.storedName, known).includes(topic)) continue;
         this.#host.byName
           .get(merge.name)
           ?.warn(

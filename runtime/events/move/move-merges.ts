@@ -1,0 +1,64 @@
+/**
+ * Translates the positions of the merges that read a moved topic.
+ *
+ * A merge may still be running, and owns its checkpoint. So the translation goes into a znode beside that, which the merge reads once
+ * its input has another id.
+ */
+
+import {
+  type InputPosition,
+  mergePositionIn,
+  movedInputsIn,
+  movedInputsPath,
+  positionIn,
+} from '../../../core/events/groups/merge-position.ts';
+import type { EventZnodes } from '../shared/event-znodes.ts';
+
+const PIPELINES_PATH = '/threadkeeper/pipelines';
+
+export interface MovedTopic {
+  readonly sourceId: string;
+  readonly targetId: string;
+  /** Where the copy has the first record at or after each offset. */
+  translate(offsets: readonly number[]): Promise<readonly number[]>;
+}
+
+/** It goes by what is stored, because this process may not have the pipelines. */
+export async function moveMerges(znodes: EventZnodes, { sourceId, targetId, translate }: MovedTopic): Promise<void> {
+  for (const pipeline of await znodes.children(PIPELINES_PATH)) {
+    const { merged } = mergePositionIn(await readJson(znodes, `${PIPELINES_PATH}/${pipeline}/checkpoint`));
+    if (merged.length === 0) continue;
+    const path = movedInputsPath(pipeline);
+    const found = positionIn(sourceId, merged, movedInputsIn(await readJson(znodes, path)));
+    if (found === null) continue;
+    const { stored, position } = found;
+    const copy = { topic: stored.topic, topicId: targetId, offsets: await translate(position.offsets) };
+    await replace(znodes, path, stored.topic, [...new Set([copy, position, stored])]);
+  }
+}
+
+async function replace(
+  znodes: EventZnodes,
+  path: string,
+  topic: string,
+  equal: readonly InputPosition[],
+): Promise<void> {
+  for (;;) {
+    const { version } = await znodes.ensure(path);
+    const others = movedInputsIn(await readJson(znodes, path)).filter((one) =>
+      one.every((side) => side.topic !== topic),
+    );
+    const data = Buffer.from(JSON.stringify([equal, ...others]));
+    if ((await znodes.commit([{ type: 'set', path, data, version }])) === 'committed') return;
+  }
+}
+
+/** Null if it is absent, or no JSON. The generator reports its own damaged checkpoint. */
+async function readJson(znodes: EventZnodes, path: string): Promise<unknown> {
+  const found = await znodes.read(path);
+  try {
+    return JSON.parse(Buffer.from(found?.data ?? []).toString());
+  } catch {
+    return null;
+  }
+}

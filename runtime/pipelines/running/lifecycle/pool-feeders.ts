@@ -1,0 +1,54 @@
+/**
+ * The feeders that other pools of the app run. This process lacks their configuration, so their processes describe them.
+ *
+ * A pool without a process cannot. So a merge keeps the outputs of such readers in its checkpoint, and the catalog has their topics.
+ */
+
+import { type SeenOutput, seenTopicsOf } from '../../../../core/events/groups/merge-position.ts';
+import type { CatalogEntry } from '../../../../core/events/plan/catalog.ts';
+import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
+import type { Clock } from '../../../../core/hooks/steps.ts';
+import type { PoolAccess } from './catalog-access.ts';
+
+/** Asking takes writes, and the answer changes only with a deploy, or with a handler's first event for a topic. */
+const KEEP_MS = 5000;
+
+export class PoolFeeders {
+  readonly access: PoolAccess;
+  readonly #clock: Clock;
+  #live: readonly PoolFeeder[] = [];
+  #entries: readonly CatalogEntry[] = [];
+  #freshUntilMs = -Infinity;
+  #asking: Promise<void> | null = null;
+
+  constructor(access: PoolAccess, clock: Clock) {
+    this.access = access;
+    this.#clock = clock;
+  }
+
+  /** @param own  the names of this process's pipelines */
+  async refresh(own: readonly string[]): Promise<void> {
+    if (this.#clock.elapsedMs() < this.#freshUntilMs) return;
+    this.#asking ??= this.#ask(own).finally(() => (this.#asking = null));
+    await this.#asking;
+  }
+
+  /** It may include pipelines that this process runs too. */
+  all(seen: readonly SeenOutput[]): readonly PoolFeeder[] {
+    const generators = this.#live.filter(({ kind }) => kind !== 'reader');
+    const byPipeline = new Map(generators.map((feeder) => [feeder.pipeline.storedName, feeder]));
+    const readers = this.#entries.filter(({ place }) => place !== null).map((entry) => this.#readerOf(entry, seen));
+    return [...byPipeline.values(), ...readers];
+  }
+
+  #readerOf({ name, storedName, topic }: CatalogEntry, seen: readonly SeenOutput[]): PoolFeeder {
+    const live = this.#live.filter(({ kind, pipeline }) => kind === 'reader' && pipeline.storedName === storedName);
+    const writes = [...live.flatMap((one) => one.writes), ...seenTopicsOf(storedName, seen)];
+    return { pipeline: live[0]?.pipeline ?? { name, storedName, topic }, kind: 'reader', reads: [topic], writes };
+  }
+
+  async #ask(own: readonly string[]): Promise<void> {
+    [this.#live, this.#entries] = await Promise.all([this.access.liveFeeders(own), this.access.entries()]);
+    this.#freshUntilMs = this.#clock.elapsedMs() + KEEP_MS;
+  }
+}

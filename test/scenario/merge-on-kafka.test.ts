@@ -1,0 +1,145 @@
+/** A `merge` whose topics move to Kafka, and one whose feeders run in another pool. A second ensemble of ours is Kafka. */
+
+import { join } from 'node:path';
+import { defineGenerator } from '../../core/hooks/define.ts';
+import type { Runtime } from '../../runtime/app/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { type KafkaSite, openKafkaSite } from '../support/kafka-site.ts';
+import { start } from '../support/start-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+import { readVisible } from '../support/topic-progress.ts';
+import { typeCommand } from '../support/typed-commands.ts';
+
+const t = suite('scenario/merge on kafka', { timeoutMs: 180_000 });
+
+let site: KafkaSite;
+let runtime: Runtime;
+let lines: string[] = [];
+t.before.each(async () => {
+  site = await openKafkaSite(1);
+  lines = [];
+});
+t.after.each(async () => {
+  await runtime?.close();
+  await site.close();
+});
+
+const inputs = [{ topic: 'a' }, { topic: 'b' }];
+const MERGE = { name: 'm', topic: 'out', generator: { use: 'merge', options: { inputs } } };
+const FEEDER = { name: 'feeder', topic: 'raw', operators: [{ use: 'map' }], to: 'a' };
+const at = (second: number) => ({
+  type: 't',
+  time: new Date(Date.UTC(2020, 0, 1, 0, 0, second)).toISOString(),
+  data: second,
+});
+const kafka = () => site.optionsOf('').config.propagator;
+
+async function mergedIn(host: Runtime): Promise<unknown[]> {
+  const data: unknown[] = [];
+  await readVisible(host, 'out', ({ event }) => data.push(event.data));
+  return data;
+}
+
+async function restart(changes: object = {}): Promise<void> {
+  await runtime?.close();
+  const ensemble = { replicas: 1, clientPort: 0, dataDir: join(site.path, 'data') };
+  const config = { ensemble, propagator: 'log', topics: { b: {} }, pipelines: [FEEDER, MERGE], ...changes };
+  runtime = await start({ config, log: (_, text) => lines.push(text) });
+}
+
+async function move(...words: readonly string[]): Promise<void> {
+  const where = [`kafka://${kafka().options.brokers}`, '--client-port', String(runtime.clientPorts[0])];
+  const { exitCode, stderr } = await typeCommand(['events', 'move', ...words, ...where]);
+  assert.is(exitCode, 0, stderr);
+}
+
+/** The feeder's transactions leave gaps, so the offsets of a copy differ. */
+async function feed(...seconds: readonly number[]): Promise<void> {
+  for (const second of seconds) {
+    await runtime.publish('raw', at(second));
+    await runtime.catchUp('feeder');
+  }
+}
+
+t('each event is merged once through a move of all topics to Kafka, and back', async () => {
+  await restart();
+  for (const [first, direction, propagator] of [
+    [1, '--to', kafka()],
+    [4, '--from', 'log'],
+  ] as const) {
+    await feed(first, first + 1);
+    await runtime.catchUp('m');
+    await runtime.pause('m');
+    await feed(first + 2);
+    await move('--all', direction);
+    await restart({ propagator });
+    await runtime.resume('m');
+  }
+  await runtime.catchUp('m');
+  assert.equal(await mergedIn(runtime), [1, 2, 3, 4, 5, 6]);
+  assert.not.match(lines.join('\n'), 'merge: topic');
+});
+
+t('a merge continues in a single moved input, and warns if it has run on after the copy', async () => {
+  await restart();
+  await runtime.publish('b', at(1));
+  await runtime.catchUp('m');
+  await runtime.pause('m');
+  await runtime.publish('b', at(2));
+  await move('b', '--to');
+  await runtime.resume('m');
+  await runtime.catchUp('m');
+  await restart({ topics: { b: { propagator: kafka() } } });
+  await runtime.catchUp('m');
+  assert.equal(await mergedIn(runtime), [1, 2, 2]);
+  assert.match(lines.join('\n'), 'merge: topic b: it continues where it was at the last events move');
+});
+
+function startPool(name: string, ...pipelines: readonly object[]) {
+  const flow: object = { topics: { raw: {}, a: {}, b: {} }, pipelines };
+  return site.startApp(name, { config: { ...site.optionsOf(name).config, ...flow } });
+}
+
+t('a merge waits for the events that a feeder of another pool has left, also while that pool is stopped', async () => {
+  let feeding = await startPool('feeding', FEEDER);
+  let merging = await startPool('merging', MERGE);
+  await feeding.pause('feeder');
+  await merging.publish('raw', at(1));
+  await merging.publish('b', at(2));
+  await feeding.resume('feeder');
+  await merging.catchUp('m');
+
+  for (const app of [feeding, merging]) await app.stop();
+  merging = await startPool('merging', MERGE);
+  await merging.publish('b', at(3));
+  await merging.catchUp('m');
+  await merging.publish('raw', at(4));
+  await merging.publish('b', at(5));
+  feeding = await startPool('feeding', FEEDER);
+  await feeding.catchUp('feeder');
+  await merging.catchUp('m');
+  assert.equal(await mergedIn(site.server), [1, 2, 3, 4, 5]);
+});
+
+t('a merge waits for a source of another pool that is down', async () => {
+  let [starts, backAt] = [0, Infinity];
+  const use = defineGenerator({
+    name: 'broker',
+    acknowledges: true,
+    restart: true,
+    async *generate() {
+      starts += 1;
+      if (starts < backAt) throw new Error('the broker is down');
+      yield at(1);
+    },
+  });
+  await startPool('feeding', { name: 'ingest', topic: 'a', generator: { use } });
+  const merging = await startPool('merging', MERGE);
+  await merging.publish('b', at(2));
+  backAt = starts + 2;
+  await eventually(() => starts >= backAt);
+  await merging.catchUp('m');
+  assert.equal(await mergedIn(site.server), [1, 2]);
+});
+
+t.run();
