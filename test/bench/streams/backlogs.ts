@@ -109,7 +109,7 @@ export async function mergeMemory(startApp: StartApp, { bids }: Task): Promise<F
   await app.resume('merge');
   const figures: Record<string, number[]> = {};
   for (let goal = total / 5; goal <= total; goal += total / 5) {
-    while (((await app.status()).pipelines[0]?.generated ?? 0) < goal) await pause(500);
+    while ((await app.statusOf('merge')).generated < goal) await pause(500);
     globalThis.gc?.();
     const { heapUsed, rss } = process.memoryUsage();
     const title = `merge, after ${goal.toLocaleString('en')} events`;
