@@ -148,7 +148,8 @@ export class OperatorChain {
   #goOn(made: Iterable<OperatorOutput>, step: Step): void {
     const { at, state, nowMs, outputs } = step;
     const link = this.#links[at];
-    if (link === undefined) return;
+    // Most events of a window have no output.
+    if (link === undefined || (Array.isArray(made) && made.length === 0)) return;
     for (const output of attributedEach(link, made)) {
       const event = attributed(link, () => this.#wholeEvent(output, step.event));
       if (outputs.length >= OUTPUTS_MAX)

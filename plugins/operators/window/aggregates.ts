@@ -144,7 +144,8 @@ export function accumulate(
   timeMs: number,
 ): Accumulator {
   const after: Record<string, unknown> = {};
-  for (const [name, rule] of Object.entries(rules)) {
+  for (const name of Object.keys(rules)) {
+    const rule = rules[name] as AggregateRule;
     const state = stateFor(rule, before?.[name]);
     const value = valueFor(rule, event, timeMs);
     after[name] = value === undefined ? state : aggregateOf(rule).add(state, value, timeMs);

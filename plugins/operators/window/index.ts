@@ -113,7 +113,8 @@ export default defineOperator({
         const key = groupOf(event, by);
         checkPartition(key, partition);
         const { isLate, amended } = windows.add(state, { event, key, timeMs }, watermarkMs);
-        const outputs = emitted([...amended, ...windows.close(state, watermarkMs).closed]);
+        const { closed } = windows.close(state, watermarkMs);
+        const outputs = emitted(amended.length === 0 ? closed : [...amended, ...closed]);
         return isLate ? [...outputs, discardLate(event, watermarkMs, late ?? discarded)] : outputs;
       },
       keyOfEntry,

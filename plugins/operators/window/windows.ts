@@ -3,6 +3,7 @@
 import { type CloudEvent, type StateStore, timeKey, timeOfKey } from 'threadkeeper/plugin';
 import { type Accumulator, type AggregateRules, accumulate, mergeAccumulators, resultsOf } from './aggregates.ts';
 import type { Grid } from './grids.ts';
+import { AFTER, beyond, CLOSED, OPEN, OpenPlaces, placeOf, readPlace, SEPARATOR } from './places.ts';
 
 interface TimedEvent {
   readonly event: CloudEvent;
@@ -47,11 +48,6 @@ export interface Windows {
 /** How many due windows one event or tick handles: they must fit into one transaction. */
 const DUE_MAX = 200;
 
-/** Separates the parts of a key in the state. It sorts before every character of a group's name. */
-const SEPARATOR = '\u0000';
-/** Appended to a time, it sorts after all keys that begin with that time. */
-const AFTER = '\u0001';
-
 interface FixedWindowRules {
   readonly grid: Grid;
   /** How long a closed window is amended. */
@@ -63,8 +59,7 @@ interface WindowState {
   readonly revision: number;
 }
 
-const OPEN = 'o';
-const CLOSED = 'c';
+const [OPEN_FROM, OPEN_BELOW] = [OPEN + SEPARATOR, OPEN + AFTER];
 
 /**
  * Windows that begin at fixed times: tumbling, hopping, or days.
@@ -75,6 +70,7 @@ const CLOSED = 'c';
 export class FixedWindows implements Windows {
   readonly #rules: FixedWindowRules;
   readonly #aggregates: AggregateRules;
+  readonly #open = new OpenPlaces();
 
   constructor(rules: FixedWindowRules, aggregates: AggregateRules) {
     this.#rules = rules;
@@ -87,9 +83,10 @@ export class FixedWindows implements Windows {
     for (const endMs of this.#rules.grid.endsAround(timed.timeMs)) {
       if (endMs + this.#rules.lateMs <= watermarkMs) continue;
       isLate = false;
+      const open = this.#open.of(endMs, timed.key);
       // A window that is due but not closed yet has not been emitted, so there is nothing to amend.
-      const isClosed = endMs <= watermarkMs && state.get(placeOf(OPEN, endMs, timed.key)) === undefined;
-      const held = this.#addTo(state, placeOf(isClosed ? CLOSED : OPEN, endMs, timed.key), timed, isClosed);
+      const isClosed = endMs <= watermarkMs && state.get(open) === undefined;
+      const held = this.#addTo(state, isClosed ? placeOf(CLOSED, endMs, timed.key) : open, timed, isClosed);
       if (isClosed) amended.push(this.#closed(timed.key, endMs, held));
     }
     return { isLate, amended };
@@ -98,7 +95,7 @@ export class FixedWindows implements Windows {
   close(state: StateStore, watermarkMs: number): Closing {
     const { lateMs } = this.#rules;
     const closed: ClosedWindow[] = [];
-    for (const [place, value] of state.range(OPEN + SEPARATOR, beyond(OPEN, watermarkMs), DUE_MAX)) {
+    for (const [place, value] of this.#due(state, watermarkMs)) {
       const { key, endMs } = readPlace(place);
       const held = value as WindowState;
       state.delete(place);
@@ -116,6 +113,13 @@ export class FixedWindows implements Windows {
     return { closed, reachedMs };
   }
 
+  /** Nearly always there is none, which the first window shows without a key for the watermark. */
+  #due(state: StateStore, watermarkMs: number): ReturnType<StateStore['range']> {
+    const first = state.range(OPEN_FROM, OPEN_BELOW, 1)[0];
+    if (first === undefined || this.#open.endOf(first[0]) > Math.round(watermarkMs)) return [];
+    return state.range(OPEN_FROM, beyond(OPEN, watermarkMs), DUE_MAX);
+  }
+
   /** A window whose first event is late was never emitted: its first result has revision 0. */
   #addTo(state: StateStore, place: string, { event, timeMs }: TimedEvent, isClosed: boolean): WindowState {
     const before = (state.get(place) ?? null) as WindowState | null;
@@ -131,20 +135,6 @@ export class FixedWindows implements Windows {
     const startMs = this.#rules.grid.startOf(endMs);
     return { key, startMs, endMs, revision, results: resultsOf(this.#aggregates, sum) };
   }
-}
-
-function placeOf(prefix: string, endMs: number, key: string): string {
-  return prefix + SEPARATOR + timeKey(endMs) + SEPARATOR + key;
-}
-
-/** Sorts after all windows that end at this time or earlier, and before all others. */
-function beyond(prefix: string, timeMs: number): string {
-  return prefix + SEPARATOR + timeKey(timeMs) + AFTER;
-}
-
-function readPlace(place: string): { readonly key: string; readonly endMs: number } {
-  const at = place.indexOf(SEPARATOR, OPEN.length + SEPARATOR.length);
-  return { endMs: timeOfKey(place.slice(OPEN.length + SEPARATOR.length, at)), key: place.slice(at + 1) };
 }
 
 interface Session {
