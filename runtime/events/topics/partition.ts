@@ -446,12 +446,15 @@ export class Partition {
       this.#markerPause = null;
       this.#sendHeldMarkers();
     });
+    this.#opening?.link.withNextMarker.add(this.#sendHeldMarkers);
     return new Promise((resolve) => this.#heldMarkers.push(() => resolve(this.#sendMarker(marker))));
   }
 
-  #sendHeldMarkers(): void {
-    if (this.#heldMarkers.length > 0) for (const send of this.#heldMarkers.splice(0)) send();
-  }
+  readonly #sendHeldMarkers = (): void => {
+    if (this.#heldMarkers.length === 0) return;
+    this.#opening?.link.withNextMarker.delete(this.#sendHeldMarkers);
+    for (const send of this.#heldMarkers.splice(0)) send();
+  };
 
   #markersWritten(): Promise<unknown> {
     this.#sendHeldMarkers();

@@ -82,6 +82,8 @@ interface PendingResponse {
 
 export class OwnerLink {
   readonly replica: number;
+  /** They send markers that can wait, and are called once another marker needs a sync anyway. */
+  readonly withNextMarker = new Set<() => void>();
   readonly #link: Link;
   readonly #pending = new TransientMap<number, PendingResponse>();
   readonly #listeners = new Map<number, PartitionListener>();
@@ -267,6 +269,8 @@ export class OwnerLink {
   }
 
   async #writeMarkers(name: string, items: readonly PartitionMarker[]): Promise<readonly number[]> {
+    for (const send of this.withNextMarker) send();
+    this.withNextMarker.clear();
     const markers = items.map(({ index, marker: { producerId, producerEpoch, isCommit } }) => {
       const topics = [{ name, partitionIndexes: [index] }];
       return { producerId, producerEpoch, transactionResult: isCommit, topics, coordinatorEpoch: 0 };
