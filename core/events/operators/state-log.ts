@@ -5,6 +5,7 @@
  * the key. So the last event of each key, in any order of the keys, is the state.
  */
 
+import type { EmittedEvent } from '../contracts.ts';
 import type { CloudEvent, EventInit } from '../envelope/envelope.ts';
 
 export interface LoggedChange {
@@ -26,6 +27,17 @@ export function stateTopicOf(pipeline: string): string {
 export function stateEvent({ partition, operator, key, value }: LoggedChange): EventInit {
   const partitionkey = JSON.stringify([partition, operator, key]);
   return value === undefined ? { type: TYPE, partitionkey } : { type: TYPE, partitionkey, data: value };
+}
+
+/** For batches that share a transaction: leaves out each change of this change log that a later one replaces. */
+export function withoutReplaced(emitted: readonly EmittedEvent[], changeLog: string): readonly EmittedEvent[] {
+  const later = new Set<unknown>();
+  const backwards = emitted.toReversed().filter(({ topic, event }) => {
+    if (topic !== changeLog || event.type !== TYPE) return true;
+    const { size } = later;
+    return later.add(event.partitionkey).size > size;
+  });
+  return backwards.reverse();
 }
 
 /** Null for an event that does not belong to a change log. */

@@ -148,9 +148,20 @@ function groupOf(event: CloudEvent, by: string | null): string {
   return typeof value === 'object' ? JSON.stringify(value) : String(value);
 }
 
+/** The windows of all groups close together, with the same times. */
+function timeFormatter(): (ms: number) => string {
+  let last = { ms: Number.NaN, text: '' };
+  return (ms) => {
+    if (ms !== last.ms) last = { ms, text: new Date(ms).toISOString() };
+    return last.text;
+  };
+}
+
+const [startText, endText] = [timeFormatter(), timeFormatter()];
+
 /** The id consists of group, window and revision, so a window that is emitted again after a crash has the same id. */
 function eventOf({ key, startMs, endMs, revision, results }: ClosedWindow, type: string) {
-  const [start, end] = [new Date(startMs).toISOString(), new Date(endMs).toISOString()];
+  const [start, end] = [startText(startMs), endText(endMs)];
   const amended = revision === 0 ? {} : { revision };
   return {
     type,

@@ -18,6 +18,7 @@
 import type { DeadLetter, Delivery, EmittedEvent, ZnodeEffect } from '../../../../core/events/contracts.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
+import { withoutReplaced } from '../../../../core/events/operators/state-log.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { type Reply, replyEvent } from '../../../../core/events/results/reply.ts';
 import { queueOf } from '../../../../core/events/scheduling/key-queue.ts';
@@ -62,6 +63,8 @@ import { type IndexIntake, IndexMoves } from './index-moves.ts';
 const GROUP_ZNODES_MAX = 500;
 /** Between these bounds, the time that a transaction takes of this thread decides how many commits it has. */
 const GROUP_COMMITS = { min: 64, max: 4096 };
+/** Half of what operators may have in flight, so that they keep running during the transaction. */
+const GATHERED_BATCHES = 4;
 
 export interface Replies {
   /** The name by which requests address this pipeline. */
@@ -112,6 +115,8 @@ export class Committer implements Commits, HeldCommits {
   retrying = 0;
   /** While this is true, no transaction begins, and the committer counts as idle even if commits wait. */
   isSuspended = false;
+  /** While this is true, a few results wait for the next. Batches that share a transaction write each entry of their state once. */
+  isGathering = false;
   readonly #options: CommitterOptions;
   readonly #parts: CommitParts;
   readonly #queue = new Fifo<Commit>();
@@ -205,7 +210,10 @@ export class Committer implements Commits, HeldCommits {
   }
 
   get #hasWork(): boolean {
-    return (this.#queue.size > 0 || this.index.waitMs() === 0) && !this.isSuspended && !this.#options.signal.aborted;
+    const least = this.isGathering ? GATHERED_BATCHES : 1;
+    return (
+      (this.#queue.size >= least || this.index.waitMs() === 0) && !this.isSuspended && !this.#options.signal.aborted
+    );
   }
 
   /** Results and moves to the index alternate, so an event is never stored and finished at the same time. */
@@ -422,7 +430,8 @@ export class Committer implements Commits, HeldCommits {
       append(lost, lettersOf(commit));
     }
     const from = intake.subscription.isTransactional ? null : intake.topic;
-    const emission = emitted.length === 0 ? NO_EMISSION : await topics.emissionOf(emitted, pipeline, from);
+    const needed = group.length > 1 && emitted.length > 1 ? withoutReplaced(emitted, intake.store.topic.name) : emitted;
+    const emission = needed.length === 0 ? NO_EMISSION : await topics.emissionOf(needed, pipeline, from);
     if (typeof emission === 'string') throw new Error(emission);
     const publishes = [...emission.publishes];
     if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost, this.#options.signal)));

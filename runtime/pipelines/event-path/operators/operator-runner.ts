@@ -57,6 +57,8 @@ import { TickGate } from './tick-gate.ts';
 
 /** The maximum outputs and changed keys per transaction, unless a topic takes fewer events at once. */
 const CHANGES_MAX = 2000;
+/** Such a batch comes from a backlog, and is quick enough for earlier results to wait for it. */
+const QUICK_BATCH = { eventsMin: 250, msMax: 100 };
 
 interface OperatorRunnerOptions {
   readonly pipeline: string;
@@ -134,6 +136,13 @@ class OperatorRunner implements HandlerRunner {
   get load(): RunnerLoad {
     const running = Math.min(1, this.#batch.length);
     return this.#options.stage?.load ?? { slots: 1, running, waitedMs: 0, restarts: 0, ...this.#times };
+  }
+
+  /** A handler may take any time. */
+  get hasMoreSoon(): boolean {
+    const { length } = this.#batch;
+    if (this.#options.stage !== null || length < QUICK_BATCH.eventsMin) return false;
+    return length * (this.#times.meanMs ?? Infinity) <= QUICK_BATCH.msMax;
   }
 
   /** The operators' state. The next runner of the same operators takes it over if there is no change log. */

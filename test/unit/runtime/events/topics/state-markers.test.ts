@@ -26,8 +26,8 @@ async function open(name: string) {
   const topic = await log.openTopic(name, { ...TOPIC_DEFAULTS, partitions: 1 });
   const partition = topic.partition(0);
   await partition.visibleEnd();
-  const commit = async (): Promise<void> => {
-    const part = await topic.prepare([EVENT], new AbortController().signal);
+  const commit = async (to = topic): Promise<void> => {
+    const part = await to.prepare([EVENT], new AbortController().signal);
     assert.is(await znodes.commit(part.ops), 'committed');
     part.committed();
   };
@@ -50,6 +50,15 @@ t('without another batch, the marker follows after a pause, or when the log clos
   await commit();
   await log.close();
   assert.is(counts.syncs, 4);
+});
+
+t('it goes along with the marker of another topic, without the pause', async () => {
+  const { log, partition, commit } = await open('carts.state');
+  const orders = await log.openTopic('orders', { ...TOPIC_DEFAULTS, partitions: 1 });
+  await commit();
+  await commit(orders);
+  await partition.until(() => partition.highWater === 2);
+  await log.close();
 });
 
 t('in any other topic, the marker does not wait', async () => {

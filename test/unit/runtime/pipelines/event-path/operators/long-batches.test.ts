@@ -5,6 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { partitionOfKey } from '../../../../../../core/events/envelope/partitioner.ts';
 import { defineOperator } from '../../../../../../core/hooks/define.ts';
 import { TURN_MS } from '../../../../../../runtime/kit/take-turn.ts';
+import { VirtualClock } from '../../../../../../runtime/testing/virtual-clock.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { startTestPipelines, testPlugin } from '../../../../../support/pipelines.ts';
 import { newWorld, world } from '../../../../../support/plugins/model-propagator.ts';
@@ -88,6 +89,28 @@ t('a batch starts again if the one before it is refused while it yields', async 
     );
     await eventually(() => [...seen.values()].flat().length >= EVENTS);
     assert.equal([...seen.values()], [counts, counts]);
+  } finally {
+    await pipelines.close();
+  }
+});
+
+t('batches of a backlog share a transaction, which writes only the last value of an entry', async () => {
+  newWorld();
+  const propagator = { use: testPlugin('model-propagator') };
+  const operators = [{ use: 'window', options: { tumbling: { sizeMs: 1000 } } }];
+  const config = { pipelines: [{ name: 'p', topic: 'in', propagator, operators, to: 'out' }] };
+  const { pipelines } = await startTestPipelines(config, world.znodes, new VirtualClock());
+  try {
+    const events = Array.from({ length: 2000 }, () => ({ type: 't', partitionkey: 'ada' }));
+    await pipelines.pause('p');
+    while (events.length > 0) await pipelines.publish('in', events.splice(0, 500));
+    await pipelines.resume('p');
+    await eventually(() => pipelines.statusOf('p').handled === 2000);
+    const stored = world.disks.get('p.state')?.[0]?.filter(({ partitionkey }) => partitionkey?.includes('ada'));
+    assert.equal(
+      stored?.map(({ data }) => data),
+      [{ sum: { count: 2000 }, revision: 0 }],
+    );
   } finally {
     await pipelines.close();
   }
