@@ -41,7 +41,7 @@ async function mergedIn(host: Runtime): Promise<unknown[]> {
 }
 
 async function restart(changes: object = {}): Promise<void> {
-  await runtime?.close();
+  await runtime?.stop();
   const ensemble = { replicas: 1, clientPort: 0, dataDir: join(site.path, 'data') };
   const config = { ensemble, propagator: 'log', topics: { b: {} }, pipelines: [FEEDER, MERGE], ...changes };
   runtime = await start({ config, log: (_, text) => lines.push(text) });
