@@ -12,11 +12,8 @@ import { PipelinesView } from './pipelines.js';
 import { LogView, ReplicasView } from './process.js';
 import { useAnswer } from './requests.js';
 import { linkTo, useRoute, type ViewProps } from './route.js';
-import { SchedulesView } from './schedules.js';
 import { SchemasView } from './schemas.js';
-import { SessionsView } from './sessions.js';
 import { TopicsView } from './topics.js';
-import { TreeView } from './tree.js';
 import { Heading, Loading, Problem } from './widgets.js';
 
 interface ViewEntry {
@@ -28,6 +25,9 @@ interface ViewEntry {
 const ConfigView = lazy(async () => (await import('./config.js')).ConfigView);
 const KeyView = lazy(async () => (await import('./key.js')).KeyView);
 const RunsView = lazy(async () => (await import('./runs.js')).RunsView);
+const SchedulesView = lazy(async () => (await import('./schedules.js')).SchedulesView);
+const SessionsView = lazy(async () => (await import('./sessions.js')).SessionsView);
+const TreeView = lazy(async () => (await import('./tree.js')).TreeView);
 
 const SECTIONS: Readonly<Record<string, readonly ViewEntry[]>> = {
   Events: [

@@ -54,7 +54,7 @@ t('it lists a failed run, and retries it', async () => {
   const page = await looking.at(`http://127.0.0.1:${(server.address() as AddressInfo).port}/admin/jobs#/runs`);
   carrier.isUp = true;
   await confirm(page, 'Retry');
-  await page.getByRole('row', { name: 'tea Done' }).waitFor();
+  await page.getByRole('row', { name: 'tea "carrier" Done' }).waitFor();
   assert.equal(carrier.shipped, ['tea']);
 });
 
