@@ -161,6 +161,7 @@ export function defineJob<
   };
   return runPluginOf(definition, handler, {
     isJob: true,
+    hasDefaultTimeout: definition.timeoutMs === undefined,
     settings: { name, startOn, ifOpen },
     moreOptions: ['timeoutMs', 'ifOpen', 'schedule'],
     view: viewOf(rules),

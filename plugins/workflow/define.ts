@@ -185,6 +185,7 @@ export function defineWorkflow<
     settings,
     events,
     moreOptions: ['version', 'cancelOn', 'restart', 'events'],
+    isVersioned: definition.version !== undefined,
     view: RUN_VIEW,
     reader: readerOf(settings),
     expiry: expiryOf(definition.keepMs),

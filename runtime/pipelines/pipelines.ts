@@ -248,7 +248,9 @@ export class Pipelines {
     const signs = own?.generator ? scheduleSigns(pipeline, own.config, services.seams.clock.now()) : {};
     const inputWait = this.#running.longWaitOf(pipeline);
     const counted = pipeline.status(inputWait === null ? signs : { ...signs, inputWait });
-    const status = services.discards.get(name)?.applyTo(counted, services.seams.clock.elapsedMs()) ?? counted;
+    const nowMs = services.seams.clock.elapsedMs();
+    const watched = own === undefined ? counted : pipeline.progress.applyTo(counted, own, pipeline.stages, nowMs);
+    const status = services.discards.get(name)?.applyTo(watched, nowMs) ?? watched;
     if (lock.heldFor !== null) return { ...status, stall: { cause: 'commit-waits', detail: lock.heldFor } };
     const isElsewhere = own !== undefined && own.generator !== null && !runsHere(own, services.sharing);
     return status.generator === 'no generator' && isElsewhere ? { ...status, generator: 'standby' } : status;

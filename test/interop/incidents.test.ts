@@ -8,7 +8,7 @@ import { FINDING_KINDS, type FindingCode, type FindingKind } from '../../core/ki
 import { assert, suite } from '../support/suite.ts';
 import { libraryOf } from '../world/contracts.ts';
 import { APP_MODULE } from '../world/machine/contracts.ts';
-import { assertAlerts } from './incidents/alerts.ts';
+import { assertAlerts, assertIncidents } from './incidents/alerts.ts';
 import { type Code, MINUTE_MS, SCRAPE_MS, Stage } from './incidents/stage.ts';
 
 const t = suite('interop/incidents');
@@ -20,6 +20,8 @@ const ALERT_WITHIN_MS = { bad: 2 * MINUTE_MS, warn: 3 * MINUTE_MS };
 interface Incident extends Code {
   readonly finding: FindingCode;
   readonly says: RegExp;
+  /** The subject of its alert in the short rules. Default: `mail`. Null: it has none, because the work makes progress. */
+  readonly subject?: string | null;
   /** It runs beside the test. `isBroken` is true from now until the repair. */
   begin?(stage: Stage): unknown;
   repair?(stage: Stage): unknown;
@@ -45,6 +47,7 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
   },
   'a poison job on a thread': {
     finding: 'runs-failed',
+    subject: null,
     says: /mail: 1 job has failed.*thread/,
     job: (stage, thread) => ({
       file: APP_MODULE,
@@ -56,6 +59,7 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
   },
   'a job that blocks the main thread': {
     finding: 'main-thread-blocked',
+    subject: 'the process',
     says: /the main thread has not responded for 30 seconds/,
     job: (stage, thread) => ({ run: () => stage.isBroken && thread.block(HOUR_MS) }),
     begin: (stage) => stage.jobs().start(null, { delayMs: 1000 }),
@@ -66,6 +70,7 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
   },
   'a backlog of jobs that each block the main thread': {
     finding: 'backlog',
+    subject: null,
     says: /mail: \d+ jobs have waited for up to \d+ minutes, and the backlog needs about \d+ minutes more/,
     job: (_, thread) => ({
       concurrency: 1,
@@ -78,6 +83,7 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
   },
   'a dead worker, whose port the web process takes': {
     finding: 'no-worker',
+    subject: 'the process',
     says: /no process runs the pipelines/,
     begin: (stage) => stage.worker.thread.kill(),
     repair: (stage) => stage.deploy(),
@@ -101,12 +107,14 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
   },
   'a job that no worker has': {
     finding: 'no-handler',
+    subject: 'invoice',
     says: /work waits for invoice, which no worker has had yet/,
     begin: (stage) => stage.jobs('invoice').start(null),
     repair: (stage) => stage.deploy({ jobs: ['mail', 'invoice'] }),
   },
   'a failing generator': {
     finding: 'generator-failing',
+    subject: 'prices',
     says: /prices: its generator is failing: .*the partner is down/,
     pipelines(stage, thread) {
       const generator = libraryOf(thread).plugin.defineGenerator({
@@ -211,7 +219,7 @@ for (const [name, incident] of Object.entries(INCIDENTS))
       const foundAt = await untilScraped(stage, (scrape) =>
         scrape.includes(`_finding{code="${code}",level="${level}"`),
       );
-      await stage.wait(ALERT_WITHIN_MS[level] + 1000);
+      await stage.wait(ALERT_WITHIN_MS[level] + SCRAPE_MS + 1000);
       await assertShown(stage, incident);
       const shownAt = scrapes.length - 1;
 
@@ -232,6 +240,9 @@ for (const [name, incident] of Object.entries(INCIDENTS))
       { at: shownAt, ...firing },
       { at: endedAt, query: 'ALERTS{code!=""}', alerts: [] },
     ]);
+    const { subject = 'mail' } = incident;
+    const alertAt = foundAt + (3 * MINUTE_MS) / SCRAPE_MS;
+    assertIncidents([scrapes], { causes: subject === null ? {} : { [subject]: code }, firing: [alertAt, alertAt] });
   });
 
 for (const [name, situation] of Object.entries(ORDINARY))
@@ -246,6 +257,7 @@ for (const [name, situation] of Object.entries(ORDINARY))
     // Some rules wait for 15 minutes. The app is at rest, so its last scrape stands for that time.
     const all = [...scrapes, ...Array((20 * MINUTE_MS) / SCRAPE_MS).fill(scrapes.at(-1))];
     assertAlerts(all, [{ at: all.length - 1, query: 'count_over_time(ALERTS{alertstate="firing"}[2h])', alerts: [] }]);
+    assertIncidents([all], { causes: {} });
   });
 
 t.run();

@@ -67,6 +67,11 @@ const PIPELINES: readonly Group[] = [
     settings: pipeline.STEP_SETTINGS,
   },
   {
+    title: 'Generators',
+    about: '`generator` also takes:',
+    settings: without(pipeline.GENERATOR_SETTINGS, pipeline.STEP_SETTINGS),
+  },
+  {
     title: 'Handlers',
     about: '`handler` takes these settings and those in the next table:',
     settings: without(HANDLER_SETTINGS, HANDLING_SETTINGS),

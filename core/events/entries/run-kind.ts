@@ -20,6 +20,9 @@ export interface RunKind {
   readonly name: string;
   readonly startRules: StartRules;
   readonly expiry: RunExpiry;
+  /** For the findings: whether its long timeout is ours and not the user's, and whether its failed runs are final. */
+  readonly hasDefaultTimeout?: boolean;
+  readonly isVersioned?: boolean;
   /** Null if the task calls none of the user's code. */
   describeTask(name: string, data: unknown): AttemptName | null;
   /** How messages name a task, such as `step "ship" of run "tea"`. */

@@ -18,14 +18,27 @@ export interface Finding {
   readonly advice: string;
 }
 
+/** A finding with what the alerts need to know of it. `status` leaves that out. */
+export interface JudgedFinding extends Finding {
+  /** It needs no alert, because the work makes progress. */
+  readonly isQuiet?: boolean;
+  /** The consumer group that it concerns. */
+  readonly group?: string;
+}
+
 /** A main thread that has not responded for this long counts as blocked. */
 export const BLOCKED_MS = 30_000;
 
 const KINDS: ReadonlyMap<string, FindingKind> = new Map(Object.entries(FINDING_KINDS));
 const CODES = [...KINDS.keys()];
 
-export function finding(code: FindingCode, detail: string, pipeline?: string): Finding {
-  const { level, label, advice } = FINDING_KINDS[code];
+export function finding(
+  code: FindingCode,
+  detail: string,
+  pipeline?: string,
+  advice: string = FINDING_KINDS[code].advice,
+): Finding {
+  const { level, label } = FINDING_KINDS[code];
   // An error may quote an event's data, which must not control a terminal.
   const found = { code, level, label, detail: detail.replace(/\p{Cc}/gu, ' '), advice };
   return pipeline === undefined ? found : { ...found, pipeline, advice: advice.split('PIPELINE').join(pipeline) };
@@ -35,8 +48,21 @@ export function blockedMainThread(silentMs: number): Finding {
   return finding('main-thread-blocked', `the main thread has not responded for ${spanText(silentMs)}`);
 }
 
-export function worstFirst(findings: readonly Finding[]): readonly Finding[] {
-  return findings.toSorted((a, b) => CODES.indexOf(a.code) - CODES.indexOf(b.code));
+export function shownFinding({ isQuiet: _, group: __, ...shown }: JudgedFinding): Finding {
+  return shown;
+}
+
+export function kindOf({ code }: Finding): FindingKind | undefined {
+  return KINDS.get(code);
+}
+
+/** The worse the finding, the higher. */
+export function urgencyOf({ code }: Finding): number {
+  return CODES.length - CODES.indexOf(code);
+}
+
+export function worstFirst<Found extends Finding>(findings: readonly Found[]): readonly Found[] {
+  return findings.toSorted((a, b) => urgencyOf(b) - urgencyOf(a));
 }
 
 export function failsReadiness({ code }: Finding): boolean {

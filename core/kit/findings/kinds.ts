@@ -10,16 +10,46 @@ export interface FindingKind {
   readonly lead?: string;
   /** Most findings leave `/readyz` alone, because keeping clients away would not help. */
   readonly failsReadiness?: true;
+  /** What its alert is about, if not a pipeline or a consumer. Findings with the same subject share one alert. */
+  readonly subject?: 'the process' | 'the disk' | 'the backup' | 'a plugin';
 }
+
+const FIND_THE_WAIT =
+  'Find what that call waits for, such as a lock, a connection or a service, and free it. Or restart its process, and the calls run again.';
+const LIST_FAILED = 'See why with `threadkeeper events runs list PIPELINE --status failed --stack`.';
+
+/** Advice that depends on the kind of work. */
+export const ADVICE = {
+  stalledConsumer: `${FIND_THE_WAIT} A consumer has no timeout, so give its requests one.`,
+  failingConsumer: (seek: string) =>
+    `Fix the cause, and restart its process unless it subscribes again by itself. To skip its partition up to and including this event, first ${seek}.`,
+  goneConsumer: (seek: string) => `Start the process that consumes. If you no longer need the group, ${seek}.`,
+  slowConsumer: 'Raise the `concurrency` of `consume`, or run it in more processes.',
+  longCalls: 'Its calls take unusually long, but are within their `timeoutMs`. If they hang, restart the process.',
+  failedRuns: `${LIST_FAILED} Fix the cause, and run \`threadkeeper events runs retry PIPELINE --phase failed\`.`,
+  failedVersionedRuns: `${LIST_FAILED} Fix the cause, and start new runs with new keys. A failed run with a \`version\` is final.`,
+  deadLetters:
+    'See why with `threadkeeper events dlq show PIPELINE`. Fix the cause and run `threadkeeper events dlq redrive PIPELINE`, or discard them.',
+  skipped: 'The log has the errors. Fix the cause, and publish the skipped events again.',
+};
 
 /** Alerts select by these codes, so never rename one. */
 export const FINDING_KINDS = {
+  'crash-loop': {
+    level: 'bad',
+    label: 'Crash loop',
+    means: 'The worker or its `ownThread` has started after a crash three times in 15 minutes.',
+    advice:
+      'Look in the log for an uncaught exception, a lack of memory, a kill or `process.exit()`, and deploy a fix. An orderly restart ends this finding, and so do 15 minutes without a crash.',
+    subject: 'the process',
+  },
   'no-worker': {
     level: 'bad',
     label: 'No worker',
     means: 'No process runs the pipelines, so new work is only stored.',
     advice: 'Start the worker. If it has ended, its log says why.',
     failsReadiness: true,
+    subject: 'the process',
   },
   'main-thread-blocked': {
     level: 'bad',
@@ -28,6 +58,15 @@ export const FINDING_KINDS = {
     advice:
       'Restart the process, and look for an endless loop or a synchronous call. With the option `file`, a job or handler runs on worker threads.',
     failsReadiness: true,
+    subject: 'the process',
+  },
+  'no-quorum': {
+    level: 'bad',
+    label: 'No quorum',
+    means: 'Too many replicas are down or hang, so nothing can be committed.',
+    advice: "Read the replicas' errors in the log. If they hang, check the disk, kill the process and start it again.",
+    failsReadiness: true,
+    subject: 'the process',
   },
   'no-handler': {
     level: 'bad',
@@ -43,6 +82,12 @@ export const FINDING_KINDS = {
       'Five or more attempts in a row have failed, and not all for the same job or event. Each step of a workflow counts by itself.',
     advice: 'Check the service that it calls, and your last deploy. The log has the stack.',
   },
+  'work-failing': {
+    level: 'bad',
+    label: 'Work failing',
+    means: 'Nine in ten of the latest jobs, runs or events have failed for good, and at least five.',
+    advice: 'Check what they have in common, such as a password or your last deploy.',
+  },
   'schedule-held-up': {
     level: 'bad',
     label: 'Schedule held up',
@@ -57,6 +102,12 @@ export const FINDING_KINDS = {
     advice: 'Fix its source. It then continues by itself.',
     lead: ': its generator is failing',
     failsReadiness: true,
+  },
+  'generator-ended': {
+    level: 'bad',
+    label: 'Generator ended',
+    means: 'A generator with `quietMs` has returned or completed.',
+    advice: 'Restart the process. To reconnect by itself, a generator has to throw, and needs `restart: true`.',
   },
   'source-failed': {
     level: 'bad',
@@ -115,7 +166,7 @@ export const FINDING_KINDS = {
     level: 'bad',
     label: 'Consumer failing',
     means: 'An event has failed in `consume`, and holds up its group.',
-    advice: "Fix the cause, or reset the group's offset to skip the event.",
+    advice: ADVICE.failingConsumer('move the group with `threadkeeper events seek`'),
   },
   'topic-unwritable': {
     level: 'bad',
@@ -134,6 +185,7 @@ export const FINDING_KINDS = {
     label: 'Events refused',
     means: "Only the disk's reserve is left, so new events are refused.",
     advice: 'Free up space, or enlarge the disk.',
+    subject: 'the process',
   },
   'partition-stopped': {
     level: 'bad',
@@ -154,25 +206,40 @@ export const FINDING_KINDS = {
     advice: 'Restore a backup, or do what the message says.',
     failsReadiness: true,
   },
-  'no-quorum': {
-    level: 'bad',
-    label: 'No quorum',
-    means: 'No replica is serving, so nothing can be committed.',
-    advice: "Read the replicas' errors in the log.",
-    failsReadiness: true,
-  },
   'not-connected': {
     level: 'bad',
     label: 'Not connected',
     means: 'The external ensemble is unreachable.',
     advice: 'Check the servers in `connect`, and the network. The process resumes by itself.',
     failsReadiness: true,
+    subject: 'the process',
   },
   'plugin-failing': {
     level: 'bad',
     label: 'Plugin failing',
     means: 'A plugin reports `failing`, or its hook `health` throws.',
     advice: 'Fix what the plugin reports.',
+    subject: 'a plugin',
+  },
+  stalled: {
+    level: 'warn',
+    label: 'Calls hang',
+    means:
+      'Work waits, and no call has ended for 3 minutes and for ten times the longest recent call. A call within a `timeoutMs` that you have set does not count.',
+    advice: `${FIND_THE_WAIT} A \`timeoutMs\` and the call's \`signal\` end such waits.`,
+  },
+  'generator-quiet': {
+    level: 'warn',
+    label: 'Generator quiet',
+    means: 'A generator has given no event for its `quietMs`.',
+    advice:
+      'Check that its source has events. If it has, the generator hangs: restart the process. If such gaps are usual, raise `quietMs`.',
+  },
+  'consumer-gone': {
+    level: 'warn',
+    label: 'Consumer gone',
+    means: 'A group of `consume` has had no member for 5 minutes, and its lag has grown.',
+    advice: ADVICE.goneConsumer('run `threadkeeper events seek GROUP TOPIC --to end`'),
   },
   'thread-died': {
     level: 'warn',
@@ -186,14 +253,13 @@ export const FINDING_KINDS = {
     label: 'Held runs',
     means: 'Runs wait for your decision.',
     advice:
-      'See why with `threadkeeper events runs list PIPELINE --status held --stack`. Fix the cause and retry them, or cancel them.',
+      'See why with `threadkeeper events runs list PIPELINE --status held --stack`. Fix the cause and run `threadkeeper events runs retry PIPELINE --phase held`, or cancel them.',
   },
   'runs-failed': {
     level: 'warn',
     label: 'Recent failures',
     means: "Jobs or runs have failed for good in the last 15 minutes. A run that fails on purpose doesn't count.",
-    advice:
-      'See why with `threadkeeper events runs list PIPELINE --status failed --stack`. Fix the cause, and retry them.',
+    advice: `${ADVICE.failedRuns} A failed run with a \`version\` is final, so start a new one.`,
   },
   retrying: {
     level: 'warn',
@@ -218,7 +284,7 @@ export const FINDING_KINDS = {
     level: 'warn',
     label: 'Dead letters',
     means: 'Events have failed for good, and are neither redriven nor discarded.',
-    advice: 'See why with `threadkeeper events dlq show PIPELINE`. Fix the cause and redrive them, or discard them.',
+    advice: ADVICE.deadLetters,
   },
   parked: {
     level: 'warn',
@@ -306,7 +372,7 @@ export const FINDING_KINDS = {
   'consumer-held-up': {
     level: 'warn',
     label: 'Consumer held up',
-    means: "A consumer's work on one event does not end.",
+    means: "A consumer's work on one event has taken 10 seconds, and ten times as long as its recent slow calls.",
     advice: 'If the work hangs, restart its process.',
   },
   'disk-low': {
@@ -314,24 +380,28 @@ export const FINDING_KINDS = {
     label: 'Disk low',
     means: 'The disk is running out.',
     advice: 'Free up space, or enlarge the disk.',
+    subject: 'the disk',
   },
   'backup-failing': {
     level: 'warn',
     label: 'Backup failing',
     means: "The continuous backup's last attempt has failed.",
     advice: 'Fix the error. The backup then catches up by itself.',
+    subject: 'the backup',
   },
   'backup-late': {
     level: 'warn',
     label: 'Backup late',
     means: 'The continuous backup is over 30 seconds overdue.',
     advice: 'Check the speed of its location, and of the network.',
+    subject: 'the backup',
   },
   'replica-down': {
     level: 'warn',
     label: 'Replica down',
     means: 'Some replicas are not serving, but the others have a quorum.',
     advice: 'A replica catches up by itself. If it does not, the log says why.',
+    subject: 'the process',
   },
   'process-silent': {
     level: 'warn',
@@ -362,6 +432,7 @@ export const FINDING_KINDS = {
     label: 'Plugin degraded',
     means: 'A plugin reports `degraded`, its async `apply` has failed, or it has tapped a hook too late.',
     advice: 'Fix what the plugin reports.',
+    subject: 'a plugin',
   },
 } satisfies Record<string, FindingKind>;
 

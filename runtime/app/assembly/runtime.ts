@@ -449,6 +449,7 @@ export class Runtime extends CoordinatedOperations {
 
   /** @internal See lifecycle/wind-down.ts. An ensemble in memory would lose its backlog, so it continues. */
   windDown(hasReaders: () => boolean): void {
+    void this.#parts.crashes.stop();
     if (this.#keepsBacklog) this.#parts.pipelines.windDown(hasReaders);
   }
 

@@ -19,6 +19,7 @@ import {
 import { ENSEMBLE_SETTINGS, type SERVER_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
 import { step } from '../../pipelines/base/config/inline-plugin.ts';
 import {
+  type GENERATOR_SETTINGS,
   type HANDLER_SETTINGS,
   type HANDLING_SETTINGS,
   inPlace,
@@ -134,6 +135,8 @@ export interface StepSettings
 /** A step, or only its `use`. */
 type Step = StepSettings | StepSettings['use'];
 
+type GeneratorStep = (StepSettings & Key<typeof GENERATOR_SETTINGS, 'quietMs', number | null>) | StepSettings['use'];
+
 /** An entry of `topics` in the configuration. */
 export interface TopicEntry
   extends Loose<Omit<ValuesOf<typeof TOPIC_SETTINGS>, 'propagator'>>,
@@ -145,7 +148,7 @@ export interface PipelineSettings
     Loose<
       Pick<ValuesOf<Pipeline>, 'formerly' | 'to' | 'inFlightMax' | 'overflow' | 'overflowMax' | 'overflowBytesMax'>
     >,
-    Key<Pipeline, 'generator', Step | null>,
+    Key<Pipeline, 'generator', GeneratorStep | null>,
     Key<Pipeline, 'propagator', Step>,
     Key<Pipeline, 'operators', readonly Step[]>,
     Key<Pipeline, 'handler', HandlerSettings | HandlerSettings['use'] | null>,

@@ -232,12 +232,17 @@ function completePipeline(given: PipelineValues, propagator: StepConfig): Pipeli
     storedName: values.formerly ?? values.name,
     formerNames: values.formerly === null ? [] : [values.formerly],
     splitFrom: null,
-    generator: stepOf(given.generator),
+    generator: generatorOf(given),
     propagator,
     operators,
     handler,
     handling: handler ?? handlingOf({ ...batchMax, ...given.handling }),
   };
+}
+
+function generatorOf({ generator: given }: PipelineValues): StepConfig | null {
+  const step = stepOf(given);
+  return step === null || given?.quietMs == null ? step : { ...step, quietMs: given.quietMs };
 }
 
 function handlerOf({ name, handler: given }: PipelineValues, batchMax: HandlingValues): HandlerConfig | null {

@@ -82,6 +82,11 @@ export class PulseMonitor {
     return watched.standstill === null ? 'beating' : 'stopped';
   }
 
+  /** Whether its pulse has stopped for the whole timeout. */
+  hangs(index: number): boolean {
+    return (this.#watched.get(index)?.standstill?.effectiveMs ?? 0) >= this.#options.timeoutMs;
+  }
+
   close(): void {
     clearInterval(this.#timer);
   }

@@ -95,6 +95,13 @@ export class Supervisor {
     }));
   }
 
+  /** The replicas whose threads hang, and are still needed or cannot be ended. Their last roles mean nothing. */
+  get hanging(): PeerId[] {
+    return this.#slots
+      .filter(({ index, worker }) => this.#pulse.hangs(index) || worker?.failure instanceof HungThreadError)
+      .map(({ id }) => id);
+  }
+
   /** Whether every replica is listening and active. */
   get isReady(): boolean {
     return this.#slots.every((slot) => slot.port !== null && slot.role.active);

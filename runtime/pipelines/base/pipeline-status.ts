@@ -1,5 +1,7 @@
 /** What pipelines report for `threadkeeper status`, metrics and programs. Plain data; counters start with the process. */
 
+import type { CallProgress } from '../../../core/events/progress/call-ends.ts';
+import { RECENT_MS, type RecentFailures } from '../../../core/events/progress/recent-outcomes.ts';
 import type { FailureStreak } from '../../../core/events/scheduling/failure-streaks.ts';
 import type { TenantStatus } from '../../../core/events/scheduling/fair/waiting-tenants.ts';
 import type { ParkedKey } from '../../../core/events/scheduling/parked-events.ts';
@@ -117,6 +119,16 @@ export interface HealthSigns {
   readonly heldSchedules?: readonly HeldSchedule[];
   /** In a pause: how long ago a schedule was first due. */
   readonly missedTimeAgoMs?: number;
+  /** Of its events and of its tasks, where no call has ended for minutes. */
+  readonly calls?: readonly CallProgress[];
+  readonly isBacklogGrowing?: boolean;
+  readonly failures?: RecentFailures;
+  /** While something fails: how much has succeeded in its last busy hour. */
+  readonly successes?: number;
+  /** Whether it is a workflow with a `version`. */
+  readonly isVersioned?: boolean;
+  /** With `quietMs`, which is the limit: for how long its generator has given no event. */
+  readonly source?: { readonly quietMs: number; readonly limitMs: number };
 }
 
 /** @internal A schedule that has come due twice while its job was running or retrying. */
@@ -128,7 +140,7 @@ export interface HeldSchedule {
   readonly error?: string;
 }
 
-export const RECENT_FAILURES = { ms: 15 * 60_000, countMax: 1000 };
+export const RECENT_FAILURES = { ms: RECENT_MS, countMax: 1000 };
 
 /** The main thread's memory budget. */
 export interface MemoryStatus {

@@ -37,7 +37,9 @@ import { merged } from '../../../core/kit/merged.ts';
 import { logFailure } from '../../events/shared/pipeline-log.ts';
 import { logRetry } from '../../events/shared/retry-log.ts';
 import { instantOf, type Seams } from '../../events/shared/seams.ts';
+import { announceCall } from '../../kit/call-starts.ts';
 import type { HandlingConfig } from '../base/config/pipeline-config.ts';
+import { EventProgress, nameOfEvent } from '../base/handler/event-progress.ts';
 import type { HandlerRunner, Run, RunSource } from '../base/handler/handler-runner.ts';
 import type { DoneOutcome, FailedOutcome, Outcome, StepName } from '../base/handler/outcome.ts';
 import type { StartGate } from '../base/memory/start-gate.ts';
@@ -137,6 +139,7 @@ export class Executor implements RunSource, CommitListener {
   /** The failure of the last call, if it reported an unavailable target. */
   outage: string | null = null;
   readonly streaks = new FailureStreaks();
+  readonly progress = new EventProgress();
   /** The stop timeout has expired, so a failure is most likely caused by the abort, not by the event. */
   isAborting = false;
   /** Elapsed time at which a call last started or ended. */
@@ -296,6 +299,8 @@ export class Executor implements RunSource, CommitListener {
     const last = events.at(-1);
     if (last === undefined) return events;
     this.activeMs = this.#now.elapsedMs;
+    this.progress.movedMs = this.activeMs;
+    announceCall(this.#options.pipeline);
     this.#options.gate?.onEventStarted(last, this.activeMs);
     if (this.#starting === null) return events;
     for (const event of events) {
@@ -364,6 +369,7 @@ export class Executor implements RunSource, CommitListener {
     const nowMs = this.#options.seams.clock.elapsedMs();
     this.activeMs = nowMs;
     for (const outcome of outcomes) {
+      this.progress.onOutcome(outcome, nowMs);
       if (outcome.status === 'returned') this.#putBack(outcome.events);
       else if (outcome.status === 'failed') this.#onFailed(outcome);
       else if (outcome.status === 'done' && outcome.isHandled !== undefined) this.#commitOnFailure(outcome);
@@ -748,6 +754,5 @@ function givenUpBy(policy: 'dead-letter' | 'skip', letter: DeadLetter, message: 
 }
 
 function nameOf({ delivery: { event, key } }: PendingEvent): string {
-  const name = `event ${JSON.stringify(event.id)}`;
-  return key === null ? name : `${name} of key ${JSON.stringify(key)}`;
+  return nameOfEvent({ id: event.id, key });
 }

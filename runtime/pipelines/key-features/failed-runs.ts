@@ -11,9 +11,12 @@ import type { PipelineStore } from '../base/state/pipeline-store.ts';
 import { addressOf, type Commit, type CommitPart, recordOf } from '../event-path/commit/commit.ts';
 
 const MARK = `"${PROBLEM_LABEL}":`;
+const DONE = '"status":"done"';
 
 /** This part compares a result with the key's latest record. So list it before `keyRecords`, which replaces that record. */
 export class FailedRuns implements CommitPart {
+  /** The runs that have ended, for their ratio. A done run counts again if a command rewrites it. */
+  readonly totals = { done: 0, failed: 0 };
   readonly #store: Pick<PipelineStore, 'keys' | 'mirror'>;
   readonly #kind: RunKind;
   readonly #clock: Clock;
@@ -49,9 +52,12 @@ export class FailedRuns implements CommitPart {
     const record = recordOf(commit);
     if (record === undefined) return;
     const { key } = addressOf(commit.events);
-    if (errorIn(record) === undefined) return void this.#failedMs.delete(key);
+    const labels = labelsTextOf(record);
+    if (labels.includes(DONE)) this.totals.done += 1;
+    if (errorIn(labels) === undefined) return void this.#failedMs.delete(key);
     // A timer or a repeated command also rewrites a failed run.
-    if (labelsTextOf(record) === labelsTextOf(this.#latest(key))) return;
+    if (labels === labelsTextOf(this.#latest(key))) return;
+    this.totals.failed += 1;
     this.#failedMs.delete(key);
     this.#failedMs.set(key, this.#clock.elapsedMs());
     this.#dropOld();
@@ -71,7 +77,7 @@ export class FailedRuns implements CommitPart {
   /** The label has only the error's own message. Its causes are in the run. */
   #errorOf(key: string): string | undefined {
     const record = this.#latest(key);
-    const message = errorIn(record);
+    const message = errorIn(labelsTextOf(record));
     if (message === undefined) return undefined;
     const { stack } = failureOf(this.#kind.problemOf(parseState(record), key));
     return withCauses(message, stack).slice(0, ERROR_CHARS_MAX);
@@ -91,8 +97,7 @@ export class FailedRuns implements CommitPart {
 }
 
 /** Undefined unless the run has failed, and not on purpose. */
-function errorIn(record: string | null): string | undefined {
-  const text = labelsTextOf(record);
+function errorIn(text: string): string | undefined {
   if (!text.includes(MARK)) return undefined;
   const labels: Labels = JSON.parse(text);
   return labels.status === 'failed' ? labels[PROBLEM_LABEL] : undefined;

@@ -9,7 +9,7 @@ import { assert } from '../../support/suite.ts';
 import { type Library, libraryOf } from '../../world/contracts.ts';
 import { WorldClock } from '../../world/machine/clock.ts';
 import { WorldComputer } from '../../world/machine/computer.ts';
-import type { Thread } from '../../world/machine/contracts.ts';
+import { APP_MODULE, type Thread } from '../../world/machine/contracts.ts';
 import { Network } from '../../world/machine/network.ts';
 
 type Program = typeof import('../../../runtime/cli/program.ts');
@@ -19,6 +19,7 @@ export const MINUTE_MS = 60_000;
 export const SCRAPE_MS = 15_000;
 /** On the simulated network. */
 const ADMIN_PORT = 9464;
+const SCRAPE_WITHIN_MS = 10_000;
 const WORLD_MS_MAX = 60 * MINUTE_MS;
 
 /** What a situation changes in the app. */
@@ -26,9 +27,15 @@ export interface Code {
   /** The options of the job `mail`. */
   job?(stage: Stage, thread: Thread): Partial<JobOptions>;
   pipelines?(stage: Stage, thread: Thread): readonly object[];
+  /** Runs before the first worker starts. */
+  setUp?(stage: Stage): unknown;
+  /** Runs in each worker, once it has started. */
+  onWorker?(stage: Stage, worker: Process): unknown;
+  readonly replicas?: number;
+  readonly hasOwnThread?: boolean;
 }
 
-interface Process {
+export interface Process {
   readonly thread: Thread;
   readonly app: App;
 }
@@ -37,6 +44,8 @@ export class Stage {
   isBroken = false;
   /** The text of each scrape, or null if it has failed. */
   readonly scrapes: (string | null)[] = [];
+  /** Those of each replica, beginning with `scrapes`. */
+  readonly targets: readonly (string | null)[][];
   readonly lines: string[] = [];
   readonly web: Process;
   readonly operator: Thread;
@@ -52,7 +61,8 @@ export class Stage {
     computer.isDrowsy = true;
     const stage = new Stage(computer, code);
     const play = async (): Promise<void> => {
-      await stage.worker.app.start();
+      await code.setUp?.(stage);
+      await stage.#startWorker();
       await stage.web.app.start();
       stage.#keepScraping();
       await stage.wait(SCRAPE_MS + 1000);
@@ -69,6 +79,7 @@ export class Stage {
   private constructor(computer: WorldComputer, code: Code) {
     this.#computer = computer;
     this.#code = code;
+    this.targets = Array.from({ length: code.replicas ?? 1 }, (_, at) => (at === 0 ? this.scrapes : []));
     this.operator = computer.spawn();
     this.worker = this.#define(['mail']);
     this.web = this.#define([]);
@@ -94,25 +105,45 @@ export class Stage {
     this.worker.thread.kill();
     await this.wait(gapMs);
     this.worker = this.#define(jobs);
-    await this.worker.app.start();
+    await this.#startWorker();
+  }
+
+  /** Starts the next worker before it stops this one. */
+  async rollOver(): Promise<void> {
+    const old = this.worker;
+    this.worker = this.#define(['mail']);
+    await this.#startWorker();
+    await old.app.stop();
+    old.thread.kill();
+  }
+
+  /** Another process without pipelines. */
+  addProcess(): Process {
+    return this.#define([]);
+  }
+
+  async #startWorker(): Promise<void> {
+    const { worker } = this;
+    await worker.app.start();
+    this.#code.onWorker?.(this, worker);
   }
 
   /** Asks the admin port. */
-  get(path: string): Promise<{ readonly status: number | undefined; readonly body: string }> {
+  get(path: string, port = ADMIN_PORT): Promise<{ readonly status: number | undefined; readonly body: string }> {
     return new Promise((resolve, reject) => {
       const read = (response: http.IncomingMessage) =>
         text(response).then((body) => resolve({ status: response.statusCode, body }), reject);
-      const url = new URL(`http://127.0.0.1:${ADMIN_PORT}${path}`);
+      const url = new URL(`http://127.0.0.1:${port}${path}`);
       this.operator.load<typeof http>('node:http').request(url, {}, read).on('error', reject).end();
     });
   }
 
-  /** Runs `threadkeeper status`. */
-  async command(): Promise<{ readonly exitCode: number; readonly output: string }> {
+  /** Runs `threadkeeper`. */
+  async command(line = 'status'): Promise<{ readonly exitCode: number; readonly output: string }> {
     let output = '';
     const thread = this.#computer.spawn({ print: (printed) => (output += printed) });
     const { pid } = this.worker.thread.isAlive ? this.worker.thread : this.web.thread;
-    const argv = ['node', 'threadkeeper', 'status', '--pid', String(pid)];
+    const argv = ['node', 'threadkeeper', ...line.split(' '), '--pid', String(pid)];
     const exitCode = await thread.load<Program>('runtime/cli/program.js').runProgram(argv, null);
     thread.kill();
     return { exitCode, output };
@@ -130,10 +161,11 @@ export class Stage {
 
   #keepScraping(): void {
     this.operator.later(SCRAPE_MS, () => this.#keepScraping());
-    this.get('/metrics').then(
-      ({ body }) => this.scrapes.push(body),
-      () => this.scrapes.push(null),
-    );
+    for (const [at, scrapes] of this.targets.entries())
+      Promise.race([this.get('/metrics', ADMIN_PORT + at), this.wait(SCRAPE_WITHIN_MS)]).then(
+        (response) => scrapes.push(response?.body ?? null),
+        () => scrapes.push(null),
+      );
   }
 
   #job(name: string, thread: Thread) {
@@ -142,16 +174,23 @@ export class Stage {
 
   #define(jobs: readonly string[]): Process {
     const thread = this.#computer.spawn();
-    thread.defineAppModule((pooled) => ({ mail: this.#job('mail', pooled) }));
+    thread.defineAppModule((other) =>
+      other.isPooled ? { mail: this.#job('mail', other) } : { app: this.#appOn(other, jobs) },
+    );
+    return { thread, app: this.#appOn(thread, jobs) };
+  }
+
+  #appOn(thread: Thread, jobs: readonly string[]): App {
+    const { replicas, hasOwnThread } = this.#code;
     const pipelines = jobs.length === 0 ? undefined : this.#code.pipelines?.(this, thread);
-    const app = libraryOf(thread).threadkeeper.defineApp({
+    return libraryOf(thread).threadkeeper.defineApp({
       handlers: jobs.map((name) => this.#job(name, thread)),
       pipelines: jobs.length > 0,
       ...(pipelines && { config: { pipelines } as object }),
-      flags: { adminPort: ADMIN_PORT },
+      ...(hasOwnThread && jobs.length > 0 && { ownThread: APP_MODULE }),
+      flags: { adminPort: ADMIN_PORT, ...(replicas && { replicas }) },
       signals: false,
       log: (_level: string, line: string) => void this.lines.push(line),
     });
-    return { thread, app };
   }
 }

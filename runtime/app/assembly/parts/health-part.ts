@@ -6,12 +6,14 @@
  * idle app.
  */
 
+import { quorumSize } from '../../../../core/ensemble/zab/quorum.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import type { Finding } from '../../../../core/kit/findings/finding.ts';
+import type { JudgedFinding } from '../../../../core/kit/findings/finding.ts';
 import { FindingLog } from '../../../../core/kit/findings/finding-log.ts';
 import type { PipelinesReport } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import { readVersion } from '../../../ensemble/admin/server-version.ts';
-import { longestOfEachGroup, type StuckGroup } from '../../../events/topics/consume/stuck-groups.ts';
+import { settlesWithin } from '../../../events/topics/consume/open-consumers.ts';
+import { longestOfEachGroup } from '../../../events/topics/consume/stuck-groups.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { periodicChecks } from '../../../kit/periodic-checks.ts';
 import { phases } from '../../../kit/plugin-phases.ts';
@@ -19,8 +21,11 @@ import type { PipelinesStatus } from '../../../pipelines/base/pipeline-status.ts
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { ContinuousBackup } from '../../data/continuous-backup/continuous-backup.ts';
 import { withAllWork } from '../../services/health/combined-flows.ts';
-import { findingsOf, type HealthFacts } from '../../services/health/findings.ts';
+import { findingsOf, type HealthFacts, judge } from '../../services/health/findings.ts';
+import { inspectReplicas } from '../../services/health/inspect-replicas.ts';
+import type { GroupFacts } from '../../services/health/progress-findings.ts';
 import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
+import type { CrashesPart } from './crashes-part.ts';
 import type { EnsemblePart } from './ensemble-part.ts';
 import type { EventLogPart } from './event-log-part.ts';
 import type { Part, PartContext } from './part.ts';
@@ -31,10 +36,13 @@ import type { RolePart } from './role-part.ts';
 import type { TopicsPart } from './topics-part.ts';
 
 const CHECK_EVERY_MS = 10_000;
+/** Replicas that hang must not hold up `status`, or its caller would blame the main thread. */
+const ENSEMBLE_WITHIN_MS = 8000;
 
 interface Uses {
   readonly ensemble: EnsemblePart;
   readonly role: RolePart;
+  readonly crashes: CrashesPart;
   readonly eventLog: EventLogPart;
   readonly backup: ContinuousBackup | undefined;
   readonly topics: TopicsPart;
@@ -53,7 +61,8 @@ export class HealthPart implements Part {
   readonly #version = readVersion();
   #findingLog: FindingLog | null = null;
   #slowFacts: SlowFacts = { plugins: [], invalidZnodes: [], lacksWorker: false };
-  #stuckGroups: readonly StuckGroup[] = [];
+  #groups: GroupFacts = {};
+  #endedGenerators: readonly string[] = [];
   /** Whether a scrape or a probe has come since the last check. */
   #isWatched = false;
   #isChecking = false;
@@ -73,13 +82,18 @@ export class HealthPart implements Part {
     const { running } = this.#uses.pipelines;
     const processes = await this.#uses.processes.status();
     if (processes.length > 0) await this.#uses.pipelines.catalog?.dropForgotten();
-    const leftBehind = (await this.#uses.pipelines.catalog?.findings()) ?? [];
+    const [leftBehind, { replicas, silent }, own] = await Promise.all([
+      this.#leftBehind(),
+      inspectReplicas(ensemble.here?.supervisor, ENSEMBLE_WITHIN_MS),
+      this.#askGroups('all'),
+    ]);
     const reported = processes.flatMap(({ report }) => report?.stuckGroups ?? []);
-    const stuckGroups = longestOfEachGroup([...(await this.#uses.topics.stuckGroups()), ...reported]);
+    const stuckGroups = longestOfEachGroup([...own.stuckGroups, ...reported]);
+    const groupSigns =
+      processes.length === 0 ? own.groupSigns : processes.flatMap(({ report }) => report?.groupSigns ?? []);
     // Each process measures for its report.
     if (this.#uses.processes.all === null) await running?.measureWork();
     const { pipelines = [], topics = [], ...rest } = running?.status() ?? {};
-    const replicas = (await ensemble.here?.inspect()) ?? [];
     const { plugins, invalidZnodes, lacksWorker } = await this.#askSlowFacts();
     const status = {
       version: this.#version,
@@ -92,8 +106,29 @@ export class HealthPart implements Part {
       ...(stuckGroups.length > 0 && { stuckGroups }),
       plugins,
     };
-    const threadDeath = phases.lastDeath?.();
-    return { ...status, findings: findingsOf({ ...status, ...this.#quorum(), lacksWorker, threadDeath }) };
+    const facts = { ...own, ...status, ...this.#quorum(silent), ...this.#crashes(), groupSigns, lacksWorker };
+    return { ...status, findings: findingsOf(facts) };
+  }
+
+  async #leftBehind() {
+    const { catalog } = this.#uses.pipelines;
+    if (catalog === null) return [];
+    const asking = catalog.findings();
+    return (await settlesWithin(asking, ENSEMBLE_WITHIN_MS)) ? await asking : catalog.lastFindings();
+  }
+
+  async #askGroups(absent: 'new' | 'all'): Promise<Required<GroupFacts>> {
+    const { topics } = this.#uses;
+    const absentGroups = await topics.absentGroups(absent);
+    const stuckGroups = await topics.stuckGroups();
+    const logTopics = [...absentGroups, ...stuckGroups].flatMap(({ topic }) =>
+      topics.isInEventLog(topic) ? topic : [],
+    );
+    return { absentGroups, stuckGroups, groupSigns: topics.groupSigns(), logTopics };
+  }
+
+  #crashes(): Pick<HealthFacts, 'crashes' | 'threadDeath'> {
+    return { crashes: this.#uses.crashes.history?.crashes, threadDeath: phases.lastDeath?.() };
   }
 
   /** For the metrics and `/readyz`. */
@@ -103,15 +138,15 @@ export class HealthPart implements Part {
     return { ...status, findings: this.#ownFindings(status) };
   }
 
-  #ownFindings(pipelines: PipelinesStatus): readonly Finding[] {
+  #ownFindings(pipelines: PipelinesStatus): readonly JudgedFinding[] {
     const { catalog, liveConfig } = this.#uses.pipelines;
-    return findingsOf({
+    return judge({
       ...this.#instantFacts(),
       ...this.#quorum(),
       ...this.#slowFacts,
       pipelines,
-      stuckGroups: this.#stuckGroups,
-      threadDeath: phases.lastDeath?.(),
+      ...this.#groups,
+      ...this.#crashes(),
       leftBehind: catalog?.lastFindings() ?? [],
       configProblem: this.#uses.processes.all && (liveConfig?.condition.problem ?? null),
     });
@@ -127,12 +162,14 @@ export class HealthPart implements Part {
       const { plugins, lacksWorker } = this.#slowFacts;
       const needsFacts = this.#isWatched || lacksWorker || plugins.some(({ state }) => state === 'failing');
       this.#isWatched = false;
-      if (needsFacts) await Promise.all([this.#askSlowFacts(), this.#uses.pipelines.catalog?.checkFindings()]);
-      this.#stuckGroups = await this.#uses.topics.stuckGroups();
+      if (needsFacts) await Promise.all([this.#askSlowFacts(), this.#checkCatalog()]);
+      this.#groups = await this.#askGroups(needsFacts ? 'all' : 'new');
       if (signal.aborted) return;
+      const status = running.knownStatus();
+      this.#noteRunning(status);
+      this.#logEndedGenerators(status);
       this.#findingLog ??= new FindingLog();
-      for (const line of this.#findingLog.update(this.#ownFindings(running.knownStatus()), monotonicMs()))
-        log('warn', line);
+      for (const line of this.#findingLog.update(this.#ownFindings(status), monotonicMs())) log('warn', line);
       this.#hasFailed = false;
     } catch (error) {
       if (!this.#hasFailed && !signal.aborted) log('warn', `cannot check the health: ${messageOf(error)}`);
@@ -140,6 +177,25 @@ export class HealthPart implements Part {
     } finally {
       this.#isChecking = false;
     }
+  }
+
+  async #checkCatalog(): Promise<void> {
+    const checking = this.#uses.pipelines.catalog?.checkFindings();
+    if (checking !== undefined && (await settlesWithin(checking, ENSEMBLE_WITHIN_MS))) await checking;
+  }
+
+  #noteRunning({ pipelines }: PipelinesStatus): void {
+    const busy = pipelines.filter(({ work }) => work.running > 0).map(({ name }) => name);
+    const consuming = this.#uses.topics.busyGroups().map((group) => `consumer ${group}`);
+    this.#uses.crashes.history?.keepRunning([...busy, ...consuming]);
+  }
+
+  /** Here, and not at the end itself, so that a script which reads a file and stops gets no such line. */
+  #logEndedGenerators({ pipelines }: PipelinesStatus): void {
+    const ended = pipelines.filter(({ generator }) => generator === 'ended').map(({ name }) => name);
+    for (const name of ended.filter((one) => !this.#endedGenerators.includes(one)))
+      this.#context.log('info', `${name}: its generator has ended, and gives no more events`);
+    this.#endedGenerators = ended;
   }
 
   async #askSlowFacts(): Promise<SlowFacts> {
@@ -166,9 +222,15 @@ export class HealthPart implements Part {
     };
   }
 
-  #quorum(): Pick<HealthFacts, 'quorum'> {
-    const { replicas } = this.#uses.ensemble.servers.state;
-    const serving = replicas.filter(({ isAlive, role }) => isAlive && role.active).length;
-    return replicas.length === 0 ? {} : { quorum: { serving, total: replicas.length } };
+  /** @param silent  replicas that have not responded just now */
+  #quorum(silent: readonly number[] = []): Pick<HealthFacts, 'quorum'> {
+    const { here } = this.#uses.ensemble;
+    if (here === null) return {};
+    const { replicas } = here.state;
+    const hanging = [...new Set([...here.supervisor.hanging, ...silent])];
+    const serving = replicas.filter(({ id, isAlive, role }) => isAlive && role.active && !hanging.includes(id));
+    const voters = here.config.servers.filter(({ role }) => role === 'participant');
+    const lacksMajority = voters.filter(({ id }) => !hanging.includes(id)).length < quorumSize(voters.length);
+    return { quorum: { serving: serving.length, total: replicas.length, hanging, lacksMajority } };
   }
 }

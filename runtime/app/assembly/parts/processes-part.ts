@@ -5,6 +5,7 @@ import type { ProcessStatus } from '../../services/health/process-reports.ts';
 import type { AllProcesses } from '../../services/processes/all-processes.ts';
 import type { Respond } from '../../services/processes/process-calls.ts';
 import type { Processes } from '../../services/processes/processes.ts';
+import type { CrashesPart } from './crashes-part.ts';
 import type { EnsemblePart } from './ensemble-part.ts';
 import type { Part, PartContext, PartStart } from './part.ts';
 import type { PortsPart } from './ports-part.ts';
@@ -14,6 +15,7 @@ import type { TopicsPart } from './topics-part.ts';
 interface Uses {
   readonly ensemble: EnsemblePart;
   readonly role: RolePart;
+  readonly crashes: CrashesPart;
   readonly topics: TopicsPart;
   readonly ports: PortsPart;
 }
@@ -33,7 +35,7 @@ export class ProcessesPart implements Part {
   }
 
   async start({ options, host }: PartStart): Promise<void> {
-    const { ensemble, role, topics, ports } = this.#uses;
+    const { ensemble, role, crashes, topics, ports } = this.#uses;
     const { log, signal } = this.#context;
     if (ensemble.here !== null) return;
     await this.#openWorkers();
@@ -44,7 +46,11 @@ export class ProcessesPart implements Part {
       calls: () => membership.calls,
       znodes: ensemble.znodes,
       log,
-      stuckGroups: () => topics.stuckGroups(),
+      signs: async () => ({
+        stuckGroups: await topics.stuckGroups(),
+        groupSigns: topics.groupSigns(),
+        crashes: crashes.history?.crashes,
+      }),
       topicsBeside: async (pipelines, znodes) =>
         (await import('../../services/catalog/absent-pipelines.ts')).topicsBeside(pipelines, znodes),
     });

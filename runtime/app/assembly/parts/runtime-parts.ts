@@ -12,6 +12,7 @@ import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { LazyCoordinator } from '../../calls/coordination/coordinated-operations.ts';
 import type { ContinuousBackup } from '../../data/continuous-backup/continuous-backup.ts';
+import { CrashesPart } from './crashes-part.ts';
 import { EnsemblePart, type OpenEnsemble } from './ensemble-part.ts';
 import { EventLogPart } from './event-log-part.ts';
 import { HealthPart } from './health-part.ts';
@@ -46,6 +47,7 @@ export class RuntimeParts {
   readonly context: PartContext;
   readonly ensemble: EnsemblePart;
   readonly role: RolePart;
+  readonly crashes: CrashesPart;
   readonly eventLog: EventLogPart;
   readonly backup: ContinuousBackup | undefined;
   readonly topics: TopicsPart;
@@ -67,6 +69,7 @@ export class RuntimeParts {
     this.backup = backup;
     this.ensemble = new EnsemblePart(context, ensemble);
     this.role = new RolePart(context, this.ensemble, onClaim);
+    this.crashes = new CrashesPart(context, this);
     this.eventLog = new EventLogPart(context, this);
     this.topics = new TopicsPart(context, this);
     this.processes = new ProcessesPart(context, this);
@@ -78,6 +81,7 @@ export class RuntimeParts {
     this.#inOrder = [
       this.ensemble,
       this.role,
+      this.crashes,
       this.eventLog,
       ...(backup === undefined ? [] : [backupPart(backup, this.eventLog)]),
       this.topics,
@@ -97,6 +101,7 @@ export class RuntimeParts {
 
   /** Call it once. @returns false if work did not end in time, the backup lacks the last moment, or the data directory was deleted */
   async stop(mode: StopMode, sessions: Sessions): Promise<boolean> {
+    void this.crashes.stop();
     const isInTime = await this.#endWork(mode, sessions);
     for (const part of this.#inOrder.toReversed()) await part.stop?.();
     if (this.ensemble.here?.deleted?.aborted) return false;

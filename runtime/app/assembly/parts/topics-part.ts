@@ -6,9 +6,12 @@ import type { ConsumerOptions } from '../../../events/topics/consume/consumer-op
 import type { DeliverySource } from '../../../events/topics/consume/delivery-source.ts';
 import type { MemberSource } from '../../../events/topics/consume/member-source.ts';
 import { settlesWithin } from '../../../events/topics/consume/open-consumers.ts';
-import { type StuckGroup, StuckGroups } from '../../../events/topics/consume/stuck-groups.ts';
+import { type GroupSigns, type StuckGroup, StuckGroups } from '../../../events/topics/consume/stuck-groups.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
+import { HealthFiles } from '../../data/directory/health-files.ts';
+import { AbsentGroups, type GroupName, type GroupPlace } from '../../services/health/absent-groups.ts';
+import type { AbsentGroup } from '../../services/health/progress-findings.ts';
 import type { TopicPlaces } from '../../services/move/topic-places.ts';
 import { ExternalTopics, type OpenExternalTopic } from '../../services/observers/external-topics.ts';
 import { LogObservers } from '../../services/observers/log-observers.ts';
@@ -32,6 +35,9 @@ export class TopicsPart implements Part {
   readonly #logObservers = new LogObservers();
   #usedExternalTopics: ExternalTopics | undefined;
   #stuck: StuckGroups | null = null;
+  /** Null with an external ensemble, where a group's members may join in any process. */
+  #absent: AbsentGroups | null = null;
+  #measuring: Promise<unknown> | null = null;
   #places: TopicPlaces | null = null;
 
   constructor(context: PartContext, uses: Uses) {
@@ -42,6 +48,8 @@ export class TopicsPart implements Part {
   async start({ loaded }: PartStart): Promise<void> {
     const { ensemble, role, eventLog } = this.#uses;
     const { log, signal } = this.#context;
+    if (eventLog.opener !== null)
+      this.#absent = new AbsentGroups(HealthFiles.of(loaded.config.ensemble, log), monotonicMs);
     const { TopicPlaces } = await import('../../services/move/topic-places.ts');
     const origin = loaded.file ?? 'the configuration';
     this.#places = new TopicPlaces({ znodes: ensemble.znodes, eventLog: eventLog.opener, origin, log, signal });
@@ -101,7 +109,47 @@ export class TopicsPart implements Part {
     this.#places?.addConsumer(`consumer ${options.group} of topic ${topic}`, member);
     this.#stuck ??= new StuckGroups(monotonicMs);
     member.notes = this.#stuck.add(member, { topic, group: options.group });
+    member.onConsume = () => this.#absent?.addMember({ topic, group: options.group }, member.ended);
     return member;
+  }
+
+  busyGroups(): readonly string[] {
+    return this.#stuck?.busyGroups() ?? [];
+  }
+
+  groupSigns(): readonly GroupSigns[] {
+    return this.#stuck?.signs() ?? [];
+  }
+
+  /** See `AbsentGroups.measure`. If the ensemble or a broker does not respond, the last lags stand in. */
+  async absentGroups(which: 'new' | 'all'): Promise<readonly AbsentGroup[]> {
+    const absent = this.#absent;
+    // Until the pipelines run, we don't know where the topics are.
+    if (absent?.hasDue(which) && this.#context.pipelines() !== null && !this.#context.signal.aborted) {
+      this.#measuring ??= absent.measure(which, (name) => this.#placeOf(name)).finally(() => (this.#measuring = null));
+      await settlesWithin(this.#measuring, OFFSETS_WITHIN_MS);
+    }
+    return absent?.list() ?? [];
+  }
+
+  async #placeOf({ group, topic }: GroupName): Promise<GroupPlace | null> {
+    const external = this.#external(topic);
+    if (external !== null) return await this.#placeAtBroker({ group, topic }, external);
+    const log = await this.#uses.eventLog.open();
+    if (!this.isInEventLog(topic) || log.movedTo(topic) !== null || !(await log.hasTopic(topic))) return null;
+    const summary = (await log.groups(topic)).find((one) => one.group === group);
+    if (summary === undefined) return null;
+    const offset = summary.partitions.reduce((sum, one) => sum + one.offset, 0);
+    return { offset, lag: summary.lag, isRead: summary.members > 0 };
+  }
+
+  /** @throws Error while the broker does not respond */
+  async #placeAtBroker(name: GroupName, { topic }: OpenExternalTopic): Promise<GroupPlace | null> {
+    const { sumsOfGroup } = await import('../../../events/topics/groups/broker-places.ts');
+    const end = await topic.end();
+    if (end === null) throw new Error('the broker does not respond');
+    const sums = await sumsOfGroup(this.#uses.ensemble.znodes, name, end);
+    return sums && { ...sums, isRead: this.#stuck?.hasMembers(name) === true };
   }
 
   async stuckGroups(): Promise<readonly StuckGroup[]> {

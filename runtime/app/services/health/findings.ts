@@ -5,21 +5,36 @@
 
 import { partText } from '../../../../core/events/disk/disk-text.ts';
 import type { Mismatch } from '../../../../core/events/plan/mismatches.ts';
-import { countText, type Finding, finding, spanText, worstFirst } from '../../../../core/kit/findings/finding.ts';
+import {
+  countText,
+  type Finding,
+  finding,
+  type JudgedFinding,
+  shownFinding,
+  spanText,
+  worstFirst,
+} from '../../../../core/kit/findings/finding.ts';
 import type { BackupStatus, DamagedPartition, DiskStatus } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import { lossAdvice } from '../../../events/shared/loss-advice.ts';
 import { describeInvalid } from '../../../events/shared/znode-values.ts';
-import { describeStuck } from '../../../events/topics/consume/stuck-groups.ts';
 import type { ThreadDeath } from '../../../kit/plugin-phases.ts';
 import { RECENT_FAILURES } from '../../../pipelines/base/pipeline-status.ts';
 import { describeConnection } from '../ensemble/connection.ts';
-import { findingsOfPipeline } from './pipeline-findings.ts';
-import type { ProcessReport } from './process-reports.ts';
+import { judgePipeline } from './pipeline-findings.ts';
+import { CRASH_LOOP, type Crash, type ProcessReport } from './process-reports.ts';
+import { type GroupFacts, ofGroups } from './progress-findings.ts';
 import type { RuntimeStatus } from './runtime-status.ts';
 
-export interface HealthFacts extends Omit<RuntimeStatus, 'replicas' | 'findings'> {
+export interface HealthFacts extends Omit<RuntimeStatus, 'replicas' | 'findings'>, GroupFacts {
   /** Absent unless the replicas run in this process. */
-  readonly quorum?: { readonly serving: number; readonly total: number };
+  readonly quorum?: {
+    readonly serving: number;
+    readonly total: number;
+    /** The ids of those that hang. The others go on reporting that they serve, for up to a minute. */
+    readonly hanging?: readonly number[];
+    readonly lacksMajority?: boolean;
+  };
+  readonly crashes?: readonly Crash[] | undefined;
   /** With an external ensemble: pipelines have run there, and no process runs any now. */
   readonly lacksWorker?: boolean;
   /** Without `processes`: why this process does not have the latest configuration. */
@@ -30,7 +45,12 @@ export interface HealthFacts extends Omit<RuntimeStatus, 'replicas' | 'findings'
 
 /** The worst first. Empty: all is well. */
 export function findingsOf(facts: HealthFacts): readonly Finding[] {
-  const { damaged = [], leftBehind = [], invalidZnodes = [], stuckGroups = [] } = facts;
+  return judge(facts).map(shownFinding);
+}
+
+/** The same findings, with what the alerts need. */
+export function judge(facts: HealthFacts): readonly JudgedFinding[] {
+  const { damaged = [], leftBehind = [], invalidZnodes = [] } = facts;
   return worstFirst([
     ...ofEnsemble(facts),
     ...ofProcesses(facts),
@@ -39,29 +59,29 @@ export function findingsOf(facts: HealthFacts): readonly Finding[] {
     ...damaged.flatMap((partition) => [...ofDamage(partition, facts)]),
     ...leftBehind.map(ofMismatch),
     ...invalidZnodes.map((znode) => finding('invalid-znode', describeInvalid(znode))),
-    ...stuckGroups.map((one) =>
-      finding(one.error === undefined ? 'consumer-held-up' : 'consumer-failing', describeStuck(one)),
-    ),
+    ...ofGroups(facts),
   ]);
 }
 
 function* ofEnsemble({ connection, quorum }: HealthFacts): Iterable<Finding> {
   if (connection?.server === null) yield finding('not-connected', `the process ${describeConnection(connection)}`);
   if (quorum === undefined) return;
-  const { serving, total } = quorum;
-  if (serving === 0) yield finding('no-quorum', 'no replica is serving, so nothing can be committed');
-  else if (serving < total) yield finding('replica-down', `${serving} of ${total} replicas are serving`);
+  const { serving, total, hanging = [], lacksMajority } = quorum;
+  const cause = hanging.map((id) => `; replica ${id} hangs`).join('');
+  if (serving === 0 || lacksMajority)
+    yield finding('no-quorum', `no replica is serving, so nothing can be committed${cause}`);
+  else if (serving < total) yield finding('replica-down', `${serving} of ${total} replicas are serving${cause}`);
 }
 
 /** Each process is judged by its own partitions, as its metrics are. */
-function* ofProcesses(facts: HealthFacts): Iterable<Finding> {
-  const { processes = [], pipelines, plugins, awaitsWorker, lacksWorker, configProblem, threadDeath } = facts;
+function* ofProcesses(facts: HealthFacts): Iterable<JudgedFinding> {
+  const { processes = [], pipelines, plugins, awaitsWorker, lacksWorker, configProblem, threadDeath, crashes } = facts;
   if (configProblem) yield finding('old-configuration', configProblem);
   if (awaitsWorker || lacksWorker)
     yield finding('no-worker', 'no process runs the pipelines, so new work is stored until a worker joins');
   const isAlone = processes.length <= 1;
   if (isAlone)
-    yield* ofReport({ ...pipelines, plugins, threadDeath: processes[0]?.report?.threadDeath ?? threadDeath });
+    yield* ofReport({ ...pipelines, plugins, threadDeath: processes[0]?.report?.threadDeath ?? threadDeath, crashes });
   for (const { name, report } of processes) {
     if (report === null) yield finding('process-silent', `process ${name} does not respond`);
     else if (report.config.problem !== null) yield finding('old-configuration', `${name}: ${report.config.problem}`);
@@ -75,10 +95,10 @@ function* ofReport({
   topics,
   plugins = [],
   threadDeath,
-}: Pick<ProcessReport, 'pipelines' | 'topics' | 'plugins' | 'threadDeath'>): Iterable<Finding> {
-  if (threadDeath !== undefined && threadDeath.agoMs < RECENT_FAILURES.ms)
-    yield finding('thread-died', `the app's thread died ${spanText(threadDeath.agoMs)} ago: ${threadDeath.cause}`);
-  yield* pipelines.flatMap(findingsOfPipeline);
+  crashes = [],
+}: Pick<ProcessReport, 'pipelines' | 'topics' | 'plugins' | 'threadDeath' | 'crashes'>): Iterable<JudgedFinding> {
+  yield* ofCrashes(crashes, threadDeath);
+  yield* pipelines.flatMap(judgePipeline);
   for (const { name, registryProblem, writeProblem } of topics) {
     if (writeProblem !== undefined)
       yield finding('topic-unwritable', `topic ${name} cannot be written: ${writeProblem}`);
@@ -87,6 +107,24 @@ function* ofReport({
   }
   for (const { plugin, state, detail = state } of plugins)
     if (state === 'failing' || state === 'degraded') yield finding(`plugin-${state}`, `${plugin}: ${detail}`);
+}
+
+function* ofCrashes(crashes: readonly Crash[], threadDeath: ThreadDeath | undefined): Iterable<JudgedFinding> {
+  const death = threadDeath !== undefined && threadDeath.agoMs < RECENT_FAILURES.ms ? threadDeath : null;
+  // A new thread has taken over. If that goes on, it is a crash loop.
+  if (death !== null)
+    yield {
+      ...finding('thread-died', `the app's thread died ${spanText(death.agoMs)} ago: ${death.cause}`),
+      isQuiet: true,
+    };
+  const recent = crashes.filter(({ agoMs }) => agoMs < CRASH_LOOP.ms);
+  if (recent.length < CRASH_LOOP.starts) return;
+  const starts = `has started after a crash ${recent.length} times in the last ${spanText(CRASH_LOOP.ms)}`;
+  const running = recent.at(-1)?.running.join(', ') || 'no call';
+  yield finding(
+    'crash-loop',
+    `${death === null ? 'the worker' : "the app's thread"} ${starts}. Running before the last crash: ${running}`,
+  );
 }
 
 function* ofDisk(disk: DiskStatus | undefined): Iterable<Finding> {

@@ -1,10 +1,20 @@
 /** The part of the verdict (findings.ts) that judges one pipeline in one process. If you change a limit, also change its text in kinds.ts. */
 
+import { hangLimitMs, isStalled } from '../../../../core/events/progress/call-ends.ts';
 import type { FailureStreak } from '../../../../core/events/scheduling/failure-streaks.ts';
 import { NO_WORK } from '../../../../core/events/scheduling/work.ts';
-import { countText, type Finding, finding, spanText, worstFirst } from '../../../../core/kit/findings/finding.ts';
-import type { FindingCode } from '../../../../core/kit/findings/kinds.ts';
+import {
+  countText,
+  type Finding,
+  finding,
+  type JudgedFinding,
+  shownFinding,
+  spanText,
+  worstFirst,
+} from '../../../../core/kit/findings/finding.ts';
+import { ADVICE, FINDING_KINDS, type FindingCode } from '../../../../core/kit/findings/kinds.ts';
 import { generatorStall, type PipelineStatus, RECENT_FAILURES } from '../../../pipelines/base/pipeline-status.ts';
+import { areFailuresIsolated, isMostlyFailing, stallText } from './progress-findings.ts';
 
 const MINUTE_MS = 60_000;
 /** Some failures among successes are ordinary. */
@@ -17,24 +27,46 @@ const BACKLOG = { ageMs: MINUTE_MS, totalMs: 15 * MINUTE_MS };
 const OVERDUE_MS = 5 * MINUTE_MS;
 const TIMERS_LATE_MS = 30_000;
 
-type Problems = Iterable<readonly [code: FindingCode, detail: string]>;
+interface Particulars {
+  /** Replaces the advice of the finding's kind. */
+  readonly advice?: string | undefined;
+  readonly isQuiet?: boolean;
+}
+
+type Problems = Iterable<readonly [code: FindingCode, detail: string, particulars?: Particulars]>;
 
 /** The worst first. */
 export function findingsOfPipeline(reported: PipelineStatus): readonly Finding[] {
+  return judgePipeline(reported).map(shownFinding);
+}
+
+export function judgePipeline(reported: PipelineStatus): readonly JudgedFinding[] {
   // A process of an early release reports no `work`.
   const flow = { ...reported, work: reported.work ?? NO_WORK };
-  const ofProgress = isPaused(flow) ? [ofPause] : [ofAttempts, ofSchedules, ofBacklog];
-  const problems = [ofStall, ofGenerator, ofStreams, ofLimits, ofFailedEvents, ofKeys, ...ofProgress].flatMap(
-    (rule) => [...rule(flow)],
+  const ofProgress = isPaused(flow) ? [ofPause] : [ofCalls, ofAttempts, ofOutcomes, ofSchedules, ofBacklog];
+  const problems = [
+    ofStall,
+    ofGenerator,
+    ofQuietSource,
+    ofStreams,
+    ofLimits,
+    ofFailedEvents,
+    ofKeys,
+    ...ofProgress,
+  ].flatMap((rule) => [...rule(flow)]);
+  return worstFirst(
+    problems.map(([code, detail, { advice, isQuiet = false } = {}]) => ({
+      ...finding(code, detail, flow.name, advice),
+      isQuiet,
+    })),
   );
-  return worstFirst(problems.map(([code, detail]) => finding(code, detail, flow.name)));
 }
 
 function isPaused({ state, tasks }: PipelineStatus): boolean {
   return state === 'paused' || state === 'drained' || tasks?.isPaused === true;
 }
 
-/** Busy slots are no finding, because each call ends at its timeout. */
+/** Busy slots alone are no finding. `ofCalls` finds out whether their calls hang. */
 function* ofStall({ stall }: PipelineStatus): Problems {
   if (stall && stall.cause !== 'slots-busy') yield [stall.cause, stall.detail];
 }
@@ -45,6 +77,40 @@ function* ofGenerator({ generator, generatorProblem, stall }: PipelineStatus): P
   // A pipeline has only one stall, and that of its handler comes first.
   const { detail } = generatorStall(generatorProblem);
   if (generator === 'failed' && stall?.detail !== detail) yield ['source-failed', detail];
+}
+
+function* ofQuietSource({ generator, signs: { source } = {} }: PipelineStatus): Problems {
+  if (source === undefined) return;
+  if (generator === 'ended') yield ['generator-ended', 'its generator has ended, so no more events come'];
+  const isAlive = generator === 'running' || generator === 'degraded';
+  if (isAlive && source.quietMs >= source.limitMs)
+    yield ['generator-quiet', `its generator has given no event for ${spanText(source.quietMs)}`];
+}
+
+function* ofCalls(flow: PipelineStatus): Problems {
+  const stalled = stalledCalls(flow);
+  if (stalled !== undefined) yield ['stalled', `${waitText(flow)}, and ${stallText(stalled)}`];
+}
+
+function stalledCalls({ signs, work }: PipelineStatus) {
+  return signs?.calls?.find((progress) => isStalled(progress, work.waiting));
+}
+
+/** Unlike `ofAttempts`, this counts errors that are never retried, such as a `NonRetryableError` for a revoked token. */
+function* ofOutcomes(flow: PipelineStatus): Problems {
+  const { signs = {}, work, problemKeys = 0, skipped } = flow;
+  const { failures, runNoun = 'event', failedRuns, letterError } = signs;
+  const isRepaired = failedRuns === undefined && work.failed <= problemKeys && skipped === 0;
+  if (failures === undefined || isRepaired || !isMostlyFailing(signs)) return;
+  if ([...ofAttempts(flow)].some(([code]) => code === 'attempts-failing')) return;
+  const { done, failed } = failures.latest;
+  const detail = `${failed} of the last ${countText(done + failed, runNoun)} have failed${lastError(failedRuns?.error ?? letterError)}`;
+  yield ['work-failing', detail, { advice: `${FINDING_KINDS['work-failing'].advice} ${repairOf(flow)}` }];
+}
+
+function repairOf({ signs, work, problemKeys = 0 }: PipelineStatus): string {
+  if (signs?.failedRuns !== undefined) return signs.isVersioned ? ADVICE.failedVersionedRuns : ADVICE.failedRuns;
+  return work.failed > problemKeys ? ADVICE.deadLetters : ADVICE.skipped;
 }
 
 function* ofStreams({ signs = {} }: PipelineStatus): Problems {
@@ -86,10 +152,15 @@ function* ofFailedEvents({
     yield ['parked', `failed events block ${countText(parkedKeys, 'key')}, with ${countText(parked, 'event')} waiting`];
   const letters = work.failed - problemKeys;
   if (letters > 0)
-    yield ['dead-letters', `${have(letters, 'event')} failed permanently${lastError(signs?.letterError)}`];
+    yield [
+      'dead-letters',
+      `${have(letters, 'event')} failed permanently${lastError(signs?.letterError)}`,
+      { isQuiet: areFailuresIsolated(signs ?? {}) },
+    ];
 }
 
-function* ofKeys({ problemKeys = 0, heldKeys = 0, heldCause, signs = {} }: PipelineStatus): Problems {
+function* ofKeys(flow: PipelineStatus): Problems {
+  const { problemKeys = 0, heldKeys = 0, heldCause, signs = {} } = flow;
   const { runNoun, failedRuns } = signs;
   if (heldKeys > 0) {
     const cause = heldCause === undefined ? '' : ` (${heldKeys === 1 ? '' : 'for example, '}${heldCause})`;
@@ -102,7 +173,11 @@ function* ofKeys({ problemKeys = 0, heldKeys = 0, heldCause, signs = {} }: Pipel
   else if (failedRuns !== undefined) {
     const count = Math.min(failedRuns.count, keys);
     const runs = `${count === RECENT_FAILURES.countMax ? 'at least ' : ''}${have(count, runNoun)}`;
-    yield ['runs-failed', `${runs} failed in the last ${spanText(RECENT_FAILURES.ms)}${lastError(failedRuns.error)}`];
+    yield [
+      'runs-failed',
+      `${runs} failed in the last ${spanText(RECENT_FAILURES.ms)}${lastError(failedRuns.error)}`,
+      { advice: repairOf(flow), isQuiet: areFailuresIsolated(signs) },
+    ];
   }
 }
 
@@ -123,8 +198,10 @@ function* ofAttempts({ signs, work, tasks, stall }: PipelineStatus): Problems {
     .map((streak) => ({ ...streak, awaitsRetry: streak.awaitsRetry && hasWork }));
   const outage = streaks.find(isOutage);
   const retried = streaks.find((one) => one.awaitsRetry && (one.attempts > 1 || one.lastAgoMs < SINGLE_FAILURE_MS));
+  // One job with bad data may be retried for hours after the others have succeeded.
+  const isQuiet = !retried?.isWidespread && work.waiting === 0 && (signs?.successes ?? 0) > 0;
   if (outage !== undefined) yield ['attempts-failing', streakText(outage)];
-  else if (retried !== undefined) yield ['retrying', streakText(retried)];
+  else if (retried !== undefined) yield ['retrying', streakText(retried), { isQuiet }];
   else if (tasks?.lastRetry?.isUnavailable && tasks.waiting > 0) yield ['retrying', tasks.lastRetry.detail];
 }
 
@@ -149,9 +226,12 @@ function* ofSchedules({ signs = {} }: PipelineStatus): Problems {
 function* ofBacklog(flow: PipelineStatus): Problems {
   const { work, tasks, handlerMs, slots, stall, parked, lateTimers, signs } = flow;
   const hasRuns = signs?.runNoun !== undefined;
+  // More slots would only let more calls hang.
+  const advice = signs?.calls?.some((one) => one.quietMs >= hangLimitMs(one)) ? ADVICE.longCalls : undefined;
+  if (stalledCalls(flow) !== undefined) return;
   // A queue's timers mostly remove ended jobs. Those that end a delay count as waiting work.
   if (lateTimers && lateTimers.lateMs >= TIMERS_LATE_MS && (!hasRuns || lateTimers.cause === 'unreadable'))
-    yield ['timers-late', lateTimers.detail];
+    yield ['timers-late', lateTimers.detail, { advice }];
   // Another finding has the cause.
   if (parked > 0 || (stall && stall.cause !== 'slots-busy')) return;
   const callMs = Math.max(tasks?.callMs ?? 0, hasRuns ? 0 : (handlerMs ?? 0));
@@ -161,9 +241,12 @@ function* ofBacklog(flow: PipelineStatus): Problems {
   const needsMs = (work.waiting * callMs) / Math.max(1, work.running || slots);
   if (ageMs + needsMs < BACKLOG.totalMs) return;
   // Work that waits for a rate takes far longer than its calls.
+  const rest = needsMs < MINUTE_MS ? '' : `, and the backlog needs about ${spanText(needsMs)} more`;
+  const isGrowing = signs?.isBacklogGrowing === true;
   yield [
     'backlog',
-    waitText(flow) + (needsMs < MINUTE_MS ? '' : `, and the backlog needs about ${spanText(needsMs)} more`),
+    `${waitText(flow)}${rest}${isGrowing ? '. It keeps growing' : ''}`,
+    { advice, isQuiet: !isGrowing },
   ];
 }
 

@@ -75,7 +75,7 @@ export function hasEnded({ pid, pidSpace: space }: Pick<ProcessFacts, 'pid' | 'p
 
 let knownSpace: string | null = null;
 
-function pidSpace(): string {
+export function pidSpace(): string {
   knownSpace ??= readPidSpace();
   return knownSpace;
 }

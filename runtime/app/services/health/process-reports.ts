@@ -1,12 +1,28 @@
 /** What a process tells the others about its status. */
 
 import type { PluginHealth } from '../../../../core/hooks/plugin-hooks.ts';
-import type { StuckGroup } from '../../../events/topics/consume/stuck-groups.ts';
+import type { GroupSigns, StuckGroup } from '../../../events/topics/consume/stuck-groups.ts';
 import { phases, type ThreadDeath } from '../../../kit/plugin-phases.ts';
 import type { PipelinesStatus } from '../../../pipelines/base/pipeline-status.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { ConfigCondition, LiveConfig } from '../../config/live/live-config.ts';
 import type { ProcessFacts } from './process-facts.ts';
+
+export const CRASH_LOOP = { starts: 3, ms: 15 * 60_000 };
+
+/** A start after a crash. */
+export interface Crash {
+  readonly agoMs: number;
+  /** The pipelines and consumers whose calls were running, or had just begun. Unknown for the first crash. */
+  readonly running: readonly string[];
+}
+
+/** What the runtime's other parts add to the report of its pipelines. */
+export interface ProcessSigns {
+  readonly stuckGroups: readonly StuckGroup[];
+  readonly groupSigns: readonly GroupSigns[];
+  readonly crashes: readonly Crash[] | undefined;
+}
 
 export interface ProcessReport extends PipelinesStatus {
   /** The lag of each pipeline, or null if its propagator cannot tell. */
@@ -15,6 +31,10 @@ export interface ProcessReport extends PipelinesStatus {
   readonly plugins: readonly PluginHealth[];
   /** @internal */
   readonly stuckGroups?: readonly StuckGroup[];
+  /** @internal */
+  readonly groupSigns?: readonly GroupSigns[];
+  /** @internal */
+  readonly crashes?: readonly Crash[] | undefined;
   /** @internal */
   readonly threadDeath?: ThreadDeath | undefined;
 }

@@ -12,7 +12,6 @@ import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { currentProcess } from '../../../compat/app/status.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
-import type { StuckGroup } from '../../../events/topics/consume/stuck-groups.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
@@ -29,6 +28,7 @@ import { FlowSampler } from '../health/flow-sampler.ts';
 import { ownCards } from '../health/pipeline-cards.ts';
 import type { PipelinesHost } from '../health/pipelines-host.ts';
 import type { ProcessFacts } from '../health/process-facts.ts';
+import type { ProcessSigns } from '../health/process-reports.ts';
 import { type ProcessReport, type ProcessStatus, reportOf, reportOfOne } from '../health/process-reports.ts';
 import { type ProcessCalls, problemsIn, type Reply, valuesIn } from './process-calls.ts';
 import { SharedErase } from './shared-erase.ts';
@@ -86,7 +86,7 @@ interface AllProcessesOptions {
   readonly calls: () => ProcessCalls;
   readonly znodes: ZnodesWithChildren;
   readonly log: Log;
-  readonly stuckGroups: () => Promise<readonly StuckGroup[]>;
+  readonly signs: () => Promise<ProcessSigns>;
   readonly topicsBeside: (pipelines: readonly string[], znodes: EventZnodes) => Promise<readonly string[]>;
 }
 
@@ -98,7 +98,7 @@ export class AllProcesses {
   readonly #erase: SharedErase;
   readonly #responses: ReadonlyMap<string, (params: never, signal: AbortSignal) => unknown>;
 
-  constructor(host: PipelinesHost, { calls, znodes, log, stuckGroups, topicsBeside }: AllProcessesOptions) {
+  constructor(host: PipelinesHost, { calls, znodes, log, signs, topicsBeside }: AllProcessesOptions) {
     const { signal } = this.#closing;
     const sampler = new FlowSampler(log);
     signal.addEventListener('abort', () => sampler.close(), { once: true });
@@ -113,7 +113,7 @@ export class AllProcesses {
     const report = async (only: string | null): Promise<ProcessReport> => {
       await this.measureWork(only ?? undefined);
       if (only !== null) return reportOfOne(host.pipelines, host.liveConfig, only);
-      return { ...(await reportOf(host.pipelines, host.liveConfig)), stuckGroups: await stuckGroups() };
+      return { ...(await reportOf(host.pipelines, host.liveConfig)), ...(await signs()) };
     };
     this.#responses = new Map(Object.entries({ ...responsesOf(host, sampler, report), ...this.#erase.responses }));
   }

@@ -9,7 +9,8 @@
 
 import { getHeapStatistics } from 'node:v8';
 import type { Summary } from '../../../../core/ensemble/server/summary.ts';
-import { bySubject } from '../../../../core/kit/findings/finding.ts';
+import { bySubject, finding, type JudgedFinding } from '../../../../core/kit/findings/finding.ts';
+import { incidentsOf } from '../../../../core/kit/findings/incidents.ts';
 import { maxFileDescriptors, openFileDescriptors } from '../machine-facts.ts';
 import { type ReplicaView, serverState } from '../replica-view.ts';
 import { readVersion } from '../server-version.ts';
@@ -111,6 +112,8 @@ function* ownFamilies(view: ReplicaView, runtime: LatestReport | null): Generato
   yield* threadFamilies(view);
   yield* processFamilies();
   if (runtime !== null) yield* runtimeFamilies(runtime);
+  // The replica that reports the findings may be one of those that hang.
+  else if (view.replica.role.state === 'looking') yield* findingFamilies([finding('no-quorum', 'it has no leader')]);
   if (runtime?.backup !== undefined) yield* backupFamilies(runtime.backup);
   if (runtime?.storeDisk !== undefined) yield* familiesOf(DISK, [runtime.storeDisk], () => ({}));
   if (runtime?.eventLog !== undefined) yield* eventLogFamilies(runtime.eventLog, runtime.brokerLags);
@@ -382,14 +385,7 @@ function* runtimeFamilies({
     'Age of the metrics that come from the main thread',
     ageMs / MS_PER_SECOND,
   );
-  yield gauge(
-    'threadkeeper_finding',
-    '1 while something is wrong. The command status has the details',
-    Array.from(bySubject(findings).values(), ({ code, level, pipeline = '' }) => ({
-      labels: { code, level, pipeline },
-      value: 1,
-    })),
-  );
+  yield* findingFamilies(findings);
   yield* familiesOf(REPLICAS, replicas, ({ id }) => ({ replica: String(id) }));
   yield* familiesOf(PIPELINES, pipelines, ({ name, topic }) => ({ pipeline: name, topic }));
   yield gauge(
@@ -412,6 +408,25 @@ function* runtimeFamilies({
   );
   yield* familiesOf(TOPICS, topics, ({ name }) => ({ topic: name }));
   if (attempts !== undefined) yield* attemptFamilies(attempts);
+}
+
+function* findingFamilies(findings: readonly JudgedFinding[]): Generator<Family, void, undefined> {
+  yield gauge(
+    'threadkeeper_finding',
+    '1 while something is wrong. The command status has the details',
+    Array.from(bySubject(findings).values(), ({ code, level, pipeline = '' }) => ({
+      labels: { code, level, pipeline },
+      value: 1,
+    })),
+  );
+  yield gauge(
+    'threadkeeper_incident',
+    'The worst finding of each subject that needs an alert. A worse one has a higher value',
+    incidentsOf(findings).map(({ code, level, subject, urgency }) => ({
+      labels: { code, level, subject },
+      value: urgency,
+    })),
+  );
 }
 
 function* attemptFamilies({ kinds, runs }: AttemptsReport): Generator<Family, void, undefined> {

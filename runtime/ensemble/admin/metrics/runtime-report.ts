@@ -3,7 +3,7 @@
  * `/readyz`.
  */
 
-import type { Finding } from '../../../../core/kit/findings/finding.ts';
+import type { JudgedFinding } from '../../../../core/kit/findings/finding.ts';
 import type { PeerId } from '../../../../core/kit/ids.ts';
 
 /**
@@ -77,7 +77,7 @@ export interface RuntimeReport {
   /** Absent without `ensemble.backup`. */
   readonly backup?: BackupStatus;
   readonly attempts?: AttemptsReport | undefined;
-  readonly findings?: readonly Finding[];
+  readonly findings?: readonly JudgedFinding[];
 }
 
 /** The newest report that a replica has. */

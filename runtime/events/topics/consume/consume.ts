@@ -16,6 +16,7 @@ import { throttleCauseOf } from '../../../../core/hooks/context-log.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { EventDataError, type TopicRef, topicName } from '../../../../core/hooks/topic-definition.ts';
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
+import { announceCall } from '../../../kit/call-starts.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
 import { isObservable, Observable } from '../../../kit/rxjs.ts';
@@ -324,6 +325,7 @@ class Calls {
     const call = new Attempt(this.#caller, deliveries);
     this.#running.add(call);
     this.#uncommitted += deliveries.length;
+    announceCall(`consumer ${this.#plan.options.group}`);
     call.run();
   }
 

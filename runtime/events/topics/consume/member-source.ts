@@ -34,6 +34,8 @@ export class MemberSource implements DeliverySource {
   end = (): void => {};
   /** Null in a test topology, which has no status of groups. */
   notes: MemberNotes | null = null;
+  /** Called when its reader turns out to be a `consume`. */
+  onConsume = (): void => {};
   readonly #parts: MemberParts;
   /** By partition, the function that lets it go. An entry stays until the member has lost the partition. */
   readonly #handovers = new Map<number, () => void>();
@@ -96,6 +98,7 @@ export class MemberSource implements DeliverySource {
 
   handOverWithin(ms: number): void {
     this.#handoverMs = ms;
+    this.onConsume();
     this.#parts.onLeaving((partition) => {
       let timer: NodeJS.Timeout | undefined;
       return new Promise<void>((resolve) => {

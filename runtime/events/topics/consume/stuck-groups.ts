@@ -4,6 +4,8 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import { CallEnds, type CallProgress } from '../../../../core/events/progress/call-ends.ts';
+import { GroupPace } from '../../../../core/events/progress/group-pace.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import type { GroupSummary } from '../admin/summaries.ts';
 import { ERROR_CHARS_MAX, STALL_MS } from './consumer-options.ts';
@@ -27,13 +29,23 @@ export interface StuckGroup {
   readonly error?: string;
 }
 
+/** What the findings need to know of a group with members. Other processes read it, so only add members. */
+export interface GroupSigns extends Pick<StuckGroup, 'group' | 'topic'> {
+  /** Its lag, without the events of its oldest call. */
+  readonly waiting: number;
+  /** Present while a call is slow. */
+  readonly calls?: CallProgress | undefined;
+  /** Present while its lag keeps growing: for how long events have waited. */
+  readonly behindMs?: number | undefined;
+}
+
 /** What one member reports. */
 export interface MemberNotes {
   heldUp(delivery: Delivery, holdUp: HoldUp): void;
   settled(deliveries: readonly Delivery[]): void;
 }
 
-type StuckMember = Pick<DeliverySource, 'isOut' | 'ended'>;
+type StuckMember = Pick<DeliverySource, 'isOut' | 'ended' | 'lag'>;
 
 interface Note extends Omit<HoldUp, 'forMs'> {
   readonly member: StuckMember;
@@ -49,6 +61,8 @@ interface Group {
   readonly members: Map<StuckMember, number>;
   /** The latest note of each partition. */
   readonly notes: Map<number, Note>;
+  readonly ends: CallEnds;
+  readonly pace: GroupPace;
 }
 
 export class StuckGroups {
@@ -60,7 +74,13 @@ export class StuckGroups {
   }
 
   add(member: StuckMember, names: Pick<Group, 'topic' | 'group'>): MemberNotes {
-    const group: Group = this.#groups.get(idOf(names)) ?? { ...names, members: new Map(), notes: new Map() };
+    const group: Group = this.#groups.get(idOf(names)) ?? {
+      ...names,
+      members: new Map(),
+      notes: new Map(),
+      ends: new CallEnds(),
+      pace: new GroupPace(),
+    };
     const { members, notes } = group;
     this.#groups.set(idOf(group), group);
     members.set(member, this.#nowMs());
@@ -75,13 +95,54 @@ export class StuckGroups {
         const last = notes.get(delivery.partition);
         const notedMs = this.#nowMs();
         const sinceMs = last?.delivery.offset === delivery.offset ? last.sinceMs : notedMs - forMs;
+        // A member reports its next slow call as soon as one has ended, which may be before it settles that one.
+        if (last?.member === member && last.delivery.offset !== delivery.offset && member.isOut(last.delivery))
+          this.#onEnded(last, group);
         notes.set(delivery.partition, { ...cause, member, delivery, sinceMs, notedMs });
       },
-      settled: (deliveries) => {
-        for (const { partition, offset } of deliveries)
-          if (notes.get(partition)?.delivery.offset === offset) notes.delete(partition);
-      },
+      settled: (deliveries) => this.#onSettled(deliveries, group),
     };
+  }
+
+  #onSettled(deliveries: readonly Delivery[], group: Group): void {
+    if (deliveries.length === 0) return;
+    group.pace.onSettled(deliveries.length);
+    // Members report only slow calls. The others are too short to matter.
+    group.ends.onEnded(0, this.#nowMs());
+    for (const { partition, offset } of deliveries) {
+      const note = group.notes.get(partition);
+      if (note?.delivery.offset !== offset) continue;
+      group.notes.delete(partition);
+      this.#onEnded(note, group);
+    }
+  }
+
+  #onEnded({ error, sinceMs }: Note, { ends }: Group): void {
+    const nowMs = this.#nowMs();
+    if (error === undefined) ends.onEnded(nowMs - sinceMs, nowMs);
+  }
+
+  hasMembers(names: Pick<Group, 'topic' | 'group'>): boolean {
+    return (this.#groups.get(idOf(names))?.members.size ?? 0) > 0;
+  }
+
+  /** The names of the groups whose members have work. */
+  busyGroups(): readonly string[] {
+    return [...this.#groups.values()].filter(({ members }) => lagOf(members) > 0).map(({ group }) => group);
+  }
+
+  /** Each call is also a sample of the lags. */
+  signs(): readonly GroupSigns[] {
+    const nowMs = this.#nowMs();
+    const slowCalls = this.list().filter(({ error }) => error === undefined);
+    return [...this.#groups.values()].flatMap(({ group, topic, members, ends, pace }) => {
+      const lag = lagOf(members);
+      const behindMs = pace.behindMs(lag, nowMs) ?? undefined;
+      const slow = slowCalls.find((one) => one.group === group && one.topic === topic);
+      if (slow === undefined && behindMs === undefined) return [];
+      const calls = slow && ends.progressOf({ name: describeEvents(slow, slow.events), forMs: slow.forMs }, nowMs);
+      return { group, topic, waiting: lag - (slow?.events ?? 0), calls, behindMs };
+    });
   }
 
   /** Forgets the events that a group has passed without a member, as by a seek. @param summaries  all groups of the topic */
@@ -145,6 +206,11 @@ export function describeEvents(first: Pick<Delivery, 'partition' | 'offset' | 'k
   const key = first.key === null ? '' : ` (key ${JSON.stringify(first.key)})`;
   const more = count > 1 ? ` and ${count - 1} more` : '';
   return `the event at offset ${first.offset} of partition ${first.partition}${key}${more}`;
+}
+
+/** A member of the event log knows the lag of its whole group. */
+function lagOf(members: Group['members']): number {
+  return Math.max(0, ...Array.from(members.keys(), (member) => member.lag()));
 }
 
 function idOf({ topic, group }: Pick<Group, 'topic' | 'group'>): string {

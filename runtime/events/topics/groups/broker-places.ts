@@ -41,3 +41,18 @@ export async function laggingGroups(znodes: ZnodeReads, topic: string, end: Foll
         lagging.push(group);
   return lagging;
 }
+
+/** The sums over one group's partitions. Null if it has no offsets in this topic. */
+export async function sumsOfGroup(
+  znodes: ZnodeReads,
+  { group, topic }: { readonly group: string; readonly topic: string },
+  end: FollowPosition,
+): Promise<{ readonly offset: number; readonly lag: number } | null> {
+  for (const cluster of await znodes.children(BROKERS_PATH)) {
+    const places = (await placesInZnodes(znodes, { broker: `${cluster}/${end.topicId}`, topic })).get(group);
+    if (!places?.size) continue;
+    const offset = [...places.values()].reduce((sum, place) => sum + place.offset, 0);
+    return { offset, lag: Math.max(0, end.offsets.reduce((sum, one) => sum + one, 0) - offset) };
+  }
+  return null;
+}

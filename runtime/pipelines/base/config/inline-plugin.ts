@@ -14,6 +14,8 @@ export interface StepConfig {
   /** The plugin itself, if a program passed it instead of a name or path. `use` is then its name. */
   readonly inline?: Plugin;
   readonly options: unknown;
+  /** Only for a generator, and absent unless it is set. */
+  readonly quietMs?: number;
   /** The generator stands for the `schedules` of the handler's definition, and its `options` are their list. */
   readonly isOfHandler?: true;
   /** @internal What its plugin declares, once that is loaded. */

@@ -51,6 +51,12 @@ export const STEP_SETTINGS = {
   options: derived(json()),
 };
 
+export const GENERATOR_SETTINGS = {
+  ...STEP_SETTINGS,
+  /** It is a finding if the generator gives no event for this long, or ends. `null`: it may do both. */
+  quietMs: optional(number({ min: 1, whole: true })),
+};
+
 export const LIMIT_SETTINGS = {
   /** Maximum attempts running at once. `null`: no limit. */
   concurrent: optional(number({ min: 1, max: 1_000_000, whole: true })),
@@ -141,7 +147,7 @@ export const PIPELINE_SETTINGS = {
   /** The topic that the generator publishes to and the handler reads from. Pipelines can share a topic. */
   topic: plainName(),
   /** Produces events for the topic. */
-  generator: optional(step(STEP_SETTINGS)),
+  generator: optional(step(GENERATOR_SETTINGS)),
   /** Carries the events. Default: the one that `topics` or another pipeline sets for the topic, or else the top-level `propagator`. */
   propagator: derived(step(STEP_SETTINGS)),
   /** Operators that transform the topic's events, in this order. */

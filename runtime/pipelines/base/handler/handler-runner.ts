@@ -11,6 +11,7 @@ import type { HandlingLimits } from '../../../../core/events/scheduling/handling
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import type { WatchedCall } from './call-watch.ts';
+import type { EventProgress } from './event-progress.ts';
 import type { MainServices } from './main-calls.ts';
 import type { DoneOutcome, Outcome } from './outcome.ts';
 import type { SentTasks } from './sent-tasks.ts';
@@ -94,6 +95,7 @@ export interface RunnerLoad {
     readonly retrying: number;
     readonly outage: string | null;
     readonly streaks: FailureStreaks;
+    readonly progress: EventProgress;
   };
 }
 

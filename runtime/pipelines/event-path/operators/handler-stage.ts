@@ -97,8 +97,8 @@ export class HandlerStage {
   }
 
   get load(): RunnerLoad {
-    const { counts, outage, streaks } = this.#executor;
-    const inner = { retried: counts.retried, retrying: this.#scheduler.counts.retrying, outage, streaks };
+    const { counts, outage, streaks, progress } = this.#executor;
+    const inner = { retried: counts.retried, retrying: this.#scheduler.counts.retrying, outage, streaks, progress };
     return { ...this.#options.runner.load, inner };
   }
 

@@ -48,6 +48,8 @@ export class Source {
   #pause = new AbortController();
   #hasRefusedInPause = false;
   #generated = 0;
+  /** Since when it has waited for an event. Null while it stores some, because a full topic is no fault of the generator. */
+  #quietSinceMs: number | null;
   readonly #loop: EndlessLoop;
   readonly #ids: CountedIds;
   /** Dead letters that are not written yet. */
@@ -55,6 +57,7 @@ export class Source {
 
   constructor(options: SourceOptions) {
     this.#options = options;
+    this.#quietSinceMs = options.seams.clock.elapsedMs();
     this.#loop = new EndlessLoop(options.seams.clock);
     this.#ids = new CountedIds(`${options.run}-`);
   }
@@ -67,6 +70,12 @@ export class Source {
   /** Events published to the topic. */
   get generated(): number {
     return this.#generated;
+  }
+
+  /** For how long the generator has given no event, although it could have. */
+  get quietMs(): number {
+    if (this.#quietSinceMs === null || this.#pause.signal.aborted) return 0;
+    return Math.round(this.#options.seams.clock.elapsedMs() - this.#quietSinceMs);
   }
 
   /**
@@ -82,6 +91,7 @@ export class Source {
     this.#gate.open();
     if (this.#pause.signal.aborted) {
       this.#pause = new AbortController();
+      if (this.#quietSinceMs !== null) this.#quietSinceMs = this.#options.seams.clock.elapsedMs();
       this.progress.begin(instantOf(this.#options.seams.clock));
     }
     this.#hasRefusedInPause = false;
@@ -101,7 +111,16 @@ export class Source {
    * Resolves once the events are in the topic, or refused to their sender.
    * @param pump  takes the checked events instead. Those whose sender waits bypass it, because it might drop them.
    */
-  async store({ values, checkpoint, refused }: Yielded, pump: Pump<CloudEvent> | null = null): Promise<void> {
+  async store(yielded: Yielded, pump: Pump<CloudEvent> | null = null): Promise<void> {
+    if (yielded.values.length > 0) this.#quietSinceMs = null;
+    try {
+      await this.#store(yielded, pump);
+    } finally {
+      this.#quietSinceMs ??= this.#options.seams.clock.elapsedMs();
+    }
+  }
+
+  async #store({ values, checkpoint, refused }: Yielded, pump: Pump<CloudEvent> | null): Promise<void> {
     if (refused !== null && this.#pause.signal.aborted) this.#refuseInPause(refused);
     else {
       await this.#gate.pass(this.#options.closing);

@@ -19,6 +19,12 @@ import {
 import { labelOfTask } from '../../../../core/events/entries/run-kind.ts';
 import type { StateView } from '../../../../core/events/entries/state-view.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
+import {
+  CallEnds,
+  type CallProgress,
+  oldestCall,
+  type RunningCall,
+} from '../../../../core/events/progress/call-ends.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import { errorFrom } from '../../../../core/events/results/task-changes.ts';
 import type { CallEnd, CallWrite } from '../../../../core/events/scheduling/call-note.ts';
@@ -46,6 +52,7 @@ import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { TransientMap, TransientSet } from '../../../../core/kit/transient-map.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import { logRetry } from '../../../events/shared/retry-log.ts';
+import { announceCall } from '../../../kit/call-starts.ts';
 import type { CallNotes } from '../../base/handler/call-watch.ts';
 import type { SentTasks } from '../../base/handler/sent-tasks.ts';
 import type { SinkContext } from '../../base/handler/sink-context.ts';
@@ -131,6 +138,7 @@ export class TaskAttempts {
   /** Each function releases the disk space that a write has claimed. We call them at the close, since the last commits may never settle. */
   readonly #claims = new Set<() => void>();
   readonly #slotTime = new BusyTime();
+  readonly #ends = new CallEnds();
   #detachedCount = 0;
   #waitingWrites = 0;
   #lastCallId = 0;
@@ -202,6 +210,19 @@ export class TaskAttempts {
   /** When the task's current attempt began, in wall time. */
   startOf(ref: string): number | undefined {
     return this.#byRef.get(ref)?.startedMs ?? this.#options.awaited.startOf(ref);
+  }
+
+  /** Undefined while calls end, or none runs. @param timeout  that of the handler */
+  progress(timeout: RunningCall['timeout']): CallProgress | undefined {
+    const nowMs = this.#options.seams.clock.elapsedMs();
+    if (!this.#ends.mayBeStalled(nowMs)) return undefined;
+    const calls = Array.from(this.#byRef.values(), ({ task, startedElapsedMs, abortedBy }) => ({
+      name: abortedBy === 'revoked' ? 'a key that is erased or has moved' : this.#labelOf(task),
+      forMs: nowMs - startedElapsedMs,
+      timeout: task.timeoutMs === undefined ? timeout : { ms: task.timeoutMs, isDefault: false },
+    }));
+    const oldest = oldestCall(calls);
+    return oldest && this.#ends.progressOf(oldest, nowMs);
   }
 
   /** Starts as many tasks as may run. */
@@ -304,6 +325,7 @@ export class TaskAttempts {
     const record = this.#recordOf(task, isEager);
     const resumed = records.valueOf(task);
     const hasWritten = !isEager && records.streams.hasWritten(task);
+    announceCall(pipeline);
     attempt.isRunning = sent.start({ type: 'start task', callId, task, record, resumed, hasWritten }, () =>
       taskEvent(task, pipeline),
     );
@@ -446,7 +468,7 @@ export class TaskAttempts {
     this.suspects.onEnded(task);
     queue.onEnded(task);
     this.#slotTime.onEnd(seams.clock.elapsedMs());
-    if (attempt.isRunning) this.#countCall(seams.clock.elapsedMs() - attempt.startedElapsedMs);
+    if (attempt.isRunning) this.#countCall(attempt, end);
     this.#noteQueueCall(attempt, end);
     this.#options.gate.onTaskEnded(task, end.type === 'returned' ? end.result.length : null);
     if (end.type === 'failed') queue.onFailed(task, end.failure, seams.clock.elapsedMs());
@@ -507,7 +529,11 @@ export class TaskAttempts {
     this.streaks.onFailed(name, { id, failure, retryInMs }, clock.elapsedMs());
   }
 
-  #countCall(ms: number): void {
+  #countCall({ startedElapsedMs, abortedBy }: Attempt, end: AttemptEnd): void {
+    const nowMs = this.#options.seams.clock.elapsedMs();
+    const ms = nowMs - startedElapsedMs;
+    const isOwnEnd = end.type === 'returned' || (end.type === 'failed' && !end.failure.isTimeout);
+    this.#ends.onEnded(isOwnEnd && abortedBy === null ? ms : null, nowMs);
     const { calls = 0, callsMs = 0, callMs = 0 } = this.times ?? {};
     this.times = {
       calls: calls + 1,

@@ -24,6 +24,7 @@ import type { GeneratorWait } from '../../event-path/source/generator-wait.ts';
 import type { Source } from '../../event-path/source/source.ts';
 import type { GeneratorSupervisor } from '../../event-path/source/supervisor.ts';
 import type { Sink } from '../sink/sink.ts';
+import { ProgressSigns } from './progress-signs.ts';
 import type { SinkLimits } from './sink-limits.ts';
 
 /** A source, and how to end its generator. */
@@ -121,6 +122,7 @@ export class Pipeline {
   sourceFault: string | null = null;
   /** The abandoned generators that were still running at the last removal. */
   #abandoned: readonly GeneratorWait[] = [];
+  readonly progress = new ProgressSigns();
   readonly onResume = new Set<() => void>();
   readonly #log: PluginLog;
   readonly #clock: Clock;

@@ -1,5 +1,6 @@
 /** What a sink reports of itself: its counts, its stall, and the signs for the findings. */
 
+import type { CallProgress, RunningCall } from '../../../../core/events/progress/call-ends.ts';
 import { ERASED_MESSAGE, type FailureStreaks } from '../../../../core/events/scheduling/failure-streaks.ts';
 import { withGap } from '../../../../core/events/scheduling/fair/gap.ts';
 import { describeTenant, type TenantStatus } from '../../../../core/events/scheduling/fair/waiting-tenants.ts';
@@ -131,6 +132,7 @@ export class SinkReport {
   /** Forgets the last errors of all keys, because that of a batch or of an operator's output may quote any key's data. */
   eraseMessages(): void {
     this.#parts.executor.outage &&= ERASED_MESSAGE;
+    this.#eventProgress.forgetKeys();
     for (const streaks of this.#allStreaks()) streaks.eraseMessages();
   }
 
@@ -152,6 +154,30 @@ export class SinkReport {
       ...(runs && { runNoun: runs.noun }),
       ...(failedRuns && { failedRuns }),
     };
+  }
+
+  /** Describes its events and its tasks, if calls of them run and none has ended lately. @param timeout  that of the handler */
+  progress(timeout: RunningCall['timeout']): readonly CallProgress[] {
+    const { tasks, options } = this.#parts;
+    const ofEvents = this.#eventProgress.read(options.seams.clock.elapsedMs(), timeout, () => this.#oldestRunning());
+    return [ofEvents ?? [], tasks?.attempts.progress(timeout) ?? []].flat();
+  }
+
+  /** After operators, the handler has an executor of its own. */
+  get #eventProgress() {
+    const { executor, options } = this.#parts;
+    return (options.runner.load.inner ?? executor).progress;
+  }
+
+  #oldestRunning() {
+    const { runner, seams } = this.#parts.options;
+    const { scheduler } = this.#parts.intake;
+    // A batch of operators is no call. It stays open while the handler after them retries.
+    if (scheduler.counts.running === 0 || runner.order === 'partition') return undefined;
+    const nowMs = seams.clock.elapsedMs();
+    // With this instant, the list has elapsed times.
+    const [oldest] = scheduler.unfinished.list({ kind: 'running', limit: 1 }, { wallMs: nowMs, elapsedMs: nowMs });
+    return oldest && { ...oldest, forMs: nowMs - oldest.atMs };
   }
 
   /** Describes the timers that are due and have not fired. Returns null if there are none. */

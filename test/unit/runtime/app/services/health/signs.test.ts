@@ -29,14 +29,14 @@ async function foundAfter(minutes: number): Promise<string> {
   return findings.map(({ code, detail }) => `${code}: ${detail}`).join('\n');
 }
 
-t('failed jobs count while they are recent and still failed, and refused data is no outage', async () => {
+t('failed jobs count while they are recent and still failed, and refused data is no streak of attempts', async () => {
   let isRefused = true;
   const jobs = await open({ run: () => isRefused && Promise.reject(new NonRetryableError('no address')) });
   for (let at = 0; at < 25; at++) await jobs.start(at).then(() => topology.advance(2000));
   assert.match(await foundAfter(1), /^runs-failed: 25 jobs have failed in the last 15 minutes.*no address$/);
   assert.is(await foundAfter(15), '');
   const { key } = await jobs.start(null);
-  assert.match(await foundAfter(1), /^runs-failed: 1 job has failed/);
+  assert.match(await foundAfter(1), /^work-failing: 26 of the last 26 .*\nruns-failed: 1 job has failed/);
   isRefused = false;
   await jobs.retry(key);
   assert.is(await foundAfter(1), '');

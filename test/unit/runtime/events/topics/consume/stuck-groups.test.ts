@@ -18,7 +18,10 @@ t.before.each(() => {
 function join() {
   let end = (): void => {};
   const ended = new Promise<void>((resolve) => (end = resolve));
-  return { ...groups.add({ isOut: () => true, ended }, { topic: 'orders', group: 'g' }), leave: async () => end() };
+  return {
+    ...groups.add({ isOut: () => true, lag: () => 0, ended }, { topic: 'orders', group: 'g' }),
+    leave: async () => end(),
+  };
 }
 
 async function failOnce(error: string): Promise<void> {
