@@ -6,6 +6,7 @@
  * class, code and fields.
  */
 
+import { internalCodeOf } from './error-codes.ts';
 import { formatZxid } from './zxid.ts';
 
 /**
@@ -139,7 +140,7 @@ export function isError(value: unknown): value is Error {
 
 /** Whether a thrown value is an error with this `code`, such as `ENOENT`. */
 export function hasCode(error: unknown, code: string): boolean {
-  return isError(error) && 'code' in error && error.code === code;
+  return isError(error) && (('code' in error && error.code === code) || internalCodeOf(error) === code);
 }
 
 /** Whether a call to the operating system has failed. */

@@ -5,6 +5,8 @@
  * setting must name it, or the text is rejected.
  */
 
+import { withCode } from './error-codes.ts';
+
 export type TextEncoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 
 /** Windows-1252 between 0x80 and 0x9f. Some versions of Node.js take it for ISO-8859-1, which has no letters there. */
@@ -43,9 +45,12 @@ export function decodeText(bytes: Uint8Array, encoding?: string): string {
   // Files saved on Windows have a byte order mark, which ends up in the middle of concatenated files.
   if (text !== null) return text.includes('\ufeff') ? text.replace(/^\ufeff/gm, '') : text;
   const found = `found another encoding in line ${lineOfFault(bytes, decode)}`;
-  if (encoding !== undefined) throw new TypeError(`expected text in ${encoding}, ${found}`);
+  if (encoding !== undefined) throw withCode('NOT_TEXT', new TypeError(`expected text in ${encoding}, ${found}`));
   const sign = bytes.includes(0) ? 'there are zeros, as in UTF-16' : 'Windows-1252, perhaps';
-  throw new TypeError(`expected text in UTF-8, or in UTF-16, ${found} (${sign}): save it as UTF-8`);
+  throw withCode(
+    'NOT_TEXT',
+    new TypeError(`expected text in UTF-8, or in UTF-16, ${found} (${sign}): save it as UTF-8`),
+  );
 }
 
 /** Reads whole pieces of text: null for one that is in another encoding, or holds a zero, as UTF-16 does. */

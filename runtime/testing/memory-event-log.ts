@@ -20,6 +20,7 @@ import {
 } from '../../core/events/topics/topic-settings.ts';
 import type { Clock, EventLogAccess, PluginLog, Propagator, TopicReading } from '../../core/hooks/steps.ts';
 import type { RecordedEvent, RecordedEvents, TopicPlace, TopicReader } from '../../core/hooks/topic-access.ts';
+import { unknownTopic, withCode } from '../../core/kit/error-codes.ts';
 import { segmentSettingsOf } from '../events/storage/partition/segment-settings.ts';
 import { encodeEvents, eventFault, readEvents } from '../events/topics/batches.ts';
 import type { ConsumerOptions } from '../events/topics/consume/consumer-options.ts';
@@ -62,7 +63,10 @@ export class MemoryEventLog implements EventLogAccess {
     const { length } = kept.disk;
     const settings = withNamed(kept.settings, named);
     if (length !== settings.partitions) {
-      throw new RangeError(`topic ${name} has ${length} partitions, not ${settings.partitions}: they cannot change`);
+      throw withCode(
+        'OTHER_PARTITION_COUNT',
+        new RangeError(`topic ${name} has ${length} partitions, not ${settings.partitions}: they cannot change`),
+      );
     }
     this.#kept.set(name, kept);
     kept.settings = settings;
@@ -71,14 +75,14 @@ export class MemoryEventLog implements EventLogAccess {
 
   async reader(name: string): Promise<TopicReader> {
     const kept = this.#kept.get(name);
-    if (kept === undefined) throw new RangeError(`there is no topic ${name}`);
+    if (kept === undefined) throw unknownTopic(`there is no topic ${name}`);
     return modelReader(this.#topics.get(name) ?? this.#open(name, kept, 'start'));
   }
 
   /** For `consume`. A group has one member here, so no partition ever moves. */
   async join(name: string, { group, from = 'start' }: ConsumerOptions, decode: Decode): Promise<MemberSource> {
     const topic = this.#topics.get(name);
-    if (topic === undefined) throw new RangeError(`there is no topic ${name} with the propagator log or kafka`);
+    if (topic === undefined) throw unknownTopic(`there is no topic ${name} with the propagator log or kafka`);
     const partitions = [...topic.disk.keys()];
     const reader = modelReader(topic);
     const offsets = await Promise.all(partitions.map((partition) => reader.offsetAt(partition, from)));

@@ -16,6 +16,8 @@
  * A name becomes part of a znode path and of a file path. Kafka's rule for names is safe for both.
  */
 
+import { unknownTopic } from '../../kit/error-codes.ts';
+
 export const TOPICS_PATH = '/threadkeeper/topics';
 /** Has a child for each topic that a pipeline has created for itself, with any propagator. */
 export const OWN_TOPICS_PATH = '/threadkeeper/own-topics';
@@ -30,7 +32,8 @@ const NAME = /^(?!\.{1,2}$)[\w.-]{1,200}$/;
 /** @throws RangeError for an invalid name */
 export function checkName(kind: 'topic' | 'group', name: string): string {
   if (NAME.test(name)) return name;
-  throw new RangeError(`"${name}" is not a valid name for a ${kind}: use 1 to 200 letters, digits, and . _ -`);
+  const message = `"${name}" is not a valid name for a ${kind}: use 1 to 200 letters, digits, and . _ -`;
+  throw kind === 'topic' ? unknownTopic(message) : new RangeError(message);
 }
 
 export function topicPath(topic: string): string {

@@ -16,6 +16,7 @@ import {
   type EventLogAccess,
   type Field,
   fields,
+  hasCode,
   list,
   number,
   oneOf,
@@ -121,7 +122,7 @@ async function openReader(
       report?.({ state: 'ok' });
       return reader;
     } catch (error) {
-      if (report === undefined || !(error instanceof RangeError)) throw error;
+      if (report === undefined || !hasCode(error, 'UNKNOWN_TOPIC')) throw error;
       report({ state: 'failing', detail: `${error.message}; retrying` });
     }
     await clock.wait(LOOK_EVERY_MS, signal);

@@ -5,7 +5,7 @@
 
 import { stdin } from 'node:process';
 import { asUtf8 } from '../../../core/hooks/text-stream.ts';
-import { messageOf } from '../../../core/kit/errors.ts';
+import { hasCode, messageOf } from '../../../core/kit/errors.ts';
 import { LineSplitter } from '../../ensemble/admin/line-splitter.ts';
 import { UsageError } from './asking.ts';
 
@@ -42,7 +42,7 @@ export async function* readInputLines(
         if (text.trim() !== '') lines.push({ text: text.replace(/^\ufeff/, ''), number });
       } catch (error) {
         yield lines.splice(0);
-        const isEncoding = error instanceof TypeError;
+        const isEncoding = hasCode(error, 'ERR_ENCODING_INVALID_ENCODED_DATA');
         if (onUnreadable === undefined) throw isEncoding ? new UsageError(`line ${number} is not valid UTF-8`) : error;
         onUnreadable(number, isEncoding ? 'it is not valid UTF-8' : messageOf(error));
         splitter = null;

@@ -15,7 +15,7 @@
  */
 
 import { readFileSync } from 'node:fs';
-import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
+import { ConfigError, hasCode, messageOf } from '../../../core/kit/errors.ts';
 import { decodeText } from '../../../core/kit/saved-text.ts';
 import { decodeProperties, PropertySyntaxError, parseProperties } from '../../app/config/zoo-cfg/java-properties.ts';
 import type { ClientTls } from '../../client/connection/socket-transport.ts';
@@ -151,7 +151,7 @@ function readText(path: string, { key, origin }: NamedBy): string {
   try {
     return decodeText(readFile(path, { key, origin }));
   } catch (error) {
-    if (!(error instanceof TypeError)) throw error;
+    if (!hasCode(error, 'NOT_TEXT')) throw error;
     throw refused(path, key, 'UTF-8 text', 'another encoding');
   }
 }

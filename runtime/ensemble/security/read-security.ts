@@ -5,7 +5,7 @@
 
 import { readFileSync } from 'node:fs';
 import type { HashAlgorithm } from '../../../core/ensemble/auth/hash.ts';
-import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
+import { ConfigError, hasCode, messageOf } from '../../../core/kit/errors.ts';
 import { decodeText } from '../../../core/kit/saved-text.ts';
 import type { AuthSettings } from './auth-policy.ts';
 import { readJaasUsers } from './jaas-file.ts';
@@ -85,7 +85,7 @@ function readUsersFile(path: string): ReadonlyMap<string, string> {
   try {
     users = readJaasUsers(decodeText(readFileSync(path)), JAAS_SECTION);
   } catch (error) {
-    if (error instanceof TypeError) throw refused('an encoding other than UTF-8: save it as UTF-8');
+    if (hasCode(error, 'NOT_TEXT')) throw refused('an encoding other than UTF-8: save it as UTF-8');
     throw refused(messageOf(error));
   }
   if (users === null) throw refused(NO_SERVER_SECTION);

@@ -23,6 +23,8 @@ import type { NamedSettings, TopicSettings } from '../../../core/events/topics/t
 import type { EventLogAccess, TopicReading } from '../../../core/hooks/steps.ts';
 import type { TopicReader } from '../../../core/hooks/topic-access.ts';
 import { CountedIds } from '../../../core/kit/counted-ids.ts';
+import { unknownTopic } from '../../../core/kit/error-codes.ts';
+import { hasCode } from '../../../core/kit/errors.ts';
 import { SerialQueues } from '../../../core/kit/serial-queue.ts';
 import type { DamagedPartition, EventLogReport } from '../../ensemble/admin/metrics/runtime-report.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
@@ -259,7 +261,7 @@ export class EventLog implements EventLogAccess {
     try {
       return await this.openTopic(name);
     } catch (error) {
-      if (error instanceof RangeError) return null;
+      if (hasCode(error, 'UNKNOWN_TOPIC')) return null;
       throw error;
     }
   }
@@ -306,7 +308,7 @@ export class EventLog implements EventLogAccess {
   /** @throws RangeError if the topic here is only an old copy */
   checkNotMoved(topic: string): void {
     const refusal = this.movedTo(topic) === null ? null : this.#refusalOf(topic);
-    if (refusal !== null) throw new RangeError(refusal);
+    if (refusal !== null) throw unknownTopic(refusal);
   }
 
   #refusalOf(topic: string): string | null {
@@ -349,7 +351,7 @@ export class EventLog implements EventLogAccess {
     };
     await publishInSlices(complete, opened.batchMax, async (slice) => {
       const refusal = this.#refusalOf(topic);
-      if (refusal !== null) throw new RangeError(refusal);
+      if (refusal !== null) throw unknownTopic(refusal);
       await opened.publish(slice, this.#closing.signal, warn);
     });
   }

@@ -1,6 +1,8 @@
 /** A runtime's event log, which opens on first use. While it is not open, this part watches the disk of the stores in its place. */
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { unknownTopic } from '../../../../core/kit/error-codes.ts';
+import { hasCode } from '../../../../core/kit/errors.ts';
 import type { DiskStatus } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import { clientZnodes } from '../../../events/shared/client-znodes.ts';
 import type { EventLog } from '../../../events/topics/event-log.ts';
@@ -68,14 +70,14 @@ export class EventLogPart implements Part {
 
   /** For a topic that no pipeline has. */
   async publish(name: string, events: readonly EventInit[]): Promise<void> {
-    if (this.opener === null) throw new RangeError(`there is no topic ${name}: declare it in "topics"`);
+    if (this.opener === null) throw unknownTopic(`there is no topic ${name}: declare it in "topics"`);
     const eventLog = await this.open();
     try {
       await eventLog.store(name, events);
     } catch (error) {
-      const mayBeWorkers = error instanceof RangeError && this.#uses.role.awaitsWorker;
+      const mayBeWorkers = hasCode(error, 'UNKNOWN_TOPIC') && this.#uses.role.awaitsWorker;
       if (!mayBeWorkers || (await eventLog.findTopic(name)) !== null) throw error;
-      throw new RangeError(`there is no topic ${name}, and no worker runs: start it, or declare the topic in "topics"`);
+      throw unknownTopic(`there is no topic ${name}, and no worker runs: start it, or declare the topic in "topics"`);
     }
   }
 

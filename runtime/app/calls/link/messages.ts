@@ -5,6 +5,7 @@ import { type CloudEvent, EventFormatError } from '../../../../core/events/envel
 import type { RecordJson } from '../../../../core/events/envelope/record-json.ts';
 import { RequestError } from '../../../../core/events/results/reply.ts';
 import type { FollowPosition } from '../../../../core/hooks/followed-topic.ts';
+import { type InternalCode, internalCodeOf, withCode } from '../../../../core/kit/error-codes.ts';
 import { isError } from '../../../../core/kit/errors.ts';
 import { OwnerError } from '../../../events/shared/owner-errors.ts';
 import { PublishRefusedError } from '../../../events/shared/publish-refused-error.ts';
@@ -37,6 +38,7 @@ export const THIS_PROCESS = `${process.pid}-${performance.timeOrigin}`;
 export interface Failure {
   readonly name: string;
   readonly message: string;
+  readonly internalCode?: InternalCode | undefined;
   readonly [field: string]: unknown;
 }
 
@@ -103,7 +105,7 @@ export async function outcomeOf<Value>(act: () => Value | Promise<Value>): Promi
 
 export function failureOf(error: unknown): Failure {
   if (!isError(error)) return { name: 'Error', message: String(error) };
-  return { ...error, cause: undefined, name: error.name, message: error.message };
+  return { ...error, cause: undefined, name: error.name, message: error.message, internalCode: internalCodeOf(error) };
 }
 
 const ERRORS: ReadonlyMap<string, () => Error> = new Map<string, () => Error>([
@@ -114,8 +116,9 @@ const ERRORS: ReadonlyMap<string, () => Error> = new Map<string, () => Error>([
   ['PublishRefusedError', () => new PublishRefusedError(new OwnerError('', ''), [])],
 ]);
 
-export function errorOf(failure: Failure): Error {
-  return Object.assign(ERRORS.get(failure.name)?.() ?? new Error(), { cause: undefined }, failure);
+export function errorOf({ internalCode, ...failure }: Failure): Error {
+  const error = withCode(internalCode, ERRORS.get(failure.name)?.() ?? new Error());
+  return Object.assign(error, { cause: undefined }, failure);
 }
 
 /** @throws the error that the other process threw */

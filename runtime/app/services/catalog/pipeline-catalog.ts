@@ -32,7 +32,7 @@ import {
   type ForgottenReplier,
   withForgotten,
 } from '../../../../core/events/task-requests/forgotten.ts';
-import { ConfigError, messageOf } from '../../../../core/kit/errors.ts';
+import { ConfigError, hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { pipelinesIn } from '../../../compat/app/old-history.ts';
 import type { FormatHost, FormatRequest } from '../../../compat/app/raise-format.ts';
 import { changeMoves } from '../../../events/move/stored-moves.ts';
@@ -199,7 +199,7 @@ export class PipelineCatalog implements CatalogAccess {
       if (!isAwaited) await toLog();
     } catch (error) {
       // Another process may have created the topic for an awaited pipeline. A handle now looks for that in the status.
-      if (error instanceof RangeError) this.#waiting.onPublished(topic, { isAwaited: true });
+      if (hasCode(error, 'UNKNOWN_TOPIC')) this.#waiting.onPublished(topic, { isAwaited: true });
       throw error;
     }
     this.#unread?.onPublished(topic);

@@ -18,6 +18,7 @@ import {
   type TopicSettings,
   withNamed,
 } from '../../../../core/events/topics/topic-settings.ts';
+import { unknownTopic, withCode } from '../../../../core/kit/error-codes.ts';
 import { creationsOf, type EventZnodes } from '../../shared/event-znodes.ts';
 import type { ZnodeValue } from '../../shared/znodes.ts';
 import { PARTITIONS_MAX } from '../owners/owner-placement.ts';
@@ -46,19 +47,22 @@ export async function keepSettings(
   const found = await znodes.read(path);
   if (found === null || found.data.length === 0) {
     if (wanted === undefined) {
-      throw new RangeError(`there is no topic ${name}: create it first, or publish to it through a pipeline`);
+      throw unknownTopic(`there is no topic ${name}: create it first, or publish to it through a pipeline`);
     }
     const defaults = withNamed(TOPIC_DEFAULTS, fresh.defaults);
     const created = { name, settings: checkSettings(name, withNamed(defaults, wanted)), id: fresh.id };
     return (await createTopic(znodes, found, created)) ? created : await keepSettings(znodes, name, wanted, fresh);
   }
-  if (isBeingDeleted(path, found.data)) throw new RangeError(`topic ${name} is being deleted: wait until that is done`);
+  if (isBeingDeleted(path, found.data)) throw unknownTopic(`topic ${name} is being deleted: wait until that is done`);
   const { settings: before, id } = parseTopic(path, found.data);
   const kept = { settings: checkSettings(name, withNamed(before, wanted ?? {})), id: id ?? fresh.id };
   const mismatch = `topic ${name} has ${before.partitions} partitions, not ${kept.settings.partitions}`;
   if (kept.settings.partitions > before.partitions)
-    throw new RangeError(
-      `${mismatch}: start with ${before.partitions}, and then run "threadkeeper events grow" or call growTopic`,
+    throw withCode(
+      'OTHER_PARTITION_COUNT',
+      new RangeError(
+        `${mismatch}: start with ${before.partitions}, and then run "threadkeeper events grow" or call growTopic`,
+      ),
     );
   if (kept.settings.partitions < before.partitions)
     throw new MorePartitionsError(`${mismatch}, and it cannot shrink: use its current count, or omit the option`);

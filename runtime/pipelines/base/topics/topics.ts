@@ -14,6 +14,7 @@ import {
 import { type IsForRun, markEmitted, type NumberedEvent } from '../../../../core/events/envelope/shared-ids.ts';
 import type { Clock, PluginLog } from '../../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../../core/kit/counted-ids.ts';
+import { unknownTopic } from '../../../../core/kit/error-codes.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
@@ -92,7 +93,7 @@ export class Topics {
   named(name: string): Topic {
     const topic = this.#byName.get(name);
     if (topic !== undefined) return topic;
-    throw new RangeError(
+    throw unknownTopic(
       `no pipeline has the topic ${name} (topics: ${[...this.#byName.keys()].join(', ') || 'none'}): add it to topics in the configuration`,
     );
   }

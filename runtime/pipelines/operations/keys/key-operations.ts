@@ -19,6 +19,7 @@ import { type CountOptions, checkString } from '../../../../core/events/state/st
 import type { StatesItem } from '../../../../core/events/state/state-updates.ts';
 import type { StreamEnd, StreamHold, StreamItem } from '../../../../core/events/streams/stream-reader.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
+import { withCode } from '../../../../core/kit/error-codes.ts';
 import type { FeedOutlet } from '../../../kit/shared-feeds.ts';
 import type { KeyStates } from '../../base/state/key-states.ts';
 import { type StatesSelection, statesFeed } from '../../base/state/states-feed.ts';
@@ -51,7 +52,10 @@ export class KeyOperations {
     const { keyStates } = this.#running.services;
     const found = keyStates.get(name) ?? keyStates.get(handlerPipelineOf(name));
     if (found !== undefined) return found;
-    throw new RangeError(`pipeline ${name} has no state: it needs a handler whose plugin declares state`);
+    throw withCode(
+      'NO_RUNS',
+      new RangeError(`pipeline ${name} has no state: it needs a handler whose plugin declares state`),
+    );
   }
 
   /** See `Runtime.countStates`. */

@@ -15,6 +15,7 @@ import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import { keyNoteRange } from '../../../../core/events/state/record-format.ts';
 import type { StatePage, StatePageRequest } from '../../../../core/events/state/state-pages.ts';
 import { namesIn, type TaskStage } from '../../../../core/events/tasks/task-record.ts';
+import { withCode } from '../../../../core/kit/error-codes.ts';
 import { systemTimer } from '../../../events/shared/seams.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { onAnyAbort } from '../../../kit/shared-abort.ts';
@@ -324,7 +325,10 @@ export class Peeks {
   #reader(): NonNullable<StateView['read']> {
     const { view } = this.#states;
     if (view?.read !== undefined) return view.read.bind(view);
-    throw new RangeError(`pipeline ${this.#config.name} has no view with read: its handler is not a job or a workflow`);
+    throw withCode(
+      'NO_RUNS',
+      new RangeError(`pipeline ${this.#config.name} has no view with read: its handler is not a job or a workflow`),
+    );
   }
 
   /**

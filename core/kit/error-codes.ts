@@ -1,0 +1,34 @@
+/**
+ * The closed list of the codes that choose a path in our code: ask for one with `hasCode`. The repository's test refuses any other,
+ * except those of Node.js, ZooKeeper and Kafka.
+ */
+
+/** These are in an error's `code`, where users see them. */
+export const PUBLIC_CODES = `CLOSED CONFIG CONNECTION_LOST CONTROL_DOWN DISK_FULL NOT_RUNNING OTHER_DATA PLUGIN REFUSED
+  RUNTIME_CLOSED TOO_MANY_PUBLISHES UNKNOWN_PIPELINE UNKNOWN_REQUEST UNREACHABLE USAGE`.split(/\s+/);
+
+/** These are under a symbol. A failure stores its error's `code`, and they must never become part of stored data. */
+export const INTERNAL_CODES = [
+  'UNKNOWN_TOPIC', // It was never created, cannot have that name, is being deleted, or has moved away.
+  'OTHER_PARTITION_COUNT', // The topic exists, with another number of partitions than the caller wants.
+  'NO_RUNS', // The pipeline's handler is neither a job nor a workflow.
+  'NOT_TEXT', // The bytes are in another encoding.
+] as const;
+
+export type InternalCode = (typeof INTERNAL_CODES)[number];
+
+/** Shared with other copies of this package. */
+const CODE = Symbol.for('threadkeeper.errorCode');
+
+export function withCode<Thrown extends Error>(code: InternalCode | undefined, error: Thrown): Thrown {
+  if (code !== undefined) Reflect.defineProperty(error, CODE, { value: code });
+  return error;
+}
+
+export function internalCodeOf(error: Error): InternalCode | undefined {
+  return Reflect.get(error, CODE);
+}
+
+export function unknownTopic(message: string): RangeError {
+  return withCode('UNKNOWN_TOPIC', new RangeError(message));
+}
