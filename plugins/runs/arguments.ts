@@ -1,8 +1,8 @@
 /** The arguments of a handle's methods, and their checks. A mistake is refused before anything is stored. */
 
+import { ENDED_STATUSES } from '../../core/events/entries/run-kind.ts';
 import { faultInOptions } from './options.ts';
 import { promiseIn } from './plain-json.ts';
-import { checkKey } from './queue.ts';
 import { PHASES, type RunPhase } from './run-state.ts';
 
 const STATUSES: readonly unknown[] = ['running', 'held', 'done', 'failed', 'cancelled'];
@@ -162,4 +162,17 @@ export function jsonOf(data: unknown): string | undefined {
     // `publish` says what is wrong with it, unless the schema of `input` turns it into JSON.
     return undefined;
   }
+}
+
+export function checkKey(key: string): void {
+  if (typeof key !== 'string' || key === '')
+    throw new TypeError(`expected a run's key as a string, found ${JSON.stringify(key)}`);
+}
+
+export function checkRemoval(which: RunSelection): void {
+  checkSelection('remove', which, []);
+  checkPrefix('remove', which);
+  const open = [which.status, which.phase].find((one) => one && !ENDED_STATUSES.some((ended) => ended === one));
+  if (open !== undefined)
+    throw new RangeError(`remove deletes only ended runs, and not those that are ${open}: cancel them first`);
 }

@@ -5,12 +5,20 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { RequestError } from '../../core/hooks/index.ts';
+import type { RunsBackend } from './backend.ts';
 import { errorOf, propertiesOf } from './errors.ts';
 import { HANDLE_SOURCE } from './ids.ts';
-import { type ResultOptions, type RunQueries, WORKER_WAIT_MS } from './queue.ts';
+import {
+  isAwaited,
+  lacksWorker,
+  nameOfKey,
+  type Queue,
+  type ResultOptions,
+  storedKey,
+  WORKER_WAIT_MS,
+} from './queue.ts';
 import type { AwaitedOutcome, WantedRun } from './reader.ts';
-import { type ReadStored, StoredOutcome } from './stored-outcome.ts';
-import { lacksWorker } from './stored-runs.ts';
+import { StoredOutcome } from './stored-outcome.ts';
 
 /** How long the worker may wait before it responds. The first time is short, because a lost call has to pick its run again. */
 const WAIT_MS = { first: 250, later: 3_600_000 };
@@ -30,7 +38,7 @@ interface AwaitedKey {
   readonly startOn: string;
   /** Resolves once the key's last start is stored, if the caller has not awaited that start. It never rejects. */
   readonly storing: Promise<void> | undefined;
-  readonly readStored: ReadStored;
+  readonly backend: RunsBackend;
 }
 
 /** A worker's response that it lacks the pipeline, and the time from which such a response is final. */
@@ -40,34 +48,34 @@ interface MissingPipeline {
 }
 
 export async function awaitResult(
-  queries: RunQueries,
+  queue: Queue,
   awaited: AwaitedKey,
   { timeoutMs = Infinity, signal }: ResultOptions,
 ): Promise<unknown> {
-  const outcome = await awaitOutcome(queries, awaited, timeoutMs, signal);
+  const outcome = await awaitOutcome(queue, awaited, timeoutMs, signal);
   if (outcome === undefined || outcome.status === 'open')
-    throw await timeoutError(queries, awaited.key, timeoutMs, outcome !== undefined);
+    throw await timeoutError(queue, awaited.key, timeoutMs, outcome !== undefined);
   if (outcome.status === 'done') return outcome.value;
-  if (outcome.status === 'missing') throw await missingError(queries, awaited);
-  const error = new RequestError(outcome.status, `${nameOf(queries, awaited)} is ${outcome.status}: ${outcome.error}`);
+  if (outcome.status === 'missing') throw await missingError(queue, awaited);
+  const error = new RequestError(outcome.status, `${nameOf(queue, awaited)} is ${outcome.status}: ${outcome.error}`);
   if (outcome.status === 'failed') error.cause = causeOf(outcome);
   throw error;
 }
 
 /** Asks until the run has ended, or the time is over. @returns the worker's last response, if it has given any */
 async function awaitOutcome(
-  queries: RunQueries,
-  { key, id, storing, readStored }: AwaitedKey,
+  queue: Queue,
+  { key, id, storing, backend }: AwaitedKey,
   timeoutMs: number,
   signal: AbortSignal | undefined,
 ): Promise<AwaitedOutcome | undefined> {
   let last: AwaitedOutcome | undefined;
-  let stored: StoredOutcome | undefined;
+  const looks = new StoredOutcome(() => performance.now());
   let missing: MissingPipeline | undefined;
   const onError = async (error: unknown): Promise<undefined> => {
-    if (propertiesOf(error).code !== 'UNKNOWN_PIPELINE') return await unlessAway(queries, error);
+    if (propertiesOf(error).code !== 'UNKNOWN_PIPELINE') return await unlessAway(queue, error);
     if (missing !== undefined && performance.now() >= missing.untilMs) throw error;
-    missing ??= { error, untilMs: performance.now() + (await handoverMsOf(queries, signal)) };
+    missing ??= { error, untilMs: performance.now() + (await handoverMsOf(queue, signal)) };
     return undefined;
   };
   let leftMs = Math.max(0, timeoutMs);
@@ -79,14 +87,7 @@ async function awaitOutcome(
     const limitMs = Math.max(leftMs + GRACE_MS, isFirst ? WORKER_WAIT_MS : 0);
     const ask = async (until?: AbortSignal) => {
       if (storing !== undefined) await storing;
-      const wanted = last?.wanted ?? namedStart(id);
-      try {
-        return await queries.outcome(key, wanted, { waitMs, signal: until });
-      } catch (error) {
-        if (!lacksWorker(error)) throw error;
-        stored ??= new StoredOutcome(readStored, () => performance.now());
-        return { value: await stored.read(error, wanted), waitedMs: 0 };
-      }
+      return await backend.result(key, { wanted: last?.wanted ?? namedStart(id), looks, waitMs, signal: until });
     };
     const response = await within(limitMs, signal, ask).catch(onError);
     if (response !== undefined) missing = undefined;
@@ -108,18 +109,19 @@ async function awaitOutcome(
  * How long to keep asking for a pipeline that the worker lacks. If no work waits for it, the name is wrong, or the next worker has just
  * arrived. One more call tells which.
  */
-async function handoverMsOf(queries: RunQueries, signal: AbortSignal | undefined): Promise<number> {
+async function handoverMsOf(queue: Queue, signal: AbortSignal | undefined): Promise<number> {
   // A worker that gives no status may be leaving.
-  const isAwaited = await within(WORKER_WAIT_MS, signal, () => queries.isAwaited().catch(() => undefined));
-  return isAwaited === false ? 0 : HANDOVER_MS;
+  const hasWork = await within(WORKER_WAIT_MS, signal, () => isAwaited(queue).catch(() => undefined));
+  return hasWork === false ? 0 : HANDOVER_MS;
 }
 
 function namedStart(id: string | undefined): WantedRun | undefined {
   return id === undefined ? undefined : { start: { source: HANDLE_SOURCE, id }, isNamed: true };
 }
 
-function nameOf(queries: RunQueries, { key, id }: AwaitedKey): string {
-  return id === undefined ? queries.nameOf(key) : `start ${JSON.stringify(id)} of ${queries.nameOf(key)}`;
+function nameOf(queue: Queue, { key, id }: AwaitedKey): string {
+  const name = nameOfKey(queue.pipeline, key);
+  return id === undefined ? name : `start ${JSON.stringify(id)} of ${name}`;
 }
 
 /** Ends with the signal's reason, or with undefined after `ms`, also if the call does not watch its signal. */
@@ -152,14 +154,12 @@ export function within<Result>(
 }
 
 /** Throws the error, unless the worker may come back. A runtime that has closed in this process never does. */
-async function unlessAway(queries: RunQueries, error: unknown): Promise<undefined> {
+async function unlessAway(queue: Queue, error: unknown): Promise<undefined> {
   const isUnreachable = (one: unknown): boolean =>
     ['UNREACHABLE', 'CONNECTION_LOST'].includes(String(propertiesOf(one).code));
   if (isUnreachable(error)) return undefined;
   if (propertiesOf(error).reason !== 'closed') throw error;
-  const mayReturn = await queries.runtime
-    .statusOf(queries.pipeline)
-    .then(({ state }) => state !== 'closed', isUnreachable);
+  const mayReturn = await queue.runtime.statusOf(queue.pipeline).then(({ state }) => state !== 'closed', isUnreachable);
   if (!mayReturn) throw error;
   return undefined;
 }
@@ -170,11 +170,10 @@ function causeOf({ error: message = '', failure = { name: 'Error', message }, st
 }
 
 /** A start leaves no state if it fails before it reaches the handler, or its workflow has no `version`. */
-async function missingError(queries: RunQueries, awaited: AwaitedKey): Promise<Error> {
-  const { key, id, startOn } = awaited;
-  const name = nameOf(queries, awaited);
-  const refusal = await within(WORKER_WAIT_MS, undefined, () => queries.refusalOf(key, startOn, id)).catch(() => {});
-  if (id === undefined) {
+async function missingError(queue: Queue, awaited: AwaitedKey): Promise<Error> {
+  const name = nameOf(queue, awaited);
+  const refusal = await within(WORKER_WAIT_MS, undefined, () => refusalOf(queue, awaited)).catch(() => {});
+  if (awaited.id === undefined) {
     const why = refusal === undefined ? '' : `: its start is among the pipeline's dead letters: ${refusal}`;
     return new RangeError(`${name} has no run${why}`);
   }
@@ -184,16 +183,24 @@ async function missingError(queries: RunQueries, awaited: AwaitedKey): Promise<E
   return Object.assign(error, { cause: new Error(refusal) });
 }
 
+/** Why the key's last start, or the one with this id, is a dead letter. Undefined if it is not. */
+async function refusalOf({ calls, pipeline }: Queue, { key, id, startOn }: AwaitedKey): Promise<string | undefined> {
+  const isStart = ({ partitionkey, type, ...event }: Readonly<Record<string, unknown>>): boolean =>
+    partitionkey === key && type === startOn && (id === undefined || id === (event.redriveof ?? event.id));
+  return (await calls.deadLetters(pipeline)).findLast(({ event }) => isStart(propertiesOf(event)))?.cause.message;
+}
+
 async function timeoutError(
-  queries: RunQueries,
+  queue: Queue,
   key: string,
   timeoutMs: number,
   hasResponded: boolean,
 ): Promise<RequestError> {
-  const text = `${queries.nameOf(key)} has not ended within ${timeoutMs} ms`;
+  const text = `${nameOfKey(queue.pipeline, key)} has not ended within ${timeoutMs} ms`;
   if (!hasResponded) return new RequestError('timeout', `${text}. No worker has responded`);
   // The worker may have stopped since its last response, so this read has a time limit.
-  const cause = await within(WORKER_WAIT_MS, undefined, () => queries.run(key)).then(
+  const read = () => queue.calls.peek(queue.pipeline, storedKey(key), { type: 'run' }).then(propertiesOf);
+  const cause = await within(WORKER_WAIT_MS, undefined, read).then(
     (run) => (run?.status === 'held' ? `. It is held: ${run.error}` : ''),
     (error: unknown) => (lacksWorker(error) ? '. No worker has responded' : ''),
   );

@@ -1,7 +1,6 @@
 /** What a handle and the command line share with the check of a workflow, which is in workflow/check. */
 
 import type { RunsRuntime } from './queue.ts';
-import type { AbsentMethods } from './stored-runs.ts';
 
 /** The runs for which `check` has found the same. */
 export interface RunGroup {
@@ -24,7 +23,7 @@ export interface CheckReport {
 }
 
 /** What a check reads from. A runtime has it. */
-export interface CheckSource extends Pick<RunsRuntime, 'states' | 'entries'>, Pick<AbsentMethods, 'peekAbsent'> {
+export interface CheckSource extends Pick<RunsRuntime, 'states' | 'entries'> {
   /** Those of this process, which may differ from the worker's. */
   readonly configuredPipelines?: readonly {
     readonly name: string;
@@ -32,11 +31,6 @@ export interface CheckSource extends Pick<RunsRuntime, 'states' | 'entries'>, Pi
     readonly splitFrom: string | null;
     readonly handler: { readonly options: unknown } | null;
   }[];
-}
-
-/** An app has this method, because any other call would start it, with the code that is yet to be checked. */
-export interface CheckMethods {
-  withoutStart?<Result>(read: (source: CheckSource) => Promise<Result>): Promise<Result>;
 }
 
 export interface CheckRequest {

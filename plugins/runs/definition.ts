@@ -17,8 +17,8 @@ import {
 import type { CheckReport, CheckRequest } from './check.ts';
 import type { Provided, StepCall, StepRetry } from './context.ts';
 import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './options.ts';
+import type { ReadSettings } from './queue.ts';
 import { queriesOf, type RunReader, readsOf } from './reader.ts';
-import type { ReadSettings } from './stored-runs.ts';
 import type { EventSchemas } from './typed-events.ts';
 
 export const WEEK_MS = 7 * 86_400_000;

@@ -1,8 +1,9 @@
 /** `retryRun`, for jobs and workflows. */
 
 import type { LabelSettings, TimerSetting } from '../../core/hooks/index.ts';
-import { isUnknownCall } from '../compat/runs/complete-calls.ts';
+import { withRetryCommand } from '../compat/runs/complete-calls.ts';
 import { phaseOfRun, takes } from '../job/phases.ts';
+import { backendOf, queueOf } from './backend-of.ts';
 import { propertiesOf } from './errors.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
 
@@ -23,8 +24,6 @@ export async function retryRun(
       key: string,
       change: { timers: Record<string, TimerSetting>; labels?: LabelSettings },
     ): Promise<unknown>;
-    /** @internal */
-    commandRun?(pipeline: string, key: string, command: 'retry'): Promise<boolean>;
   },
   pipeline: string,
   key: string,
@@ -36,18 +35,12 @@ export async function retryRun(
   if (isShownRefusal({ status, id })) throw new RangeError(`${where} ${REDRIVE_ADVICE}`);
   const needed = unmetNeedOf(run);
   if (needed !== null) throw new RangeError(`the run of ${where} is ${status}: you can only retry ${needed}`);
-  const hasActed = await runtime.commandRun?.(pipeline, key, 'retry').catch((error: unknown) => {
-    if (!isUnknownCall(error)) throw error;
-  });
-  if (hasActed === false && status !== 'running') {
-    // Another caller may have retried it meanwhile.
-    const latest = propertiesOf(await runtime.stateOf(pipeline, key));
-    if (latest.status === status) throw new RangeError(`the run of ${where} is ${status}, and takes no retry`);
-  }
-  if (hasActed !== undefined) return;
-  // A hand-written runtime lacks the command, and so does an older worker during a deploy.
-  const labels = status === 'running' ? {} : { labels: { workflow, status: 'running' } };
-  await runtime.setState(pipeline, key, { timers: { retry: { afterMs: 0 } }, ...labels });
+  // A command bypasses the topic, so its name does not matter.
+  const backend = backendOf(queueOf(withRetryCommand(runtime, run), { pipeline, topic: pipeline }));
+  if ((await backend.command(key, 'retry')) || status === 'running') return;
+  // Another caller may have retried it meanwhile.
+  const latest = propertiesOf(await runtime.stateOf(pipeline, key));
+  if (latest.status === status) throw new RangeError(`the run of ${where} is ${status}, and takes no retry`);
 }
 
 /** @returns what a retry needs, or null if this run takes one */

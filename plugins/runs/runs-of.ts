@@ -1,21 +1,23 @@
-/** `runsOf`: one handle for the runs of a workflow or a job. It only uses the methods that every kind of runtime has. */
+/** `runsOf`: one handle for the runs of a workflow or a job. It checks a call's arguments, and leaves the rest to its backend. */
 
 import type { Observable } from 'rxjs';
 import {
   defineTopic,
   type EventInit,
+  hasCode,
   type StreamChunk,
   type StreamEnd,
   type StreamHold,
   type TopicRef,
 } from '../../core/hooks/index.ts';
-import { commandAll } from '../compat/runs/command-each.ts';
 import {
   type CancelOptions,
   check,
   checkedId,
+  checkKey,
   checkListOptions,
   checkPrefix,
+  checkRemoval,
   checkSelection,
   checkStartOptions,
   type ListOptions,
@@ -28,30 +30,19 @@ import {
   withoutUndo,
 } from './arguments.ts';
 import { awaitResult, within } from './await-result.ts';
-import type { CheckMethods, CheckReport, CheckSource } from './check.ts';
-import { COMMANDS } from './commands.ts';
-import { countByPhase, countWork } from './counts.ts';
-import { type RunPlugin, WEEK_MS } from './definition.ts';
+import type { BackendFor, RunsBackend } from './backend.ts';
+import { backendOf, queueOf } from './backend-of.ts';
+import type { CheckReport } from './check.ts';
+import type { RunPlugin } from './definition.ts';
 import { propertiesOf } from './errors.ts';
-import { freshRun } from './fresh-run.ts';
-import { listRuns } from './lists.ts';
-import {
-  checkKey,
-  eventOf,
-  type ResultOptions,
-  RunQueries,
-  type RunsRuntime,
-  storedKey,
-  WORKER_WAIT_MS,
-} from './queue.ts';
+import type { Names, Queue, ResultOptions, RunsRuntime } from './queue.ts';
+import { eventOf, isAwaited, lacksWorker, nameOfKey, WORKER_WAIT_MS } from './queue.ts';
 import { isShownRefusal, REDRIVE_ADVICE } from './refused-start.ts';
-import { removeRuns } from './removal.ts';
-import { keyFor, newId, withKeyAndId } from './repeatable.ts';
+import { keyFor, withKeyAndId } from './repeatable.ts';
 import type { RunChange, RunCounts, RunPhase, WorkflowRun } from './run-state.ts';
-import { cancelledStatuses, endsBackoffs, retriedStatuses, retryOfKey } from './selected.ts';
+import { retryOfKey, selectionToCancel, selectionToRetry } from './selected.ts';
 import { storeInOrder, withCarriedStart } from './send-with-start.ts';
 import { type KeptEvent, keepEvent, keepStart } from './start-data.ts';
-import { type AbsentMethods, AbsentQueue, lacksWorker } from './stored-runs.ts';
 import { type EventSchemas, type SentData, topicForEvent } from './typed-events.ts';
 
 const ENDS = ['done', 'failed', 'cancelled'] as const;
@@ -91,40 +82,23 @@ export function runsOf<Data, Result>(
   return new RunsHandle(runtime, definition, { pipeline, topic });
 }
 
-/** A test topology has these methods, and other runtimes don't. */
-interface TopologyMethods {
-  /** Returns an id that follows from the topology's seed, so that a test repeats exactly. */
-  newEventId?(): string;
-  /** Lets the topology print why a result does not come. */
-  watchResult?(run: { readonly pipeline: string; readonly key: string }, result: Promise<unknown>): void;
-}
-
-/** A runtime has this method if its calls pass no transport, which would turn all data into JSON. */
-interface DirectMethods {
-  keepsInstances?(topic: string): boolean;
-}
-
 /** Starts, reads and changes runs. `runsOf` returns a `RunsHandle`, which has all of this and more. */
 export class Runs<Data = unknown, Result = unknown> {
-  readonly #runtime: RunsRuntime & TopologyMethods & DirectMethods & AbsentMethods;
-  readonly #queries: RunQueries;
+  readonly #queue: Queue;
+  readonly #backend: RunsBackend;
   readonly #definition: Definition;
-  readonly #pipeline: string;
-  readonly #topic: string;
   /** The topic with the schema of `input`, so that `start` rejects invalid data in the caller's process. */
   readonly #startTopic: TopicRef;
   /** Holds each key's last start until it is stored. A later `result` waits for that, so that it finds the new run. */
   readonly #storing = new Map<string, Promise<void>>();
 
   /** @internal Use `runsOf`. */
-  constructor(runtime: RunsRuntime, definition: Definition, { pipeline, topic }: Record<'pipeline' | 'topic', string>) {
+  constructor(runtime: RunsRuntime, definition: Definition, names: Names) {
     const input = definition.runs?.input;
-    this.#runtime = runtime;
-    this.#queries = new RunQueries(runtime, { pipeline, topic });
+    this.#queue = queueOf(runtime, names, definition.runs);
+    this.#backend = backendOf(this.#queue);
     this.#definition = definition;
-    this.#pipeline = pipeline;
-    this.#topic = topic;
-    this.#startTopic = input === undefined ? topic : defineTopic(topic, input);
+    this.#startTopic = input === undefined ? names.topic : defineTopic(names.topic, input);
   }
 
   /**
@@ -142,7 +116,7 @@ export class Runs<Data = unknown, Result = unknown> {
     checkStartOptions(options, runs?.isJob);
     const givenId = checkedId('start', options.id);
     const { key = keyFor(givenId) } = options;
-    const id = givenId ?? this.#newId();
+    const id = givenId ?? this.#queue.calls.newEventId();
     const event = { ...eventOf(key, type, data), id, ...attributesOf(options) };
     const destination = { hasInput: runs?.input !== undefined, keepsInstances: this.#keepsInstances };
     const stored = this.#storeStart(options.key, keepStart(event, destination));
@@ -157,30 +131,14 @@ export class Runs<Data = unknown, Result = unknown> {
     return { key };
   }
 
-  readonly #keepsInstances = (): boolean => this.#runtime.keepsInstances?.(this.#topic) === true;
-
-  #newId(): string {
-    return this.#runtime.newEventId?.() ?? newId();
-  }
+  readonly #keepsInstances = (): boolean => this.#queue.calls.keepsInstances(this.#queue.topic);
 
   /** @param key  undefined if the handle has made the key, which then has no earlier events */
   #storeStart(key: string | undefined, kept: KeptEvent): Promise<void> {
-    if (key === undefined) return this.#store(this.#startTopic, kept);
-    return storeInOrder({ runtime: this.#runtime, key: kept.event.partitionkey }, kept.event, (event) =>
-      this.#store(this.#startTopic, { ...kept, event }),
+    if (key === undefined) return this.#backend.start(this.#startTopic, kept);
+    return storeInOrder({ runtime: this.#queue.runtime, key: kept.event.partitionkey }, kept.event, (event) =>
+      this.#backend.start(this.#startTopic, { ...kept, event }),
     );
-  }
-
-  /** @param mayAwait  whether the event may wait for a worker that nobody has seen yet */
-  async #store(topic: TopicRef, { event, again }: KeptEvent, mayAwait?: () => Promise<boolean>): Promise<void> {
-    try {
-      await this.#runtime.publish(topic, event);
-    } catch (error) {
-      if (propertiesOf(error).name !== 'RangeError' || (await mayAwait?.()) === false) throw error;
-      // No worker has this pipeline yet. These attributes ask the runtime to create its topic.
-      const awaited = { awaitedby: this.#pipeline, ...(this.#definition.runs?.isJob && { awaitedkeepms: WEEK_MS }) };
-      await this.#runtime.publish(topic, { ...again(), ...awaited });
-    }
   }
 
   /** Adds the key to `#storing` until you call the returned function. A `then` on the publish would cut its async stack trace. */
@@ -205,9 +163,8 @@ export class Runs<Data = unknown, Result = unknown> {
     checkKey(key);
     const id = checkedId('result', options.id);
     const awaited = { key, id, startOn: this.#definition.startOn ?? 'start', storing: this.#storing.get(key) };
-    const readStored = (error: unknown, query: object) => this.#absent(error).peek(storedKey(key), query);
-    const result = awaitResult(this.#queries, { ...awaited, readStored }, options);
-    this.#runtime.watchResult?.({ pipeline: this.#queries.pipeline, key }, result);
+    const result = awaitResult(this.#queue, { ...awaited, backend: this.#backend }, options);
+    this.#queue.calls.watchResult({ pipeline: this.#queue.pipeline, key }, result);
     // `Result` is the type of what `run` has returned.
     return (await result.catch(this.#explain)) as Result;
   }
@@ -217,37 +174,26 @@ export class Runs<Data = unknown, Result = unknown> {
    * it waits up to a second for the run to take the event, unless the pipeline is paused or has a backlog.
    */
   async get(key: string): Promise<WorkflowRun<Result> | undefined> {
-    // A topology's `send` has already handled all that it can, and a wait would move its clock.
-    const isTopology = this.#runtime.watchResult !== undefined;
-    const run = isTopology ? this.#queries.run(key) : freshRun(this.#queries, key);
-    const readStored = (error: unknown) =>
-      lacksWorker(error) ? this.#absent(error).peek(storedKey(key), { type: 'run' }) : this.#explain(error);
-    return (await run.catch(readStored)) as WorkflowRun<Result> | undefined;
+    return (await this.#backend.get(key).catch(this.#explain)) as WorkflowRun<Result> | undefined;
   }
 
   readonly #explain = async (error: unknown): Promise<never> => {
     const { code, message } = propertiesOf(error);
     if (code !== 'UNKNOWN_PIPELINE' || lacksWorker(error)) throw error;
-    const advice = (await this.#queries.isAwaited())
+    const advice = (await isAwaited(this.#queue))
       ? 'Its starts are stored: ask again once a worker has it'
-      : `Its starts go to topic ${this.#topic}. If a pipeline with another name runs them, name it: runsOf(app, definition, { pipeline })`;
+      : `Its starts go to topic ${this.#queue.topic}. If a pipeline with another name runs them, name it: runsOf(app, definition, { pipeline })`;
     throw Object.assign(propertiesOf(error), { message: `${message}. ${advice}` });
   };
 
-  /** Returns access to a queue that the worker lacks. If the error has another cause, it is thrown again. */
-  #absent(error: unknown): AbsentQueue {
-    const names = { pipeline: this.#pipeline, topic: this.#topic };
-    return new AbsentQueue(this.#runtime, names, this.#definition.runs?.settings, error);
-  }
-
   /** Emits what `get` returns, and then each change. */
   get$(key: string): Observable<WorkflowRun<Result> | undefined> {
-    return this.#queries.run$(key) as Observable<WorkflowRun<Result> | undefined>;
+    return this.#backend.get$(key) as Observable<WorkflowRun<Result> | undefined>;
   }
 
   /** Emits from now on, for all keys: when an attempt fails, and when a run is held or ends. It misses what happens while it reconnects. */
   get changes$(): Observable<RunChange> {
-    return this.#queries.changes$();
+    return this.#backend.changes$();
   }
 
   /**
@@ -262,9 +208,9 @@ export class Runs<Data = unknown, Result = unknown> {
   async send(key: string, type: string, data?: unknown, options: SendOptions<Data> = {}): Promise<void> {
     // A bound `send` may be passed to `map`, which gives it an index.
     if (typeof options !== 'number') check('send', options, ['id', 'start']);
-    const topic = topicForEvent(this.#topic, this.#definition.runs?.events, type);
+    const topic = topicForEvent(this.#queue.topic, this.#definition.runs?.events, type);
     refusePromise('send', data);
-    const id = checkedId('send', options.id) ?? this.#newId();
+    const id = checkedId('send', options.id) ?? this.#queue.calls.newEventId();
     try {
       const event = { ...eventOf(key, type, data), id };
       if (options.start === undefined) await this.#storeForRun(event, topic);
@@ -274,23 +220,19 @@ export class Runs<Data = unknown, Result = unknown> {
     }
   }
 
-  /** Stores an event or a cancel. Unlike a start, it may wait for a missing pipeline only if other work already does. */
-  #storeForRun(event: EventInit, topic: TopicRef = this.#topic): Promise<void> {
-    return storeInOrder({ runtime: this.#runtime, key: event.partitionkey }, event, (ready) =>
-      this.#store(topic, keepEvent(ready), () => this.#queries.isAwaited()),
+  #storeForRun(event: EventInit, topic: TopicRef): Promise<void> {
+    return storeInOrder({ runtime: this.#queue.runtime, key: event.partitionkey }, event, (ready) =>
+      this.#backend.send(topic, keepEvent(ready)),
     );
   }
 
   async #storeWithStart(given: EventInit, start: NonNullable<SendOptions['start']>, topic: TopicRef): Promise<void> {
-    const [runtime, key] = [this.#runtime, String(given.partitionkey)];
-    const event = withCarriedStart(given, start, {
-      runtime,
-      definition: this.#definition,
-      startTopic: this.#startTopic,
-    });
+    const [runtime, key] = [this.#queue.runtime, String(given.partitionkey)];
+    const to = { queue: this.#queue, definition: this.#definition, startTopic: this.#startTopic };
+    const event = withCarriedStart(given, start, to);
     const onSettled = this.#noteStoring(key);
     try {
-      await storeInOrder({ runtime, key }, event, (ready) => this.#store(topic, keepEvent(ready)));
+      await storeInOrder({ runtime, key }, event, (ready) => this.#backend.start(topic, keepEvent(ready)));
     } finally {
       onSettled();
     }
@@ -305,32 +247,18 @@ export class Runs<Data = unknown, Result = unknown> {
     if (typeof which !== 'string') {
       checkSelection('cancel', withoutUndo(which), ['keepRunning', 'undo']);
       checkPrefix('cancel', which);
-      const usual = cancelledStatuses(this.#definition.runs?.isJob);
-      const selection = { ...which, ...options };
-      return await commandAll(this.#queries, COMMANDS.cancel, selection, usual).catch((error: unknown) =>
-        this.#cancelAbsent(error, selection),
-      );
+      return (await this.#backend.cancelAll(selectionToCancel(this.#queue.isJob, { ...which, ...options }))).count;
     }
-    const to = { pipeline: this.#pipeline };
-    const fallback = { ...options, unless: to };
-    await this.#storeForRun(eventOf(which, COMMANDS.cancel, { ...options, to }));
-    const notify = (signal?: AbortSignal) => this.#queries.afterCancel(which, fallback, signal);
-    await within(WORKER_WAIT_MS, undefined, notify).catch(async (error: unknown) => {
-      if (lacksWorker(error)) return;
-      // A RangeError means that no pipeline has this name. After any other error, the stored cancel still counts.
-      if (propertiesOf(error).name === 'RangeError' && !(await this.#queries.isAwaited())) throw error;
-    });
+    const wait = { conditions: { ...options }, waitMs: WORKER_WAIT_MS };
+    await this.#backend.cancel(which, wait.conditions);
+    try {
+      await within(WORKER_WAIT_MS, undefined, (signal) => this.#backend.awaitCancel(which, { ...wait, signal }));
+    } catch (error) {
+      // After any other error, the stored cancel still counts.
+      const mayBeMisnamed = hasCode(error, 'UNKNOWN_PIPELINE') || hasCode(error, 'NO_RUNS');
+      if (mayBeMisnamed && !(await isAwaited(this.#queue))) throw error;
+    }
     return undefined;
-  }
-
-  #cancelAbsent(error: unknown, which: RunSelection & CancelOptions): Promise<number> {
-    const { phase, undo } = which;
-    // A run that was selected as waiting may begin in a worker that arrives meanwhile.
-    const keepRunning = which.keepRunning || (phase !== undefined && phase !== 'held');
-    const data = { keepRunning, undo, to: { pipeline: this.#pipeline } };
-    return this.#absent(error).cancel(which, (key) =>
-      this.#store(this.#topic, keepEvent(eventOf(key, COMMANDS.cancel, data))),
-    );
   }
 
   /**
@@ -348,17 +276,11 @@ export class Runs<Data = unknown, Result = unknown> {
     if (typeof which !== 'string') {
       checkSelection('retry', which, []);
       checkPrefix('retry', which);
-      const endsBackoff = endsBackoffs(this.#definition.runs?.isJob, which);
-      return await commandAll(
-        this.#queries,
-        COMMANDS.retry,
-        { ...which, version, endsBackoff },
-        retriedStatuses(version),
-      );
+      return (await this.#backend.retryAll(selectionToRetry(this.#queue.isJob, { ...which, version }))).count;
     }
-    if (await this.#queries.request(which, COMMANDS.retry, retryOfKey(version))) return 1;
+    if (await this.#backend.retry(which, retryOfKey(version))) return 1;
     const run = await this.get(which);
-    const name = this.#queries.nameOf(which);
+    const name = nameOfKey(this.#queue.pipeline, which);
     if (run === undefined) throw new RangeError(`${name} has no run`);
     if (isShownRefusal(run)) throw new RangeError(`${name} ${REDRIVE_ADVICE}`);
     const other =
@@ -369,16 +291,7 @@ export class Runs<Data = unknown, Result = unknown> {
   /** Lists the matching runs in the order of their keys. It reads only those, a page at a time. */
   async *list(which: ListOptions = {}): AsyncIterable<{ readonly key: string; readonly run: WorkflowRun<Result> }> {
     checkListOptions(which);
-    type Listed = AsyncIterable<{ key: string; run: WorkflowRun<Result> }>;
-    let { after } = which;
-    try {
-      for await (const one of listRuns(this.#queries, which) as Listed) {
-        after = one.key;
-        yield one;
-      }
-    } catch (error) {
-      yield* this.#absent(error).list({ ...which, after, reverse: which.reverse || undefined }) as Listed;
-    }
+    yield* this.#backend.list(which) as AsyncIterable<{ key: string; run: WorkflowRun<Result> }>;
   }
 
   /** Counts work, and the runs that are held or have ended. It reads no runs, so it costs the same for any backlog. */
@@ -388,41 +301,22 @@ export class Runs<Data = unknown, Result = unknown> {
   async counts(options?: { readonly by: 'phase' }): Promise<RunCounts> {
     const { by } = propertiesOf(options);
     if (by !== undefined && by !== 'phase') throw new RangeError(`counts can count by phase, found ${String(by)}`);
-    try {
-      const kind = { isJob: this.#definition.runs?.isJob };
-      return await (by ? countByPhase(this.#queries, kind) : countWork(this.#runtime, this.#pipeline, kind));
-    } catch (error) {
-      const { suspended, ...counts } = await this.#absent(error).counts();
-      return { ...counts, ...(by === 'phase' && { suspended }) };
-    }
+    return await this.#backend.counts(by);
   }
 
   /** No step starts until `resume`, also after a restart. Starts, cancels and reads continue. */
   async pause(): Promise<void> {
-    try {
-      await this.#runtime.pause(this.#pipeline, { only: 'tasks' });
-    } catch (error) {
-      await this.#absent(error).setPaused(true);
-    }
+    await this.#backend.pause();
   }
 
   /** Ends a pause. */
   async resume(): Promise<void> {
-    try {
-      await this.#runtime.resume(this.#pipeline);
-    } catch (error) {
-      await this.#absent(error).setPaused(false);
-    }
+    await this.#backend.resume();
   }
 
   /** Says whether the queue is paused: by `pause`, on the web page, or with its whole pipeline. */
   async isPaused(): Promise<boolean> {
-    try {
-      const { state, tasks } = await this.#runtime.statusOf(this.#pipeline);
-      return state === 'paused' || tasks?.isPaused === true;
-    } catch (error) {
-      return await this.#absent(error).isPaused();
-    }
+    return await this.#backend.isPaused();
   }
 
   /** Emits what the run's steps `write`, from its start, and last its status. Then it completes. */
@@ -430,25 +324,26 @@ export class Runs<Data = unknown, Result = unknown> {
   /** With `holds`, it also says when the run is held, and when it continues. */
   stream<Chunk = unknown>(key: string, options: RunStreamOptions): Observable<StreamChunk<Chunk> | StreamHold | End>;
   stream(key: string, options?: RunStreamOptions): Observable<unknown> {
-    return this.#runtime.stream(this.#pipeline, key, streamOptionsOf(options));
+    return this.#backend.stream(key, streamOptionsOf(options));
   }
 
   /** Returns the run's stream as server-sent events. After the end, `EventSource` stops asking. Check first that the user may read this key. */
   streamResponse(key: string, request: Request, options?: RunStreamOptions): Response {
-    return this.#runtime.streamResponse(this.#pipeline, key, request, streamOptionsOf(options));
+    return this.#backend.streamResponse(key, request, streamOptionsOf(options));
   }
 }
 
 /** What `runsOf` returns. Your tests may fake `Runs`, so new methods are added here. */
 export class RunsHandle<Data = unknown, Result = unknown> extends Runs<Data, Result> {
-  readonly #runtime: RunsRuntime & CheckMethods;
+  /** Makes the backend when a call needs it. Few handles ever get one of these calls. */
+  readonly #backend: () => BackendFor<keyof RunsHandle>;
   readonly #definition: Definition;
-  readonly #names: Record<'pipeline' | 'topic', string>;
+  readonly #names: Names;
 
   /** @internal Use `runsOf`. */
-  constructor(runtime: RunsRuntime, definition: Definition, names: Record<'pipeline' | 'topic', string>) {
+  constructor(runtime: RunsRuntime, definition: Definition, names: Names) {
     super(runtime, definition, names);
-    this.#runtime = runtime;
+    this.#backend = () => backendOf(queueOf(runtime, names, definition.runs));
     this.#definition = definition;
     this.#names = names;
   }
@@ -459,7 +354,9 @@ export class RunsHandle<Data = unknown, Result = unknown> extends Runs<Data, Res
    * @returns how many it has deleted
    */
   async remove(which: string | RunSelection): Promise<number> {
-    return await removeRuns(this.#runtime, this.#names.pipeline, which);
+    if (typeof which === 'string') checkKey(which);
+    else checkRemoval(which);
+    return await this.#backend().remove(which);
   }
 
   /**
@@ -474,8 +371,7 @@ export class RunsHandle<Data = unknown, Result = unknown> extends Runs<Data, Res
     if (checkRuns === undefined)
       throw new TypeError('check needs what defineWorkflow of this release returns. A job is never replayed');
     const handler = 'options' in settings ? settings : undefined;
-    const read = (source: CheckSource) => checkRuns({ ...this.#names, source, handler });
-    return await (this.#runtime.withoutStart?.(read) ?? read(this.#runtime));
+    return await this.#backend().check((source) => checkRuns({ ...this.#names, source, handler }));
   }
 }
 
@@ -506,7 +402,7 @@ function attributesOf({ priority, delayMs, attempts, ifOpen }: StartOptions): Re
   return attributes;
 }
 
-/** `stream` may be passed to `map`, which gives it an index. An older worker refuses `holds` even if it is false. */
+/** `stream` may be passed to `map`, which gives it an index. Only a caller that wants `holds` needs a worker that knows them. */
 function streamOptionsOf(options: RunStreamOptions | undefined) {
   if (typeof options === 'object') check('stream', options, ['holds']);
   return { untilStatus: ENDS, ...(options?.holds === true && { holds: true }) };

@@ -46,9 +46,21 @@ export function labelsOf({ status, phase }: RunFilter): Selection['where'][numbe
   return phase == null ? undefined : LABELS_OF_PHASE[phase];
 }
 
-/** What a cancel covers by default. A retry would rewind a failed run without a `version`. Emptying a queue keeps its failed jobs. */
-export function cancelledStatuses(isJob: boolean | undefined): readonly string[] {
-  return isJob ? ['held', 'running'] : ['held', 'running', 'failed'];
+type Chosen = RunFilter & { readonly prefix?: string | undefined };
+
+/** By default, it has the failed runs without a `version`, which a retry would rewind. Emptying a queue keeps its failed jobs. */
+export function selectionToCancel(isJob: boolean | undefined, { prefix = '', ...filter }: Chosen): Selection {
+  const named = labelsOf(filter);
+  const usual = isJob ? ['held', 'running'] : ['held', 'running', 'failed'];
+  return { prefix, filter, where: named ? [named] : usual.map((status) => ({ status })) };
+}
+
+/** Unless you name their status, runs that have given up on purpose are not retried. */
+export function selectionToRetry(isJob: boolean | undefined, { prefix = '', ...filter }: Chosen): Selection {
+  const named = labelsOf(filter);
+  const usual = (status: string) => (status === 'running' ? { status } : { status, problem: true as const });
+  const where = named ? [named] : retriedStatuses(filter.version).map(usual);
+  return { prefix, filter: { ...filter, endsBackoff: endsBackoffs(isJob, filter) }, where };
 }
 
 /** What a removal covers. The phase of an ended run is its status. */

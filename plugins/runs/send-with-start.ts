@@ -1,33 +1,28 @@
 /**
- * The handle's side of `send` with `start` (E343). An older release would drop such an event, so a runtime's first call raises the data
+ * The handle's side of `send` with `start` (E343). Each worker has to understand such an event, so a runtime's first call raises the data
  * format. That and an asynchronous schema delay the publish, and the key's later events must not overtake it.
  */
 
 import { copyGiven } from '../../core/events/envelope/data-copy.ts';
 import type { EventInit, TopicRef } from '../../core/hooks/index.ts';
 import { andThen, type Maybe, writeEvent } from '../../core/hooks/topic-definition.ts';
-import { fromNewWorker } from '../compat/runs/complete-calls.ts';
 import { check, checkStartOptions, checkStartSize, jsonOf, refusePromise, type SendOptions } from './arguments.ts';
 import { carryingAttributes } from './carried-start.ts';
 import type { RunPlugin } from './definition.ts';
-import type { RunsRuntime } from './queue.ts';
+import type { Queue, RunsRuntime } from './queue.ts';
 
 const NEEDS = { format: 14, feature: 'send with start' } as const;
 
 type Start = NonNullable<SendOptions['start']>;
 
-interface RaisingRuntime extends RunsRuntime {
-  raiseFormat?(request: typeof NEEDS): Promise<void>;
-}
-
 interface Destination {
-  readonly runtime: RaisingRuntime;
+  readonly queue: Queue;
   readonly definition: Pick<RunPlugin, 'startOn' | 'runs'>;
   /** The topic with the schema of `input`. */
   readonly startTopic: TopicRef;
 }
 
-/** No older worker can start on raised data, so each runtime asks only once. */
+/** The format is never lowered, so each runtime asks only once. */
 const formats = new WeakMap<RunsRuntime, Promise<void> | 'raised'>();
 /** For each key that has a delayed event: resolves once the last one is on its way. */
 const delayed = new WeakMap<RunsRuntime, Map<unknown, Promise<unknown>>>();
@@ -42,7 +37,7 @@ export function withCarriedStart(given: EventInit, start: Start, to: Destination
   return andThen(writeEvent(to.startTopic, copyGiven({ type: startOn, data: start.data })), ({ data }) => {
     const attributes = carryingAttributes(startOn, { data, delayMs });
     checkStartSize(jsonOf([event.data, attributes.workflowinput]));
-    return andThen(raiseFormat(to.runtime), () => ({ ...event, ...attributes }));
+    return andThen(raiseFormat(to.queue), () => ({ ...event, ...attributes }));
   });
 }
 
@@ -64,10 +59,10 @@ function checkStart(start: Start): void {
   refusePromise('the start of send', start.data);
 }
 
-function raiseFormat(runtime: RaisingRuntime): Maybe<void> {
+function raiseFormat({ runtime, calls }: Queue): Maybe<void> {
   const known = formats.get(runtime);
   if (known !== undefined) return known === 'raised' ? undefined : known;
-  const raising = fromNewWorker(NEEDS.feature, runtime.raiseFormat?.(NEEDS));
+  const raising = calls.raiseFormat(NEEDS);
   formats.set(runtime, raising);
   raising.then(
     () => formats.set(runtime, 'raised'),

@@ -1,39 +1,27 @@
 /**
- * What a handle does if the worker lacks its job or workflow: a deploy has removed it, or has not brought it yet (E441). On Kafka, it
- * does the same while no worker of another pool responds.
+ * The backend that uses the stored topics. It serves a job or a workflow that the worker lacks, because a deploy has removed it or has
+ * not brought it yet (E441). On Kafka, it also serves one whose workers don't respond.
  *
- * The handle sends the few settings that a read needs, and the worker reads the stored topics with them. A cancel is stored for each
- * selected key, as `cancel(key)` does.
+ * The caller sends the few settings that a read needs, and the process that it asks scans the topics with them.
  */
 
-import { isUnknownCall } from '../compat/runs/complete-calls.ts';
-import type { CancelOptions, ListOptions, RunSelection, StartOptions } from './arguments.ts';
+import type { TopicRef } from '../../core/hooks/index.ts';
+import type { ListOptions } from './arguments.ts';
+import type { RunsBackend } from './backend.ts';
+import { WEEK_MS } from './definition.ts';
 import { propertiesOf } from './errors.ts';
-import type { RunPhase, WorkflowRun } from './run-state.ts';
+import { cancelEventOf, isAwaited, type KeyAndRun, lacksWorker, type Queue, storedKey } from './queue.ts';
+import { PHASES, type RunPhase, type WorkflowRun } from './run-state.ts';
+import type { Selection } from './selected.ts';
+import { type KeptEvent, keepEvent } from './start-data.ts';
 
 const CANCELS_AT_ONCE = 1000;
 const NO_RUNS = { waiting: 0, delayed: 0, running: 0, suspended: 0, held: 0, done: 0, failed: 0, cancelled: 0 };
 
-/** The settings of a definition that decide what its unhandled events will do. */
-export interface ReadSettings {
-  readonly name: string;
-  readonly startOn: string;
-  /** Set for a job, and only for a job. */
-  readonly ifOpen?: StartOptions['ifOpen'];
-  readonly cancelOn?: string | undefined;
-  readonly version?: number | undefined;
-  readonly restart?: boolean | undefined;
-}
-
-export interface AbsentQuery extends ListOptions, Pick<CancelOptions, 'undo'> {
-  /** `cancel` asks for the keys on which a cancel would act. `pause` reads no runs. */
-  readonly type: 'counts' | 'list' | 'cancel' | 'pause' | 'snapshots';
-}
-
 export interface AbsentPage {
   readonly isPaused: boolean;
   readonly counts: Partial<Record<RunPhase, number>>;
-  readonly runs: { readonly key: string; readonly run: WorkflowRun }[];
+  readonly runs: KeyAndRun[];
   readonly keys: string[];
   /** For a workflow's `check`. */
   readonly snapshots?: (readonly [key: string, snapshot: unknown])[];
@@ -41,95 +29,116 @@ export interface AbsentPage {
   readonly next: string | null;
 }
 
-type Names = Readonly<Record<'pipeline' | 'topic', string>>;
-
-/** They resolve with null if the names are wrong, or nothing can be stored for them. */
-export interface AbsentMethods {
-  peekAbsent?(request: Names & AbsentQuery & ReadSettings): Promise<unknown>;
-  peekAbsentKey?(request: Names & ReadSettings & { readonly key: string; readonly query: object }): Promise<unknown>;
-  pauseAbsent?(request: Names & { readonly isPaused: boolean }): Promise<unknown>;
+/**
+ * @param error  the live worker's refusal. A call throws it again if the stored topics cannot help
+ * @param store  stores an event, whether or not its topic is open
+ */
+export function storedRuns(queue: Queue, error: unknown, store: RunsBackend['start']): RunsBackend {
+  const stored = new StoredQueue(queue, error);
+  const refuse = (): never => {
+    throw error;
+  };
+  /** Unlike a start, an event may wait for a missing pipeline only if other work already does. */
+  const send = async (to: TopicRef, event: KeptEvent) => ((await isAwaited(queue)) ? stored.add(to, event) : refuse());
+  return {
+    start: (to, event) => stored.add(to, event),
+    send,
+    get: async (key) => (await stored.peek(key, { type: 'run' })) as WorkflowRun | undefined,
+    async result(key, { wanted, looks }) {
+      // If no worker has the code, an open run may never end.
+      if (!lacksWorker(error)) refuse();
+      return { value: await looks.read(error, () => stored.peek(key, { type: 'result', wanted })), waitedMs: 0 };
+    },
+    list: (which) => stored.list(which),
+    async counts(by) {
+      const { suspended, ...counts } = await stored.counts();
+      return { ...counts, ...(by === 'phase' && { suspended }) };
+    },
+    cancel: (key, conditions) => send(queue.topic, keepEvent(cancelEventOf(queue.pipeline, key, conditions))),
+    awaitCancel: async () => lacksWorker(error) || refuse(),
+    cancelAll: async (selection) => ({ count: await stored.cancelEach(selection, store) }),
+    pause: () => stored.ask('pauseAbsent', { isPaused: true }),
+    resume: () => stored.ask('pauseAbsent', { isPaused: false }),
+    isPaused: async () => (await stored.page({ type: 'pause' })).isPaused,
+    // Only a worker sees a run change, and only a worker can change one.
+    get$: refuse,
+    changes$: refuse,
+    stream: refuse,
+    streamResponse: refuse,
+    retry: refuse,
+    retryAll: refuse,
+    command: refuse,
+    remove: refuse,
+    // A check has tried the stored topics itself, under each name of its pipeline.
+    check: refuse,
+  };
 }
 
-/** Whether the app has the pipeline, and only its workers are missing. Otherwise its name may be wrong. */
-export function lacksWorker(error: unknown): boolean {
-  const { code, workers } = propertiesOf(error);
-  return code === 'UNKNOWN_PIPELINE' && workers !== undefined;
-}
-
-export class AbsentQueue {
-  readonly #runtime: AbsentMethods;
-  readonly #names: Names;
-  readonly #settings: ReadSettings;
+export class StoredQueue {
+  readonly #queue: Queue;
   readonly #error: unknown;
 
-  /** @param error  of the usual call. It is thrown again unless it means that the pipeline is absent, and the worker can help */
-  constructor(runtime: AbsentMethods, names: Names, settings: ReadSettings | undefined, error: unknown) {
-    if (settings === undefined || propertiesOf(error).code !== 'UNKNOWN_PIPELINE') throw error;
-    this.#runtime = runtime;
-    this.#names = names;
-    this.#settings = settings;
+  constructor(queue: Queue, error: unknown) {
+    this.#queue = queue;
     this.#error = error;
+  }
+
+  /** Publishes with attributes that ask the runtime to create the pipeline's topic. */
+  async add(to: TopicRef, { again }: KeptEvent): Promise<void> {
+    const { runtime, pipeline, isJob } = this.#queue;
+    await runtime.publish(to, { ...again(), awaitedby: pipeline, ...(isJob && { awaitedkeepms: WEEK_MS }) });
   }
 
   /** What a worker would respond to a query about this key. */
   async peek(key: string, query: object): Promise<unknown> {
-    const request = { ...this.#names, ...this.#settings, key, query };
-    return propertiesOf(await this.#responseTo(this.#runtime.peekAbsentKey?.(request))).value;
+    return propertiesOf(await this.ask('peekAbsentKey', { ...this.#queue.settings, key: storedKey(key), query })).value;
+  }
+
+  async *list(which: ListOptions): AsyncIterable<KeyAndRun> {
+    for await (const { runs } of this.#pages('list', { ...which, reverse: which.reverse || undefined })) yield* runs;
+  }
+
+  async *snapshots(): AsyncIterable<readonly [key: string, snapshot: unknown]> {
+    for await (const { snapshots = [] } of this.#pages('snapshots')) yield* snapshots;
   }
 
   async counts(): Promise<Record<RunPhase, number>> {
     const sum = { ...NO_RUNS };
-    for await (const { counts } of this.#pages({ type: 'counts' }))
-      for (const phase of Object.keys(sum) as RunPhase[]) sum[phase] += counts[phase] ?? 0;
+    for await (const { counts } of this.#pages('counts')) for (const phase of PHASES) sum[phase] += counts[phase] ?? 0;
     return sum;
   }
 
-  async *list(which: Omit<AbsentQuery, 'type'>): AsyncIterable<AbsentPage['runs'][number]> {
-    for await (const { runs } of this.#pages({ ...which, type: 'list' })) yield* runs;
-  }
-
-  async *snapshots(): AsyncIterable<readonly [key: string, snapshot: unknown]> {
-    for await (const { snapshots = [] } of this.#pages({ type: 'snapshots' })) yield* snapshots;
-  }
-
-  /** @returns how many */
-  async cancel(which: RunSelection & CancelOptions, storeCancel: (key: string) => Promise<void>): Promise<number> {
-    const { prefix, status, phase, undo } = which;
+  /** Stores a cancel for each selected key. @returns how many */
+  async cancelEach({ prefix, filter }: Selection, store: RunsBackend['start']): Promise<number> {
+    const { pipeline, topic } = this.#queue;
+    const { status, phase, undo } = filter;
+    // A run that was selected as waiting may begin in a worker that arrives meanwhile.
+    const keepRunning = filter.keepRunning || (phase !== undefined && phase !== 'held');
+    const cancel = (key: string) => store(topic, keepEvent(cancelEventOf(pipeline, key, { keepRunning, undo })));
     let count = 0;
-    for await (const { keys } of this.#pages({ type: 'cancel', prefix, status, phase, undo })) {
+    for await (const { keys } of this.#pages('cancel', { prefix, status, phase, undo })) {
       count += keys.length;
-      while (keys.length > 0) await Promise.all(keys.splice(0, CANCELS_AT_ONCE).map(storeCancel));
+      while (keys.length > 0) await Promise.all(keys.splice(0, CANCELS_AT_ONCE).map(cancel));
     }
     return count;
   }
 
-  async isPaused(): Promise<boolean> {
-    return (await this.#page({ type: 'pause' })).isPaused;
-  }
-
-  async setPaused(isPaused: boolean): Promise<void> {
-    await this.#responseTo(this.#runtime.pauseAbsent?.({ ...this.#names, isPaused }));
-  }
-
-  async *#pages(query: AbsentQuery): AsyncIterable<AbsentPage> {
-    let after: string | null | undefined = query.after;
+  /** @param type  `cancel` asks for the keys on which a cancel would act */
+  async *#pages(type: 'counts' | 'list' | 'cancel' | 'snapshots', which?: object): AsyncIterable<AbsentPage> {
+    let page: AbsentPage | undefined;
     do {
-      const page: AbsentPage = await this.#page({ ...query, after });
+      page = await this.page({ ...which, type, ...(page && { after: page.next }) });
       yield page;
-      after = page.next;
-    } while (after !== null);
+    } while (page.next !== null);
   }
 
-  async #page(query: AbsentQuery): Promise<AbsentPage> {
-    const request = { ...this.#names, ...this.#settings, ...query };
-    return (await this.#responseTo(this.#runtime.peekAbsent?.(request))) as AbsentPage;
+  async page(query: object): Promise<AbsentPage> {
+    return (await this.ask('peekAbsent', { ...this.#queue.settings, ...query })) as AbsentPage;
   }
 
-  /** A hand-written runtime lacks these calls, and so does an older worker. */
-  async #responseTo(call: Promise<unknown> | undefined): Promise<unknown> {
-    const response = await call?.catch((error: unknown) => {
-      throw isUnknownCall(error) ? this.#error : error;
-    });
+  async ask(call: 'peekAbsent' | 'peekAbsentKey' | 'pauseAbsent', request: object): Promise<unknown> {
+    const { calls, pipeline, topic, settings } = this.#queue;
+    const response = settings && (await calls[call]({ pipeline, topic, ...request }));
     if (response === undefined || response === null) throw this.#error;
     return response;
   }

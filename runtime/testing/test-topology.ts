@@ -310,6 +310,11 @@ export class TestTopology extends CoordinatedOperations {
     return this.#parts.pipelines.keepsInstances(topic);
   }
 
+  /** @internal For such a handle, whose `get` must not move the clock. */
+  protected hasVirtualClock(): boolean {
+    return true;
+  }
+
   /** @internal For such a handle, whose `result` must not wait in silence. */
   protected watchResult(run: AwaitedRun, result: Promise<unknown>): void {
     void this.#parts.reports.watch(this, run, result);

@@ -232,7 +232,7 @@ for (const first of ['no worker', 'an older worker', 'an older worker on Kafka']
     await declared.send('100', 'note');
     await declared.cancel('100');
     if (first !== 'no worker') {
-      await assert.rejects(declared.get('200'), /no pipeline pay.*starts are stored/);
+      assert.is((await declared.get('200'))?.phase, 'waiting');
       await declared.start({ cents: 300 }, { key: '300' });
       assert.is(await declared.cancel({ prefix: '3' }), 1);
       assert.equal(await declared.counts(), { ...NO_RUNS, waiting: 1, cancelled: 2 });

@@ -84,7 +84,7 @@ const TABLE: Record<keyof RunsHandle | `${'cancel' | 'retry' | 'remove'} all`, R
   },
   get: {
     gives: FAILED,
-    handle: [['works', 'works', 'unknown', 'works'], ({ mails, key }) => mails.get(key)],
+    handle: [ALWAYS, ({ mails, key }) => mails.get(key)],
     tools: [WITH_WORKER, 'get --key KEY', 'runs.get', { key: 'KEY' }],
   },
   result: { gives: FAILED, handle: [['works', 'works', 'unknown', 'works'], failureOf] },

@@ -2,10 +2,12 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { StandardSchema } from '../../../core/hooks/index.ts';
+import { queueOf } from '../../runs/backend-of.ts';
 import type { CheckReport, CheckRequest, RunGroup } from '../../runs/check.ts';
 import { messageOf, propertiesOf } from '../../runs/errors.ts';
+import type { ReadSettings, RunsRuntime } from '../../runs/queue.ts';
 import { catchRejections } from '../../runs/scope.ts';
-import { AbsentQueue, type ReadSettings } from '../../runs/stored-runs.ts';
+import { StoredQueue } from '../../runs/stored-runs.ts';
 import { check } from '../../runs/values.ts';
 import { CachedRun } from '../replay/cache.ts';
 import type { RunServices, Workflow } from '../replay/replay.ts';
@@ -45,7 +47,8 @@ export async function checkRuns<Options>(definition: Definition<Options>, reques
   for (const [name, error] of errors) {
     // A rename takes the topic along, if that has the pipeline's name.
     const names = { pipeline: name, topic: topic === pipeline ? name : topic };
-    const absent = new AbsentQueue(source, names, definition.settings, error);
+    // A read of the stored topics uses none of the calls that a source lacks.
+    const absent = new StoredQueue(queueOf(source as RunsRuntime, names, definition), error);
     const report = await replayAll(workflow, runsWithoutWorker(absent, error), request);
     if (report.checked + report.unchecked.length > 0) return report;
   }

@@ -8,7 +8,7 @@ import type { Entry } from '../../../core/hooks/index.ts';
 import { mayLackSnapshots, needsSnapshots } from '../../compat/workflow/older-workers.ts';
 import type { CheckSource } from '../../runs/check.ts';
 import type { RunQuery } from '../../runs/reader.ts';
-import type { AbsentQueue } from '../../runs/stored-runs.ts';
+import type { StoredQueue } from '../../runs/stored-runs.ts';
 import { heapBytesOf } from '../../runs/values.ts';
 import { type Snapshot, snapshotOfState } from './snapshot.ts';
 
@@ -74,7 +74,7 @@ export class OpenRuns {
 }
 
 /** For a pipeline that is new, or whose workers take no calls. The process that we ask then reads the state topic. */
-export async function* runsWithoutWorker(absent: AbsentQueue, unknownPipeline: unknown): KeyedSnapshots {
+export async function* runsWithoutWorker(absent: StoredQueue, unknownPipeline: unknown): KeyedSnapshots {
   try {
     yield* absent.snapshots() as KeyedSnapshots;
   } catch (error) {

@@ -1,16 +1,17 @@
 /**
  * Lists, counts, retries, cancels and removes the runs of workflows, for the page and `threadkeeper events runs`.
- * A workflow is a plugin, so these requests know only a run's labels, the responses of its view, and the commands that a handle sends.
+ * A workflow is a plugin, so these requests know only a run's labels, the responses of its view, and the backend that a handle uses.
  */
 
-import { randomUUID } from 'node:crypto';
 import { TIMER_EVENT } from '../../../../core/events/state/key-record.ts';
 import { PAGE_KEYS_MAX } from '../../../../core/events/state/state-pages.ts';
 import { flag, list, number, optional, text, type ValuesOf } from '../../../../core/kit/fields.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { COMMANDS, type Conditions } from '../../../../plugins/runs/commands.ts';
+import type { RunsBackend } from '../../../../plugins/runs/backend.ts';
+import { backendOf, queueOf } from '../../../../plugins/runs/backend-of.ts';
+import type { Conditions } from '../../../../plugins/runs/commands.ts';
+import type { Decision } from '../../../../plugins/runs/queue.ts';
 import {
-  cancelledStatuses,
   conditionsOf,
   endedStatusesOf,
   endsBackoffs,
@@ -19,19 +20,22 @@ import {
   retriedStatuses,
   retryOfKey,
   type Selection,
+  selectionToCancel,
 } from '../../../../plugins/runs/selected.ts';
 import { countUnlabeled, labelRuns } from '../../../compat/app/unlabeled-runs.ts';
 import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { page, peeksOf, removeRuns } from '../../calls/operations/table.ts';
 import { type ListedRun, listingsOf, runKindOf, storedKeyOf } from './listed-runs.ts';
-import { FILTER, firstRun, hasRuns, matchingRuns } from './run-search.ts';
+import { FILTER, hasRuns, matchingRuns } from './run-search.ts';
 
 export interface RunCounts {
   readonly byStatus: Readonly<Record<string, number>>;
   /** See `countUnlabeled`. It counts the whole pipeline. */
   readonly unlabeled: number;
 }
+
+type Cancelled = { readonly cancelled: number; readonly stored?: number };
 
 const pipeline = text();
 const version = optional(number({ min: 1, whole: true }));
@@ -68,25 +72,20 @@ export const RUN_REQUESTS = {
   'runs.cancel': answered(
     'change',
     { ...CHANGE, ...CANCEL_OPTIONS },
-    async (
-      { undo, keepRunning, ...params },
-      { host },
-    ): Promise<{ readonly cancelled: number; readonly stored?: number }> => {
+    async ({ undo, keepRunning, ...params }, { host }): Promise<Cancelled> => {
       const runs = (await chosenRuns(host, params)).filter((run) => run.canCancel || (!undo && run.canSkipUndo));
       const commands = new Map(
         runs.map((run) => [run.key, conditionsOf({ ...params, undo, keepRunning }, run.status)]),
       );
       const { pipeline, status, phase, step } = params;
-      const { state, topic, discarded } = await host.statusOf(pipeline);
-      // Only a pipeline with operators has `discarded`. They may drop a published cancel.
-      if (state === 'paused' && discarded === undefined) {
-        for (const [partitionkey, conditions] of commands)
-          await host.publish(topic, { type: COMMANDS.cancel, partitionkey, data: { ...conditions, to: { pipeline } } });
+      const { backend, storesCancels } = await reach(host, pipeline);
+      if (storesCancels) {
+        for (const [key, conditions] of commands) await backend.cancel(key, conditions);
         return { cancelled: 0, stored: commands.size };
       }
       // A command passes a backlog, in which an event may wait that takes its run out of the filter.
       if (commands.size > 0 && (status ?? phase ?? step) !== null) await host.catchUp(pipeline);
-      return { cancelled: (await send(host, pipeline, 'cancel', commands)).size };
+      return { cancelled: (await send(backend, 'cancel', commands)).size };
     },
   ),
   /** Counts the runs that have taken their retries. With `version`, open runs get that first. */
@@ -96,9 +95,9 @@ export const RUN_REQUESTS = {
     const runs = (await chosenRuns(host, params)).filter(
       (run) => run.canRetry || (version !== null && run.status === 'running'),
     );
+    const { backend } = await reach(host, pipeline);
     const retried = await send(
-      host,
-      pipeline,
+      backend,
       'retry',
       new Map(runs.map(({ key }) => [key, retryOfKey(version ?? undefined)])),
     );
@@ -111,17 +110,10 @@ export const RUN_REQUESTS = {
   'runs.cancelAll': answered(
     'change',
     { ...CHANGE_ALL, ...CANCEL_OPTIONS },
-    async (
-      { pipeline, prefix, ...filter },
-      { host },
-    ): Promise<{ readonly cancelled: number; readonly stored?: number }> => {
-      const named = labelsOf(filter);
-      const usual = cancelledStatuses((await firstRun(host, pipeline))?.isJob).map((status) => ({ status }));
-      const { count, isStored } = await decide(host, pipeline, 'cancel', {
-        prefix,
-        where: named ? [named] : usual,
-        filter,
-      });
+    async ({ pipeline, ...which }, { host }): Promise<Cancelled> => {
+      const { backend } = await reach(host, pipeline);
+      const selection = selectionToCancel(runKindOf(host, pipeline)?.startRules.isJob, which);
+      const { count, isStored } = await backend.cancelAll(selection);
       return isStored ? { cancelled: 0, stored: count } : { cancelled: count };
     },
   ),
@@ -139,7 +131,8 @@ export const RUN_REQUESTS = {
       const labels = problems && !endsBackoff ? { ...labelsOf(filter), problem: true as const } : labelsOf(filter);
       const where = labels ? [labels] : retriedStatuses(version ?? undefined).map((status) => ({ status }));
       const stopped = await stoppedByLetters(host, pipeline, { prefix, where, filter }, given);
-      const { count } = await decide(host, pipeline, 'retry', { prefix, where, filter });
+      const { backend } = await reach(host, pipeline);
+      const { count } = await backend.retryAll({ prefix, where, filter });
       if (stopped.size > 0) await host.pipelines.discardVoidTimers(pipeline, stopped);
       return { retried: count };
     },
@@ -200,23 +193,28 @@ async function stoppedByLetters(
 
 /** @returns the keys whose runs it has changed */
 async function send(
-  host: Runtime,
-  pipeline: string,
+  backend: RunsBackend,
   command: 'cancel' | 'retry',
   byKey: ReadonlyMap<string, Conditions>,
 ): Promise<ReadonlySet<unknown>> {
   const changed = Array.from(byKey, async ([key, conditions]) =>
-    (await host.commandRun(pipeline, key, command, conditions)) ? [key] : [],
+    (await backend.command(key, command, conditions)) ? [key] : [],
   );
   return new Set((await Promise.all(changed)).flat());
 }
 
-/** Stores one decision, as a handle's `cancel` or `retry` of a selection does. */
-async function decide(host: Runtime, pipeline: string, command: 'cancel' | 'retry', selection: Selection) {
-  const { state, discarded } = await host.statusOf(pipeline);
-  if (state === 'paused' && command === 'retry')
-    throw new RangeError(`pipeline ${pipeline} is paused: resume it first`);
-  // The starts have to pass the pipeline's operators first.
-  if (discarded !== undefined) await host.catchUp(pipeline);
-  return await host.pipelines.keys.commandRuns(pipeline, { ...selection, command, id: randomUUID() });
+/** Returns the pipeline's backend. Unlike a handle's decision, an operator's waits neither for the end of a pause nor for the backup. */
+async function reach(host: Runtime, pipeline: string) {
+  const { state, topic, discarded } = await host.statusOf(pipeline);
+  // Starts have to pass the operators first, and those may drop a published cancel.
+  const hasOperators = discarded !== undefined;
+  async function decide(name: string, decision: Decision) {
+    if (state === 'paused' && decision.command === 'retry')
+      throw new RangeError(`pipeline ${name} is paused: resume it first`);
+    if (hasOperators) await host.catchUp(name);
+    return await host.pipelines.keys.commandRuns(name, decision);
+  }
+  const queue = queueOf(host, { pipeline, topic });
+  const backend = backendOf({ ...queue, calls: { ...queue.calls, decide } });
+  return { backend, storesCancels: state === 'paused' && !hasOperators };
 }

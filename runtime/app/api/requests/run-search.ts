@@ -255,7 +255,7 @@ async function pipelinesWithRuns(host: Runtime): Promise<readonly string[]> {
   return names;
 }
 
-export async function firstRun(host: Runtime, pipeline: string): Promise<ListedRun | null> {
+async function firstRun(host: Runtime, pipeline: string): Promise<ListedRun | null> {
   if (!runKindOf(host, pipeline)) return null;
   for (const where of [{ workflow: true } as const, {}]) {
     const { entries } = await host.pipelines

@@ -18,10 +18,11 @@ import { checkName } from '../../../../core/events/topics/names.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { readerOf as jobReaderOf } from '../../../../plugins/job/reader.ts';
 import { WEEK_MS } from '../../../../plugins/runs/definition.ts';
+import type { Names, ReadSettings } from '../../../../plugins/runs/queue.ts';
 import { currentRun, queriesOf } from '../../../../plugins/runs/reader.ts';
 import { isShownRefusal } from '../../../../plugins/runs/refused-start.ts';
 import type { WorkflowRun } from '../../../../plugins/runs/run-state.ts';
-import type { AbsentPage, ReadSettings } from '../../../../plugins/runs/stored-runs.ts';
+import type { AbsentPage } from '../../../../plugins/runs/stored-runs.ts';
 import { wholeSnapshotOf } from '../../../../plugins/workflow/check/snapshot.ts';
 import { readerOf as workflowReaderOf } from '../../../../plugins/workflow/reader.ts';
 import { erasedKeyHash } from '../../../events/shared/erased-key-hash.ts';
@@ -45,8 +46,6 @@ interface KeyScan {
   readonly keys: Set<string>;
   readonly found: Promise<{ readonly byKey: ReadonlyMap<string, CurrentKey>; readonly last: string | null }>;
 }
-
-type Names = Readonly<Record<'pipeline' | 'topic', string>>;
 
 interface PageRequest extends Names, ReadSettings {
   readonly type: 'counts' | 'list' | 'cancel' | 'pause' | 'snapshots';

@@ -1,0 +1,85 @@
+/** The backend that asks a live worker. There, reader.ts responds to the queries. */
+
+import type { Observable } from 'rxjs';
+import type { ListOptions } from './arguments.ts';
+import { within } from './await-result.ts';
+import type { RunsBackend } from './backend.ts';
+import { COMMANDS } from './commands.ts';
+import { countByPhase, countWork } from './counts.ts';
+import { cancelEventOf, eventOf, type KeyAndRun, type Queue, storedKey, type Waited } from './queue.ts';
+import type { AwaitedOutcome, RunBeforeEvents } from './reader.ts';
+import { newId } from './repeatable.ts';
+import type { RunChange, WorkflowRun } from './run-state.ts';
+import { endedStatusesOf } from './selected.ts';
+import { storeInOrder } from './send-with-start.ts';
+
+/** How long `get` waits. The worker gives up first, so that its last read reaches the caller. */
+const WAIT_MS = { worker: 900, caller: 1000 };
+/** Most callers take only the first few runs, so pages grow with what a caller has taken. */
+const PAGE = { first: 24, max: 256 } as const;
+
+export function liveRuns(queue: Queue): RunsBackend {
+  const { runtime, calls, pipeline, topic } = queue;
+  return {
+    start: async (to, { event }) => await runtime.publish(to, event),
+    send: async (to, { event }) => await runtime.publish(to, event),
+    get: async (key) => (await freshRun(queue, storedKey(key))) as WorkflowRun | undefined,
+    result: async (key, { wanted, looks: _, ...wait }) =>
+      (await calls.peekUntil(pipeline, storedKey(key), { type: 'result', wanted }, wait)) as Waited<AwaitedOutcome>,
+    get$: (key) => calls.peek$(pipeline, storedKey(key), { type: 'run' }) as Observable<WorkflowRun | undefined>,
+    changes$: () => calls.peekChanges$(pipeline, { type: 'changes' }) as Observable<RunChange>,
+    stream: (key, options) => runtime.stream(pipeline, key, options),
+    streamResponse: (key, request, options) => runtime.streamResponse(pipeline, key, request, options),
+    list: (which) => listRuns(queue, which),
+    counts: (by) => (by === 'phase' ? countByPhase(queue) : countWork(runtime, pipeline, queue)),
+    cancel: (key, data) =>
+      storeInOrder({ runtime, key }, cancelEventOf(pipeline, key, data), (event) => runtime.publish(topic, event)),
+    awaitCancel: (key, wait) => calls.peekUntil(pipeline, storedKey(key), { type: 'cancel' }, wait),
+    retry: async (key, data) => Boolean(await runtime.request(topic, eventOf(key, COMMANDS.retry, data), { pipeline })),
+    command: (key, command, conditions) => calls.commandRun(pipeline, key, command, conditions),
+    // The worker stores each of these as one decision (E470).
+    cancelAll: (selection) => calls.decide(pipeline, { ...selection, command: 'cancel', id: newId() }),
+    retryAll: (selection) => calls.decide(pipeline, { ...selection, command: 'retry', id: newId() }),
+    remove(which) {
+      if (typeof which === 'string') return calls.removeRuns(pipeline, { key: storedKey(which) });
+      return calls.removeRuns(pipeline, { prefix: which.prefix ?? '', statuses: endedStatusesOf(which) });
+    },
+    pause: async () => await runtime.pause(pipeline, { only: 'tasks' }),
+    resume: async () => await runtime.resume(pipeline),
+    async isPaused() {
+      const { state, tasks } = await runtime.statusOf(pipeline);
+      return state === 'paused' || tasks?.isPaused === true;
+    },
+    check: calls.withoutStart,
+  };
+}
+
+/**
+ * A read can preview a start or a cancel, but only `run` knows what a sent event does. So this gives the worker a moment to handle the
+ * events that were stored before the call (E400).
+ */
+async function freshRun({ calls, pipeline }: Queue, key: string): Promise<unknown> {
+  // A test topology's `send` has already handled all that it can, and a wait would move its clock.
+  if (calls.hasVirtualClock()) return await calls.peek(pipeline, key, { type: 'run' });
+  const found = await calls.peek(pipeline, key, { type: 'run', namesUnhandled: true });
+  const { run, unhandled }: RunBeforeEvents = found ?? {};
+  if (unhandled === undefined) return found;
+  const wait = (signal?: AbortSignal) =>
+    calls.peekUntil(pipeline, key, { type: 'run', after: unhandled }, { waitMs: WAIT_MS.worker, signal });
+  // If the worker stops or hangs meanwhile, its first response is still true.
+  const later = await within(WAIT_MS.caller, undefined, wait).catch(() => undefined);
+  return later === undefined ? run : later.value;
+}
+
+/** The worker finds the runs in its indexes (E403). */
+async function* listRuns({ calls, pipeline }: Queue, which: ListOptions): AsyncIterable<KeyAndRun> {
+  const { prefix = '', status, phase, reverse } = which;
+  let after: string | null | undefined = which.after || undefined;
+  for (let taken = 0; after !== null; ) {
+    const limit = Math.min(Math.max(PAGE.first, taken), PAGE.max);
+    const { entries, next } = await calls.peekRuns({ pipeline, prefix, after, status, phase, reverse, limit });
+    yield* entries;
+    taken += limit;
+    after = next;
+  }
+}
