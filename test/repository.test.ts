@@ -2,6 +2,7 @@
  * Our habits as a test: what the reviews of this repository would otherwise have to look for by eye. Who may import whom
  * stands in support/import-rules.ts; everything is read from the sources as text.
  */
+import { INTERNAL_CODES, PUBLIC_CODES } from '../core/kit/error-codes.ts';
 import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -123,6 +124,7 @@ const MESSAGE_READERS: Readonly<Record<string, string>> = {
   'core/kit/deep-data.ts': 'errors of V8',
   'core/kit/errors.ts': 'stored dead letters have only the whole message',
   'core/kit/fields.ts': "hides a secret, also in the message of a plugin's field",
+  'plugins/compat/runs/complete-calls.ts': 'earlier releases send no code',
   'plugins/handlers/sql/connection.ts': 'errors of database drivers',
   'plugins/propagators/kafka/index.ts': 'errors of Node.js',
   'plugins/runs/values.ts': 'errors of V8',
@@ -133,6 +135,36 @@ const MESSAGE_READERS: Readonly<Record<string, string>> = {
   'runtime/kit/default-export.ts': 'errors of Node.js',
   'runtime/kit/typescript-modules.ts': 'errors of Node.js',
 };
+
+const ASKS_CLASS = /instanceof (?:Range|Type)Error|[[=] ?'?(?:Range|Type)Error\b/;
+/** Outside compat/, only these files may ask for `RangeError` or `TypeError`, which hundreds of places throw. By reason. */
+const CLASS_READERS = {
+  'errors of V8, a browser or a library': [
+    'core/ensemble/tree/snapshot-reader.ts',
+    'plugins/propagators/kafka/cluster.ts',
+    'runtime/ensemble/storage/replay.ts',
+    'runtime/ensemble/storage/snapshot-files.ts',
+    'runtime/events/registry/parse-schema.ts',
+    'runtime/page/api.tsx',
+    'runtime/page/event-feed.tsx',
+    'runtime/pipelines/base/handler/slot-runner.ts',
+    'runtime/pipelines/base/plugins/handler-file.ts',
+    'runtime/pipelines/key-features/decisions/sweep.ts',
+    'runtime/pipelines/key-features/expiry/run-deleter.ts',
+  ],
+  'the call fails either way, and the class only says how to report that': [
+    'core/events/kafka/struct-codec.ts',
+    'plugins/generators/topic-replay/selection.ts',
+    'plugins/runs/repeatable.ts',
+    'runtime/app/api/http/api-calls.ts',
+    'runtime/app/api/http/api-server.ts',
+    'runtime/app/calls/link/messages.ts',
+    'runtime/app/calls/operations/local-calls.ts',
+    'runtime/events/kafka-api/controller/refusals.ts',
+  ],
+};
+const ASKS_CODE = /(?:hasCode\(.+?, |\bcode [!=]== )'([A-Z][A-Z_]+)'/g;
+const FOREIGN_CODE = /^(?:E[A-Z]+$|ERR_|CSV_)/;
 
 const TOP_LEVEL = new Set(
   'ARCHITECTURE.md CHANGELOG.md LICENSE MIGRATION.md README.md biome.json bin core cosmiconfig.json docs examples llms.txt package-lock.json package.json plugins runtime test tsconfig.json'.split(
@@ -270,13 +302,27 @@ repository('errors are told apart by their codes, and not by their messages', ()
 
 repository('what knows of earlier releases is in compat/, or is listed with its reason', () => {
   const found = files
-    .filter((path) => /^(core|runtime|plugins)\/(?!compat\/|page\/compat\.tsx|runs\/).*\.tsx?$/.test(path))
+    .filter((path) => /^(core|runtime|plugins)\/(?!compat\/|page\/compat\.tsx).*\.tsx?$/.test(path))
     // A phrase may continue on the comment's next line.
     .filter((path) => NAMES_THE_PAST.test(read(path).replaceAll(/\n *(\*|\/\/)/g, '')));
   const unlisted = found.filter((path) => !PAST_OUTSIDE_COMPAT.includes(path));
   assertNone(unlisted.map((path) => `${path} names the past: see "The past" in ARCHITECTURE.md`));
   const clean = PAST_OUTSIDE_COMPAT.filter((path) => !found.includes(path));
   assertNone(clean.map((path) => `remove ${path} from support/past-outside-compat.ts`));
+});
+
+repository('an error chooses a path by a code from the closed list, and not by a class of JavaScript', () => {
+  const shipped = files.filter((path) => /^(core|runtime|plugins)\/(?!compat\/).*\.tsx?$/.test(path));
+  const others = shipped.filter((path) => !Object.values(CLASS_READERS).flat().includes(path));
+  assertNone(others.flatMap((path) => findLines(path, read(path), [ASKS_CLASS])));
+
+  const zooKeepers = read('core/kit/errors.ts').match(/(?<=^ {2})[A-Z_]+(?=: \{)/gm) ?? [];
+  const listed = new Set([...PUBLIC_CODES, ...INTERNAL_CODES, ...zooKeepers]);
+  const unlisted = (path: string) =>
+    Array.from(read(path).matchAll(ASKS_CODE), ([, code = '']) => code)
+      .filter((code) => !listed.has(code) && !FOREIGN_CODE.test(code))
+      .map((code) => `${path} asks for ${code}: add it to core/kit/error-codes.ts`);
+  assertNone(shipped.filter((path) => !path.startsWith('plugins/propagators/kafka/')).flatMap(unlisted));
 });
 
 repository('every test file is run, by npm test, by a stage of .ci/run or by a soak', () => {

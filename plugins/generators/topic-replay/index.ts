@@ -17,6 +17,7 @@ import {
   type Field,
   fields,
   hasCode,
+  messageOf,
   list,
   number,
   oneOf,
@@ -123,7 +124,7 @@ async function openReader(
       return reader;
     } catch (error) {
       if (report === undefined || !hasCode(error, 'UNKNOWN_TOPIC')) throw error;
-      report({ state: 'failing', detail: `${error.message}; retrying` });
+      report({ state: 'failing', detail: `${messageOf(error)}; retrying` });
     }
     await clock.wait(LOOK_EVERY_MS, signal);
   }
