@@ -2,10 +2,11 @@
  * Our habits as a test: what the reviews of this repository would otherwise have to look for by eye. Who may import whom
  * stands in support/import-rules.ts; everything is read from the sources as text.
  */
-import { INTERNAL_CODES, PUBLIC_CODES } from '../core/kit/error-codes.ts';
+
 import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { INTERNAL_CODES, PUBLIC_CODES } from '../core/kit/error-codes.ts';
 import { importProblem } from './support/import-rules.ts';
 import { NAMES_THE_PAST, PAST_OUTSIDE_COMPAT } from './support/past-outside-compat.ts';
 import {

@@ -47,10 +47,8 @@ export function decodeText(bytes: Uint8Array, encoding?: string): string {
   const found = `found another encoding in line ${lineOfFault(bytes, decode)}`;
   if (encoding !== undefined) throw withCode('NOT_TEXT', new TypeError(`expected text in ${encoding}, ${found}`));
   const sign = bytes.includes(0) ? 'there are zeros, as in UTF-16' : 'Windows-1252, perhaps';
-  throw withCode(
-    'NOT_TEXT',
-    new TypeError(`expected text in UTF-8, or in UTF-16, ${found} (${sign}): save it as UTF-8`),
-  );
+  const message = `expected text in UTF-8, or in UTF-16, ${found} (${sign}): save it as UTF-8`;
+  throw withCode('NOT_TEXT', new TypeError(message));
 }
 
 /** Reads whole pieces of text: null for one that is in another encoding, or holds a zero, as UTF-16 does. */

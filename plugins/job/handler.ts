@@ -15,8 +15,9 @@ import type {
 } from '../../core/hooks/index.ts';
 import type { RunHost } from '../../core/hooks/run-host.ts';
 import { askForResult } from '../compat/job/older-handles.ts';
+import { commandOfTimer } from '../compat/runs/timer-commands.ts';
 import { skipped } from '../runs/attempts.ts';
-import { COMMANDS, commandOfTimer, isCommand, isCommandFor } from '../runs/commands.ts';
+import { COMMANDS, isCommand, isCommandFor } from '../runs/commands.ts';
 import type { Provided } from '../runs/context.ts';
 import { messageOf, UsageError } from '../runs/errors.ts';
 import { isOwned } from '../runs/owner.ts';

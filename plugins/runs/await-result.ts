@@ -4,7 +4,7 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { RequestError } from '../../core/hooks/index.ts';
+import { hasCode, RequestError } from '../../core/hooks/index.ts';
 import type { RunsBackend } from './backend.ts';
 import { errorOf, propertiesOf } from './errors.ts';
 import { HANDLE_SOURCE } from './ids.ts';
@@ -73,7 +73,7 @@ async function awaitOutcome(
   const looks = new StoredOutcome(() => performance.now());
   let missing: MissingPipeline | undefined;
   const onError = async (error: unknown): Promise<undefined> => {
-    if (propertiesOf(error).code !== 'UNKNOWN_PIPELINE') return await unlessAway(queue, error);
+    if (!hasCode(error, 'UNKNOWN_PIPELINE')) return await unlessAway(queue, error);
     if (missing !== undefined && performance.now() >= missing.untilMs) throw error;
     missing ??= { error, untilMs: performance.now() + (await handoverMsOf(queue, signal)) };
     return undefined;
@@ -155,8 +155,7 @@ export function within<Result>(
 
 /** Throws the error, unless the worker may come back. A runtime that has closed in this process never does. */
 async function unlessAway(queue: Queue, error: unknown): Promise<undefined> {
-  const isUnreachable = (one: unknown): boolean =>
-    ['UNREACHABLE', 'CONNECTION_LOST'].includes(String(propertiesOf(one).code));
+  const isUnreachable = (one: unknown) => hasCode(one, 'UNREACHABLE') || hasCode(one, 'CONNECTION_LOST');
   if (isUnreachable(error)) return undefined;
   if (propertiesOf(error).reason !== 'closed') throw error;
   const mayReturn = await queue.runtime.statusOf(queue.pipeline).then(({ state }) => state !== 'closed', isUnreachable);
@@ -190,12 +189,7 @@ async function refusalOf({ calls, pipeline }: Queue, { key, id, startOn }: Await
   return (await calls.deadLetters(pipeline)).findLast(({ event }) => isStart(propertiesOf(event)))?.cause.message;
 }
 
-async function timeoutError(
-  queue: Queue,
-  key: string,
-  timeoutMs: number,
-  hasResponded: boolean,
-): Promise<RequestError> {
+async function timeoutError(queue: Queue, key: string, timeoutMs: number, hasResponded: boolean): Promise<Error> {
   const text = `${nameOfKey(queue.pipeline, key)} has not ended within ${timeoutMs} ms`;
   if (!hasResponded) return new RequestError('timeout', `${text}. No worker has responded`);
   // The worker may have stopped since its last response, so this read has a time limit.

@@ -1,6 +1,6 @@
 /** The commands that cancel a run, retry it, and ask for its result. Each form of a cancel or a retry becomes one `Command` here. */
 
-import type { CloudEvent, Delivery, LabelSettings, Timer } from '../../core/hooks/index.ts';
+import type { CloudEvent, Delivery } from '../../core/hooks/index.ts';
 import { propertiesOf } from './errors.ts';
 import { isOwned } from './owner.ts';
 import type { ErrorRecord } from './run-state.ts';
@@ -76,7 +76,7 @@ export function isCommand({ type }: CloudEvent): boolean {
  *     a request             is for the pipeline that replies, except if that pipeline is named in its `unless`
  *     a parent's cancel     is for all of them, as the parent's start was
  *
- * If the worker or the handle is of an earlier release, a request follows each published cancel. Its `unless` keeps the two from both
+ * A request may follow a published cancel, as in compat/runs/basic-runs.ts. Its `unless` keeps the two from both
  * acting. So that request acts only if the worker does not know the name, as during a rename.
  */
 export function isCommandFor({ event, replyId }: Delivery, pipelineNames: readonly unknown[]): boolean {
@@ -96,21 +96,6 @@ export function commandOfEvent(at: Delivery, cancelOn: string | undefined): Comm
   if (type === COMMANDS.cancel)
     return { type: 'cancel', why: cancelText(), conditions: propertiesOf(at.event.data), at };
   return type === cancelOn ? { type: 'cancel', why: cancelText(type), conditions: {} } : null;
-}
-
-/** Earlier releases set these timers with `setState`, and so does `retryRun` on a runtime that takes no commands. */
-export function commandOfTimer({ name, data }: Pick<Timer, 'name' | 'data'>): Command | null {
-  const conditions = propertiesOf(data);
-  if (name === 'retry') return { type: 'retry', conditions };
-  return name === 'cancel' ? { type: 'cancel', why: cancelText(), conditions } : null;
-}
-
-/**
- * An older retry sets the label `running` together with the timer `retry`, so that nobody sees the old failure before that timer
- * fires.
- */
-export function isLabelledRunning(labels: LabelSettings | undefined): boolean {
-  return labels?.status === 'running';
 }
 
 /** Where the event that has started a run was. Data formats before 13 have no partition. */

@@ -75,7 +75,7 @@ export interface InternalCalls {
   status(): unknown;
   /** Any other call would start an app, with the code that is yet to be checked. */
   withoutStart<Result>(read: (source: Pick<RunsRuntime, 'states' | 'entries'>) => Promise<Result>): Promise<Result>;
-  /** False if calls pass a transport, which turns all data into JSON. */
+  /** Whether the topic takes a Date as it is. A transport turns all data into JSON. */
   keepsInstances(topic: string): boolean;
   /** In a test topology, the id follows from the seed, so that a test repeats exactly. */
   newEventId(): string;

@@ -71,7 +71,7 @@ export interface RunReader extends Pick<RunKind, 'standingOf' | 'resultIn'> {
   listed(key: CurrentKey): { readonly labels: LabelSettings; readonly actions: RunActions } | undefined;
 }
 
-/** What a handle sends to `peek`. It may be in a process of an older release. */
+/** What a handle sends to `peek`. Queries travel between releases, so none may change its meaning. */
 export type RunQuery =
   | ({ readonly type: 'run' } & EventWait)
   | { readonly type: 'phase' | 'position' | 'cancel' | 'snapshot' }
@@ -80,7 +80,7 @@ export type RunQuery =
 
 export type EventPlace = Pick<Delivery, 'partition' | 'offset'>;
 
-/** What `get` adds to the query `run`. An older worker ignores it, and responds with the run. */
+/** What `get` adds to the query `run`. Unless there is an event to wait for, the response is the run. */
 interface EventWait {
   /** Asks for a `RunBeforeEvents` if there is an event to wait for. */
   readonly namesUnhandled?: true;

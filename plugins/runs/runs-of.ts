@@ -3,7 +3,6 @@
 import type { Observable } from 'rxjs';
 import {
   defineTopic,
-  type EventInit,
   hasCode,
   type StreamChunk,
   type StreamEnd,
@@ -118,8 +117,7 @@ export class Runs<Data = unknown, Result = unknown> {
     const { key = keyFor(givenId) } = options;
     const id = givenId ?? this.#queue.calls.newEventId();
     const event = { ...eventOf(key, type, data), id, ...attributesOf(options) };
-    const destination = { hasInput: runs?.input !== undefined, keepsInstances: this.#keepsInstances };
-    const stored = this.#storeStart(options.key, keepStart(event, destination));
+    const stored = this.#storeStart(options.key, keepStart(event, this.#queue, runs?.input !== undefined));
     const onSettled = options.key === undefined ? undefined : this.#noteStoring(key);
     try {
       await stored;
@@ -130,8 +128,6 @@ export class Runs<Data = unknown, Result = unknown> {
     }
     return { key };
   }
-
-  readonly #keepsInstances = (): boolean => this.#queue.calls.keepsInstances(this.#queue.topic);
 
   /** @param key  undefined if the handle has made the key, which then has no earlier events */
   #storeStart(key: string | undefined, kept: KeptEvent): Promise<void> {
@@ -211,30 +207,19 @@ export class Runs<Data = unknown, Result = unknown> {
     const topic = topicForEvent(this.#queue.topic, this.#definition.runs?.events, type);
     refusePromise('send', data);
     const id = checkedId('send', options.id) ?? this.#queue.calls.newEventId();
+    const { start } = options;
+    const to = { queue: this.#queue, definition: this.#definition, startTopic: this.#startTopic };
+    const store = start === undefined ? this.#backend.send : this.#backend.start;
+    let onSettled: (() => void) | undefined;
     try {
-      const event = { ...eventOf(key, type, data), id };
-      if (options.start === undefined) await this.#storeForRun(event, topic);
-      else await this.#storeWithStart(event, options.start, topic);
+      const given = { ...eventOf(key, type, data), id };
+      const event = start === undefined ? given : withCarriedStart(given, start, to);
+      if (start !== undefined) onSettled = this.#noteStoring(key);
+      await storeInOrder({ runtime: this.#queue.runtime, key }, event, (ready) => store(topic, keepEvent(ready)));
     } catch (error) {
       throw withKeyAndId(error, { key, id });
-    }
-  }
-
-  #storeForRun(event: EventInit, topic: TopicRef): Promise<void> {
-    return storeInOrder({ runtime: this.#queue.runtime, key: event.partitionkey }, event, (ready) =>
-      this.#backend.send(topic, keepEvent(ready)),
-    );
-  }
-
-  async #storeWithStart(given: EventInit, start: NonNullable<SendOptions['start']>, topic: TopicRef): Promise<void> {
-    const [runtime, key] = [this.#queue.runtime, String(given.partitionkey)];
-    const to = { queue: this.#queue, definition: this.#definition, startTopic: this.#startTopic };
-    const event = withCarriedStart(given, start, to);
-    const onSettled = this.#noteStoring(key);
-    try {
-      await storeInOrder({ runtime, key }, event, (ready) => this.#backend.start(topic, keepEvent(ready)));
     } finally {
-      onSettled();
+      onSettled?.();
     }
   }
 
@@ -335,7 +320,6 @@ export class Runs<Data = unknown, Result = unknown> {
 
 /** What `runsOf` returns. Your tests may fake `Runs`, so new methods are added here. */
 export class RunsHandle<Data = unknown, Result = unknown> extends Runs<Data, Result> {
-  /** Makes the backend when a call needs it. Few handles ever get one of these calls. */
   readonly #backend: () => BackendFor<keyof RunsHandle>;
   readonly #definition: Definition;
   readonly #names: Names;

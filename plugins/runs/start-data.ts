@@ -4,6 +4,7 @@ import { copyData } from '../../core/events/envelope/data-copy.ts';
 import { canStayText, jsonCharsOf, TEXT_CHARS_MIN, withTextData } from '../../core/events/envelope/text-data.ts';
 import type { EventInit } from '../../core/hooks/index.ts';
 import { checkStartSize, jsonOf, refusePromise } from './arguments.ts';
+import type { Queue } from './queue.ts';
 
 export interface KeptEvent {
   /** Publish it within the call, because it may have the caller's own object. */
@@ -12,15 +13,11 @@ export interface KeptEvent {
   readonly again: () => EventInit;
 }
 
-interface Destination {
-  /** A schema refuses all that JSON cannot hold, with a better message. */
-  readonly hasInput: boolean;
-  /** Whether the topic takes a Date as it is, and not as its JSON. */
-  readonly keepsInstances: () => boolean;
-}
-
-/** @throws TypeError if the data has a promise; RangeError if it is too large to run */
-export function keepStart(event: EventInit, { hasInput, keepsInstances }: Destination): KeptEvent {
+/**
+ * @param hasInput  a schema refuses all that JSON cannot hold, with a better message
+ * @throws TypeError if the data has a promise; RangeError if it is too large to run
+ */
+export function keepStart(event: EventInit, { calls, topic }: Queue, hasInput: boolean): KeptEvent {
   const { data } = event;
   const chars = jsonCharsOf(data);
   if (chars <= TEXT_CHARS_MIN) {
@@ -31,7 +28,8 @@ export function keepStart(event: EventInit, { hasInput, keepsInstances }: Destin
   if (hasLosses && !hasInput) refusePromise('start', data);
   const json = jsonOf(data);
   checkStartSize(json);
-  if (hasLosses || json === undefined || !canStayText(json) || keepsInstances()) return keepEvent(event, json);
+  if (hasLosses || json === undefined || !canStayText(json) || calls.keepsInstances(topic))
+    return keepEvent(event, json);
   return { event: withTextData(event, json), again: () => withTextData(event, json) };
 }
 

@@ -18,13 +18,14 @@ import {
   traceOf,
 } from '../../core/hooks/index.ts';
 import type { RunHost } from '../../core/hooks/run-host.ts';
+import { commandOfTimer } from '../compat/runs/timer-commands.ts';
 import type { StoredState } from '../compat/workflow/formats.ts';
 import { isRetried } from '../compat/workflow/label-retry.ts';
 import { giveResults } from '../compat/workflow/result-requests.ts';
 import { applySettings, skipped } from '../runs/attempts.ts';
 import { BrokenInvariant } from '../runs/broken-invariant.ts';
 import { carriesStart } from '../runs/carried-start.ts';
-import { commandOfTimer, isCommand, isCommandFor } from '../runs/commands.ts';
+import { isCommand, isCommandFor } from '../runs/commands.ts';
 import type { Provided } from '../runs/context.ts';
 import { isOwned } from '../runs/owner.ts';
 import { showsRefusal } from '../runs/refused-start.ts';

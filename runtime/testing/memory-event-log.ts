@@ -63,10 +63,8 @@ export class MemoryEventLog implements EventLogAccess {
     const { length } = kept.disk;
     const settings = withNamed(kept.settings, named);
     if (length !== settings.partitions) {
-      throw withCode(
-        'OTHER_PARTITION_COUNT',
-        new RangeError(`topic ${name} has ${length} partitions, not ${settings.partitions}: they cannot change`),
-      );
+      const message = `topic ${name} has ${length} partitions, not ${settings.partitions}: they cannot change`;
+      throw withCode('OTHER_PARTITION_COUNT', new RangeError(message));
     }
     this.#kept.set(name, kept);
     kept.settings = settings;

@@ -6,9 +6,10 @@ import type { JobRecord } from '../../job/record.ts';
 import { outcomeOf, replyOf } from '../../job/replies.ts';
 import type { Turn } from '../../job/turn.ts';
 import { withAsker } from '../../runs/callers.ts';
-import { isLabelledRunning, type RunOutcome } from '../../runs/commands.ts';
+import type { RunOutcome } from '../../runs/commands.ts';
 import { propertiesOf } from '../../runs/errors.ts';
 import { lostOutcome, outcomeEntry } from '../../runs/outcomes.ts';
+import { isLabelledRunning } from '../runs/timer-commands.ts';
 
 /** Whether a retry in its older form is on its way: it has already changed the job's label, but the job has not handled it yet. */
 export function isRetried(phase: Phase, labels: Labels | undefined): boolean {

@@ -1,9 +1,9 @@
 /** An earlier release retries a run with `setState`: it sets the label `running` at once, and a timer that brings the command later. */
 
 import type { LabelSettings } from '../../../core/hooks/index.ts';
-import { isLabelledRunning } from '../../runs/commands.ts';
 import type { RunHead } from '../../workflow/stored/head.ts';
 import { type Life, rowOf } from '../../workflow/stored/phases.ts';
+import { isLabelledRunning } from '../runs/timer-commands.ts';
 
 /** Whether such a retry has changed the run's label, and the run has not handled it yet. */
 export function isRetried(life: Life, labels: LabelSettings): boolean {

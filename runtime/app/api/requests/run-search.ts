@@ -114,7 +114,14 @@ function isCoveredBy(change: string, run: ListedRun, { status, phase }: Filter):
 }
 
 export async function hasRuns(host: Runtime, pipeline: string): Promise<boolean> {
-  return (await firstRun(host, pipeline)) !== null;
+  if (!runKindOf(host, pipeline)) return false;
+  for (const where of [{ workflow: true } as const, {}]) {
+    const { entries } = await host.pipelines
+      .keysOf(pipeline)
+      .entries({ prefix: '', after: null, limit: 1, where, raw: true });
+    if ((await listedRuns(host, pipeline, entries)).length > 0) return true;
+  }
+  return false;
 }
 
 /** The runs of these keys that pass the filter. */
@@ -253,18 +260,6 @@ async function pipelinesWithRuns(host: Runtime): Promise<readonly string[]> {
   const names: string[] = [];
   for (const name of pipelinesForRuns(host)) if (await hasRuns(host, name)) names.push(name);
   return names;
-}
-
-async function firstRun(host: Runtime, pipeline: string): Promise<ListedRun | null> {
-  if (!runKindOf(host, pipeline)) return null;
-  for (const where of [{ workflow: true } as const, {}]) {
-    const { entries } = await host.pipelines
-      .keysOf(pipeline)
-      .entries({ prefix: '', after: null, limit: 1, where, raw: true });
-    const [run] = await listedRuns(host, pipeline, entries);
-    if (run) return run;
-  }
-  return null;
 }
 
 function labelOf(timeMs: number | null): string | null {

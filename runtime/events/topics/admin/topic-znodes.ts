@@ -57,13 +57,9 @@ export async function keepSettings(
   const { settings: before, id } = parseTopic(path, found.data);
   const kept = { settings: checkSettings(name, withNamed(before, wanted ?? {})), id: id ?? fresh.id };
   const mismatch = `topic ${name} has ${before.partitions} partitions, not ${kept.settings.partitions}`;
+  const advice = `start with ${before.partitions}, and then run "threadkeeper events grow" or call growTopic`;
   if (kept.settings.partitions > before.partitions)
-    throw withCode(
-      'OTHER_PARTITION_COUNT',
-      new RangeError(
-        `${mismatch}: start with ${before.partitions}, and then run "threadkeeper events grow" or call growTopic`,
-      ),
-    );
+    throw withCode('OTHER_PARTITION_COUNT', new RangeError(`${mismatch}: ${advice}`));
   if (kept.settings.partitions < before.partitions)
     throw new MorePartitionsError(`${mismatch}, and it cannot shrink: use its current count, or omit the option`);
   const data = encodeTopic(kept);

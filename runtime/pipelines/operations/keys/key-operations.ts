@@ -52,10 +52,8 @@ export class KeyOperations {
     const { keyStates } = this.#running.services;
     const found = keyStates.get(name) ?? keyStates.get(handlerPipelineOf(name));
     if (found !== undefined) return found;
-    throw withCode(
-      'NO_RUNS',
-      new RangeError(`pipeline ${name} has no state: it needs a handler whose plugin declares state`),
-    );
+    const message = `pipeline ${name} has no state: it needs a handler whose plugin declares state`;
+    throw withCode('NO_RUNS', new RangeError(message));
   }
 
   /** See `Runtime.countStates`. */

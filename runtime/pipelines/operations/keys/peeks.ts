@@ -325,10 +325,8 @@ export class Peeks {
   #reader(): NonNullable<StateView['read']> {
     const { view } = this.#states;
     if (view?.read !== undefined) return view.read.bind(view);
-    throw withCode(
-      'NO_RUNS',
-      new RangeError(`pipeline ${this.#config.name} has no view with read: its handler is not a job or a workflow`),
-    );
+    const message = `pipeline ${this.#config.name} has no view with read: its handler is not a job or a workflow`;
+    throw withCode('NO_RUNS', new RangeError(message));
   }
 
   /**
