@@ -88,7 +88,7 @@ export function withoutUndo<Options extends CancelOptions>(options: Options): Op
 }
 
 /** A misspelled filter would select everything. */
-export function checkSelection(method: string, which: RunSelection, more: readonly string[]): void {
+function checkSelection(method: string, which: RunSelection, more: readonly string[]): void {
   if (typeof which !== 'object' || which === null || Array.isArray(which))
     throw new TypeError(`${method} needs ${method === 'list' ? '' : 'a key, or '}{ prefix, status, phase }`);
   check(method, which, ['prefix', 'status', 'phase', ...more]);
@@ -109,7 +109,8 @@ export function checkListOptions(options: ListOptions): void {
 }
 
 /** A command's prefix often comes from a variable, such as a tenant's id. If that is missing, the command must not hit all tenants. */
-export function checkPrefix(method: 'cancel' | 'retry' | 'remove', which: RunSelection): void {
+export function checkCommand(method: 'cancel' | 'retry' | 'remove', which: RunSelection): void {
+  checkSelection(method, which, method === 'cancel' ? ['keepRunning', 'undo'] : []);
   if ('prefix' in which && typeof which.prefix !== 'string')
     throw new TypeError(
       `${method} needs a string as its prefix, found ${which.prefix}: to ${method} the runs of all keys, leave it out`,
@@ -170,8 +171,7 @@ export function checkKey(key: string): void {
 }
 
 export function checkRemoval(which: RunSelection): void {
-  checkSelection('remove', which, []);
-  checkPrefix('remove', which);
+  checkCommand('remove', which);
   const open = [which.status, which.phase].find((one) => one && !ENDED_STATUSES.some((ended) => ended === one));
   if (open !== undefined)
     throw new RangeError(`remove deletes only ended runs, and not those that are ${open}: cancel them first`);

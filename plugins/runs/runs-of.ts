@@ -12,12 +12,11 @@ import {
 import {
   type CancelOptions,
   check,
+  checkCommand,
   checkedId,
   checkKey,
   checkListOptions,
-  checkPrefix,
   checkRemoval,
-  checkSelection,
   checkStartOptions,
   type ListOptions,
   type RetryRunOptions,
@@ -174,8 +173,8 @@ export class Runs<Data = unknown, Result = unknown> {
   }
 
   readonly #explain = async (error: unknown): Promise<never> => {
-    const { code, message } = propertiesOf(error);
-    if (code !== 'UNKNOWN_PIPELINE' || lacksWorker(error)) throw error;
+    const { message } = propertiesOf(error);
+    if (!hasCode(error, 'UNKNOWN_PIPELINE') || lacksWorker(error)) throw error;
     const advice = (await isAwaited(this.#queue))
       ? 'Its starts are stored: ask again once a worker has it'
       : `Its starts go to topic ${this.#queue.topic}. If a pipeline with another name runs them, name it: runsOf(app, definition, { pipeline })`;
@@ -230,8 +229,7 @@ export class Runs<Data = unknown, Result = unknown> {
   async cancel(which: string | (RunSelection & CancelOptions), options: CancelOptions = {}): Promise<unknown> {
     check('cancel', withoutUndo(options), ['keepRunning', 'undo']);
     if (typeof which !== 'string') {
-      checkSelection('cancel', withoutUndo(which), ['keepRunning', 'undo']);
-      checkPrefix('cancel', which);
+      checkCommand('cancel', withoutUndo(which));
       return (await this.#backend.cancelAll(selectionToCancel(this.#queue.isJob, { ...which, ...options }))).count;
     }
     const wait = { conditions: { ...options }, waitMs: WORKER_WAIT_MS };
@@ -259,8 +257,7 @@ export class Runs<Data = unknown, Result = unknown> {
     if (version !== undefined && !(Number.isSafeInteger(version) && version >= 1))
       throw new RangeError(`retry needs a whole number from 1 as its version, found ${JSON.stringify(version)}`);
     if (typeof which !== 'string') {
-      checkSelection('retry', which, []);
-      checkPrefix('retry', which);
+      checkCommand('retry', which);
       return (await this.#backend.retryAll(selectionToRetry(this.#queue.isJob, { ...which, version }))).count;
     }
     if (await this.#backend.retry(which, retryOfKey(version))) return 1;

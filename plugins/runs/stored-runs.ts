@@ -38,10 +38,13 @@ export function storedRuns(queue: Queue, error: unknown, store: RunsBackend['sta
   const refuse = (): never => {
     throw error;
   };
+  // These attributes ask the runtime to create the pipeline's topic.
+  const awaited = { awaitedby: queue.pipeline, ...(queue.isJob && { awaitedkeepms: WEEK_MS }) };
+  const start = (to: TopicRef, { again }: KeptEvent) => queue.runtime.publish(to, { ...again(), ...awaited });
   /** Unlike a start, an event may wait for a missing pipeline only if other work already does. */
-  const send = async (to: TopicRef, event: KeptEvent) => ((await isAwaited(queue)) ? stored.add(to, event) : refuse());
+  const send = async (to: TopicRef, event: KeptEvent) => ((await isAwaited(queue)) ? start(to, event) : refuse());
   return {
-    start: (to, event) => stored.add(to, event),
+    start,
     send,
     get: async (key) => (await stored.peek(key, { type: 'run' })) as WorkflowRun | undefined,
     async result(key, { wanted, looks }) {
@@ -51,7 +54,9 @@ export function storedRuns(queue: Queue, error: unknown, store: RunsBackend['sta
     },
     list: (which) => stored.list(which),
     async counts(by) {
-      const { suspended, ...counts } = await stored.counts();
+      const sum = { ...NO_RUNS };
+      for await (const page of stored.pages('counts')) for (const one of PHASES) sum[one] += page.counts[one] ?? 0;
+      const { suspended, ...counts } = sum;
       return { ...counts, ...(by === 'phase' && { suspended }) };
     },
     cancel: (key, conditions) => send(queue.topic, keepEvent(cancelEventOf(queue.pipeline, key, conditions))),
@@ -83,29 +88,17 @@ export class StoredQueue {
     this.#error = error;
   }
 
-  /** Publishes with attributes that ask the runtime to create the pipeline's topic. */
-  async add(to: TopicRef, { again }: KeptEvent): Promise<void> {
-    const { runtime, pipeline, isJob } = this.#queue;
-    await runtime.publish(to, { ...again(), awaitedby: pipeline, ...(isJob && { awaitedkeepms: WEEK_MS }) });
-  }
-
   /** What a worker would respond to a query about this key. */
   async peek(key: string, query: object): Promise<unknown> {
     return propertiesOf(await this.ask('peekAbsentKey', { ...this.#queue.settings, key: storedKey(key), query })).value;
   }
 
   async *list(which: ListOptions): AsyncIterable<KeyAndRun> {
-    for await (const { runs } of this.#pages('list', { ...which, reverse: which.reverse || undefined })) yield* runs;
+    for await (const { runs } of this.pages('list', { ...which, reverse: which.reverse || undefined })) yield* runs;
   }
 
   async *snapshots(): AsyncIterable<readonly [key: string, snapshot: unknown]> {
-    for await (const { snapshots = [] } of this.#pages('snapshots')) yield* snapshots;
-  }
-
-  async counts(): Promise<Record<RunPhase, number>> {
-    const sum = { ...NO_RUNS };
-    for await (const { counts } of this.#pages('counts')) for (const phase of PHASES) sum[phase] += counts[phase] ?? 0;
-    return sum;
+    for await (const { snapshots = [] } of this.pages('snapshots')) yield* snapshots;
   }
 
   /** Stores a cancel for each selected key. @returns how many */
@@ -116,7 +109,7 @@ export class StoredQueue {
     const keepRunning = filter.keepRunning || (phase !== undefined && phase !== 'held');
     const cancel = (key: string) => store(topic, keepEvent(cancelEventOf(pipeline, key, { keepRunning, undo })));
     let count = 0;
-    for await (const { keys } of this.#pages('cancel', { prefix, status, phase, undo })) {
+    for await (const { keys } of this.pages('cancel', { prefix, status, phase, undo })) {
       count += keys.length;
       while (keys.length > 0) await Promise.all(keys.splice(0, CANCELS_AT_ONCE).map(cancel));
     }
@@ -124,7 +117,7 @@ export class StoredQueue {
   }
 
   /** @param type  `cancel` asks for the keys on which a cancel would act */
-  async *#pages(type: 'counts' | 'list' | 'cancel' | 'snapshots', which?: object): AsyncIterable<AbsentPage> {
+  async *pages(type: 'counts' | 'list' | 'cancel' | 'snapshots', which?: object): AsyncIterable<AbsentPage> {
     let page: AbsentPage | undefined;
     do {
       page = await this.page({ ...which, type, ...(page && { after: page.next }) });
