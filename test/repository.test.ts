@@ -153,6 +153,7 @@ const CLASS_READERS = {
     'runtime/pipelines/key-features/decisions/sweep.ts',
     'runtime/pipelines/key-features/expiry/run-deleter.ts',
   ],
+  "errors of a user's workflow": ['plugins/workflow/old-rules/error-classes.ts'],
   'the call fails either way, and the class only says how to report that': [
     'core/events/kafka/struct-codec.ts',
     'plugins/generators/topic-replay/selection.ts',
