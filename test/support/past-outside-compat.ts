@@ -18,6 +18,7 @@ const BY_REASON = {
   ],
   'it only warns of a mistake, because such programs used to run': [
     'core/events/results/handler-result.ts',
+    'plugins/runs/typed-events.ts',
     'plugins/workflow/replay/replay.ts',
     'runtime/pipelines/base/config/handler-defaults.ts',
     'runtime/pipelines/base/plugins/check-options.ts',
@@ -26,6 +27,10 @@ const BY_REASON = {
     'core/events/state/key-store.ts',
     'core/events/tasks/task-index.ts',
     'core/events/tasks/task-record.ts',
+    'plugins/runs/callers.ts',
+    'plugins/runs/errors.ts',
+    'plugins/runs/known-starts.ts',
+    'plugins/runs/run-schema.ts',
     'plugins/workflow/stored/head.ts',
     'plugins/workflow/stored/known-events.ts',
     'plugins/workflow/stored/records.ts',
@@ -39,6 +44,8 @@ const BY_REASON = {
     'runtime/page/run-changes.tsx',
   ],
   'an older process lacks a call or a fact, and this file does without it': [
+    'plugins/runs/run-state.ts',
+    'plugins/runs/send-with-start.ts',
     'runtime/app/api/requests/relayed-member.ts',
     'runtime/app/api/requests/run-search.ts',
     'runtime/app/calls/link/http-link.ts',
