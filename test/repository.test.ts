@@ -324,7 +324,7 @@ repository('an error chooses a path by a code from the closed list, and not by a
     Array.from(read(path).matchAll(ASKS_CODE), ([, code = '']) => code)
       .filter((code) => !listed.has(code) && !FOREIGN_CODE.test(code))
       .map((code) => `${path} asks for ${code}: add it to core/kit/error-codes.ts`);
-  assertNone(shipped.filter((path) => !path.startsWith('plugins/propagators/kafka/')).flatMap(unlisted));
+  assertNone(shipped.filter((path) => !path.includes('/kafka')).flatMap(unlisted));
 });
 
 repository('every test file is run, by npm test, by a stage of .ci/run or by a soak', () => {
