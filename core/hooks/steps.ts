@@ -23,6 +23,7 @@ import type { KeyDeclarations } from './key-access.ts';
 import type { MergeRequest, TopicBounds } from './merge-access.ts';
 import type { Task, TaskContext, TaskOutcome } from './tasks.ts';
 import type { TopicPlace, TopicReader } from './topic-access.ts';
+import type { GroupMove, TopicRewind } from './topic-rewind.ts';
 import type { TreeAccess, WatchZnode } from './tree-access.ts';
 import type { ZnodeDefinition, ZnodeSource } from './znode-definition.ts';
 
@@ -101,6 +102,8 @@ export interface StepContext {
   readonly neighbours?: Neighbours;
   /** @internal For handlers, also on threads: other processes may run the pipeline, and read what it stores. */
   readonly isShared?: boolean | undefined;
+  /** @internal For operators and handlers: it differs after each reprocess of the pipeline, and is absent before the first. */
+  readonly round?: string | undefined;
   /**
    * For propagators that use an external broker. Absent on handler threads and when pipelines run without an ensemble.
    */
@@ -264,6 +267,8 @@ export interface Propagator {
   readonly diskGate?: DiskGate | undefined;
   /** @internal If absent, `merge` cannot read the topic. */
   readonly bounds?: TopicBounds | undefined;
+  /** @internal If absent, a pipeline of the topic cannot be reprocessed. */
+  readonly rewind?: TopicRewind | undefined;
   /** What a crash can cause: lost events ('at-most-once') or duplicates ('at-least-once'). */
   readonly guarantee: 'at-most-once' | 'at-least-once';
   /** The maximum number of events per `publish` call. */
@@ -508,6 +513,10 @@ export interface EventLogAccess {
 export interface BrokerGroups {
   /** Adds a member to a group. It reads nothing until the broker assigns partitions to it. */
   join(membership: BrokerMembership): BrokerMember;
+  /** @internal See `TopicRewind`. @param broker  as in `BrokerMembership` */
+  move?(broker: string, topic: string, move: GroupMove): Promise<'committed' | 'conflict'>;
+  /** @internal The groups that have offsets in a topic. */
+  list?(broker: string): Promise<readonly string[]>;
   /** For the propagator's own data. Calls wait while the ensemble is unavailable. */
   readonly znodes: ZnodeAccess;
   /** The restore that the znodes come from, or null. Absent if they have no data directory here, and so no backups. */

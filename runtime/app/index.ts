@@ -17,6 +17,7 @@ import '../events/shared/seams.ts';
 export { type CloudEvent, EventFormatError, type EventInit } from '../../core/events/envelope/envelope.ts';
 export type { EraseOptions, EraseResult, KeysToErase, NotErased } from '../../core/events/erase/erase-plan.ts';
 export type { LabelFilter, Labels } from '../../core/events/labels/labels.ts';
+export type { ReprocessOptions, ReprocessReport } from '../../core/events/reprocess/report.ts';
 export { NonRetryableError, RetryLaterError, UnavailableError } from '../../core/events/results/failure.ts';
 export type { KeyTask } from '../../core/events/results/key-tasks.ts';
 export type { RedriveFilter } from '../../core/events/results/redrive.ts';

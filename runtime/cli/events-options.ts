@@ -36,6 +36,7 @@ export function declareEvents(program: Command, run: RunCommand): void {
   declareLosses(events, run);
   declareForget(events, run);
   declareErase(events, run);
+  declareReprocess(events, run);
 }
 
 function declareReading(events: Command, run: RunCommand): void {
@@ -433,6 +434,19 @@ function declareForget(events: Command, run: RunCommand): void {
     .option('-y, --yes', 'do not ask for confirmation', false)
     .option('--json', 'as JSON', false)
     .action(run(async () => (await import('./events/forget.ts')).forgetPipeline));
+}
+
+function declareReprocess(events: Command, run: RunCommand): void {
+  askingCommand(events, 'reprocess', 'delete the state of a pipeline, and compute its results again')
+    .argument('<PIPELINE>', 'a pipeline on log or kafka')
+    .option('--from <POSITION>', `${PLACE_HELP}; default: the first event`, (text) => parsePlace(text, wallMs()))
+    .option('--dry-run', 'only show what it would delete and repeat', false)
+    .option('-y, --yes', 'do not ask for confirmation', false)
+    .addHelpText(
+      'after',
+      examples('threadkeeper events reprocess totals', 'threadkeeper events reprocess totals --from 24h'),
+    )
+    .action(run(async () => (await import('./events/reprocess.ts')).reprocessPipeline));
 }
 
 function declareErase(events: Command, run: RunCommand): void {

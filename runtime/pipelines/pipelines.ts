@@ -28,6 +28,7 @@ import type { EraseOptions, EraseResult, KeysToErase } from '../../core/events/e
 import type { DeclaredSecrets } from '../../core/events/plan/declared-secrets.ts';
 import type { Plan } from '../../core/events/plan/plan.ts';
 import type { PoolFeeder } from '../../core/events/plan/upstream.ts';
+import type { ReprocessOptions, ReprocessReport } from '../../core/events/reprocess/report.ts';
 import type { RequestOptions } from '../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
 import type { ParkedSelection } from '../../core/events/scheduling/parked-events.ts';
@@ -40,6 +41,7 @@ import type { HookTable, PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { ExternalTopic, GeneratorInstances } from '../../core/hooks/steps.ts';
 import type { RegistryApi } from '../events/registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../events/shared/seams.ts';
+import { jsonIn } from '../events/shared/znodes.ts';
 import { raceAbort } from '../kit/race-abort.ts';
 import { type CheckedConfig, checkPipelines } from './base/config/check-pipelines.ts';
 import type { Config, RunningConfig } from './base/config/pipeline-config.ts';
@@ -61,11 +63,13 @@ import type { EraseRole } from './operations/maintenance/erase.ts';
 import type { Readers } from './operations/maintenance/grow.ts';
 import { type HoldOptions, Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
 import type { ReloadOptions, ReloadOutcome } from './operations/reload/reload.ts';
+import type { StopRequest } from './operations/reprocess/reprocessing.ts';
 import { type Admission, admitted, NO_CATALOG, type RequestRedrive } from './running/lifecycle/catalog-access.ts';
 import type { FeederReport, FeederRequest } from './running/lifecycle/feeder-reports.ts';
 import { Lifecycle } from './running/lifecycle/lifecycle.ts';
 import type { MapIndex, PauseOptions } from './running/lifecycle/pauses.ts';
 import type { Pipeline } from './running/lifecycle/pipeline.ts';
+import { roundsIn } from './running/lifecycle/rounds.ts';
 import { type RunningOptions, RunningPipelines } from './running/lifecycle/running-pipelines.ts';
 import { scheduleSigns } from './running/lifecycle/schedule-signs.ts';
 import { windDown } from './running/lifecycle/wind-down.ts';
@@ -434,6 +438,28 @@ export class Pipelines {
   /** @internal This process's part of an erase by several. */
   eraseAs(role: EraseRole, keys: KeysToErase, options: EraseOptions): Promise<EraseResult> {
     return this.#maintenance.erase(keys, options, role);
+  }
+
+  /** @internal See `Runtime.reprocess`. */
+  reprocess(pipeline: string, options: ReprocessOptions): Promise<ReprocessReport> {
+    return this.#maintenance.reprocess(pipeline, options);
+  }
+
+  /** @internal For the process that completes a reprocess. */
+  hasStopped(request: StopRequest): Promise<boolean> {
+    return this.#maintenance.hasStopped(request);
+  }
+
+  /** @internal */
+  followRounds(data: Uint8Array | null): void {
+    this.#maintenance.followRounds(roundsIn(jsonIn(data)));
+  }
+
+  /** @internal Logs and returns what stays although the pipeline's group has gone back. */
+  async warnOfSeek(pipeline: string): Promise<readonly string[]> {
+    const warnings = (await import('./operations/reprocess/consequences.ts')).seekWarnings(this.#running, pipeline);
+    if (warnings.length > 0) this.#running.named(pipeline).warn(`a seek has gone back: ${warnings.join('; ')}`);
+    return warnings;
   }
 
   /** @internal Null if the pipeline has no topic for dead letters yet. */

@@ -19,7 +19,7 @@ import {
   withNamed,
 } from '../../core/events/topics/topic-settings.ts';
 import type { Clock, EventLogAccess, PluginLog, Propagator, TopicReading } from '../../core/hooks/steps.ts';
-import type { RecordedEvent, RecordedEvents, TopicPlace, TopicReader } from '../../core/hooks/topic-access.ts';
+import type { RecordedEvent, RecordedEvents, TopicReader } from '../../core/hooks/topic-access.ts';
 import { unknownTopic, withCode } from '../../core/kit/error-codes.ts';
 import { segmentSettingsOf } from '../events/storage/partition/segment-settings.ts';
 import { encodeEvents, eventFault, readEvents } from '../events/topics/batches.ts';
@@ -196,7 +196,7 @@ const READ_MAX = 64;
 
 /** Reads a topic without a consumer group. The model stores no time of appending, so it uses the time of the event. */
 function modelReader(topic: ModelTopic): TopicReader {
-  const visible = (partition: number, from = 0, count = Number.POSITIVE_INFINITY): readonly RecordedEvent[] => {
+  const visible = (partition: number, from: number, count: number): readonly RecordedEvent[] => {
     const events = topic.disk[partition];
     if (events === undefined) throw new RangeError(`topic ${topic.topic} has no partition ${partition}`);
     topic.clean(partition);
@@ -207,18 +207,11 @@ function modelReader(topic: ModelTopic): TopicReader {
   };
   return {
     partitions: topic.partitions,
-    offsetAt: async (partition, place) =>
-      offsetIn(visible(partition), place, { start: topic.clean(partition), end: topic.highWater(partition) }),
+    offsetAt: async (partition, place) => topic.offsetAt(partition, place),
     read: async (partition, from): Promise<RecordedEvents> => {
       const first = Math.max(from, topic.clean(partition));
       const events = visible(partition, first, READ_MAX);
       return { events, next: Math.max(from, Math.min(first + READ_MAX, topic.highWater(partition))), problems: [] };
     },
   };
-}
-
-function offsetIn(events: readonly RecordedEvent[], place: TopicPlace, ends: Record<'start' | 'end', number>): number {
-  if (typeof place === 'string') return ends[place];
-  if ('offset' in place) return Math.min(place.offset, ends.end);
-  return events.find(({ timeMs }) => timeMs >= place.timeMs)?.offset ?? ends.end;
 }

@@ -21,6 +21,7 @@ import type {
   Subscription,
   TransactionPart,
 } from '../../core/hooks/steps.ts';
+import type { TopicPlace } from '../../core/hooks/topic-access.ts';
 import { SerialQueue } from '../../core/kit/serial-queue.ts';
 import type { Repeat } from '../client/requests/exactly-once.ts';
 import { commitOnce, parentsOf } from '../events/shared/znodes.ts';
@@ -110,6 +111,15 @@ export class ModelTopic implements Propagator {
     // No other program can write to it.
     watch: () => {},
   };
+  readonly rewind: Propagator['rewind'] = {
+    offsetsAt: async (place) => this.disk.map((_, partition) => this.offsetAt(partition, place)),
+    moveGroup: async ({ group, offsets }) => {
+      for (const [partition, offset] of offsets.entries())
+        putJson(this.znodes, offsetPathOf(group, this.topic, partition), { ...NO_OFFSETS, offset });
+      return 'committed';
+    },
+    groups: async () => [...this.groups.keys()],
+  };
   readonly #options: ModelTopicOptions;
   readonly #partitioner: Partitioner;
   readonly #eventsMax: number;
@@ -166,6 +176,19 @@ export class ModelTopic implements Propagator {
 
   highWater(partition: number): number {
     return Number(this.znodes.json(this.#path(partition)));
+  }
+
+  /** A record has the time of its event here. */
+  offsetAt(partition: number, place: TopicPlace): number {
+    const events = this.disk[partition];
+    if (events === undefined) throw new RangeError(`topic ${this.topic} has no partition ${partition}`);
+    const ends = { start: this.clean(partition), end: this.highWater(partition) };
+    if (typeof place === 'string') return ends[place];
+    if ('offset' in place) return Math.min(place.offset, ends.end);
+    const first = events.findIndex(
+      (event) => event !== undefined && (Date.parse(event.time ?? '') || 0) >= place.timeMs,
+    );
+    return first < 0 ? ends.end : Math.min(first, ends.end);
   }
 
   /** Removes what retention and compaction no longer keep. @returns the partition's first offset */
@@ -518,8 +541,12 @@ export class ModelSubscription implements Subscription {
   }
 
   #path(partition: number): string {
-    return `/model/groups/${this.#group}/${this.#topic.topic}/${partition}`;
+    return offsetPathOf(this.#group, this.#topic.topic, partition);
   }
+}
+
+function offsetPathOf(group: string, topic: string, partition: number): string {
+  return `/model/groups/${group}/${topic}/${partition}`;
 }
 
 function isAhead({ ahead }: GroupPosition, offset: number): boolean {

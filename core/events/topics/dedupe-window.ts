@@ -21,9 +21,9 @@ interface DedupeEntry<Value> {
 
 /** Identifies an event: duplicates have the same identity. */
 export function identityOf(event: CloudEvent): string {
-  const { source, id, time } = event;
+  const { source, id, time, reprocessround: round } = event;
   // Unambiguous even if source or id contain line feeds: the length says where the source ends.
-  const identity = `${source.length}\n${source}\n${id}`;
+  const identity = `${round === undefined ? '' : `${round}~`}${source.length}\n${source}\n${id}`;
   // A handler derives the same ids after a seek, and those events are wanted, also where they are forwarded.
   return hasDerivedId(event) ? `${time} ${identity}` : identity;
 }

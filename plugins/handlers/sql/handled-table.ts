@@ -69,7 +69,9 @@ export class HandledTable {
 
   constructor(table: string, context: StepContext) {
     this.#table = table;
-    this.#context = context;
+    // A reprocess reads the same offsets again, and its results are new.
+    const { pipeline, round } = context;
+    this.#context = round === undefined ? context : { ...context, pipeline: `${pipeline}~${round}` };
     this.#prefix = context.topic.slice(0, TOPIC_CHARS);
   }
 

@@ -97,13 +97,13 @@ const COUNT_ONLY: AggregateRules = { count: { by: 'count', of: null, take: null,
 export default defineOperator({
   name: 'window',
   options: fields(shape, faultOf),
-  create(options, { log }) {
+  create(options, { log, round }) {
     const { by, discarded, late, type, outOfOrderMs, idleMs, aheadMs } = options;
     const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log) });
     const checkPartition = partitionCheck(log, by ?? 'key', 'each partition emits its own share of their window');
     const windows = windowsOf(options);
     const emitted = (closed: readonly ClosedWindow[]) =>
-      closed.map((window) => ({ event: eventOf(window, type), topic: null }));
+      closed.map((window) => ({ event: eventOf(window, type, round), topic: null }));
     return {
       apply(event, { state, partition, nowMs }) {
         const timeMs = eventTimeMs(event, nowMs);
@@ -159,13 +159,13 @@ function timeFormatter(): (ms: number) => string {
 
 const [startText, endText] = [timeFormatter(), timeFormatter()];
 
-/** The id consists of group, window and revision, so a window that is emitted again after a crash has the same id. */
-function eventOf({ key, startMs, endMs, revision, results }: ClosedWindow, type: string) {
+/** A window that is emitted again has the same id after a crash, and a new one after a reprocess. */
+function eventOf({ key, startMs, endMs, revision, results }: ClosedWindow, type: string, round: string | undefined) {
   const [start, end] = [startText(startMs), endText(endMs)];
   const amended = revision === 0 ? {} : { revision };
   return {
     type,
-    id: `${key}@${start}/${end}${revision === 0 ? '' : `~${revision}`}`,
+    id: `${key}@${start}/${end}${revision === 0 ? '' : `~${revision}`}${round === undefined ? '' : `~p${round}`}`,
     time: end,
     data: { key, start, end, ...results, ...amended },
     ...(key === '' ? {} : { partitionkey: key }),

@@ -25,7 +25,7 @@ import type { KafkaOptions } from './options.ts';
 import { readEnsembleId, refuseOtherApps } from './other-apps.ts';
 import type { OwnPurpose } from './own-topics.ts';
 import { IdempotentProducer, KafkaWriter } from './producer.ts';
-import { fetchPartition, offsetsAt } from './reading.ts';
+import { fetchPartition, offsetsAt, offsetsAtPlace } from './reading.ts';
 import { StateReads } from './state-reads.ts';
 import { StateUndo } from './state-undo.ts';
 import { findOrCreate, type NewTopic, newTopicOf } from './topic-checks.ts';
@@ -99,15 +99,29 @@ class KafkaTopic implements Propagator {
   };
   readonly bounds: Propagator['bounds'] = {
     extent: async (signal) => {
-      await this.#whenOpen;
-      const { topicId, partitions } = await this.#cluster.withRetries('the topic', () => this.#cluster.layout(), {
-        signal,
-      });
+      const { topicId, partitions } = await this.#layout(signal);
       return { topicId, ends: await this.#offsetsAt([...partitions.keys()], 'written end', signal) };
     },
     startOf: async (partition, signal) => (await this.#offsetsAt([partition], 'start', signal))[0] ?? 0,
     // The reader also looks by itself from time to time, and then meets the same error.
     watch: (listener, signal) => void this.#watch(listener, signal).catch(() => {}),
+  };
+  readonly rewind: Propagator['rewind'] = {
+    offsetsAt: async (place, signal) => {
+      const all = [...(await this.#layout(signal)).partitions.keys()];
+      const ask = () => offsetsAtPlace(this.#cluster, all, place);
+      const offsets = await this.#cluster.withRetries('reading', ask, { signal });
+      return all.map((partition) => offsets.get(partition) ?? 0);
+    },
+    moveGroup: async (move, signal) => {
+      if (this.#groups.move === undefined) throw new Error('this runtime cannot move a group');
+      const { cluster, topicId } = await this.#layout(signal);
+      return await this.#groups.move(`${cluster}/${topicId}`, this.#cluster.context.topic, move);
+    },
+    groups: async (signal) => {
+      const { cluster, topicId } = await this.#layout(signal);
+      return (await this.#groups.list?.(`${cluster}/${topicId}`)) ?? [];
+    },
   };
   readonly #options: NewTopic;
   readonly #cluster: KafkaCluster;
@@ -243,6 +257,11 @@ class KafkaTopic implements Propagator {
       return partitions.map((partition) => offsets.get(partition) ?? 0);
     };
     return this.#cluster.withRetries('reading', ask, { signal });
+  }
+
+  async #layout(signal: AbortSignal): Promise<TopicLayout> {
+    await this.#whenOpen;
+    return await this.#cluster.withRetries('the topic', () => this.#cluster.layout(), { signal });
   }
 
   async #watch(listener: () => void, signal: AbortSignal): Promise<void> {

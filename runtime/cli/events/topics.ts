@@ -62,7 +62,10 @@ export async function printOffsets(group: string, topic: string, { clientPort, j
 
 /** Sets where a group continues. Its members continue there immediately. */
 export async function seekGroup(group: string, topic: string, { to, partition, ...flags }: SeekFlags): Promise<number> {
-  return await printAnswer(flags, { name: 'events.seek', params: { group, topic, to, partition } }, formatOffsets);
+  return await printAnswer(flags, { name: 'events.seek', params: { group, topic, to, partition } }, (moved) => {
+    for (const text of moved.warnings ?? []) console.error(`warning: ${text}`);
+    return formatOffsets(moved);
+  });
 }
 
 export async function printLag(flags: AskFlags): Promise<number> {

@@ -22,6 +22,7 @@ import { encodeOwner, parseOwner, UNOWNED } from '../../../core/events/topics/pa
 import type { NamedSettings, TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { EventLogAccess, TopicReading } from '../../../core/hooks/steps.ts';
 import type { TopicReader } from '../../../core/hooks/topic-access.ts';
+import type { TopicRewind } from '../../../core/hooks/topic-rewind.ts';
 import { CountedIds } from '../../../core/kit/counted-ids.ts';
 import { unknownTopic } from '../../../core/kit/error-codes.ts';
 import { hasCode } from '../../../core/kit/errors.ts';
@@ -60,7 +61,7 @@ import { ConsumerGroup, type MembershipOptions } from './groups/consumer-group.t
 import { GroupCoordinator } from './groups/group-coordinator.ts';
 import { OffsetsOfGroups } from './groups/group-offsets.ts';
 import type { LogMember } from './groups/member.ts';
-import type { StartPosition } from './groups/place.ts';
+import { offsetAtPlace, type StartPosition } from './groups/place.ts';
 import type { OwnerHosts } from './owners/owner-hosts.ts';
 import { type MoveReport, OwnerPlacement } from './owners/owner-placement.ts';
 import { Partition } from './partition.ts';
@@ -223,6 +224,7 @@ export class EventLog implements EventLogAccess {
         topic.partitions.length === 1 ? scanPartition(topic.partition(0), signal, offset) : null,
       scanPartition: (partition, from, signal) => scanPartition(topic.partition(partition), signal, from),
       bounds: topicBounds(topic),
+      rewind: this.#rewindOf(topic),
       writtenEnds: async () => {
         const ends = await Promise.all(topic.partitions.map((partition) => partition.writtenEnd()));
         return new Map(ends.map((end, partition) => [partition, end ?? Infinity]));
@@ -233,6 +235,21 @@ export class EventLog implements EventLogAccess {
         this.#groupOf(checkName('group', group), topic).join({ ...reading, from: from ?? reading.from }),
       // The topic stays open for others in the process.
       close: async () => release(),
+    };
+  }
+
+  #rewindOf(topic: TopicLog): TopicRewind {
+    return {
+      offsetsAt: (place) => Promise.all(topic.partitions.map((partition) => offsetAtPlace(partition, place))),
+      // Only this process runs the pipelines of its log, so the move needs no fence.
+      moveGroup: async ({ group, offsets }) => {
+        // A seek stops at an open transaction, and would leave the committed events behind it unskipped.
+        const ends = await Promise.all(topic.partitions.map((partition) => offsetAtPlace(partition, 'end')));
+        if (offsets.some((offset, partition) => offset > (ends[partition] ?? 0))) return 'conflict';
+        for (const [partition, offset] of offsets.entries()) await this.seek(topic.name, group, { offset }, partition);
+        return 'committed';
+      },
+      groups: async () => (await this.#findGroups([topic.name])).map(({ name }) => name),
     };
   }
 

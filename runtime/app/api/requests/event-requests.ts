@@ -20,6 +20,7 @@ import {
 } from '../../../events/topics/consume/topic-tail.ts';
 import { countTopic, type EventCount } from '../../../events/topics/event-count.ts';
 import type { EventLog } from '../../../events/topics/event-log.ts';
+import { offsetAtPlace, type StartPosition } from '../../../events/topics/groups/place.ts';
 import type { TopicLog } from '../../../events/topics/topic-log.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
@@ -157,10 +158,12 @@ export const EVENT_REQUESTS = {
       const group = pipeline?.storedName ?? params.group;
       const log = await host.eventLog();
       if (typeof to === 'object' && 'offset' in to) checkTypedOffset(await log.openTopic(topic), to.offset);
+      const repeats = pipeline !== undefined && (await goesBack(host, { ...params, group }));
       await host.pipelines.seekAlone(() => log.seek(topic, group, to, params.partition ?? undefined));
       const moved = (await groupsOf(host, topic)).find((one) => one.group === group);
       if (moved === undefined) throw new RangeError(`group ${group} was deleted during the seek`);
-      return moved;
+      const warnings = repeats ? await host.pipelines.warnOfSeek(pipeline.name) : [];
+      return { ...moved, ...(warnings.length > 0 && { warnings }) };
     },
   ),
   'events.lag': answered('read', {}, (_, { host }) => lagsOf(host)),
@@ -319,6 +322,25 @@ async function groupsOf(host: Runtime, topic: string): Promise<readonly GroupSum
     throw new RangeError(`topic ${topic} is not in the event log: its propagator keeps no consumer groups`);
   }
   return await log.groups(topic);
+}
+
+interface Seek {
+  readonly topic: string;
+  readonly group: string;
+  readonly to: StartPosition;
+  readonly partition: number | null;
+}
+
+async function goesBack(host: Runtime, { topic, group, to, partition: only }: Seek): Promise<boolean> {
+  const log = await host.eventLog();
+  log.checkNotMoved(topic);
+  const opened = await log.openTopic(topic);
+  const { partitions = [] } = (await log.groups(topic)).find((one) => one.group === group) ?? {};
+  for (const { partition, offset } of partitions) {
+    if (partition === (only ?? partition) && (await offsetAtPlace(opened.partition(partition), to)) < offset)
+      return true;
+  }
+  return false;
 }
 
 /** The pipelines in their order, then the other groups of the event log by topic and name. */

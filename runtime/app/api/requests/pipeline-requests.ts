@@ -48,6 +48,7 @@ export const PIPELINE_REQUESTS = {
   'pipelines.resume': plain('resume', (_, params, host) => host.statusOf(params.pipeline)),
   'pipelines.cancel': plain('cancel', (cancelled) => ({ cancelled })),
   'pipelines.setState': plain('setState', () => ({})),
+  'pipelines.reprocess': plain('reprocess', (report) => report),
   erase: plain('erase', (result) => result),
   'pipelines.drain': answered(
     'change',

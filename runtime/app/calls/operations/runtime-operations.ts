@@ -14,6 +14,7 @@ import {
   type KeysToErase,
 } from '../../../../core/events/erase/erase-plan.ts';
 import { parseLabelFilter } from '../../../../core/events/labels/labels.ts';
+import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import type { KeyTask } from '../../../../core/events/results/key-tasks.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import { stateChangeOf } from '../../../../core/events/results/state-change.ts';
@@ -52,7 +53,7 @@ import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './tabl
 export interface RuntimeOperations
   extends Omit<
     Operations,
-    `peek${string}` | 'states$' | 'pauseAbsent' | 'removeRuns' | 'raiseFormat' | `commandRun${string}`
+    `peek${string}` | 'states$' | 'reprocess' | 'pauseAbsent' | 'removeRuns' | 'raiseFormat' | `commandRun${string}`
   > {}
 
 /** Only `runsOf` passes it. */
@@ -594,5 +595,23 @@ export abstract class Operations {
    */
   async erase(keys: KeysToErase, options: EraseOptions = {}): Promise<EraseResult> {
     return await this.perform('erase', { ...copyData(options, 'shared'), ...checkKeys(keys) });
+  }
+
+  /**
+   * Computes a pipeline again, after you have fixed it. It deletes the pipeline's state, timers, waiting events and operators' tables,
+   * and reads its topic, or the inputs of its `merge`, from the start. Results get new ids. It resolves once the pipeline has started
+   * again, so call `catchUp` to wait for the results. After a crash it has either not begun, or the next start completes it.
+   * @throws RangeError for a job, a workflow or a topic in memory, and without `from` if retention has removed the topic's start
+   *
+   * @example
+   * const pipelines = [{ name: 'copy', topic: 'readings', operators: [{ use: 'map' }], to: 'copies' }];
+   * const meters = await testTopology({ propagator: 'log', pipelines });
+   * await meters.publish('readings', [{ type: 'reading' }]);
+   * await meters.reprocess('copy');
+   * meters.events('copies').length; // → 2
+   * await meters.close();
+   */
+  async reprocess(pipeline: string, options: ReprocessOptions = {}): Promise<ReprocessReport> {
+    return await this.perform('reprocess', { ...copyData(options, 'shared'), pipeline });
   }
 }

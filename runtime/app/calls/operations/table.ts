@@ -40,7 +40,7 @@ import {
   wait,
   withoutWorker,
 } from './operation.ts';
-import { eventInit, given, letterFilter, letterLimit, maybe } from './param-fields.ts';
+import { eventInit, given, letterFilter, letterLimit, maybe, place } from './param-fields.ts';
 import { runOwnersOf } from './run-owners.ts';
 
 const pipeline = text();
@@ -305,6 +305,21 @@ const operations = {
       run: ({ keys, prefix, ...options }, { pipelines, allProcesses }) => {
         if (prefix !== undefined && keys.length > 0) throw new RangeError('expected keys or a prefix, not both');
         return (allProcesses ?? pipelines).erase(prefix === undefined ? keys : { prefix }, given(options));
+      },
+    },
+  ),
+
+  /** A repeat would emit all results once more, so that is left to the caller. */
+  reprocess: change(
+    { pipeline, from: maybe(place), dryRun: maybe(flag(false)) },
+    {
+      inStop: 'waits',
+      followsPublishes: true,
+      run: ({ pipeline, from, dryRun = false }, { pipelines, allProcesses }) => {
+        if (from !== undefined && place.read(from, [], []) === undefined)
+          throw new TypeError(`from: expected ${place.expected}, found ${JSON.stringify(from)}`);
+        if (typeof dryRun !== 'boolean') throw new TypeError('dryRun: expected true or false');
+        return (allProcesses ?? pipelines).reprocess(pipeline, { from, dryRun });
       },
     },
   ),

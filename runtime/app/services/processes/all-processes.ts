@@ -4,6 +4,7 @@
  */
 
 import type { EraseOptions, EraseResult, KeysToErase } from '../../../../core/events/erase/erase-plan.ts';
+import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import type { TaskPage, TaskPageRequest } from '../../../../core/events/results/key-tasks.ts';
 import type { RemovalCutoff } from '../../../../core/events/scheduling/removal.ts';
 import type { UnfinishedSelection } from '../../../../core/events/scheduling/unfinished.ts';
@@ -20,6 +21,7 @@ import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts'
 import type { KeyStage } from '../../../pipelines/operations/keys/peeks.ts';
 import type { RemovalPage, RunOwners } from '../../../pipelines/operations/keys/removal.ts';
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
+import type { StopRequest } from '../../../pipelines/operations/reprocess/reprocessing.ts';
 import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
 import type { RequestRedrive } from '../../../pipelines/running/lifecycle/catalog-access.ts';
 import type { FeederRequest } from '../../../pipelines/running/lifecycle/feeder-reports.ts';
@@ -31,7 +33,7 @@ import type { ProcessFacts } from '../health/process-facts.ts';
 import type { ProcessSigns } from '../health/process-reports.ts';
 import { type ProcessReport, type ProcessStatus, reportOf, reportOfOne } from '../health/process-reports.ts';
 import { type ProcessCalls, problemsIn, type Reply, valuesIn } from './process-calls.ts';
-import { SharedErase } from './shared-erase.ts';
+import { asOnlyLeader, SharedErase } from './shared-erase.ts';
 import { SharedLetters } from './shared-letters.ts';
 
 const REPLY_WITHIN_MS = 3000;
@@ -72,6 +74,7 @@ function responsesOf(
     settledOffsets: (pipeline: string) => host.pipelines.keys.settledOffsets(pipeline),
     feeders: (_: null) => host.pipelines.describeFeeders(),
     feederReport: (request: FeederRequest) => host.pipelines.feederReport(request),
+    reprocess: (request: StopRequest) => host.pipelines.hasStopped(request),
     readOffsets: (pipeline: string) => host.pipelines.keys.readOffsets(pipeline),
     awaitedRuns: (page: RemovalPage) => host.pipelines.keys.awaitedAmong(page),
     removeRuns: ({ cutoff, ...page }: RemovalPage & { readonly cutoff: RemovalCutoff }) =>
@@ -192,6 +195,18 @@ export class AllProcesses {
 
   erase(keys: KeysToErase, options: EraseOptions): Promise<EraseResult> {
     return this.#erase.run(keys, options);
+  }
+
+  reprocess(pipeline: string, options: ReprocessOptions): Promise<ReprocessReport> {
+    const run = () => this.#host.pipelines.reprocess(pipeline, options);
+    return options.dryRun === true ? run() : asOnlyLeader(this.#calls(), run);
+  }
+
+  /** See `StopOthers`. They learn of the reprocess from its znode. */
+  async stopOthers(request: StopRequest): Promise<string> {
+    const replies = await this.ask('others', 'reprocess', request);
+    const running = replies.filter((reply) => reply.type === 'value' && !reply.value);
+    return problemsIn(replies) || running.map(({ process }) => `process ${process.name} still runs it`).join('; ');
   }
 
   /** The start of a task is not stored, so only the process that runs it knows. */

@@ -5,6 +5,7 @@
  *     /threadkeeper/processes/<name>    each process: see `ProcessFacts`
  *     /threadkeeper/generators/<name>   the election for each generator (generator-elections.ts)
  *     /threadkeeper/paused              paused pipelines (lifecycle/pauses.ts)
+ *     /threadkeeper/reprocessed         the rounds of reprocessed pipelines (lifecycle/rounds.ts)
  *     /threadkeeper/calls               calls from one to another (process-calls.ts)
  *     /threadkeeper/config/applied      the configuration (live-config/)
  *
@@ -24,6 +25,7 @@ import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import type { SharingNames } from '../../../pipelines/base/config/sharing.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import { PAUSED_PATH } from '../../../pipelines/running/lifecycle/pauses.ts';
+import { ROUNDS_PATH } from '../../../pipelines/running/lifecycle/rounds.ts';
 import { APPLIED_PATH } from '../../config/live/config-history.ts';
 import type { LiveConfig } from '../../config/live/live-config.ts';
 import { machineName, makeProcessId, ownFacts, PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';
@@ -108,6 +110,7 @@ export class Processes {
       pipelines,
       followed: {
         [PAUSED_PATH]: (data) => pipelines.followPauses(data),
+        [ROUNDS_PATH]: (data) => pipelines.followRounds(data),
         [APPLIED_PATH]: (data) => void liveConfig.follow(data),
       },
       standbySince: (generator) => this.#standbySince.get(generator) ?? wallMs(),

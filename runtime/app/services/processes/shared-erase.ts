@@ -59,6 +59,11 @@ interface EraseParts {
   readonly log: Log;
 }
 
+/** For an erase or a reprocess. Two leaders could each wait for a process that the other holds. */
+export function asOnlyLeader<Result>({ client }: ProcessCalls, lead: () => Promise<Result>): Promise<Result> {
+  return new InterProcessMutex(client, LOCK_PATH).run(lead);
+}
+
 export class SharedErase {
   readonly responses = {
     forget: (round: Round, signal: AbortSignal) => this.#forget(round, signal),
@@ -82,8 +87,7 @@ export class SharedErase {
     const { keys: listed, prefix } = checkKeys(keys);
     const batches = prefix === undefined ? [...batchesOfKeys(listed, 0.75 * MESSAGE_BYTES_MAX)] : [{ prefix }];
     const calls = this.#parts.calls();
-    // Two leaders could each wait for a process that the other holds.
-    return await new InterProcessMutex(calls.client, LOCK_PATH).run(async () => {
+    return await asOnlyLeader(calls, async () => {
       let result = preview;
       for (const batch of batches)
         result = joinResults(await this.#untilCovered(calls, { keys: batch, options }), result);

@@ -14,6 +14,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { type CommittedOffset, parseOffset } from '../../../../core/events/groups/group-state.ts';
 import { combinePlaces, type GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import { checkName } from '../../../../core/events/topics/names.ts';
 import type {
   BrokerGroups,
@@ -139,6 +140,13 @@ export function openBrokerGroups(
   return {
     znodes,
     decompress: decompressForeign,
+    list: (broker) => znodes.children(brokerGroupsPath(broker)),
+    move: async (broker, topic, { group, offsets, fence }) => {
+      const path = `${brokerGroupsPath(broker)}/${group}/${topic}`;
+      await znodes.ensure(path);
+      const known = new GroupOffsets(znodes, (partition) => `${path}/${partition}`);
+      return await znodes.commit([fence, ...(await seekOps(known, new Map(offsets.entries())))]);
+    },
     join: (membership) => {
       members += 1;
       const { broker, group, topic } = membership;
@@ -369,17 +377,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
     const end = await this.#offsets.acquire(partitions);
     try {
       for (const partition of partitions) this.revoke(partition);
-      // Without a member's name, the offsets fence all members. Those may commit until then.
-      const opOf = ([partition, offset]: readonly [number, number]) =>
-        this.#offsets.opOf(partition, {
-          offset,
-          ahead: [],
-          member: '',
-          generation: 0,
-          seek: this.#offsets.nextSeek(partition),
-        });
-      do await this.#offsets.readAll(partitions);
-      while ((await znodes.commit([...offsets].map(opOf))) === 'conflict');
+      while ((await znodes.commit(await seekOps(this.#offsets, offsets))) === 'conflict');
     } finally {
       for (const partition of partitions) this.#offsets.forget(partition);
       end();
@@ -582,4 +580,12 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
     this.#waiting = [];
     for (const resolve of waiting) resolve();
   }
+}
+
+/** Without a member's name, the offsets fence all members. Those may commit until then, which makes these operations conflict. */
+async function seekOps(known: GroupOffsets, offsets: ReadonlyMap<number, number>): Promise<readonly ZnodeOp[]> {
+  await known.readAll([...offsets.keys()]);
+  return Array.from(offsets, ([partition, offset]) =>
+    known.opOf(partition, { offset, ahead: [], member: '', generation: 0, seek: known.nextSeek(partition) }),
+  );
 }

@@ -425,7 +425,7 @@ async function checkHandler(
   if (threads > 0 && (!isPlain(config.options) || !isPlain(source.options)))
     problems.push({ origin, key: `${key}.options`, ...NOT_PLAIN });
   const openHost = async (context: StepContext, contextModules: readonly string[]): Promise<HandlerHost> => {
-    const { pipeline, pipelineNames, isShared, topic, log, watch, znodeSource } = context;
+    const { pipeline, pipelineNames, isShared, round, topic, log, watch, znodeSource } = context;
     if (threads > 0) {
       const warning = heapFlagWarning(memoryMiB);
       if (warning !== null) namedLog(log, `handler ${name}`).warn(warning);
@@ -433,6 +433,7 @@ async function checkHandler(
         pipeline,
         pipelineNames,
         isShared,
+        round,
         topic,
         directory,
         concurrency,
@@ -453,7 +454,16 @@ async function checkHandler(
     };
     const handler = wrapHandler(pipelineName, await makeStep({ ...step, recipe: { create } }, 'handler', context));
     const enter = contextModules.length === 0 ? null : await loadCallContexts(contextModules, log);
-    const loaded = { pipeline, handler, state, declares: recipe, clock, get, log: namedLog(log, `handler ${name}`) };
+    const loaded = {
+      pipeline,
+      round,
+      handler,
+      state,
+      declares: recipe,
+      clock,
+      get,
+      log: namedLog(log, `handler ${name}`),
+    };
     return new InlineHost({ name, loaded, enter, concurrency, timeoutMs, startTimer, watches, cache });
   };
   const facts = {

@@ -50,6 +50,8 @@ import { callOnTask, nextOrder, outcomeOf, withTasks } from './task-results.ts';
 export interface LoadedHandler {
   /** The stored name of its pipeline. Without one, emitted events get no ids. */
   readonly pipeline?: string;
+  /** See `StepContext`. */
+  readonly round?: string | undefined;
   readonly handler: TaskHandler;
   /** The state that the plugin declares; null if the handler has neither state nor timers. */
   readonly state: StandardSchema | true | null;
@@ -187,10 +189,10 @@ export function callEvent(
   );
 }
 
-function withIds(checked: CheckedResult, { pipeline }: LoadedHandler, cause: () => string): CheckedResult {
+function withIds(checked: CheckedResult, { pipeline, round }: LoadedHandler, cause: () => string): CheckedResult {
   const { result } = checked;
   if (result.events === undefined || pipeline === undefined) return checked;
-  return { ...checked, result: { ...result, events: withDerivedIds(result.events, { pipeline, cause }) } };
+  return { ...checked, result: { ...result, events: withDerivedIds(result.events, { pipeline, round, cause }) } };
 }
 
 function callIdOf(handling: AnyCall, record: string | null): string {

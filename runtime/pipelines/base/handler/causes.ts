@@ -51,14 +51,18 @@ export function causeOf(delivery: Delivery, record: string | null): string {
 interface Emitter {
   /** The name under which it is stored. */
   readonly pipeline: string;
+  /** See `StepContext`. */
+  readonly round?: string | undefined;
   readonly cause: () => string;
 }
 
+function seedOf({ pipeline, round }: Emitter): string {
+  return round === undefined ? pipeline : `${pipeline}~${round}`;
+}
+
 /** An id depends neither on an event's data, which may hold a time, nor on the other kinds of events in the result. */
-export function withDerivedIds(
-  emitted: readonly EmittedEvent[],
-  { pipeline, cause }: Emitter,
-): readonly NumberedEvent[] {
+export function withDerivedIds(emitted: readonly EmittedEvent[], emitter: Emitter): readonly NumberedEvent[] {
+  const { pipeline, cause } = emitter;
   const counts = new Map<string, number>();
   const parts = emitted.length > 1 ? new PartCounter() : null;
   let ofCall: string | undefined;
@@ -70,7 +74,7 @@ export function withDerivedIds(
     const kind = JSON.stringify([idFrom ?? [ofCall], topic, event.type, String(event.partitionkey)]);
     const count = (counts.get(kind) ?? 0) + 1;
     counts.set(kind, count);
-    const id = makeEmitId(deriveId(pipeline, kind, count), {
+    const id = makeEmitId(deriveId(seedOf(emitter), kind, count), {
       topic,
       ownId: event.id,
       source: event.source ?? `/pipelines/${pipeline}`,
@@ -82,10 +86,12 @@ export function withDerivedIds(
 }
 
 /** An operator's copy of an emitted event gets an identity of its own, because the operator may make many, now or later. */
-export function withOwnIdentity(event: CloudEvent, topic: string, { pipeline, cause }: Emitter): CloudEvent {
+export function withOwnIdentity(event: CloudEvent, topic: string, emitter: Emitter): CloudEvent {
   const { id, source, emitid = id } = event;
   if (!isEmitId(emitid)) return event;
-  return merged(event, { emitid: makeEmitId(deriveId(pipeline, cause()), { topic, source, ownId: id }) });
+  return merged(event, {
+    emitid: makeEmitId(deriveId(seedOf(emitter), emitter.cause()), { topic, source, ownId: id }),
+  });
 }
 
 /** Null: the event is another program's, and is passed on as it came. */

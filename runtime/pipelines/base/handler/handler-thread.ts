@@ -53,6 +53,7 @@ export interface HandlerOrigin extends RunSetup {
   /** Also the limit of the memory outside the heap. */
   readonly memoryMiB: number;
   readonly pipeline: string;
+  readonly round?: string | undefined;
   readonly pipelineNames?: readonly string[] | undefined;
   readonly isShared?: boolean | undefined;
   readonly topic: string;
@@ -190,7 +191,7 @@ function trimCaches(outbox: Outbox): void {
 }
 
 async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessagePort): Promise<LoadedHandler> {
-  const { source, name, options, pipeline, pipelineNames, isShared, topic, directory, configured } = origin;
+  const { source, name, options, pipeline, pipelineNames, isShared, round, topic, directory, configured } = origin;
   // A pool thread is ended from outside: this signal is never aborted.
   const { signal } = sharedAbort();
   const context = { pipeline, topic, directory, log, clock: systemClock, signal, checkpoint: null };
@@ -208,9 +209,9 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessageP
   if (recipe === null) throw new Error(`the plugin defines no handler ${name} on handler threads`);
   if (recipe.view && !recipe.view.runs) await completeOlderView(recipe.view);
   const checked = await checkOptions(recipe, options, { origin: 'configuration', key: `${pipeline}.handler.options` });
-  const own = { ...context, pipelineNames, isShared, configured, get, cache: threadBudget.cacheAccount() };
+  const own = { ...context, pipelineNames, isShared, round, configured, get, cache: threadBudget.cacheAccount() };
   const handler = await watches.load((watch) => recipe.create(checked, { ...own, watch }));
-  return { pipeline, handler, state: recipe.state ?? null, declares: recipe, clock: systemClock, get, log };
+  return { pipeline, round, handler, state: recipe.state ?? null, declares: recipe, clock: systemClock, get, log };
 }
 
 /** Sends the handler's log lines ahead of the next message, or at the end of the turn. */

@@ -20,6 +20,7 @@ export function completePropagator(given: AppendingPropagator) {
     unsettledMax: given.unsettledMax ?? Infinity,
     external: given.external,
     bounds: given.bounds,
+    rewind: given.rewind,
     diskGate: given.diskGate,
     canPrepare: given.prepare !== undefined,
     canAppend: given.append !== undefined,

@@ -97,6 +97,8 @@ export interface MirrorListener {
   onHalted?(cause: Error): void;
 }
 
+type Write = (publishes: TopicEvents[]) => Promise<void>;
+
 class OutdatedStore extends Error {}
 
 /** Interrupts a step. */
@@ -223,16 +225,26 @@ export class StateMirror {
    * @param write  commits a transaction with these events
    * @param onWritten  called right before they are applied
    */
-  async commit(
+  commit(wanted: readonly StoreRecord[], write: Write, onWritten?: () => void): Promise<void> {
+    return this.#commit(wanted, (stored) => stored.toCommit(wanted), write, onWritten);
+  }
+
+  /** Like `commit`, for records in the form that the topic has: each pack, and each piece of a note, is one. */
+  commitAsStored(records: readonly StoreRecord[], write: Write): Promise<void> {
+    return this.#commit(records, () => records, write);
+  }
+
+  async #commit(
     wanted: readonly StoreRecord[],
-    write: (publishes: TopicEvents[]) => Promise<void>,
+    asStored: (stored: KeyStore) => readonly StoreRecord[],
+    write: Write,
     onWritten?: () => void,
   ): Promise<void> {
     const topic = await this.#options.topic?.own.create();
     if (this.#status === 'absent') await this.catchUp();
     while (this.#hasUnsaved(1) && this.#memory.room < 0 && this.isReady && !this.#mayFixSave(wanted))
       await this.#save();
-    const records = await this.whenReady(() => this.read((stored) => stored.toCommit(wanted)));
+    const records = await this.whenReady(() => this.read(asStored));
     const events = topic === undefined ? [] : records.map((record) => this.#eventOf(record));
     const commit = write(topic === undefined ? [] : [{ topic, events }]).then(() => {
       this.#move({ unreadId: events.at(-1)?.id ?? null });

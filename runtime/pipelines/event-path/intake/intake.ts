@@ -65,6 +65,8 @@ interface IntakeOptions {
   readonly crashes: SuspectsPlace;
   /** Calls the listener when a process may have redriven dead letters. Null if no other process runs the pipeline. */
   readonly onRedrives: ((listener: () => void) => () => void) | null;
+  /** See `Rounds.guardOf`. Null if no other process runs the pipeline. */
+  readonly guardRound: ((signal: AbortSignal) => Promise<void>) | null;
   /** For moving keys between processes. Null if no other process runs the pipeline. */
   readonly moves: Pick<HomeWriterOptions, 'writer' | 'noticePath'> | null;
   readonly seams: Seams;
@@ -461,14 +463,19 @@ export class Intake {
     return true;
   }
 
-  /** Leaves the group. Idempotent. */
+  /** Idempotent. */
   async close(): Promise<void> {
+    await Promise.all([this.leave(), this.store.mirror.close(this.halted)]);
+  }
+
+  /** Leaves the group, and keeps its store open for readers. Idempotent. */
+  leave(): Promise<void> {
     this.#closing.abort(this.halted ?? new Error('the pipeline was closed'));
     this.detach();
     for (const stop of this.#stops.splice(0)) stop();
     this.#onRoom?.();
     this.#options.moves?.writer.close();
-    await Promise.all([this.subscription.close(), this.store.mirror.close(this.halted)]);
+    return this.subscription.close();
   }
 
   #start(): void {
@@ -632,6 +639,7 @@ export class Intake {
         : await homes.untilSorted();
     // First, because what is published while the store loads is not left over from an earlier process.
     const offsets = guard?.offsetsOf([...wanted.keys()]);
+    if (this.#options.guardRound !== null) await this.#options.guardRound(signal);
     if (homes === null) await store.mirror.catchUp('takeover');
     const stored = Object.keys(store.mirror.counts.partitions).map(Number);
     const partitions = subscription.hasAssignments ? [...wanted.keys()] : stored;

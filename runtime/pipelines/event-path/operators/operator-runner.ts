@@ -18,6 +18,7 @@ import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.
 import { addCounts } from '../../../../core/events/operators/discard-rate.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { inRound } from '../../../../core/events/reprocess/round.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import { asRequest, type Reply } from '../../../../core/events/results/reply.ts';
 import { NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
@@ -63,6 +64,8 @@ const QUICK_BATCH = { eventsMin: 250, msMax: 100 };
 interface OperatorRunnerOptions {
   readonly pipeline: string;
   readonly storedName: string;
+  readonly round: string | undefined;
+  readonly topics: Topics;
   readonly topic: string;
   readonly chain: OperatorChain;
   readonly entryKeyFinders: EntryKeyFinders;
@@ -299,14 +302,14 @@ class OperatorRunner implements HandlerRunner {
   }
 
   #outputsOf(delivery: Delivery, state: PartitionState): readonly ChainOutput[] {
-    const { chain, seams, stage, to, storedName: pipeline } = this.#options;
+    const { chain, seams, stage, to, round, storedName: pipeline } = this.#options;
     const { event } = delivery;
     const handled = stage === null ? null : pastOperators(event);
     if (handled !== null) return chain.bypass(handled);
     return chain.apply(event, state, seams.clock.now()).map((output, index) => {
       const topic = output.topic ?? (stage === null ? to : null) ?? delivery.topic;
       const cause = (): string => deriveId(causeOf(delivery, null), index);
-      const own = withOwnIdentity(output.event, topic, { pipeline, cause });
+      const own = withOwnIdentity(output.event, topic, { pipeline, round, cause });
       return own === output.event ? output : { ...output, event: own };
     });
   }
@@ -379,7 +382,7 @@ class OperatorRunner implements HandlerRunner {
     const { result, letters, skipped, givenUp } = handled;
     for (const { partition, offset } of givenUp) if (offset >= 0) output.unhandled.add(`${partition}/${offset}`);
     for (const state of states.values()) state.seal();
-    const published = [...emitted, ...(result.events ?? []), ...changes];
+    const published = [...this.#inRound(emitted), ...(result.events ?? []), ...changes];
     return {
       status: 'done',
       events,
@@ -395,6 +398,15 @@ class OperatorRunner implements HandlerRunner {
         skipped,
       },
     };
+  }
+
+  /** Most operators keep the id of their input, which `dedupeMs` has seen before the reprocess. */
+  #inRound(emitted: readonly EmittedEvent[]): readonly EmittedEvent[] {
+    const { round, topics } = this.#options;
+    if (round === undefined) return emitted;
+    return emitted.map((one) =>
+      topics.get(one.topic)?.propagator.dedupeMs() ? { ...one, event: inRound(one.event, round) } : one,
+    );
   }
 
   #staged(states: readonly PartitionState[], counts: BatchCounts) {
@@ -514,6 +526,8 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
   return new OperatorRunner({
     pipeline,
     storedName,
+    round: context.round,
+    topics,
     topic,
     chain: new OperatorChain(links, (event) => topics.complete(event, `/pipelines/${storedName}`)),
     entryKeyFinders: entryKeyFindersOf(links),

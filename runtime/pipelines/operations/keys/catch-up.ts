@@ -22,6 +22,11 @@ export async function catchUp(
   pipeline: string,
   { others, signal }: CatchUpOptions,
 ): Promise<Offsets> {
+  // Until then, its offsets and the checkpoint of its merge may be those of the old round.
+  while (running.named(pipeline).reprocess !== null) {
+    signal?.throwIfAborted();
+    await running.services.seams.clock.wait(LOOKS.maxDelayMs, running.ended.signal);
+  }
   if (running.mergeOf(pipeline) !== null) {
     await untilMerged(running, pipeline, signal);
     const { intake, topic } = running.named(pipeline);

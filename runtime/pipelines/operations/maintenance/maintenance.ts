@@ -1,9 +1,10 @@
-/** The long operations on running pipelines: reload, redrive, erase, and the hold for a move. `PipelineLock` says which may overlap. */
+/** The long operations on running pipelines: reload, redrive, erase, reprocess, and the hold for a move. `PipelineLock` says which may overlap. */
 
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import type { EraseOptions, EraseResult, KeysToErase } from '../../../../core/events/erase/erase-plan.ts';
 import { inFlowOrder } from '../../../../core/events/plan/config-shape.ts';
 import type { Plan } from '../../../../core/events/plan/plan.ts';
+import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import { TIMER_EVENT } from '../../../../core/events/state/key-record.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
@@ -22,8 +23,10 @@ import {
 import { DRAIN_TIMEOUT_MS, type Lifecycle } from '../../running/lifecycle/lifecycle.ts';
 import { logsFor, writerOf } from '../../running/lifecycle/make-pipeline.ts';
 import type { Pipeline } from '../../running/lifecycle/pipeline.ts';
+import type { StoredRounds } from '../../running/lifecycle/rounds.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import type { ReloadOptions, ReloadOutcome } from '../reload/reload.ts';
+import type { Reprocessing, StopOthers, StopRequest } from '../reprocess/reprocessing.ts';
 import type { EraseRole, LocalTopics } from './erase.ts';
 
 const HOLD_POLL_MS = 20;
@@ -35,6 +38,8 @@ const COUNTED_MAX = 100_000;
 export interface MaintenanceOptions {
   /** Default: `erase` is not available. */
   readonly localTopics?: LocalTopics;
+  /** Default: no other process runs the pipelines. */
+  readonly stopOthers?: StopOthers | null;
   /** Rejects to refuse a reload. Default: does nothing. */
   readonly beforeReload?: (wanted: Config) => Promise<void>;
 }
@@ -52,6 +57,7 @@ export class Maintenance {
   readonly #options: MaintenanceOptions;
   /** Reads the dead letters of earlier runs. Never rejects. */
   #recalling: Promise<unknown> | undefined;
+  #reprocessing: Reprocessing | undefined;
 
   constructor(running: RunningPipelines, lifecycle: Lifecycle, options: MaintenanceOptions) {
     this.#running = running;
@@ -59,12 +65,53 @@ export class Maintenance {
     this.#options = options;
   }
 
-  /** Lets events flow, and takes up what the last run has left: an unfinished erase, and dead letters. */
+  /** Lets events flow, and takes up what the last run has left: an unfinished erase or reprocess, and dead letters. */
   async start(): Promise<void> {
     await this.#startAndFinishErase(() => {
       for (const pipeline of this.#running.all()) pipeline.start();
     });
     this.#recalling = Promise.all(this.#running.all().map((one) => this.#recall(one)));
+    this.#continueReprocess();
+  }
+
+  async reprocess(pipeline: string, options: ReprocessOptions): Promise<ReprocessReport> {
+    await this.#recalling;
+    return await (await this.#loadReprocessing()).run(pipeline, options);
+  }
+
+  /** Takes the rounds that another process has stored. */
+  followRounds(seen: StoredRounds): void {
+    if (this.#running.services.rounds.isBehind(seen)) this.#follow(seen);
+  }
+
+  async hasStopped(request: StopRequest): Promise<boolean> {
+    return (await this.#loadReprocessing()).hasStopped(request);
+  }
+
+  /** A start or a reload may bring a pipeline whose reprocess is not complete. */
+  #continueReprocess(): void {
+    if (this.#running.all().some(({ reprocess }) => reprocess !== null)) this.#follow();
+  }
+
+  /** One that has failed gives up the lock between its attempts, so that a reload can repair its pipeline. */
+  #checkNoReprocess(): void {
+    const stopped = this.#running.all().find(({ reprocess }) => reprocess !== null);
+    if (stopped !== undefined)
+      throw new Error(`pipeline ${stopped.name} is being reprocessed: wait until it runs again`);
+  }
+
+  #follow(seen?: StoredRounds): void {
+    const { log } = this.#running.services.seams;
+    this.#loadReprocessing().then(
+      (reprocessing) => reprocessing.follow(seen),
+      (error: unknown) => log.warn(`restart this process to complete a reprocess: ${String(error)}`),
+    );
+  }
+
+  async #loadReprocessing(): Promise<Reprocessing> {
+    const { Reprocessing } = await import('../reprocess/reprocessing.ts');
+    this.#reprocessing ??= new Reprocessing(this.#running, this.#options.stopOthers ?? null);
+    return this.#reprocessing;
   }
 
   async reload(options: ReloadOptions): Promise<ReloadOutcome> {
@@ -78,7 +125,9 @@ export class Maintenance {
       await services.pauses.load();
       const { origin = this.#running.origin } = options;
       const wanted = await catalog.withStoredNames(options.wanted, origin);
-      return await inEmptyContext(() => new Reload({ ...options, wanted, origin }, this.#running).run());
+      const outcome = await inEmptyContext(() => new Reload({ ...options, wanted, origin }, this.#running).run());
+      this.#continueReprocess();
+      return outcome;
     });
   }
 
@@ -177,6 +226,7 @@ export class Maintenance {
       if (options.dryRun === true) return await erasure.preview();
       await this.#recalling;
       lock.checkNotHeld();
+      this.#checkNoReprocess();
       const unfinished = local.readIntent();
       if (unfinished !== null) await new Erasure({ ...place, intent: unfinished }).run().catch(explainFullDisk);
       return await erasure.run().catch(explainFullDisk);
@@ -224,6 +274,7 @@ export class Maintenance {
   async hold(reason: string, { drainMs, signal }: HoldOptions): Promise<void> {
     const within = (ms: number): AbortSignal => sharedSignal(AbortSignal.timeout(ms), this.#running.services.closing);
     await this.#running.lock.run('a move', async () => {
+      this.#checkNoReprocess();
       const all = inFlowOrder(this.#running.checked.pipelines.map(({ config }) => config)).map(({ name }) =>
         this.#running.named(name),
       );

@@ -57,11 +57,11 @@ export function sourceReportOf({ name, state, stages }: Pipeline, clock: Clock):
 }
 
 export async function passedPartitions(
-  { intake }: Pipeline,
+  { intake, reprocess }: Pipeline,
   ends: readonly number[],
   clock: Clock,
 ): Promise<readonly number[]> {
-  if (intake === null || intake.loadingSinceMs !== null) return [];
+  if (intake === null || reprocess !== null || intake.loadingSinceMs !== null) return [];
   const own = [...ends.entries()].filter(
     ([partition]) => !intake.subscription.hasAssignments || intake.subscription.assignments().has(partition),
   );

@@ -9,6 +9,7 @@ import { wordForTasks } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import { inRound } from '../../../../core/events/reprocess/round.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import { abandonAfterMs } from '../../../../core/events/scheduling/generator-rules.ts';
 import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
@@ -67,6 +68,7 @@ import type { Feeders } from './feeders.ts';
 import type { Merges } from './merges.ts';
 import type { Pauses } from './pauses.ts';
 import { Pipeline, type SinkStage, type SourceStage } from './pipeline.ts';
+import type { Rounds } from './rounds.ts';
 import { inFlightMaxOf, SinkLimits } from './sink-limits.ts';
 
 const BATCH_SIZE = 256;
@@ -109,6 +111,7 @@ export interface PipelineServices {
   /** The key states of the pipelines whose handler has state, by name. */
   readonly keyStates: Map<string, KeyStates>;
   readonly pauses: Pauses;
+  readonly rounds: Rounds;
   /** Both are created at their first use. */
   readonly feeders: () => Feeders;
   readonly merges: () => Merges;
@@ -144,6 +147,7 @@ export function emptyPipeline(
   const { hooks, seams, topics, pauses } = logsFor(name, services);
   const letters = new DeadLetters({ pipeline: storedName, hooks, topics, seams, topic: null });
   const pipeline = new Pipeline({ name, topic, letters, log: seams.log, clock: seams.clock });
+  if (services.rounds.pendingOf(storedName) !== undefined) pipeline.holdForReprocess();
   if (pauses.has(storedName)) {
     pipeline.pause();
     seams.log.warn(`it starts paused, as it was left. To resume it: threadkeeper events resume ${name}`);
@@ -215,6 +219,7 @@ export function joinGroup(checked: CheckedPipeline, topic: Topic, shared: Pipeli
       blocks: sharing && services.blocks,
     },
     onRedrives: sharing === null ? null : onRedrives,
+    guardRound: sharing && services.rounds.guardOf(pipeline),
     moves: sharing && {
       writer: writerOf(pipeline, services, { part: `homes@${sharing.process}`, subscription }),
       noticePath: redrivesPath(pipeline),
@@ -395,7 +400,10 @@ function generatorContextOf(
 ): StepContext {
   const { topics, requests, untilBackedUp, seams } = services;
   const batchSize = batchSizeFor(topic, config);
-  const mergeTopics = (request: MergeRequest) => services.merges().run(config, request, { seams, batchSize });
+  const mergeTopics = (request: MergeRequest) =>
+    services
+      .merges()
+      .run(config, mergeInRound(request, topic, services.rounds.of(config.storedName)), { seams, batchSize });
   return {
     ...contextOf(config.storedName, topic.name, services),
     batchSize,
@@ -409,6 +417,16 @@ function generatorContextOf(
     },
     untilBackedUp,
   };
+}
+
+/** After a reprocess, `dedupeMs` of the merge's own topic must not drop the events that it merges again. */
+function mergeInRound(request: MergeRequest, { propagator }: Topic, round: string | undefined): MergeRequest {
+  if (round === undefined) return request;
+  const inputs = request.inputs.map((input) => ({
+    ...input,
+    convert: (event: CloudEvent) => input.convert(propagator.dedupeMs() > 0 ? inRound(event, round) : event),
+  }));
+  return { ...request, inputs };
 }
 
 /** A durable topic takes each batch with a sync or a transaction, which costs as much as a thousand events. */
@@ -588,7 +606,8 @@ async function makeRunner(
   services: PipelineServices,
 ): Promise<{ readonly runner: HandlerRunner; readonly states: OperatorStates | null }> {
   const { config, handler, operators } = checked;
-  const context = contextOf(config.storedName, config.topic, services);
+  const round = services.rounds.of(config.storedName);
+  const context = { ...contextOf(config.storedName, config.topic, services), ...(round && { round }) };
   if (operators.length > 0) {
     const { subscription, store } = intake;
     const runner = await makeOperatorRunner(

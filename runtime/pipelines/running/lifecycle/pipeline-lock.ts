@@ -2,8 +2,8 @@
  * Decides which operations on the pipelines may overlap. Each wait and each refusal names the holder.
  *
  *     run       one holder at a time, in the order of the calls. A second reload is refused instead of queued
- *     redrive   one for each pipeline, beside any holder but an erase: it could bring back a dead letter that it has already read
- *     copy      the whole of a move's command, beside any holder but an erase: the copy would keep what that removes
+ *     redrive   one for each pipeline, beside any holder but an erase or a reprocess: it could bring back a dead letter that it has already read
+ *     copy      the whole of a move's command, beside any holder but those two: the copy would keep what that removes
  *     heldFor   lasts for a whole move, across calls, and refuses everything that would write
  */
 
@@ -15,8 +15,12 @@ type Holder =
   | 'a dry run'
   | 'a move'
   | 'a seek'
+  | 'a reprocess'
   | 'a change of the catalog'
   | 'a handover of a generator';
+
+/** They delete what a redrive or the copy of a move would bring back. */
+const DELETING: ReadonlySet<Holder | undefined> = new Set(['an erase', 'a reprocess']);
 
 export class PipelineLock {
   /** Why a move has stopped the pipelines; null if none has. */
@@ -44,9 +48,9 @@ export class PipelineLock {
     const result = this.#queue.run(async () => {
       try {
         const [busy] = this.#redrives;
-        if (holder === 'an erase' && busy !== undefined)
+        if (DELETING.has(holder) && busy !== undefined)
           throw new Error(`pipeline ${busy} has a redrive in progress: wait until it finishes`);
-        if (holder === 'an erase' && this.#copies > 0)
+        if (DELETING.has(holder) && this.#copies > 0)
           throw new Error('events move is copying topics: wait until it finishes');
         return await task();
       } finally {
@@ -58,17 +62,18 @@ export class PipelineLock {
   }
 
   async redrive<Result>(pipeline: string, task: () => Promise<Result>): Promise<Result> {
-    if (this.#claims[0]?.holder === 'an erase') throw new Error('an erase is in progress: wait until it finishes');
+    const holder = this.#claims[0]?.holder;
+    if (DELETING.has(holder)) throw new Error(`${holder} is in progress: wait until it finishes`);
     if (this.#redrives.has(pipeline))
       throw new Error(`pipeline ${pipeline} already has a redrive in progress: wait until it finishes`);
     this.#redrives.add(pipeline);
     return await task().finally(() => this.#redrives.delete(pipeline));
   }
 
-  /** Waits for a running erase. @returns a function that allows erases again */
+  /** Waits for a running erase or reprocess. @returns a function that allows those again */
   async beginCopy(): Promise<() => void> {
     this.#copies += 1;
-    await this.untilReleased('an erase');
+    await this.#claims.findLast(({ holder }) => DELETING.has(holder))?.released;
     return () => {
       this.#copies -= 1;
     };

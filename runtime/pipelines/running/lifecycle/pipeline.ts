@@ -97,6 +97,8 @@ const NO_SINK: SinkStatus = Object.freeze({
   stall: null,
 });
 
+/** A reprocess that has stopped the pipeline for longer is a stall. */
+const REPROCESS_MS = 5000;
 const ERROR_CHARS_MAX = 300;
 /** After their signals are aborted, handlers get this long to end, and what is done gets this long to be committed. */
 const ABORTED_MS = 500;
@@ -118,6 +120,8 @@ export class Pipeline {
   intake: Intake | null = null;
   /** Since when a pause or a drain has stopped its generator, in wall time. */
   pausedAtMs: number | null = null;
+  /** Set from the decision to reprocess it until it has the stages of its new round. No stage starts meanwhile. */
+  reprocess: { readonly sinceMs: number; readonly step: string } | null = null;
   /** Why its generator could not be created again. */
   sourceFault: string | null = null;
   /** The abandoned generators that were still running at the last removal. */
@@ -172,13 +176,14 @@ export class Pipeline {
   /** Installs stages. Null leaves the current stage in place. */
   take({ source, sink }: Stages, topic = this.#topic): void {
     this.#stages = { source: source ?? this.#stages.source, sink: sink ?? this.#stages.sink };
-    this.intake = this.#sink?.intake ?? null;
+    if (this.#sink !== null || this.reprocess === null) this.intake = this.#sink?.intake ?? null;
     this.#lastWork = NO_WORK;
     this.#topic = topic;
   }
 
   /** Starts the stages that do not run yet; in a paused pipeline they start paused. */
   start(): void {
+    if (this.reprocess !== null) return;
     const sink = this.#sink;
     if (sink !== null && !this.#started.has(sink)) {
       this.#started.add(sink);
@@ -249,11 +254,41 @@ export class Pipeline {
     }
     this.#lastWork = sink.work.read();
     await sink.handOver();
+    await this.#closeSink(sink);
+    return true;
+  }
+
+  holdForReprocess(step = 'its running handlers are finishing'): void {
+    this.reprocess = { sinceMs: this.reprocess?.sinceMs ?? this.#clock.elapsedMs(), step };
+  }
+
+  /**
+   * For a reprocess: ends the sink, and leaves its group. Its store stays open. Does nothing without a sink.
+   * @param late  running handlers are aborted then. Until then they may finish, so that no old result overwrites a corrected one
+   */
+  async discardSink(late: AbortSignal): Promise<void> {
+    const sink = this.#sink;
+    if (sink === null) return;
+    if (this.#started.has(sink)) {
+      sink.pause();
+      await endTasks(sink, late, 'reload');
+      if (!(await isBefore(late, sink.untilHandlersFinish()))) {
+        this.#log.warn(`a reprocess aborts ${sink.unfinished} events that did not finish within stopTimeoutMs`);
+        sink.abortRunning();
+        await isBefore(AbortSignal.timeout(ABORTED_MS), sink.untilHandlersFinish());
+      }
+      // Otherwise the next intake would take this for a crash.
+      await isBefore(AbortSignal.timeout(BROKER_COMMIT_MS), sink.intake.guard?.onCleanStop() ?? Promise.resolve());
+    }
+    sink.detach();
+    await Promise.all([sink.intake.leave(), this.#closeSink(sink)]);
+  }
+
+  #closeSink(sink: Sink): Promise<void> {
     this.#past = sum(this.#past, sinkCounts(sink));
     this.#started.delete(sink);
     this.#stages = { ...this.#stages, sink: null };
-    await sink.close();
-    return true;
+    return sink.close();
   }
 
   /** For a paused pipeline: resolves once nothing runs any more. @param late  running tasks are interrupted then */
@@ -478,10 +513,15 @@ export class Pipeline {
         this.#sink === null ? this.#lastWork : sink.work,
         { failed: this.countsLetters ? this.letters.open : 0 },
       ]),
-      stall: sink.stall ?? (condition.generator === 'failed' ? failed : held),
+      stall: this.#reprocessStall() ?? sink.stall ?? (condition.generator === 'failed' ? failed : held),
       ...this.#counts(),
       ...this.#partitionCounts(),
     };
+  }
+
+  #reprocessStall(): PipelineStatus['stall'] {
+    if (this.reprocess === null || this.#clock.elapsedMs() - this.reprocess.sinceMs < REPROCESS_MS) return null;
+    return { cause: 'commit-waits', detail: `it is being reprocessed: ${this.reprocess.step}` };
   }
 
   #generatorCondition(): GeneratorCondition {
@@ -513,6 +553,7 @@ export class Pipeline {
     this.#state = 'closed';
     this.#source?.resume();
     await this.#sink?.close();
+    if (this.reprocess !== null) await this.intake?.close();
   }
 
   get #isDraining(): boolean {

@@ -40,6 +40,7 @@ import { OtherPools } from './other-pools.ts';
 import { Pauses } from './pauses.ts';
 import type { Pipeline } from './pipeline.ts';
 import { PipelineLock } from './pipeline-lock.ts';
+import { Rounds } from './rounds.ts';
 
 /** @param signal  cancels all waits */
 type OpenBrokerGroups = (seams: Seams, signal: AbortSignal) => Promise<BrokerGroups>;
@@ -167,6 +168,7 @@ export class RunningPipelines {
       merges: () => (this.#merges ??= new Merges(this, this.services.feeders())),
       keyStates: new Map(),
       pauses: new Pauses({ znodes, time: seams, signal: this.closing.signal }),
+      rounds: new Rounds({ znodes, time: seams, signal: this.closing.signal }),
       timeline: { keepMs: () => this.config.timeline?.keepMs ?? 0, lastStamp: 0 },
       limiters,
       memory: new MemoryWatch(options.storeDirectory ?? null, this.closing.signal),

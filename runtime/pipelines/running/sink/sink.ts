@@ -278,6 +278,11 @@ export class Sink implements IntakeReader {
   /** Stops for good, and leaves the intake to another sink. The caller pauses this one first, and closes it afterwards. */
   async handOver(): Promise<void> {
     while (!this.#loop.isQuiet && !this.#closing.signal.aborted) await this.untilHandlersFinish();
+    this.detach();
+  }
+
+  /** Ends its work at once. `close` then leaves the intake open. */
+  detach(): void {
     if (this.isAttached) this.intake.detach();
     this.isAttached = false;
     this.#closing.abort(new Error('another sink takes over'));

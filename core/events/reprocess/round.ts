@@ -1,0 +1,25 @@
+/**
+ * A round is one computation of a pipeline's results. Each reprocess begins a new one, and results of different rounds never count as
+ * duplicates of each other.
+ *
+ * A round is named by its time, in base 36, so later ones sort last. A count would repeat after the restore of a backup.
+ */
+
+import { merged } from '../../kit/merged.ts';
+import type { EventInit } from '../envelope/envelope.ts';
+
+/** Before any reprocess. */
+export const FIRST_ROUND = '';
+const DIGITS = 9;
+
+export function roundAfter(last: string, nowMs: number): string {
+  const lastMs = last === FIRST_ROUND ? 0 : Number.parseInt(last, 36);
+  return Math.max(lastMs + 1, Math.floor(nowMs))
+    .toString(36)
+    .padStart(DIGITS, '0');
+}
+
+/** For an event that keeps its id, on its way to a topic with `dedupeMs`. The later round of a pipeline before this one stays. */
+export function inRound<Event extends EventInit>(event: Event, round: string): Event {
+  return String(event.reprocessround ?? FIRST_ROUND) >= round ? event : merged(event, { reprocessround: round });
+}

@@ -1,0 +1,40 @@
+/** `threadkeeper events reprocess`: shows what a reprocess deletes and repeats, and begins it after confirmation. */
+
+import type { ReprocessOptions, ReprocessReport } from '../../../core/events/reprocess/report.ts';
+import { type AskFlags, ask, asking } from '../base/asking.ts';
+import { confirm } from '../base/confirm.ts';
+import { ExitCode } from '../base/exit-code.ts';
+
+interface ReprocessFlags extends AskFlags, Pick<ReprocessOptions, 'from'> {
+  readonly dryRun: boolean;
+  readonly yes: boolean;
+}
+
+export async function reprocessPipeline(pipeline: string, flags: ReprocessFlags): Promise<number> {
+  const { from, dryRun, yes, json } = flags;
+  return await asking(flags.clientPort, async (client) => {
+    const preview = await ask(client, 'pipelines.reprocess', { pipeline, from, dryRun: true });
+    if (!json) console.log(describe(preview));
+    else if (!dryRun && !yes) console.error(describe(preview));
+    const isWanted = !dryRun && (yes || (await confirm('Delete this, and compute it again?')));
+    const report = isWanted ? await ask(client, 'pipelines.reprocess', { pipeline, from }) : preview;
+    if (json) console.log(JSON.stringify({ ...report, reprocessed: isWanted }, null, 2));
+    else if (isWanted) console.log(`${report.pipeline} starts again. To see what is left: threadkeeper events lag`);
+    else console.log(`nothing was changed${dryRun ? '' : ': answer yes, or add --yes'}`);
+    return isWanted || dryRun ? ExitCode.ok : ExitCode.failure;
+  });
+}
+
+function describe({ deletes, reads, results, warnings }: ReprocessReport): string {
+  const { keys, timers, waitingEvents, operators } = deletes;
+  return [
+    `deletes: the state of ${keys} keys, the timers of ${timers} keys, and ${waitingEvents} waiting events`,
+    ...operators.map((name) => `deletes: the tables and any watermark of ${name}`),
+    ...reads.map(({ topic, offsets }) => `reads again: up to ${offsets} events of topic ${topic}`),
+    ...results.map(({ topic, pipelines, groups }) => {
+      const readers = [...pipelines.map((name) => `pipeline ${name}`), ...groups.map((name) => `group ${name}`)];
+      return `gets results again: ${[`topic ${topic}`, ...readers].join(', ')}`;
+    }),
+    ...warnings.map((text) => `warning: ${text}`),
+  ].join('\n');
+}

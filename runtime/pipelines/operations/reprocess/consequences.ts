@@ -1,0 +1,104 @@
+/** What follows if a pipeline handles its events again: who gets its results, and the warnings of a reprocess and of a seek. */
+
+import { fieldOf, inputsOf } from '../../../../core/events/plan/config-shape.ts';
+import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
+import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+
+type Parts = readonly CheckedPipeline[];
+
+/** With `order: 'key'`, the operators and the handler of one entry in the configuration run as two pipelines. */
+export function partsOf(running: RunningPipelines, name: string): Parts {
+  const whole = running.configOf(name).splitFrom ?? name;
+  return running.checked.pipelines.filter(({ config }) => (config.splitFrom ?? config.name) === whole);
+}
+
+export function statefulOperatorsOf({ operators }: CheckedPipeline): readonly string[] {
+  return operators.filter(({ recipe }) => recipe.stateless !== true).map(({ name }) => name);
+}
+
+/** The topics that the results reach, each with the other pipelines that read or merge it. */
+export function downstreamOf(running: RunningPipelines, parts: Parts): ReadonlyMap<string, Parts> {
+  const feeders = running.services.feeders().all();
+  const own = feeders.filter(
+    ({ kind, pipeline }) => kind !== 'source' && parts.some(({ config }) => config === pipeline),
+  );
+  const reached = new Set(own.flatMap(({ writes }) => writes));
+  const readers = new Map<string, Parts>();
+  for (const topic of reached) {
+    const next = feeders.filter((one) => one.reads.includes(topic) && !own.includes(one));
+    for (const output of next.flatMap(({ writes }) => writes)) reached.add(output);
+    readers.set(
+      topic,
+      running.checked.pipelines.filter(({ config }) => next.some(({ pipeline }) => pipeline === config)),
+    );
+  }
+  return readers;
+}
+
+export function* reprocessWarnings(running: RunningPipelines, parts: Parts): Generator<string> {
+  const readers = readersAfter(running, parts);
+  for (const part of parts) yield* ownWarnings(running, part);
+  for (const reader of readers) {
+    const { name } = reader.config;
+    if (reader.handler?.view?.runs !== undefined) yield `the results may start runs of ${name} again`;
+    else if (reader.handler?.hasState || statefulOperatorsOf(reader).length > 0)
+      yield `pipeline ${name} keeps its state, so it may count the results twice, or discard them as late. To empty it first: threadkeeper events reprocess ${name} --from end`;
+  }
+  for (const { config } of [...parts, ...readers].filter(isSql))
+    yield `sql in ${config.name} runs its statement again for each result, so that has to be an upsert. Other rows stay`;
+  if (parts.some(({ config }) => running.named(config.name).topic.propagator.external !== undefined))
+    yield 'Kafka keeps the events of erased keys, so erase those again. Groups of other programs get the results too, and are not listed';
+}
+
+function* ownWarnings(running: RunningPipelines, part: CheckedPipeline): Generator<string> {
+  const { name, topic } = part.config;
+  const { state, letters } = running.named(name);
+  if (part.handler !== null && !isSql(part)) {
+    yield 'its handler repeats its external calls, and may emit to topics that are not listed';
+    yield 'an id that its handler sets stays the same, so dedupeMs or a reader may drop that event as a duplicate';
+  }
+  if (inputsOf(part.config).length > 0)
+    yield `it skips what topic ${topic} holds, including events that its merge has not put there`;
+  if (letters.open > 0)
+    yield `${name} keeps its dead letters. Their events are read again, so a redrive would count them twice: discard them first`;
+  if (state === 'paused') yield `${name} is paused, and computes nothing until you resume it`;
+}
+
+/** For a seek that goes back. */
+export function seekWarnings(running: RunningPipelines, name: string): readonly string[] {
+  const parts = partsOf(running, name);
+  // They cannot be reprocessed, and their state is what keeps a start from running twice.
+  if (parts.some(({ handler }) => handler?.view?.runs !== undefined)) return [];
+  const warnings = [...whatStays(running, parts)];
+  if (warnings.length === 0) return [];
+  return [...warnings, `to compute its results again: threadkeeper events reprocess ${name}`];
+}
+
+function* whatStays(running: RunningPipelines, parts: Parts): Generator<string> {
+  for (const part of parts) {
+    const { name } = part.config;
+    const operators = statefulOperatorsOf(part).join(', ');
+    if (part.handler?.hasState) yield `pipeline ${name} keeps its state and timers, so the repeated events count twice`;
+    if (operators !== '')
+      yield `pipeline ${name} keeps the state and any watermark of ${operators}, so the repeated events count twice, or are discarded as late`;
+    if (skipsHandled(part)) yield `sql in ${name} skips the events that its handled table lists`;
+  }
+  const known = readersAfter(running, parts);
+  // A handler need not declare its topics, and this process may not have seen it emit yet.
+  const mayEmitAnywhere = parts.some((part) => part.handler !== null && !isSql(part));
+  const others = mayEmitAnywhere ? running.checked.pipelines.filter((one) => !parts.includes(one)) : known;
+  for (const { config } of others.filter(skipsHandled))
+    yield `sql in ${config.name} skips any event that a handler emits to it again, because its handled table lists that`;
+}
+
+function readersAfter(running: RunningPipelines, parts: Parts): Parts {
+  return [...new Set([...downstreamOf(running, parts).values()].flat())];
+}
+
+function isSql({ handler }: CheckedPipeline): boolean {
+  return handler?.name === 'sql';
+}
+
+function skipsHandled(pipeline: CheckedPipeline): boolean {
+  return isSql(pipeline) && fieldOf(pipeline.config.handler?.options, 'handled') != null;
+}

@@ -1,0 +1,106 @@
+/** Checks a reprocess, and finds out where it begins and what it will do. It changes nothing. */
+
+import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
+import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
+import type { KeyStore } from '../../../../core/events/state/key-store.ts';
+import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
+import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import { downstreamOf, partsOf, reprocessWarnings, statefulOperatorsOf } from './consequences.ts';
+import { accessTo } from './reset.ts';
+
+export interface ReprocessPlan {
+  readonly storedNames: readonly string[];
+  readonly from: readonly InputPosition[];
+  readonly report: ReprocessReport;
+}
+
+/** @throws RangeError with the reason for a refusal */
+export async function planReprocess(
+  running: RunningPipelines,
+  name: string,
+  from: ReprocessOptions['from'],
+): Promise<ReprocessPlan> {
+  const parts = partsOf(running, name);
+  const pipeline = running.configOf(name).splitFrom ?? name;
+  for (const part of parts) checkKind(part);
+  const merge = running.mergeOf(pipeline);
+  const topics = merge === null ? [running.configOf(pipeline).topic] : inputsOf(merge);
+  const reads = await Promise.all(topics.map((topic) => readOf(running, topic, from)));
+  return {
+    storedNames: parts.map(({ config }) => config.storedName),
+    from: reads.map(({ position }) => position),
+    report: {
+      pipeline,
+      deletes: await deletesOf(running, parts),
+      reads: reads.map(({ position: { topic }, offsets }) => ({ topic, offsets })),
+      results: await resultsOf(running, parts),
+      warnings: [...reads.flatMap(({ warnings }) => warnings), ...reprocessWarnings(running, parts)],
+    },
+  };
+}
+
+function checkKind({ config, handler }: CheckedPipeline): void {
+  const refusal = (why: string) => new RangeError(`pipeline ${config.name} cannot be reprocessed: ${why}`);
+  if (handler?.view?.runs !== undefined)
+    throw refusal(
+      'it has jobs or workflows, whose finished work would run again. Retry or start the runs that you need',
+    );
+  if (!isReader(config) && inputsOf(config).length === 0) throw refusal('it has no handler, operators or merge');
+}
+
+async function readOf({ services }: RunningPipelines, topic: string, from: ReprocessOptions['from']) {
+  const { topics, draining } = services;
+  const access = accessTo(topics.named(topic));
+  await topics.named(topic).untilPublished();
+  const wanted = await access.offsetsAt(from ?? 'start', draining);
+  const { topicId, ends } = await access.extent(draining);
+  const starts = await Promise.all(ends.map((_, partition) => access.startOf(partition, draining)));
+  if (from === undefined && starts.some((start) => start > 0))
+    throw new RangeError(
+      `topic ${topic} no longer has its first events, so a reprocess would lose what they have added: set from (--from) to say where it begins, such as start for all that is left`,
+    );
+  // It may be a mistyped time, and would delete the state for nothing.
+  if (typeof from === 'object' && 'offset' in from && ends.every((end) => end < from.offset))
+    throw new RangeError(`from: offset ${from.offset} is beyond the end of topic ${topic}`);
+  const firsts = starts.map((start, partition) => Math.max(start, wanted[partition] ?? 0));
+  const isPartial = firsts.some((first) => first > 0);
+  return {
+    position: { topic, topicId, offsets: firsts },
+    offsets: ends.reduce((sum, end, partition) => sum + Math.max(0, end - (firsts[partition] ?? 0)), 0),
+    warnings: isPartial ? [`the earlier events of topic ${topic} are not read again, so the new state lacks them`] : [],
+  };
+}
+
+async function deletesOf(running: RunningPipelines, parts: readonly CheckedPipeline[]) {
+  const operators = parts.flatMap(statefulOperatorsOf);
+  const deletes = { keys: 0, timers: 0, waitingEvents: 0, operators };
+  for (const { config } of parts) {
+    const store = running.named(config.name).intake?.store;
+    for (const counts of (await store?.query(() => store.mirror.read(countsOf))) ?? []) {
+      deletes.keys += counts.keys;
+      deletes.timers += counts.timers;
+      deletes.waitingEvents += counts.waiting;
+    }
+  }
+  return deletes;
+}
+
+function countsOf(records: KeyStore) {
+  return Object.entries(records.counts.partitions).map(([partition, { keys, timers, delayed, backlog }]) => {
+    return { keys, timers, waiting: delayed + (backlog?.events ?? 0) + records.queued(Number(partition)).length };
+  });
+}
+
+async function resultsOf(running: RunningPipelines, parts: readonly CheckedPipeline[]) {
+  const { topics, draining } = running.services;
+  const results = [];
+  for (const [topic, readers] of downstreamOf(running, parts)) {
+    const all = (await topics.get(topic)?.propagator.rewind?.groups(draining)) ?? [];
+    const groups = all.filter((group) => ![...parts, ...readers].some(({ config }) => config.storedName === group));
+    const isOwn = parts.some(({ config }) => config.topic === topic);
+    if (isOwn && readers.length + groups.length === 0) continue;
+    results.push({ topic, pipelines: readers.map(({ config }) => config.name), groups });
+  }
+  return results;
+}

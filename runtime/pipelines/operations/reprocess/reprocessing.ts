@@ -1,0 +1,214 @@
+/**
+ * Computes a pipeline again (E530).
+ *
+ *     one write: a new round, pending ─▶ every process stops the pipeline ─▶ one resets its data ─▶ one write: no longer pending
+ *                                                                                                   └─▶ every process starts it
+ *
+ * The first write decides. From then on, any process that finds the round pending takes the remaining steps: after a crash, or in
+ * place of a process that has died. Several may do so at once, because each step checks the znode's version (reset.ts).
+ */
+
+import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
+import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
+import { FIRST_ROUND, roundAfter } from '../../../../core/events/reprocess/round.ts';
+import { FencedError } from '../../../../core/events/results/failure.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
+import { commitOnce, updateJson } from '../../../events/shared/znodes.ts';
+import { inEmptyContext } from '../../../kit/empty-context.ts';
+import { retry } from '../../../kit/retry.ts';
+import { sharedSignal } from '../../../kit/shared-abort.ts';
+import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
+import { joinGroup, makeStages } from '../../running/lifecycle/make-pipeline.ts';
+import { ROUNDS_PATH, roundsIn, type StoredRounds } from '../../running/lifecycle/rounds.ts';
+import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import { planReprocess, type ReprocessPlan } from './plan-reprocess.ts';
+import { Reset } from './reset.ts';
+
+const LOOK_MS = 200;
+
+/** Other processes get it, so only add members. */
+export interface StopRequest {
+  readonly pipeline: string;
+  readonly storedName: string;
+  /** With `FIRST_ROUND`, it only asks whether they can take part. */
+  readonly round: string;
+}
+
+/** @returns what keeps the other processes from having stopped; empty once all have */
+export type StopOthers = (request: StopRequest) => Promise<string>;
+
+export class Reprocessing {
+  readonly #running: RunningPipelines;
+  readonly #stopOthers: StopOthers;
+  /** By stored name, the last round for which this process has stopped the pipeline. */
+  readonly #stoppedFor = new Map<string, string>();
+
+  constructor(running: RunningPipelines, stopOthers: StopOthers | null) {
+    this.#running = running;
+    this.#stopOthers = stopOthers ?? (async () => '');
+  }
+
+  /** Resolves once the pipeline runs again. */
+  async run(name: string, { from, dryRun = false }: ReprocessOptions): Promise<ReprocessReport> {
+    const { lock, services } = this.#running;
+    const unfinished = this.#running.named(name).reprocess;
+    if (unfinished !== null) throw new Error(`pipeline ${name} is already being reprocessed: ${unfinished.step}`);
+    return await lock.run(dryRun ? 'a dry run' : 'a reprocess', async () => {
+      services.draining.throwIfAborted();
+      lock.checkNotHeld();
+      const plan = await planReprocess(this.#running, name, from);
+      const { storedName } = this.#running.configOf(name);
+      const obstacle = await this.#stopOthers({ pipeline: name, storedName, round: FIRST_ROUND });
+      if (obstacle !== '') throw new Error(`a reprocess needs all processes that run pipeline ${name}: ${obstacle}`);
+      if (dryRun) return plan.report;
+      await this.#decide(plan);
+      await inEmptyContext(() => this.#complete()).catch((cause: unknown) => {
+        void this.follow();
+        const what = `the reprocess of ${name} has begun, and continues by itself, also after a restart`;
+        throw new Error(`${what}: ${messageOf(cause)}`, { cause });
+      });
+      return plan.report;
+    });
+  }
+
+  /**
+   * Completes what is pending, and tries again until it succeeds or the process stops. Never rejects.
+   * @param seen  what another session has read. Ours may not show it yet
+   */
+  async follow(seen: StoredRounds = new Map()): Promise<void> {
+    const { lock, services } = this.#running;
+    const { seams, rounds, draining: signal } = services;
+    const attempt = async (): Promise<void> => {
+      await lock.run('a reprocess', () => inEmptyContext(() => this.#complete()));
+      if (rounds.isBehind(seen)) throw new Error('the ensemble does not show it yet');
+    };
+    const onFailure = (error: unknown, attempts: number): void => {
+      if (attempts === 1) seams.log.warn(`a reprocess is not complete yet; retrying: ${messageOf(error)}`);
+      this.#show(messageOf(error));
+    };
+    await retry(attempt, { time: seams, signal, passes: () => true, onFailure }).catch(() => {}); // the next start continues
+  }
+
+  hasStopped({ storedName, round }: StopRequest): boolean {
+    const runsHere = this.#running.config.pipelines.some((one) => one.storedName === storedName);
+    return !runsHere || (this.#stoppedFor.get(storedName) ?? FIRST_ROUND) >= round;
+  }
+
+  async #decide({ storedNames, from, report }: ReprocessPlan): Promise<void> {
+    const { znodes, seams, closing, sharing } = this.#running.services;
+    const pending = { by: sharing?.neighbours.ownId ?? '', from };
+    await updateJson({ znodes, path: ROUNDS_PATH, time: seams, signal: closing }, (json) => {
+      const all = new Map(roundsIn(json));
+      const last = Array.from(all.values(), (one) => one.round)
+        .sort()
+        .at(-1);
+      const round = roundAfter(last ?? FIRST_ROUND, seams.clock.now());
+      for (const name of storedNames) all.set(name, { round, pending });
+      return Object.fromEntries(all);
+    });
+    for (const text of report.warnings) seams.log.info(`reprocess of ${report.pipeline}: ${text}`);
+  }
+
+  async #complete(): Promise<void> {
+    const { seams, rounds, draining } = this.#running.services;
+    for (;;) {
+      draining.throwIfAborted();
+      await this.#load();
+      for (const part of this.#parts) await this.#stop(part);
+      const pending = this.#parts.filter(({ config }) => rounds.pendingOf(config.storedName) !== undefined);
+      if (pending.length === 0) break;
+      const obstacle = (await this.#obstacleTo(pending)) ?? (await this.#reset(pending));
+      if (obstacle === null) continue;
+      this.#show(obstacle);
+      await seams.clock.wait(LOOK_MS, draining);
+    }
+    for (const part of this.#parts) await this.#restart(part);
+  }
+
+  /** The pipelines that wait for their new round. */
+  get #parts(): readonly CheckedPipeline[] {
+    return this.#running.checked.pipelines.filter(({ config }) => this.#running.named(config.name).reprocess !== null);
+  }
+
+  #show(step: string): void {
+    for (const { config } of this.#parts) this.#running.named(config.name).holdForReprocess(step);
+  }
+
+  async #load(): Promise<void> {
+    const { rounds } = this.#running.services;
+    const before = rounds.stored;
+    await rounds.load();
+    for (const { name, storedName } of this.#running.config.pipelines) {
+      if (rounds.of(storedName) !== before.get(storedName)?.round) this.#running.named(name).holdForReprocess();
+    }
+  }
+
+  /** Any other generator continues, because its events only wait in the topic. */
+  async #stop({ config }: CheckedPipeline): Promise<void> {
+    const { rounds, draining } = this.#running.services;
+    const pipeline = this.#running.named(config.name);
+    if (inputsOf(config).length > 0) await pipeline.removeSource(draining);
+    draining.throwIfAborted();
+    await pipeline.discardSink(sharedSignal(AbortSignal.timeout(config.handling.stopTimeoutMs), draining));
+    this.#stoppedFor.set(config.storedName, rounds.of(config.storedName) ?? FIRST_ROUND);
+  }
+
+  /** Null if this process is to reset the data now. */
+  async #obstacleTo(pending: readonly CheckedPipeline[]): Promise<string | null> {
+    const { rounds, sharing } = this.#running.services;
+    if (sharing === null) return null;
+    for (const { name: pipeline, storedName } of pending.map(({ config }) => config)) {
+      const { by = '' } = rounds.pendingOf(storedName) ?? {};
+      if (by !== sharing.neighbours.ownId && sharing.neighbours.isRunning?.(by))
+        return `it waits for process ${by}, which has begun it`;
+      const obstacle = await this.#stopOthers({ pipeline, storedName, round: rounds.of(storedName) ?? FIRST_ROUND });
+      if (obstacle !== '') return obstacle;
+    }
+    return null;
+  }
+
+  /** @returns why it has to be repeated, or null */
+  async #reset(pending: readonly CheckedPipeline[]): Promise<string | null> {
+    const services = this.#running.nextServices();
+    const { rounds, znodes, seams, closing } = services;
+    const after = new Map(rounds.stored);
+    this.#show('its state is being deleted');
+    try {
+      for (const { config } of pending) {
+        const { name, storedName } = config;
+        const store = this.#running.named(name).intake?.store ?? null;
+        await new Reset(config, services).run(rounds.pendingOf(storedName)?.from ?? [], store);
+        after.set(storedName, { round: rounds.of(storedName) ?? FIRST_ROUND });
+      }
+    } catch (error) {
+      if (error instanceof FencedError) return error.message;
+      throw error;
+    }
+    const data = Buffer.from(JSON.stringify(Object.fromEntries(after)));
+    // After a conflict, the next look shows what is left to do.
+    await commitOnce(znodes, [{ type: 'set', path: ROUNDS_PATH, data, version: rounds.version }], (call) =>
+      retry(call, { time: seams, signal: closing }),
+    );
+    return null;
+  }
+
+  async #restart(checked: CheckedPipeline): Promise<void> {
+    const services = this.#running.nextServices();
+    const pipeline = this.#running.named(checked.config.name);
+    const { topic, letters, intake: old } = pipeline;
+    const intake = joinGroup(checked, topic, services);
+    if (old !== null) intake?.store.mirror.openAfter(old.store.mirror);
+    const stages = inputsOf(checked.config).length > 0 ? (['source', 'sink'] as const) : (['sink'] as const);
+    const made = await makeStages(checked, { topic, letters, intake, stages }, services).catch(async (error) => {
+      await intake?.close();
+      throw error;
+    });
+    pipeline.take(made);
+    await old?.close();
+    await made.sink?.ready();
+    services.draining.throwIfAborted();
+    pipeline.reprocess = null;
+    pipeline.start();
+    services.seams.log.info(`${pipeline.name}: a reprocess has deleted its state, and it reads its events again`);
+  }
+}

@@ -1,0 +1,137 @@
+/**
+ * Takes the stored data of a stopped pipeline back to the start: its offsets, its state topic, and the checkpoint of its merge.
+ *
+ * Each step can be repeated, and writes only what a seek, a deleted key or a merge would write too. Each write checks that the reprocess
+ * is still pending, because another process may have completed it, and the pipeline may run again.
+ * Bound: `FOUND_MAX` names of records, and those of the pieces of large notes.
+ */
+
+import { type InputPosition, mergedOffsets, mergePositionIn } from '../../../../core/events/groups/merge-position.ts';
+import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
+import { type Removal, removalFor } from '../../../../core/events/reprocess/discarded-records.ts';
+import { FencedError } from '../../../../core/events/results/failure.ts';
+import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
+import type { TopicBounds } from '../../../../core/hooks/merge-access.ts';
+import type { TopicRewind } from '../../../../core/hooks/topic-rewind.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
+import { takeTurn } from '../../../kit/take-turn.ts';
+import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
+import { TransactionWriter } from '../../base/effects/transaction-writer.ts';
+import type { PipelineStore } from '../../base/state/pipeline-store.ts';
+import type { Topic } from '../../base/topics/topic.ts';
+import { checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
+import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
+import { ROUNDS_PATH } from '../../running/lifecycle/rounds.ts';
+
+const FOUND_MAX = 100_000;
+const COMMIT_MAX = 500;
+
+/** @throws RangeError if the topic cannot be read again */
+export function accessTo({ name, propagator: { bounds, rewind } }: Topic): TopicBounds & TopicRewind {
+  if (bounds === undefined || rewind === undefined)
+    throw new RangeError(`reprocess needs topic ${name} on log or kafka, which keep their events`);
+  return { ...bounds, ...rewind };
+}
+
+export class Reset {
+  readonly #config: PipelineConfig;
+  readonly #services: PipelineServices;
+  readonly #check: ZnodeOp & { readonly version: number };
+  readonly #writer: TransactionWriter;
+  #isOutdated = false;
+
+  constructor(config: PipelineConfig, services: PipelineServices) {
+    const { znodes, run, frameBytesMax, seams, sharing, rounds } = services;
+    const pipeline = config.storedName;
+    const marker = `/threadkeeper/pipelines/${pipeline}/reprocess${sharing === null ? '' : `@${sharing.process}`}`;
+    this.#config = config;
+    this.#services = services;
+    this.#check = { type: 'check', path: ROUNDS_PATH, version: rounds.version };
+    const fence = () => this.#fence();
+    this.#writer = new TransactionWriter({ znodes, pipeline, run, frameBytesMax, seams, marker, fence });
+  }
+
+  /**
+   * @param store  null if the pipeline does not read its topic
+   * @throws FencedError if another process has written meanwhile
+   */
+  async run(from: readonly InputPosition[], store: PipelineStore | null): Promise<void> {
+    await raceAbort(this.#run(from, store), this.#services.draining).finally(() => this.#writer.close());
+  }
+
+  async #run(from: readonly InputPosition[], store: PipelineStore | null): Promise<void> {
+    if (store !== null) {
+      // The offsets first: after that, no handler of the old round can commit.
+      await this.#moveGroup(from);
+      await this.#deleteRecords(store);
+    }
+    if (inputsOf(this.#config).length > 0) await this.#moveMerge(from);
+  }
+
+  /** A transaction repeats after each conflict, and asks again. A later call then knows what this one has looked up. */
+  #fence(): ZnodeOp {
+    if (this.#isOutdated) throw new FencedError('another process has changed the reprocess');
+    this.#services.rounds.read().then(
+      ({ version }) => (this.#isOutdated ||= version > this.#check.version),
+      () => undefined, // the transaction meets the same error
+    );
+    return this.#check;
+  }
+
+  async #moveGroup(from: readonly InputPosition[]): Promise<void> {
+    const { topic, storedName: group } = this.#config;
+    const { topics, draining } = this.#services;
+    const access = accessTo(topics.named(topic));
+    const { topicId, ends } = await access.extent(draining);
+    const firsts = mergedOffsets({ merged: from, seen: [] }, topic, topicId);
+    const isReadAgain = from.some((one) => one.topic === topic);
+    const offsets = isReadAgain ? ends.map((end, partition) => Math.min(end, firsts[partition] ?? 0)) : ends;
+    if ((await access.moveGroup({ group, offsets, fence: this.#check }, draining)) === 'conflict')
+      throw new FencedError(`a commit in topic ${topic} is in the way of its new offsets`);
+  }
+
+  async #moveMerge(merged: readonly InputPosition[]): Promise<void> {
+    const { znodes, seams, draining: signal } = this.#services;
+    const path = checkpointPath(this.#config.storedName);
+    const { seen } = mergePositionIn(await readCheckpoint({ znodes, path, seams, signal }));
+    await this.#writer.apply([{ type: 'put', path, data: JSON.stringify({ merged, seen }) }]);
+  }
+
+  async #deleteRecords(store: PipelineStore): Promise<void> {
+    const { topics, seams, draining } = this.#services;
+    const topic = topics.get(store.topic.name) ?? (await store.topic.own.find());
+    if (topic === null) return;
+    await store.mirror.settled();
+    await store.mirror.catchUp('takeover');
+    const found = new Map<unknown, Removal>();
+    // They go last, so that a reader never finds a note without its pieces.
+    const pieces = new Map<unknown, Removal>();
+    for await (const events of topic.propagator.scan(draining)) {
+      for (const event of events) {
+        const removal = removalFor(event);
+        if (removal === null) continue;
+        const live = removal.of === 'pieces' ? pieces : found;
+        if (event.data === undefined) live.delete(event.partitionkey);
+        else live.set(event.partitionkey, removal);
+      }
+      if (found.size >= FOUND_MAX) await this.#deleteAll(found, topic, store);
+      await takeTurn(seams.clock);
+    }
+    await this.#deleteAll(found, topic, store);
+    await this.#deleteAll(pieces, topic, store);
+  }
+
+  async #deleteAll(found: Map<unknown, Removal>, topic: Topic, { mirror }: PipelineStore): Promise<void> {
+    const removals = [...found.values()];
+    found.clear();
+    while (removals.length > 0) {
+      const some = removals.splice(-Math.min(COMMIT_MAX, topic.batchMax));
+      const records = some.flatMap((one) => (one.of === 'operators' ? [] : one.record));
+      const changes = some.flatMap((one) => (one.of === 'operators' ? one.event : []));
+      const events = this.#services.topics.completeAll(changes, `/pipelines/${this.#config.storedName}`);
+      if (events.length > 0) await this.#writer.apply([], { publishes: [{ topic, events }], settles: [] });
+      if (records.length > 0)
+        await mirror.commitAsStored(records, (publishes) => this.#writer.apply([], { publishes, settles: [] }));
+    }
+  }
+}
