@@ -1,10 +1,14 @@
 /** What follows if a pipeline handles its events again: who gets its results, and the warnings of a reprocess and of a seek. */
 
+import type { SeenOutput } from '../../../../core/events/groups/merge-position.ts';
+import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { fieldOf, inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 
 type Parts = readonly CheckedPipeline[];
+/** The topics that the results reach, each with the other pipelines that read or merge it. */
+export type Downstream = ReadonlyMap<string, Parts>;
 
 /** With `order: 'key'`, the operators and the handler of one entry in the configuration run as two pipelines. */
 export function partsOf(running: RunningPipelines, name: string): Parts {
@@ -16,9 +20,8 @@ export function statefulOperatorsOf({ operators }: CheckedPipeline): readonly st
   return operators.filter(({ recipe }) => recipe.stateless !== true).map(({ name }) => name);
 }
 
-/** The topics that the results reach, each with the other pipelines that read or merge it. */
-export function downstreamOf(running: RunningPipelines, parts: Parts): ReadonlyMap<string, Parts> {
-  const feeders = running.services.feeders().all();
+export function downstreamOf(running: RunningPipelines, parts: Parts, seen: readonly SeenOutput[] = []): Downstream {
+  const feeders = running.services.feeders().all(seen);
   const own = feeders.filter(
     ({ kind, pipeline }) => kind !== 'source' && parts.some(({ config }) => config === pipeline),
   );
@@ -32,11 +35,12 @@ export function downstreamOf(running: RunningPipelines, parts: Parts): ReadonlyM
       running.checked.pipelines.filter(({ config }) => next.some(({ pipeline }) => pipeline === config)),
     );
   }
+  for (const { storedName } of running.config.pipelines) readers.delete(stateTopicOf(storedName));
   return readers;
 }
 
-export function* reprocessWarnings(running: RunningPipelines, parts: Parts): Generator<string> {
-  const readers = readersAfter(running, parts);
+export function* reprocessWarnings(running: RunningPipelines, parts: Parts, downstream: Downstream): Generator<string> {
+  const readers = readersIn(downstream);
   for (const part of parts) yield* ownWarnings(running, part);
   for (const reader of readers) {
     const { name } = reader.config;
@@ -83,7 +87,7 @@ function* whatStays(running: RunningPipelines, parts: Parts): Generator<string> 
       yield `pipeline ${name} keeps the state and any watermark of ${operators}, so the repeated events count twice, or are discarded as late`;
     if (skipsHandled(part)) yield `sql in ${name} skips the events that its handled table lists`;
   }
-  const known = readersAfter(running, parts);
+  const known = readersIn(downstreamOf(running, parts));
   // A handler need not declare its topics, and this process may not have seen it emit yet.
   const mayEmitAnywhere = parts.some((part) => part.handler !== null && !isSql(part));
   const others = mayEmitAnywhere ? running.checked.pipelines.filter((one) => !parts.includes(one)) : known;
@@ -91,8 +95,8 @@ function* whatStays(running: RunningPipelines, parts: Parts): Generator<string> 
     yield `sql in ${config.name} skips any event that a handler emits to it again, because its handled table lists that`;
 }
 
-function readersAfter(running: RunningPipelines, parts: Parts): Parts {
-  return [...new Set([...downstreamOf(running, parts).values()].flat())];
+function readersIn(downstream: Downstream): Parts {
+  return [...new Set([...downstream.values()].flat())];
 }
 
 function isSql({ handler }: CheckedPipeline): boolean {

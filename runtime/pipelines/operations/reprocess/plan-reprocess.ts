@@ -6,7 +6,8 @@ import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
-import { downstreamOf, partsOf, reprocessWarnings, statefulOperatorsOf } from './consequences.ts';
+import { type Downstream, downstreamOf, partsOf, reprocessWarnings, statefulOperatorsOf } from './consequences.ts';
+import { earlierOutputs } from './earlier-outputs.ts';
 import { accessTo } from './reset.ts';
 
 export interface ReprocessPlan {
@@ -27,6 +28,7 @@ export async function planReprocess(
   const merge = running.mergeOf(pipeline);
   const topics = merge === null ? [running.configOf(pipeline).topic] : inputsOf(merge);
   const reads = await Promise.all(topics.map((topic) => readOf(running, topic, from)));
+  const downstream = downstreamOf(running, parts, await earlierOutputs(running));
   return {
     storedNames: parts.map(({ config }) => config.storedName),
     from: reads.map(({ position }) => position),
@@ -34,8 +36,8 @@ export async function planReprocess(
       pipeline,
       deletes: await deletesOf(running, parts),
       reads: reads.map(({ position: { topic }, offsets }) => ({ topic, offsets })),
-      results: await resultsOf(running, parts),
-      warnings: [...reads.flatMap(({ warnings }) => warnings), ...reprocessWarnings(running, parts)],
+      results: await resultsOf(running, parts, downstream),
+      warnings: [...reads.flatMap(({ warnings }) => warnings), ...reprocessWarnings(running, parts, downstream)],
     },
   };
 }
@@ -92,10 +94,10 @@ function countsOf(records: KeyStore) {
   });
 }
 
-async function resultsOf(running: RunningPipelines, parts: readonly CheckedPipeline[]) {
+async function resultsOf(running: RunningPipelines, parts: readonly CheckedPipeline[], downstream: Downstream) {
   const { topics, draining } = running.services;
   const results = [];
-  for (const [topic, readers] of downstreamOf(running, parts)) {
+  for (const [topic, readers] of downstream) {
     const all = (await topics.get(topic)?.propagator.rewind?.groups(draining)) ?? [];
     const groups = all.filter((group) => ![...parts, ...readers].some(({ config }) => config.storedName === group));
     const isOwn = parts.some(({ config }) => config.topic === topic);
