@@ -1,4 +1,4 @@
-/** The whole program: readings come from MQTT, a handler keeps each device's state, and a plugin serves the page. */
+/** The whole program: readings come from MQTT, a handler keeps each device's state, a window averages them, and a plugin serves the page. */
 
 import { defineConfig } from 'threadkeeper';
 
@@ -28,6 +28,17 @@ export default defineConfig({
         options: { url, clientId: 'devices', filter: 'devices/+/readings', keyLevel: 1, id: 'data.id', batchMax: 500 },
       },
       handler: './devices.js',
+    },
+    {
+      name: 'cold-chain',
+      topic: 'readings',
+      operators: [
+        {
+          use: 'window',
+          options: { tumbling: { sizeMs: 10_000 }, aggregates: { celsius: { by: 'mean', of: 'data.celsius' } } },
+        },
+      ],
+      handler: { use: './cold-chain.js', order: 'key' },
     },
   ],
 });
