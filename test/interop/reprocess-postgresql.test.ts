@@ -16,6 +16,7 @@ const METERS = 600;
 const UPSERT =
   'INSERT INTO sums VALUES (?, ?, 1) ON CONFLICT (meter) DO UPDATE SET total = excluded.total, writes = sums.writes + 1';
 const { path: cwd, remove } = makeTemporaryDirectory('reprocess-postgresql');
+const driver = writeDocumentedDriver(cwd);
 const ends: (() => unknown)[] = [remove];
 let database: Postgresql;
 
@@ -33,7 +34,7 @@ t.after(async () => {
 function deploy(factor: number): void {
   const { plugins, totals } = writeMeters(cwd);
   const options = {
-    driver: writeDocumentedDriver(cwd),
+    driver,
     connection: database.connection,
     statement: UPSERT,
     params: ['partitionkey', 'data'],

@@ -3,6 +3,7 @@
 
 import { pathToFileURL } from 'node:url';
 import { startTestEnsemble } from 'threadkeeper/testing';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { builtRelease, entryFile, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -29,7 +30,7 @@ async function started(age: keyof typeof ROOTS, cwd: string, settings: object = 
   const list = defineHandler({
     name: 'list',
     state: true,
-    create: () => ({ handle: ({ data }, { state = '' }) => ({ state: `${state}${Object(data).count}` }) }),
+    create: () => ({ handle: ({ data }, { state = '' }) => ({ state: `${state}${propertiesOf(data).count}` }) }),
   });
   const pipelines = [
     { name: 'minutes', topic: 'readings', operators: [{ use: 'window', options: MINUTE }], to: 'counts' },

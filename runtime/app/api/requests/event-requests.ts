@@ -158,11 +158,15 @@ export const EVENT_REQUESTS = {
       const group = pipeline?.storedName ?? params.group;
       const log = await host.eventLog();
       if (typeof to === 'object' && 'offset' in to) checkTypedOffset(await log.openTopic(topic), to.offset);
-      const repeats = pipeline !== undefined && (await goesBack(host, { ...params, group }));
-      await host.pipelines.seekAlone(() => log.seek(topic, group, to, params.partition ?? undefined));
+      let isBack = false;
+      await host.pipelines.seekAlone(async () => {
+        // The seek itself reports what is wrong with the topic.
+        isBack = await goesBack(host, { ...params, group }).catch(() => false);
+        await log.seek(topic, group, to, params.partition ?? undefined);
+      });
       const moved = (await groupsOf(host, topic)).find((one) => one.group === group);
       if (moved === undefined) throw new RangeError(`group ${group} was deleted during the seek`);
-      const warnings = repeats ? await host.pipelines.warnOfSeek(pipeline.name) : [];
+      const warnings = isBack && pipeline !== undefined ? await host.pipelines.warnOfSeek(pipeline.name) : [];
       return { ...moved, ...(warnings.length > 0 && { warnings }) };
     },
   ),
@@ -333,7 +337,6 @@ interface Seek {
 
 async function goesBack(host: Runtime, { topic, group, to, partition: only }: Seek): Promise<boolean> {
   const log = await host.eventLog();
-  log.checkNotMoved(topic);
   const opened = await log.openTopic(topic);
   const { partitions = [] } = (await log.groups(topic)).find((one) => one.group === group) ?? {};
   for (const { partition, offset } of partitions) {
