@@ -1,12 +1,15 @@
 // timeout: 900s
 /** The last release continues after a reprocess, takes no part in one, and refuses the names for streams that it lacks. */
 
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { startTestEnsemble } from 'threadkeeper/testing';
 import { propertiesOf } from '../../core/kit/properties.ts';
-import { builtRelease, entryFile, THIS_CHECKOUT } from '../support/releases.ts';
+import { builtRelease, commandFile, entryFile, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { startThreadkeeper } from '../support/threadkeeper-process.ts';
 
 const t = suite('release/streams', { timeoutMs: 400_000 });
 const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease() };
@@ -72,8 +75,13 @@ t('a reprocess is refused while a process of the last release shares the pipelin
   const shared = {
     ensemble: { connect: site.connectString },
     propagator: { use: 'kafka', options: { brokers: site.kafka.brokers, partitions: 1 } },
+    pipelines: [{ name: 'minutes', topic: 'readings', operators: [{ use: 'window', options: MINUTE }], to: 'counts' }],
   };
-  await started('old', newFolder(), shared);
+  // Two copies of the package in one process would give their runtimes the same id.
+  const cwd = newFolder();
+  writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify(shared));
+  const old = await startThreadkeeper([], { cwd, main: commandFile(ROOTS.old) });
+  cleanUps.push(() => old.kill9());
   const { runtime } = await started('new', newFolder(), shared);
   await assert.rejects(runtime.reprocess('minutes'), /needs all processes that run pipeline minutes/);
 });

@@ -83,6 +83,22 @@ async function throughKills(partitions: number): Promise<ResultsOf> {
   };
 }
 
+/** In the middle of the stream, so that windows are open and events wait for their partners. */
+async function afterReprocess(partitions: number): Promise<ResultsOf> {
+  const topology = await testTopology(configOf(partitions));
+  ends.push(() => topology.close());
+  await topology.publish('events', SECONDS.slice(0, 23).flat());
+  topology.forget();
+  for (const query of QUERIES) {
+    // A later pipeline is emptied first, and then gets the new results of the one before it.
+    for (const [at, { name }] of [...ownOf(query).entries()].reverse())
+      await topology.reprocess(name, at === 0 ? {} : { from: 'end' });
+  }
+  await topology.publish('events', SECONDS.slice(23).flat());
+  await topology.advance(1000);
+  return async (query) => topology.events(query).map(({ event }) => event);
+}
+
 const WAYS: Readonly<Record<string, (partitions: number) => Promise<ResultsOf>>> = {
   live: (partitions) => inTopology(partitions, [], 4),
   'as a backlog': (partitions) =>
@@ -93,6 +109,7 @@ const WAYS: Readonly<Record<string, (partitions: number) => Promise<ResultsOf>>>
     ),
   'with paused feeders': (partitions) => inTopology(partitions, ['feeder', 'q5-counts'], 20),
   'through kills': throughKills,
+  'after reprocess': afterReprocess,
 };
 
 for (const [way, run] of Object.entries(WAYS)) {

@@ -3,12 +3,15 @@
 import type { SeenOutput } from '../../../../core/events/groups/merge-position.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { fieldOf, inputsOf } from '../../../../core/events/plan/config-shape.ts';
+import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 
 type Parts = readonly CheckedPipeline[];
+/** It may belong to another pool. */
+type Reader = PoolFeeder['pipeline'];
 /** The topics that the results reach, each with the other pipelines that read or merge it. */
-export type Downstream = ReadonlyMap<string, Parts>;
+export type Downstream = ReadonlyMap<string, readonly Reader[]>;
 
 /** With `order: 'key'`, the operators and the handler of one entry in the configuration run as two pipelines. */
 export function partsOf(running: RunningPipelines, name: string): Parts {
@@ -23,16 +26,16 @@ export function statefulOperatorsOf({ operators }: CheckedPipeline): readonly st
 export function downstreamOf(running: RunningPipelines, parts: Parts, seen: readonly SeenOutput[] = []): Downstream {
   const feeders = running.services.feeders().all(seen);
   const own = feeders.filter(
-    ({ kind, pipeline }) => kind !== 'source' && parts.some(({ config }) => config === pipeline),
+    ({ kind, pipeline }) => kind !== 'source' && parts.some(({ config }) => config.storedName === pipeline.storedName),
   );
   const reached = new Set(own.flatMap(({ writes }) => writes));
-  const readers = new Map<string, Parts>();
+  const readers = new Map<string, readonly Reader[]>();
   for (const topic of reached) {
     const next = feeders.filter((one) => one.reads.includes(topic) && !own.includes(one));
     for (const output of next.flatMap(({ writes }) => writes)) reached.add(output);
     readers.set(
       topic,
-      running.checked.pipelines.filter(({ config }) => next.some(({ pipeline }) => pipeline === config)),
+      next.map(({ pipeline }) => pipeline),
     );
   }
   for (const { storedName } of running.config.pipelines) readers.delete(stateTopicOf(storedName));
@@ -40,7 +43,7 @@ export function downstreamOf(running: RunningPipelines, parts: Parts, seen: read
 }
 
 export function* reprocessWarnings(running: RunningPipelines, parts: Parts, downstream: Downstream): Generator<string> {
-  const readers = readersIn(downstream);
+  const readers = readersIn(running, downstream);
   for (const part of parts) yield* ownWarnings(running, part);
   for (const reader of readers) {
     const { name } = reader.config;
@@ -87,7 +90,7 @@ function* whatStays(running: RunningPipelines, parts: Parts): Generator<string> 
       yield `pipeline ${name} keeps the state and any watermark of ${operators}, so the repeated events count twice, or are discarded as late`;
     if (skipsHandled(part)) yield `sql in ${name} skips the events that its handled table lists`;
   }
-  const known = readersIn(downstreamOf(running, parts));
+  const known = readersIn(running, downstreamOf(running, parts));
   // A handler need not declare its topics, and this process may not have seen it emit yet.
   const mayEmitAnywhere = parts.some((part) => part.handler !== null && !isSql(part));
   const others = mayEmitAnywhere ? running.checked.pipelines.filter((one) => !parts.includes(one)) : known;
@@ -95,8 +98,9 @@ function* whatStays(running: RunningPipelines, parts: Parts): Generator<string> 
     yield `sql in ${config.name} skips any event that a handler emits to it again, because its handled table lists that`;
 }
 
-function readersIn(downstream: Downstream): Parts {
-  return [...new Set([...downstream.values()].flat())];
+function readersIn({ checked }: RunningPipelines, downstream: Downstream): Parts {
+  const names = [...downstream.values()].flat().map(({ storedName }) => storedName);
+  return checked.pipelines.filter(({ config }) => names.includes(config.storedName));
 }
 
 function isSql({ handler }: CheckedPipeline): boolean {

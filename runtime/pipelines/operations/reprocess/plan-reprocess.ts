@@ -28,6 +28,7 @@ export async function planReprocess(
   const merge = running.mergeOf(pipeline);
   const topics = merge === null ? [running.configOf(pipeline).topic] : inputsOf(merge);
   const reads = await Promise.all(topics.map((topic) => readOf(running, topic, from)));
+  await running.services.feeders().askPools();
   const downstream = downstreamOf(running, parts, await earlierOutputs(running));
   return {
     storedNames: parts.map(({ config }) => config.storedName),
@@ -99,10 +100,11 @@ async function resultsOf(running: RunningPipelines, parts: readonly CheckedPipel
   const results = [];
   for (const [topic, readers] of downstream) {
     const all = (await topics.get(topic)?.propagator.rewind?.groups(draining)) ?? [];
-    const groups = all.filter((group) => ![...parts, ...readers].some(({ config }) => config.storedName === group));
+    const ofPipelines = [...parts.map(({ config }) => config), ...readers].map(({ storedName }) => storedName);
+    const groups = all.filter((group) => !ofPipelines.includes(group));
     const isOwn = parts.some(({ config }) => config.topic === topic);
     if (isOwn && readers.length + groups.length === 0) continue;
-    results.push({ topic, pipelines: readers.map(({ config }) => config.name), groups });
+    results.push({ topic, pipelines: readers.map(({ name }) => name), groups });
   }
   return results;
 }
