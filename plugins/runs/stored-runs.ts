@@ -90,7 +90,10 @@ export class StoredQueue {
 
   /** What a worker would respond to a query about this key. */
   async peek(key: string, query: object): Promise<unknown> {
-    return propertiesOf(await this.ask('peekAbsentKey', { ...this.#queue.settings, key: storedKey(key), query })).value;
+    const request = { ...this.#queue.settings, key: storedKey(key), query };
+    const { value, isKnown } = propertiesOf(await this.ask('peekAbsentKey', request));
+    if (!isKnown && !lacksWorker(this.#error)) throw this.#error;
+    return value;
   }
 
   async *list(which: ListOptions): AsyncIterable<KeyAndRun> {

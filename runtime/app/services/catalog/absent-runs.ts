@@ -61,6 +61,8 @@ interface Found {
   readonly storedName: string;
   readonly names: readonly string[];
   readonly place: TopicPlace;
+  /** False if nothing was ever stored under this name, so that it may be a typo. */
+  readonly isKnown: boolean;
 }
 
 /** It costs nothing to create. Its calls resolve with null if the names are wrong, or the topic is not durable. */
@@ -103,7 +105,7 @@ export class AbsentRuns {
     const found = await this.#find(request);
     if (found === null) return null;
     const current = await this.#readKey(found, request.key);
-    return { value: queriesOf(readerFor(request)).read?.(current, request.query).value };
+    return { value: queriesOf(readerFor(request)).read?.(current, request.query).value, isKnown: found.isKnown };
   }
 
   async #readKey(found: Found, key: string): Promise<CurrentKey> {
@@ -150,9 +152,10 @@ export class AbsentRuns {
     const entry = entries.find((one) => hasName(one, pipeline));
     const { storedName = pipeline, name = pipeline, formerNames = [] } = entry ?? {};
     // An entry has a place while another process runs its pipeline, as during a deploy.
-    const place = entry?.place ?? absent.find((one) => one.storedName === storedName)?.place ?? this.#newPlace(topic);
+    const stored = entry?.place ?? absent.find((one) => one.storedName === storedName)?.place;
+    const place = stored ?? this.#newPlace(topic);
     if (place?.topic !== this.#pipelines.currentTopic(topic) || !this.#topics.canReach(place)) return null;
-    return { storedName, names: [name, ...formerNames], place };
+    return { storedName, names: [name, ...formerNames], place, isKnown: place === stored };
   }
 
   /** Where the first start would go. If another pipeline reads that topic, the handle probably has the wrong name. */
