@@ -135,20 +135,11 @@ export type WrapHandler = (pipeline: string, handler: Handler) => Handler;
 
 /** Loads every plugin, seals the hooks, checks every step. @throws PluginError, ConfigError */
 export async function checkPipelines(options: AssembleOptions): Promise<CheckedConfig> {
-  const { config, loader, loaded } = options;
+  const { config, loader } = options;
   const problems: ConfigProblem[] = [];
-  for (const [index, { use, inline, options: pluginOptions }] of config.plugins.entries()) {
-    if (use === NO_STEP.use || loaded?.has(use)) continue;
-    const place = {
-      origin: options.origin,
-      key: `plugins[${index}].options`,
-      fill: config[FILL_SECRETS],
-      log: options.seams.log,
-    };
-    await tolerated(options, () => gather(problems, () => loader.load(inline ?? use, pluginOptions, place)));
-  }
+  await loadListedPlugins(options, problems);
   const propagators = new Map<StepShape, CheckedStep<Propagator> | null>();
-  const checkPropagator = async (step: StepConfig, key: string): Promise<CheckedStep<Propagator> | null> => {
+  const checkPropagator: CheckPropagator = async (step, key) => {
     if (!propagators.has(step))
       propagators.set(step, await checkStep(options, loader.hooks.propagator, step, key, problems));
     return propagators.get(step) ?? null;
@@ -161,38 +152,8 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
   for (const [index, pipeline] of config.pipelines.entries()) {
     const writtenAt = config.pipelines.findIndex(({ name }) => handlerPipelineOf(name) === pipeline.name);
     const key = `pipelines[${pipeline.handler?.order === 'key' && writtenAt >= 0 ? writtenAt : index}]`;
-    const { propagator: by, handler: to } = pipeline;
-    // A program may reload a copy of the running configuration, which has the schedules of the last definition.
-    const from = pipeline.generator?.isOfHandler ? null : pipeline.generator;
-    const { hooks } = loader;
-    const generator =
-      from === null ? null : await checkStep(options, hooks.generator, from, `${key}.generator`, problems);
-    const propagator = await checkPropagator(by, `${key}.propagator`);
-    const operators: CheckedStep<Operator>[] = [];
-    for (const [place, operator] of pipeline.operators.entries()) {
-      const step = await checkStep(options, hooks.operator, operator, `${key}.operators[${place}]`, problems);
-      if (step !== null) operators.push(step);
-    }
-    const handler = to === null ? null : await checkHandler(options, to, { key: `${key}.handler`, pipeline }, problems);
-    if (handler?.hasState === true && pipeline.operators.length > 0) {
-      const expected = '"key": after operators, a handler with state needs the order of its keys';
-      problems.push({ origin: options.origin, key: `${key}.handler.order`, expected, found: '"partition"' });
-    }
-    if (config.strict && !config.ensemble.inMemory && handler?.hasState === true && propagator?.recipe.inMemory) {
-      const expected = 'log or kafka, because the handler has state, which a restart would lose (strict)';
-      problems.push({ origin: options.origin, key: `${key}.propagator`, expected, found: by.use });
-    }
-    const own = await checkSchedules(options, handler, { key, isTaken: from !== null }, problems);
-    const settings =
-      handler === null || handler.config === to ? null : { handler: handler.config, handling: handler.config };
-    const source = own?.config ?? from;
-    const applied =
-      settings === null && source === pipeline.generator ? pipeline : { ...pipeline, ...settings, generator: source };
-    if (propagator === null) continue;
-    const whole = { config: applied, generator: own?.step ?? generator, propagator, operators, handler };
-    checked.push(whole);
-    for (const problem of generator === null ? [] : acknowledgeProblems(whole))
-      problems.push({ ...problem, origin: options.origin, key: `${key}.${problem.key}` });
+    const one = await checkPipeline(options, pipeline, { key, checkPropagator }, problems);
+    if (one !== null) checked.push(one);
   }
   loader.hooks.seal();
   // Many topics can have one propagator, and so one problem.
@@ -200,17 +161,81 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
   if (distinct.size > 0) throw new ConfigError([...distinct.values()]);
   const pipelines = checked.map(withFlows).map((one, _, all) => withScheduleWarnings(withSiblings(one, all), all));
   const topics = checkedTopics(appliedConfig(config, { pipelines }), checked, propagators);
-  const ofMerges = pipelines.flatMap((one) => {
+  checkMerges(options, { pipelines, topics });
+  return { pipelines, topics, ...(topLevel && { common: { use: common.use, propagator: topLevel } }) };
+}
+
+async function loadListedPlugins(options: AssembleOptions, problems: ConfigProblem[]): Promise<void> {
+  const { config, loader, loaded } = options;
+  for (const [index, { use, inline, options: pluginOptions }] of config.plugins.entries()) {
+    if (use === NO_STEP.use || loaded?.has(use)) continue;
+    const place = {
+      origin: options.origin,
+      key: `plugins[${index}].options`,
+      fill: config[FILL_SECRETS],
+      log: options.seams.log,
+    };
+    await tolerated(options, () => gather(problems, () => loader.load(inline ?? use, pluginOptions, place)));
+  }
+}
+
+/** Checks each propagator once, however many topics have it. */
+type CheckPropagator = (step: StepConfig, key: string) => Promise<CheckedStep<Propagator> | null>;
+
+/** @returns null if its propagator is invalid */
+async function checkPipeline(
+  options: AssembleOptions,
+  pipeline: CheckedPipeline['config'],
+  { key, checkPropagator }: { readonly key: string; readonly checkPropagator: CheckPropagator },
+  problems: ConfigProblem[],
+): Promise<CheckedPipeline | null> {
+  const { config, loader } = options;
+  const { propagator: by, handler: to } = pipeline;
+  // A program may reload a copy of the running configuration, which has the schedules of the last definition.
+  const from = pipeline.generator?.isOfHandler ? null : pipeline.generator;
+  const { hooks } = loader;
+  const generator =
+    from === null ? null : await checkStep(options, hooks.generator, from, `${key}.generator`, problems);
+  const propagator = await checkPropagator(by, `${key}.propagator`);
+  const operators: CheckedStep<Operator>[] = [];
+  for (const [place, operator] of pipeline.operators.entries()) {
+    const step = await checkStep(options, hooks.operator, operator, `${key}.operators[${place}]`, problems);
+    if (step !== null) operators.push(step);
+  }
+  const handler = to === null ? null : await checkHandler(options, to, { key: `${key}.handler`, pipeline }, problems);
+  if (handler?.hasState === true && pipeline.operators.length > 0) {
+    const expected = '"key": after operators, a handler with state needs the order of its keys';
+    problems.push({ origin: options.origin, key: `${key}.handler.order`, expected, found: '"partition"' });
+  }
+  if (config.strict && !config.ensemble.inMemory && handler?.hasState === true && propagator?.recipe.inMemory) {
+    const expected = 'log or kafka, because the handler has state, which a restart would lose (strict)';
+    problems.push({ origin: options.origin, key: `${key}.propagator`, expected, found: by.use });
+  }
+  const own = await checkSchedules(options, handler, { key, isTaken: from !== null }, problems);
+  const settings =
+    handler === null || handler.config === to ? null : { handler: handler.config, handling: handler.config };
+  const source = own?.config ?? from;
+  const applied =
+    settings === null && source === pipeline.generator ? pipeline : { ...pipeline, ...settings, generator: source };
+  if (propagator === null) return null;
+  const whole = { config: applied, generator: own?.step ?? generator, propagator, operators, handler };
+  for (const problem of generator === null ? [] : acknowledgeProblems(whole))
+    problems.push({ ...problem, origin: options.origin, key: `${key}.${problem.key}` });
+  return whole;
+}
+
+/** @throws ConfigError */
+function checkMerges({ config, origin }: AssembleOptions, { pipelines, topics }: CheckedConfig): void {
+  const problems = pipelines.flatMap((one) => {
     if (one.generator === null) return [];
     const at = config.pipelines.findIndex(({ name }) => name === one.config.name);
     return mergeProblems(one, topics).map((problem) => ({
       ...problem,
-      origin: options.origin,
+      origin,
       key: `pipelines[${at}].${problem.key}`,
     }));
   });
-  if (ofMerges.length > 0) throw new ConfigError(ofMerges);
-  return { pipelines, topics, ...(topLevel && { common: { use: common.use, propagator: topLevel } }) };
+  if (problems.length > 0) throw new ConfigError(problems);
 }
 
 /** Adds to the pipeline's configuration what its steps declare. */
