@@ -8,6 +8,7 @@
  *     is held back by the test (held-calls.ts)   moves in `advance`
  *     has outlasted `realWaitMs`: it hangs       moves. Its pipeline gets no more real time, until the test gives it new work or that
  *                                                call ends after all
+ *     continues after that (resumed-calls.ts)    waits for it again
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
@@ -18,6 +19,7 @@ import { untilAborted } from '../kit/race-abort.ts';
 import { sharedAbort } from '../kit/shared-abort.ts';
 import { HeldCalls, type QuietCall } from './held-calls.ts';
 import { RealWork } from './real-work.ts';
+import { ResumedCalls } from './resumed-calls.ts';
 import { type VirtualClock, waitObserversOf } from './virtual-clock.ts';
 
 /** If a pause of 1 ms takes longer, the machine held up the process, and that is not the handler's time. */
@@ -25,6 +27,7 @@ const PAUSE_MAX_MS = 50;
 const REAL_WAIT_MS = 1000;
 /** A pipeline hangs too once timeouts in a row have taken this many times `realWaitMs`. A virtual day may have thousands. */
 const TIMEOUTS_FACTOR = 3;
+const UNWAITED = { waitedMs: 0, quietPauses: 0, quietMs: 0 };
 
 interface TimedCall extends QuietCall {
   /** The virtual time at which the call began. */
@@ -56,6 +59,10 @@ export class RunningCalls {
   /** Looks for real work. It is null if the test has said how long to wait. */
   readonly #realWork: RealWork | null;
   readonly #held: HeldCalls;
+  readonly #resumed = new ResumedCalls<TimedCall>(
+    () => (this.#current.getStore()?.signal?.aborted ? undefined : this.#current.getStore()),
+    (call) => Object.assign(call, UNWAITED),
+  );
   readonly #onSameClock: Set<RunningCalls>;
   readonly #calls = new Set<TimedCall>();
   /** Has, for each owner, the call that has used up its time. */
@@ -87,13 +94,14 @@ export class RunningCalls {
   };
 
   async track<Result>(owner: string, signal: AbortSignal | undefined, act: () => Result): Promise<Awaited<Result>> {
-    const unwaited = { waits: 0, waitedMs: 0, quietPauses: 0, quietMs: 0, overrun: null };
-    const call: TimedCall = { owner, signal, startedMs: this.#clock.elapsedMs(), ...unwaited };
+    const startedMs = this.#clock.elapsedMs();
+    const call: TimedCall = { owner, signal, startedMs, waits: 0, overrun: null, ...UNWAITED };
     this.#calls.add(call);
     try {
       return await this.#current.run(call, act);
     } finally {
       this.#calls.delete(call);
+      this.#resumed.onEnded(call);
       if (this.#hanging.get(owner) === call && !signal?.aborted) this.#hanging.delete(owner);
       if (!signal?.aborted) this.#held.onEnded(call);
       if (call.waitedMs > 0 && call.overrun === null) this.#timedOutMs.delete(owner);
@@ -131,10 +139,16 @@ export class RunningCalls {
         await this.#clock.advance(0);
         leftMs = await this.#advanceToNextCall(leftMs, move);
       }
+      if (move.skipsHeldCalls) for (const calls of this.#onSameClock) calls.#notePassed();
     } finally {
       endWait();
       ending.abort();
     }
+  }
+
+  #notePassed(): void {
+    if (this.#realWaitMs === 0) return;
+    for (const call of this.#calls) if (call.waits === 0) this.#resumed.onPassed(call);
   }
 
   close(): void {
@@ -143,6 +157,7 @@ export class RunningCalls {
     // While it is enabled, every promise of the process is slower.
     this.#current.disable();
     this.#realWork?.close();
+    this.#resumed.close();
   }
 
   /** @returns how much of `ms` is left, or null if no call has stopped the clock */
@@ -161,7 +176,7 @@ export class RunningCalls {
 
   #awaited(move: Move): TimedCall[] {
     const awaited = [...this.#calls]
-      .filter(({ waits, owner }) => waits === 0 && !this.#hanging.has(owner))
+      .filter((call) => call.waits === 0 && (!this.#hanging.has(call.owner) || this.#resumed.has(call)))
       .filter(({ waitedMs, overrun }) => waitedMs < this.#realWaitMs && overrun === null);
     const seemHeld = awaited.length > 0 && awaited.every((call) => this.#seemsHeld(call, move));
     return move.skipsHeldCalls && seemHeld && this.#isQuiet ? [] : awaited;
@@ -169,6 +184,7 @@ export class RunningCalls {
 
   #seemsHeld(call: TimedCall, move: Move): boolean {
     const ms = this.#timeoutMsOf(call);
+    if (this.#resumed.has(call)) return call.quietMs >= Math.min(ms, this.#realWaitMs);
     return this.#held.seemsHeld(call, { ms, isInMove: call.startedMs + ms <= this.#clock.elapsedMs() + move.ms });
   }
 
