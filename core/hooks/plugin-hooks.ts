@@ -207,6 +207,8 @@ interface PluginLife {
   isOver: boolean;
   /** Why it is only partly set up: its `apply` has rejected, or a tap came too late. */
   fault?: string;
+  /** Says what has recently gone wrong with the subscriptions of its app. */
+  appProblem?: (() => string | undefined) | undefined;
   /** Functions that register its step names. */
   readonly claims: (() => void)[];
   /** Null if it does not report its health. */
@@ -368,8 +370,9 @@ export class HookTable {
   }
 
   /** Creates the hooks that one plugin taps. */
-  tapsFor(plugin: string): FullHooks & AttemptHooks {
+  tapsFor(plugin: string, appProblem?: () => string | undefined): FullHooks & AttemptHooks {
     const life: PluginLife = { isOver: false, claims: [], health: null, callContext: null, done: new Set(), stops: [] };
+    life.appProblem = appProblem;
     this.#lives.set(plugin, life);
     const stage = (name: LifecycleName, failure: 'fatal' | 'reported') => {
       return this.#lifecycleTap(plugin, life, { stage: name, failure });
@@ -423,7 +426,7 @@ export class HookTable {
 
   /** The health of each plugin that reports it or is only partly set up, in load order. Never rejects. */
   health(): Promise<readonly PluginHealth[]> {
-    const asked = [...this.#lives].filter(([, { health, fault }]) => health !== null || fault !== undefined);
+    const asked = [...this.#lives].filter(([, life]) => life.health !== null || faultOf(life) !== undefined);
     return Promise.all(asked.map(([plugin, life]) => this.#healthOf(plugin, life)));
   }
 
@@ -472,7 +475,9 @@ export class HookTable {
     return !life.isOver && (this.#setAside.get(plugin) ?? life) === life;
   }
 
-  async #healthOf(plugin: string, { health, fault }: PluginLife): Promise<PluginHealth> {
+  async #healthOf(plugin: string, life: PluginLife): Promise<PluginHealth> {
+    const { health } = life;
+    const fault = faultOf(life);
     const own: PluginHealth = health === null ? { plugin, state: 'ok' } : await this.#askHealth(plugin, health);
     if (fault === undefined) return own;
     if (own.state === 'ok') return { plugin, state: 'degraded', detail: fault };
@@ -606,4 +611,8 @@ function attributed<Result>(plugin: string, hook: string, call: () => Result): R
   } catch (cause) {
     throw new PluginError(plugin, hook, cause);
   }
+}
+
+function faultOf({ fault, appProblem }: PluginLife): string | undefined {
+  return [fault, appProblem?.()].filter(Boolean).join('; ') || undefined;
 }

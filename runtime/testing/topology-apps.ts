@@ -64,6 +64,7 @@ export class TopologyApps {
       observe: (name, params) => calls.observe(name, params, host),
       coordinator: async () => this.#coordinatorOf(target),
       pipelines: () => this.#topology?.pipelines ?? null,
+      isReadBack: () => false,
       newEventId: () => this.#topology?.pipelines.newEventId(),
       servePage: async () => new Response('a test topology has no web page', { status: 501 }),
     };

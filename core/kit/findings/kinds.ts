@@ -430,7 +430,8 @@ export const FINDING_KINDS = {
   'plugin-degraded': {
     level: 'warn',
     label: 'Plugin degraded',
-    means: 'A plugin reports `degraded`, its async `apply` has failed, or it has tapped a hook too late.',
+    means:
+      'A plugin reports `degraded`, its async `apply` has failed, it has tapped a hook too late, or one of its subscriptions has recently failed or may have missed events.',
     advice: 'Fix what the plugin reports.',
     subject: 'a plugin',
   },

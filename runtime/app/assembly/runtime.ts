@@ -530,6 +530,7 @@ export class Runtime extends CoordinatedOperations {
       observe: (name, params) => this.observe(name, params),
       coordinator: () => this.coordinator(),
       pipelines,
+      isReadBack: (topic) => this.#parts.topics.isReadBack(this.pipelines, topic),
       servePage,
     };
   }

@@ -27,6 +27,8 @@ interface SafetyOptions {
   readonly clock: Pick<Clock, 'wait'>;
   /** From then on, the source has completed. A failed subscription completes too, instead of starting again. */
   readonly ended?: AbortSignal;
+  /** Gets the line for each error, also for a repeated one that is not logged. */
+  readonly onFailed?: (text: string) => void;
 }
 
 export function withSafeSubscribers<Item>(source: Observable<Item>, options: SafetyOptions): Observable<Item> {
@@ -116,11 +118,13 @@ export function pauseIn(subscription: Subscription, clock: SafetyOptions['clock'
 }
 
 /** Logs an error unless it repeats the last one. */
-function reporterOf({ subject, log }: SafetyOptions): (error: unknown) => void {
+function reporterOf({ subject, log, onFailed }: SafetyOptions): (error: unknown) => void {
   let logged: string | null = null;
   return (error) => {
     const { message, stack } = failureOf(error);
-    if (message !== logged) log.warn(`${subject} has failed: ${message}`, stack);
+    const text = `${subject} has failed: ${message}`;
+    if (message !== logged) log.warn(text, stack);
+    onFailed?.(text);
     logged = message;
   };
 }

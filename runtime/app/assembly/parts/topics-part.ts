@@ -87,8 +87,8 @@ export class TopicsPart implements Part {
   /** Emits a topic's events, and the reason for each gap. @throws RangeError for an unknown topic */
   observe(pipelines: Pipelines, name: string) {
     const published$ = pipelines.events(name);
-    const logged = this.#logObservers.topic(name);
-    if (logged !== undefined && (logged.settings.dedupeMs !== 0 || pipelines.config.ensemble.kafkaPort !== null)) {
+    const logged = this.#observedLog(pipelines, name);
+    if (logged !== undefined) {
       return this.#logObservers.observe({
         topic: logged,
         open: async () => await (await this.#uses.eventLog.open()).openTopic(name),
@@ -98,6 +98,17 @@ export class TopicsPart implements Part {
     }
     const external = this.#external(name);
     return external === null ? published$ : this.#externalTopics.observe(external);
+  }
+
+  /** Whether `observe` reads this topic from its storage. */
+  isReadBack(pipelines: Pipelines, name: string): boolean {
+    return this.#observedLog(pipelines, name) !== undefined || this.#external(name) !== null;
+  }
+
+  /** Returns the topic's log if that can differ from what this process publishes. */
+  #observedLog(pipelines: Pipelines, name: string) {
+    const logged = this.#logObservers.topic(name);
+    return logged?.settings.dedupeMs !== 0 || pipelines.config.ensemble.kafkaPort !== null ? logged : undefined;
   }
 
   async joinGroup(topic: string, options: ConsumerOptions): Promise<DeliverySource> {

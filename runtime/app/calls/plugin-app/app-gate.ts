@@ -12,6 +12,8 @@ import { RuntimeConnectionError } from '../link/http-link.ts';
 
 /** How long a stop lets subscribers read the rest of their topics. */
 const DELIVER_WITHIN_MS = 5000;
+/** How long `status` shows a problem after it has last occurred. */
+const PROBLEM_MS = 300_000;
 const FIX = "Only get and set work in those hooks. Don't await other calls there";
 
 export class AppGate {
@@ -20,8 +22,9 @@ export class AppGate {
   readonly #ending = sharedAbort();
   readonly #waitingSubscriptions: (() => void)[] = [];
   readonly #waitingCalls: (() => void)[] = [];
-  /** Each resolves when its subscription ends. */
-  readonly #readers = new Set<Promise<void>>();
+  /** Each resolves when its subscription ends. The value is its topic, if the subscription can lag behind that. */
+  readonly #readers = new Map<Promise<void>, string | null>();
+  #problem: { readonly text: string; readonly untilMs: number } | null = null;
   #phase: AppPhase = 'loaded';
   /** The end has come instead of the start. */
   #hasFailed = false;
@@ -73,24 +76,45 @@ export class AppGate {
   /** An error that the plugin does not handle is logged. RxJS would end the process, with all its pipelines. */
   guarded<Item>(what: string, source: Observable<Item>): Observable<Item> {
     const subject = `a subscription of plugin ${this.#plugin} to ${what}`;
-    return withSafeSubscribers(source, { ...this.#seams, subject, ended: this.#ending.signal });
+    return withSafeSubscribers(source, { ...this.#seams, subject, ended: this.#ending.signal, onFailed: this.#note });
   }
 
   /** For a source that completes by itself, after the last event of its closed topic. */
-  readToEnd<Item>(source: Observable<Item>): Observable<Item> {
+  readToEnd<Item>(source: Observable<Item>, laggingTopic: string | null): Observable<Item> {
     return new Observable((subscriber) => {
       const reading = new Promise<void>((resolve) => subscriber.add(resolve));
-      this.#readers.add(reading);
+      this.#readers.set(reading, laggingTopic);
       subscriber.add(() => this.#readers.delete(reading));
       return source.subscribe(subscriber);
     });
   }
 
   async untilDelivered(): Promise<void> {
-    if (this.#readers.size === 0 || (await settlesWithin(Promise.all(this.#readers), DELIVER_WITHIN_MS))) return;
+    if (this.#readers.size === 0 || (await settlesWithin(Promise.all(this.#readers.keys()), DELIVER_WITHIN_MS))) return;
     const cause = `they were not read within ${DELIVER_WITHIN_MS} ms of the stop`;
     this.#seams.log.warn(`a subscriber of plugin ${this.#plugin} may miss the last events: ${cause}`);
   }
+
+  /** The new plugin's subscriptions begin at the topics' ends, so nobody gets what the old ones have not read. */
+  onReplaced(): void {
+    // The new plugin may have fixed the old one's errors.
+    this.#problem = null;
+    const topics = [...new Set(this.#readers.values())].filter((topic) => topic !== null);
+    if (topics.length === 0) return;
+    const loss = `its subscribers miss any events of topic ${topics.join(', ')} that they had not read yet`;
+    const text = `a reload has replaced plugin ${this.#plugin}, so ${loss}. To miss none, use consume, or a plugin of the list plugins`;
+    this.#seams.log.warn(text);
+    this.#note(text);
+  }
+
+  get problem(): string | undefined {
+    const problem = this.#problem;
+    return problem !== null && this.#seams.clock.elapsedMs() < problem.untilMs ? problem.text : undefined;
+  }
+
+  readonly #note = (text: string): void => {
+    if (this.#phase !== 'ended') this.#problem = { text, untilMs: this.#seams.clock.elapsedMs() + PROBLEM_MS };
+  };
 
   /** They never settle. Nobody awaits a call in `apply`, so its rejection would end the process, and hide why the start has failed. */
   #dropCalls(): void {

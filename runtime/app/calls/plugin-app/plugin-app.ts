@@ -64,6 +64,8 @@ export interface AppTarget {
   coordinator(): Promise<Coordinator>;
   /** Null before the start. */
   pipelines(): Pipelines | null;
+  /** Whether `events` reads this topic from its storage, and not as it is published. */
+  isReadBack(topic: string): boolean;
   servePage(request: Request, options: AppPageOptions): Promise<Response>;
   /** Only a test topology has it, whose ids follow from its seed. */
   newEventId?(): string | undefined;
@@ -75,6 +77,8 @@ export function createPluginApp(plugin: string, target: AppTarget): AppControl {
     app: new AppOfPlugin(target, gate),
     enter: (phase) => gate.enter(phase),
     untilDelivered: () => gate.untilDelivered(),
+    onReplaced: () => gate.onReplaced(),
+    problem: () => gate.problem,
   };
 }
 
@@ -110,9 +114,13 @@ class AppOfPlugin extends CoordinatedOperations {
 
   /** Like `Runtime.events`. */
   events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
-    return this.#observable(`topic ${topicName(topic)}`, () =>
-      this.#gate.readToEnd(this.#target.topics.events(topic, options)),
-    );
+    const name = topicName(topic);
+    return this.#observable(`topic ${name}`, () => {
+      const events = this.#target.topics.events(topic, options);
+      // A definition's schema may be asynchronous.
+      const mayLag = typeof topic !== 'string' || this.#target.isReadBack(name);
+      return this.#gate.readToEnd(events, mayLag ? name : null);
+    });
   }
 
   /** Like `Runtime.consume`. */

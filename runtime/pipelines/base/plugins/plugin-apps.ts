@@ -22,6 +22,10 @@ export interface AppControl {
   enter?(phase: AppPhase): void;
   /** Resolves once its subscribers have the last events of the closed topics. Never rejects. */
   untilDelivered?(): Promise<unknown>;
+  /** A reload is about to end this app. */
+  onReplaced?(): void;
+  /** Says what has recently gone wrong with its subscriptions, for `status`. */
+  problem?(): string | undefined;
   /** Awaited after the plugin's `apply`. */
   onApplied?(): Promise<void>;
 }
@@ -56,11 +60,11 @@ class AppSlot {
   /** Null until the plugin reads its app. */
   control: AppControl | null = null;
   readonly #phases: AppPhase[] = [];
-  readonly #plugin: string;
+  readonly plugin: string;
   readonly #create: CreateApp;
 
   constructor(plugin: string, create: CreateApp) {
-    this.#plugin = plugin;
+    this.plugin = plugin;
     this.#create = create;
   }
 
@@ -70,7 +74,7 @@ class AppSlot {
 
   get app(): PluginApp {
     if (this.control === null) {
-      this.control = this.#create(this.#plugin);
+      this.control = this.#create(this.plugin);
       for (const phase of this.#phases) this.control.enter?.(phase);
     }
     return this.control.app;
@@ -86,6 +90,8 @@ export class PluginApps {
   readonly #create: CreateApp;
   /** By the loader's record of the plugin, because a reload has two plugins of one name. */
   readonly #slots = new Map<object, AppSlot>();
+  /** Has, for each plugin name, the last replaced app that may have missed events. */
+  readonly #replaced = new Map<string, AppControl>();
 
   constructor(create = checkedOnly) {
     this.#create = create;
@@ -104,6 +110,21 @@ export class PluginApps {
 
   start(): void {
     for (const slot of this.#slots.values()) if (slot.phase === 'connected') slot.enter('started');
+  }
+
+  /** Works like `keepOnly`, while the topics stay open. */
+  replaceWith(plugins: Iterable<object>): void {
+    const kept = new Set(plugins);
+    for (const [loaded, { plugin, control }] of this.#slots) {
+      if (kept.has(loaded)) continue;
+      control?.onReplaced?.();
+      if (control?.problem?.() !== undefined) this.#replaced.set(plugin, control);
+    }
+    this.keepOnly(kept);
+  }
+
+  problemOfReplaced(plugin: string): string | undefined {
+    return this.#replaced.get(plugin)?.problem?.();
   }
 
   /** Ends the apps of all other plugins. */

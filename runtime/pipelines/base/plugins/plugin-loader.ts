@@ -137,7 +137,7 @@ export class PluginLoader {
 
   /** Moves the subscriptions from the replaced plugins to the new ones in one step, so that no event reaches both. */
   switchApps(): void {
-    this.apps.keepOnly(this.#plugins.values());
+    this.apps.replaceWith(this.#plugins.values());
     this.apps.connect();
   }
 
@@ -206,7 +206,7 @@ export class PluginLoader {
     const { thread, log } = this.#options;
     const slot = this.apps.add(loaded, name);
     const host = {
-      hooks: this.hooks.tapsFor(name),
+      hooks: this.hooks.tapsFor(name, () => slot.control?.problem?.() ?? this.apps.problemOfReplaced(name)),
       thread,
       log,
       get app() {
