@@ -66,6 +66,7 @@ export const SLOW: readonly string[] = [
   'scenario/plugin-app',
   'scenario/pools',
   'scenario/true-reads',
+  'scenario/unbegun-restarts',
   'unit/plugins/workflow/model-queue',
   'scenario/restore',
   'scenario/run-backends',

@@ -145,6 +145,7 @@ export class PipelinesPart implements Part {
       onPublished: this.#warnOfJson,
       untilBackedUp: this.untilBackedUp,
       restoredBackup: this.#uses.backup?.restored,
+      restore: restoreOf(role.config.ensemble),
       beforeReload: (wanted) => topics.places.check(wanted, 'reload'),
       beforeStart: async (pipelines) => {
         options.checkNeeds?.(pipelines.declared);

@@ -6,7 +6,7 @@
  * may wait for it. event-suspects.ts and tasks/task-suspects.ts keep the records of one pipeline, and ask this guard before a start.
  */
 
-import type { Clock } from '../../../../core/hooks/steps.ts';
+import type { Clock, Restore } from '../../../../core/hooks/steps.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -38,12 +38,15 @@ interface Suspect {
 export class CrashGuard {
   /** Makes suspects wait for the backup. It is null unless this process has restored a backup after a crash. */
   readonly backup: BackupWait | null;
+  /** Changes whenever a backup is restored, which can lose the record of a start. */
+  readonly restoreId: string;
   readonly #clock: Clock;
   readonly #members = new Set<GuardedWork>();
   readonly #turns = new SerialQueue();
   #isolated: Suspect | null = null;
 
-  constructor(seams: Seams, restored?: RestoredBackup) {
+  constructor(seams: Seams, restored?: RestoredBackup, restore?: Restore | null) {
+    this.restoreId = restore === undefined ? '-' : String(restore?.firstOffset ?? 0);
     this.#clock = seams.clock;
     this.backup = restored === undefined ? null : new BackupWait(restored, seams);
   }

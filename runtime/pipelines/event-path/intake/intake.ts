@@ -140,6 +140,7 @@ export class Intake {
   /** The partitions that are loaded, each with the number of its assignment. */
   readonly #loaded = new Map<number, number>();
   readonly #loadsByPartition = new Map<number, PartitionLoad>();
+  #lastLoadNumber = 0;
   #process: string | undefined;
   readonly #stops: (() => void)[] = [];
   #settings: IntakeSettings | null = null;
@@ -545,19 +546,26 @@ export class Intake {
     return isMissing && loaded.has(home % count) ? home % count : null;
   }
 
-  /** Stays the same until the partition that runs this home is dropped. Its time is that of the first call. */
+  /** Stays the same until the partition that runs this home is dropped or renewed. No two loads share an id. Its time is that of the first call. */
   loadOf(home: number): PartitionLoad {
     const { clock, random } = this.#options.seams;
     const partition = this.partitionOf(home) ?? home;
     this.#process ??= Math.floor(random() * 2 ** 48).toString(36) + Math.floor(clock.now()).toString(36);
     const process = this.#process;
     const load = this.#loadsByPartition.get(partition) ?? {
-      id: `${process}/${this.loads}`,
+      id: `${process}/${++this.#lastLoadNumber}`,
       process,
       atMs: clock.now(),
     };
     if (this.partitionOf(home) !== null) this.#loadsByPartition.set(partition, load);
     return load;
+  }
+
+  /** Gives a loaded partition's load a new id, so that its stored tasks count as left over. @returns the old id */
+  renewLoad(partition: number): string {
+    const load = this.loadOf(partition);
+    this.#loadsByPartition.set(partition, { ...load, id: `${load.process}/${++this.#lastLoadNumber}` });
+    return load.id;
   }
 
   #partitionOfKey(key: string): number | null {

@@ -203,6 +203,11 @@ export class TaskAttempts {
     return [...here.map(({ task }) => task), ...this.#options.awaited.tasks];
   }
 
+  /** Lists the tasks that have a call here, or whose last call's end is not committed. */
+  get busy(): readonly StoredTask[] {
+    return [...this.#byRef.values(), ...this.#updating].map(({ task }) => task).concat(this.#options.outcomes.tasks);
+  }
+
   hasUpdates(matches: (task: StoredTask) => boolean): boolean {
     return [...this.#updating].some(({ task }) => matches(task)) || this.#options.detached.isCommitting(matches);
   }

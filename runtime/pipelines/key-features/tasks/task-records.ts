@@ -59,6 +59,7 @@ export type TaskIntake = StoreView &
     | 'partitionOf'
     | 'stillOwns'
     | 'loadOf'
+    | 'renewLoad'
     | 'loads'
     | 'settings'
     | 'subscription'

@@ -15,6 +15,7 @@ import { raceAbort } from '../../../kit/race-abort.ts';
 import type { SinkContext } from '../../base/handler/sink-context.ts';
 import { WAITS_FOR_BACKUP } from '../../event-path/crashes/backup-wait.ts';
 import type { CrashGuard } from '../../event-path/crashes/crash-guard.ts';
+import { hasOnlyWaited } from './load-releases.ts';
 import type { TaskOutcomes } from './task-outcomes.ts';
 import type { TaskIntake, TaskRecords } from './task-records.ts';
 
@@ -99,6 +100,7 @@ export class TaskSuspects {
     if (verdict.end !== undefined) return { type: 'fail', verdict };
     const started = { process: load.process, load: load.id, atMs: Math.floor(now.wallMs) };
     const progress = { ...verdict.progress, started };
+    if (isLeft && hasOnlyWaited(stored, intake)) progress.isUncertain = undefined;
     const task = { ...stored, ...progress };
     if (isLeft) this.#guard.backup?.onLeftover(task.key, task.crashes ?? 0);
     // A task that has only ended threads of this process needs no more than its handler to itself.

@@ -39,6 +39,7 @@ import { AwaitedCalls } from './awaited-calls.ts';
 import { BackoffShift } from './backoff-shift.ts';
 import { DetachedCalls } from './detached-calls.ts';
 import { EagerStarts } from './eager-starts.ts';
+import { hasOnlyWaited, LoadReleases } from './load-releases.ts';
 import { OutcomeShortcut } from './outcome-shortcut.ts';
 import { ResumeOrder } from './resume-order.ts';
 import { TaskAttempts, type TaskEnvironment } from './task-attempts.ts';
@@ -80,6 +81,8 @@ export class Tasks implements LeavingTasks {
   readonly #detached: DetachedCalls;
   readonly #awaited: AwaitedCalls;
   readonly #backoffs: BackoffShift;
+  /** It is null unless the handler is a workflow. */
+  readonly #releases: LoadReleases | null;
   readonly #cursors: Readonly<Record<TimedKind, DueCursors>>;
   /** `intake.loads` when the cursors last started over; null if they have to. */
   #loads: number | null = null;
@@ -117,6 +120,7 @@ export class Tasks implements LeavingTasks {
     this.#awaited = awaited;
     this.#backoffs = new BackoffShift(intake, records, options.onChange);
     this.isPaused = options.areTasksPaused();
+    this.#releases = this.word === 'steps' ? new LoadReleases(options) : null;
     this.#cursors = { wake: cursorsOf('wake'), outcome: cursorsOf('outcome') };
     this.parts = [outcomes, records, eager];
     this.eager = eager;
@@ -340,14 +344,29 @@ export class Tasks implements LeavingTasks {
 
   isCommitting(partition: number): boolean {
     const isIn = this.#isIn(partition);
-    return this.attempts.hasUpdates(isIn) || this.outcomes.hasAny(isIn);
+    return this.attempts.hasUpdates(isIn) || this.outcomes.hasAny(isIn) || Boolean(this.#releases?.pending);
   }
 
   leaveBehind(partition: number): void {
     const { seams, onChange } = this.#options;
+    // First, because a detached call can end without a change of its task.
+    this.#releases?.release(partition, this.attempts.busy);
     const count = this.attempts.detach(this.#isIn(partition));
     if (count > 0) seams.log.info(`partition ${partition} moves, and ${count} of its ${this.word} keep running here`);
     onChange();
+  }
+
+  /** Tells the next process which tasks have only waited. Call it at the end of a stop. */
+  onCleanStop(): void {
+    const { intake, onChange } = this.#options;
+    const { busy } = this.attempts;
+    for (const partition of intake.partitions) this.#releases?.release(partition, busy);
+    onChange();
+  }
+
+  /** Whether all that this process knows of its tasks is committed. */
+  get isStored(): boolean {
+    return this.outcomes.held === 0 && !this.attempts.hasUpdates(() => true) && !this.#releases?.pending;
   }
 
   onDropped(reason: string): void {
@@ -457,11 +476,12 @@ export class Tasks implements LeavingTasks {
       this.queue.onReady(readyEntryOf(task));
       this.#options.intake.store.touch(task.key);
     } else if (this.attempts.isBusy(task.ref)) this.attempts.onStored(task.ref, task);
-    else
-      this.outcomes.end(
-        task,
-        afterAbort(task, request !== undefined || isLeftover(task, this.#options.intake.loadOf(task.home))),
-      );
+    else this.outcomes.end(task, afterAbort(task, request !== undefined || this.#mayHaveBegunEarlier(task)));
+  }
+
+  #mayHaveBegunEarlier(task: StoredTask): boolean {
+    const { intake } = this.#options;
+    return isLeftover(task, intake.loadOf(task.home)) && !hasOnlyWaited(task, intake);
   }
 
   #onRecord(record: StoreRecord): void {

@@ -433,6 +433,7 @@ export class Pipeline {
         this.#log.warn(`${sink.calls} calls have not ended on their aborted signal. ${STILL_RUNNING}`);
     }
     // Without these commits, the next process would take this stop for a crash.
+    sink.tasks?.onCleanStop();
     const recorded = Promise.all([sink.intake.guard?.onCleanStop(), sink.untilTasksAreStored()]);
     await isBefore(AbortSignal.timeout(this.#topic.propagator.external ? BROKER_COMMIT_MS : ABORTED_MS), recorded);
     this.#reportLeft(sink);

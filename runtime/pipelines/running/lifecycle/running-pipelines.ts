@@ -8,7 +8,7 @@ import { type IsForRun, markPublished } from '../../../../core/events/envelope/s
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { RequestError, type RequestOptions } from '../../../../core/events/results/reply.ts';
 import { noSuchPipeline } from '../../../../core/events/results/unknown-pipeline.ts';
-import type { BrokerGroups, EventLogAccess } from '../../../../core/hooks/steps.ts';
+import type { BrokerGroups, EventLogAccess, Restore } from '../../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import type { ZnodeSource } from '../../../../core/hooks/znode-definition.ts';
 import { merged } from '../../../../core/kit/merged.ts';
@@ -53,6 +53,8 @@ export interface RunningOptions {
   readonly storeDirectory?: string | null;
   readonly untilBackedUp?: PipelineServices['untilBackedUp'];
   readonly restoredBackup?: RestoredBackup | undefined;
+  /** The restore that the data directory comes from, or null. It is undefined without a data directory. */
+  readonly restore?: Restore | null | undefined;
   /** The configuration's name in error messages. Default `configuration`. */
   readonly origin?: string;
   readonly znodes: Znodes;
@@ -173,7 +175,7 @@ export class RunningPipelines {
       limiters,
       memory: new MemoryWatch(options.storeDirectory ?? null, this.closing.signal),
       blocks: seams.clock === systemClock ? new BlockWatch(seams.log, this.closing.signal) : null,
-      crashGuard: new CrashGuard(seams, options.restoredBackup),
+      crashGuard: new CrashGuard(seams, options.restoredBackup, options.restore),
       run,
       sharing: sharing === null ? null : { ...sharing, leases: this.leases },
       draining: this.draining.signal,

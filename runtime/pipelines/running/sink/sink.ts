@@ -266,8 +266,7 @@ export class Sink implements IntakeReader {
 
   /** Resolves once the outcomes, interruptions and retries of tasks are committed, or on closing. */
   async untilTasksAreStored(): Promise<void> {
-    const isStored = (): boolean => !this.tasks?.outcomes.held && !this.tasks?.attempts.hasUpdates(() => true);
-    await this.#loop.until(() => this.parts.committer.isSuspended || isStored());
+    await this.#loop.until(() => this.parts.committer.isSuspended || this.tasks?.isStored !== false);
   }
 
   /** Resolves once no task is running, or on closing. */
