@@ -95,6 +95,40 @@ interface Membership {
   readonly updates: WeakMap<Definition, Promise<void>>;
 }
 
+/** One join, from its beginning until the app leaves. */
+interface Stay {
+  readonly membership: Promise<Membership>;
+  /** The membership's runtime, already while it joins. */
+  joined?: JoinedRuntime;
+  /** The definitions whose calls have nothing more to wait for. */
+  readonly served: WeakSet<Definition>;
+  /** Aborted once a start has asked for a standby. */
+  readonly standby: AbortController;
+  readonly abandon: AbortController;
+}
+
+type Phase = 'idle' | 'running' | 'winding down' | 'resting' | 'stopping' | 'stopped';
+type Change = 'join' | 'leave' | 'signal' | 'stop' | 'end' | 'start';
+
+/** The phase that follows each change. A change that a row lacks does nothing. shutdown.ts explains why an app rests. */
+const NEXT: Readonly<Record<Phase, Partial<Record<Change, Phase>>>> = {
+  idle: { join: 'running', stop: 'stopping' },
+  running: { leave: 'idle', signal: 'winding down', stop: 'stopping' },
+  'winding down': { leave: 'resting', stop: 'stopping' },
+  resting: { join: 'winding down', stop: 'stopping' },
+  stopping: { leave: 'stopping', stop: 'stopping', end: 'stopped' },
+  stopped: { stop: 'stopped', start: 'idle' },
+};
+
+interface Life {
+  readonly phase: Phase;
+  readonly stay: Stay | null;
+  /** It lasts from a signal to which the host listens too, until the app has stopped. */
+  readonly shutdown: Shutdown | null;
+  /** The latest call of `stop`. Only an evaluation with a number above `upTo` starts the app again by a call. */
+  readonly stop: { readonly done: Promise<boolean>; readonly upTo: number } | null;
+}
+
 /** Reads the configuration, and opens nothing. @throws ConfigError for an unreadable file */
 export async function hostOf(definition: Definition): Promise<AppHost> {
   const { loaded } = await inspectConfig(loadOptionsOf(definition.options));
@@ -152,24 +186,8 @@ export class SharedApp implements AppHost {
   readonly #refused = new WeakSet<Definition>();
   /** The newest definition whose handlers should run. */
   #latest: Definition;
-  #membership: Promise<Membership> | null = null;
-  /** The membership's runtime, already while it joins. */
-  #joined: JoinedRuntime | null = null;
-  /** The membership's runtime, by the definitions whose calls have nothing more to wait for. */
-  #running = new WeakMap<Definition, RemoteRuntime>();
-  /** Aborted once a start has asked for a standby. */
-  #standby = new AbortController();
-  #abandon = new AbortController();
+  #life: Life = { phase: 'idle', stay: null, shutdown: null, stop: null };
   #offSignals: (() => void) | null = null;
-  /** From a SIGTERM or SIGINT to which the host listens too, until `stop`. */
-  #shutdown: Shutdown | null = null;
-  /** What the last stop of an idle runtime has returned, during a shutdown. */
-  #rested: boolean | null = null;
-  #calledMs = 0;
-  #stopping: Promise<boolean> | null = null;
-  /** The evaluations up to this number don't start a stopped app by a call. */
-  #lastStopped = 0;
-  #stops = 0;
 
   constructor(definition: Definition, place: Place, mainThread?: MainThread) {
     this.#place = place;
@@ -178,12 +196,12 @@ export class SharedApp implements AppHost {
   }
 
   get isRunning(): boolean {
-    return this.#membership !== null && this.#stopping === null;
+    return this.#life.phase === 'running' || this.#life.phase === 'winding down';
   }
 
   get runtimeInHook(): Runtime | undefined {
     const { testDir, dataDir } = this.#place;
-    return phases.starting.has(testDir ?? dataDir) ? this.#joined?.starting : undefined;
+    return phases.starting.has(testDir ?? dataDir) ? this.#life.stay?.joined?.starting : undefined;
   }
 
   lastEditMs(): Promise<number> {
@@ -191,41 +209,34 @@ export class SharedApp implements AppHost {
   }
 
   async runtimeFor(definition: Definition): Promise<RemoteRuntime> {
-    if (this.#stopping !== null) {
-      if (definition.number > this.#lastStopped) return await this.start(definition);
-      if (this.#membership === null)
-        throw new RuntimeConnectionError('CLOSED', 'the app has stopped: call app.start() to run it again');
-      // Running handlers may still call.
-      return (await this.#membership).joined;
-    }
-    this.#calledMs = monotonicMs();
-    if (this.#membership === null) {
-      if (this.#shutdown === null && (isProduction() || definition.number > this.#latest.number))
-        this.#latest = definition;
-      this.#membership = this.#join(this.#latest);
-    }
-    const running = this.#running;
-    const membership = await this.#membership;
+    const { stop, shutdown } = this.#life;
+    if (stop !== null && definition.number > stop.upTo) return await this.start(definition);
+    if (shutdown !== null) shutdown.calledMs = monotonicMs();
+    const stay = this.#life.stay ?? this.#beginStay(definition);
+    const membership = await stay.membership;
+    // Running handlers may still call during a stop.
+    if (stop !== null) return membership.joined;
     // Waits only for this definition's update: the caller may be an old handler that a later update waits for.
     if (!membership.updates.has(definition)) membership.updates.set(definition, this.#update(membership, definition));
     await membership.updates.get(definition);
-    running.set(definition, membership.joined);
+    stay.served.add(definition);
     return membership.joined;
   }
 
   runningFor(definition: Definition): RemoteRuntime | undefined {
+    const { phase, stay } = this.#life;
     // A shutdown has to see each call.
-    return this.isRunning && this.#shutdown === null ? this.#running.get(definition) : undefined;
+    return phase === 'running' && stay?.served.has(definition) ? stay.joined : undefined;
   }
 
   async start(definition: Definition, { standby }: AppStartOptions = {}): Promise<RemoteRuntime> {
-    const [stopping, stops] = [this.#stopping, this.#stops];
-    if (stopping !== null) await stopping.catch(() => {}); // its caller has the error
+    const { stop } = this.#life;
+    if (stop !== null) await stop.done.catch(() => {}); // its caller has the error
     // A stop that came meanwhile wins.
-    if (this.#stops === stops && stopping !== null) [this.#stopping, this.#lastStopped] = [null, 0];
-    if (standby === true) this.#standby.abort();
-    const runtime = await this.runtimeFor(definition);
-    const membership = await this.#membership;
+    if (this.#life.stop === stop) this.#change('start', { stop: null });
+    const joining = this.runtimeFor(definition);
+    if (standby === true) this.#life.stay?.standby.abort();
+    const [runtime, membership] = await Promise.all([joining, this.#life.stay?.membership]);
     if (membership?.joined.owned?.allProcesses)
       await untilLoaded(membership.joined.owned.pipelines, membership.succession.log);
     if (membership?.thread) await membership.thread.untilLoaded();
@@ -237,109 +248,96 @@ export class SharedApp implements AppHost {
     return this.#mainThread?.stopApp() ?? this.stopHere();
   }
 
-  stopHere(): Promise<boolean> {
-    this.#lastStopped = Math.max(this.#lastStopped, apps().evaluations);
-    this.#stops += 1;
-    this.#stopping ??= this.#stop();
-    return this.#stopping;
+  /** @param isFinal  set after a signal: a server that shuts down may still load a route, which must not start the app */
+  stopHere(isFinal = this.#life.shutdown !== null): Promise<boolean> {
+    const { done = this.#stop(this.#life), upTo = 0 } = this.#life.stop ?? {};
+    this.#change('stop', { stop: { done, upTo: isFinal ? Infinity : Math.max(upTo, apps().evaluations) } });
+    return done;
   }
 
-  async #stop(): Promise<boolean> {
-    const abandon = (): void =>
-      this.#abandon.abort(new RuntimeConnectionError('CLOSED', 'the app stopped during its start'));
+  /** @returns false if the current phase ignores this change */
+  #change(change: Change, fields: Partial<Life>): boolean {
+    const phase = NEXT[this.#life.phase][change];
+    if (phase === undefined) return false;
+    this.#life = { ...this.#life, ...fields, phase };
+    if (phase === 'idle' || phase === 'stopped') {
+      this.#offSignals?.();
+      this.#offSignals = null;
+    }
+    return true;
+  }
+
+  async #stop({ stay, shutdown }: Life): Promise<boolean> {
+    const abandon = () => stay?.abandon.abort(new RuntimeConnectionError('CLOSED', 'the app stopped during its start'));
     const timer = setTimeout(abandon, START_WAIT_MS);
-    const membership = await this.#membership?.catch(() => null);
+    const membership = await stay?.membership.catch(() => null);
     clearTimeout(timer);
     try {
-      return ((await this.#changes.run(() => membership?.joined.stop())) ?? true) && this.#rested !== false;
+      return ((await this.#changes.run(() => membership?.joined.stop())) ?? true) && shutdown?.rested !== false;
     } finally {
-      [this.#shutdown, this.#rested] = [null, null];
-      this.#leave();
+      this.#change('end', { stay: null, shutdown: null });
     }
   }
 
-  #leave(): void {
-    this.#standby = new AbortController();
-    this.#membership = null;
-    this.#joined = null;
-    this.#running = new WeakMap();
-    if (this.#shutdown !== null) return;
-    this.#offSignals?.();
-    this.#offSignals = null;
-  }
-
-  async #join(definition: Definition): Promise<Membership> {
-    const { signal, signals, connectTimeoutMs, log = createLog('runtime') } = definition.options;
-    const shutdown = this.#shutdown;
-    this.#abandon = new AbortController();
-    this.#refused.delete(definition);
+  #beginStay(caller: Definition): Stay {
+    const { phase, stop, shutdown } = this.#life;
+    if (stop) throw new RuntimeConnectionError('CLOSED', 'the app has stopped: call app.start() to run it again');
+    if (phase === 'idle' && (isProduction() || caller.number > this.#latest.number)) this.#latest = caller;
+    const { signals, log = createLog('runtime') } = this.#latest.options;
+    this.#refused.delete(this.#latest);
     if (signals !== false) this.#offSignals ??= this.#listen(log);
-    try {
-      const inForce = await loadApp(definition, this.#place);
-      // The thread that runs the app gives the warnings.
-      const runsHere = inForce.threadModule === null;
-      if (runsHere && this.#place.testDir === null) warnOfIgnoredVariables(definition.options, inForce.loaded);
-      if (runsHere) warnOfIgnoredRcFile(definition, log);
-      const succession = new Succession(inForce, null, connectTimeoutMs, this.#mainThread);
-      tellThreads(this.#place.dataDir, { joinedAt: succession.dataDir });
-      const guest = runsHere ? null : await this.#threadGuest(succession);
-      const joined = guest ?? new JoinedRuntime(succession);
-      this.#joined = joined;
-      this.#mainThread?.onJoining(joined);
-      joined.consumers.guestHooks = guestHooks(definition.options.plugins, succession.log);
-      const updates = new WeakMap([[definition, Promise.resolve()]]);
-      const membership = { joined, succession, thread: guest?.thread ?? null, inForce, updates };
-      if (shutdown !== null) {
-        logLateCall(membership, shutdown);
-        void this.#windDown(membership, shutdown);
-      }
-      await withAnySignal([signal, this.#abandon.signal], (until) => joined.join(until, this.#standby.signal));
-      if (runsHere && joined.owned === null && !succession.isStandby) warnIfTest(succession);
-      return membership;
-    } catch (error) {
-      this.#leave();
-      throw error;
+    const membership = loadApp(this.#latest, this.#place).then((app) => this.#join(app, stay, shutdown));
+    membership.catch(() => this.#change('leave', { stay: null })); // its callers get the error
+    const [standby, abandon] = [new AbortController(), new AbortController()];
+    const stay: Stay = { membership, served: new WeakSet(), standby, abandon };
+    this.#change('join', { stay });
+    return stay;
+  }
+
+  async #join(inForce: LoadedApp, stay: Stay, shutdown: Shutdown | null): Promise<Membership> {
+    const { definition } = inForce;
+    const { signal, connectTimeoutMs, log = createLog('runtime') } = definition.options;
+    // The thread that runs the app gives the warnings.
+    const runsHere = inForce.threadModule === null;
+    if (runsHere && this.#place.testDir === null) warnOfIgnoredVariables(definition.options, inForce.loaded);
+    if (runsHere) warnOfIgnoredRcFile(definition, log);
+    const succession = new Succession(inForce, null, connectTimeoutMs, this.#mainThread);
+    tellThreads(this.#place.dataDir, { joinedAt: succession.dataDir });
+    const guest = runsHere ? null : await this.#threadGuest(succession);
+    const joined = guest ?? new JoinedRuntime(succession);
+    stay.joined = joined;
+    this.#mainThread?.onJoining(joined);
+    joined.consumers.guestHooks = guestHooks(definition.options.plugins, succession.log);
+    const updates = new WeakMap([[definition, Promise.resolve()]]);
+    const membership = { joined, succession, thread: guest?.thread ?? null, inForce, updates };
+    if (shutdown !== null) {
+      logLateCall(membership, shutdown);
+      void this.#windDown(membership, shutdown);
     }
+    await withAnySignal([signal, stay.abandon.signal], (until) => joined.join(until, stay.standby.signal));
+    if (runsHere && joined.owned === null && !succession.isStandby) warnIfTest(succession);
+    return membership;
   }
 
   async #threadGuest(succession: Succession) {
     const { ThreadGuest } = await import('../own-thread/thread-guest.ts');
-    return new ThreadGuest({
-      succession,
-      place: this.#place,
-      options: () => this.#latest.options,
-      stop: () => void this.#stopAndLog(succession.log),
-    });
-  }
-
-  async #stopAndLog(log: Log): Promise<void> {
-    await this.stop().catch((error: unknown) => log('error', `the stop has failed: ${messageOf(error)}`));
+    const stop = (): void => void logFailedStop(this.stop(), succession.log);
+    return new ThreadGuest({ succession, place: this.#place, options: () => this.#latest.options, stop });
   }
 
   #listen(log: Log): () => void {
-    // A server that shuts down may still load a route.
-    const stayStopped = (): void => {
-      this.#lastStopped = Number.POSITIVE_INFINITY;
-    };
     return onStopSignal({
       log,
-      hasWork: async () => {
-        const membership = await this.#membership?.catch(() => null); // its callers have the error
-        return membership != null && (await hasAnyWork(membership));
-      },
-      isAwaited: (sinceMs) => this.#joined !== null && isAwaited(this.#joined, sinceMs),
+      hasWork: async () => (await this.#life.stay?.membership.then(hasAnyWork, () => false)) === true,
+      isAwaited: (sinceMs) => this.#life.stay?.joined !== undefined && isAwaited(this.#life.stay.joined, sinceMs),
       windDown: (signal, { finishesWork }) => {
-        stayStopped();
-        if (this.#shutdown !== null || !this.isRunning) return;
+        if (this.#life.phase === 'stopping') void this.stopHere(true);
         const shutdown = new Shutdown(finishesWork);
-        this.#shutdown = shutdown;
+        if (!this.#change('signal', { shutdown })) return;
         log('info', `${signal}: calls are served until app.stop()`);
-        this.#membership?.then((membership) => this.#windDown(membership, shutdown)).catch(() => {}); // the start has failed
+        this.#life.stay?.membership.then((membership) => this.#windDown(membership, shutdown)).catch(() => {}); // the start has failed
       },
-      stop: async () => {
-        stayStopped();
-        await this.#stopAndLog(log);
-      },
+      stop: () => logFailedStop(this.stopHere(true), log),
     });
   }
 
@@ -349,7 +347,7 @@ export class SharedApp implements AppHost {
     const hasReaders = (): boolean => shutdown.finishesWork || shutdown.hasReaders(joined);
     joined.windDown(hasReaders);
     void thread?.windDown(() => ({ hasReaders: hasReaders(), hasRequests: shutdown.hasRequests() }));
-    await this.#membership?.catch(() => {}); // its callers have the error
+    await this.#life.stay?.membership.catch(() => {}); // its callers have the error
     let hasTold = false;
     for (let idleSinceMs = monotonicMs(); this.isRunning && !succession.leaving.aborted; await pause(IDLE_POLL_MS)) {
       if (shutdown.hasRequests() || (shutdown.finishesWork && (await hasAnyWork(membership))))
@@ -357,11 +355,10 @@ export class SharedApp implements AppHost {
       if (!hasTold && monotonicMs() - idleSinceMs >= HELD_UP_MS) hasTold = joined.logPendingCalls('the shutdown');
       shutdown.isVolatile ||= hasDataInMemory(membership);
       const isCostly = shutdown.isVolatile || inForce.loaded.config.ensemble.backup !== null;
-      const lingerMs = isCostly || this.#rested !== null ? LINGER_MS.long : LINGER_MS.short;
+      const lingerMs = isCostly || shutdown.rested !== null ? LINGER_MS.long : LINGER_MS.short;
       if (monotonicMs() - idleSinceMs < lingerMs || shutdown.hasCallers(joined) || thread?.hasCallers) continue;
-      await this.#changes
-        .run(() => this.#rest(membership, shutdown))
-        .catch((error: unknown) => succession.log('error', `the stop has failed: ${messageOf(error)}`));
+      const resting = this.#changes.run(() => this.#rest(membership, shutdown));
+      await logFailedStop(resting, succession.log);
       idleSinceMs = monotonicMs();
     }
   }
@@ -369,13 +366,13 @@ export class SharedApp implements AppHost {
   async #rest(membership: Membership, shutdown: Shutdown): Promise<void> {
     const { joined, thread } = membership;
     const wasOwner = joined.owned !== null || thread !== null;
-    if (wasOwner) this.#rested = await joined.rest();
+    if (wasOwner) shutdown.rested = await joined.rest();
     // The pause gives a call that has just got the runtime time to register as pending.
     const beforeMs = monotonicMs();
     await pause(IDLE_POLL_MS);
     if (!this.isRunning) return;
-    if (this.#calledMs < beforeMs && !shutdown.hasCallers(joined)) {
-      this.#leave();
+    if (shutdown.calledMs < beforeMs && !shutdown.hasCallers(joined)) {
+      this.#change('leave', { stay: null });
       await joined.stop();
     } else if (wasOwner) {
       logLateCall(membership, shutdown);
@@ -387,7 +384,7 @@ export class SharedApp implements AppHost {
     const { joined, succession, updates } = membership;
     const fail = (error: unknown): never => {
       updates.delete(definition);
-      this.#running.delete(definition);
+      this.#life.stay?.served.delete(definition);
       succession.log('error', `cannot take the new handlers: ${messageOf(error)}`);
       throw error;
     };
@@ -451,7 +448,7 @@ export class SharedApp implements AppHost {
     try {
       await joined.restart();
     } catch (error) {
-      await joined.stop().finally(() => this.#leave());
+      await joined.stop().finally(() => this.#change('leave', { stay: null }));
       throw error;
     }
   }
@@ -500,21 +497,12 @@ function warnOfIgnoredRcFile({ options: { config, cwd = process.cwd() } }: Defin
 
 /** A full disk must not fail the start. A process without pipelines leaves its worker's list alone. */
 function tellCommands(app: LoadedApp): void {
-  const {
-    loaded,
-    handlers,
-    plugins,
-    start: { log = createLog('runtime') },
-  } = app;
-  const { ensemble } = loaded.config;
+  const { log = createLog('runtime') } = app.start;
+  const { ensemble } = app.loaded.config;
   if (!hasPipelines(app) && isOfApp(listFolderOf(ensemble))) return;
+  const plugins = app.plugins.map(([{ name }]) => name);
   try {
-    if (!ensemble.inMemory)
-      listHandlers(
-        ensemble,
-        handlers,
-        plugins.map(([{ name }]) => name),
-      );
+    if (!ensemble.inMemory) listHandlers(ensemble, app.handlers, plugins);
   } catch (error) {
     log('warn', `config lint and events forget will not know the app's handlers: ${messageOf(error)}`);
   }
@@ -529,6 +517,10 @@ function logLateCall({ succession: { log } }: Membership, { isVolatile }: Shutdo
   const text = 'a call has come late in the shutdown, so the app starts again';
   if (isVolatile) log('warn', `${text}, without what it had in memory: to keep that, set signals: false`);
   else log('info', text);
+}
+
+async function logFailedStop(stopping: Promise<unknown>, log: Log): Promise<void> {
+  await stopping.catch((error: unknown) => log('error', `the stop has failed: ${messageOf(error)}`));
 }
 
 function logLost(pipelines: readonly string[], log: Log): void {

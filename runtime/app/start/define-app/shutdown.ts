@@ -37,6 +37,9 @@ export class Shutdown {
   readonly finishesWork: boolean;
   /** Whether a stop during the shutdown loses data that is only in memory. */
   isVolatile = false;
+  /** What the last stop of an idle runtime has returned. */
+  rested: boolean | null = null;
+  calledMs = 0;
   /** Whether the host has open HTTP requests. */
   readonly hasRequests: () => boolean;
 
