@@ -10,6 +10,7 @@ import { clusterSoak } from './cluster/phases.ts';
 import { deploySoak } from './deploy-soak.ts';
 import { differentialSoak } from './differential-soak.ts';
 import { exactlyOnceSoak } from './exactly-once-soak.ts';
+import { exitsSoak } from './exits-soak.ts';
 import { framesSoak } from './frames-soak.ts';
 import { gapsSoak } from './gaps-soak.ts';
 import { growingSoak } from './growing-soak.ts';
@@ -50,6 +51,7 @@ const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | 
   cluster: clusterSoak,
   growing: growingSoak,
   deploy: deploySoak,
+  exits: exitsSoak,
   year: yearSoak,
 };
 

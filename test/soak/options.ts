@@ -27,7 +27,13 @@ export interface SoakOptions {
 
 export class UsageError extends Error {}
 
-const RUNS: Readonly<Record<string, number>> = { 'fan-out': 5000, growing: 2000, deploy: 100_000, year: 100 };
+const RUNS: Readonly<Record<string, number>> = {
+  'fan-out': 5000,
+  growing: 2000,
+  deploy: 100_000,
+  year: 100,
+  exits: 200,
+};
 
 export const HELP = `npm run soak -- <name> [options]
 
@@ -125,6 +131,10 @@ export const HELP = `npm run soak -- <name> [options]
                  its own process has stopped, and the longest wait of a short job is printed
     --runs N           jobs that have ended before (100000)
     --seconds N        how long a long job takes (60)
+
+  exits          a program with ownThread calls process.exit() while jobs, calls and the page's requests are under way: it must end
+                 with its own exit code, and never abort. Run it on Node.js 20
+    --runs N           how many exits (200)
 
   fan-out        one run calls its children, 10 at a time, through a kill and two deploys that change its code
     --runs N           how many children (5000)
