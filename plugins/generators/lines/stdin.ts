@@ -11,16 +11,20 @@
  * lost at an exit.
  */
 
-import { stdin } from 'node:process';
+import type { Readable } from 'node:stream';
 import { defineGenerator, encodingFrom, fields, type PluginLog } from 'threadkeeper/plugin';
 import { LINE_FIELDS, type LineOptions, lineReader } from './line-event.ts';
 import { type Line, LineSplitter } from './line-splitter.ts';
+
+/** A worker thread's `process.stdin` is empty. On an app's own thread, the runtime offers the real one under this key. */
+const WHOLE_PROCESS = Symbol.for('threadkeeper.wholeProcess');
 
 export default defineGenerator({
   name: 'stdin',
   instances: 'one-per-process',
   options: fields(LINE_FIELDS),
   async *generate(options, { signal, log }) {
+    const { stdin }: { stdin: Readable } = Reflect.get(globalThis, WHOLE_PROCESS) ?? process;
     const stop = (): void => void stdin.destroy();
     const readLines = lineReader(options, log);
     signal.addEventListener('abort', stop, { once: true });

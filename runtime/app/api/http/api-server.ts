@@ -36,7 +36,7 @@ const CHUNK_BYTES = 256;
 const WRONG_PASSWORD_MS = 500;
 const API = '/api/';
 /** One for all calls: a stack trace for each would cost more than its JSON. */
-const GONE = new Error('the client has gone');
+export const GONE = new Error('the client has gone');
 
 interface ApiOptions {
   readonly ui: Pick<UiSettings, 'host' | 'password' | 'readOnly'>;
@@ -206,7 +206,7 @@ async function readBody(
   try {
     for await (const chunk of request) {
       length += chunk.length;
-      if (length > BODY_BYTES_MAX) throw new RangeError(`the request has more than ${BODY_BYTES_MAX} bytes`);
+      checkBodySize(length);
       const bytes = length + chunks.push(chunk) * CHUNK_BYTES;
       if (bytes > BODIES_BYTES_MAX) throw new RangeError('the request comes in too many pieces');
       bodies.hold(request, bytes);
@@ -215,6 +215,10 @@ async function readBody(
     bodies.release(request);
   }
   return parseParams(decodeText(Buffer.concat(chunks)) || '{}');
+}
+
+export function checkBodySize(bytes: number): void {
+  if (bytes > BODY_BYTES_MAX) throw new RangeError(`the request has more than ${BODY_BYTES_MAX} bytes`);
 }
 
 /** @throws TypeError if the text is not a JSON object */

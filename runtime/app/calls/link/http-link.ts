@@ -5,6 +5,8 @@
  * A process that closes its port resets connections whose calls it has not read, and that looks like a crash in the middle of a
  * call. So a change sends its head first, with `expect: 100-continue`, and its body only once the process has answered.
  * That costs one more round trip.
+ *
+ * If the owner is on another thread of this process, a port carries the same calls under the same rules (port-client.ts).
  */
 
 import { once } from 'node:events';
@@ -40,6 +42,7 @@ import {
   THIS_PROCESS,
   withPosition,
 } from './messages.ts';
+import type { PortCall, PortClient, PortResponse } from './port-client.ts';
 import { BATCH_ROUTES, isBatchRoute, RequestBatches } from './request-batches.ts';
 
 const BACKOFF = { delayMs: 50, maxDelayMs: 1000 };
@@ -52,6 +55,8 @@ const SOCKETS = { calls: 32, requests: 8192 };
 const TIMEOUT_GRACE_MS = 100;
 /** A process that is silent for a shorter time is only busy. */
 const FROZEN_MIN_MS = 2000;
+/** Aborts a call to a frozen process. Its error is made afterwards, when it is known whether the call was sent. */
+const FROZEN = Symbol('frozen');
 /** These change nothing, so they are sent again if the connection breaks. */
 const READS = new Set(
   Object.entries(OPERATIONS).flatMap(([name, { access }]) => (access === 'read' ? routeOf(name) : [])),
@@ -149,6 +154,8 @@ interface PageRequest {
 export class HttpLink {
   /** Replaces HTTP while it is open, which is while this process is the owner. */
   direct: DirectCalls | null = null;
+  /** @internal Gives the port that replaces HTTP while another thread of this process is the owner. */
+  ownersPort: () => PortClient | null = () => null;
   /** How many calls wait for a response. The owner's transport counts its calls here too. */
   pending = 0;
   /** @internal Set if an owner in this process can die alone. The next owner must then not end this link's sessions (dead-sessions.ts). */
@@ -209,12 +216,18 @@ export class HttpLink {
     const frozenMs = Math.min(TIMEOUT_MAX_MS, Math.max(FROZEN_MIN_MS, this.connectTimeoutMs));
     return await withAnySignal([this.#closing.signal, signal], async (until, abort) => {
       const watch = setInterval(async () => {
-        if (this.direct?.isOpen === true || (await this.#responds(frozenMs / 2))) return;
-        const code = (call.isSent || call.isRepeated) && !READS.has(name) ? 'CONNECTION_LOST' : 'UNREACHABLE';
-        abort(new RuntimeConnectionError(code, `the process at ${this.#origin} does not respond`));
+        if (this.direct?.isOpen !== true && !(await this.#responds(frozenMs / 2))) abort(FROZEN);
       }, frozenMs / 2);
       const agent = isLong === true ? this.#agents.requests : this.#agents.calls;
-      return await this.#send<Answer>(call, agent, until).finally(() => clearInterval(watch));
+      try {
+        return await this.#send<Answer>(call, agent, until);
+      } catch (error) {
+        if (error !== FROZEN) throw error;
+        const code = (call.isSent || call.isRepeated) && !READS.has(name) ? 'CONNECTION_LOST' : 'UNREACHABLE';
+        throw new RuntimeConnectionError(code, `the process at ${this.#origin} does not respond`);
+      } finally {
+        clearInterval(watch);
+      }
     });
   }
 
@@ -390,6 +403,8 @@ export class HttpLink {
         call,
         this.direct.call(call.name, call.body, signal, call.onStored).then(JSON.parse),
       );
+    const port = this.ownersPort();
+    if (port !== null) return this.#valueFromPort(call, await port.call(call, signal));
     const batches = this.#batchesOf(call.name);
     try {
       if (batches !== undefined) return await this.#responseTo(call, batches.send(call.body, signal));
@@ -406,6 +421,17 @@ export class HttpLink {
       if (agent === this.#agents.calls) this.#keepPoolFree(response);
     }
     return JSON.parse(await text(response).catch((error: unknown) => this.#lost(error)));
+  }
+
+  /** @throws what the same attempt would throw over HTTP */
+  #valueFromPort(call: PortCall, response: PortResponse | null): unknown {
+    if (response === null) {
+      const cause = this.#closing.signal.reason ?? "the app's thread no longer responds";
+      return call.isSent ? this.#lost(cause) : this.#unreachable(cause);
+    }
+    const value: unknown = JSON.parse(response.body);
+    if (response.status !== 200) throw this.#refusalOf(response.status, value);
+    return value;
   }
 
   /** For a call that has no connection of its own, and counts as sent at once. */
@@ -451,8 +477,15 @@ export class HttpLink {
 
   /** False if the process takes connections and stays silent. One that refuses them is not frozen: the calls find that out. */
   #responds(withinMs: number): Promise<boolean> {
+    this.#probe ??= (this.ownersPort()?.responds(withinMs) ?? this.#respondsToHead(withinMs)).finally(() => {
+      this.#probe = null;
+    });
+    return this.#probe;
+  }
+
+  #respondsToHead(withinMs: number): Promise<boolean> {
     const { url, ca, owner } = this.#options;
-    this.#probe ??= new Promise<boolean>((resolve) => {
+    return new Promise<boolean>((resolve) => {
       const options = { method: 'HEAD', agent: this.#agents.streams, timeout: withinMs, socketPath: owner?.socketPath };
       const probe = this.#http.request(url, { ...options, ...(ca === undefined ? {} : { ca }) });
       const end = (responds: boolean) => (): void => {
@@ -462,10 +495,7 @@ export class HttpLink {
       // If this thread was blocked, the response may be waiting: the event loop reads it before the immediate runs.
       probe.on('timeout', () => setImmediate(end(false)));
       probe.on('response', end(true)).on('error', end(true)).end();
-    }).finally(() => {
-      this.#probe = null;
     });
-    return this.#probe;
   }
 
   async #read<Piece>(
@@ -485,6 +515,11 @@ export class HttpLink {
       return this.#lost('the stream ended');
     }
     const call = callOf(name, body);
+    const port = isBatchRoute(name) ? null : this.ownersPort();
+    if (port !== null) {
+      this.#valueFromPort(call, await port.read(call, signal, { onLine, silenceMs: SILENCE_MS }));
+      return this.#lost('the stream ended');
+    }
     const response = await this.#post(call, { ...connection, signal });
     try {
       // Not readline: it would also return the start of a line that the connection cut off.
@@ -566,10 +601,13 @@ export class HttpLink {
   }
 
   async #refusalIn(response: http.IncomingMessage): Promise<Error> {
-    const { statusCode = 0 } = response;
     const problem: unknown = await text(response)
       .then(JSON.parse)
       .catch(() => null);
+    return this.#refusalOf(response.statusCode ?? 0, problem);
+  }
+
+  #refusalOf(statusCode: number, problem: unknown): Error {
     const { error = `status ${statusCode}`, code } = propertiesOf(problem);
     const reason = String(error);
     const cause = statusCode === 400 ? new TypeError(reason) : new Error(reason);

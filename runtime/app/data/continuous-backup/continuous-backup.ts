@@ -20,6 +20,7 @@ import type { Log } from '../../../kit/logger.ts';
 import { ownThread } from '../../../kit/own-handles.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
+import { wholeProcess } from '../../../kit/whole-process.ts';
 import type { RestoredBackup } from '../../../pipelines/event-path/crashes/backup-wait.ts';
 import type { MomentKeeper } from '../backup/moment.ts';
 import { ageOf, readClaim } from './claim.ts';
@@ -306,8 +307,7 @@ export class ContinuousBackup {
       // A deleted directory only looks superseded, and its lock stops the runtime.
       if (!hasLockFile(this.#plan.dataDir)) return 'the data directory was deleted';
       // As for a lost directory lock: two processes must not run the same handlers.
-      this.#log('error', `data directory ${this.#plan.dataDir}: ${problem}; exiting immediately`);
-      process.exit(1);
+      return wholeProcess().exitAtOnce(`data directory ${this.#plan.dataDir}: ${problem}`, this.#log);
     } catch (error) {
       return messageOf(error);
     }

@@ -18,6 +18,7 @@ import { DirectoryInUseError } from '../../../ensemble/storage/errors.ts';
 import type { ReplicaDirectories } from '../../../ensemble/storage/replica-place.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
+import { wholeProcess } from '../../../kit/whole-process.ts';
 import { removeLinks, restoreInPlace } from './folder.ts';
 import { noteRestore, readRestore, whatIsUndone } from './last-restore.ts';
 
@@ -48,11 +49,8 @@ export function openDirectories(config: EnsembleConfig, log: Log): DataDirectori
         else log('warn', `restoring a backup: ${whatIsUndone(Date.parse(manifest.time))}`);
       });
       if (restored !== null) log('info', restored);
-      const onLost = (): void => {
-        // Even an orderly stop would write to the other process's files.
-        log('error', `another process has taken over ${place.path}; exiting immediately`);
-        process.exit(1);
-      };
+      // Even an orderly stop would write to the other process's files.
+      const onLost = (): void => wholeProcess().exitAtOnce(`another process has taken over ${place.path}`, log);
       const onDeleted = (): void => {
         const cause = `data directory ${place.path} or its lock was deleted, so new writes would be lost`;
         log('error', `${cause}; the runtime stops`);

@@ -76,6 +76,8 @@ export type Start = Awaited<ReturnType<typeof loadForStart>>;
 export interface GuestThread {
   /** Where it looks for the owner's socket. If that is a temporary folder, it removes the folder itself. */
   readonly joinedAt: string;
+  /** This thread has become the owner, and can take that thread's calls without the socket. */
+  onRuntime(runtime: OpenedRuntime['runtime']): void;
   /** An owner takes calls, so those that wait can try again. */
   onOwner(): void;
   onDeleted(cause: string): void;
@@ -455,7 +457,10 @@ export class Succession {
       });
       const own = new OwnRoutes(runtime);
       runtime.addEntryPoint(own);
-      if (!runtime.isStopping) this.link.direct = own;
+      if (!runtime.isStopping) {
+        this.link.direct = own;
+        this.#guestThread?.onRuntime(runtime);
+      }
       this.#retryCalls();
     });
     return { runtime, begun: accepting };

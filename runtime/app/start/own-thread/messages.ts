@@ -1,4 +1,4 @@
-/** What the main thread and the app's thread tell each other. The app's calls are not among it: they use the owner's socket. */
+/** What the main thread and the app's thread tell each other. The app's calls are not among it: see call-ports.ts. */
 
 import type { MessagePort } from 'node:worker_threads';
 import { ConfigError, type ConfigProblem, EnsembleError, PluginError } from '../../../../core/kit/errors.ts';
@@ -10,6 +10,7 @@ import type { RunningPorts } from '../../assembly/parts/part.ts';
 import { RuntimeConnectionError } from '../../calls/link/http-link.ts';
 import type { Place } from '../define-app/definition.ts';
 import type { ReadyReport } from '../start-runtime.ts';
+import type { HaltLine } from './thread-process.ts';
 
 export interface ThreadPlan {
   /** The path of the module that defines the app. */
@@ -28,11 +29,14 @@ export interface ThreadPlan {
 export interface ThreadData extends ThreadPlan {
   /** The main thread's build. Every release must keep this field. */
   readonly release: string | undefined;
-  /** For kit/library.ts. */
+  /** Tells kit/library.ts to use the main thread's code cache. */
   readonly isAppThread: true;
   readonly argv: readonly string[];
   readonly threadCalls: MessagePort;
   readonly mainCalls: MessagePort;
+  /** The thread posts a port here for each runtime that it starts. */
+  readonly callPorts: MessagePort;
+  readonly halt: HaltLine;
 }
 
 /** What the host waits for during a shutdown. See define-app/shutdown.ts. */
@@ -57,7 +61,13 @@ export interface ThreadCalls {
 }
 
 /** What the app's thread calls, and waits for. */
-export interface MainCalls {
+export interface MainCalls extends AppCallbacks {
+  /** Resolves with the next chunk of the process's input, or with null at its end. */
+  readStdin(): Promise<Uint8Array | string | null>;
+}
+
+/** The options of `defineApp` that run on the main thread. */
+export interface AppCallbacks {
   onReady(ready: ReadyReport): Promise<void>;
   onRunning(ports: RunningPorts): Promise<void>;
 }
@@ -69,6 +79,8 @@ export type Notice =
   /** This thread or another process now takes calls. */
   | { readonly type: 'owner'; readonly hasTopicInMemory: boolean }
   | { readonly type: 'deleted'; readonly cause: string }
+  /** The whole process must end at once. */
+  | { readonly type: 'exit process'; readonly cause: string }
   /** A handler or a plugin has called `app.stop()`. */
   | { readonly type: 'stop' };
 

@@ -15,11 +15,12 @@ import { machineMs, monotonicMs } from '../../../kit/clock.ts';
 import { forwardLog, isHostLog, type Log, writeLog } from '../../../kit/logger.ts';
 import { startOwnTimer } from '../../../kit/own-handles.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
+import { wholeProcess } from '../../../kit/whole-process.ts';
 import type { RunningConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import type { AppOptions, Place } from '../define-app/definition.ts';
 import type { Succession } from '../join/succession.ts';
 import { appModuleOf } from './app-module.ts';
-import type { HostNeeds, MainCalls, Notice, ThreadPlan } from './messages.ts';
+import type { AppCallbacks, HostNeeds, Notice, ThreadPlan } from './messages.ts';
 import { describeDeath, ThreadHandle } from './thread-handle.ts';
 
 const BACKOFF = { delayMs: 250, maxDelayMs: 10_000 };
@@ -33,9 +34,9 @@ const CAUSE_CHARS_MAX = 300;
 export interface SupervisedApp {
   readonly succession: Succession;
   readonly place: Place;
-  /** Those of the evaluation that should run. */
+  /** Returns the options of the evaluation that should run. */
   options(): AppOptions;
-  /** Never rejects. */
+  /** Stops the whole app, and logs a failure. */
   stop(): void;
 }
 
@@ -170,6 +171,7 @@ export class Supervisor {
       };
       const thread = new ThreadHandle(plan, this.#callbacks(thrown), (notice) => this.#onNotice(notice));
       this.#thread = thread;
+      succession.link.ownersPort = thread.ownersPort;
       if (this.#wantsStandby) this.standBy();
       await raceAbort(thread.join(), signal);
       this.#state = 'running';
@@ -190,7 +192,7 @@ export class Supervisor {
     }
   }
 
-  #callbacks(thrown: unknown[]): MainCalls {
+  #callbacks(thrown: unknown[]): AppCallbacks {
     const { succession, options } = this.#app;
     const call = async (callback: () => unknown): Promise<void> => {
       try {
@@ -213,6 +215,7 @@ export class Supervisor {
     if (notice?.type === 'log') this.#log(...notice.entry);
     else if (notice?.type === 'line') inSpan(notice.span, () => forwardLog(log, notice.line));
     else if (notice?.type === 'deleted') this.#giveUp(notice.cause);
+    else if (notice?.type === 'exit process') wholeProcess().exitAtOnce(notice.cause, log);
     else if (notice?.type === 'stop') this.#app.stop();
     else if (notice?.type === 'owner') {
       this.#hasTopicInMemory = notice.hasTopicInMemory;

@@ -6,7 +6,11 @@ import { settlesWithin } from '../../../events/topics/consume/open-consumers.ts'
 import { ControlDownError, type ControlLink, exposeControl, openControl } from '../../../kit/bus/control.ts';
 import { guardOutput, keepOutputFlowing } from '../../../kit/logger.ts';
 import { ownThread } from '../../../kit/own-handles.ts';
+import { wholeProcess } from '../../../kit/whole-process.ts';
+import type { PortClient } from '../../calls/link/port-client.ts';
+import { acceptCallPorts } from './call-ports.ts';
 import {
+  type AppCallbacks,
   fromStartFailure,
   type MainCalls,
   type Notice,
@@ -14,6 +18,7 @@ import {
   type ThreadData,
   type ThreadPlan,
 } from './messages.ts';
+import { haltThread, readStdin } from './thread-process.ts';
 
 /** Under load, Node.js 24 would let it grow to 192 MiB, nearly all of it garbage. */
 const YOUNG_MIB = 24;
@@ -23,29 +28,30 @@ export class ThreadHandle {
   readonly calls: ControlLink<ThreadCalls>;
   /** Resolves with the cause, once the thread and all threads that it has started are gone. */
   readonly ended: Promise<unknown>;
+  /** Gives the port for the app's calls, or null while the thread is not the owner. */
+  readonly ownersPort: () => PortClient | null;
   readonly #worker: Worker;
 
-  constructor(plan: ThreadPlan, main: MainCalls, onNotice: (notice: Notice) => void) {
+  constructor(plan: ThreadPlan, callbacks: AppCallbacks, onNotice: (notice: Notice) => void) {
     const [toThread, toMain] = [new MessageChannel(), new MessageChannel()];
-    const ports = { threadCalls: toThread.port2, mainCalls: toMain.port2 };
-    const facts = { isAppThread: true, argv: process.argv, release: import.meta.packDigest } as const;
-    guardOutput('stderr');
-    const worker = new Worker(entryOfThread(), {
-      name: 'app',
-      workerData: { ...plan, ...ports, ...facts } satisfies ThreadData,
-      transferList: Object.values(ports),
-      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MIB },
-    });
-    this.#worker = keepOutputFlowing(worker).on('message', onNotice);
+    const [offers, halts] = [new MessageChannel(), new MessageChannel()];
+    const isHalted = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+    const ports = { threadCalls: toThread.port2, mainCalls: toMain.port2, callPorts: offers.port2 };
+    const worker = startWorker({ ...plan, ...ports, halt: { port: halts.port2, isHalted } });
+    const gone = new AbortController();
+    const offExit = wholeProcess().onExit(() => haltThread({ port: halts.port1, isHalted }));
+    this.#worker = worker.on('message', onNotice);
     this.calls = openControl(toThread.port1);
-    exposeControl(main, toMain.port1);
+    this.ownersPort = acceptCallPorts(offers.port1);
+    exposeControl({ ...callbacks, readStdin: () => readStdin(gone.signal) } satisfies MainCalls, toMain.port1);
     // Only the worker keeps the process alive.
-    ownThread(worker);
     for (const { port1 } of [toThread, toMain]) port1.unref();
     this.ended = new Promise((resolve) => {
       let thrown: unknown;
       worker.on('error', (error) => (thrown ??= error));
       worker.once('exit', (code) => {
+        offExit();
+        gone.abort();
         this.calls.close();
         resolve(thrown ?? `it exited with code ${code}`);
       });
@@ -84,6 +90,21 @@ export class ThreadHandle {
     const cause = await this.ended;
     throw new Error(describeDeath(cause), { cause });
   }
+}
+
+function startWorker(data: Omit<ThreadData, 'isAppThread' | 'argv' | 'release'>): Worker {
+  const facts = { isAppThread: true, argv: process.argv, release: import.meta.packDigest } as const;
+  const worker = new Worker(entryOfThread(), {
+    name: 'app',
+    workerData: { ...data, ...facts } satisfies ThreadData,
+    transferList: [data.threadCalls, data.mainCalls, data.callPorts, data.halt.port],
+    resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MIB },
+  });
+  ownThread(worker);
+  // The thread's log guards only that thread's streams, and a closed pipe fails here.
+  guardOutput('stderr');
+  worker.stdout.once('data', () => guardOutput('stdout'));
+  return keepOutputFlowing(worker);
 }
 
 /** A thread inherits the process's flags, and with `--input-type`, Node.js refuses a file as its entry. */

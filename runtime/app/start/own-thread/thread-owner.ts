@@ -21,13 +21,14 @@ import { hostOf, parentsApp, SharedApp } from '../define-app/shared-app.ts';
 import { hasWork, Shutdown } from '../define-app/shutdown.ts';
 import type { JoinedRuntime } from '../join/joined-runtime.ts';
 import { refusal } from './app-module.ts';
+import { offerCallPort } from './call-ports.ts';
 import {
   type HostNeeds,
   type MainCalls,
   type Notice,
   type StartFailure,
   type ThreadCalls,
-  type ThreadPlan,
+  type ThreadData,
   toStartFailure,
 } from './messages.ts';
 
@@ -42,7 +43,7 @@ interface ImportedApp {
 }
 
 export class ThreadOwner implements ThreadCalls, OwnThread {
-  readonly #plan: ThreadPlan;
+  readonly #plan: ThreadData;
   readonly #main: ControlLink<MainCalls>;
   readonly #notify: (notice: Notice) => void;
   readonly #log: Log;
@@ -57,7 +58,7 @@ export class ThreadOwner implements ThreadCalls, OwnThread {
   #needs: HostNeeds | null;
   #shutdown: Shutdown | null = null;
 
-  constructor(plan: ThreadPlan, main: ControlLink<MainCalls>, notify: (notice: Notice) => void) {
+  constructor(plan: ThreadData, main: ControlLink<MainCalls>, notify: (notice: Notice) => void) {
     this.#plan = plan;
     this.#main = main;
     this.#notify = notify;
@@ -91,6 +92,7 @@ export class ThreadOwner implements ThreadCalls, OwnThread {
         [this.#joined, this.#shutdown] = [joined, null];
         if (this.#needs !== null) this.windDown(this.#needs);
       },
+      onRuntime: (runtime) => offerCallPort(runtime, this.#plan.callPorts),
       onOwner: () => {
         this.#hasOwner = true;
         this.#notify({ type: 'owner', hasTopicInMemory: this.#joined?.starting?.pipelines.hasTopicInMemory === true });

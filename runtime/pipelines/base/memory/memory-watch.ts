@@ -14,6 +14,7 @@ import { isTight, limitGarbage, watchGarbage } from '../../../kit/container-garb
 import { collectGarbage } from '../../../kit/large-garbage.ts';
 import { periodicChecks } from '../../../kit/periodic-checks.ts';
 import { type MemoryUse, memoryUse, threadBudget } from '../../../kit/thread-memory.ts';
+import { wholeProcess } from '../../../kit/whole-process.ts';
 import type { MemoryStatus } from '../pipeline-status.ts';
 
 /** No pipeline has this name. */
@@ -92,10 +93,10 @@ export class MemoryWatch {
     if (path === null || this.#signal.aborted) return;
     this.#unwritten = null;
     const remove = (): void => {
-      process.off('exit', remove);
+      offExit();
       attempt(() => rmSync(path));
     };
-    process.on('exit', remove);
+    const offExit = wholeProcess().onExit(remove);
     this.#signal.addEventListener('abort', remove, { once: true });
     attempt(() => mkdirSync(dirname(path), { recursive: true, mode: 0o700 }));
     attempt(() => writeFileSync(path, String(process.pid), { mode: 0o600 }));
