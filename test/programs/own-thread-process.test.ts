@@ -21,7 +21,7 @@ const until = async (isTrue) => { while (!(await isTrue())) await pause(10); };
 
 /** The app's handler runs the code that it gets as data. */
 function run(config: object, main: string, options: CommandOptions = {}): ThreadkeeperProcess {
-  const app = `const handle = async ({ data }, { log }) => ({ reply: await eval(data) });
+  const app = `const handle = async ({ data }) => ({ reply: await eval(data) });
     const handlers = [defineHandler({ name: 'code', create: () => ({ handle }) })];
     export const app = defineApp({ ownThread: import.meta.url, handlers, connectTimeoutMs: 300_000, config: ${JSON.stringify(config)} });
     export const onThread = (data) => app.request('code', { type: 'code', data });`;
@@ -50,8 +50,10 @@ t('calls, watches, locks and consumers need no HTTP, and a closed stdout does no
     app.watch('/setting').subscribe(({ data }) => seen.push(String(data)));
     app.consume('code', { group: 'readers', from: 'start' }, () => seen.push('consumed')).subscribe();
     await app.lock('/lock', () => app.set('/setting', 'on'));
-    await app.publish('code', { type: 'code', data: "log.info('unread')" });
-    assert.equal(await onThread('1 + 1'), 2);
+    await onThread("console.log('unread')");
+    const keyed = (data) => ({ type: 'code', partitionkey: 'ada', data });
+    for (const data of ['globalThis.order = [1]', 'order.push(2)']) app.publish('code', keyed(data));
+    assert.deepEqual(await app.request('code', keyed('order')), [1, 2]);
     await until(() => seen.includes('on') && seen.includes('consumed'));
     assert.equal(await app.stop(), true);
     assert.deepEqual(requests, []);`;

@@ -13,7 +13,7 @@ import { once } from 'node:events';
 import http from 'node:http';
 import https from 'node:https';
 import { text } from 'node:stream/consumers';
-import { setTimeout as pause } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { isRecord } from '../../../../core/events/envelope/envelope.ts';
 import { RequestError, TIMEOUT_MAX_MS } from '../../../../core/events/results/reply.ts';
 import { unknownPipelineIn } from '../../../../core/events/results/unknown-pipeline.ts';
@@ -404,7 +404,11 @@ export class HttpLink {
         this.direct.call(call.name, call.body, signal, call.onStored).then(JSON.parse),
       );
     const port = this.ownersPort();
-    if (port !== null) return this.#valueFromPort(call, await port.call(call, signal));
+    if (port !== null) {
+      // A request must not overtake the publishes of its turn, which are still being gathered.
+      if (call.name === 'runtime.request') await nextTurn();
+      return this.#valueFromPort(call, await port.call(call, signal));
+    }
     const batches = this.#batchesOf(call.name);
     try {
       if (batches !== undefined) return await this.#responseTo(call, batches.send(call.body, signal));

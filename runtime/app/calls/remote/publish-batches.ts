@@ -33,10 +33,13 @@ export function encodeEvents(events: readonly EventInit[]): Encoded {
 
 export class PublishBatches {
   readonly #transport: () => Transport;
-  /** By topic. The caller's `PublishQueue` bounds them. */
+  readonly #gathers: () => boolean;
+  /** The calls that wait, by topic. The caller's `PublishQueue` bounds them. */
   readonly #waiting = new Map<string, PublishCall[]>();
 
-  constructor(transport: () => Transport) {
+  /** @param gathers  whether the first call of a burst waits a microtask for the others, instead of taking a sync of its own */
+  constructor(transport: () => Transport, gathers = () => false) {
+    this.#gathers = gathers;
     this.#transport = transport;
   }
 
@@ -53,12 +56,15 @@ export class PublishBatches {
       waiting.push(call);
       return;
     }
+    if (this.#gathers()) {
+      void this.#sendAfter(topic, Promise.resolve(), [call]);
+      return;
+    }
     const sending = this.#transport().publish(topic, [call]);
     if (sending !== null) void this.#sendAfter(topic, sending);
   }
 
-  async #sendAfter(topic: string, first: Promise<unknown>): Promise<void> {
-    const waiting: PublishCall[] = [];
+  async #sendAfter(topic: string, first: Promise<unknown>, waiting: PublishCall[] = []): Promise<void> {
     this.#waiting.set(topic, waiting);
     await first;
     while (waiting.length > 0) await this.#transport().publish(topic, waiting.splice(0, batchSizeOf(waiting)));

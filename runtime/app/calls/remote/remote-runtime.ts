@@ -134,7 +134,10 @@ export class RemoteRuntime extends CoordinatedOperations {
   /** @internal A joined process replaces it while it is the owner. */
   protected transport: Transport;
   readonly #link: HttpLink;
-  readonly #batches = new PublishBatches(() => this.transport);
+  readonly #batches = new PublishBatches(
+    () => this.transport,
+    () => this.#link.ownersPort() !== null,
+  );
   readonly #warn: (text: string, stack?: string) => void;
   readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
   /** Resolves once the process knows all subscriptions, so that a subscriber sees what its program publishes next. Null if it does. */

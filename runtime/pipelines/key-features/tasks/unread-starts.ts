@@ -9,6 +9,7 @@
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { BulkAdd } from '../../../../core/events/scheduling/bulk-add.ts';
+import { phases } from '../../../kit/plugin-phases.ts';
 import type { SinkContext } from '../../base/handler/sink-context.ts';
 import type { EagerStarts } from './eager-starts.ts';
 import type { TaskIntake } from './task-records.ts';
@@ -27,7 +28,7 @@ export class UnreadStarts {
   /** The elapsed time at which to call `step` again. */
   nextMs = Infinity;
   readonly #options: UnreadStartsOptions;
-  readonly #bulk = new BulkAdd();
+  readonly #bulk = new BulkAdd(phases.isOwnThread === true ? 'another thread' : 'this thread');
 
   constructor(options: UnreadStartsOptions) {
     const { listeners } = options.intake.topic;

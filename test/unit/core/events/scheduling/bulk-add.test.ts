@@ -27,4 +27,12 @@ t('a reader ends the wait for the rest of the period', () => {
   assert.is(yieldedMs(300, 500), 3500);
 });
 
+t('the gap between two batches from another thread does not end a bulk add', () => {
+  const untilMs = [new BulkAdd('this thread'), new BulkAdd('another thread')].map((bulk) => {
+    bulk.onStarts(500, 0);
+    return bulk.yieldUntil(200);
+  });
+  assert.equal(untilMs, [null, 500]);
+});
+
 t.run();
