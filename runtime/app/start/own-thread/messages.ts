@@ -10,7 +10,6 @@ import type { RunningPorts } from '../../assembly/parts/part.ts';
 import { RuntimeConnectionError } from '../../calls/link/http-link.ts';
 import type { Place } from '../define-app/definition.ts';
 import type { ReadyReport } from '../start-runtime.ts';
-import type { HaltLine } from './thread-process.ts';
 
 export interface ThreadPlan {
   /** The path of the module that defines the app. */
@@ -37,6 +36,13 @@ export interface ThreadData extends ThreadPlan {
   /** The thread posts a port here for each runtime that it starts. */
   readonly callPorts: MessagePort;
   readonly halt: HaltLine;
+}
+
+/** How the main thread halts the app's thread before an exit. See thread-process.ts. */
+export interface HaltLine {
+  readonly port: MessagePort;
+  /** Its one element is 1 while the thread can safely be ended. */
+  readonly isHalted: Int32Array;
 }
 
 /** What the host waits for during a shutdown. See define-app/shutdown.ts. */

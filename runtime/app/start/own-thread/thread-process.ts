@@ -10,22 +10,15 @@
  */
 
 import { Readable } from 'node:stream';
-import type { MessagePort } from 'node:worker_threads';
 import type { ControlLink } from '../../../kit/bus/control.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { WholeProcess } from '../../../kit/whole-process.ts';
-import type { MainCalls, Notice } from './messages.ts';
+import type { HaltLine, MainCalls, Notice } from './messages.ts';
 
 /** A handler that blocks the thread delays an exit by this long. */
 const HALT_WITHIN_MS = 1000;
 /** A program may emit `exit` and live on. The thread then continues after this time. */
 const HALTED_MS_MAX = 5000;
-
-export interface HaltLine {
-  readonly port: MessagePort;
-  /** Its one element is 1 while the thread can safely be ended. */
-  readonly isHalted: Int32Array;
-}
 
 export class ThreadProcess implements WholeProcess {
   readonly stdin: Readable;

@@ -1,7 +1,7 @@
 /**
  * Adds jobs to a paused queue, with and without `ownThread`. Each figure is the median of the repeats, each in a process of its own.
  *
- *     node dist/test/bench/bulk-add.js [--jobs 10000] [--at-once 1,500,10000] [--repeats 1]
+ *     node dist/test/bench/thread-adds.js [--jobs 10000] [--at-once 100,500,10000] [--repeats 1]
  */
 
 import { parseArgs } from 'node:util';
@@ -48,7 +48,7 @@ function medianOf(all: readonly Times[], name: keyof Times): number {
 
 console.log('| jobs | at once | ms | with `ownThread` | ratio | processor ms | with `ownThread` | ratio |');
 console.log('|--:|--:|--:|--:|--:|--:|--:|--:|');
-for (const atOnce of (flags['at-once'] ?? '1,500,10000').split(',').map(Number)) {
+for (const atOnce of (flags['at-once'] ?? '100,500,10000').split(',').map(Number)) {
   const jobs = Math.min(Number(flags.jobs ?? 10_000), atOnce * ROUNDS_MAX);
   const [main, own]: [Times[], Times[]] = [[], []];
   while (own.length < Number(flags.repeats ?? 1)) {
