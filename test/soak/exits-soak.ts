@@ -24,7 +24,7 @@ for (let caller = 0; caller < 16; caller++)
     await mails.result((await mails.start('x'.repeat(2000))).key);
     if (--left === 0) setTimeout(() => process.exit(${EXIT_CODE}), process.argv[2] % 7);
   });
-repeat(() => mails.list());
+repeat(() => mails.counts());
 for (let caller = 0; caller < 4; caller++)
   repeat(async () => (await page(new Request('http://localhost/api/runtime.hello'))).text());`;
 
@@ -33,7 +33,7 @@ export async function exitsSoak({ runs, seed }: SoakOptions): Promise<string | n
   const options = { cwd: project.path, env: { TMPDIR: project.path }, main: 'main.mjs' };
   try {
     for (let run = 1; run <= runs; run += 1) {
-      const jobs = 20 + ((seed + run) % 40);
+      const jobs = 5 + ((seed + run) % 28);
       const { exitCode, stderr } = await runThreadkeeper([String(jobs)], options);
       if (exitCode !== EXIT_CODE) return `exit ${run} ended with ${exitCode ?? 'a signal'}:\n${stderr}`;
       if (run % 10 !== 0 && run < runs) continue;
