@@ -18,7 +18,7 @@ const type = (line: string) => typeCommand([...line.split(' '), '--client-port',
 t.before(async () => {
   [clientPort = 0] = await findFreePorts(1);
   const ensemble = { replicas: 1, clientPort, inMemory: true };
-  const pipelines = [{ name: 'mail', topic: 'mail', handler: mail }];
+  const pipelines = [{ name: 'mail', topic: 'mail', partitions: 2, handler: mail }];
   runtime = await start({ config: { ensemble, propagator: 'log', pipelines }, log: () => undefined });
   const mails = runsOf(runtime, mail);
   await mails.result((await mails.start(undefined, { key: 'ada' })).key);
@@ -78,6 +78,8 @@ const REASONS = {
   'runs remove mail --prefix bob --yes': /mail has no runs whose key starts with "bob"/,
   'runs upgrade mail': /already have their labels/,
   'resume mail': /mail was not paused/,
+  'grow mail --partitions 2': /mail already had 2 partitions/,
+  'seek mail mail --to end': /mail was already there/,
   'release mail': /mail has no parked event/,
   'dlq redrive mail': /mail has no dead letters/,
   'delete-state mail --key bob': /mail had no key bob/,
@@ -92,10 +94,10 @@ for (const [line, reason] of Object.entries(REASONS)) {
   });
 }
 
-for (const pause of ['events pause mail', 'events runs pause mail']) {
+for (const pause of ['events pause mail', 'events runs pause mail', 'events drain mail']) {
   t(`only the second ${pause} says that nothing has changed`, async () => {
     assert.is((await type(pause)).stderr, '');
-    assert.match((await type(pause)).stderr, 'mail was already paused');
+    assert.match((await type(pause)).stderr, /mail was already (paused|drained)/);
     assert.is((await type('events resume mail')).stderr, '');
   });
 }

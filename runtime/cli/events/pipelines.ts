@@ -60,6 +60,7 @@ export async function changeFlow(
 /** @returns 1 if the time was too short; the pipeline continues to drain */
 export async function drainPipeline(pipeline: string, { clientPort, within, json }: DrainFlags): Promise<number> {
   return await asking(clientPort, async (client) => {
+    const before = json ? null : await perform(client, 'statusOf', { pipeline }).catch(() => null);
     const status = await ask(client, 'pipelines.drain', { pipeline, withinMs: within });
     if (json) console.log(JSON.stringify(status, null, 2));
     if (!status.inTime) {
@@ -69,6 +70,7 @@ export async function drainPipeline(pipeline: string, { clientPort, within, json
       );
     }
     if (!json) console.log(`${pipeline} is ${status.state}`);
+    if (before?.state === 'drained') explainNoChange(`${pipeline} was already drained`);
     return ExitCode.ok;
   });
 }

@@ -6,7 +6,7 @@ import type { GroupSummary } from '../../events/topics/admin/summaries.ts';
 import type { StartPosition } from '../../events/topics/groups/place.ts';
 import { type AskFlags, ask, asking, printAnswer } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
-import { formatTable } from '../base/printing.ts';
+import { explainNoChange, formatTable } from '../base/printing.ts';
 
 const TOPIC_HEADS = ['topic', 'kept', 'partitions', 'events', 'owners', 'published here'];
 
@@ -34,7 +34,15 @@ function formatTopic({ topic, log, flow, count, movedTo }: TopicReport): readonl
 export async function growTopic(topic: string, flags: AskFlags & { readonly partitions: number }): Promise<number> {
   const { partitions } = flags;
   const done = `topic ${topic} has ${partitions} partitions: set "partitions": ${partitions} in the configuration for the next start`;
-  return await printAnswer(flags, { name: 'events.grow', params: { topic, partitions } }, () => done);
+  return await asking(flags.clientPort, async (client) => {
+    // If the process refuses this, the change itself has the better message.
+    const before = flags.json ? [] : await ask(client, 'events.topics').catch(() => []);
+    const grown = await ask(client, 'events.grow', { topic, partitions });
+    console.log(flags.json ? JSON.stringify(grown, null, 2) : done);
+    if (before.some((one) => one.topic === topic && one.log?.partitions.length === partitions))
+      explainNoChange(`${topic} already had ${partitions} partitions`);
+    return ExitCode.ok;
+  });
 }
 
 export async function printGroups(topic: string, flags: AskFlags): Promise<number> {
@@ -62,9 +70,17 @@ export async function printOffsets(group: string, topic: string, { clientPort, j
 
 /** Sets where a group continues. Its members continue there immediately. */
 export async function seekGroup(group: string, topic: string, { to, partition, ...flags }: SeekFlags): Promise<number> {
-  return await printAnswer(flags, { name: 'events.seek', params: { group, topic, to, partition } }, (moved) => {
-    for (const text of moved.warnings ?? []) console.error(`warning: ${text}`);
-    return formatOffsets(moved);
+  const offsetsOf = ({ partitions }: GroupSummary) => partitions.map(({ offset }) => offset).join();
+  return await asking(flags.clientPort, async (client) => {
+    const before = flags.json ? [] : await ask(client, 'events.groups', { topic }).catch(() => []);
+    const moved = await ask(client, 'events.seek', { group, topic, to, partition });
+    if (!flags.json) for (const text of moved.warnings ?? []) console.error(`warning: ${text}`);
+    console.log(flags.json ? JSON.stringify(moved, null, 2) : formatOffsets(moved));
+    // After any other seek, the members may be back at the end already.
+    const isSettled = to === 'end' || moved.members === 0 || moved.lag > 0;
+    if (isSettled && before.some((one) => one.group === moved.group && offsetsOf(one) === offsetsOf(moved)))
+      explainNoChange(`${group} was already there`);
+    return ExitCode.ok;
   });
 }
 
