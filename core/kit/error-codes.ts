@@ -16,19 +16,3 @@ export const INTERNAL_CODES = [
 ] as const;
 
 export type InternalCode = (typeof INTERNAL_CODES)[number];
-
-/** Shared with other copies of this package. */
-const CODE = Symbol.for('threadkeeper.errorCode');
-
-export function withCode<Thrown extends Error>(code: InternalCode | undefined, error: Thrown): Thrown {
-  if (code !== undefined) Reflect.defineProperty(error, CODE, { value: code });
-  return error;
-}
-
-export function internalCodeOf(error: Error): InternalCode | undefined {
-  return Reflect.get(error, CODE);
-}
-
-export function unknownTopic(message: string): RangeError {
-  return withCode('UNKNOWN_TOPIC', new RangeError(message));
-}

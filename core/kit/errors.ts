@@ -6,7 +6,7 @@
  * class, code and fields.
  */
 
-import { internalCodeOf } from './error-codes.ts';
+import type { InternalCode } from './error-codes.ts';
 import { formatZxid } from './zxid.ts';
 
 /**
@@ -136,6 +136,22 @@ export function isOutcome(error: unknown, ...codes: readonly OutcomeCode[]): err
 /** Like `instanceof Error`, but also true across realms: in Jest's sandbox, Node.js's own errors come from another one. */
 export function isError(value: unknown): value is Error {
   return value instanceof Error || /^\[object (Error|DOMException)]$/.test(Object.prototype.toString.call(value));
+}
+
+/** Shared with other copies of this package. */
+const CODE = Symbol.for('threadkeeper.errorCode');
+
+export function withCode<Thrown extends Error>(code: InternalCode | undefined, error: Thrown): Thrown {
+  if (code !== undefined) Reflect.defineProperty(error, CODE, { value: code });
+  return error;
+}
+
+export function internalCodeOf(error: Error): InternalCode | undefined {
+  return Reflect.get(error, CODE);
+}
+
+export function unknownTopic(message: string): RangeError {
+  return withCode('UNKNOWN_TOPIC', new RangeError(message));
 }
 
 /** Whether a thrown value is an error with this `code`, such as `ENOENT`. */

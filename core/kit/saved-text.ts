@@ -5,7 +5,7 @@
  * setting must name it, or the text is rejected.
  */
 
-import { withCode } from './error-codes.ts';
+import { withCode } from './errors.ts';
 
 export type TextEncoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 

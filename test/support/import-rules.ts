@@ -117,7 +117,7 @@ const RUNS = [
   'core/hooks/index.ts',
   'core/hooks/run-host.ts',
   'core/hooks/topic-definition.ts',
-  'core/kit/error-codes.ts',
+  'core/kit/errors.ts',
   'core/kit/resolve-settings.ts',
   'core/events/entries/run-kind.ts',
   'core/events/entries/run-listing.ts',

@@ -16,7 +16,7 @@
  * A name becomes part of a znode path and of a file path. Kafka's rule for names is safe for both.
  */
 
-import { unknownTopic } from '../../kit/error-codes.ts';
+import { unknownTopic } from '../../kit/errors.ts';
 
 export const TOPICS_PATH = '/threadkeeper/topics';
 /** Has a child for each topic that a pipeline has created for itself, with any propagator. */

@@ -6,7 +6,7 @@
  */
 
 import { isError } from '../../../core/hooks/index.ts';
-import { withCode } from '../../../core/kit/error-codes.ts';
+import { withCode } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../runs/errors.ts';
 import type { InternalCalls, Names, RunsRuntime } from '../../runs/queue.ts';
 import { newId } from '../../runs/repeatable.ts';

@@ -24,8 +24,7 @@ import type { EventLogAccess, TopicReading } from '../../../core/hooks/steps.ts'
 import type { TopicReader } from '../../../core/hooks/topic-access.ts';
 import type { TopicRewind } from '../../../core/hooks/topic-rewind.ts';
 import { CountedIds } from '../../../core/kit/counted-ids.ts';
-import { unknownTopic } from '../../../core/kit/error-codes.ts';
-import { hasCode } from '../../../core/kit/errors.ts';
+import { hasCode, unknownTopic } from '../../../core/kit/errors.ts';
 import { SerialQueues } from '../../../core/kit/serial-queue.ts';
 import type { DamagedPartition, EventLogReport } from '../../ensemble/admin/metrics/runtime-report.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';

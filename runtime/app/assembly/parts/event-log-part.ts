@@ -1,8 +1,7 @@
 /** A runtime's event log, which opens on first use. While it is not open, this part watches the disk of the stores in its place. */
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
-import { unknownTopic } from '../../../../core/kit/error-codes.ts';
-import { hasCode } from '../../../../core/kit/errors.ts';
+import { hasCode, unknownTopic } from '../../../../core/kit/errors.ts';
 import type { DiskStatus } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import { clientZnodes } from '../../../events/shared/client-znodes.ts';
 import type { EventLog } from '../../../events/topics/event-log.ts';

@@ -5,8 +5,8 @@ import { type CloudEvent, EventFormatError } from '../../../../core/events/envel
 import type { RecordJson } from '../../../../core/events/envelope/record-json.ts';
 import { RequestError } from '../../../../core/events/results/reply.ts';
 import type { FollowPosition } from '../../../../core/hooks/followed-topic.ts';
-import { type InternalCode, internalCodeOf, withCode } from '../../../../core/kit/error-codes.ts';
-import { isError } from '../../../../core/kit/errors.ts';
+import type { InternalCode } from '../../../../core/kit/error-codes.ts';
+import { internalCodeOf, isError, withCode } from '../../../../core/kit/errors.ts';
 import { OwnerError } from '../../../events/shared/owner-errors.ts';
 import { PublishRefusedError } from '../../../events/shared/publish-refused-error.ts';
 

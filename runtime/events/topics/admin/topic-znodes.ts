@@ -18,7 +18,7 @@ import {
   type TopicSettings,
   withNamed,
 } from '../../../../core/events/topics/topic-settings.ts';
-import { unknownTopic, withCode } from '../../../../core/kit/error-codes.ts';
+import { unknownTopic, withCode } from '../../../../core/kit/errors.ts';
 import { creationsOf, type EventZnodes } from '../../shared/event-znodes.ts';
 import type { ZnodeValue } from '../../shared/znodes.ts';
 import { PARTITIONS_MAX } from '../owners/owner-placement.ts';

@@ -14,8 +14,7 @@ import {
 import { type IsForRun, markEmitted, type NumberedEvent } from '../../../../core/events/envelope/shared-ids.ts';
 import type { Clock, PluginLog } from '../../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../../core/kit/counted-ids.ts';
-import { unknownTopic } from '../../../../core/kit/error-codes.ts';
-import { messageOf } from '../../../../core/kit/errors.ts';
+import { messageOf, unknownTopic } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import { type LostEvent, lostBy, PublishRepeats, type TopicEvent } from './emitted-publish.ts';

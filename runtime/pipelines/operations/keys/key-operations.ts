@@ -19,7 +19,7 @@ import { type CountOptions, checkString } from '../../../../core/events/state/st
 import type { StatesItem } from '../../../../core/events/state/state-updates.ts';
 import type { StreamEnd, StreamHold, StreamItem } from '../../../../core/events/streams/stream-reader.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
-import { withCode } from '../../../../core/kit/error-codes.ts';
+import { withCode } from '../../../../core/kit/errors.ts';
 import type { FeedOutlet } from '../../../kit/shared-feeds.ts';
 import type { KeyStates } from '../../base/state/key-states.ts';
 import { type StatesSelection, statesFeed } from '../../base/state/states-feed.ts';

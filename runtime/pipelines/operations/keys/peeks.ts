@@ -15,7 +15,7 @@ import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import { keyNoteRange } from '../../../../core/events/state/record-format.ts';
 import type { StatePage, StatePageRequest } from '../../../../core/events/state/state-pages.ts';
 import { namesIn, type TaskStage } from '../../../../core/events/tasks/task-record.ts';
-import { withCode } from '../../../../core/kit/error-codes.ts';
+import { withCode } from '../../../../core/kit/errors.ts';
 import { systemTimer } from '../../../events/shared/seams.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { onAnyAbort } from '../../../kit/shared-abort.ts';

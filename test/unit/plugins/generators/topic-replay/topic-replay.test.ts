@@ -2,7 +2,7 @@
 
 import type { EventLogAccess, Generator, HealthReport } from '../../../../../core/hooks/steps.ts';
 import type { RecordedEvent, TopicPlace, TopicReader } from '../../../../../core/hooks/topic-access.ts';
-import { unknownTopic } from '../../../../../core/kit/error-codes.ts';
+import { unknownTopic } from '../../../../../core/kit/errors.ts';
 import topicReplay from '../../../../../plugins/generators/topic-replay/index.ts';
 import { type Bench, makeBench, makeGenerator } from '../../../../support/plugin-bench.ts';
 import { assert, suite } from '../../../../support/suite.ts';
