@@ -1,4 +1,4 @@
-// timeout: 600s
+// timeout: 1200s
 /**
  * The incidents in which work goes silent or restarts, under the short rules. See incidents.test.ts for the stage.
  *

@@ -18,7 +18,9 @@ const type = (line: string) => typeCommand([...line.split(' '), '--client-port',
 t.before(async () => {
   [clientPort = 0] = await findFreePorts(1);
   const ensemble = { replicas: 1, clientPort, inMemory: true };
-  const pipelines = [{ name: 'mail', topic: 'mail', partitions: 2, handler: mail }];
+  const pipelines = [
+    { name: 'mail', topic: 'mail', propagator: { use: 'log', options: { partitions: 2 } }, handler: mail },
+  ];
   runtime = await start({ config: { ensemble, propagator: 'log', pipelines }, log: () => undefined });
   const mails = runsOf(runtime, mail);
   await mails.result((await mails.start(undefined, { key: 'ada' })).key);

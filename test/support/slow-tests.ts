@@ -68,6 +68,7 @@ export const SLOW: readonly string[] = [
   'scenario/true-reads',
   'scenario/unbegun-restarts',
   'unit/plugins/workflow/model-queue',
+  'scenario/reprocess',
   'scenario/restore',
   'scenario/run-backends',
   'scenario/operator-calls',

@@ -30,6 +30,8 @@ export const LONGEST: readonly string[] = [
   'interop/apache-ensemble',
   'interop/kafka-downtime',
   'interop/pools-example',
+  'interop/silent-incidents',
+  'faults/world-stories',
   'interop/kafka/clients',
   'interop/events-move',
   'interop/events-move-shop',
