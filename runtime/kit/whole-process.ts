@@ -7,12 +7,15 @@
 import type { Readable } from 'node:stream';
 import type { Log } from './logger.ts';
 
+/** @param code  the process's exit code, or null if only this thread exits */
+export type ExitListener = (code: number | null) => void;
+
 export interface WholeProcess {
   readonly stdin: Readable;
   /** Logs the cause, and ends the process with code 1, without a stop. */
   exitAtOnce(cause: string, log: Log): never;
   /** Calls the listener when the process or this thread exits. @returns a function that removes it */
-  onExit(listener: () => void): () => void;
+  onExit(listener: ExitListener): () => void;
 }
 
 /** Global, because the `stdin` generator reads it too, and a plugin imports nothing from the runtime. */

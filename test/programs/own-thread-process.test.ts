@@ -1,6 +1,6 @@
 /** With `ownThread`: what carries the main thread's calls, and how the app's thread reaches what belongs to the whole process. */
 
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { makePageProject } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -97,5 +97,13 @@ t('an exit does not interrupt the thread in a callback, unless it has waited for
   assert.is(await run({ ensemble: { inMemory: true } }, main).ended, 7, running.stderr);
   assert.ok(['ended', 'waited'].some((name) => existsSync(join(project.path, name))));
 });
+
+for (const code of [0, 1])
+  t(`process.exit(${code}) ${code === 0 ? 'is no crash' : 'is a crash'} for the next start`, async () => {
+    run({}, `await onThread('1'); process.exit(${code});`);
+    assert.is(await running.ended, code, running.stderr);
+    const files = readdirSync(join(project.path, 'data/.health'));
+    assert.is(files.filter((name) => name.startsWith('worker-')).length, code);
+  });
 
 t.run();

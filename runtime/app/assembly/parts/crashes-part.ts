@@ -1,5 +1,6 @@
 /** Records that a worker runs, before its pipelines start, so that the next one can tell a crash from a stop. */
 
+import { wholeProcess } from '../../../kit/whole-process.ts';
 import { HealthFiles } from '../../data/directory/health-files.ts';
 import { CrashHistory } from '../../services/health/crash-history.ts';
 import type { EnsemblePart } from './ensemble-part.ts';
@@ -16,6 +17,7 @@ export class CrashesPart implements Part {
   history: CrashHistory | null = null;
   readonly #context: PartContext;
   readonly #uses: Uses;
+  #offExit: (() => void) | undefined;
 
   constructor(context: PartContext, uses: Uses) {
     this.#context = context;
@@ -33,10 +35,15 @@ export class CrashesPart implements Part {
     const { pipelines: own, plugins, topics } = role.config;
     if (!role.runsPipelines || own.length + plugins.length + Object.keys(topics).length === 0) return;
     history.beginWork(ensemble.here === null ? 'shared' : 'locked');
+    // A script that ends with `process.exit(0)` has not crashed.
+    this.#offExit = wholeProcess().onExit((code) => {
+      if (code === 0) history.endWork('stop');
+    });
   }
 
   /** Call it as soon as a shutdown begins, because a host may exit before the stop has ended. Idempotent. */
   async stop(): Promise<void> {
+    this.#offExit?.();
     this.history?.endWork(this.#context.pipelines() === null ? 'failed start' : 'stop');
   }
 }

@@ -39,7 +39,7 @@ export class ThreadHandle {
     const ports = { threadCalls: toThread.port2, mainCalls: toMain.port2, callPorts: offers.port2 };
     const worker = startWorker({ ...plan, ...ports, halt: { port: halts.port2, isHalted } });
     const gone = new AbortController();
-    const offExit = wholeProcess().onExit(() => haltThread({ port: halts.port1, isHalted }));
+    const offExit = wholeProcess().onExit((code) => haltThread({ port: halts.port1, isHalted }, code));
     this.#worker = worker.on('message', onNotice);
     this.calls = openControl(toThread.port1);
     this.ownersPort = acceptCallPorts(offers.port1);

@@ -12,7 +12,7 @@
 import { Readable } from 'node:stream';
 import type { ControlLink } from '../../../kit/bus/control.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
-import type { WholeProcess } from '../../../kit/whole-process.ts';
+import type { ExitListener, WholeProcess } from '../../../kit/whole-process.ts';
 import type { HaltLine, MainCalls, Notice } from './messages.ts';
 
 /** A handler that blocks the thread delays an exit by this long. */
@@ -24,14 +24,14 @@ export class ThreadProcess implements WholeProcess {
   readonly stdin: Readable;
   readonly #isHalted: Int32Array;
   readonly #notify: (notice: Notice) => void;
-  readonly #exitListeners = new Set<() => void>();
+  readonly #exitListeners = new Set<ExitListener>();
 
   constructor({ port, isHalted }: HaltLine, main: ControlLink<MainCalls>, notify: (notice: Notice) => void) {
     this.stdin = stdinFrom(main);
     this.#isHalted = isHalted;
     this.#notify = notify;
-    port.on('message', () => this.#halt());
-    process.on('exit', () => this.#runExitListeners());
+    port.on('message', (code: number | null) => this.#halt(code));
+    process.on('exit', () => this.#runExitListeners(null));
   }
 
   /** This thread ends first, with its replicas, because the main thread may be busy. The main thread logs the cause. */
@@ -41,20 +41,20 @@ export class ThreadProcess implements WholeProcess {
     return process.exit(1);
   }
 
-  onExit(listener: () => void): () => void {
+  onExit(listener: ExitListener): () => void {
     this.#exitListeners.add(listener);
     return () => void this.#exitListeners.delete(listener);
   }
 
-  #halt(): void {
-    this.#runExitListeners();
+  #halt(code: number | null): void {
+    this.#runExitListeners(code);
     this.#reportHalted();
     Atomics.wait(this.#isHalted, 0, 1, HALTED_MS_MAX);
     Atomics.store(this.#isHalted, 0, 0);
   }
 
-  #runExitListeners(): void {
-    for (const listener of this.#exitListeners) listener();
+  #runExitListeners(code: number | null): void {
+    for (const listener of this.#exitListeners) listener(code);
   }
 
   #reportHalted(): void {
@@ -76,8 +76,8 @@ function stdinFrom(main: ControlLink<MainCalls>): Readable {
 }
 
 /** On the main thread, while it exits. */
-export function haltThread({ port, isHalted }: HaltLine): void {
-  port.postMessage(null);
+export function haltThread({ port, isHalted }: HaltLine, code: number | null): void {
+  port.postMessage(code);
   Atomics.wait(isHalted, 0, 0, HALT_WITHIN_MS);
 }
 

@@ -22,6 +22,8 @@ interface Stages {
 export class ProgressSigns {
   readonly #trend = new BacklogTrend();
   readonly #outcomes = new RecentOutcomes();
+  /** Erased events count as skipped, but have not failed. */
+  #erased = 0;
 
   applyTo(status: PipelineStatus, checked: CheckedPipeline, stages: Stages, nowMs: number): PipelineStatus {
     const sink = stages.sink?.sink;
@@ -46,7 +48,8 @@ export class ProgressSigns {
 
   #ofOutcomes({ handled, deadLetters, skipped, signs }: PipelineStatus, sink: Sink, nowMs: number): HealthSigns {
     const { done, failed } = sink.runs?.failed.totals ?? { done: handled, failed: 0 };
-    this.#outcomes.add({ done, failed: failed + deadLetters + skipped }, nowMs);
+    this.#erased += sink.keys.takeErasedCount();
+    this.#outcomes.add({ done, failed: failed + deadLetters + skipped - this.#erased }, nowMs);
     const failures = this.#outcomes.failures(nowMs);
     if (failures === undefined && !signs?.streaks?.length) return {};
     return { successes: this.#outcomes.done, ...(failures && { failures }) };

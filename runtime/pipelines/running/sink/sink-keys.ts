@@ -22,6 +22,7 @@ export class SinkKeys {
   readonly #sink: ReportingSink;
   readonly #parts: SinkParts;
   readonly #loop: SinkLoop;
+  #erasedCount = 0;
 
   constructor(sink: ReportingSink, parts: SinkParts, loop: SinkLoop) {
     this.#sink = sink;
@@ -150,9 +151,17 @@ export class SinkKeys {
     }
   }
 
+  /** Returns how many events were erased since the last call. */
+  takeErasedCount(): number {
+    const count = this.#erasedCount;
+    this.#erasedCount = 0;
+    return count;
+  }
+
   /** Refuses the requests among erased events. The errors don't go to the reply topic, because they would have the key there. */
   onErased(deliveries: readonly Delivery[]): void {
     this.#parts.executor.counts.skipped += deliveries.length;
+    this.#erasedCount += deliveries.length;
     for (const one of deliveries) this.#onFinished(one);
     const refusals = deliveries.flatMap((one) => refusal(one, 'cancelled', 'its key was erased').replies ?? []);
     for (const reply of refusals) this.#parts.options.replies.deliver(reply);

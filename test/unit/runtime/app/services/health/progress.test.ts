@@ -1,7 +1,7 @@
 /** The limits of the findings on progress, on virtual time. interop/silent-incidents has whole incidents. */
 
 import { BacklogTrend } from '../../../../../../core/events/progress/backlog-trend.ts';
-import { defineGenerator, NonRetryableError } from '../../../../../../core/hooks/index.ts';
+import { defineGenerator, defineHandler, NonRetryableError } from '../../../../../../core/hooks/index.ts';
 import { incidentsOf } from '../../../../../../core/kit/findings/incidents.ts';
 import { defineJob, defineWorkflow, runsOf } from '../../../../../../plugins/workflow/index.ts';
 import { type HealthFacts, judge } from '../../../../../../runtime/app/services/health/findings.ts';
@@ -122,6 +122,20 @@ t('runs with a version that nearly all fail are bad until some succeed, and nobo
   for (const { advice } of findings())
     assert.ok(advice.includes('start new runs') && !advice.includes('retry'), advice);
   assert.is(await start(3, true), 'runs-failed!');
+});
+
+t('erased events are no failures', async () => {
+  const handler = defineHandler({ name: 'visits', state: true, create: () => ({ handle: () => ({ state: 1 }) }) });
+  topology = await testTopology({ handlers: [handler] });
+  await topology.pause('visits');
+  await topology.publish(
+    'visits',
+    Array.from({ length: 12 }, () => ({ type: 'visit', partitionkey: 'ada' })),
+  );
+  await topology.erase('ada');
+  await topology.resume('visits');
+  assert.is(await after(3), '');
+  assert.is(topology.status().pipelines[0]?.skipped, 12);
 });
 
 t("a queue's only job raises an alert if it fails", async () => {
