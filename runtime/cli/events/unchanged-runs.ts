@@ -18,7 +18,10 @@ export async function explainUnchangedRuns(
   { prefix, json }: { readonly prefix?: string | undefined; readonly json: boolean },
 ): Promise<void> {
   if (json) return;
-  const { byStatus, unlabeled } = await ask(client, 'runs.count', { pipeline, prefix });
+  // The command has succeeded, even if the worker stops before this.
+  const counted = await ask(client, 'runs.count', { pipeline, prefix }).catch(() => null);
+  if (counted === null) return explainNoChange(RULES[command]);
+  const { byStatus, unlabeled } = counted;
   const counts = Object.entries({ ...byStatus, unlabeled }).filter(([, count]) => count > 0);
   const runs = prefix ? `runs whose key starts with ${JSON.stringify(prefix)}` : 'runs';
   if (counts.length === 0) return explainNoChange(`${pipeline} has no ${runs}`);
