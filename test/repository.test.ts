@@ -140,6 +140,10 @@ const MESSAGE_READERS: Readonly<Record<string, string>> = {
 const ASKS_CLASS = /instanceof (?:Range|Type)Error|[[=] ?'?(?:Range|Type)Error\b/;
 /** Outside compat/, only these files may ask for `RangeError` or `TypeError`, which hundreds of places throw. By reason. */
 const CLASS_READERS = {
+  'the public contract of `EventLogAccess` asks only for a class': [
+    'plugins/generators/topic-replay/index.ts',
+    'plugins/propagators/log.ts',
+  ],
   'errors of V8, a browser or a library': [
     'core/ensemble/tree/snapshot-reader.ts',
     'plugins/propagators/kafka/cluster.ts',

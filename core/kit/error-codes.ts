@@ -10,7 +10,6 @@ export const PUBLIC_CODES = `CLOSED CONFIG CONNECTION_LOST CONTROL_DOWN DISK_FUL
 /** These are under a symbol. A failure stores its error's `code`, and they must never become part of stored data. */
 export const INTERNAL_CODES = [
   'UNKNOWN_TOPIC', // It was never created, cannot have that name, is being deleted, or has moved away.
-  'OTHER_PARTITION_COUNT', // The topic exists, with another number of partitions than the caller wants.
   'NO_RUNS', // The pipeline's handler is neither a job nor a workflow.
   'NOT_TEXT', // The bytes are in another encoding.
 ] as const;

@@ -12,7 +12,6 @@ import {
   type Field,
   fields,
   flag,
-  hasCode,
   number,
   oneOf,
   optional,
@@ -109,7 +108,7 @@ async function open(
   const retention = purpose === 'letters' ? retentionOfLetters(settings) : {};
   const wanted = { ...settings, ...KEPT[purpose], ...retention };
   const opened = await eventLog.topic(topic, wanted, { from, prefetchBytes }).catch((error: unknown) => {
-    if (purpose !== 'letters' || !hasCode(error, 'OTHER_PARTITION_COUNT')) throw error;
+    if (purpose !== 'letters' || !(error instanceof RangeError)) throw error;
     // A dead-letter topic inherits the options of its pipeline's topic, but does not grow with it.
     return eventLog.topic(topic, { ...wanted, partitions: undefined }, { from, prefetchBytes });
   });

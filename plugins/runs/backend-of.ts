@@ -15,14 +15,14 @@ export function queueOf(runtime: RunsRuntime, names: Names, kind?: Partial<Pick<
 export function backendOf(queue: Queue): RunsBackend {
   const live = liveRuns(queue);
 
-  function storedAfter(thrown: unknown): RunsBackend {
-    const error = withGuessedCode(thrown);
+  function storedAfter(thrown: unknown, name: keyof RunsBackend): RunsBackend {
+    const error = withGuessedCode(thrown, queue.runtime, name);
     if (!hasCode(error, 'UNKNOWN_PIPELINE') && !hasCode(error, 'UNKNOWN_TOPIC')) throw error;
     return storedRuns(queue, error, both.start);
   }
 
   function call(name: keyof RunsBackend, ...args: unknown[]): unknown {
-    const askStored = (error: unknown) => Reflect.apply(storedAfter(error)[name], undefined, args);
+    const askStored = (error: unknown) => Reflect.apply(storedAfter(error, name)[name], undefined, args);
     try {
       const response = Reflect.apply(live[name], undefined, args);
       return response instanceof Promise ? response.catch(askStored) : response;
@@ -40,7 +40,7 @@ export function backendOf(queue: Queue): RunsBackend {
         yield one;
       }
     } catch (error) {
-      yield* storedAfter(error).list({ ...which, after });
+      yield* storedAfter(error, 'list').list({ ...which, after });
     }
   }
 

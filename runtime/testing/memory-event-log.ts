@@ -20,7 +20,7 @@ import {
 } from '../../core/events/topics/topic-settings.ts';
 import type { Clock, EventLogAccess, PluginLog, Propagator, TopicReading } from '../../core/hooks/steps.ts';
 import type { RecordedEvent, RecordedEvents, TopicReader } from '../../core/hooks/topic-access.ts';
-import { unknownTopic, withCode } from '../../core/kit/errors.ts';
+import { unknownTopic } from '../../core/kit/errors.ts';
 import { segmentSettingsOf } from '../events/storage/partition/segment-settings.ts';
 import { encodeEvents, eventFault, readEvents } from '../events/topics/batches.ts';
 import type { ConsumerOptions } from '../events/topics/consume/consumer-options.ts';
@@ -64,7 +64,7 @@ export class MemoryEventLog implements EventLogAccess {
     const settings = withNamed(kept.settings, named);
     if (length !== settings.partitions) {
       const message = `topic ${name} has ${length} partitions, not ${settings.partitions}: they cannot change`;
-      throw withCode('OTHER_PARTITION_COUNT', new RangeError(message));
+      throw new RangeError(message);
     }
     this.#kept.set(name, kept);
     kept.settings = settings;

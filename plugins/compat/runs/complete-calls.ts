@@ -67,11 +67,20 @@ export function withRetryCommand(
 const UNKNOWN_TOPIC = /^there is no topic |^no pipeline has the topic |^topic \S+ (is being deleted|has moved to)/;
 const NO_RUNS = /^there is no pipeline |^no pipeline handles |^pipeline \S+ (has no (state|view)|does not handle)/;
 
+/** A hand-written runtime words its errors as it likes, and only their class was ever asked of it. */
+const MEANING_OF_RANGE_ERROR: Partial<Record<string, 'UNKNOWN_TOPIC' | 'NO_RUNS'>> = {
+  start: 'UNKNOWN_TOPIC',
+  send: 'UNKNOWN_TOPIC',
+  cancel: 'UNKNOWN_TOPIC',
+  awaitCancel: 'NO_RUNS',
+};
+
 /** Processes up to release 0.1.0 send no internal codes, and a hand-written runtime may lose them on its way. */
-export function withGuessedCode(error: unknown): unknown {
+export function withGuessedCode(error: unknown, runtime: AnyRuntime, call: string): unknown {
   if (!isError(error) || error.name !== 'RangeError' || propertiesOf(error).code !== undefined) return error;
   if (UNKNOWN_TOPIC.test(error.message)) return withCode('UNKNOWN_TOPIC', error);
-  return NO_RUNS.test(error.message) ? withCode('NO_RUNS', error) : error;
+  if (NO_RUNS.test(error.message)) return withCode('NO_RUNS', error);
+  return runtime.peek === undefined ? withCode(MEANING_OF_RANGE_ERROR[call], error) : error;
 }
 
 /** @param call  undefined if the runtime lacks the method */

@@ -16,7 +16,6 @@ import {
   type EventLogAccess,
   type Field,
   fields,
-  hasCode,
   list,
   messageOf,
   number,
@@ -123,7 +122,7 @@ async function openReader(
       report?.({ state: 'ok' });
       return reader;
     } catch (error) {
-      if (report === undefined || !hasCode(error, 'UNKNOWN_TOPIC')) throw error;
+      if (report === undefined || !(error instanceof RangeError)) throw error;
       report({ state: 'failing', detail: `${messageOf(error)}; retrying` });
     }
     await clock.wait(LOOK_EVERY_MS, signal);

@@ -18,7 +18,7 @@ import {
   type TopicSettings,
   withNamed,
 } from '../../../../core/events/topics/topic-settings.ts';
-import { unknownTopic, withCode } from '../../../../core/kit/errors.ts';
+import { unknownTopic } from '../../../../core/kit/errors.ts';
 import { creationsOf, type EventZnodes } from '../../shared/event-znodes.ts';
 import type { ZnodeValue } from '../../shared/znodes.ts';
 import { PARTITIONS_MAX } from '../owners/owner-placement.ts';
@@ -58,8 +58,7 @@ export async function keepSettings(
   const kept = { settings: checkSettings(name, withNamed(before, wanted ?? {})), id: id ?? fresh.id };
   const mismatch = `topic ${name} has ${before.partitions} partitions, not ${kept.settings.partitions}`;
   const advice = `start with ${before.partitions}, and then run "threadkeeper events grow" or call growTopic`;
-  if (kept.settings.partitions > before.partitions)
-    throw withCode('OTHER_PARTITION_COUNT', new RangeError(`${mismatch}: ${advice}`));
+  if (kept.settings.partitions > before.partitions) throw new RangeError(`${mismatch}: ${advice}`);
   if (kept.settings.partitions < before.partitions)
     throw new MorePartitionsError(`${mismatch}, and it cannot shrink: use its current count, or omit the option`);
   const data = encodeTopic(kept);

@@ -35,17 +35,18 @@ t('a code crosses a link, and is not stored with the job that fails with its err
 });
 
 t('a start is published again only for an unknown topic, also if an older process sends no code', async () => {
-  async function publishesAfter(error: unknown): Promise<number> {
+  async function publishesAfter(error: unknown, more: object): Promise<number> {
     let count = 0;
     const publish = async () => {
       count += 1;
       throw error;
     };
-    await assert.rejects(runsOf(unchecked<RunsRuntime>({ publish }), mail).start(1), /topic|large/);
+    await assert.rejects(runsOf(unchecked<RunsRuntime>({ publish, ...more }), mail).start(1), /topic|large/);
     return count;
   }
   const errors = [refusal, new RangeError('there is no topic mail: create it'), new RangeError('it is too large')];
-  assert.equal(await Promise.all(errors.map(publishesAfter)), [2, 2, 1]);
+  assert.equal(await Promise.all(errors.map((error) => publishesAfter(error, { peek() {} }))), [2, 2, 1]);
+  assert.is(await publishesAfter(new RangeError('rpc: unknown topic'), {}), 2, 'a hand-written runtime');
 });
 
 t('retryRun sets a timer if the runtime lacks the command, or its worker refuses that as unknown', async () => {

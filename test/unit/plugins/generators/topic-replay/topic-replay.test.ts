@@ -2,7 +2,6 @@
 
 import type { EventLogAccess, Generator, HealthReport } from '../../../../../core/hooks/steps.ts';
 import type { RecordedEvent, TopicPlace, TopicReader } from '../../../../../core/hooks/topic-access.ts';
-import { unknownTopic } from '../../../../../core/kit/errors.ts';
 import topicReplay from '../../../../../plugins/generators/topic-replay/index.ts';
 import { type Bench, makeBench, makeGenerator } from '../../../../support/plugin-bench.ts';
 import { assert, suite } from '../../../../support/suite.ts';
@@ -351,7 +350,7 @@ t('a replay waits for a missing topic, reports it, and then replays it', async (
   const states: HealthReport[] = [];
   const eventLog: EventLogAccess = {
     reader: async () => {
-      if (bench.clock.elapsedMs() < 5 * SECOND) throw unknownTopic('there is no topic orders');
+      if (bench.clock.elapsedMs() < 5 * SECOND) throw new RangeError('there is no topic orders');
       return readerOf(TWO);
     },
     topic: () => Promise.reject(new Error('not asked for')),
