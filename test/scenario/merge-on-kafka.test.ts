@@ -3,6 +3,8 @@
 import { join } from 'node:path';
 import { defineGenerator } from '../../core/hooks/define.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { AllProcesses } from '../../runtime/app/services/processes/all-processes.ts';
+import { untilAborted } from '../../runtime/kit/race-abort.ts';
 import { eventually } from '../support/eventually.ts';
 import { type KafkaSite, openKafkaSite } from '../support/kafka-site.ts';
 import { start } from '../support/start-runtime.ts';
@@ -140,6 +142,37 @@ t('a merge waits for a source of another pool that is down', async () => {
   await eventually(() => starts >= backAt);
   await merging.catchUp('m');
   assert.equal(await mergedIn(site.server), [1, 2]);
+});
+
+t('a merge waits for a pool that misses the first question about its feeders, and a later one', async () => {
+  const { respond } = AllProcesses.prototype;
+  let questions = 0;
+  AllProcesses.prototype.respond = async function (name, params, signal) {
+    if (name === 'feeders') questions += 1;
+    if (name === 'feeders' && [1, 3].includes(questions)) await untilAborted(signal);
+    return await respond.call(this, name, params, signal);
+  };
+  try {
+    let isDown = true;
+    const use = defineGenerator({
+      name: 'broker',
+      acknowledges: true,
+      async *generate() {
+        await eventually(() => !isDown);
+        yield at(1);
+      },
+    });
+    await startPool('feeding', { name: 'ingest', topic: 'a', generator: { use } });
+    const generator = { use: 'merge', options: { inputs, idleMs: 600_000 } };
+    const merging = await startPool('merging', { ...MERGE, generator });
+    await merging.publish('b', at(2));
+    await eventually(async () => questions > 3 || (await mergedIn(site.server)).length > 0);
+    isDown = false;
+    await eventually(async () => (await mergedIn(site.server)).length === 2);
+    assert.equal(await mergedIn(site.server), [1, 2]);
+  } finally {
+    AllProcesses.prototype.respond = respond;
+  }
 });
 
 t.run();

@@ -224,7 +224,7 @@ export class PipelinesPart implements Part {
 function othersOf(membership: Processes, processes: ProcessesPart): OtherProcesses {
   return {
     onGone: membership.names.neighbours.onGone,
-    feeders: async () => (await processes.all?.gather('feeders', null))?.flat() ?? [],
+    feeders: async () => (await processes.all?.feeders()) ?? { feeders: [], described: [] },
     async redrive(names, redrive) {
       const { redriveElsewhere } = await import('../../services/processes/request-redrives.ts');
       await redriveElsewhere(membership.calls, names, redrive);

@@ -4,10 +4,14 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CatalogEntry } from '../../../../core/events/plan/catalog.ts';
 import { fieldOf, handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
 import { type PoolFacts, type Replier, readersOf } from '../../../../core/events/plan/pools.ts';
-import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
-import type { PoolAccess, RequestRedrive } from '../../../pipelines/running/lifecycle/catalog-access.ts';
+import type {
+  DescribedFeeders,
+  LiveFeeders,
+  PoolAccess,
+  RequestRedrive,
+} from '../../../pipelines/running/lifecycle/catalog-access.ts';
 import { ConfigHistory } from '../../config/live/config-history.ts';
 import { livePipelines } from './absent-pipelines.ts';
 import { type AwaitedTopics, listAwaited } from './awaited-topics.ts';
@@ -18,7 +22,7 @@ import type { StoredTopics } from './stored-topics.ts';
 /** The processes that share the ensemble. */
 export interface OtherProcesses {
   onGone(listener: () => void): void;
-  feeders(): Promise<readonly PoolFeeder[]>;
+  feeders(): Promise<DescribedFeeders>;
   /** Asks a process that runs the pipeline under one of these names. */
   redrive(names: readonly string[], redrive: RequestRedrive): Promise<void>;
 }
@@ -84,10 +88,12 @@ export class AppPipelines implements PoolAccess {
     return found === true;
   }
 
-  async liveFeeders(own: readonly string[]): Promise<readonly PoolFeeder[]> {
+  async liveFeeders(own: readonly string[]): Promise<LiveFeeders> {
     const { znodes, others } = this.#options;
-    const live = await livePipelines(znodes);
-    return live.every((name) => own.includes(name)) ? [] : await others.feeders();
+    const live = (await livePipelines(znodes)).filter((name) => !own.includes(name));
+    if (live.length === 0) return { feeders: [], described: [], silent: [] };
+    const { feeders, described } = await others.feeders();
+    return { feeders, described, silent: live.filter((name) => !described.includes(name)) };
   }
 
   async redrive(redrive: RequestRedrive): Promise<void> {

@@ -10,7 +10,7 @@ import type { RemovalCutoff } from '../../../../core/events/scheduling/removal.t
 import type { UnfinishedSelection } from '../../../../core/events/scheduling/unfinished.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { currentProcess } from '../../../compat/app/status.ts';
+import { currentProcess, takesCalls } from '../../../compat/app/status.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
 import type { Log } from '../../../kit/logger.ts';
@@ -23,7 +23,7 @@ import type { RemovalPage, RunOwners } from '../../../pipelines/operations/keys/
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
 import type { StopRequest } from '../../../pipelines/operations/reprocess/reprocessing.ts';
 import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
-import type { RequestRedrive } from '../../../pipelines/running/lifecycle/catalog-access.ts';
+import type { DescribedFeeders, RequestRedrive } from '../../../pipelines/running/lifecycle/catalog-access.ts';
 import type { FeederRequest } from '../../../pipelines/running/lifecycle/feeder-reports.ts';
 import { withOthersWork } from '../health/combined-flows.ts';
 import { FlowSampler } from '../health/flow-sampler.ts';
@@ -166,6 +166,15 @@ export class AllProcesses {
     params: Parameters<Responses[Name]>[0],
   ): Promise<ValueOf<Name>[]> {
     return valuesIn(await this.ask('others', name, params).catch(() => []));
+  }
+
+  /** Asking again does not help if a process lacks the call, so its pipelines count as described. */
+  async feeders(): Promise<DescribedFeeders> {
+    const replies = await this.ask('others', 'feeders', null).catch(() => []);
+    const final = replies.filter(
+      (reply) => reply.type === 'value' || !takesCalls(reply.process) || reply.problem.includes(UNKNOWN_CALL),
+    );
+    return { feeders: valuesIn(replies).flat(), described: final.flatMap(({ process }) => process.pipelines ?? []) };
   }
 
   /** See `OtherStages`. For a key, it asks only the owner of its partition, unless that is unknown. */

@@ -38,9 +38,20 @@ export interface PoolAccess {
   ): Promise<void>;
   hasUnsettled(replier: Replier): Promise<boolean>;
   /** What the other processes run. Empty if they run only these pipelines. */
-  liveFeeders(own: readonly string[]): Promise<readonly PoolFeeder[]>;
+  liveFeeders(own: readonly string[]): Promise<LiveFeeders>;
   /** @throws Error unless a live process has done it */
   redrive(redrive: RequestRedrive): Promise<void>;
+}
+
+export interface DescribedFeeders {
+  readonly feeders: readonly PoolFeeder[];
+  /** The pipelines of the processes that have replied. */
+  readonly described: readonly string[];
+}
+
+export interface LiveFeeders extends DescribedFeeders {
+  /** The pipelines that have processes, none of which has replied. */
+  readonly silent: readonly string[];
 }
 
 /** Redrives or discards the dead letters of some requests. It is JSON. */

@@ -132,7 +132,7 @@ export class Merges {
     wait: Omit<Wait, 'checked'>,
   ): Promise<number> {
     const { checked, services } = this.#host;
-    await this.#feeders.askPools();
+    await this.#untilPoolsAreKnown(wait);
     const current = { ...wait, checked };
     let beforeMs = Infinity;
     for (const feeder of this.#upstreamOf(merge, seen, [topic])) {
@@ -145,6 +145,15 @@ export class Merges {
     }
     await services.topics.get(topic)?.untilPublished();
     return checked === this.#host.checked ? beforeMs : await this.#untilFed(merge, seen, topic, wait);
+  }
+
+  async #untilPoolsAreKnown({ onWait, signal }: FeederWait): Promise<void> {
+    await this.#until(async () => {
+      await this.#feeders.askPools();
+      const name = this.#feeders.pools?.unknown[0];
+      if (name !== undefined) onWait(`pipeline ${name} of another pool may feed it, and does not respond`);
+      return name === undefined;
+    }, signal);
   }
 
   /** A silence that is too short to close a window must not let the merge run ahead either. */

@@ -15,7 +15,10 @@ const KEEP_MS = 5000;
 
 export class PoolFeeders {
   readonly access: PoolAccess;
+  /** Live pipelines that no process has described yet. They may feed any topic. */
+  unknown: readonly string[] = [];
   readonly #clock: Clock;
+  #described: readonly string[] = [];
   #live: readonly PoolFeeder[] = [];
   #entries: readonly CatalogEntry[] = [];
   #freshUntilMs = -Infinity;
@@ -48,7 +51,13 @@ export class PoolFeeders {
   }
 
   async #ask(own: readonly string[]): Promise<void> {
-    [this.#live, this.#entries] = await Promise.all([this.access.liveFeeders(own), this.access.entries()]);
+    const [live, entries] = await Promise.all([this.access.liveFeeders(own), this.access.entries()]);
+    // A pool that is too busy to reply still feeds its topics.
+    const kept = this.#described.filter((name) => live.silent.includes(name));
+    this.#live = [...this.#live.filter(({ pipeline }) => kept.includes(pipeline.name)), ...live.feeders];
+    this.#described = [...kept, ...live.described];
+    this.unknown = live.silent.filter((name) => !kept.includes(name));
+    this.#entries = entries;
     this.#freshUntilMs = this.#clock.elapsedMs() + KEEP_MS;
   }
 }
