@@ -1,9 +1,14 @@
-/** E530: what a reprocess deletes, keeps, repeats and refuses, on a virtual clock. */
+/** E530: what a reprocess deletes, keeps, repeats and refuses, mostly on a virtual clock. */
 
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { defineHandler, NonRetryableError } from 'threadkeeper/plugin';
 import { testTopology } from 'threadkeeper/testing';
 import { defineJob } from 'threadkeeper/workflow';
+import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
+import { TableDatabase } from '../support/table-database.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 const t = suite('scenario/reprocess');
 const HOUR_MS = 3_600_000;
@@ -235,4 +240,102 @@ t('if the handler cannot be created again, status says so, and the reprocess con
   assert.equal([await topology.stateOf('subject', 'boiler'), results().length], [4, 8]);
 });
 
+for (const [shape, pipeline] of Object.entries({
+  map: { operators: [{ use: 'map' }], to: 'between' },
+  merge: { topic: 'between', generator: MERGE },
+})) {
+  t(`dedupeMs of a later topic takes the new results of a ${shape}`, async () => {
+    topology = await testTopology({
+      propagator: 'log',
+      topics: { readings: {}, out: { dedupeMs: HOUR_MS } },
+      pipelines: [
+        { name: 'subject', topic: 'readings', ...pipeline },
+        { name: 'next', topic: 'between', operators: [{ use: 'map' }], to: 'out' },
+      ],
+    } as never);
+    await topology.publish('readings', READINGS);
+    await topology.reprocess('subject');
+    await topology.advance(1000);
+    assert.is(results().length, 8);
+  });
+}
+
+for (const age of ['pending', 'ended']) {
+  t(`it warns that it forgets a cancel, and handles all events of the key (${age})`, async () => {
+    await open({ handler: COUNT });
+    await topology.publish('readings', READINGS.slice(0, 3));
+    await topology.pause('subject');
+    await topology.publish('readings', READINGS.slice(3));
+    await topology.cancel('subject', { key: 'boiler' });
+    if (age === 'ended') {
+      await topology.resume('subject');
+      await topology.advance(60_000);
+    }
+    assert.is(await topology.stateOf('subject', 'boiler'), 3);
+    const { warnings } = await topology.reprocess('subject', { dryRun: true });
+    await topology.reprocess('subject');
+    await topology.resume('subject');
+    assert.is(await topology.stateOf('subject', 'boiler'), 4);
+    assert.match(warnings.join(), 'cancelled events');
+  });
+}
+
+t('an event that is cancelled again before the resume stays out', async () => {
+  await open({ handler: COUNT });
+  await topology.publish('readings', READINGS);
+  await topology.pause('subject');
+  await topology.reprocess('subject');
+  await topology.cancel('subject', { key: 'boiler', id: '00:20' });
+  await topology.resume('subject');
+  assert.is(await topology.stateOf('subject', 'boiler'), 3);
+});
+
 t.run();
+
+// `sql` recognizes an id only in a topic that stores records.
+const onDisk = suite('scenario/reprocess on disk', { timeoutMs: 180_000 });
+let runtime: Awaited<ReturnType<typeof start>>;
+const directory = makeTemporaryDirectory('reprocess');
+onDisk.after(async () => {
+  await runtime?.close();
+  directory.remove();
+});
+
+function openTable() {
+  const database = new TableDatabase({ written: ['id'] });
+  Object.assign(globalThis, { reprocessDatabase: database });
+  const driver = join(directory.path, 'driver.mjs');
+  writeFileSync(driver, 'export default () => globalThis.reprocessDatabase;');
+  const statement = 'INSERT INTO written (id) VALUES (?)';
+  return { database, options: { driver, statement, params: ['id'], handled: 'handled' } };
+}
+
+onDisk('it warns that sql skips what a later handler emits with idFrom, and its advice works', async () => {
+  const use = defineHandler({
+    name: 'relay',
+    create: () => ({ handle: ({ id }) => ({ events: [{ topic: 'out', event: { type: 'row' }, idFrom: id }] }) }),
+  });
+  const { database, options } = openTable();
+  const pipelines = [
+    { name: 'subject', topic: 'readings', operators: [{ use: 'map' }], to: 'between' },
+    { name: 'relay', topic: 'between', handler: { use, threads: 0 } },
+    { name: 'table', topic: 'out', handler: { use: 'sql', threads: 0, options } },
+  ];
+  const ensemble = { replicas: 1, clientPort: 0, dataDir: join(directory.path, 'data') };
+  runtime = await start({ config: { ensemble, propagator: 'log', pipelines }, log() {} });
+  const catchUp = async (): Promise<void> => {
+    for (const { name } of pipelines) await runtime.catchUp(name);
+  };
+  await runtime.publish('readings', READINGS);
+  await catchUp();
+  const { warnings } = await runtime.reprocess('subject');
+  await catchUp();
+  assert.is(database.rows('written').length, 4);
+  await runtime.reprocess('relay', { from: 'end' });
+  await runtime.reprocess('subject');
+  await catchUp();
+  assert.is(database.rows('written').length, 8);
+  assert.match(warnings.join('\n'), /relay emits with idFrom.*skips.*reprocess relay --from end/);
+});
+
+onDisk.run();

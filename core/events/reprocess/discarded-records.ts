@@ -6,10 +6,10 @@ import type { CloudEvent, EventInit } from '../envelope/envelope.ts';
 import { readStateEvent, stateEvent } from '../operators/state-log.ts';
 import { readStoreEvent, type StoreRecord } from '../state/record-format.ts';
 
+/** The mark of a cancel goes: it would also cover the key's events that were handled before it. */
 const KEPT_NOTES = {
   'the steps of a growth': /^homes\//,
   'erased events that are not read yet': /^erased\//,
-  'cancelled events that are not read yet': /^c\//,
   'the timeline': /^t(?:-clock)?\//,
   'replies that their callers have not taken': /^(?:v\/".*"\/)?r\/task\//s,
 };

@@ -19,7 +19,7 @@ export function roundAfter(last: string, nowMs: number): string {
     .padStart(DIGITS, '0');
 }
 
-/** For an event that keeps its id, on its way to a topic with `dedupeMs`. The later round of a pipeline before this one stays. */
+/** For an event that may keep its id. The later round of a pipeline before this one stays. */
 export function inRound<Event extends EventInit>(event: Event, round: string): Event {
   return String(event.reprocessround ?? FIRST_ROUND) >= round ? event : merged(event, { reprocessround: round });
 }

@@ -144,8 +144,19 @@ export class HandledTable {
     const emitId = emitIdOf(event, topic);
     if (emitId !== null) return { name: nameOf(emitId), repeatsUpTo: ANY_OFFSET };
     // It may have been forwarded. But a sender may publish equal events, so only one from before a restore counts.
-    const { source, id, time, type, subject, data, data_base64: bytes } = event;
-    const name = nameOf(topicId, source, id, time, type, subject, key, data, bytes);
+    const { source, id, time, type, subject, data, data_base64: bytes, reprocessround: round } = event;
+    const name = nameOf(
+      topicId,
+      source,
+      id,
+      time,
+      type,
+      subject,
+      key,
+      data,
+      bytes,
+      ...(round === undefined ? [] : [round]),
+    );
     return { name, repeatsUpTo: offset < RESTORED_FROM ? -1 : offset - 2 * WINDOW };
   }
 

@@ -65,7 +65,6 @@ interface OperatorRunnerOptions {
   readonly pipeline: string;
   readonly storedName: string;
   readonly round: string | undefined;
-  readonly topics: Topics;
   readonly topic: string;
   readonly chain: OperatorChain;
   readonly entryKeyFinders: EntryKeyFinders;
@@ -400,13 +399,11 @@ class OperatorRunner implements HandlerRunner {
     };
   }
 
-  /** Most operators keep the id of their input, which `dedupeMs` has seen before the reprocess. */
+  /** Most operators keep the id of their input, which a later `dedupeMs` or `sql` may have seen before the reprocess. */
   #inRound(emitted: readonly EmittedEvent[]): readonly EmittedEvent[] {
-    const { round, topics } = this.#options;
+    const { round } = this.#options;
     if (round === undefined) return emitted;
-    return emitted.map((one) =>
-      topics.get(one.topic)?.propagator.dedupeMs() ? { ...one, event: inRound(one.event, round) } : one,
-    );
+    return emitted.map((one) => ({ ...one, event: inRound(one.event, round) }));
   }
 
   #staged(states: readonly PartitionState[], counts: BatchCounts) {
@@ -527,7 +524,6 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     pipeline,
     storedName,
     round: context.round,
-    topics,
     topic,
     chain: new OperatorChain(links, (event) => topics.complete(event, `/pipelines/${storedName}`)),
     entryKeyFinders: entryKeyFindersOf(links),

@@ -2,7 +2,7 @@
 
 import type { SeenOutput } from '../../../../core/events/groups/merge-position.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
-import { fieldOf, inputsOf } from '../../../../core/events/plan/config-shape.ts';
+import { fieldOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
@@ -45,14 +45,20 @@ export function downstreamOf(running: RunningPipelines, parts: Parts, seen: read
 export function* reprocessWarnings(running: RunningPipelines, parts: Parts, downstream: Downstream): Generator<string> {
   const readers = readersIn(running, downstream);
   for (const part of parts) yield* ownWarnings(running, part);
+  if (parts.some(({ config }) => isReader(config)))
+    yield 'it forgets every cancel, so cancelled events are handled too if it reads them again';
+  // A handler need not declare its topics, so it may emit to any of them.
+  const hasHandledTable = running.checked.pipelines.some(skipsHandled);
   for (const reader of readers) {
     const { name } = reader.config;
     if (reader.handler?.view?.runs !== undefined) yield `the results may start runs of ${name} again`;
     else if (reader.handler?.hasState || statefulOperatorsOf(reader).length > 0)
       yield `pipeline ${name} keeps its state, so it may count the results twice, or discard them as late. To empty it first: threadkeeper events reprocess ${name} --from end`;
+    else if (hasHandledTable && reader.handler !== null && !isSql(reader))
+      yield `if pipeline ${name} emits with idFrom, its ids repeat, and sql with handled skips the corrections. To give it new ids first, let it catch up and run: threadkeeper events reprocess ${name} --from end`;
   }
   for (const { config } of [...parts, ...readers].filter(isSql))
-    yield `sql in ${config.name} runs its statement again for each result, so that has to be an upsert. Other rows stay`;
+    yield `sql in ${config.name} runs its statement again for each new result, so that has to be an upsert. Other rows stay`;
   if (parts.some(({ config }) => running.named(config.name).topic.propagator.external !== undefined))
     yield 'Kafka keeps the events of erased keys, so erase those again. Groups of other programs get the results too, and are not listed';
 }

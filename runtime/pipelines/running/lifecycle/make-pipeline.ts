@@ -401,9 +401,7 @@ function generatorContextOf(
   const { topics, requests, untilBackedUp, seams } = services;
   const batchSize = batchSizeFor(topic, config);
   const mergeTopics = (request: MergeRequest) =>
-    services
-      .merges()
-      .run(config, mergeInRound(request, topic, services.rounds.of(config.storedName)), { seams, batchSize });
+    services.merges().run(config, mergeInRound(request, services.rounds.of(config.storedName)), { seams, batchSize });
   return {
     ...contextOf(config.storedName, topic.name, services),
     batchSize,
@@ -419,12 +417,12 @@ function generatorContextOf(
   };
 }
 
-/** After a reprocess, `dedupeMs` of the merge's own topic must not drop the events that it merges again. */
-function mergeInRound(request: MergeRequest, { propagator }: Topic, round: string | undefined): MergeRequest {
+/** After a reprocess, the events that it merges again must not count as duplicates, in its own topic or a later one. */
+function mergeInRound(request: MergeRequest, round: string | undefined): MergeRequest {
   if (round === undefined) return request;
   const inputs = request.inputs.map((input) => ({
     ...input,
-    convert: (event: CloudEvent) => input.convert(propagator.dedupeMs() > 0 ? inRound(event, round) : event),
+    convert: (event: CloudEvent) => input.convert(inRound(event, round)),
   }));
   return { ...request, inputs };
 }
