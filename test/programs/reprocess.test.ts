@@ -63,7 +63,10 @@ t('a seek back warns, the command asks first, and a guest reprocesses a handler 
   await guest.publish('readings', READINGS);
   await assertTotals(guest, 3);
 
-  assert.is((await command('seek totals readings --to end')).stderr, '');
+  assert.is(
+    (await command('seek totals readings --to end')).stderr.trim(),
+    'nothing has changed: totals was already there',
+  );
   assert.match((await command('seek totals readings --to start')).stderr, /keeps its state.*events reprocess totals/s);
   await assertTotals(guest, 6);
 
