@@ -21,7 +21,7 @@ export interface CallProgress {
   readonly oldest: RunningCall;
   /** For how long no call has ended while `oldest` was running. */
   readonly quietMs: number;
-  /** The longest recent call. Null if there is none. */
+  /** How long the slowest recent call took, or null if there is no call to go by. */
   readonly longestMs: number | null;
 }
 

@@ -113,7 +113,7 @@ export class FixedWindows implements Windows {
     return { closed, reachedMs };
   }
 
-  /** Nearly always there is none, which the first window shows without a key for the watermark. */
+  /** Usually no window is due. Checking the first one saves building a key for the watermark. */
   #due(state: StateStore, watermarkMs: number): ReturnType<StateStore['range']> {
     const first = state.range(OPEN_FROM, OPEN_BELOW, 1)[0];
     if (first === undefined || this.#open.endOf(first[0]) > Math.round(watermarkMs)) return [];

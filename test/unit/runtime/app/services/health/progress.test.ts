@@ -105,7 +105,7 @@ t('hourly batches are a growing backlog only if each is more than an hour of wor
   assert.equal([growingMinutes(55), growingMinutes(90)], [0, 120]);
 });
 
-t('runs with a version that nearly all fail are bad until some succeed, and nobody is told to retry them', async () => {
+t('a versioned workflow is unhealthy while nearly all its runs fail, and the advice is not to retry', async () => {
   const charge = (isValid: unknown) => isValid || Promise.reject(new NonRetryableError('401'));
   const order = defineWorkflow({
     name: 'order',
