@@ -173,7 +173,7 @@ const ASKS_CODE = /(?:hasCode\(.+?, |\bcode [!=]== )'([A-Z][A-Z_]+)'/g;
 const FOREIGN_CODE = /^(?:E[A-Z]+$|ERR_|CSV_)/;
 
 const TOP_LEVEL = new Set(
-  'ARCHITECTURE.md CHANGELOG.md LICENSE MIGRATION.md README.md biome.json bin core cosmiconfig.json docs examples llms.txt package-lock.json package.json plugins runtime test tsconfig.json'.split(
+  'ARCHITECTURE.md CHANGELOG.md LICENSE README.md biome.json bin core cosmiconfig.json docs examples llms.txt package-lock.json package.json plugins runtime test tsconfig.json'.split(
     ' ',
   ),
 );

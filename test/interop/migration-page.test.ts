@@ -1,5 +1,5 @@
 /**
- * MIGRATION.md as it stands: its commands, section by section, in a shell, with this package and Apache ZooKeeper where the
+ * docs/moving-zookeeper.md as it stands: its commands, section by section, in a shell, with this package and Apache ZooKeeper where the
  * page has them. Only the ports are others, since 2181 may be somebody's.
  */
 import { spawn } from 'node:child_process';
@@ -14,7 +14,7 @@ import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temp
 
 const t = suite('interop/migration page');
 const PACKAGE = fileURLToPath(new URL('../../..', import.meta.url));
-const PAGE = readFileSync(join(PACKAGE, 'MIGRATION.md'), 'utf8');
+const PAGE = readFileSync(join(PACKAGE, 'docs/moving-zookeeper.md'), 'utf8');
 /** The port before the first that the page names: it counts from there. */
 const PAGE_PORT = 2180;
 const QUORUM_PORTS = ['2888', '3888', '2889', '3889', '2890', '3890'];

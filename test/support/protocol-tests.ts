@@ -51,7 +51,7 @@ export const COVERED: Readonly<Record<string, readonly string[]>> = {
   'kafka/messages/messages': KAFKA_BYTES,
   'kafka/records/record-batches': KAFKA_BYTES,
   'kazoo-against-us': [...SERVER, ...KAZOO],
-  'migration-page': [...SERVER, ...SHELL, 'MIGRATION.md', 'bin/', 'runtime/app/config/zoo'],
+  'migration-page': [...SERVER, ...SHELL, 'docs/moving-zookeeper.md', 'bin/', 'runtime/app/config/zoo'],
   monitors: SERVER,
   'node-zookeeper-client-against-us': [...SERVER, 'test/support/node-example'],
   'recipes-beside-kazoo': [...SERVER, ...CLIENT, ...KAZOO],

@@ -45,7 +45,7 @@ export const options = fields({
       tokenFile: optional(text()),
     }),
   ),
-  /** Put before the names of all topics, groups and transactional ids, so that [several apps](apache-kafka.md#several-apps-on-one-cluster) can share a cluster. For example, `staging.`. */
+  /** Put before the names of all topics, groups and transactional ids, so that [several apps](reference/apache-kafka.md#several-apps-on-one-cluster) can share a cluster. For example, `staging.`. */
   prefix: optional(
     checked(text(), (prefix) =>
       /^[\w.-]{1,100}$/.test(prefix) ? null : 'expected up to 100 letters, digits and . _ -',

@@ -9,7 +9,7 @@ import { assert, suite } from '../../support/suite.ts';
 
 const t = suite('programs/configurations in the docs');
 const ROOT = resolve(import.meta.dirname, '../../../..');
-const PAGES = ['MIGRATION.md', ...manualPages()];
+const PAGES = manualPages();
 const IMPORTS = `import { defineApp, defineConfig, joinRuntime, start } from 'threadkeeper';
 import { testTopology } from 'threadkeeper/testing';`;
 const CALL = /(?<![.\w])(defineApp|defineConfig|joinRuntime|start|testTopology)\(\{/g;

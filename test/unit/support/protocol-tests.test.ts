@@ -19,7 +19,7 @@ t('a change needs the tests that cover it, and no others', () => {
   );
   assert.equal(neededBy('core/events/kafka/frames.ts'), ALL.filter(isOfKafka));
   assert.equal(neededBy('test/interop/writes.test.ts'), ['interop/writes.test.ts']);
-  assert.equal(neededBy('MIGRATION.md'), ['interop/migration-page.test.ts']);
+  assert.equal(neededBy('docs/moving-zookeeper.md'), ['interop/migration-page.test.ts']);
 });
 
 t('without the history, no test is left out', () => {

@@ -79,7 +79,7 @@ const REJECTIONS: readonly Rejection[] = [
     when: (history, call) => possible(history, 'pause', call).length > 0,
   },
 
-  // docs/apache-kafka.md: only Kafka's own tools can seek there.
+  // docs/reference/apache-kafka.md: only Kafka's own tools can seek there.
   { of: ['seek'], says: /has moved to kafka:/, when: (history, call) => history.onKafkaSince < call.began },
 
   // These operations exclude each other.

@@ -34,7 +34,7 @@ const RECOVERY_MS: Readonly<Record<OutageKind, number>> = {
 
 /** Without an outage, an outcome is stored within this time. */
 const STORE_MS = { log: 500, kafka: 2000 };
-/** A process keeps its work until it cannot commit for so long (docs/apache-kafka.md). */
+/** A process keeps its work until it cannot commit for so long (docs/reference/apache-kafka.md). */
 const TAKEOVER_MS = 10_000;
 
 /** No call gives up sooner. */

@@ -83,7 +83,7 @@ function tenantOf({ key }: Attempt): string {
   return key.slice(0, key.indexOf('/') + 1);
 }
 
-/** As in Kafka, a consumer that lags while a topic grows there can get a key's events out of order (docs/apache-kafka.md). */
+/** As in Kafka, a consumer that lags while a topic grows there can get a key's events out of order (docs/reference/apache-kafka.md). */
 function mayHaveChangedPartition({ growths, onKafkaSince }: History, post: Span, later: Span): boolean {
   return growths.some((at) => at > onKafkaSince && at < later.began && post.began < at + GROWTH_MS);
 }
