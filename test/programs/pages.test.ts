@@ -14,7 +14,9 @@ let servers: TestEnsemble | null = null;
 t.after(() => servers?.close());
 
 // The code of frameworks.md runs in its frameworks: see test/platforms.
-const manual = manualPages().filter((path) => path !== 'docs/frameworks.md');
+// `PAGES=jobs` runs only the pages that match.
+const chosen = new RegExp(process.env.PAGES ?? '');
+const manual = manualPages().filter((path) => path !== 'docs/frameworks.md' && chosen.test(path));
 const pages = manual.map((path) => ({ path, page: readPage(path) }));
 
 /** The pages whose reader saves files. */
@@ -42,11 +44,36 @@ function blocksOf({ text }: Page, language: RegExp): readonly Block[] {
     .map(({ index, 2: code = '' }) => ({ code, line: text.slice(0, index).split('\n').length + 1 }));
 }
 
+/** The files, such as an rc file, that the reader has saved between the last heading and this line. */
+function filesAbove({ text, files }: Page, line: number): Page {
+  const above = text
+    .split('\n')
+    .slice(0, line - 1)
+    .join('\n');
+  const section = above.slice(Math.max(0, above.lastIndexOf('\n## ')));
+  const blocks = [...section.matchAll(/`([\w./-]+)`:\n\n```\w*\n([\s\S]*?)^```$/gm)];
+  const saved = blocks.map(([, name = '', content = '']) => [name, content] as const);
+  return { text: section, files: new Map(saved.filter(([name]) => files.has(name))) };
+}
+
+/** An app reads its rc file from the working directory, and keeps its data there. */
+async function inFolderWith(page: Page, run: () => Promise<void>): Promise<void> {
+  const project = makePageProject(page);
+  const before = process.cwd();
+  process.chdir(project.path);
+  try {
+    await run();
+  } finally {
+    process.chdir(before);
+    project.remove();
+  }
+}
+
 for (const { path, page } of pages) {
   const programs = blocksOf(page, /^[jt]s$/).filter(({ code }) => /^import .* from 'threadkeeper/m.test(code));
   // Modules, tests and programs with an rc file are files of a project: see first-pages.test.ts, guides.test.ts and install/shop.test.ts.
   const saved = PROJECTS.includes(path) ? [...page.files.values()] : [];
-  const ofProject = /^export default|^import .* from '\.\/|node:test|await start\(\)|defineApp\(\)/m;
+  const ofProject = /^export |^import .* from '\.\/|node:test|await start\(\)/m;
   const own = programs.filter(({ code }) => !saved.includes(code) && !ofProject.test(code));
   for (const { code, line } of own) {
     t(`${path}:${line}: the program does what the page says`, async () => {
@@ -56,7 +83,10 @@ for (const { path, page } of pages) {
       await servers?.client().create(root);
       // One replica starts in a third of the time.
       const cheap = code.replace(/ensemble: \{ (?!.*replicas)(?=.*inMemory)/, '$&replicas: 1, ');
-      await runExample({ file: path, line, code: cheap }, { names: {}, address: `${servers?.servers[0]}${root}` });
+      const address = `${servers?.servers[0]}${root}`;
+      await inFolderWith(filesAbove(page, line), () =>
+        runExample({ file: path, line, code: cheap }, { names: {}, address }),
+      );
     });
   }
 
