@@ -166,7 +166,7 @@ function declareChecks(program: Command, run: RunCommand): void {
 
   program
     .command('init')
-    .description('create a starter app with a handler, a job, a workflow and a test')
+    .description('create a starter app with a stream, a handler, a job, a workflow and a test')
     .argument('[DIR]', 'target directory', '.')
     .action(run(async () => (await import('./init.ts')).runInit));
 }

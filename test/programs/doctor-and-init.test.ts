@@ -5,6 +5,7 @@ import { createServer } from 'node:net';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { readVersion } from '../../runtime/ensemble/admin/server-version.ts';
+import { whileRunning } from '../support/page-program.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, startThreadkeeper } from '../support/threadkeeper-process.ts';
@@ -139,6 +140,10 @@ t('what init writes runs as it is', async () => {
       stderr,
     );
   }
+  assert.match(made.stdout, 'node try-streams.mjs');
+  await whileRunning({ cwd: shop, main: 'try-streams.mjs' }, async (prints) => {
+    await prints(/^kitchen: 2[\d.]+ °C$/m);
+  });
   assert.match(made.stdout, 'node --test test-jobs.mjs');
   const tested = await runThreadkeeper([], { cwd: shop, main: 'test-jobs.mjs' });
   assert.is(tested.exitCode, 0, tested.stdout);
@@ -178,7 +183,7 @@ t('init overwrites nothing, and keeps a package.json that is there', async () =>
   writeFileSync(plugin, 'mine');
   const again = await typeCommand(['init'], { cwd: directory.path });
   assert.is(again.exitCode, 1);
-  assert.match(again.stderr, 'already has .threadkeeperrc.json and plugins/greeter.mjs');
+  assert.match(again.stderr, 'already has .threadkeeperrc.json and plugins/sensor.mjs and plugins/greeter.mjs');
   assert.is(readFileSync(plugin, 'utf8'), 'mine');
   assert.ok(existsSync(join(directory.path, '.threadkeeperrc.json')));
 });
