@@ -1,6 +1,7 @@
 /** `threadkeeper events reprocess`: shows what a reprocess deletes and repeats, and begins it after confirmation. */
 
 import type { ReprocessOptions, ReprocessReport } from '../../../core/events/reprocess/report.ts';
+import { countText } from '../../../core/kit/findings/finding.ts';
 import { type AskFlags, ask, asking } from '../base/asking.ts';
 import { confirm } from '../base/confirm.ts';
 import { ExitCode } from '../base/exit-code.ts';
@@ -28,9 +29,9 @@ export async function reprocessPipeline(pipeline: string, flags: ReprocessFlags)
 function describe({ deletes, reads, results, warnings }: ReprocessReport): string {
   const { keys, timers, waitingEvents, operators } = deletes;
   return [
-    `deletes: the state of ${keys} keys, the timers of ${timers} keys, and ${waitingEvents} waiting events`,
+    `deletes: the state of ${countText(keys, 'key')}, the timers of ${countText(timers, 'key')}, and ${countText(waitingEvents, 'waiting event')}`,
     ...operators.map((name) => `deletes: the tables and any watermark of ${name}`),
-    ...reads.map(({ topic, offsets }) => `reads again: up to ${offsets} events of topic ${topic}`),
+    ...reads.map(({ topic, offsets }) => `reads again: up to ${countText(offsets, 'event')} of topic ${topic}`),
     ...results.map(({ topic, pipelines, groups }) => {
       const readers = [...pipelines.map((name) => `pipeline ${name}`), ...groups.map((name) => `group ${name}`)];
       return `gets results again: ${[`topic ${topic}`, ...readers].join(', ')}`;
