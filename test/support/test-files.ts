@@ -79,7 +79,10 @@ export const LONGEST: readonly string[] = [
 /** How many files of a folder run in one process: loading and compiling the code, and starting threads, costs more than most tests. */
 const SHARING = { 'scenario/': 8, 'programs/': 4, 'unit/': 30 };
 
-/** Files that ask for the same server of Apache run in turn, in one process that starts it once (`shared…` in support/apache-….ts). */
+/**
+ * Files that ask for the same server of Apache run in turn, in one process that starts it once (`shared…` in support/apache-….ts).
+ * A file has its own broker if it kills it, needs other settings, or runs an example whose topics have fixed names.
+ */
 export const ONE_SERVER: readonly (readonly string[])[] = [
   ['interop/apache-server', 'interop/connected-to-apache', 'interop/client-cli'],
   ['interop/events-move', 'interop/events-move-waiting', 'interop/outgrown', 'interop/kafka/messages/apache-broker'],
