@@ -24,7 +24,7 @@ const PATIENCE = { withinMs: 180_000, everyMs: 300 };
 const ADMIN = { authorization: `Basic ${btoa('admin:test')}` };
 const agent = makeShop('agent');
 const machines = makeTemporaryDirectory('grow');
-const recipe = readPage('docs/growing.md', '## Web processes and pools');
+const recipe = readPage('docs/growing.md');
 const blocks = Array.from(recipe.text.matchAll(/^```\w+\n(.*?)^```$/gms), ([, code = '']) => code);
 const replaced = new Map([['0.0.0.0', '127.0.0.1']]);
 const children = new Set<ChildProcess>();

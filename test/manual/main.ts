@@ -14,5 +14,5 @@ const meanings = await readFieldMeanings(plugins);
 writeFileSync(new URL('built-in-plugins.md', DOCS), pluginsPage(plugins));
 writeFileSync(new URL('settings.md', DOCS), settingsPage(meanings));
 writeFileSync(new URL('settings.schema.json', DOCS), settingsSchema(meanings, plugins));
-const monitoring = new URL('monitoring.md', DOCS);
-writeFileSync(monitoring, withRunbook(readFileSync(monitoring, 'utf8')));
+const runbook = new URL('reference/runbook.md', DOCS);
+writeFileSync(runbook, withRunbook(readFileSync(runbook, 'utf8')));

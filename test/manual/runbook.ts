@@ -1,4 +1,4 @@
-/** The runbook in docs/monitoring.md, from the table of findings. */
+/** The runbook in docs/reference/runbook.md, from the table of findings. */
 
 import { FINDING_KINDS, type FindingKind } from '../../core/kit/findings/kinds.ts';
 

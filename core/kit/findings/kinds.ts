@@ -1,4 +1,4 @@
-/** Each kind of finding, the most urgent first. `npm run manual` makes the runbook in docs/monitoring.md from this table. */
+/** Each kind of finding, the most urgent first. `npm run manual` makes docs/reference/runbook.md from this table. */
 
 export interface FindingKind {
   readonly level: 'bad' | 'warn';

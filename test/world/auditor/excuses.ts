@@ -89,7 +89,7 @@ export function mayBeTakenOver(history: History, work: Placed): boolean {
     .some((overdue) => overdue.began < overdue.ended && overlap(overdue, work));
 }
 
-/** An outcome that cannot be stored waits in memory, so a stop loses it (docs/reference/deploying.md). */
+/** An outcome that cannot be stored waits in memory, so a stop loses it (docs/reference/memory.md). */
 function stopsInOutage(history: History, work: Placed): boolean {
   const stop = stopsOf(history)[work.process - 1];
   if (stop === undefined || !overlap(stop, work)) return false;

@@ -26,7 +26,7 @@ import {
 import { postsOf, readsOf, replaysOf } from './ledger.ts';
 import { hasEnded, seenRunsOf, startOf } from './runs.ts';
 
-/** Less than a third of the smallest reserve (docs/deploying.md). */
+/** Less than a third of the smallest reserve (docs/reference/memory.md). */
 const LAST_BYTES = 5 * 2 ** 20;
 /** A process notices within this time that another program has filled its disk. */
 const DISK_LOOK_MS = 1100;

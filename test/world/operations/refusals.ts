@@ -43,7 +43,7 @@ const REFUSALS: readonly Refusal[] = [
   // docs/jobs.md
   { of: /^events (grow|move)/, says: /has not finished the cancel or retry of a selection/, when: always },
 
-  // docs/growing.md
+  // docs/reference/moving-topics.md
   {
     of: /^events move --all/,
     says: /has not skipped all cancelled or erased events/,
