@@ -1,7 +1,10 @@
 /** The seeded programs that both builds play. They may use only what the release has. */
 
 import { playApps } from './programs/apps.ts';
+import { playBacklogs } from './programs/backlogs.ts';
+import { playBursts } from './programs/bursts.ts';
 import { playHandlers } from './programs/handlers.ts';
+import { playHandovers } from './programs/handovers.ts';
 import { playJobs } from './programs/jobs.ts';
 import { playOperators } from './programs/operators.ts';
 import { playPropagators } from './programs/propagators.ts';
@@ -12,11 +15,14 @@ import { playWorkflows } from './programs/workflows.ts';
 export const PROGRAMS = {
   handlers: { play: playHandlers, seeds: 5, isInRealTime: false },
   jobs: { play: playJobs, seeds: 3, isInRealTime: false },
+  handovers: { play: playHandovers, seeds: 2, isInRealTime: false },
+  backlogs: { play: playBacklogs, seeds: 1, isInRealTime: false },
   workflows: { play: playWorkflows, seeds: 4, isInRealTime: false },
   operators: { play: playOperators, seeds: 6, isInRealTime: false },
   propagators: { play: playPropagators, seeds: 3, isInRealTime: false },
   repeats: { play: playRepeats, seeds: 2, isInRealTime: false },
   apps: { play: playApps, seeds: 1, isInRealTime: true },
+  bursts: { play: playBursts, seeds: 2, isInRealTime: true },
 } as const;
 
 export type ProgramName = keyof typeof PROGRAMS;
