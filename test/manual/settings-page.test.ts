@@ -25,6 +25,11 @@ page('docs/settings.md and its JSON Schema say what the descriptions say', async
   );
 });
 
+page('it gives the defaults of apps and jobs where those differ', () => {
+  assert.match(read('docs/settings.md'), '| `clientPort` | `2181`; in an app, `null` |');
+  assert.match(read('docs/settings.md'), '| `timeoutMs` | `30000` (30 s); for a job, `3600000` (1 hour) |');
+});
+
 page('a setting without a meaning is refused', () => {
   assert.throws(() => settingsPage(new Map()), /needs a comment/);
 });

@@ -12,11 +12,14 @@ import { STORAGE_SETTINGS } from '../../runtime/ensemble/storage/storage-setting
 import * as pipeline from '../../runtime/pipelines/base/config/pipeline-config.ts';
 import { TOPIC_SCHEMA_SETTINGS } from '../../runtime/pipelines/base/schemas/schema-settings.ts';
 import type { Meanings } from './meanings.ts';
+import { OWN_DEFAULTS } from './own-defaults.ts';
 import { withValues } from './values.ts';
 
 const HEAD = `# Settings
 
 Every setting of a [configuration file](configuration.md). A setting is a string unless its default or its values, in parentheses, show otherwise. A name includes its unit: \`tickTimeMs\` is in milliseconds.
+
+The first default of a setting is that of \`start\` and \`threadkeeper start\`. Where [an app](reference/apps.md#the-defaults-of-an-app), [a job](reference/jobs.md#options) or [a workflow](reference/workflows.md#options) has another, that follows.
 
 For help in your editor, add this line, as \`threadkeeper init\` does:
 
@@ -121,7 +124,8 @@ function table(settings: Fields, meanings: Meanings): string {
       const [, meaning = '', derived = ''] = /^(.*?)(?: ?Default: (.*)\.)?$/s.exec(meanings.get(field) ?? '') ?? [];
       if (meaning === '') throw new Error(`the setting ${name} needs a comment that says what it is for`);
       const standard = defaultOf(name, field) || derived;
-      return line([`\`${name}\``, standard, withValues(meaning, valuesOf(name, field), standard), zooName(field)]);
+      const defaults = [standard, ...ownDefaultsOf(name, field)].join('; ');
+      return line([`\`${name}\``, defaults, withValues(meaning, valuesOf(name, field), standard), zooName(field)]);
     }),
     '',
   ].join('\n');
@@ -133,9 +137,17 @@ function zooName(field: Field<unknown>): string {
 
 function defaultOf(name: string, { otherwise }: Field<unknown>): string {
   if (otherwise === undefined) return '*required*';
-  if (otherwise.value === undefined) return '';
-  const rounded = typeof otherwise.value === 'number' ? roundedOf(name, otherwise.value) : null;
-  return `\`${JSON.stringify(otherwise.value)}\`${rounded === null ? '' : ` (${rounded})`}`;
+  return otherwise.value === undefined ? '' : valueText(name, otherwise.value);
+}
+
+function ownDefaultsOf(name: string, field: Field<unknown>): readonly string[] {
+  const own = OWN_DEFAULTS.filter((one) => one.field === field);
+  return own.map(({ where, value }) => `${where}, ${valueText(name, value)}`);
+}
+
+function valueText(name: string, value: unknown): string {
+  const rounded = typeof value === 'number' ? roundedOf(name, value) : null;
+  return `\`${JSON.stringify(value)}\`${rounded === null ? '' : ` (${rounded})`}`;
 }
 
 const ROUND: readonly (readonly [unit: RegExp, steps: readonly (readonly [size: number, name: string])[]])[] = [
