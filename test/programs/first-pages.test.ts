@@ -3,7 +3,7 @@
  * install/shop.test.ts those of getting-started.md, which need Zod and tsx.
  */
 
-import { appendFileSync, existsSync, rmSync } from 'node:fs';
+import { appendFileSync, existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '../support/eventually.ts';
 import { makePageProject, type Page, readPage } from '../support/page-files.ts';
@@ -73,6 +73,9 @@ testPage(
   'docs/apps.md',
   'its script, server, worker and web process count visits in one data directory',
   async (cwd) => {
+    for (const path of ['docs/web-and-worker.md', 'docs/reference/apps.md']) {
+      for (const [name, content] of readPage(path).files) writeFileSync(join(cwd, name), content);
+    }
     assert.is(await outputOf({ cwd, main: 'script.mjs' }), '1\n');
     assert.is(await outputOf({ cwd, main: 'status.mjs' }), 'visits running\n0\n');
     await whileRunning({ cwd, main: 'server.mjs', env: { PORT: '0' } }, async (prints, server) => {
@@ -107,6 +110,16 @@ testPage('docs/configuration.md', 'a variable and an import move the data, and a
   const printed = await outputOf({ cwd, env }, ['config', 'print', 'forward.json']);
   assert.match(printed, /\{HOOK_TOKEN\}/);
   assert.not.match(printed, /hidden-token/);
+});
+
+testPage('docs/live-settings.md', 'its commands change a setting in a new project', async (cwd, { text }) => {
+  await whileRunning({ cwd, main: 'banner.mjs' }, async (prints) => {
+    await prints(/^0 % off$/m);
+    for (const [, command = ''] of text.matchAll(/^npx threadkeeper (.+)$/gm)) {
+      await outputOf({ cwd }, command.replaceAll("'", '').split(' '));
+    }
+    await prints(/^30 % off$/m);
+  });
 });
 
 testPage('docs/testing.md', 'its tests pass, and leave no data', async (cwd) => {

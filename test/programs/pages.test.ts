@@ -24,6 +24,8 @@ const PROJECTS = [
   'README.md',
   'llms.txt',
   'docs/apps.md',
+  'docs/live-settings.md',
+  'docs/web-and-worker.md',
   'docs/configuration.md',
   'docs/deploying.md',
   'docs/errors-and-traces.md',

@@ -1,18 +1,19 @@
 /**
  * The manual's tests of jobs and workflows, with a query to a real server before each job, step and undo. `REPEATS=50` repeats them.
  *
- * Calls such as `start` and `cancel` do not wait for real work, so each gets the `advance(0)` that docs/testing.md advises, unless the clock moves next.
+ * Calls such as `start` and `cancel` do not wait for real work, so each gets the `advance(0)` that docs/reference/testing.md advises, unless the clock moves next.
  */
 
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { defineJob, defineWorkflow, type LiveContext, type StepOptions } from 'threadkeeper/workflow';
 import { runExample } from '../support/doc-examples/run-example.ts';
-import { readPage } from '../support/page-files.ts';
+import { manualPages, readPage } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('programs/real-steps');
 const REPEATS = Number(process.env.REPEATS ?? 2);
+const PAGES = manualPages().filter((path) => /\/(job|workflow|schedules|runs)/.test(path));
 const RESPONSE_MS = 5;
 const server = createServer((socket) => setTimeout(() => socket.end('ok'), RESPONSE_MS));
 let queries = 0;
@@ -45,7 +46,7 @@ const names = {
     defineWorkflow({ ...flow, run: (event, context) => flow.run(event, withQueries(context)) }),
 };
 
-for (const file of ['docs/jobs.md', 'docs/workflows.md']) {
+for (const file of PAGES) {
   const { text } = readPage(file);
   for (const { index, 1: shown = '' } of text.matchAll(/^```js\n([\s\S]*?)^```$/gm)) {
     if (!shown.includes('testTopology(') || !/defineJob\(|\bstep\(/.test(shown)) continue;

@@ -36,7 +36,7 @@ const REJECTIONS: readonly Rejection[] = [
   { of: ['post'], says: /was cancelled: its key was erased/, when: hasErased },
   { of: ['post'], says: /was cancelled/, when: (history, call) => possible(history, 'drop', call).length > 0 },
 
-  // docs/apps.md: a web process alone only stores events.
+  // docs/web-and-worker.md: a web process alone only stores events.
   {
     of: [
       'post',
