@@ -43,6 +43,7 @@ import { EndMarks } from './end-marks.ts';
 import { finishPartition, type LeavingEvents, type LeavingTasks } from './handover.ts';
 import type { HomeWriterOptions } from './home-writer.ts';
 import { Homes } from './homes.ts';
+import { keepUp } from './keep-up.ts';
 import { KeyGate } from './key-gate.ts';
 import { StoreFeed } from './store-feed.ts';
 
@@ -203,6 +204,12 @@ export class Intake {
     });
     this.#sharedHomes = this.#makeHomes();
     if (store.isShared) subscription.handovers?.holdBack?.(this.#loadBeforeJoining());
+    if (store.isShared) this.#stops.push(keepUp({ store, seams, lacksPartitions: () => this.#lacksPartitions }));
+  }
+
+  get #lacksPartitions(): boolean {
+    const { subscription, topic } = this;
+    return subscription.hasAssignments && subscription.assignments().size < (topic.propagator.partitionCount() ?? 1);
   }
 
   /**
