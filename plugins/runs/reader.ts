@@ -3,7 +3,7 @@
  * yet, so a response reflects them although nothing is handled or written. A `RunReader` knows how a job or a workflow is stored.
  */
 
-import type { DecidedSelection, RunKind } from '../../core/events/entries/run-kind.ts';
+import type { DecidedSelection, OpenWait, RunKind } from '../../core/events/entries/run-kind.ts';
 import type { Listing, RunActions } from '../../core/events/entries/run-listing.ts';
 import type { CloudEvent, CurrentKey, Delivery, LabelSettings, Reading, StateView } from '../../core/hooks/index.ts';
 import {
@@ -115,7 +115,10 @@ export function readsOf(reader: RunReader) {
   return {
     runOf: (key) => currentRun(reader, key),
     standingOf: reader.standingOf,
-    ...(reader.resultIn && { resultIn: reader.resultIn }),
+    ...(reader.resultIn && {
+      resultIn: reader.resultIn,
+      awaitOnlyStart: (query: unknown, event: CloudEvent) => awaitOnlyStart(reader, query, event),
+    }),
     listing: (key) => listingOf(reader, key),
     select: (key, decision: DecidedSelection & Selection) => selectedBy(decision, reader, key),
     isSparedButOlder: (key, command) => isSparedButOlder(command, reader, key),
@@ -259,6 +262,15 @@ function readResult(reader: RunReader, key: CurrentKey, asked: WantedRun | undef
 function withAwaited(reading: Reading, { state }: CurrentKey): Reading {
   const { wanted }: { readonly wanted?: WantedRun } = propertiesOf(reading.next);
   return wanted?.run !== undefined || state === undefined ? Object.assign(reading, { awaits: wanted }) : reading;
+}
+
+function awaitOnlyStart({ startOn }: RunReader, query: unknown, event: CloudEvent): OpenWait | undefined {
+  const asked = propertiesOf(query);
+  if (asked.type !== 'result' || asked.wanted !== undefined) return undefined;
+  if (event.type !== startOn || event.withdraws !== undefined) return undefined;
+  const wanted = { start: startIdOf(event) };
+  const { value, next } = stillOpen({ status: 'open', run: 0, wanted });
+  return { value, next, awaits: wanted };
 }
 
 function isOlderStart(reader: RunReader, key: CurrentKey, start: StartId): boolean {

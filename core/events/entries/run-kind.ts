@@ -48,6 +48,15 @@ export interface RunKind {
    * key as usual. A kind that has this method writes its key's state whenever a run ends.
    */
   resultIn?(state: unknown, key: string, run: AwaitedRun): object | undefined;
+  /** Responds for a new key that has only this unhandled event. Undefined unless the query waits for the result of that start. */
+  awaitOnlyStart?(query: unknown, event: Delivery['event']): OpenWait | undefined;
+}
+
+/** A `Reading` that waits for the end of a run. */
+export interface OpenWait {
+  readonly value: unknown;
+  readonly next: unknown;
+  readonly awaits: AwaitedRun;
 }
 
 /** A run by its number, or else by a start that has led to it. */

@@ -94,6 +94,24 @@ export class UnhandledEvents {
     return read !== undefined && (await this.#endsAt(partition, next)) ? read : null;
   }
 
+  /**
+   * Like `readNow`, for a key that nothing but one event has touched. That event may be in its commit: as long as the key has no record,
+   * the store cannot reflect it yet.
+   * @returns null if the key has more, if this process cannot know that, or if `use` returns undefined
+   */
+  readUntouched<Result>(key: string, use: (only: Delivery) => Result | undefined): Promise<Result | null> | null {
+    const { mirror } = this.#options.intake.store;
+    const partition = this.#partition(this.partitionOf(key));
+    const next = this.#likelyEndOf(partition);
+    if (next === null) return null;
+    const result = mirror.attempt(() => {
+      if (mirror.read((records) => records.key(key)) !== null) return undefined;
+      const [only, second] = this.#willBeHandled(this.queuedOf(key));
+      return only !== undefined && second === undefined ? use(only) : undefined;
+    });
+    return result === undefined ? null : this.#endsAt(partition, next).then((isAllRead) => (isAllRead ? result : null));
+  }
+
   /** How far the pipeline has read a partition. Null if it is known to have more, or if asking for its end would cost a request. */
   #likelyEndOf({ number, isOwn, position, lookAhead }: Partition): number | null {
     const { subscription, scheduler, topic } = this.#options.intake;

@@ -70,6 +70,20 @@ function needsRead({ dependsOn, awaits, hasUnhandled = false }: Probe, touch: To
   return dependsOn === undefined ? touch.type === 'key' : outdates(touch, dependsOn);
 }
 
+/** Copies the value as JSON, so that a call has the same result in every process. */
+function withJsonValue({ value, next, dependsOn, awaits }: Reading): Reading {
+  return { value: value === undefined ? undefined : JSON.parse(JSON.stringify(value)), next, dependsOn, awaits };
+}
+
+const turns = new WeakMap<KeyStates, Promise<unknown>>();
+
+/** The callers of one commit continue together, so their next starts share a publish. */
+function sharedTurn(states: KeyStates): Promise<unknown> {
+  const turn = turns.get(states) ?? nextTurn().then(() => turns.delete(states));
+  turns.set(states, turn);
+  return turn;
+}
+
 /** The reads of one pipeline. It costs nothing to create. */
 export class Peeks {
   readonly #running: RunningPipelines;
@@ -88,8 +102,8 @@ export class Peeks {
   }
 
   /**
-   * Reads again at each change, until the view has no `next` query, the time is up, or the pipelines stop. A wait for a job usually reads
-   * once, to pick its run. The commit that ends the job then tells the result.
+   * Reads again at each change, until the view has no `next` query, the time is up, or the pipelines stop. A wait for a job reads once to
+   * pick its run, unless its key is new. The commit that ends the job then tells the result.
    */
   until(key: string, query: unknown, options: WaitOptions): Promise<Waited> {
     return this.#until(key, query, options).finally(this.#states.awaitEnd(key));
@@ -105,20 +119,15 @@ export class Peeks {
     const stopListening = onAnyAbort([this.#running.ended.signal, signal], changes.end);
     const stopTimer = startTimer(waitMs, changes.end);
     try {
-      for (let asked = query; ; ) {
-        const { value, next, awaits } = await this.#read(probe, (current) => {
-          const reading = this.#answer(current, asked);
-          // Set during the read, so that it covers exactly the changes after it.
-          probe.dependsOn = reading.dependsOn;
-          return reading;
-        });
+      for (let reading = await this.#firstReading(probe, query); ; ) {
+        const { value, next, awaits } = reading;
         // Not during the read, which may be discarded: the next one could pick a later run.
         probe.awaits = this.#states.view?.runs?.resultIn && awaits;
         caller.waitsForEvents(probe.hasUnhandled === true);
         if (next === undefined || !(await changes.next())) return { value, waitedMs: clock.elapsedMs() - sinceMs };
         const told = probe.awaits && (await this.#committedResult(key, probe.awaits));
         if (told !== undefined) return { value: told, waitedMs: clock.elapsedMs() - sinceMs };
-        asked = next;
+        reading = await this.#reading(probe, next);
       }
     } finally {
       stopTimer();
@@ -128,10 +137,40 @@ export class Peeks {
     }
   }
 
+  /** A key that has nothing but one start needs no preview, because only that start's run can be meant. */
+  async #firstReading(probe: Probe, query: unknown): Promise<Reading> {
+    const untouched = this.#readOnlyStart(probe.key, query);
+    // Any other key is read within the call, so that it shows no later event.
+    const reading = untouched && (await untouched);
+    if (reading === null) return await this.#reading(probe, query);
+    probe.hasUnhandled = true;
+    return withJsonValue(reading);
+  }
+
+  #readOnlyStart(key: string, query: unknown): Promise<Reading | null> | null {
+    const sink = this.#sinkNow;
+    const runs = this.#states.view?.runs;
+    if (runs?.awaitOnlyStart === undefined || !sink?.isRunning) return null;
+    return sink.parts.bars.unhandled.readUntouched(key, (only) => {
+      // A cancel of a selection adds its command.
+      const isAlone = sink.runs?.preview(key, [only]).length === 1;
+      return isAlone ? runs.awaitOnlyStart?.(query, only.event) : undefined;
+    });
+  }
+
+  #reading(probe: Probe, query: unknown): Promise<Reading> {
+    return this.#read(probe, (current) => {
+      const reading = this.#answer(current, query);
+      // Set during the read, so that it covers exactly the changes after it.
+      probe.dependsOn = reading.dependsOn;
+      return reading;
+    });
+  }
+
   /** It needs no unhandled events, because none of them can change a result that is committed. */
   async #committedResult(key: string, run: AwaitedRun): Promise<object | undefined> {
     // We are woken in the middle of a commit. The caller's next call, such as `counts`, must see all of it.
-    await nextTurn();
+    await sharedTurn(this.#states);
     const resultIn = (records: KeyStore) =>
       this.#states.view?.runs?.resultIn?.(parseState(records.key(key)?.text ?? null), key, run);
     // If the store has closed, the usual read waits for the next one, or says why none will come.
@@ -317,9 +356,7 @@ export class Peeks {
   }
 
   #answer(key: CurrentKey, query: unknown): Reading {
-    const { value, next, dependsOn, awaits } = this.#reader()(key, query);
-    // We copy the value as JSON, so that a call has the same result in every process.
-    return { value: value === undefined ? undefined : JSON.parse(JSON.stringify(value)), next, dependsOn, awaits };
+    return withJsonValue(this.#reader()(key, query));
   }
 
   #reader(): NonNullable<StateView['read']> {
