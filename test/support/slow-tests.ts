@@ -129,7 +129,9 @@ export const SLOW: readonly string[] = [
   'world/expiry-cost',
   'world/job-cost',
   'world/job-types',
+  'world/joined-starts',
   'world/kafka-cost',
   'world/seams',
+  'world/spare-worker',
   'world/splits',
 ];

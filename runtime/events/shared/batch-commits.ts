@@ -9,6 +9,18 @@ import type { Propagator, Subscription, TransactionPart } from '../../../core/ho
 export interface AppendingPropagator extends Propagator {
   /** Writes one batch, all or nothing. Resolves once it is durable. Returns null, and writes nothing, if that cannot be one batch. */
   append?(events: readonly CloudEvent[]): Promise<void> | null;
+  /** `joined` belongs to the function, so that no event bypasses a plugin that wraps `publish`. */
+  publish: Propagator['publish'] & { readonly joined?: PublishJoined };
+}
+
+/** Publishes the events of several callers, one of each. Returns false, and writes nothing, if each needs a publish of its own. */
+type PublishJoined = (events: readonly CloudEvent[], signal: AbortSignal, outcomes: JoinedOutcomes) => boolean;
+
+/** Gets each event once, as soon as its own partition has responded. */
+export interface JoinedOutcomes {
+  readonly onStored: (events: readonly CloudEvent[]) => void;
+  /** @param error  what a publish of this event alone would throw */
+  readonly onFailed: (event: CloudEvent, error: unknown) => void;
 }
 
 export interface NotingSubscription extends Subscription {

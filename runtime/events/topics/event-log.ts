@@ -214,7 +214,7 @@ export class EventLog implements EventLogAccess {
       guarantee: topic.guarantee,
       diskGate: this.upkeep.disk ?? undefined,
       batchMax: topic.batchMax,
-      publish: (events, signal, onDuplicates) => topic.publish(events, signal, onDuplicates),
+      publish: Object.assign(topic.publish.bind(topic), { joined: topic.publishJoined.bind(topic) }),
       prepare: (events, signal) => topic.prepare(events, signal),
       ...(topic.partitions.length === 1 && { append: (events) => topic.append(events) }),
       faultOf: (event) => topic.faultOf(event),

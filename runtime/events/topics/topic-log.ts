@@ -16,6 +16,7 @@ import { identityOf } from '../../../core/events/topics/dedupe-window.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { Clock, OnDuplicates, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
 import type { EventLogReport } from '../../ensemble/admin/metrics/runtime-report.ts';
+import type { JoinedOutcomes } from '../shared/batch-commits.ts';
 import { OwnerError } from '../shared/owner-errors.ts';
 import { PublishRefusedError } from '../shared/publish-refused-error.ts';
 import { eventBytes, eventFault } from './batches.ts';
@@ -32,6 +33,8 @@ export const PUBLISH_EVENTS_MAX = 4096;
  * batch.
  */
 const SHARE_BYTES = 4 << 20;
+/** Larger events gain little by sharing a publish, and each should wait only for its own room in the budget. */
+const JOINED_BYTES = 512 << 10;
 const NONE_REFUSED: ReadonlyMap<Share, Error> = new Map();
 
 export interface TopicLogOptions {
@@ -154,9 +157,18 @@ export class TopicLog implements Propagator {
    * @throws OwnerError if a partition's owner rejects its share, for example because an event is too large
    * @throws PublishRefusedError if the rejection is temporary, for example because the disk is full
    */
-  async publish(events: readonly CloudEvent[], signal: AbortSignal, onDuplicates?: OnDuplicates): Promise<void> {
-    if (this.#paused !== null) return await this.#afterPause(() => this.publish(events, signal, onDuplicates));
-    const routed = this.#route(events);
+  publish(events: readonly CloudEvent[], signal: AbortSignal, onDuplicates?: OnDuplicates): Promise<void> {
+    if (this.#paused !== null) return this.#afterPause(() => this.publish(events, signal, onDuplicates));
+    return this.#publish(events, signal, { onDuplicates });
+  }
+
+  /** @param known  has `routed` if the events have their partitions already */
+  async #publish(
+    events: readonly CloudEvent[],
+    signal: AbortSignal,
+    known: { readonly routed?: readonly Share[]; readonly onDuplicates?: OnDuplicates | undefined },
+  ): Promise<void> {
+    const { routed = this.#route(events), onDuplicates } = known;
     const bytes = totalBytes(routed);
     let taken = 0;
     this.#writes += 1;
@@ -180,6 +192,35 @@ export class TopicLog implements Propagator {
       onDuplicates(events.filter((event) => !fresh.has(event)));
     } finally {
       this.#endWrite(taken);
+    }
+  }
+
+  /** @internal See `AppendingPropagator`. A duplicate shares the outcome of its original, so a topic that looks for them joins nothing. */
+  publishJoined(events: readonly CloudEvent[], signal: AbortSignal, outcomes: JoinedOutcomes): boolean {
+    if (this.#paused !== null || this.#looksForRepetitions || !this.#fitTogether(events)) return false;
+    for (const share of this.#route(events)) void this.#publishJoinedShare(share, signal, outcomes);
+    return true;
+  }
+
+  #fitTogether(events: readonly CloudEvent[]): boolean {
+    if (events.some((event) => this.#partitioner.faultOf(event) !== null)) return false;
+    try {
+      return events.reduce((sum, event) => sum + eventBytes(event), 0) <= JOINED_BYTES;
+    } catch {
+      // The event's own publish throws it again, to its caller alone.
+      return false;
+    }
+  }
+
+  /** A share is stored as a whole or not at all, and waits for no other partition. */
+  async #publishJoinedShare(share: Share, signal: AbortSignal, outcomes: JoinedOutcomes): Promise<void> {
+    try {
+      await this.#publish(share.events, signal, { routed: [share] });
+      outcomes.onStored(share.events);
+    } catch (error) {
+      const cause = error instanceof PublishRefusedError ? error.cause : undefined;
+      for (const event of share.events)
+        outcomes.onFailed(event, cause instanceof OwnerError ? new PublishRefusedError(cause, [event]) : error);
     }
   }
 
@@ -352,7 +393,7 @@ export class TopicLog implements Propagator {
 
   #route(events: readonly CloudEvent[]): readonly Share[] {
     const first = events[0];
-    // Each start of a job is such a call, and grouping would cost more than the rest of it here.
+    // A lone start of a job is such a call, and grouping would cost more than the rest of it here.
     if (first !== undefined && events.length === 1)
       return [{ partition: this.partition(this.#partitionOf(first)), events: [first], bytes: eventBytes(first) }];
     const shares = new Map<number, { partition: Partition; events: CloudEvent[]; bytes: number }>();

@@ -25,6 +25,7 @@ import {
   writeEvent,
   writeEvents,
 } from '../../../../core/hooks/topic-definition.ts';
+import { isoTime } from '../../../../core/kit/iso-time.ts';
 import { merged } from '../../../../core/kit/merged.ts';
 import { TransientSet } from '../../../../core/kit/transient-map.ts';
 import type { ObservableClient } from '../../../client/observable-client.ts';
@@ -436,7 +437,7 @@ export class RemoteRuntime extends CoordinatedOperations {
 
 /** Gives each event its id and time. If the owner dies, the next one can then tell which events of a repeat are stored already. */
 function identified(events: readonly EventInit[]): readonly EventInit[] {
-  const now = new Date(wallMs()).toISOString();
+  const now = isoTime(wallMs());
   const identify = (event: EventInit) => merged(event, { id: event?.id ?? randomUUID(), time: event?.time ?? now });
   return events.map((event) => keepingText(event, identify));
 }

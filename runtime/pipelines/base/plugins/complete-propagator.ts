@@ -7,7 +7,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { GroupPosition } from '../../../../core/events/groups/offset-tracker.ts';
 import type { Propagator, ScanStart } from '../../../../core/hooks/steps.ts';
-import type { AppendingPropagator, NotingSubscription } from '../../../events/shared/batch-commits.ts';
+import type { AppendingPropagator, JoinedOutcomes, NotingSubscription } from '../../../events/shared/batch-commits.ts';
 
 export type CompletePropagator = Readonly<ReturnType<typeof completePropagator>>;
 export type CompleteSubscription = Readonly<ReturnType<typeof completeSubscription>>;
@@ -24,6 +24,7 @@ export function completePropagator(given: AppendingPropagator) {
     diskGate: given.diskGate,
     canPrepare: given.prepare !== undefined,
     canAppend: given.append !== undefined,
+    canJoin: given.publish?.joined !== undefined,
     canScan: given.scan !== undefined,
     canScanPartition: given.scanPartition !== undefined,
     canWaitForEvents: given.untilEventsFrom !== undefined,
@@ -35,6 +36,8 @@ export function completePropagator(given: AppendingPropagator) {
       return given.batchMax;
     },
     publish: (...all: Parameters<Propagator['publish']>) => given.publish(...all),
+    publishJoined: (events: readonly CloudEvent[], signal: AbortSignal, outcomes: JoinedOutcomes) =>
+      given.publish.joined?.(events, signal, outcomes) ?? false,
     faultOf: (event: CloudEvent) => given.faultOf?.(event) ?? null,
     problem: () => given.problem?.() ?? null,
     prepare: (events: readonly CloudEvent[], signal: AbortSignal) =>

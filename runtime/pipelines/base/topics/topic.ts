@@ -11,6 +11,7 @@ import { duplicateWarning } from '../../../../core/events/topics/dedupe-window.t
 import type { PluginHealth } from '../../../../core/hooks/plugin-hooks.ts';
 import type { OnDuplicates, Propagator, TransactionPart } from '../../../../core/hooks/steps.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import type { JoinedOutcomes } from '../../../events/shared/batch-commits.ts';
 import { publishInSlices } from '../../../events/shared/publish-refused-error.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { isRetryable, pauseAfter } from '../../../kit/retry.ts';
@@ -176,6 +177,20 @@ export class Topic {
     const forget = (): void => void this.#publishing.delete(published);
     published.then(forget, forget);
     return published;
+  }
+
+  /** Whether the single events of several callers may share a publish. */
+  get canJoin(): boolean {
+    return this.propagator.canJoin && this.#schema === null;
+  }
+
+  /** See `AppendingPropagator`. */
+  publishJoined(events: readonly CloudEvent[], signal: AbortSignal, outcomes: JoinedOutcomes): boolean {
+    const onStored = (stored: readonly CloudEvent[]): void => {
+      this.#show(stored);
+      outcomes.onStored(stored);
+    };
+    return this.canJoin && this.propagator.publishJoined(events, signal, { ...outcomes, onStored });
   }
 
   /** Resolves once the lists of events that are being published now have reached all of their partitions, or have failed. */

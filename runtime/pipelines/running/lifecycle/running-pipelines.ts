@@ -21,6 +21,7 @@ import type { Config, PipelineConfig } from '../../base/config/pipeline-config.t
 import type { GeneratorLease, SharingNames } from '../../base/config/sharing.ts';
 import { MemoryWatch } from '../../base/memory/memory-watch.ts';
 import type { PluginLoader } from '../../base/plugins/plugin-loader.ts';
+import { JoinedPublishes } from '../../base/topics/joined-publishes.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import { Topics } from '../../base/topics/topics.ts';
 import type { RestoredBackup } from '../../event-path/crashes/backup-wait.ts';
@@ -106,6 +107,7 @@ export class RunningPipelines {
   /** The elapsed time at which the final drain or stop began. */
   #endingMs = Number.POSITIVE_INFINITY;
   #backlog: 'handle' | 'keep' = 'handle';
+  readonly #joined = new JoinedPublishes(this.ended.signal, () => this.lock.checkNotHeld());
   #runs = 0;
   readonly #askOthers: AskOthers | null;
   #feeders: Feeders | undefined;
@@ -278,6 +280,8 @@ export class RunningPipelines {
     const counted = topic.canPrepare ? 1 : 0;
     this.publishing += counted;
     try {
+      const joined = this.#joined.add(topic, events);
+      if (joined !== null) return await joined;
       const faults = await (topic.schema && topic.faultsOf(events));
       if (faults !== null) throw new EventFormatError(faultTexts(topic.name, events, faults));
       this.lock.checkNotHeld();
