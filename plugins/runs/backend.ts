@@ -4,14 +4,16 @@
  */
 
 import type { Observable } from 'rxjs';
+import type { Decided } from '../../core/events/entries/run-kind.ts';
+import type { KeyPage, RunPageRequest } from '../../core/events/entries/run-listing.ts';
 import type { TopicRef } from '../../core/hooks/index.ts';
-import type { ListOptions, RunSelection } from './arguments.ts';
+import type { ListOptions } from './arguments.ts';
 import type { CheckReport, CheckSource } from './check.ts';
 import type { Conditions } from './commands.ts';
-import type { Decided, KeyAndRun, Waited, WaitOptions } from './queue.ts';
+import type { KeyAndRun, Waited, WaitOptions } from './queue.ts';
 import type { AwaitedOutcome, WantedRun } from './reader.ts';
 import type { RunChange, RunCounts, WorkflowRun } from './run-state.ts';
-import type { Selection } from './selected.ts';
+import type { Chosen, Selection } from './selected.ts';
 import type { KeptEvent } from './start-data.ts';
 import type { StoredOutcome } from './stored-outcome.ts';
 
@@ -29,7 +31,11 @@ export interface RunsBackend {
   stream(key: string, options: StreamOptions): Observable<unknown>;
   streamResponse(key: string, request: Request, options: StreamOptions): Response;
   list(which: ListOptions): AsyncIterable<KeyAndRun>;
+  /** One page, for a list that reads only a part of each run. */
+  keys(request: RunPageRequest): Promise<KeyPage>;
   counts(by: 'phase' | undefined): Promise<RunCounts>;
+  /** Unlike `counts`, it leaves out the starts that are not handled yet. */
+  countKeys(which: { readonly by: 'status' | 'phase'; readonly prefix: string }): Promise<Record<string, number>>;
   /** Stores a cancel in the topic, behind the key's earlier events. */
   cancel(key: string, conditions: Conditions): Promise<void>;
   /** Lets the worker notice that cancel, and waits for it unless it is behind a backlog. */
@@ -41,7 +47,7 @@ export interface RunsBackend {
   /** Each run checks the selection again when it gets the command. */
   cancelAll(selection: Selection): Promise<Decided>;
   retryAll(selection: Selection): Promise<Decided>;
-  remove(which: string | RunSelection): Promise<number>;
+  remove(which: string | Chosen | { readonly keys: readonly string[] }): Promise<number>;
   pause(): Promise<unknown>;
   resume(): Promise<unknown>;
   isPaused(): Promise<boolean>;

@@ -1,20 +1,10 @@
-/** What the labels and the status tell of the phases of runs. A handle and the web page both ask here, so they agree. */
+/** What the labels and the status tell of the phases of runs. */
 
-import type { Queue, RunsRuntime } from './queue.ts';
-import type { RunCounts, RunPhase } from './run-state.ts';
-
-export async function countByPhase({ runtime, calls, pipeline, isJob }: Queue): Promise<Record<RunPhase, number>> {
-  const work = { ...(await countWork(runtime, pipeline, { isJob })), suspended: 0 };
-  // Each job is one piece of work. Unlike the index, the work includes the starts that are not handled yet.
-  return isJob ? work : { ...work, ...(await calls.peekRunCounts(pipeline)) };
-}
+import type { RunsRuntime } from './queue.ts';
+import type { RunCounts } from './run-state.ts';
 
 /** Counts from the pipeline's status and its labels, and reads no runs. */
-export async function countWork(
-  runtime: Pick<RunsRuntime, 'statusOf' | 'countStates'>,
-  pipeline: string,
-  { isJob }: { readonly isJob: boolean | undefined },
-): Promise<RunCounts> {
+export async function countWork(runtime: RunsRuntime, pipeline: string, isJob = false): Promise<RunCounts> {
   const [{ work, tasks, running: events = 0 }, { held = 0, done = 0, failed = 0, cancelled = 0 }] = await Promise.all([
     runtime.statusOf(pipeline),
     runtime.countStates(pipeline, { by: 'status' }),

@@ -5,7 +5,7 @@ import type { ListOptions } from './arguments.ts';
 import { within } from './await-result.ts';
 import type { RunsBackend } from './backend.ts';
 import { COMMANDS } from './commands.ts';
-import { countByPhase, countWork } from './counts.ts';
+import { countWork } from './counts.ts';
 import { cancelEventOf, eventOf, type KeyAndRun, type Queue, storedKey, type Waited } from './queue.ts';
 import type { AwaitedOutcome, RunBeforeEvents } from './reader.ts';
 import { newId } from './repeatable.ts';
@@ -31,7 +31,15 @@ export function liveRuns(queue: Queue): RunsBackend {
     stream: (key, options) => runtime.stream(pipeline, key, options),
     streamResponse: (key, request, options) => runtime.streamResponse(pipeline, key, request, options),
     list: (which) => listRuns(queue, which),
-    counts: (by) => (by === 'phase' ? countByPhase(queue) : countWork(runtime, pipeline, queue)),
+    keys: calls.findKeys,
+    async counts(by) {
+      const work = await countWork(runtime, pipeline, queue.isJob);
+      if (by === undefined) return work;
+      // Each job is one piece of work. Unlike the index, the work includes the starts that are not handled yet.
+      return { ...work, suspended: 0, ...(queue.isJob ? {} : await calls.peekRunCounts(pipeline)) };
+    },
+    countKeys: (which) =>
+      which.by === 'phase' ? calls.peekRunCounts(pipeline, which.prefix) : runtime.countStates(pipeline, which),
     cancel: (key, data) =>
       storeInOrder({ runtime, key }, cancelEventOf(pipeline, key, data), (event) => runtime.publish(topic, event)),
     awaitCancel: (key, wait) => calls.peekUntil(pipeline, storedKey(key), { type: 'cancel' }, wait),
@@ -42,6 +50,7 @@ export function liveRuns(queue: Queue): RunsBackend {
     retryAll: (selection) => calls.decide(pipeline, { ...selection, command: 'retry', id: newId() }),
     remove(which) {
       if (typeof which === 'string') return calls.removeRuns(pipeline, { key: storedKey(which) });
+      if ('keys' in which) return calls.removeRuns(pipeline, which);
       return calls.removeRuns(pipeline, { prefix: which.prefix ?? '', statuses: endedStatusesOf(which) });
     },
     pause: async () => await runtime.pause(pipeline, { only: 'tasks' }),

@@ -1,6 +1,8 @@
 /** A queue is the runs of one job or workflow, as a caller sees them: their names, and the runtime that leads to them. */
 
 import type { Observable } from 'rxjs';
+import type { Decided } from '../../core/events/entries/run-kind.ts';
+import type { KeyPage, RunPageRequest } from '../../core/events/entries/run-listing.ts';
 import { type Entry, type EventInit, hasCode, type TopicRef } from '../../core/hooks/index.ts';
 import { checkKey, type ListOptions, type StartOptions } from './arguments.ts';
 import { COMMANDS, type Conditions } from './commands.ts';
@@ -62,7 +64,9 @@ export interface InternalCalls {
   peek$(pipeline: string, key: string, query: RunQuery): Observable<unknown>;
   peekChanges$(pipeline: string, query: RunQuery): Observable<unknown>;
   peekRuns(request: ListOptions & { readonly pipeline: string; readonly limit: number }): Promise<RunPage>;
-  peekRunCounts(pipeline: string): Promise<Record<RunPhase, number>>;
+  /** Only the worker's own process has it. */
+  findKeys(request: RunPageRequest): Promise<KeyPage>;
+  peekRunCounts(pipeline: string, prefix?: string): Promise<Record<RunPhase, number>>;
   commandRun(pipeline: string, key: string, command: 'cancel' | 'retry', conditions?: Conditions): Promise<boolean>;
   decide(pipeline: string, decision: Decision): Promise<Decided>;
   removeRuns(pipeline: string, which: object): Promise<number>;
@@ -86,8 +90,6 @@ export interface InternalCalls {
 
 export type Names = Readonly<Record<'pipeline' | 'topic', string>>;
 export type Decision = Selection & { readonly id: string; readonly command: 'cancel' | 'retry' };
-/** How many runs have acted. With `isStored`, they are only selected, and act once the pipeline resumes. */
-export type Decided = { readonly count: number; readonly isStored?: true };
 export type KeyAndRun = { readonly key: string; readonly run: WorkflowRun };
 type RunPage = { readonly entries: Iterable<KeyAndRun> | AsyncIterable<KeyAndRun>; readonly next: string | null };
 type Letter = { readonly event: unknown; readonly cause: { readonly message: string } };

@@ -46,7 +46,7 @@ export function labelsOf({ status, phase }: RunFilter): Selection['where'][numbe
   return phase == null ? undefined : LABELS_OF_PHASE[phase];
 }
 
-type Chosen = RunFilter & { readonly prefix?: string | undefined };
+export type Chosen = RunFilter & { readonly prefix?: string | undefined };
 
 /** By default, it has the failed runs without a `version`, which a retry would rewind. Emptying a queue keeps its failed jobs. */
 export function selectionToCancel(isJob: boolean | undefined, { prefix = '', ...filter }: Chosen): Selection {

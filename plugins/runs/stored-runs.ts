@@ -74,6 +74,9 @@ export function storedRuns(queue: Queue, error: unknown, store: RunsBackend['sta
     retryAll: refuse,
     command: refuse,
     remove: refuse,
+    // Only a worker has the indexes.
+    keys: refuse,
+    countKeys: refuse,
     // A check has tried the stored topics itself, under each name of its pipeline.
     check: refuse,
   };

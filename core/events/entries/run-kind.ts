@@ -163,6 +163,14 @@ export interface DecisionRequest {
   readonly filter: unknown;
 }
 
+/** What a decision has done. */
+export interface Decided {
+  /** How many runs have acted. */
+  readonly count: number;
+  /** The pipeline is paused, so the runs are only selected. They handle their cancels once it resumes. */
+  readonly isStored?: true;
+}
+
 export interface DecidedSelection extends DecisionRequest {
   readonly atMs: number;
   /** The topic was replaced since, so only their times tell earlier runs from later ones. */

@@ -1,5 +1,19 @@
 /** What a `RunKind` tells the lists of the web page and the command line about a run. */
 
+import type { LabelFilter } from '../labels/labels.ts';
+import type { PageRequest } from '../state/state-pages.ts';
+
+/** What the indexes can find. */
+export interface RunPageRequest extends PageRequest {
+  readonly where: LabelFilter;
+  readonly phase?: RunPhase | undefined;
+  readonly reverse?: boolean | undefined;
+  /** Orders the keys by the label `started`, the newest first, within these values of it. */
+  readonly started?: Readonly<Record<'since' | 'until', string | null>>;
+}
+
+export type KeyPage = { readonly keys: readonly string[]; readonly next: string | null };
+
 export interface Listing {
   readonly row: RunRow;
   readonly position?: RunPosition | undefined;

@@ -75,7 +75,7 @@ export class BasicRuns {
   }
 
   async countByPhase(): Promise<Record<RunPhase, number>> {
-    const work = await countWork(this.runtime, this.pipeline, { isJob: false });
+    const work = await countWork(this.runtime, this.pipeline);
     const counts = { ...work, waiting: 0, delayed: 0, running: 0, suspended: 0 };
     for await (const { run } of this.list('phase', { status: 'running' })) counts[phaseOf(run)] += 1;
     return counts;

@@ -30,7 +30,8 @@ export function completeCalls(runtime: AnyRuntime, names: Names): InternalCalls 
       if (request.reverse) return fromNewWorker('list({ reverse: true })', runtime.peekRuns?.(request));
       return orElse(runtime.peekRuns?.(request), () => ({ entries: basic.list('run', request), next: null }));
     },
-    peekRunCounts: (pipeline) => orElse(runtime.peekRunCounts?.(pipeline), () => basic.countByPhase()),
+    findKeys: () => Promise.reject(new RangeError('only the process of a worker can search its runs')),
+    peekRunCounts: (...args) => orElse(runtime.peekRunCounts?.(...args), () => basic.countByPhase()),
     commandRun: (...args) => fromNewWorker('a command for one run', runtime.commandRun?.(...args)),
     decide: async (pipeline, decision) => ({
       count: await orElse(runtime.commandRuns?.(pipeline, decision), () => commandEach(basic, decision)),

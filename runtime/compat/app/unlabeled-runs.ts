@@ -2,7 +2,7 @@
 
 import { type KeyEntry, PAGE_KEYS_MAX, type PageRequest } from '../../../core/events/state/state-pages.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
-import { listingsOf } from '../../app/api/requests/listed-runs.ts';
+import { OperatorRuns } from '../../app/api/requests/listed-runs.ts';
 import type { Runtime } from '../../app/assembly/runtime.ts';
 
 export function countUnlabeled(host: Runtime, pipeline: string): Promise<number> {
@@ -16,8 +16,8 @@ export function countUnlabeled(host: Runtime, pipeline: string): Promise<number>
 export async function labelRuns(host: Runtime, { pipeline, ...range }: PageRequest & { readonly pipeline: string }) {
   const { entries, next } = await host.pipelines.keysOf(pipeline).entries({ ...range, raw: true });
   const unlabeled = entries.filter(({ labels }) => labels?.workflow === undefined);
-  const runs = new Set((await listingsOf(host, pipeline, unlabeled)).map(({ row }) => row.key));
-  const old = unlabeled.filter(({ key }) => runs.has(key));
+  const runs = await new OperatorRuns(host, { pipeline }).listings(unlabeled.map(({ key }) => key));
+  const old = unlabeled.filter(({ key }) => runs.some(({ row }) => row.key === key));
   await Promise.all(old.map((one) => writeBack(host, pipeline, one)));
   return { entries: old.map(({ key }) => key), next };
 }

@@ -12,7 +12,7 @@ import { type RecentKeyLine, recentLinesOf } from '../../../kit/logger.ts';
 import { TIMELINE_LIMIT_MAX } from '../../../pipelines/operations/keys/timelines.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { page } from '../../calls/operations/table.ts';
-import { type ListedRun, listedRuns, storedKeyOf } from './listed-runs.ts';
+import { type ListedRun, OperatorRuns } from './listed-runs.ts';
 import { plain } from './operation-requests.ts';
 import type { ShownLetter } from './pipeline-requests.ts';
 
@@ -115,7 +115,11 @@ async function partOf(
   const { pipelines } = host;
   const letters = (await host.deadLetters(pipeline)).filter((letter) => matches({ key }, letter)).slice(-LETTERS_MAX);
   const hasState = pipelines.hasState(pipeline);
-  const stored = hasState ? await storedKeyOf(host, pipeline, key) : undefined;
+  const first = { prefix: key, after: null, limit: 1, raw: true };
+  const { entries = [] } = hasState ? await pipelines.keysOf(pipeline).entries(first) : {};
+  const stored = entries.find((one) => one.key === key);
+  const runs = new OperatorRuns(host, { pipeline });
+  const [run = null] = stored && runs.kind ? await runs.read([key]) : [];
   return {
     pipeline,
     topic,
@@ -124,7 +128,7 @@ async function partOf(
     hasEntries: stored?.hasEntries === true,
     hasTasks: stored?.hasTasks === true,
     state: stored?.raw ? await host.stateOf(pipeline, key) : stored?.state,
-    run: (await listedRuns(host, pipeline, stored === undefined ? [] : [stored]))[0] ?? null,
+    run,
     labels: stored?.labels,
     lines: stored === undefined ? [] : recentLinesOf(pipeline, key),
     timers: stored?.timers.slice(0, TIMERS_MAX) ?? [],

@@ -1,93 +1,110 @@
-/** Runs as the web page and the command line list them. Their `RunKind` says what they are, and where. */
+/** Runs as the web page and the command line reach them: through a handle's backend. Their `RunKind` says what a list shows of each. */
 
-import type { RunKind } from '../../../../core/events/entries/run-kind.ts';
+import type { Decided, RunKind } from '../../../../core/events/entries/run-kind.ts';
 import type { Listing, RunPhase, RunPosition, RunRow } from '../../../../core/events/entries/run-listing.ts';
 import { previewOf } from '../../../../core/events/plan/data-preview.ts';
 import { type JobTimes, jobTimesOf } from '../../../../core/events/scheduling/queue-calls.ts';
-import type { KeyEntry } from '../../../../core/events/state/state-pages.ts';
+import type { RunsBackend } from '../../../../plugins/runs/backend.ts';
+import { backendOf, queueOf } from '../../../../plugins/runs/backend-of.ts';
+import type { Decision, InternalCalls, Names } from '../../../../plugins/runs/queue.ts';
 import { hasEnded } from '../../../../plugins/runs/run-state.ts';
+import { hasPosition, isInTime, type RunFilter } from '../../../../plugins/runs/selected.ts';
 import { wallMs } from '../../../kit/clock.ts';
+import type { RunsToRemove } from '../../../pipelines/operations/keys/removal.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
-import { peeksOf } from '../../calls/operations/table.ts';
+import { peeksOf, removeRuns } from '../../calls/operations/table.ts';
 
 export { isCancelledWithAll } from '../../../../plugins/runs/run-row.ts';
 export type { RunPhase, RunRow };
 
-export interface ListedRun
-  extends RunRow,
-    Pick<RunPosition, 'steps' | 'undos' | 'undoCounts' | 'retryVersion' | 'isChild' | 'causes'>,
-    JobTimes {
+export interface ListedRun extends RunRow, Omit<RunPosition, 'phase' | 'error'>, JobTimes {
   /** The beginning of its data, without what looks like a secret. */
   readonly preview?: string | undefined;
+  /** Its label `started`, which orders the newest runs. */
+  readonly started: string;
   /** Null if the key has only early events. */
   readonly phase: RunPhase | null;
   /** Set for an ended run. A worker that cannot remove runs never sets it. */
   readonly canRemove?: true | undefined;
 }
 
-export function runKindOf({ pipelines }: Runtime, pipeline: string): RunKind | undefined {
-  return pipelines.hasState(pipeline) ? pipelines.keysOf(pipeline).view?.runs : undefined;
-}
+/** The runs of one pipeline that pass a filter, in the process of its worker. Create one for each request. */
+export class OperatorRuns {
+  readonly host: Runtime;
+  readonly pipeline: string;
+  readonly filter: RunFilter;
+  /** Undefined unless the pipeline is a job or a workflow. */
+  readonly kind: RunKind | undefined;
+  readonly isJob: true | undefined;
+  readonly backend: RunsBackend;
 
-/** Leaves out the keys that have no run. */
-export async function listingsOf(
-  host: Runtime,
-  pipeline: string,
-  stored: readonly Pick<KeyEntry, 'key'>[],
-): Promise<Listing[]> {
-  const keys = stored.map(({ key }) => key);
-  const kind = runKindOf(host, pipeline);
-  if (keys.length === 0 || kind === undefined) return [];
-  const found = await peeksOf(pipeline, host).committed(keys, (key) => kind.listing(key));
-  return found.filter((one) => one !== undefined);
-}
-
-export async function listedRuns(
-  host: Runtime,
-  pipeline: string,
-  stored: readonly Pick<KeyEntry, 'key'>[],
-): Promise<ListedRun[]> {
-  const listings = await listingsOf(host, pipeline, stored);
-  if (listings.length === 0) return [];
-  const calls = host.pipelines.keys.queueCallsOf(pipeline)?.latest(new Set(stored.map(({ key }) => key)));
-  return listings.map((listing) => {
-    const { row, position, start } = listing;
-    const {
-      phase = null,
-      steps = [],
-      undos = [],
-      undoCounts,
-      error = row.error,
-      retryVersion,
-      isChild,
-      causes,
-    } = position ?? {};
-    const canRemove = hasEnded(row) || undefined;
-    const preview = start?.data === undefined ? undefined : previewOf(start.data);
-    const times = jobTimesOf(listing, calls?.get(row.key), wallMs());
-    return {
-      ...row,
-      ...times,
-      canRemove,
-      phase,
-      steps,
-      undos,
-      undoCounts,
-      error,
-      causes,
-      retryVersion,
-      isChild,
-      preview,
+  constructor(host: Runtime, { pipeline, ...filter }: RunFilter & Pick<Names, 'pipeline'>, signal?: AbortSignal) {
+    const { pipelines } = host;
+    this.host = host;
+    this.pipeline = pipeline;
+    this.filter = filter;
+    this.kind = pipelines.hasState(pipeline) ? pipelines.keysOf(pipeline).view?.runs : undefined;
+    this.isJob = this.kind?.startRules.isJob;
+    const { topic = pipeline } = pipelines.config.pipelines.find(({ name }) => name === pipeline) ?? {};
+    const queue = queueOf(host, { pipeline, topic }, this);
+    const narrow = async (keys: readonly string[]) => (await this.read(keys)).map(({ key }) => key);
+    // Unlike a handle's changes, an operator's wait neither for the end of a pause nor for the backup.
+    const calls: InternalCalls = {
+      ...queue.calls,
+      findKeys: async (request) => await peeksOf(pipeline, host).lists.keys(request, signal),
+      decide: (_, decision) => this.#decide(decision),
+      removeRuns: (_, which: RunsToRemove) => removeRuns(pipeline, which, host, { narrow, signal }),
     };
-  });
-}
+    this.backend = backendOf({ ...queue, calls });
+  }
 
-/** A key as it is stored, without its handler's view. */
-export async function storedKeyOf(
-  { pipelines }: Runtime,
-  pipeline: string,
-  key: string,
-): Promise<KeyEntry | undefined> {
-  const { entries } = await pipelines.keysOf(pipeline).entries({ prefix: key, after: null, limit: 1, raw: true });
-  return entries.find((one) => one.key === key);
+  /** Leaves out the keys that have no run, or one outside the filter's times. */
+  async listings(keys: readonly string[]): Promise<(Listing & Pick<ListedRun, 'started'>)[]> {
+    if (keys.length === 0) return [];
+    const found = await peeksOf(this.pipeline, this.host).committed([...new Set(keys)], (key) => {
+      const { started = '' } = key.labels;
+      const listing = isInTime(this.filter, Date.parse(started) || -1) ? this.kind?.listing(key) : undefined;
+      return listing && { ...listing, started };
+    });
+    return found.filter((one) => one !== undefined);
+  }
+
+  /** The runs of these keys that pass the filter. */
+  async read(keys: readonly string[]): Promise<ListedRun[]> {
+    const { host, pipeline, filter } = this;
+    const listings = await this.listings(keys);
+    const calls = host.pipelines.keys.queueCallsOf(pipeline)?.latest(new Set(keys));
+    const runs = listings.map((listing): ListedRun => {
+      const { row, position, start, started } = listing;
+      return {
+        ...row,
+        ...jobTimesOf(listing, calls?.get(row.key), wallMs()),
+        ...(position ?? { phase: null, steps: [], undos: [] }),
+        error: position?.error ?? row.error,
+        canRemove: hasEnded(row) || undefined,
+        preview: start?.data === undefined ? undefined : previewOf(start.data),
+        started,
+      };
+    });
+    return runs.filter((run) => (filter.status ?? run.status) === run.status && hasPosition(filter, run.key, run));
+  }
+
+  async hasAny(): Promise<boolean> {
+    if (this.kind === undefined) return false;
+    for (const where of [{ workflow: true } as const, {}]) {
+      const { keys } = await this.backend.keys({ prefix: '', after: null, limit: 1, where });
+      if ((await this.listings(keys)).length > 0) return true;
+    }
+    return false;
+  }
+
+  async #decide(decision: Decision): Promise<Decided> {
+    const { host, pipeline } = this;
+    const { state, discarded } = await host.statusOf(pipeline);
+    if (state === 'paused' && decision.command === 'retry')
+      throw new RangeError(`pipeline ${pipeline} is paused: resume it first`);
+    // Starts have to pass the operators first.
+    if (discarded !== undefined) await host.catchUp(pipeline);
+    return await host.pipelines.keys.commandRuns(pipeline, decision);
+  }
 }

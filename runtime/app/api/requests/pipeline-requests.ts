@@ -12,6 +12,8 @@ import { LETTERS_SHOWN_MAX, type RedriveReport } from '../../../pipelines/event-
 import { RELEASE_MODES } from '../../../pipelines/event-path/executor.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { letterFilter, letterLimit, partition } from '../../calls/operations/param-fields.ts';
+import { PAUSE } from '../../calls/operations/table.ts';
+import { OperatorRuns } from './listed-runs.ts';
 import { plain } from './operation-requests.ts';
 
 const WITHIN_MS_MAX = 24 * 3_600_000;
@@ -44,8 +46,16 @@ const keySelection = {
 };
 
 export const PIPELINE_REQUESTS = {
-  'pipelines.pause': plain('pause', (_, params, host) => host.statusOf(params.pipeline)),
-  'pipelines.resume': plain('resume', (_, params, host) => host.statusOf(params.pipeline)),
+  'pipelines.pause': answered('change', PAUSE, async ({ pipeline, only }, { host }) => {
+    const { kind, backend } = new OperatorRuns(host, { pipeline });
+    await (kind && only === 'tasks' ? backend.pause() : host.pause(pipeline, { only }));
+    return await host.statusOf(pipeline);
+  }),
+  'pipelines.resume': answered('change', { pipeline }, async ({ pipeline }, { host }) => {
+    const { kind, backend } = new OperatorRuns(host, { pipeline });
+    await (kind ? backend.resume() : host.resume(pipeline));
+    return await host.statusOf(pipeline);
+  }),
   'pipelines.cancel': plain('cancel', (cancelled) => ({ cancelled })),
   'pipelines.setState': plain('setState', () => ({})),
   'pipelines.reprocess': plain('reprocess', (report) => report),

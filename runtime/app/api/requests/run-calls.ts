@@ -8,7 +8,7 @@ import { keyFor } from '../../../../plugins/runs/repeatable.ts';
 import { hasEnded, type RunPhase, type WorkflowRun } from '../../../../plugins/runs/run-state.ts';
 import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
-import { runKindOf } from './listed-runs.ts';
+import { OperatorRuns } from './listed-runs.ts';
 
 export interface StartResponse {
   readonly key: string;
@@ -55,7 +55,7 @@ export const RUN_CALL_REQUESTS = {
 
 async function handleOf(host: Runtime, pipeline: string) {
   const { topic } = await host.statusOf(pipeline);
-  const rules = runKindOf(host, pipeline)?.startRules;
+  const rules = new OperatorRuns(host, { pipeline }).kind?.startRules;
   if (!rules) throw new RangeError(`pipeline ${pipeline} has no runs: its handler is not a workflow or a job`);
   const { Runs } = await import('../../../../plugins/runs/runs-of.ts');
   const runs = new Runs(host, { startOn: rules.startOn, runs: rules }, { pipeline, topic });

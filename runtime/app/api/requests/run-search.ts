@@ -6,20 +6,20 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { noRuns } from '../../../../core/events/entries/run-finder.ts';
 import { positionOf as cursorOf } from '../../../../core/events/labels/label-index.ts';
 import type { LabelFilter } from '../../../../core/events/labels/labels.ts';
-import type { KeyEntry, StatePage } from '../../../../core/events/state/state-pages.ts';
+import type { PageRequest } from '../../../../core/events/state/state-pages.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
-import { derived, flag, number, oneOf, optional, text, type ValuesOf } from '../../../../core/kit/fields.ts';
-import { countWork } from '../../../../plugins/runs/counts.ts';
+import { derived, flag, number, oneOf, optional, text } from '../../../../core/kit/fields.ts';
 import { causeOf } from '../../../../plugins/runs/position.ts';
 import { PHASES, type RunPhase } from '../../../../plugins/runs/run-state.ts';
-import { endsBackoffs, hasPosition, isInTime } from '../../../../plugins/runs/selected.ts';
+import { endsBackoffs, type RunFilter } from '../../../../plugins/runs/selected.ts';
 import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
-import { page, peeksOf } from '../../calls/operations/table.ts';
-import { isCancelledWithAll, type ListedRun, listedRuns, runKindOf, storedKeyOf } from './listed-runs.ts';
+import { page } from '../../calls/operations/table.ts';
+import { isCancelledWithAll, type ListedRun, OperatorRuns } from './listed-runs.ts';
 
 /**
  * Limits on how many runs we read: `atOnce` in one turn of the event loop, `page` for one page of a search, and the last two for the
@@ -59,143 +59,103 @@ export const FILTER = {
   sinceMs: time,
   untilMs: time,
 };
-const BY_KEY = { pipeline, ...FILTER, ...page, reverse: flag(false) };
-type Scope = Readonly<Record<'pipeline' | 'prefix', string>>;
-type Filter = ValuesOf<typeof FILTER>;
+const SEARCH = { pipeline, ...FILTER, ...page };
+const OVERVIEW = { pipeline: optional(pipeline), prefix: page.prefix };
+type Range = PageRequest & { readonly reverse?: boolean };
+type RunPage = { readonly entries: readonly ListedRun[]; readonly next: string | null };
 
 export const RUN_SEARCH_REQUESTS = {
   'runs.pipelines': answered('read', {}, (_, { host }) => pipelinesWithRuns(host)),
   /** All workflows and jobs, also those that have no run yet. */
-  'runs.startable': answered('read', {}, (_, { host }) => pipelinesForRuns(host)),
+  'runs.startable': answered('read', {}, (_, { host }) => allQueues(host).map(({ pipeline }) => pipeline)),
   /** Of one pipeline, or of all that have runs. */
-  'runs.overview': answered(
-    'read',
-    { pipeline: optional(pipeline), prefix: page.prefix },
-    async ({ pipeline, prefix }, { host, signal }): Promise<readonly RunsOverview[]> => {
-      const names = pipeline === null ? await pipelinesWithRuns(host) : [pipeline];
-      return await Promise.all(names.map((name) => overviewOf(host, { pipeline: name, prefix }, signal)));
-    },
-  ),
+  'runs.overview': answered('read', OVERVIEW, async ({ pipeline, prefix }, { host, signal }) => {
+    const names = pipeline === null ? await pipelinesWithRuns(host) : [pipeline];
+    return await Promise.all(names.map((pipeline) => overviewOf(new OperatorRuns(host, { pipeline }), prefix, signal)));
+  }),
   /** A page may be short or empty although it has a `next`. */
-  'runs.newest': answered('read', { pipeline, ...FILTER, ...page }, (params, { host, signal }) =>
-    newest(host, params, signal),
+  'runs.newest': answered('read', SEARCH, (params, { host, signal }) =>
+    newest(new OperatorRuns(host, params, signal), params, signal),
   ),
   /** Only this list has the runs without labels. */
-  'runs.byKey': answered('read', BY_KEY, (params, { host }) => byKey(host, params)),
-  /** The keys that a change of all matching runs would cover. A retry of all spares the runs that have refused their work. */
-  'runs.select': answered(
-    'read',
-    { pipeline, to: oneOf(['retry', 'cancel', 'remove']), ...FILTER, ...page },
-    async ({ pipeline, to, prefix, after, limit, ...given }, { host }) => {
-      const filter = { ...given, untilMs: Math.min(given.untilMs ?? Infinity, wallMs()) };
-      const needsProblem = to === 'retry' && !endsBackoffs(runKindOf(host, pipeline)?.startRules.isJob, filter);
-      const where = { ...labelsOf(filter), ...(needsProblem && { problem: true as const }) };
-      const request = { prefix, after, limit, where, phase: filter.phase ?? undefined };
-      const { entries, next } = await peeksOf(pipeline, host).lists.keys(request);
-      const chosen = (await matchingRuns(host, pipeline, entries, filter)).filter((run) =>
-        isCoveredBy(to, run, filter),
-      );
-      const runs = chosen.map(({ phase, undos, undoCounts, isJob, isChild, retryVersion }) => ({
-        phase,
-        undos,
-        undoCounts,
-        isJob,
-        isChild,
-        retryVersion,
-      }));
-      return { entries: chosen.map(({ key }) => key), runs, next, untilMs: filter.untilMs };
-    },
+  'runs.byKey': answered('read', { ...SEARCH, reverse: flag(false) }, (params, { host, signal }) =>
+    byKey(new OperatorRuns(host, params), params, signal),
   ),
+  /** The keys that a change of all matching runs would cover. A retry of all spares the runs that have refused their work. */
+  'runs.select': answered('read', { ...SEARCH, to: oneOf(['retry', 'cancel', 'remove']) }, async (params, { host }) => {
+    const untilMs = Math.min(params.untilMs ?? Infinity, wallMs());
+    const matching = new OperatorRuns(host, { ...params, untilMs });
+    const needsProblem = params.to === 'retry' && !endsBackoffs(matching.isJob, params);
+    const { keys, next } = await matching.backend.keys(
+      requestOf(params, params, needsProblem ? { problem: true } : {}),
+    );
+    const chosen = (await matching.read(keys)).filter((run) => isCoveredBy(params.to, run, params));
+    const runs = chosen.map(({ phase, undos, undoCounts, isJob, isChild, retryVersion }) => ({
+      phase,
+      undos,
+      undoCounts,
+      isJob,
+      isChild,
+      retryVersion,
+    }));
+    return { entries: chosen.map(({ key }) => key), runs, next, untilMs };
+  }),
 } satisfies AdminRequestGroup<Runtime>;
 
-function isCoveredBy(change: string, run: ListedRun, { status, phase }: Filter): boolean {
+function isCoveredBy(change: string, run: ListedRun, { status, phase }: RunFilter): boolean {
   if (change === 'cancel') return isCancelledWithAll(run, status ?? phase);
   return change === 'retry' ? run.canRetry : run.canRemove === true;
 }
 
-export async function hasRuns(host: Runtime, pipeline: string): Promise<boolean> {
-  if (!runKindOf(host, pipeline)) return false;
-  for (const where of [{ workflow: true } as const, {}]) {
-    const { entries } = await host.pipelines
-      .keysOf(pipeline)
-      .entries({ prefix: '', after: null, limit: 1, where, raw: true });
-    if ((await listedRuns(host, pipeline, entries)).length > 0) return true;
-  }
-  return false;
-}
-
-/** The runs of these keys that pass the filter. */
-export async function matchingRuns(
-  host: Runtime,
-  pipeline: string,
-  stored: readonly KeyEntry[],
-  filter: Filter,
-): Promise<ListedRun[]> {
-  const inTime = stored.filter(({ labels }) => isInTime(filter, Date.parse(labels?.started ?? '') || -1));
-  const runs = await listedRuns(host, pipeline, inTime);
-  return runs.filter((run) => (filter.status ?? run.status) === run.status && hasPosition(filter, run.key, run));
-}
-
-/** Labels that all matching runs have. */
-function labelsOf({ status, step }: Filter): LabelFilter {
+/** What the indexes can find of a filter. */
+function requestOf({ status, phase, step }: RunFilter, { prefix, after, limit, reverse }: Range, labels?: LabelFilter) {
   // Only open runs wait for something, so this keeps a search for a step from reading the ended ones.
-  return { ...(step !== null && { waitsFor: true }), ...(status && { status }) };
+  const where: LabelFilter = { ...labels, ...(step != null && { waitsFor: true }), ...(status && { status }) };
+  return { prefix, after, limit, reverse, where, phase: phase ?? undefined };
 }
 
-async function byKey(
-  host: Runtime,
-  { pipeline, prefix, after, limit, reverse, ...filter }: ValuesOf<typeof BY_KEY>,
-): Promise<{ readonly entries: readonly ListedRun[]; readonly next: string | null }> {
-  const request = { prefix, limit, reverse, where: labelsOf(filter), phase: filter.phase ?? undefined };
+async function byKey(runs: OperatorRuns, { limit, ...range }: Range, signal: AbortSignal): Promise<RunPage> {
+  const request = requestOf(runs.filter, { ...range, limit: Math.min(limit, READ_MAX.atOnce) });
   const entries: ListedRun[] = [];
-  for (let next = after, read = limit; ; read += limit) {
-    const found = await peeksOf(pipeline, host).lists.keys({ ...request, after: next });
-    entries.push(...(await matchingRuns(host, pipeline, found.entries, filter)));
+  for (let next = range.after, read = request.limit; ; read += request.limit) {
+    const found = await runs.backend.keys({ ...request, after: next });
+    entries.push(...(await runs.read(found.keys)));
     if (entries.length > limit) return { entries: entries.slice(0, limit), next: entries[limit - 1]?.key ?? null };
     next = found.next;
-    if (next === null || entries.length === limit || read >= READ_MAX.page) return { entries, next };
-    await nextTurn();
-  }
-}
-
-async function newest(
-  host: Runtime,
-  { pipeline, prefix, after, limit, ...filter }: Filter & ValuesOf<typeof page> & { readonly pipeline: string },
-  signal: AbortSignal,
-): Promise<{ readonly entries: readonly ListedRun[]; readonly next: string | null }> {
-  const needsReading = (filter.step ?? filter.error) !== null;
-  const request = {
-    by: 'started',
-    since: labelOf(filter.sinceMs),
-    until: labelOf(filter.untilMs),
-    where: { status: true as const, ...labelsOf(filter) },
-    prefix,
-    after,
-    limit: needsReading ? Math.max(limit, READ_MAX.page) : limit,
-  };
-  const found = await peeksOf(pipeline, host).lists.newest(request, filter.phase ?? undefined, signal);
-  const entries: ListedRun[] = [];
-  const cursors = new Map<string, string>();
-  for (let at = 0; at < found.keys.length && entries.length <= limit; at += READ_MAX.atOnce) {
-    const keys = found.keys.slice(at, at + READ_MAX.atOnce);
-    const stored = (await Promise.all(keys.map((key) => storedKeyOf(host, pipeline, key)))).flatMap((one) => one ?? []);
-    for (const { key, labels } of stored) cursors.set(key, cursorOf(labels?.started ?? '', key));
-    entries.push(...(await matchingRuns(host, pipeline, stored, filter)));
+    if (next === null || entries.length === limit || read >= Math.max(limit, READ_MAX.page)) return { entries, next };
     await nextTurn(undefined, { signal });
   }
-  if (entries.length <= limit) return { entries, next: found.next };
-  return { entries: entries.slice(0, limit), next: cursors.get(entries[limit - 1]?.key ?? '') ?? null };
 }
 
-async function overviewOf(host: Runtime, { pipeline, prefix }: Scope, signal: AbortSignal): Promise<RunsOverview> {
-  const { 'not-started': notStarted = 0 } = await host.countStates(pipeline, { by: 'status', prefix });
+async function newest(runs: OperatorRuns, range: Range, signal: AbortSignal): Promise<RunPage> {
+  const { limit } = range;
+  const { step, error, sinceMs = null, untilMs = null } = runs.filter;
+  const needsReading = (step ?? error) !== null;
+  const { keys, next } = await runs.backend.keys({
+    ...requestOf(runs.filter, range, { status: true }),
+    started: { since: labelOf(sinceMs), until: labelOf(untilMs) },
+    limit: needsReading ? Math.max(limit, READ_MAX.page) : limit,
+  });
+  const entries: ListedRun[] = [];
+  for (let at = 0; at < keys.length && entries.length <= limit; at += READ_MAX.atOnce) {
+    entries.push(...(await runs.read(keys.slice(at, at + READ_MAX.atOnce))));
+    await nextTurn(undefined, { signal });
+  }
+  const last = entries.length > limit ? entries[limit - 1] : undefined;
+  return { entries: entries.slice(0, limit), next: last ? cursorOf(last.started, last.key) : next };
+}
+
+async function overviewOf(runs: OperatorRuns, prefix: string, signal: AbortSignal): Promise<RunsOverview> {
+  const { host, pipeline, backend } = runs;
+  const { 'not-started': notStarted = 0 } = await backend.countKeys({ by: 'status', prefix });
   // A job is one piece of work, and the work includes the starts that are not handled yet.
-  const isQueue = prefix === '' && runKindOf(host, pipeline)?.startRules.isJob === true;
-  const byPhase = isQueue
-    ? { suspended: 0, ...(await countWork(host, pipeline, { isJob: true })) }
-    : await peeksOf(pipeline, host).lists.counts(prefix);
-  const held = byPhase.held === 0 ? [] : await heldRuns(host, { pipeline, prefix }, signal);
-  const all = [...(isQueue ? [] : await sampleOfOpenRuns(host, { pipeline, prefix })), ...held];
+  const isQueue = prefix === '' && runs.isJob === true;
+  const counts = await (isQueue ? backend.counts('phase') : backend.countKeys({ by: 'phase', prefix }));
+  const byPhase = { ...noRuns(), ...counts };
+  const range = { prefix, after: null, limit: READ_MAX.causes };
+  const heldRuns = new OperatorRuns(host, { pipeline, phase: 'held' });
+  const held = byPhase.held === 0 ? [] : (await byKey(heldRuns, range, signal)).entries;
+  const all = [...(isQueue ? [] : await sampleOfOpenRuns(runs, prefix)), ...held];
   return {
     pipeline,
     byPhase,
@@ -208,8 +168,8 @@ async function overviewOf(host: Runtime, { pipeline, prefix }: Scope, signal: Ab
 }
 
 /** The first open runs, and one for each value of the label `waitsFor`, so that a rare step is found too. */
-async function sampleOfOpenRuns(host: Runtime, { pipeline, prefix }: Scope): Promise<readonly ListedRun[]> {
-  const keys = await host.pipelines.keysOf(pipeline).query(({ labels }) => {
+async function sampleOfOpenRuns(runs: OperatorRuns, prefix: string): Promise<readonly ListedRun[]> {
+  const keys = await runs.host.pipelines.keysOf(runs.pipeline).query(({ labels }) => {
     const firstWith = (where: LabelFilter, limit: number) => labels.candidates(where, pageRange({ prefix, limit }));
     const waits = [...labels.counts('waitsFor', READ_MAX.steps).keys()];
     return [
@@ -217,27 +177,7 @@ async function sampleOfOpenRuns(host: Runtime, { pipeline, prefix }: Scope): Pro
       ...waits.flatMap((waitsFor) => firstWith({ waitsFor }, 1)),
     ];
   });
-  const runs = await listedRuns(
-    host,
-    pipeline,
-    Array.from(new Set(keys), (key) => ({ key })),
-  );
-  return runs.filter(({ phase }) => phase !== 'held');
-}
-
-async function heldRuns(
-  host: Runtime,
-  { pipeline, prefix }: Scope,
-  signal: AbortSignal,
-): Promise<readonly ListedRun[]> {
-  const request = { prefix, where: {}, phase: 'held', limit: READ_MAX.atOnce } as const;
-  const runs: ListedRun[] = [];
-  for (let after: string | null = null; ; await nextTurn(undefined, { signal })) {
-    const { entries, next }: StatePage = await peeksOf(pipeline, host).lists.keys({ ...request, after });
-    runs.push(...(await listedRuns(host, pipeline, entries)));
-    if (next === null || runs.length >= READ_MAX.causes) return runs;
-    after = next;
-  }
+  return (await runs.read(keys)).filter(({ phase }) => phase !== 'held');
 }
 
 function groupsOf(names: readonly string[]): Groups {
@@ -246,19 +186,17 @@ function groupsOf(names: readonly string[]): Groups {
   return [...counts].sort((a, b) => b[1] - a[1]).slice(0, GROUPS_MAX);
 }
 
-function pipelinesForRuns(host: Runtime): readonly string[] {
-  const names: string[] = [];
-  for (const { name, stall } of host.pipelines.status().pipelines) {
-    const isConfigured = host.pipelines.config.pipelines.some((one) => one.name === name);
-    // A query would wait for a store that loads.
-    if (isConfigured && stall?.cause !== 'loading' && runKindOf(host, name)) names.push(name);
-  }
-  return names;
+function allQueues(host: Runtime): readonly OperatorRuns[] {
+  const isConfigured = (name: string) => host.pipelines.config.pipelines.some((one) => one.name === name);
+  const { pipelines } = host.pipelines.status();
+  // A query would wait for a store that loads.
+  const loaded = pipelines.filter(({ name, stall }) => isConfigured(name) && stall?.cause !== 'loading');
+  return loaded.map(({ name }) => new OperatorRuns(host, { pipeline: name })).filter(({ kind }) => kind !== undefined);
 }
 
 async function pipelinesWithRuns(host: Runtime): Promise<readonly string[]> {
   const names: string[] = [];
-  for (const name of pipelinesForRuns(host)) if (await hasRuns(host, name)) names.push(name);
+  for (const runs of allQueues(host)) if (await runs.hasAny()) names.push(runs.pipeline);
   return names;
 }
 

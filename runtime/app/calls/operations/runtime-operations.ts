@@ -272,8 +272,8 @@ export abstract class Operations {
   }
 
   /** @internal For `runsOf`: counts the committed runs by phase. */
-  async peekRunCounts(pipeline: string): Promise<unknown> {
-    return await this.perform('peekRunCounts', { pipeline });
+  async peekRunCounts(pipeline: string, prefix?: string): Promise<unknown> {
+    return await this.perform('peekRunCounts', { pipeline, prefix });
   }
 
   /** @internal For `runsOf`: reads the runs of a job or a workflow that the worker lacks. */

@@ -54,6 +54,7 @@ export const page = {
   after: optional(text()),
   limit: number({ min: 1, max: PAGE_KEYS_MAX, whole: true, otherwise: 100 }),
 };
+export const PAUSE = { pipeline, only: maybe(oneOf(['tasks'] as const)) };
 export const STATE_CHANGE = {
   key,
   state: maybe(json()),
@@ -96,10 +97,10 @@ const operations = {
     return host.pipelines.statusOf(pipeline);
   }),
 
-  pause: change(
-    { pipeline, only: maybe(oneOf(['tasks'] as const)) },
-    { inStop: 'repeats', run: ({ pipeline, only }, { pipelines }) => pipelines.pause(pipeline, { only }) },
-  ),
+  pause: change(PAUSE, {
+    inStop: 'repeats',
+    run: ({ pipeline, only }, { pipelines }) => pipelines.pause(pipeline, { only }),
+  }),
 
   resume: change(
     { pipeline },
@@ -187,7 +188,9 @@ const operations = {
     ),
   ),
 
-  peekRunCounts: read({ pipeline }, ({ pipeline }, host) => peeksOf(pipeline, host).lists.counts('')),
+  peekRunCounts: read({ pipeline, prefix: maybe(page.prefix) }, ({ pipeline, prefix = '' }, host) =>
+    peeksOf(pipeline, host).lists.counts(prefix),
+  ),
 
   peekAbsent: withoutWorker(
     wait(

@@ -1,6 +1,6 @@
 /** The caller's side of a decision about many runs (E470): stores it, and waits until they have handled it. */
 
-import type { DecisionRequest } from '../../../../core/events/entries/run-kind.ts';
+import type { Decided, DecisionRequest } from '../../../../core/events/entries/run-kind.ts';
 import { RequestError } from '../../../../core/events/results/reply.ts';
 import { countNotesOf } from '../../../../core/events/scheduling/decision.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
@@ -8,19 +8,12 @@ import type { Sink } from '../../running/sink/sink.ts';
 
 const SINK_POLL_MS = 20;
 
-export interface Commanded {
-  /** How many runs have acted. */
-  readonly count: number;
-  /** The pipeline is paused, so the runs are only selected. They handle their cancels once it resumes. */
-  readonly isStored?: true;
-}
-
 /** It continues with the next sink after a reload, which may also rename the pipeline. */
 export async function commandRuns(
   running: RunningPipelines,
   storedName: string,
   request: DecisionRequest,
-): Promise<Commanded> {
+): Promise<Decided> {
   const { signal } = running.ended;
   for (let isStored = false; ; ) {
     const name = running.checked.pipelines.find(({ config }) => config.storedName === storedName)?.config.name;
@@ -60,7 +53,7 @@ async function store(sink: Sink, request: DecisionRequest): Promise<void> {
   await sink.runs?.decisions.decide(request);
 }
 
-async function untilHandled(sink: Sink, { id }: DecisionRequest): Promise<Commanded> {
+async function untilHandled(sink: Sink, { id }: DecisionRequest): Promise<Decided> {
   const { store } = sink.intake;
   await sink.runs?.decisions.untilOver(id);
   const counts = await store.query(() => store.notes(countNotesOf(id)));

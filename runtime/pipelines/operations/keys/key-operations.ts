@@ -4,7 +4,7 @@
  */
 
 import type { Observable } from 'rxjs';
-import type { DecisionRequest } from '../../../../core/events/entries/run-kind.ts';
+import type { Decided, DecisionRequest } from '../../../../core/events/entries/run-kind.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import { type TaskPage, type TaskPageRequest, taskPageOf } from '../../../../core/events/results/key-tasks.ts';
@@ -28,7 +28,7 @@ import { followStream, type Whole } from '../../key-features/streams/follow-stre
 import { logsFor, writerOf } from '../../running/lifecycle/make-pipeline.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import { type CatchUpOptions, catchUp, type Offsets, ownOffsets } from './catch-up.ts';
-import { type Commanded, commandRuns } from './command-runs.ts';
+import { commandRuns } from './command-runs.ts';
 import { ownerOfKey, ownersUnlessOwn } from './key-owners.ts';
 import { type OtherStages, Peeks } from './peeks.ts';
 import { Removal, type RemovalOptions, type RemovalPage, type RunsToRemove } from './removal.ts';
@@ -164,7 +164,7 @@ export class KeyOperations {
   }
 
   /** See `Runtime.commandRuns`. */
-  async commandRuns(pipeline: string, request: DecisionRequest): Promise<Commanded> {
+  async commandRuns(pipeline: string, request: DecisionRequest): Promise<Decided> {
     this.#checkCommand(pipeline, [request.where, request.filter]);
     this.#running.lock.checkNotHeld();
     return await commandRuns(this.#running, this.statesOf(pipeline).storedName, request);

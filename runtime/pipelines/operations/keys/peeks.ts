@@ -237,7 +237,7 @@ export class Peeks {
   /** Calls `read` for each key, with its committed records only. */
   async committed<Value>(keys: readonly string[], read: (key: CurrentKey) => Value): Promise<readonly Value[]> {
     const { currentKey } = await this.#activity('all');
-    return await this.#states.query((records) => keys.map((key) => read(currentKey(records, key))));
+    return await this.#states.show(null, (records) => keys.map((key) => read(currentKey(records, key))));
   }
 
   /** @internal */

@@ -2,12 +2,10 @@
 
 import { isEndPhase, noRuns, type PhaseCounts, RunFinder } from '../../../../core/events/entries/run-finder.ts';
 import type { RunKind } from '../../../../core/events/entries/run-kind.ts';
-import type { RunPhase } from '../../../../core/events/entries/run-listing.ts';
+import type { KeyPage, RunPageRequest, RunPhase } from '../../../../core/events/entries/run-listing.ts';
 import type { CurrentKey } from '../../../../core/events/entries/viewed-key.ts';
-import type { LabelFilter } from '../../../../core/events/labels/labels.ts';
-import { NewestKeys, type NewestRequest } from '../../../../core/events/labels/newest-keys.ts';
+import { NewestKeys } from '../../../../core/events/labels/newest-keys.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
-import type { PageRequest, StatePage } from '../../../../core/events/state/state-pages.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { takeTurn } from '../../../kit/take-turn.ts';
@@ -27,12 +25,6 @@ interface RunListsOptions {
   readonly clock: Clock;
   /** `local` does not ask the other processes. */
   activity(scope: 'all' | 'local'): Promise<Activity>;
-}
-
-interface RunPageRequest extends PageRequest {
-  readonly where: LabelFilter;
-  readonly phase?: RunPhase | undefined;
-  readonly reverse?: boolean | undefined;
 }
 
 /** Use it only during the step. */
@@ -62,24 +54,24 @@ export class RunLists {
     return { entries: runs, next };
   }
 
-  /** A page of keys in key order, as they are stored. */
-  async keys(request: RunPageRequest): Promise<StatePage> {
-    return await this.#step(await this.#activityToFind(request.phase), ({ records, finder }) =>
-      this.#options.states.pageIn(records, { ...request, raw: true }, finder.filter(request.where, request.phase)),
-    );
-  }
-
-  /** A page of keys in the descending order of a label. */
-  async newest(request: NewestRequest, phase: RunPhase | undefined, signal: AbortSignal) {
-    const search = new NewestKeys(request);
-    const activity = await this.#activityToFind(phase);
+  /** A page of keys, also of those that have no run yet. */
+  async keys({ phase, started, ...request }: RunPageRequest, signal?: AbortSignal): Promise<KeyPage> {
+    // Without a phase, the labels alone find the keys.
+    const activity = await (phase === undefined ? this.#options.activity('local') : this.#activityFor(phase));
+    if (started === undefined) {
+      const { entries, next } = await this.#step(activity, ({ records, finder }) =>
+        this.#options.states.pageIn(records, { ...request, raw: true }, finder.filter(request.where, phase)),
+      );
+      return { keys: entries.map(({ key }) => key), next };
+    }
+    const search = new NewestKeys({ ...request, ...started, by: 'started' });
     for (;;) {
       const found = await this.#step(activity, ({ records, finder }) =>
         search.step(records.labels, finder.filter(request.where, phase)),
       );
       if (found !== null) return found;
       await takeTurn(this.#options.clock);
-      signal.throwIfAborted();
+      signal?.throwIfAborted();
     }
   }
 
@@ -103,11 +95,6 @@ export class RunLists {
 
   #activityFor(phase: RunPhase | undefined): Promise<Activity> {
     return this.#options.activity(isEndPhase(phase) || phase === 'held' ? 'local' : 'all');
-  }
-
-  /** Without a phase, the labels alone find the keys. */
-  #activityToFind(phase: RunPhase | undefined): Promise<Activity> {
-    return phase === undefined ? this.#options.activity('local') : this.#activityFor(phase);
   }
 
   /** Calls `use` once the phase index has caught up. That takes several turns if many runs have come due together. */
