@@ -2,12 +2,14 @@
 
 import type { HandlerContext, TypedResult } from '../../core/hooks/index.ts';
 import { entryChangesOf } from '../compat/job/old-runs.ts';
+import { answerAskers } from '../compat/job/older-handles.ts';
+import { keepsLongForm } from '../compat/runs/old-records.ts';
 import { traceAndPriorityOf } from '../runs/attempts.ts';
 import type { RunOutcome } from '../runs/commands.ts';
 import { dropOutcomes, keepOutcome, OUTCOME_KEEP_MS } from '../runs/outcomes.ts';
 import { tellParent } from './parent.ts';
 import { type Loaded, labelsOf, timersOf } from './record.ts';
-import { answerAskers, outcomeOfJob, repliesToCallers } from './replies.ts';
+import { outcomeOfJob, repliesToCallers } from './replies.ts';
 import { storedOf } from './stored.ts';
 import type { Turn } from './turn.ts';
 
@@ -20,7 +22,7 @@ export const FORGOTTEN = {
 
 type Commit = { -readonly [Name in keyof TypedResult]: TypedResult[Name] } & { stream?: null };
 
-export function commitOf(turn: Turn, loaded: Loaded, key: string, { isShared }: HandlerContext): TypedResult {
+export function commitOf(turn: Turn, loaded: Loaded, key: string, context: HandlerContext): TypedResult {
   const { record, replies, tasks } = turn;
   const { job } = record;
   if (job === undefined && record.refusal === undefined) return { ...FORGOTTEN, replies };
@@ -30,12 +32,12 @@ export function commitOf(turn: Turn, loaded: Loaded, key: string, { isShared }: 
   // Read the result first, because a large one is about to leave the record.
   const result = job?.result?.value;
   const entries = { ...entryChangesOf(record, loaded), ...updateOutcomes(turn) };
-  if (record.asked !== undefined) answerAskers(turn, result);
+  answerAskers(turn, result);
 
   const timers = timersOf(record, turn.rules.keepMs);
   if (turn.voidsRetry) timers.retry = null;
   const commit: Commit = {
-    state: isShared ? record : storedOf(record, key),
+    state: keepsLongForm(context) ? record : storedOf(record, key),
     labels: labelsOf(record),
     timers,
     ...traceAndPriorityOf(job?.start.event),

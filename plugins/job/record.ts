@@ -5,7 +5,6 @@
  */
 
 import type { CloudEvent, LabelSettings, TimerSetting } from '../../core/hooks/index.ts';
-import type { Askers } from '../runs/callers.ts';
 import type { RetriedBy, StartPlace } from '../runs/commands.ts';
 import type { StoredFailure } from '../runs/errors.ts';
 import type { KnownStarts } from '../runs/known-starts.ts';
@@ -34,7 +33,6 @@ export interface JobRecord {
   refusal?: { readonly error: string; readonly atMs: number } | undefined;
   retriedBy?: RetriedBy;
   kept?: KeptOutcomes | undefined;
-  asked?: Askers | undefined;
 }
 
 /** A record as a call or a view has read it. */

@@ -1,6 +1,7 @@
 /** The starts that a job's key remembers, and what becomes of one that is sent again (E338). */
 
 import { type CloudEvent, RequestError } from '../../core/hooks/index.ts';
+import { hasOtherDigest } from '../compat/runs/old-records.ts';
 import { DATA_DIGEST_CHARS, dataDigestOf, isSameStart, reusedIdWarning } from '../runs/ids.ts';
 import {
   DROP_REASONS,
@@ -51,7 +52,7 @@ export function originalOf(
 
 function hasOtherData(job: Job, { atMs, digest }: KnownStart, { data }: Start): boolean {
   if (atMs === undefined) return !isSameData(job.start.data, data);
-  return digest !== undefined && digest !== digestOfData(data);
+  return hasOtherDigest(digest, digestOfData(data));
 }
 
 /**

@@ -1,10 +1,9 @@
-/** How a job's outcome reaches those who wait for it: the requests that have started it, and those that ask for its result (E336). */
+/** How a job's outcome reaches those who wait for it: the requests that have started it, and the callers of `result` (E336). */
 
-import { faultInReply, type LaterReply, RequestError } from '../../core/hooks/index.ts';
-import { type Askers, repliesWith } from '../runs/callers.ts';
+import { type LaterReply, RequestError } from '../../core/hooks/index.ts';
+import { repliesWith } from '../runs/callers.ts';
 import type { RunOutcome } from '../runs/commands.ts';
 import { errorOf, recordIn } from '../runs/errors.ts';
-import { lostOutcome, outcomeEntry } from '../runs/outcomes.ts';
 import { interruption, isOwned, NOTICES } from '../runs/owner.ts';
 import { refusalText } from '../runs/refused-start.ts';
 import type { ErrorRecord } from '../runs/run-state.ts';
@@ -12,7 +11,6 @@ import { holdsWorkflow, isExhausted } from './actions.ts';
 import { isEnd } from './phases.ts';
 import type { Job, JobRecord } from './record.ts';
 import { latestRun } from './repeats.ts';
-import type { Turn } from './turn.ts';
 
 /** A large result is in the outcome's `entry`, unless it was read. */
 export function outcomeOfJob(job: Job): RunOutcome {
@@ -35,7 +33,7 @@ export function outcomeOf(record: JobRecord | undefined, wanted?: number): RunOu
   return run === next?.number ? { status: 'open', run } : undefined;
 }
 
-function hasNumber({ number, tookOver }: Job, run: number): boolean {
+export function hasNumber({ number, tookOver }: Job, run: number): boolean {
   return run === number || run === tookOver;
 }
 
@@ -72,31 +70,4 @@ function cancelForCallers(job: Job): RequestError {
 
 function isInterruptedChild({ start, run }: Job): boolean {
   return isOwned(start.event) && run?.isUncertain === true;
-}
-
-/** Replies to those whose jobs have ended. Call it once the record's large values have their entries. */
-export function answerAskers(turn: Turn, resultOfJob: unknown): void {
-  const { record, replies } = turn;
-  if (record.asked === undefined) return;
-  const waiting: Askers[number][] = [];
-  for (const [to, run] of record.asked) {
-    const outcome = askedOutcome(turn, run, resultOfJob);
-    if (outcome.status === 'open') waiting.push([to, run]);
-    else replies.push(replyOf(to, outcome));
-  }
-  record.asked = waiting.length > 0 ? waiting : undefined;
-}
-
-function askedOutcome({ record, replaced }: Turn, run: number, resultOfJob: unknown): RunOutcome {
-  if (replaced !== undefined && hasNumber(replaced, run))
-    return { ...outcomeOfJob(replaced), entry: outcomeEntry(replaced.number) };
-  const outcome = outcomeOf(record, run) ?? lostOutcome(run);
-  return { ...outcome, value: resultOfJob };
-}
-
-/** A result that does not fit into a reply stays in its entry. */
-export function replyOf(to: string, { entry, ...outcome }: RunOutcome): LaterReply {
-  const whole = outcome.status === 'done' ? outcome : { ...outcome, value: undefined };
-  const fits = entry === undefined || faultInReply(to, JSON.stringify(whole)) === null;
-  return { to, reply: fits ? whole : { ...outcome, value: undefined, entry } };
 }

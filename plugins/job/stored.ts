@@ -4,10 +4,8 @@
  *     { "phase": "done", "id": "…", "partition": 0, "offset": 7, "event": { "id": "…", "time": -2 },
  *       "data": …, "atMs": 1798761600000, "ms": 5, "result": … }
  *
- * `recordOf` gives back exactly what `storedOf` was given. Data format 11 stored the record as it is. Such a job gets the short form
- * with its key's next change.
- *
- * Processes that share a pipeline keep the long form: during a rolling deploy, workers of format 11 read what the new ones store.
+ * `recordOf` gives back exactly what `storedOf` was given. It also takes the long form, which a repair stores, and so does a
+ * commit if `keepsLongForm` says so.
  */
 
 import type { CloudEvent } from '../../core/hooks/index.ts';

@@ -33,7 +33,7 @@ export function noReplyError(message: string): RequestError {
 
 /** An error in the record of a step or a job. */
 export interface StoredFailure extends Pick<StepRecord, 'error' | 'code' | 'cause' | 'stack'> {
-  /** Absent for a plain Error, and before data format 12. */
+  /** Absent for a plain Error. */
   thrown?: Pick<ErrorRecord, 'name' | 'status'> | undefined;
 }
 

@@ -16,16 +16,16 @@ export const DROP_REASONS = {
 
 export type DropReason = keyof typeof DROP_REASONS;
 
-/** The oldest first. Up to data format 11, a start had only its first three fields. */
+/** The oldest first. */
 export type KnownStarts = readonly StoredStart[];
-type StoredStart = readonly [identity: string, atMs: number, run: number, digest?: string, dropped?: DropReason];
+type StoredStart = readonly [identity: string, atMs: number, run: number, digest: string, dropped?: DropReason];
 
 export interface KnownStart {
   /** The number of the run that it has led to, or that was in its way. */
   readonly run: number;
   /** When it was handled. Absent for the event of the key's run. */
   readonly atMs?: number;
-  /** The digest of its data. Absent for the event of the key's run, which has the data itself. */
+  /** The digest of its data, for `hasOtherDigest`. Absent for the event of the key's run, which has the data itself. */
   readonly digest?: string | undefined;
   readonly dropped?: DropReason | undefined;
 }

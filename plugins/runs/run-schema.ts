@@ -1,10 +1,10 @@
 /** Checks that a key's state is a run that the handler can continue, because `setState` or another handler may have written it. */
 
-import { NonRetryableError, type StandardSchema } from '../../core/hooks/index.ts';
+import { NonRetryableError } from '../../core/hooks/index.ts';
 import { propertiesOf } from './errors.ts';
 import type { WorkflowRun } from './run-state.ts';
 
-interface Issue {
+export interface Issue {
   readonly path: readonly PropertyKey[];
   readonly message: string;
 }
@@ -72,6 +72,8 @@ const lists = object({
 });
 const runningRun = object({ id: text, event });
 
+export const issueInHead: Check = (state) => anyRun(state) ?? head(state);
+
 /** Checks a `WorkflowRun`. */
 export function issueInRun(run: unknown): Issue | null {
   const issue = anyRun(run) ?? lists(run);
@@ -86,15 +88,3 @@ export function parseRun(shown: unknown): WorkflowRun {
   const found = `${issue.path.join('.')}: ${issue.message}`;
   throw new NonRetryableError(`the new state does not match the handler's schema: ${found}`);
 }
-
-/** Up to data format 6, the state was the whole run. */
-export const RUN_SCHEMA: StandardSchema = {
-  '~standard': {
-    version: 1,
-    vendor: 'threadkeeper',
-    validate(value) {
-      const issue = propertiesOf(value).steps === undefined ? (anyRun(value) ?? head(value)) : issueInRun(value);
-      return issue === null ? { value } : { issues: [issue] };
-    },
-  },
-};

@@ -6,6 +6,7 @@
 import { copyGiven } from '../../core/events/envelope/data-copy.ts';
 import type { EventInit, TopicRef } from '../../core/hooks/index.ts';
 import { andThen, type Maybe, writeEvent } from '../../core/hooks/topic-definition.ts';
+import { checkTakesCarriedStart } from '../compat/runs/old-programs.ts';
 import { check, checkStartOptions, checkStartSize, jsonOf, refusePromise, type SendOptions } from './arguments.ts';
 import { carryingAttributes } from './carried-start.ts';
 import type { RunPlugin } from './definition.ts';
@@ -43,9 +44,8 @@ export function withCarriedStart(given: EventInit, start: Start, to: Destination
 
 function checkReceiver({ type }: EventInit, { startOn, runs }: Destination['definition']): void {
   if (runs?.isJob) throw new TypeError('send with start needs a workflow, because a job reads no events: use start');
-  if (runs?.kind === undefined)
-    throw new RangeError('an older copy of threadkeeper has defined this workflow: upgrade it to use send with start');
-  if (type === startOn || type === runs.settings?.cancelOn)
+  checkTakesCarriedStart(runs);
+  if (type === startOn || type === runs?.settings?.cancelOn)
     throw new RangeError(
       `send with start needs an event for a waitFor, and ${JSON.stringify(type)} is startOn or cancelOn`,
     );

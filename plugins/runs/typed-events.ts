@@ -1,6 +1,6 @@
 /** A workflow's `events`: one schema for each type of event. They type and check both `send` and `waitFor`. */
 
-import { defineTopic, type Plugin, type StandardSchema, type TopicRef } from '../../core/hooks/index.ts';
+import { defineTopic, type StandardSchema, type TopicRef } from '../../core/hooks/index.ts';
 
 /** A workflow's `events`: the schema of the data for each type of event. */
 export type EventSchemas = Readonly<Record<string, StandardSchema>>;
@@ -22,17 +22,6 @@ export function faultInEvents(events: EventSchemas | undefined): string | null {
     return 'needs an object for events, with a schema for each type of event';
   const type = Object.keys(events).find((one) => events[one]?.['~standard'] === undefined);
   return type === undefined ? null : `needs a Standard Schema for events.${type}, such as Zod's`;
-}
-
-/** It is no error, because earlier releases ran a workflow with any value in `events`. */
-export function warnOfIgnoredEvents(plugin: Plugin, fault: string): Plugin {
-  return {
-    ...plugin,
-    apply(host) {
-      if (host.thread === 'main') host.log.warn(`workflow ${plugin.name} ignores its option events: it ${fault}`);
-      return plugin.apply(host);
-    },
-  };
 }
 
 /** A type may come from outside, so `constructor` must not find anything. */

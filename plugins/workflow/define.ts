@@ -2,6 +2,8 @@
 
 import type { EventOf, HandlerContext, ReplyInitOf, StandardSchema, TopicRef } from '../../core/hooks/index.ts';
 import type { RunSetup } from '../../core/hooks/run-host.ts';
+import { warnOfIgnoredEvents } from '../compat/runs/old-programs.ts';
+import { RUN_SCHEMA } from '../compat/runs/old-records.ts';
 import { withConfigured } from '../runs/attempts.ts';
 import type { Stored } from '../runs/context.ts';
 import {
@@ -16,8 +18,7 @@ import {
   WEEK_MS,
   type WithLiveOnFailure,
 } from '../runs/definition.ts';
-import { RUN_SCHEMA } from '../runs/run-schema.ts';
-import { type EventSchemas, faultInEvents, type IfDeclared, warnOfIgnoredEvents } from '../runs/typed-events.ts';
+import { type EventSchemas, faultInEvents, type IfDeclared } from '../runs/typed-events.ts';
 import type {
   FullContext,
   LiveContext,

@@ -6,12 +6,13 @@ import { ask } from './api.js';
 import { Icon } from './icons.js';
 import { Entries } from './key-entries.js';
 import { EditState } from './key-repairs.js';
-import { isRun, Run } from './key-run.js';
+import { Run } from './key-run.js';
 import { Stream } from './key-stream.js';
 import { Tasks } from './key-tasks.js';
 import { linkTo } from './route.js';
 import { RunActions } from './run-actions.js';
 import { RunLog } from './run-log.js';
+import { isRun } from './run-step.js';
 import { distanceText, Repair, timeText } from './widgets.js';
 
 interface PartProps {

@@ -2,36 +2,16 @@
 
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { RunPhase } from '#runtime/app/api/requests/listed-runs.js';
+import type { RunPhase, WorkflowRun } from '#runtime/app/api/requests/listed-runs.js';
 import { Icon, type IconName } from './icons.js';
 import { KeyLink } from './key-search.js';
 import { type FoldedSteps, useFolds } from './run-folds.js';
 import { PhaseBadge } from './run-phases.js';
-import type { Progress, Step } from './run-step.js';
+import { fieldsOf, type Step } from './run-step.js';
 import { EndSleep, type RunAddress, SendEvent, StartNow } from './run-waits.js';
 import { Badge, countText, distanceText, durationText, Excerpt, Facts, Text, type Tone, When } from './widgets.js';
 
 const EVENTS_SHOWN = 20;
-
-interface RunState extends Progress {
-  readonly workflow: string;
-  readonly undoing?: string;
-  readonly steps: readonly Step[];
-  readonly stepsLeftOut?: number;
-  readonly version?: number;
-  readonly round?: number;
-  readonly isJob?: true;
-  readonly startedAtMs?: number;
-  readonly event?: { readonly data?: unknown; readonly workflowowned?: string };
-  readonly parent?: { readonly pipeline: string; readonly key: string };
-  readonly early?: readonly {
-    readonly atMs: number;
-    readonly event: { readonly type: string; readonly data?: unknown };
-  }[];
-  readonly earlyLeftOut?: number;
-  readonly shown?: unknown;
-  readonly result?: unknown;
-}
 
 /** The time that the bars of the steps share. */
 interface Span {
@@ -51,18 +31,8 @@ export const UNDOS: Readonly<Record<string, string>> = {
   stuck: 'Undo waits for a redrive',
 };
 
-export function isRun(state: unknown): state is RunState {
-  const { workflow, status, callers, steps } = fieldsOf(state);
-  const hasHead = typeof workflow === 'string' && typeof status === 'string' && Array.isArray(callers);
-  return hasHead && Array.isArray(steps) && steps.every(isStep);
-}
-
-export function isStep(step: unknown): step is Step {
-  return typeof fieldsOf(step).name === 'string' && Number.isFinite(fieldsOf(step).startedAtMs);
-}
-
 interface RunProps {
-  readonly run: RunState;
+  readonly run: WorkflowRun;
   readonly phase: RunPhase | null;
   readonly address: RunAddress;
   /** Its input as the list of runs shows it. */
@@ -151,7 +121,7 @@ function WaitAction({ step, run, phase, address }: Omit<RunProps, 'children'> & 
   return kind === 'sleep' && phase !== 'held' ? <EndSleep to={address} {...{ name, nth, dueAtMs }} /> : null;
 }
 
-function UnreadEvents({ run: { early = [], earlyLeftOut = 0 } }: { readonly run: RunState }): JSX.Element | null {
+function UnreadEvents({ run: { early = [], earlyLeftOut = 0 } }: { readonly run: WorkflowRun }): JSX.Element | null {
   const more = Math.max(0, early.length - EVENTS_SHOWN) + earlyLeftOut;
   return early.length + more === 0 ? null : (
     <section class="block" aria-label="Unread events">
@@ -164,10 +134,6 @@ function UnreadEvents({ run: { early = [], earlyLeftOut = 0 } }: { readonly run:
       {more > 0 && <p class="quiet">and {countText(more, 'more event')}</p>}
     </section>
   );
-}
-
-function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
-  return typeof value === 'object' ? { ...value } : {};
 }
 
 export function messageOf(error: unknown): string {

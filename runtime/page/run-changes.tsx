@@ -2,20 +2,15 @@
 
 import type { JSX } from 'preact';
 import type { TimelineEntry } from '#core/events/timeline/entry.js';
-import { isRun, isStep, markOf, messageOf, progressOf, UNDOS } from './key-run.js';
-import type { Step } from './run-step.js';
+import { changedStepsInState, headOf, type Stored } from './compat-runs.js';
+import { markOf, messageOf, progressOf, UNDOS } from './key-run.js';
+import { isStep, type Step } from './run-step.js';
 import { countText } from './widgets.js';
 
 const CHANGES_SHOWN = 8;
 const COMMANDS = { cancel: 'Cancel requested', retry: 'Retry requested', result: 'Result requested' };
 
-type Stored = Pick<TimelineEntry, 'state' | 'labels'>;
 type Line = readonly [name: string, text: string];
-
-/** Up to data format 6, a run had no labels, and its state had its steps. */
-function headOf({ state, labels }: Stored = {}): Readonly<Record<string, unknown>> {
-  return isRun(state) ? { workflow: state.workflow, status: state.status } : { ...labels };
-}
 
 export function isRunEntry(entry: Stored): boolean {
   const { workflow, status } = headOf(entry);
@@ -62,15 +57,11 @@ function statusChange(before: Stored | undefined, entry: Stored): readonly Line[
 }
 
 function stepChanges(before: Stored | undefined, entry: TimelineEntry): readonly Line[] {
-  const { state, entries } = entry;
   const isHeld = headOf(entry).status === 'held';
-  if (isRun(state)) {
-    const known = new Set(isRun(before?.state) ? before.state.steps.map((step) => JSON.stringify(step)) : []);
-    const changed = state.steps.filter((step) => !known.has(JSON.stringify(step)));
-    return changed.map((step) => [step.name, changeOf(step, { isHeld })]);
-  }
+  const inState = changedStepsInState(before, entry);
+  if (inState !== null) return inState.map((step) => [step.name, changeOf(step, { isHeld })]);
   const isUndoing = [entry, before].some((one) => String(headOf(one).waitsFor).startsWith('the undo'));
-  return (entries ?? []).flatMap(({ name, value, isCut }): readonly Line[] => {
+  return (entry.entries ?? []).flatMap(({ name, value, isCut }): readonly Line[] => {
     if (!name.startsWith('step/')) return [];
     if (isCut) return cutChangeOf(String(value), { isUndoing });
     return isStep(value) ? [[value.name, changeOf(value, { isHeld })]] : [];

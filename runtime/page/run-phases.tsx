@@ -5,9 +5,10 @@ import { useState } from 'preact/hooks';
 import type { RunPhase } from '#runtime/app/api/requests/listed-runs.js';
 import type { RunsOverview } from '#runtime/app/api/requests/run-search.js';
 import type { Params } from './api.js';
+import { Uncounted, uncountedIn } from './compat-runs.js';
 import { type Asked, useAnswer } from './requests.js';
 import { linkTo } from './route.js';
-import { Badge, countText, type Tone } from './widgets.js';
+import { Badge, type Tone } from './widgets.js';
 
 const EVERY_MS = 2000;
 /** The process reads each held run for its cause, so a page that shows many asks less often. */
@@ -54,8 +55,8 @@ interface TilesProps {
 }
 
 export function PhaseTiles({ overview, filter }: TilesProps): JSX.Element {
-  const { pipeline, byPhase, notStarted, uncounted } = overview;
-  const total = PHASE_NAMES.reduce((sum, phase) => sum + byPhase[phase], notStarted + uncounted);
+  const { pipeline, byPhase, notStarted } = overview;
+  const total = PHASE_NAMES.reduce((sum, phase) => sum + byPhase[phase], notStarted + uncountedIn(overview));
   const tile = (phase: string | undefined, count: number, [label, tone, meaning]: readonly string[]) => (
     <li key={label}>
       <a
@@ -77,15 +78,5 @@ export function PhaseTiles({ overview, filter }: TilesProps): JSX.Element {
       </ul>
       <Uncounted overview={overview} />
     </>
-  );
-}
-
-export function Uncounted({ overview }: { readonly overview: RunsOverview }): JSX.Element | null {
-  const { pipeline, uncounted } = overview;
-  return uncounted === 0 ? null : (
-    <p class="quiet">
-      {pipeline} has {countText(uncounted, 'more open run')} than the page counts by phase. To count a part, filter the
-      list of runs by key.
-    </p>
   );
 }

@@ -1,26 +1,20 @@
-/** A workflow's step, as the page gets it. */
+/** Recognizes a run and its steps by their shapes. */
 
-export interface Progress {
-  readonly status: string;
-  readonly attempts?: number;
-  readonly error?: unknown;
-  readonly stack?: string;
-  readonly dueAtMs?: number;
-  readonly endedAtMs?: number;
+import type { WorkflowRun } from '#runtime/app/api/requests/listed-runs.js';
+
+/** The timeline has steps as they are stored, and so also `isReset`. */
+export type Step = WorkflowRun['steps'][number] & { readonly isReset?: true };
+
+export function isRun(state: unknown): state is WorkflowRun {
+  const { workflow, status, callers, steps } = fieldsOf(state);
+  const hasHead = typeof workflow === 'string' && typeof status === 'string' && Array.isArray(callers);
+  return hasHead && Array.isArray(steps) && steps.every(isStep);
 }
 
-export interface Step extends Progress {
-  readonly kind?: string;
-  readonly name: string;
-  readonly nth?: number;
-  readonly startedAtMs: number;
-  readonly match?: object;
-  readonly result?: unknown;
-  readonly code?: unknown;
-  readonly cause?: unknown;
-  readonly undo?: Progress;
-  readonly isReset?: true;
-  readonly isHeld?: true;
-  readonly hasLost?: true;
-  readonly child?: { readonly topic: string; readonly key?: string };
+export function isStep(step: unknown): step is Step {
+  return typeof fieldsOf(step).name === 'string' && Number.isFinite(fieldsOf(step).startedAtMs);
+}
+
+export function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
+  return typeof value === 'object' ? { ...value } : {};
 }

@@ -3,10 +3,11 @@
 import type { JSX } from 'preact';
 import type { PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
 import type { RunsOverview } from '#runtime/app/api/requests/run-search.js';
+import { Uncounted } from './compat-runs.js';
 import { verdictOf } from './health.js';
 import { type PipelineRow, PipelineTable } from './pipeline-table.js';
 import { linkTo } from './route.js';
-import { PHASE_NAMES, PHASES, Uncounted } from './run-phases.js';
+import { PHASE_NAMES, PHASES } from './run-phases.js';
 import { Count, countText } from './widgets.js';
 
 const CAUSES_MAX = 8;

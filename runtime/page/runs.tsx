@@ -8,6 +8,7 @@ import type { RunCounts } from '#runtime/app/api/requests/run-requests.js';
 import type { Groups } from '#runtime/app/api/requests/run-search.js';
 import { ask } from './api.js';
 import { searchesCauses } from './compat.js';
+import { Unlabeled, useStartable } from './compat-runs.js';
 import { Findings } from './health.js';
 import { KeyLink } from './key-search.js';
 import { usePages } from './pages.js';
@@ -17,7 +18,7 @@ import { ChangeMany, RunActions } from './run-actions.js';
 import { NOT_STARTED, PhaseBadge, PhaseTiles, stepText, useOverviews } from './run-phases.js';
 import { StartRun } from './run-start.js';
 import { NextStarts } from './schedules.js';
-import { Action, countText, durationText, Field, Heading, Loading, Problem, Table, When } from './widgets.js';
+import { Action, durationText, Field, Heading, Loading, Problem, Table, When } from './widgets.js';
 
 const PAGE = 50;
 const REPEAT = { everyMs: 2000 };
@@ -39,8 +40,7 @@ type Filter = Readonly<Record<'pipeline' | 'prefix' | 'step' | 'error' | 'order'
 
 export function RunsView({ params, dashboard, refresh }: ViewProps): JSX.Element {
   const { answer: withRuns, problem } = useAnswer<readonly string[]>('runs.pipelines', {}, REPEAT);
-  // A worker of an older release refuses this request, and cannot start runs either.
-  const startable = useAnswer<readonly string[]>('runs.startable', {}, REPEAT).answer ?? [];
+  const startable = useStartable(REPEAT);
   if (withRuns === null) return problem === null ? <Loading /> : <Problem text={problem} />;
   const names = [...withRuns, ...startable];
   // `status` is in bookmarks.
@@ -132,12 +132,7 @@ function Runs({ names, filter, card }: RunsProps): JSX.Element {
       <Filters names={names} filter={filter} steps={overview?.steps ?? []} />
       <Problem text={overviews.problem ?? list.problem} />
       {overview !== undefined && <PhaseTiles overview={overview} filter={filter} />}
-      {unlabeled > 0 && (
-        <p class="quiet">
-          Not counted, and listed only under All: {countText(unlabeled, 'run')} from an earlier version. To include them
-          here and in the health, run <code>threadkeeper events runs upgrade {pipeline}</code>.
-        </p>
-      )}
+      <Unlabeled pipeline={pipeline} count={unlabeled} />
       <div class="actions for-all">
         {ticks.all}
         <small>

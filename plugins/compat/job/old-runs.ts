@@ -9,11 +9,11 @@ import type { CloudEvent, Entry } from '../../../core/hooks/index.ts';
 import { jobOfRun, startOfRun } from '../../job/from-run.ts';
 import { moveLargeValues } from '../../job/large-values.ts';
 import type { Job, JobRecord, Loaded, Next, Start } from '../../job/record.ts';
-import { propertiesOf } from '../../runs/errors.ts';
 import { OUTCOME_KEEP_MS, outcomeEntry } from '../../runs/outcomes.ts';
-import { RUN_SCHEMA } from '../../runs/run-schema.ts';
 import type { StepRecord, WorkflowRun } from '../../runs/run-state.ts';
 import type { SchemaOutput } from '../../runs/values.ts';
+import type { Askers } from '../runs/askers.ts';
+import { issueInState } from '../runs/old-records.ts';
 
 /** How many entries one commit removes. A job has a few. The rest of a workflow's go when its key is forgotten. */
 const REMOVED_MAX = 1000;
@@ -29,7 +29,7 @@ interface OldHead extends Omit<WorkflowRun, 'steps' | 'early'> {
   readonly replacedUpTo?: number;
   readonly deadStart?: string;
   readonly refusedAtMs?: number;
-  readonly asked?: { readonly runs: readonly number[]; readonly waiting: JobRecord['asked'] };
+  readonly asked?: { readonly runs: readonly number[]; readonly waiting: Askers | undefined };
 }
 
 interface OldStart {
@@ -70,7 +70,7 @@ export function entryChangesOf(record: JobRecord, { record: before, oldEntries }
 }
 
 export function isOldRun(state: unknown): state is OldHead {
-  return propertiesOf(RUN_SCHEMA['~standard'].validate(state)).issues === undefined;
+  return issueInState(state) === null;
 }
 
 export function convert(head: OldHead, entries: readonly Entry[]): Converted {
@@ -79,7 +79,7 @@ export function convert(head: OldHead, entries: readonly Entry[]): Converted {
   const { workflow: queue, order = 0, deadStart, refusedAtMs = 0, asked } = head;
   const job = jobOf(head, byName, entries);
   const outcomes = asked?.runs.filter((run) => outcomeEntry(run) in byName) ?? [];
-  const record: JobRecord = {
+  const record = {
     queue,
     order,
     job,

@@ -6,11 +6,12 @@
 import type { Entries, LabelSettings, ViewedKey } from '../../../core/hooks/index.ts';
 import { issueInRun } from '../../runs/run-schema.ts';
 import type { WorkflowRun } from '../../runs/run-state.ts';
-import { type EditOptions, editRun } from '../../workflow/stored/edit.ts';
+import { editRun } from '../../workflow/stored/edit.ts';
 import { isHead, type RunHead, type Stuck } from '../../workflow/stored/head.ts';
 import { labelsOf } from '../../workflow/stored/labels.ts';
 import type { StoredStep } from '../../workflow/stored/records.ts';
 import { Run } from '../../workflow/stored/run.ts';
+import type { OldStep } from '../runs/old-records.ts';
 
 /** A key's state in any format. */
 export type StoredState = RunHead | WorkflowRun;
@@ -44,7 +45,7 @@ export function withHead({ state, labels, entries }: ViewedKey): KeyWithHead | u
 }
 
 /** The steps of a whole run keep the ids that they were started with. @param state  what the edit replaces */
-export function editOptionsFor(state: unknown): EditOptions {
+export function editOptionsFor(state: unknown): OldStep {
   return state === undefined || isHead(state) ? {} : { hasRawId: true };
 }
 
@@ -66,6 +67,6 @@ export function isPendingEmit({ kind, record }: { kind?: unknown; record?: Store
 }
 
 /** Data format 6 ran steps without tasks, so nothing shows whether such a step has begun. */
-export function mayRunWithoutTask(run: Run, { hasRawId, hasLost }: StoredStep): boolean {
+export function mayRunWithoutTask(run: Run, { hasRawId, hasLost }: StoredStep & OldStep): boolean {
   return hasRawId === true && !run.rules.holdsErrors && !hasLost;
 }

@@ -1,15 +1,11 @@
-/**
- * Handles of earlier releases ask for a result with a request (E336). Such a caller first asks which run the key's latest start has
- * led to, and then waits for that number.
- */
+/** A workflow's replies to the handles of earlier releases: see askers.ts. */
 
 import { type Entries, faultInReply } from '../../../core/hooks/index.ts';
-import { withAsker } from '../../runs/callers.ts';
 import type { RunOutcome } from '../../runs/commands.ts';
 import { lostOutcome, outcomeEntry } from '../../runs/outcomes.ts';
 import { outcomeOf } from '../../workflow/life/results.ts';
 import type { Turn } from '../../workflow/life/turn.ts';
-import { setAskers } from '../../workflow/stored/transitions.ts';
+import { type AskedRun, withAsker } from '../runs/askers.ts';
 
 /** @param wanted  the run's number. Without one, the reply comes at once */
 export async function askForResult(
@@ -18,25 +14,25 @@ export async function askForResult(
   wanted: number | undefined,
   entries: Entries,
 ): Promise<void> {
-  const { head } = turn.run;
+  const head: AskedRun = turn.run.head;
   const number = wanted ?? 0;
   let outcome = outcomeOf(turn.run, wanted);
   outcome ??= await entries.get<RunOutcome>(outcomeEntry(number));
   outcome ??= lostOutcome(number);
   if (outcome.status !== 'open' || wanted === undefined) reply(turn, to, outcome);
-  else setAskers(head, withAsker(head.asked?.waiting, [to, wanted], turn.replies));
+  else head.asked = { waiting: withAsker(head.asked?.waiting, [to, wanted], turn.replies) };
 }
 
 /** Replies to those whose runs have ended. */
 export function giveResults(turn: Turn): void {
-  const { head } = turn.run;
+  const head: AskedRun = turn.run.head;
   if (head.asked === undefined) return;
   const waiting = head.asked.waiting.filter(([to, number]) => {
     const outcome = outcomeOf(turn.run, number) ?? lostOutcome(number);
     if (outcome.status !== 'open') reply(turn, to, outcome);
     return outcome.status === 'open';
   });
-  setAskers(head, waiting);
+  head.asked = { waiting };
 }
 
 function reply({ run, replies }: Turn, to: string, outcome: RunOutcome): void {

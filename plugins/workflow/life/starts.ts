@@ -11,6 +11,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, type Delivery, type Handling, RequestError } from '../../../core/hooks/index.ts';
+import { hasOtherDigest } from '../../compat/runs/old-records.ts';
 import { limitCallers } from '../../runs/callers.ts';
 import { carriesStart } from '../../runs/carried-start.ts';
 import { cancelText, storedAtMsOf } from '../../runs/commands.ts';
@@ -107,7 +108,7 @@ function answerRepeat(turn: Turn, original: KnownStart, event: CloudEvent, calle
 
 function hasOtherData(run: Run, { atMs, digest }: KnownStart, event: CloudEvent): boolean {
   if (atMs === undefined) return !hasSameData(run, event);
-  return digest !== undefined && digest !== dataDigestOf(event.data);
+  return hasOtherDigest(digest, dataDigestOf(event.data));
 }
 
 /** Handles a new start of a key that has a run. */

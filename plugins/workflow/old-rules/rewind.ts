@@ -1,5 +1,6 @@
 /** Without a `version`, a failed run is undone, so a retry has to rewind it: failed and undone steps run again. */
 
+import { oldFieldsOf } from '../../compat/runs/old-records.ts';
 import { idOf, labelOf, ON_FAILURE } from '../../runs/run-state.ts';
 import type { Warn } from '../../runs/scope.ts';
 import { sizeOf } from '../../runs/values.ts';
@@ -102,15 +103,8 @@ function reset(record: StoredStep): StoredStep {
 }
 
 /** What was undone or cancelled needs a new idempotency key. */
-function identityAfter({
-  kind,
-  undo,
-  isCancelled,
-  round,
-  repeat = 0,
-  hasRawId,
-  checkpoint,
-}: StoredStep): Partial<StoredStep> {
+function identityAfter(step: StoredStep): Partial<StoredStep> {
+  const { kind, undo, isCancelled, round, repeat = 0, checkpoint } = step;
   if (undo !== undefined || isCancelled) return { round: (round ?? 0) + 1 };
-  return kind === 'call' ? { round, repeat: repeat + 1 } : { round, hasRawId, checkpoint };
+  return kind === 'call' ? { round, repeat: repeat + 1 } : { round, ...oldFieldsOf(step), checkpoint };
 }

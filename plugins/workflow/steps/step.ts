@@ -14,6 +14,7 @@ import { SKIPPED } from '../../../core/events/entries/run-kind.ts';
 import type { TaskContext, TaskOutcome } from '../../../core/hooks/index.ts';
 import type { RunHost, RunTaskError } from '../../../core/hooks/run-host.ts';
 import { resolveSettings } from '../../../core/kit/resolve-settings.ts';
+import { hasRawId } from '../../compat/runs/old-records.ts';
 import {
   asksToWait,
   callWatched,
@@ -150,10 +151,13 @@ export class Step extends Request {
   }
 
   /** The `*` keeps an escaped name apart from a name that only looks like one. */
-  #idOf({ name, nth = 1, round, hasRawId }: StoredStep, kind: string): string {
+  #idOf(record: StoredStep, kind: string): string {
+    const { name, nth = 1 } = record;
     const tail =
-      hasRawId || HEADER_VALUE.test(name) ? `:${name}` : `*:${encodeURIComponent(Buffer.from(name).toString())}`;
-    return `${this.replay.run.head.id}${roundSuffixOf({ round })}:${kind}:${nth}${tail}`;
+      hasRawId(record) || HEADER_VALUE.test(name)
+        ? `:${name}`
+        : `*:${encodeURIComponent(Buffer.from(name).toString())}`;
+    return `${this.replay.run.head.id}${roundSuffixOf(record)}:${kind}:${nth}${tail}`;
   }
 }
 

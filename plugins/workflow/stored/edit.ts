@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { NonRetryableError } from '../../../core/hooks/index.ts';
+import { type OldStep, oldFieldsOf } from '../../compat/runs/old-records.ts';
 import { isShownRefusal, showsRefusal } from '../../runs/refused-start.ts';
 import { hasEnded, idOf, type StepRecord, type WorkflowRun } from '../../runs/run-state.ts';
 import { copyOf, sizeOf } from '../../runs/values.ts';
@@ -13,10 +14,6 @@ import { addBytes, applyEdit, clearRefusal, setConsumed, takeNumber } from './tr
 
 /** How many tasks one result can abort. */
 const CHILDREN_MAX = 1000;
-export interface EditOptions {
-  /** See `StoredStep.hasRawId`. It applies to the steps that the edit adds. */
-  readonly hasRawId?: true;
-}
 
 /** Tasks that one commit cannot abort find no run, and do nothing. */
 export function removeRun(run: Run) {
@@ -37,7 +34,7 @@ function abortChildren(run: Run): void {
   }
 }
 
-export function editRun(run: Run, given: WorkflowRun, options: EditOptions): void {
+export function editRun(run: Run, given: WorkflowRun, options: OldStep): void {
   const { head } = run;
   if (showsRefusal(head)) {
     if (isShownRefusal(given)) return storeEarly(run, given);
@@ -75,7 +72,7 @@ function isSleeping({ kind, status }: StepRecord): boolean {
   return kind === 'sleep' && status === 'pending';
 }
 
-function storeSteps(run: Run, { steps, stepsLeftOut = 0 }: WorkflowRun, { hasRawId }: EditOptions): void {
+function storeSteps(run: Run, { steps, stepsLeftOut = 0 }: WorkflowRun, options: OldStep): void {
   if (stepsLeftOut > run.steps.size)
     throw new NonRetryableError(`the run leaves out ${stepsLeftOut} steps that this key lacks: copy it with an export`);
   const dropped = new Set([...run.steps.values()].slice(stepsLeftOut));
@@ -85,7 +82,7 @@ function storeSteps(run: Run, { steps, stepsLeftOut = 0 }: WorkflowRun, { hasRaw
     if (stored === undefined) {
       order = takeNumber(run.head);
       addBytes(run.head, sizeOf(given.result));
-      saveEdited(run, { ...given, number: order, order, hasRawId });
+      saveEdited(run, { ...given, number: order, order, ...oldFieldsOf(options) });
       continue;
     }
     dropped.delete(stored);
@@ -100,8 +97,8 @@ function storeSteps(run: Run, { steps, stepsLeftOut = 0 }: WorkflowRun, { hasRaw
 }
 
 function replaceStep(run: Run, stored: StoredStep, given: StepRecord, order: number): void {
-  const { number, round, hasRawId, hasChosenKey, output } = stored;
-  const step = { ...given, number, order, round, hasRawId, hasChosenKey };
+  const { number, round, hasChosenKey, output } = stored;
+  const step = { ...given, number, order, round, ...oldFieldsOf(stored), hasChosenKey };
   run.abortTask(stored);
   const hasSameOutcome = stored.status === given.status && isDeepStrictEqual(stored.result, given.result);
   if (hasSameOutcome) return saveEdited(run, { ...step, output });

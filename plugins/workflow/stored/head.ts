@@ -1,6 +1,5 @@
 /** The state of a workflow's key: the run's status, and what else is small. Only transitions.ts changes it. */
 
-import type { Askers } from '../../runs/callers.ts';
 import type { RetriedBy } from '../../runs/commands.ts';
 import type { KeptOutcomes } from '../../runs/outcomes.ts';
 import type { Refusal } from '../../runs/refused-start.ts';
@@ -44,12 +43,10 @@ export interface RunHead extends Refusal, Readonly<ShownFields> {
   readonly earlyReplacedUpTo?: number;
   /** The children that have found the key taken by this run, each with the `order` of that time. They get the later events. */
   readonly waitingChildren?: Readonly<Record<string, number>>;
-  /** See result-requests.ts. */
-  readonly asked?: { readonly waiting: Askers } | undefined;
   readonly kept?: KeptOutcomes | undefined;
   /** Changes with each commit. A cached run is used only if its token matches. */
   readonly token: string;
-  /** Tells runs with the same `id` apart. Absent in a run of data format 6. */
+  /** Tells runs with the same `id` apart. Absent if an edit has made the run. */
   readonly cause?: string;
   /** The last number that a step or an event was given. */
   readonly order: number;

@@ -6,6 +6,7 @@
  */
 
 import { type CloudEvent, emitIdOf } from '../../../core/hooks/index.ts';
+import { hasOtherDigest } from '../../compat/runs/old-records.ts';
 import { isCommand } from '../../runs/commands.ts';
 import { dataDigestOf, digestOf, IDS_MAX } from '../../runs/ids.ts';
 
@@ -32,8 +33,8 @@ export class KnownEvents {
     const asDead = event.redriveof === undefined ? DEAD_PREFIX + identity : null;
     const earlier = [...this.#entries.values()].filter((known) => known[1] === identity || known[1] === asDead);
     if (earlier.length === 0) return 'new';
-    const digests = digestsOf(event);
-    if (earlier.some(([, , ...stored]) => stored.every((digest, at) => digest === digests[at]))) return 'repeat';
+    const [ofData, ofBytes] = digestsOf(event);
+    if (earlier.some(([, , data, bytes]) => data === ofData && !hasOtherDigest(bytes, ofBytes))) return 'repeat';
     return isEmitted(event, topic) ? 'new' : 'other data';
   }
 
@@ -63,7 +64,6 @@ function countsOnce(event: CloudEvent): boolean {
   return !isCommand(event) && event.workflowcall === undefined && event.withdraws === undefined;
 }
 
-/** Earlier releases stored only the first. */
 function digestsOf({ data, data_base64: bytes }: CloudEvent): readonly [ofData: string, ofBytes?: string] {
   return bytes === undefined ? [dataDigestOf(data)] : [dataDigestOf(data), dataDigestOf(bytes)];
 }

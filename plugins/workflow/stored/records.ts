@@ -80,8 +80,6 @@ export interface StoredStep extends StepRecord, TaskOwner, StoredFailure {
   isReset?: true;
   /** It is repeated after its undo, and keeps its `order`, so each race has the same winner as before. */
   keepsOrder?: true | undefined;
-  /** Data format 6 has started it, with its name unescaped in its id. */
-  hasRawId?: true | undefined;
 }
 
 export interface ChildStop {

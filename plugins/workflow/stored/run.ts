@@ -15,6 +15,7 @@
 import { randomUUID } from 'node:crypto';
 import type { RunTaskSetting, UnreadEvent } from '../../../core/events/entries/run-kind.ts';
 import type { EmittedEvent, Entry, TaskSetting } from '../../../core/hooks/index.ts';
+import { oldFieldsOf } from '../../compat/runs/old-records.ts';
 import { recordIn } from '../../runs/errors.ts';
 import type { KnownStarts } from '../../runs/known-starts.ts';
 import { plainSizeOf } from '../../runs/plain-json.ts';
@@ -216,8 +217,8 @@ export class Run {
     const step: StoredStep = { kind, name, nth, status: 'pending', startedAtMs: this.nowMs, number: order, order };
     if (before === undefined) this.#created.add(step);
     else {
-      const { number, round, keepsOrder, hasRawId, repeat, checkpoint, wasUndone } = before;
-      Object.assign(step, { number, round, keepsOrder, hasRawId, repeat, checkpoint, wasUndone });
+      const { number, round, keepsOrder, repeat, checkpoint, wasUndone } = before;
+      Object.assign(step, { number, round, keepsOrder, ...oldFieldsOf(before), repeat, checkpoint, wasUndone });
     }
     return this.save(step, fields);
   }

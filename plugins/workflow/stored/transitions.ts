@@ -8,8 +8,8 @@
  * phases.ts decides which input leads to which transition. The functions here know which fields belong together.
  */
 
+import { askersOf } from '../../compat/runs/askers.ts';
 import { brokenInvariant } from '../../runs/broken-invariant.ts';
-import type { Askers } from '../../runs/callers.ts';
 import { type Conditions, withDecision } from '../../runs/commands.ts';
 import { messageOf } from '../../runs/errors.ts';
 import { hasEnded, type WorkflowRun } from '../../runs/run-state.ts';
@@ -110,10 +110,11 @@ export function endRun(head: RunHead, nowMs: number): void {
 
 /** Makes way for the key's next run. What belongs to the key stays, and so do the events after `earlyReplacedUpTo`. */
 export function clearRun(head: RunHead, earlyReplacedUpTo = head.order): void {
-  const { workflow, token, order, asked, kept, deadStart, refusedAtMs } = head;
+  const { workflow, token, order, kept, deadStart, refusedAtMs } = head;
+  const askers = askersOf(head);
   for (const name of Object.keys(head)) Reflect.deleteProperty(head, name);
   set(head, emptyHead(workflow));
-  set(head, { token, order, asked, kept, deadStart, refusedAtMs, replacedUpTo: order });
+  set(head, { token, order, ...askers, kept, deadStart, refusedAtMs, replacedUpTo: order });
   if (earlyReplacedUpTo < order) set(head, { earlyReplacedUpTo });
 }
 
@@ -271,10 +272,6 @@ export function setOwner(head: RunHead, owner: string): void {
 
 export function setPaused(head: RunHead, isPaused: boolean): void {
   set(head, { isPaused: isPaused || undefined });
-}
-
-export function setAskers(head: RunHead, waiting: Askers): void {
-  set(head, { asked: { waiting } });
 }
 
 export function setKeptOutcomes(head: RunHead, kept: RunHead['kept']): void {

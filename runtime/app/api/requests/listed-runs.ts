@@ -7,7 +7,7 @@ import { type JobTimes, jobTimesOf } from '../../../../core/events/scheduling/qu
 import type { RunsBackend } from '../../../../plugins/runs/backend.ts';
 import { backendOf, queueOf } from '../../../../plugins/runs/backend-of.ts';
 import type { Decision, InternalCalls, Names } from '../../../../plugins/runs/queue.ts';
-import { hasEnded } from '../../../../plugins/runs/run-state.ts';
+import { hasEnded, type WorkflowRun } from '../../../../plugins/runs/run-state.ts';
 import { hasPosition, isInTime, type RunFilter } from '../../../../plugins/runs/selected.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { RunsToRemove } from '../../../pipelines/operations/keys/removal.ts';
@@ -15,7 +15,7 @@ import type { Runtime } from '../../assembly/runtime.ts';
 import { peeksOf, removeRuns } from '../../calls/operations/table.ts';
 
 export { isCancelledWithAll } from '../../../../plugins/runs/run-row.ts';
-export type { RunPhase, RunRow };
+export type { RunPhase, RunRow, WorkflowRun };
 
 export interface ListedRun extends RunRow, Omit<RunPosition, 'phase' | 'error'>, JobTimes {
   /** The beginning of its data, without what looks like a secret. */

@@ -15,6 +15,7 @@ import { derived, flag, number, oneOf, optional, text } from '../../../../core/k
 import { causeOf } from '../../../../plugins/runs/position.ts';
 import { PHASES, type RunPhase } from '../../../../plugins/runs/run-state.ts';
 import { endsBackoffs, type RunFilter } from '../../../../plugins/runs/selected.ts';
+import { FOR_OLDER_PAGES } from '../../../compat/app/unlabeled-runs.ts';
 import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
@@ -43,8 +44,6 @@ export interface RunsOverview {
   readonly causes: Groups;
   /** How many runs it has read for this. */
   readonly read: number;
-  /** How many open runs are missing from `byPhase`. Only a worker of an older release leaves some out. */
-  readonly uncounted: number;
 }
 
 const pipeline = text();
@@ -163,7 +162,7 @@ async function overviewOf(runs: OperatorRuns, prefix: string, signal: AbortSigna
     steps: groupsOf(all.flatMap(({ steps }) => steps)),
     causes: groupsOf(held.map(({ key, error }) => causeOf(error ?? '', key))),
     read: all.length,
-    uncounted: 0,
+    ...FOR_OLDER_PAGES,
   };
 }
 
