@@ -10,6 +10,7 @@
  * starts.ts and actions.ts say what each action does, and invariants.ts what is true after it.
  */
 
+import { isEnd } from '../../core/events/entries/run-listing.ts';
 import type { TaskStage } from '../../core/hooks/index.ts';
 
 /** The phase of a job as it is stored. */
@@ -75,9 +76,7 @@ export function takes(phase: Phase, command: 'retry' | 'cancel'): boolean {
   return rowOf(phase)[command] !== null;
 }
 
-export function isEnd(phase: Phase): phase is 'done' | 'failed' | 'cancelled' {
-  return phase === 'done' || phase === 'failed' || phase === 'cancelled';
-}
+export { isEnd };
 
 /** The `status` that programs see. */
 export function statusOf(phase: Phase): 'running' | 'held' | 'done' | 'failed' | 'cancelled' {

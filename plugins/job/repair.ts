@@ -6,18 +6,14 @@ import { entryChangesOf } from '../compat/job/old-runs.ts';
 import { isShownRefusal } from '../runs/refused-start.ts';
 import { parseRun } from '../runs/run-schema.ts';
 import type { WorkflowRun } from '../runs/run-state.ts';
+import { FORGOTTEN } from './commit.ts';
 import { jobOfRun } from './from-run.ts';
 import { valueIn } from './large-values.ts';
 import { loadViewed } from './load.ts';
 import { type Job, type JobRecord, labelsOf, type Start, shownRefusal, taskNameOf } from './record.ts';
 import { copyToChange, type Rules } from './turn.ts';
 
-const REMOVED = {
-  state: null,
-  entries: null,
-  labels: null,
-  timers: { continue: null, forget: null, expire: null, retry: null, cancel: null },
-};
+const REMOVED = { ...FORGOTTEN, timers: { ...FORGOTTEN.timers, retry: null, cancel: null } };
 
 export function storeRepair(shown: unknown, key: ViewedKey, rules: Rules): ReturnType<StateView['store']> {
   const loaded = loadViewed(key);

@@ -4,8 +4,9 @@ import { type LaterReply, RequestError } from '../../core/hooks/index.ts';
 import { repliesWith } from '../runs/callers.ts';
 import type { RunOutcome } from '../runs/commands.ts';
 import { errorOf, recordIn } from '../runs/errors.ts';
-import { interruption, isOwned, NOTICES } from '../runs/owner.ts';
+import { isOwned, NOTICES } from '../runs/owner.ts';
 import { refusalText } from '../runs/refused-start.ts';
+import { errorIn } from '../runs/replaced-child.ts';
 import type { ErrorRecord } from '../runs/run-state.ts';
 import { holdsWorkflow, isExhausted } from './actions.ts';
 import { isEnd } from './phases.ts';
@@ -17,7 +18,8 @@ export function outcomeOfJob(job: Job): RunOutcome {
   const { phase: status, number: run, error, result } = job;
   if (!isEnd(status)) return { status: 'open', run };
   const ended = { status, run, attempt: job.run?.attempts };
-  if (status === 'cancelled') return { ...ended, error, ...(isInterruptedChild(job) && { isInterrupted: true }) };
+  const isInterrupted = job.run?.isUncertain && isOwned(job.start.event);
+  if (status === 'cancelled') return { ...ended, error, ...(isInterrupted && { isInterrupted }) };
   if (status === 'failed') return { ...ended, error, failure: failureOfJob(job), stack: job.run?.stack };
   return { ...ended, value: result?.value, entry: result?.entry };
 }
@@ -49,7 +51,7 @@ export function errorOfJob(job: Job): Error {
 export function repliesToCallers(job: Job): LaterReply[] {
   const { phase, callers = [] } = job;
   if (phase === 'done') return repliesWith(job.result?.value, callers);
-  const error = phase === 'failed' ? failureForCallers(job) : cancelForCallers(job);
+  const error = phase === 'failed' ? failureForCallers(job) : errorIn(outcomeOfJob(job));
   return callers.map((to) => ({ to, error }));
 }
 
@@ -60,14 +62,4 @@ function failureForCallers(job: Job): RequestError {
   const cause = errorOfJob(isExhausted(job) && job.run ? { ...job, run: { ...job.run, thrown: undefined } } : job);
   if (holdsWorkflow(job)) cause.name = NOTICES.failedJob;
   return Object.assign(new RequestError(reason, job.error ?? 'failed'), { cause });
-}
-
-function cancelForCallers(job: Job): RequestError {
-  const cancel = new RequestError('cancelled', job.error ?? 'cancelled');
-  if (isInterruptedChild(job)) cancel.cause = interruption();
-  return cancel;
-}
-
-function isInterruptedChild({ start, run }: Job): boolean {
-  return isOwned(start.event) && run?.isUncertain === true;
 }

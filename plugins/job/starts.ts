@@ -1,7 +1,7 @@
 /** The actions of the table in phases.ts for starts. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { limitCallers } from '../runs/callers.ts';
+import { withCaller } from '../runs/callers.ts';
 import { digestOf } from '../runs/ids.ts';
 import { redirectStarts } from '../runs/known-starts.ts';
 import type { StartInput } from './inputs.ts';
@@ -128,8 +128,5 @@ export function isSameData(a: Value, b: Value): boolean {
 }
 
 export function addCaller(turn: Turn, job: Next, caller: string | null): void {
-  if (caller === null) return;
-  const callers = [...(job.callers ?? []), caller];
-  job.callers = callers;
-  limitCallers(callers, job.start.event, turn.replies);
+  if (caller !== null) job.callers = withCaller(job.callers ?? [], caller, job.start.event, turn.replies);
 }

@@ -1,6 +1,6 @@
 /** The arguments of a handle's methods, and their checks. A mistake is refused before anything is stored. */
 
-import { ENDED_STATUSES } from '../../core/events/entries/run-kind.ts';
+import { isEnd } from '../../core/events/entries/run-listing.ts';
 import { faultInOptions } from './options.ts';
 import { promiseIn } from './plain-json.ts';
 import { PHASES, type RunPhase } from './run-state.ts';
@@ -172,7 +172,7 @@ export function checkKey(key: string): void {
 
 export function checkRemoval(which: RunSelection): void {
   checkCommand('remove', which);
-  const open = [which.status, which.phase].find((one) => one && !ENDED_STATUSES.some((ended) => ended === one));
+  const open = [which.status, which.phase].find((one) => one && !isEnd(one));
   if (open !== undefined)
     throw new RangeError(`remove deletes only ended runs, and not those that are ${open}: cancel them first`);
 }

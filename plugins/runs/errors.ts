@@ -1,6 +1,7 @@
 /** Errors as a run stores them, and as it throws them again. */
 
 import { isError, messageOf as messageOfError, NonRetryableError, RequestError } from '../../core/hooks/index.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import type { ErrorRecord, StepRecord } from './run-state.ts';
 
 const ERROR_MAX = 500;
@@ -72,10 +73,7 @@ export function errorOf({ name, message, code, status, cause }: ErrorRecord, sta
   return Object.assign(error, { name, stack }, code !== undefined && { code }, status !== undefined && { status });
 }
 
-/** For a caught error or a stored value, which can be anything. */
-export function propertiesOf(value: unknown): Readonly<Record<string, unknown>> {
-  return (value ?? {}) as Record<string, unknown>;
-}
+export { propertiesOf };
 
 /** A message that is short enough to store. */
 export function messageOf(error: unknown): string {

@@ -35,7 +35,7 @@ export async function repliesForReplaced(key: KeyStarts, request: ParentRequest)
   return [{ to, error: outcome === undefined ? forgottenError() : errorIn(outcome) }];
 }
 
-function errorIn({ status, error = status, failure, stack, isInterrupted }: RunOutcome): RequestError {
+export function errorIn({ status, error = status, failure, stack, isInterrupted }: RunOutcome): RequestError {
   if (status === 'cancelled')
     return Object.assign(new RequestError('cancelled', error), isInterrupted && { cause: interruption() });
   return Object.assign(new RequestError('failed', error), failure && { cause: errorOf(failure, stack) });

@@ -1,6 +1,6 @@
 /** A run as `stateOf` and the web page show it. run.ts has the stored form. */
 
-import { PHASES, type RunPhase } from '../../core/events/entries/run-listing.ts';
+import { isEnd, PHASES, type RunPhase } from '../../core/events/entries/run-listing.ts';
 import type { CloudEvent } from '../../core/hooks/index.ts';
 
 /** The attempts of a step or of its undo. */
@@ -151,7 +151,7 @@ export type StepName = Pick<StepRecord, 'kind' | 'name' | 'nth'>;
 export const ON_FAILURE = { name: 'onFailure', nth: 0 } as const;
 
 export function hasEnded({ status }: Pick<WorkflowRun, 'status'>): boolean {
-  return status === 'done' || status === 'failed' || status === 'cancelled';
+  return isEnd(status);
 }
 
 /** Identifies a step within its run. */

@@ -1,6 +1,7 @@
 /** `runsOf`: one handle for the runs of a workflow or a job. It checks a call's arguments, and leaves the rest to its backend. */
 
 import type { Observable } from 'rxjs';
+import { ENDED_STATUSES } from '../../core/events/entries/run-kind.ts';
 import {
   defineTopic,
   hasCode,
@@ -43,10 +44,8 @@ import { storeInOrder, withCarriedStart } from './send-with-start.ts';
 import { type KeptEvent, keepEvent, keepStart } from './start-data.ts';
 import { type EventSchemas, type SentData, topicForEvent } from './typed-events.ts';
 
-const ENDS = ['done', 'failed', 'cancelled'] as const;
-
 type Definition = Pick<RunPlugin, 'startOn' | 'runs'>;
-type End = StreamEnd<(typeof ENDS)[number]>;
+type End = StreamEnd<(typeof ENDED_STATUSES)[number]>;
 
 /** Returns the handle for the runs of a workflow with `events`. Its `send` takes only those. */
 export function runsOf<Data, Result, Events extends EventSchemas>(
@@ -83,7 +82,7 @@ export function runsOf<Data, Result>(
 /** Starts, reads and changes runs. `runsOf` returns a `RunsHandle`, which has all of this and more. */
 export class Runs<Data = unknown, Result = unknown> {
   readonly #queue: Queue;
-  readonly #backend: RunsBackend;
+  readonly #backend: BackendFor<keyof RunsHandle> & RunsBackend;
   readonly #definition: Definition;
   /** The topic with the schema of `input`, so that `start` rejects invalid data in the caller's process. */
   readonly #startTopic: TopicRef;
@@ -97,6 +96,11 @@ export class Runs<Data = unknown, Result = unknown> {
     this.#backend = backendOf(this.#queue);
     this.#definition = definition;
     this.#startTopic = input === undefined ? names.topic : defineTopic(names.topic, input);
+  }
+
+  /** @internal For `RunsHandle`, which cannot read private fields. */
+  protected static partsOf<Data, Result>(runs: Runs<Data, Result>) {
+    return { backend: runs.#backend, queue: runs.#queue, definition: runs.#definition };
   }
 
   /**
@@ -317,18 +321,6 @@ export class Runs<Data = unknown, Result = unknown> {
 
 /** What `runsOf` returns. Your tests may fake `Runs`, so new methods are added here. */
 export class RunsHandle<Data = unknown, Result = unknown> extends Runs<Data, Result> {
-  readonly #backend: () => BackendFor<keyof RunsHandle>;
-  readonly #definition: Definition;
-  readonly #names: Names;
-
-  /** @internal Use `runsOf`. */
-  constructor(runtime: RunsRuntime, definition: Definition, names: Names) {
-    super(runtime, definition, names);
-    this.#backend = () => backendOf(queueOf(runtime, names, definition.runs));
-    this.#definition = definition;
-    this.#names = names;
-  }
-
   /**
    * Deletes ended runs now, as if their `keepMs` were over, so their keys forget their ids too. It spares open runs, later ones, and
    * those that an open parent still needs. If it rejects, some runs may be left: call it again.
@@ -337,7 +329,7 @@ export class RunsHandle<Data = unknown, Result = unknown> extends Runs<Data, Res
   async remove(which: string | RunSelection): Promise<number> {
     if (typeof which === 'string') checkKey(which);
     else checkRemoval(which);
-    return await this.#backend().remove(which);
+    return await Runs.partsOf(this).backend.remove(which);
   }
 
   /**
@@ -348,11 +340,14 @@ export class RunsHandle<Data = unknown, Result = unknown> extends Runs<Data, Res
    */
   async check(settings: { readonly options?: unknown } = {}): Promise<CheckReport> {
     check('check', settings, ['options']);
-    const checkRuns = this.#definition.runs?.check;
+    const { backend, queue, definition } = Runs.partsOf(this);
+    const checkRuns = definition.runs?.check;
     if (checkRuns === undefined)
       throw new TypeError('check needs what defineWorkflow of this release returns. A job is never replayed');
     const handler = 'options' in settings ? settings : undefined;
-    return await this.#backend().check((source) => checkRuns({ ...this.#names, source, handler }));
+    return await backend.check((source) =>
+      checkRuns({ pipeline: queue.pipeline, topic: queue.topic, source, handler }),
+    );
   }
 }
 
@@ -386,5 +381,5 @@ function attributesOf({ priority, delayMs, attempts, ifOpen }: StartOptions): Re
 /** `stream` may be passed to `map`, which gives it an index. Only a caller that wants `holds` needs a worker that knows them. */
 function streamOptionsOf(options: RunStreamOptions | undefined) {
   if (typeof options === 'object') check('stream', options, ['holds']);
-  return { untilStatus: ENDS, ...(options?.holds === true && { holds: true }) };
+  return { untilStatus: ENDED_STATUSES, ...(options?.holds === true && { holds: true }) };
 }

@@ -5,6 +5,7 @@
  * The caller sends the few settings that a read needs, and the process that it asks scans the topics with them.
  */
 
+import { noRuns } from '../../core/events/entries/run-listing.ts';
 import type { TopicRef } from '../../core/hooks/index.ts';
 import type { ListOptions } from './arguments.ts';
 import type { RunsBackend } from './backend.ts';
@@ -16,7 +17,6 @@ import type { Selection } from './selected.ts';
 import { type KeptEvent, keepEvent } from './start-data.ts';
 
 const CANCELS_AT_ONCE = 1000;
-const NO_RUNS = { waiting: 0, delayed: 0, running: 0, suspended: 0, held: 0, done: 0, failed: 0, cancelled: 0 };
 
 export interface AbsentPage {
   readonly isPaused: boolean;
@@ -54,7 +54,7 @@ export function storedRuns(queue: Queue, error: unknown, store: RunsBackend['sta
     },
     list: (which) => stored.list(which),
     async counts(by) {
-      const sum = { ...NO_RUNS };
+      const sum = noRuns();
       for await (const page of stored.pages('counts')) for (const one of PHASES) sum[one] += page.counts[one] ?? 0;
       const { suspended, ...counts } = sum;
       return { ...counts, ...(by === 'phase' && { suspended }) };
@@ -101,10 +101,6 @@ export class StoredQueue {
 
   async *list(which: ListOptions): AsyncIterable<KeyAndRun> {
     for await (const { runs } of this.pages('list', { ...which, reverse: which.reverse || undefined })) yield* runs;
-  }
-
-  async *snapshots(): AsyncIterable<readonly [key: string, snapshot: unknown]> {
-    for await (const { snapshots = [] } of this.pages('snapshots')) yield* snapshots;
   }
 
   /** Stores a cancel for each selected key. @returns how many */

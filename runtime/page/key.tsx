@@ -16,6 +16,7 @@ import { useAnswer, usePieces } from './requests.js';
 import { linkTo, type ViewProps } from './route.js';
 import { runTitleOf } from './run-changes.js';
 import { PhaseBadge } from './run-phases.js';
+import { fieldsOf } from './run-step.js';
 import { tenantText } from './tenants.js';
 import { Badge, countText, distanceText, durationText, Field, Heading, Loading, Problem, Repair } from './widgets.js';
 
@@ -179,7 +180,7 @@ function Attention(props: KeyFacts & { name: string; cards: readonly PipelineCar
       ...warning('Problem', run?.phase === 'held' ? undefined : labels?.problem),
       ...letters.map((letter) => (
         <Letter
-          key={`${pipeline}/${fieldsOf(letter).id}`}
+          key={`${pipeline}/${fieldsOf(letter.event).id}`}
           {...{ pipeline, letter }}
           name={key}
           isOfRun={run !== null}
@@ -241,10 +242,6 @@ function Waiting({ entry, isOfRun }: { readonly entry: TimelineEntry; readonly i
   );
 }
 
-function fieldsOf({ event }: ShownLetter): Partial<Record<string, unknown>> {
-  return typeof event === 'object' && event !== null ? { ...event } : {};
-}
-
 interface LetterProps {
   readonly name: string;
   readonly pipeline: string;
@@ -253,7 +250,7 @@ interface LetterProps {
 }
 
 function Letter({ name, pipeline, letter, isOfRun }: LetterProps): JSX.Element {
-  const { id, type } = fieldsOf(letter);
+  const { id, type } = fieldsOf(letter.event);
   const { detail, attempts } = letter;
   const one = { pipeline, filter: { key: name, id: String(id) }, limit: 1 };
   const redrive = async (): Promise<void> => {

@@ -41,7 +41,6 @@ import type { HookTable, PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { ExternalTopic, GeneratorInstances } from '../../core/hooks/steps.ts';
 import type { RegistryApi } from '../events/registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../events/shared/seams.ts';
-import { jsonIn } from '../events/shared/znodes.ts';
 import { raceAbort } from '../kit/race-abort.ts';
 import { type CheckedConfig, checkPipelines } from './base/config/check-pipelines.ts';
 import type { Config, RunningConfig } from './base/config/pipeline-config.ts';
@@ -59,17 +58,14 @@ import { attemptKindsOf } from './event-path/event-reports.ts';
 import type { ReleaseMode } from './event-path/executor.ts';
 import { KeyOperations } from './operations/keys/key-operations.ts';
 import type { TimelineOptions } from './operations/keys/timelines.ts';
-import type { EraseRole } from './operations/maintenance/erase.ts';
 import type { Readers } from './operations/maintenance/grow.ts';
-import { type HoldOptions, Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
+import { Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
 import type { ReloadOptions, ReloadOutcome } from './operations/reload/reload.ts';
-import type { StopRequest } from './operations/reprocess/reprocessing.ts';
-import { type Admission, admitted, NO_CATALOG, type RequestRedrive } from './running/lifecycle/catalog-access.ts';
+import { type Admission, admitted, NO_CATALOG } from './running/lifecycle/catalog-access.ts';
 import type { FeederReport, FeederRequest } from './running/lifecycle/feeder-reports.ts';
 import { Lifecycle } from './running/lifecycle/lifecycle.ts';
 import type { MapIndex, PauseOptions } from './running/lifecycle/pauses.ts';
 import type { Pipeline } from './running/lifecycle/pipeline.ts';
-import { roundsIn } from './running/lifecycle/rounds.ts';
 import { type RunningOptions, RunningPipelines } from './running/lifecycle/running-pipelines.ts';
 import { scheduleSigns } from './running/lifecycle/schedule-signs.ts';
 import { windDown } from './running/lifecycle/wind-down.ts';
@@ -117,18 +113,19 @@ export async function startPipelines(options: PipelinesOptions): Promise<Pipelin
 export class Pipelines {
   /** @internal */
   readonly keys: KeyOperations;
+  /** @internal */
+  readonly maintenance: Maintenance;
   readonly #running: RunningPipelines;
   readonly #lifecycle: Lifecycle;
-  readonly #maintenance: Maintenance;
   readonly #options: PipelinesOptions;
 
   /** Use `startPipelines`. @internal */
   constructor(options: PipelinesOptions, seams: Seams, loader: PluginLoader) {
     this.#running = new RunningPipelines(options, seams, loader, (replier, ids, discards) =>
-      this.#maintenance.redriveRequests(replier, ids, discards),
+      this.maintenance.redriveRequests(replier, ids, discards),
     );
     this.#lifecycle = new Lifecycle(this.#running);
-    this.#maintenance = new Maintenance(this.#running, this.#lifecycle, options);
+    this.maintenance = new Maintenance(this.#running, this.#lifecycle, options);
     this.keys = new KeyOperations(this.#running);
     this.#options = options;
   }
@@ -326,7 +323,7 @@ export class Pipelines {
 
   /** @internal Resolves once `deadLetters` has those of earlier runs too. */
   untilRecalled(): Promise<void> {
-    return this.#maintenance.untilRecalled();
+    return this.maintenance.untilRecalled();
   }
 
   /** The dead letters in memory, oldest first: the last 1000 of one pipeline or of each pipeline. */
@@ -417,42 +414,17 @@ export class Pipelines {
 
   /** Sends the events of dead letters to their pipeline again. Rejects if the pipeline already has a redrive in progress. */
   redrive(options: RedriveOptions): Promise<RedriveReport> {
-    return this.#maintenance.redrive(options);
-  }
-
-  /** @internal For a caller in another pool. */
-  redriveRequests({ replier, replyIds, discards }: RequestRedrive): Promise<void> {
-    return this.#maintenance.redriveRequests(replier, new Set(replyIds), discards);
-  }
-
-  /** @internal Discards the dead letters of timers that were set again, by their events' ids. Logs a failure, and never rejects. */
-  discardVoidTimers(pipeline: string, ids: ReadonlySet<unknown>): Promise<void> {
-    return this.#maintenance.discardVoidTimers(pipeline, ids);
+    return this.maintenance.redrive(options);
   }
 
   /** See `Runtime.erase`. Erases and reloads run one after the other. */
   erase(keys: KeysToErase, options: EraseOptions = {}): Promise<EraseResult> {
-    return this.#maintenance.erase(keys, options);
-  }
-
-  /** @internal This process's part of an erase by several. */
-  eraseAs(role: EraseRole, keys: KeysToErase, options: EraseOptions): Promise<EraseResult> {
-    return this.#maintenance.erase(keys, options, role);
+    return this.maintenance.erase(keys, options);
   }
 
   /** @internal See `Runtime.reprocess`. */
   reprocess(pipeline: string, options: ReprocessOptions): Promise<ReprocessReport> {
-    return this.#maintenance.reprocess(pipeline, options);
-  }
-
-  /** @internal For the process that completes a reprocess. */
-  hasStopped(request: StopRequest): Promise<boolean> {
-    return this.#maintenance.hasStopped(request);
-  }
-
-  /** @internal */
-  followRounds(data: Uint8Array | null): void {
-    this.#maintenance.followRounds(roundsIn(jsonIn(data)));
+    return this.maintenance.reprocess(pipeline, options);
   }
 
   /** @internal Logs and returns what stays although the pipeline's group has gone back. */
@@ -474,12 +446,12 @@ export class Pipelines {
    * is in progress.
    */
   reload(options: ReloadOptions): Promise<ReloadOutcome> {
-    return this.#maintenance.reload(options);
+    return this.maintenance.reload(options);
   }
 
   /** Returns what a reload would do, without changing anything. @throws ConfigError or PluginError, like `reload` */
   plan(config: Config, origin = this.#running.origin): Promise<Plan> {
-    return this.#maintenance.plan(config, origin);
+    return this.maintenance.plan(config, origin);
   }
 
   // The rest is wiring for the runtime, which the API reference leaves out.
@@ -488,7 +460,7 @@ export class Pipelines {
   async open(checked: CheckedConfig, admission: Admission): Promise<void> {
     await this.#lifecycle.open(checked, admission);
     await this.#options.beforeStart?.(this);
-    await this.#maintenance.start();
+    await this.maintenance.start();
   }
 
   /** @internal */
@@ -611,16 +583,6 @@ export class Pipelines {
   /** @internal */
   beginCopy(): Promise<() => void> {
     return this.#running.lock.beginCopy();
-  }
-
-  /** @internal */
-  hold(reason: string, options: HoldOptions): Promise<void> {
-    return this.#maintenance.hold(reason, options);
-  }
-
-  /** @internal */
-  endHold(): Promise<void> {
-    return this.#maintenance.endHold();
   }
 
   /** @internal */

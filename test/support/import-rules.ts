@@ -118,6 +118,7 @@ const RUNS = [
   'core/hooks/run-host.ts',
   'core/hooks/topic-definition.ts',
   'core/kit/errors.ts',
+  'core/kit/properties.ts',
   'core/kit/resolve-settings.ts',
   'core/events/entries/run-kind.ts',
   'core/events/entries/run-listing.ts',

@@ -7,24 +7,14 @@ import type { KeyFilter } from '../labels/label-index.ts';
 import type { LabelFilter } from '../labels/labels.ts';
 import type { KeyStore } from '../state/key-store.ts';
 import { firstKeys, type KeyRange } from '../store/ordered-store.ts';
-import type { RunPhase } from './run-listing.ts';
+import { isEnd, noRuns, type PhaseCounts, type RunPhase } from './run-listing.ts';
 
 const LABELLED_PHASES = ['held', 'done', 'failed', 'cancelled'] as const;
-
-export type PhaseCounts = Record<RunPhase, number>;
 
 interface Present {
   /** The keys with a task that runs, in any process. */
   readonly running: ReadonlySet<string>;
   readPhase(key: string): RunPhase | undefined;
-}
-
-export function isEndPhase(phase: RunPhase | undefined): phase is 'done' | 'failed' | 'cancelled' {
-  return phase === 'done' || phase === 'failed' || phase === 'cancelled';
-}
-
-export function noRuns(): PhaseCounts {
-  return { waiting: 0, delayed: 0, running: 0, suspended: 0, held: 0, done: 0, failed: 0, cancelled: 0 };
 }
 
 export class RunFinder {
@@ -76,7 +66,7 @@ export class RunFinder {
 
   #candidates(phase: RunPhase, range: KeyRange): string[] {
     const { labels, phases } = this.#records;
-    if (isEndPhase(phase)) return labels.candidates({ status: phase }, range);
+    if (isEnd(phase)) return labels.candidates({ status: phase }, range);
     return firstKeys([...this.#openKeys(phase, range), ...phases.keysIn('unsure', range)], range);
   }
 

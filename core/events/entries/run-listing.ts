@@ -29,6 +29,17 @@ export type RunPhase = (typeof PHASES)[number];
 
 export const PHASES = ['waiting', 'delayed', 'running', 'suspended', 'held', 'done', 'failed', 'cancelled'] as const;
 
+export type PhaseCounts = Record<RunPhase, number>;
+
+/** For a phase or a status. */
+export function isEnd(phase: string | undefined): phase is 'done' | 'failed' | 'cancelled' {
+  return phase === 'done' || phase === 'failed' || phase === 'cancelled';
+}
+
+export function noRuns(): PhaseCounts {
+  return { waiting: 0, delayed: 0, running: 0, suspended: 0, held: 0, done: 0, failed: 0, cancelled: 0 };
+}
+
 /** The commands that a run takes now. */
 export interface RunActions {
   /** True for a run that is held, in a backoff or waits for a redrive, for a failed job, and for a failed run without a `version`. */

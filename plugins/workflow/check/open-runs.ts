@@ -76,7 +76,7 @@ export class OpenRuns {
 /** For a pipeline that is new, or whose workers take no calls. The process that we ask then reads the state topic. */
 export async function* runsWithoutWorker(absent: StoredQueue, unknownPipeline: unknown): KeyedSnapshots {
   try {
-    yield* absent.snapshots() as KeyedSnapshots;
+    for await (const { snapshots = [] } of absent.pages('snapshots')) yield* snapshots as [string, Snapshot][];
   } catch (error) {
     if (await needsSnapshots(error, (status) => absent.list({ status }))) throw unknownPipeline;
   }

@@ -12,7 +12,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, type Delivery, type Handling, RequestError } from '../../../core/hooks/index.ts';
 import { hasOtherDigest } from '../../compat/runs/old-records.ts';
-import { limitCallers } from '../../runs/callers.ts';
+import { withCaller } from '../../runs/callers.ts';
 import { carriesStart } from '../../runs/carried-start.ts';
 import { cancelText, storedAtMsOf } from '../../runs/commands.ts';
 import { dataDigestOf, identityOf, reusedIdWarning } from '../../runs/ids.ts';
@@ -168,9 +168,9 @@ function begin({ run, cached, workflow }: Turn, newStart: NewStart): void {
   cached.startOver();
 }
 
-export function setNext(turn: Turn, next: NewStart, caller: string | null = null): void {
-  const callers = caller === null ? next.callers : withCaller(turn, next.callers, caller);
-  turn.run.setExtra('next', { ...next, callers });
+export function setNext({ run, replies }: Turn, next: NewStart, caller: string | null = null): void {
+  const callers = caller === null ? next.callers : withCaller(next.callers, caller, run.start?.event, replies);
+  run.setExtra('next', { ...next, callers });
 }
 
 function joinNext(turn: Turn, next: NewStart, event: CloudEvent, caller: string | null): void {
@@ -244,13 +244,7 @@ export function addCaller(turn: Turn, caller: string | null, event?: CloudEvent)
   if (caller === null) return;
   const { head } = turn.run;
   if (isOwned(event)) setOwner(head, caller);
-  setCallers(head, withCaller(turn, head.callers, caller));
-}
-
-function withCaller({ run, replies }: Turn, before: readonly string[], caller: string): readonly string[] {
-  const callers = [...before, caller];
-  limitCallers(callers, run.start?.event, replies);
-  return callers;
+  setCallers(head, withCaller(head.callers, caller, turn.run.start?.event, turn.replies));
 }
 
 /** Remembers a start that finds a run in its way. With the same data it shares that run, and otherwise it is dropped. */

@@ -90,7 +90,6 @@ export async function retryRuns(
       throw new UsageError('choose the runs with --problems, --phase, --key, --prefix or --all');
     if (!key && (phase || version))
       checkLabels(phase ? '--phase' : '--with-version', pipeline, await ask(client, 'runs.count', { pipeline }));
-    // Failed runs go first, because a held run may fail after its retry.
     const selections = problems ? [{ prefix, problems }] : ['failed', 'held'].map((status) => ({ prefix, status }));
     const which = {
       pipeline,
@@ -103,10 +102,14 @@ export async function retryRuns(
     for await (const { status } of key || problems || phase ? [] : runsOf(client, pipeline, { prefix, problems: true }))
       if (status === 'running') stuck += 1;
     try {
+      const keys = key ? [key] : [];
       if (!key && (await hasAllLabels(client, pipeline))) ({ retried } = await ask(client, 'runs.retryAll', which));
-      else
-        for await (const keys of key ? [[key]] : keysOf(client, pipeline, selections))
-          retried += (await ask(client, 'runs.retry', { pipeline, keys, version })).retried;
+      else if (!key)
+        for (const one of selections) for await (const run of runsOf(client, pipeline, one)) keys.push(run.key);
+      while (keys.length > 0) {
+        const some = keys.splice(0, CHANGES_AT_ONCE);
+        retried += (await ask(client, 'runs.retry', { pipeline, keys: some, version })).retried;
+      }
     } catch (error) {
       if (retried > 0) console.error(`at least ${retried} runs were retried before this error`);
       throw error;
@@ -204,19 +207,6 @@ async function removeSelection(client: AdminClient, pipeline: string, { prefix, 
   if (!(await confirm(`Delete ${count} ended ${count === 1 ? 'run' : 'runs'} of ${pipeline} for good?`)))
     throw new Error('nothing was removed: answer yes, or add --yes');
   return await ask(client, 'runs.removeAll', { pipeline, prefix, status, untilMs });
-}
-
-/** In key order, so a run that fails again is not listed twice. */
-async function* keysOf(
-  client: AdminClient,
-  pipeline: string,
-  selections: readonly Selection[],
-): AsyncGenerator<string[]> {
-  const keys: string[] = [];
-  for (const selection of selections)
-    for await (const { key } of runsOf(client, pipeline, selection))
-      if (keys.push(key) === CHANGES_AT_ONCE) yield keys.splice(0);
-  if (keys.length > 0) yield keys;
 }
 
 /** If some runs have no labels, the index would miss them, so this reads all. */

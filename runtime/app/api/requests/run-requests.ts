@@ -134,7 +134,8 @@ function timerLettersOf({ host: { pipelines }, pipeline }: OperatorRuns) {
     keys: timers.map(({ partitionkey }) => partitionkey).filter((key) => typeof key === 'string'),
     async discardOf(retried: readonly ListedRun[]): Promise<void> {
       const voided = timers.filter(({ partitionkey }) => retried.some(({ key }) => key === partitionkey));
-      if (voided.length > 0) await pipelines.discardVoidTimers(pipeline, new Set(voided.map(({ id }) => id)));
+      const ids = new Set(voided.map(({ id }) => id));
+      if (ids.size > 0) await pipelines.maintenance.discardVoidTimers(pipeline, ids);
     },
   };
 }

@@ -6,7 +6,7 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { noRuns } from '../../../../core/events/entries/run-finder.ts';
+import { noRuns } from '../../../../core/events/entries/run-listing.ts';
 import { positionOf as cursorOf } from '../../../../core/events/labels/label-index.ts';
 import type { LabelFilter } from '../../../../core/events/labels/labels.ts';
 import type { PageRequest } from '../../../../core/events/state/state-pages.ts';

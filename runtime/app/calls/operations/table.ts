@@ -27,7 +27,7 @@ import {
 import { observeLater } from '../../../kit/observe-later.ts';
 import type { Offsets } from '../../../pipelines/operations/keys/catch-up.ts';
 import type { Peeks } from '../../../pipelines/operations/keys/peeks.ts';
-import type { RemovalOptions, RunsToRemove } from '../../../pipelines/operations/keys/removal.ts';
+import type { RemovalOptions, RunOwners, RunsToRemove } from '../../../pipelines/operations/keys/removal.ts';
 import {
   change,
   type Feed,
@@ -41,7 +41,6 @@ import {
   withoutWorker,
 } from './operation.ts';
 import { eventInit, given, letterFilter, letterLimit, maybe, place } from './param-fields.ts';
-import { runOwnersOf } from './run-owners.ts';
 
 const pipeline = text();
 const key = text();
@@ -429,9 +428,21 @@ export function removeRuns(
   host: OperationHost,
   options: Pick<RemovalOptions, 'narrow' | 'signal'>,
 ): Promise<number> {
-  return host.pipelines.keys.removeRuns(pipeline, which, {
+  const { allProcesses } = host;
+  const { keys } = host.pipelines;
+  const owners: RunOwners = {
+    async awaitedAmong(page) {
+      const others = (await allProcesses?.awaitedRuns(page)) ?? [];
+      return [...keys.awaitedAmong(page), ...others];
+    },
+    async remove(page, cutoff) {
+      const [own, others] = await Promise.all([keys.removeOwn(page, cutoff), allProcesses?.removeRuns(page, cutoff)]);
+      return { fates: [own, ...(others?.fates ?? [])], problem: others?.problem ?? '' };
+    },
+  };
+  return keys.removeRuns(pipeline, which, {
     ...options,
-    owners: runOwnersOf(host),
+    owners,
     catchUp: (name) => catchUp(name, host, options.signal),
   });
 }

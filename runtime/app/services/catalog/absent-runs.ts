@@ -19,7 +19,7 @@ import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { readerOf as jobReaderOf } from '../../../../plugins/job/reader.ts';
 import { WEEK_MS } from '../../../../plugins/runs/definition.ts';
 import type { Names, ReadSettings } from '../../../../plugins/runs/queue.ts';
-import { currentRun, queriesOf } from '../../../../plugins/runs/reader.ts';
+import { currentRun, queriesOf, type RunReader } from '../../../../plugins/runs/reader.ts';
 import { isShownRefusal } from '../../../../plugins/runs/refused-start.ts';
 import type { WorkflowRun } from '../../../../plugins/runs/run-state.ts';
 import type { AbsentPage } from '../../../../plugins/runs/stored-runs.ts';
@@ -91,12 +91,21 @@ export class AbsentRuns {
     const found = await this.#find(request);
     if (found === null) return null;
     await this.#followPauses();
-    const page = { isPaused: this.#pipelines.hasStoredPause(found.storedName), counts: {}, runs: [], keys: [] };
-    if (request.type === 'pause') return { ...page, next: null };
+    const isPaused = this.#pipelines.hasStoredPause(found.storedName);
+    const page = { isPaused, counts: {}, runs: [], keys: [], snapshots: [], next: null };
+    if (request.type === 'pause') return page;
     return await scans.run(async () => {
       signal?.throwIfAborted();
-      if (request.type === 'snapshots') return { ...page, ...(await this.#snapshots(found, request)) };
-      return { ...page, next: await this.#fill(page, found, request) };
+      const { prefix = '', after = null, reverse } = request;
+      const { currentKeys, last } = await this.#scan(found, { prefix, after, reverse });
+      const reader = readerFor(request);
+      let chars = 0;
+      for (const current of currentKeys) {
+        if (isTurnOver()) await takeTurn();
+        chars += addTo(page, current, reader, request);
+        if (chars >= RESPONSE_CHARS) return { ...page, next: current.key };
+      }
+      return { ...page, next: last };
     });
   }
 
@@ -166,45 +175,6 @@ export class AbsentRuns {
     return step && { topic, propagator: step.use };
   }
 
-  /** @returns where the next page begins */
-  async #fill(page: Omit<AbsentPage, 'next'>, found: Found, request: PageRequest): Promise<string | null> {
-    const { prefix = '', after = null, reverse } = request;
-    const { currentKeys, last } = await this.#scan(found, { prefix, after, reverse });
-    const reader = readerFor(request);
-    let chars = 0;
-    for (const current of currentKeys) {
-      const { key } = current;
-      if (isTurnOver()) await takeTurn();
-      const run = currentRun(reader, current);
-      if (run?.phase === undefined || !isSelected(run, request)) continue;
-      page.counts[run.phase] = (page.counts[run.phase] ?? 0) + 1;
-      if (request.type === 'list') {
-        page.runs.push({ key, run });
-        chars += JSON.stringify(run).length;
-      } else if (request.type === 'cancel' && takesCancel(run, request)) {
-        page.keys.push(key);
-        chars += key.length;
-      }
-      if (chars >= RESPONSE_CHARS) return key;
-    }
-    return last;
-  }
-
-  async #snapshots(found: Found, { after = null }: PageRequest): Promise<Pick<AbsentPage, 'snapshots' | 'next'>> {
-    const { currentKeys, last } = await this.#scan(found, { prefix: '', after });
-    const snapshots: AbsentPage['snapshots'] = [];
-    let chars = 0;
-    for (const current of currentKeys) {
-      if (isTurnOver()) await takeTurn();
-      const snapshot = wholeSnapshotOf(current);
-      if (snapshot === undefined) continue;
-      snapshots.push([current.key, snapshot]);
-      chars += JSON.stringify(snapshots.at(-1)).length;
-      if (chars >= RESPONSE_CHARS) return { snapshots, next: current.key };
-    }
-    return { snapshots, next: last };
-  }
-
   async #scan(found: Found, range: Omit<WindowRange, 'bytesMax'>) {
     const { storedName, place } = found;
     // Kafka still has the unread events of erased keys.
@@ -230,6 +200,25 @@ export class AbsentRuns {
     }
     return { currentKeys: currentKeys(), last: window.last };
   }
+}
+
+/** @returns by how many characters the response has grown */
+function addTo(page: Required<AbsentPage>, current: CurrentKey, reader: RunReader, request: PageRequest): number {
+  const { key } = current;
+  if (request.type === 'snapshots') {
+    const snapshot = wholeSnapshotOf(current);
+    return snapshot === undefined ? 0 : append(page.snapshots, [key, snapshot] as const);
+  }
+  const run = currentRun(reader, current);
+  if (run?.phase === undefined || !isSelected(run, request)) return 0;
+  page.counts[run.phase] = (page.counts[run.phase] ?? 0) + 1;
+  if (request.type === 'list') return append(page.runs, { key, run });
+  return request.type === 'cancel' && takesCancel(run, request) ? append(page.keys, key) : 0;
+}
+
+function append<Item>(list: Item[], item: Item): number {
+  list.push(item);
+  return JSON.stringify(item).length;
 }
 
 function readerFor({ name, startOn, ifOpen, cancelOn, version, restart }: ReadSettings) {

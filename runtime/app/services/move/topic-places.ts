@@ -160,13 +160,13 @@ export class TopicPlaces {
       if (reason !== null) {
         // First, because their running work may still publish.
         await raceAbort(this.#holdConsumers(), signal);
-        await pipelines.hold(reason, { drainMs, signal });
+        await pipelines.maintenance.hold(reason, { drainMs, signal });
       }
     } finally {
       await (await this.#options.eventLog?.())?.followMoves(moves);
     }
     if (reason !== null) return moves;
-    await pipelines.endHold();
+    await pipelines.maintenance.endHold();
     this.#holdsConsumers = false;
     for (const consumer of this.#consumers.keys()) consumer.endHold();
     return moves;

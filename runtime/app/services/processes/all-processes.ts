@@ -74,12 +74,13 @@ function responsesOf(
     settledOffsets: (pipeline: string) => host.pipelines.keys.settledOffsets(pipeline),
     feeders: (_: null) => host.pipelines.describeFeeders(),
     feederReport: (request: FeederRequest) => host.pipelines.feederReport(request),
-    reprocess: (request: StopRequest) => host.pipelines.hasStopped(request),
+    reprocess: (request: StopRequest) => host.pipelines.maintenance.hasStopped(request),
     readOffsets: (pipeline: string) => host.pipelines.keys.readOffsets(pipeline),
     awaitedRuns: (page: RemovalPage) => host.pipelines.keys.awaitedAmong(page),
     removeRuns: ({ cutoff, ...page }: RemovalPage & { readonly cutoff: RemovalCutoff }) =>
       host.pipelines.keys.removeOwn(page, cutoff),
-    redriveRequests: (redrive: RequestRedrive) => host.pipelines.redriveRequests(redrive),
+    redriveRequests: ({ replier, replyIds, discards }: RequestRedrive) =>
+      host.pipelines.maintenance.redriveRequests(replier, new Set(replyIds), discards),
     release: (options: ReleaseOptions) => host.pipelines.release(options),
   };
 }

@@ -82,7 +82,11 @@ export class SharedErase {
   /** @throws as `Pipelines.erase`; Error that names the processes or partitions that are not done */
   async run(keys: KeysToErase, options: EraseOptions): Promise<EraseResult> {
     // It checks the arguments, and counts the keys before any process removes them.
-    const preview = await this.#host.pipelines.eraseAs({ isLeader: true }, keys, { ...options, dryRun: true });
+    const preview = await this.#host.pipelines.maintenance.erase(
+      keys,
+      { ...options, dryRun: true },
+      { isLeader: true },
+    );
     if (options.dryRun === true) return preview;
     const { keys: listed, prefix } = checkKeys(keys);
     const batches = prefix === undefined ? [...batchesOfKeys(listed, 0.75 * MESSAGE_BYTES_MAX)] : [{ prefix }];
@@ -180,8 +184,8 @@ export class SharedErase {
       forgotten.abort();
       return raceAbort(untilAborted(resuming.signal), signal);
     };
-    const part = pipelines
-      .eraseAs({ isLeader, signal, untilAllForgot, onCovered: (covered) => (shares = covered) }, keys, known)
+    const part = pipelines.maintenance
+      .erase(keys, known, { isLeader, signal, untilAllForgot, onCovered: (covered) => (shares = covered) })
       .then(
         (result): Part => ({ result, shares }),
         (error: unknown) => (this.#host.isStopping && !isLeader ? null : Promise.reject(error)),

@@ -68,10 +68,7 @@ export class KeyOperations {
   async tasks(pipeline: string, request: TaskPageRequest): Promise<TaskPage> {
     checkString(request.key, 'key');
     const states = this.statesOf(pipeline);
-    const handling = this.#running.named(
-      this.#running.services.requests.handlerNameOf(this.#running.configOf(pipeline)),
-    );
-    const startOf = (ref: string) => handling.stages.sink?.sink.tasks?.attempts.startOf(ref);
+    const startOf = (ref: string) => this.#handlingSink(pipeline)?.tasks?.attempts.startOf(ref);
     return await states.show(request.key, (records) => taskPageOf(records, request, startOf));
   }
 

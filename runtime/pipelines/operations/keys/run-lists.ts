@@ -1,8 +1,9 @@
 /** Lists and counts the committed runs of one pipeline, for a handle, the web page and the command line (E403). */
 
-import { isEndPhase, noRuns, type PhaseCounts, RunFinder } from '../../../../core/events/entries/run-finder.ts';
+import { RunFinder } from '../../../../core/events/entries/run-finder.ts';
 import type { RunKind } from '../../../../core/events/entries/run-kind.ts';
-import type { KeyPage, RunPageRequest, RunPhase } from '../../../../core/events/entries/run-listing.ts';
+import type { KeyPage, PhaseCounts, RunPageRequest, RunPhase } from '../../../../core/events/entries/run-listing.ts';
+import { isEnd, noRuns } from '../../../../core/events/entries/run-listing.ts';
 import type { CurrentKey } from '../../../../core/events/entries/viewed-key.ts';
 import { NewestKeys } from '../../../../core/events/labels/newest-keys.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
@@ -94,7 +95,7 @@ export class RunLists {
   }
 
   #activityFor(phase: RunPhase | undefined): Promise<Activity> {
-    return this.#options.activity(isEndPhase(phase) || phase === 'held' ? 'local' : 'all');
+    return this.#options.activity(isEnd(phase) || phase === 'held' ? 'local' : 'all');
   }
 
   /** Calls `use` once the phase index has caught up. That takes several turns if many runs have come due together. */

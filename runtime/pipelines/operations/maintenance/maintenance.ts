@@ -84,6 +84,7 @@ export class Maintenance {
     if (this.#running.services.rounds.isBehind(seen)) this.#follow(seen);
   }
 
+  /** For the process that completes a reprocess. */
   async hasStopped(request: StopRequest): Promise<boolean> {
     return (await this.#loadReprocessing()).hasStopped(request);
   }
@@ -162,6 +163,7 @@ export class Maintenance {
         await this.redrive({ pipeline: name, limit: replyIds.size, discards }, { replyIds });
   }
 
+  /** Discards the dead letters of timers that were set again, by their events' ids. Logs a failure, and never rejects. */
   async discardVoidTimers(pipeline: string, ids: ReadonlySet<unknown>): Promise<void> {
     await this.redrive({ pipeline, filter: { type: TIMER_EVENT }, discards: true }, { ids }).catch((error: unknown) =>
       this.#running.services.seams.log.warn(
