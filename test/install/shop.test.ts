@@ -72,10 +72,10 @@ t(
   async () => {
     const cwd = join(project, 'guide');
     mkdirSync(cwd);
-    const save = (page: string, until?: string) => {
-      for (const [name, content] of readPage(page, until).files) writeFileSync(join(cwd, name), content);
+    const save = (page: string) => {
+      for (const [name, content] of readPage(page).files) writeFileSync(join(cwd, name), content);
     };
-    save('docs/getting-started.md', '## Add a plugin');
+    save('docs/getting-started.md');
     const nodeArgs = ['--import', 'tsx'];
     assert.match((await runThreadkeeper([], { cwd, nodeArgs, main: 'carts.test.ts' })).stdout, /pass 1\n/);
 
@@ -85,19 +85,13 @@ t(
       await produce('{"name":"cake"}');
       await prints(/\nbob left cake\n$/);
     });
-    save('docs/getting-started.md', '## Add a job and a workflow');
     await whileRunning({ cwd, nodeArgs, main: 'banner.ts' }, async (prints) => {
       await prints(/^0% off\n$/);
       assert.is((await runThreadkeeper([], { cwd, nodeArgs, main: 'sale.ts' })).exitCode, 0);
       await prints(/\n20% off\n$/);
-      await produce('{"name":7}');
-      await prints(/\nalarm in carts: .*name/);
     });
-    save('docs/getting-started.md');
     save('docs/typescript.md');
     await run('npx', 'tsc', '--project', 'guide', '--skipLibCheck');
-    const { stdout, stderr } = await runThreadkeeper([], { cwd, nodeArgs, main: 'checkout.ts' });
-    assert.is(stdout, 'mailed ada\nshipped a parcel of tea\n', stderr);
   },
 );
 

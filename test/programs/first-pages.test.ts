@@ -92,6 +92,7 @@ testPage(
 );
 
 testPage('docs/configuration.md', 'a variable and an import move the data, and a secret is not shown', async (cwd) => {
+  for (const [name, code] of readPage('docs/reference/configuration.md').files) appendFileSync(join(cwd, name), code);
   for (const [folder, env] of [
     ['shop-data', {}],
     ['other-data', { THREADKEEPER_DATA_DIR: './other-data' }],

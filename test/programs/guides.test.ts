@@ -11,6 +11,7 @@ import { promisify } from 'node:util';
 import { testTopology } from 'threadkeeper/testing';
 import { eventually } from '../support/eventually.ts';
 import { makePageProject, type Page, readPage } from '../support/page-files.ts';
+import { whileRunning } from '../support/page-program.ts';
 import { assert, suite } from '../support/suite.ts';
 import { runThreadkeeper, ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 
@@ -41,8 +42,9 @@ async function printed(program: ThreadkeeperProcess, pattern: RegExp): Promise<R
 const RUNS = [
   ['docs/threads.md', '## Change the number of threads'],
   ['docs/threads.md', '## The file'],
-  ['docs/threads.md', '## Replaced and idle threads'],
-  ['docs/writing-plugins.md', '## A generator'],
+  ['docs/own-thread.md', '**In the reference'],
+  ['docs/operators.md', '## A handler after operators'],
+  ['docs/plugin-options.md', '## Publish a plugin'],
 ] as const;
 
 for (const [path, until] of RUNS) {
@@ -56,8 +58,14 @@ for (const [path, until] of RUNS) {
   });
 }
 
-t('docs/writing-plugins.md: its shop bills orders until Ctrl-C', async () => {
-  await inProject(readPage('docs/writing-plugins.md'), async (cwd) => {
+/** The reference puts the plugins of several pages into one folder. Its own rc file replaces theirs. */
+function readShop(): Page {
+  const pages = ['generators', 'operators', 'plugin-options', 'reference/propagators', 'reference/plugins'];
+  return { text: '', files: new Map(pages.flatMap((name) => [...readPage(`docs/${name}.md`).files])) };
+}
+
+t('docs/reference/plugins.md: its shop bills orders until Ctrl-C', async () => {
+  await inProject(readShop(), async (cwd) => {
     const shop = new ThreadkeeperProcess([], { cwd, main: 'shop.mjs' });
     try {
       await printed(shop, /bob owes 5 GBP/);
@@ -67,8 +75,8 @@ t('docs/writing-plugins.md: its shop bills orders until Ctrl-C', async () => {
   });
 });
 
-t('docs/writing-plugins.md: the tests of its plugins pass', async () => {
-  await inProject(readPage('docs/writing-plugins.md'), async (cwd) => {
+t('docs/reference/plugins.md and propagators.md: the tests of their plugins pass', async () => {
+  await inProject(readShop(), async (cwd) => {
     copyFileSync(join(ROOT, 'examples/queue-propagator.mjs'), join(cwd, 'queue-propagator.mjs'));
     const { stdout } = await run(process.execPath, ['--test', '--test-reporter=tap'], { cwd });
     assert.match(stdout, /^# pass [1-9]/m);
@@ -76,7 +84,36 @@ t('docs/writing-plugins.md: the tests of its plugins pass', async () => {
   });
 });
 
-t('docs/writing-plugins.md: its inbox outlasts an error of the queue, and acknowledges what is stored', async () => {
+t('docs/generators.md: its orders continue after a restart', async () => {
+  await inProject(readPage('docs/generators.md'), async (cwd) => {
+    await whileRunning({ cwd, main: 'main.mjs' }, async (prints) => void (await prints(/^order \d+ from ada$/m)));
+    await whileRunning({ cwd, main: 'main.mjs' }, async (prints) => {
+      assert.ok(Number(await prints(/(?<=^order )\d+(?= from)/m)) > 2);
+    });
+  });
+});
+
+t('docs/windows.md: its program prints means', async () => {
+  await inProject(readPage('docs/windows.md'), (cwd) =>
+    whileRunning({ cwd, main: 'main.mjs' }, async (prints) => {
+      await prints(/^hall from \S+[02468]\.000Z: (19|20|21)\.\d$/m);
+    }),
+  );
+});
+
+t('docs/writing-plugins.md: its dashboard serves what the page shows', async () => {
+  const page = readPage('docs/writing-plugins.md');
+  const shown = /shows:\n\n```text\n(.+)/.exec(page.text)?.[1];
+  const files = new Map([...page.files].map(([name, code]) => [name, code.replace('"port": 3000', '"port": 0')]));
+  await inProject({ ...page, files }, (cwd) =>
+    whileRunning({ cwd, main: 'main.mjs' }, async (prints) => {
+      const url = await prints(/http:\S+(?=\n)/);
+      await eventually(async () => (await (await fetch(url)).text()) === shown);
+    }),
+  );
+});
+
+t('docs/generators.md: its inbox outlasts an error of the queue, and acknowledges what is stored', async () => {
   const responses = ['bad gateway', '[{"id":"m1","body":5}]'];
   let acknowledged = '';
   const queue = createServer(async (request, response) => {
@@ -87,7 +124,7 @@ t('docs/writing-plugins.md: its inbox outlasts an error of the queue, and acknow
   });
   await once(queue.listen(0, '127.0.0.1'), 'listening');
   const options = { url: `http://127.0.0.1:${(queue.address() as AddressInfo).port}` };
-  await inProject(readPage('docs/writing-plugins.md'), async (cwd) => {
+  await inProject(readPage('docs/generators.md'), async (cwd) => {
     const generator = { use: join(cwd, 'inbox.mjs'), options };
     const topology = await testTopology({ pipelines: [{ name: 'p', topic: 't', propagator: 'log', generator }] });
     const status = () => topology.status().pipelines[0];

@@ -29,9 +29,14 @@ const PROJECTS = [
   'docs/configuration.md',
   'docs/deploying.md',
   'docs/errors-and-traces.md',
+  'docs/generators.md',
   'docs/getting-started.md',
+  'docs/operators.md',
+  'docs/plugin-options.md',
+  'docs/reference/plugins.md',
   'docs/testing.md',
   'docs/threads.md',
+  'docs/windows.md',
   'docs/writing-plugins.md',
 ];
 
