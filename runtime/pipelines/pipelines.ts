@@ -1,6 +1,6 @@
 /**
  * All pipelines of a configuration, from start to close: the entry to this folder. `Pipelines` is a facade: it reads what
- * runs, and leaves the operations to lifecycle.ts, key-operations.ts and maintenance.ts.
+ * runs, and leaves the operations to lifecycle.ts, key-operations.ts and maintenance.ts. Our own code calls those directly.
  *
  * An event passes these files, in this order:
  *
@@ -27,8 +27,6 @@ import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.
 import type { EraseOptions, EraseResult, KeysToErase } from '../../core/events/erase/erase-plan.ts';
 import type { DeclaredSecrets } from '../../core/events/plan/declared-secrets.ts';
 import type { Plan } from '../../core/events/plan/plan.ts';
-import type { PoolFeeder } from '../../core/events/plan/upstream.ts';
-import type { ReprocessOptions, ReprocessReport } from '../../core/events/reprocess/report.ts';
 import type { RequestOptions } from '../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
 import type { ParkedSelection } from '../../core/events/scheduling/parked-events.ts';
@@ -44,7 +42,7 @@ import { type Seams, SYSTEM_SEAMS } from '../events/shared/seams.ts';
 import { raceAbort } from '../kit/race-abort.ts';
 import { type CheckedConfig, checkPipelines } from './base/config/check-pipelines.ts';
 import type { Config, RunningConfig } from './base/config/pipeline-config.ts';
-import { type GeneratorLease, runsHere } from './base/config/sharing.ts';
+import { runsHere } from './base/config/sharing.ts';
 import type { ParkedEvent, PipelineStatus, PipelinesStatus, TopicStatus } from './base/pipeline-status.ts';
 import type { PluginApps } from './base/plugins/plugin-apps.ts';
 import type { PluginSource } from './base/plugins/plugin-code.ts';
@@ -62,7 +60,6 @@ import type { Readers } from './operations/maintenance/grow.ts';
 import { Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
 import type { ReloadOptions, ReloadOutcome } from './operations/reload/reload.ts';
 import { type Admission, admitted, NO_CATALOG } from './running/lifecycle/catalog-access.ts';
-import type { FeederReport, FeederRequest } from './running/lifecycle/feeder-reports.ts';
 import { Lifecycle } from './running/lifecycle/lifecycle.ts';
 import type { MapIndex, PauseOptions } from './running/lifecycle/pauses.ts';
 import type { Pipeline } from './running/lifecycle/pipeline.ts';
@@ -114,9 +111,10 @@ export class Pipelines {
   /** @internal */
   readonly keys: KeyOperations;
   /** @internal */
+  readonly lifecycle: Lifecycle;
+  /** @internal */
   readonly maintenance: Maintenance;
   readonly #running: RunningPipelines;
-  readonly #lifecycle: Lifecycle;
   readonly #options: PipelinesOptions;
 
   /** Use `startPipelines`. @internal */
@@ -124,8 +122,8 @@ export class Pipelines {
     this.#running = new RunningPipelines(options, seams, loader, (replier, ids, discards) =>
       this.maintenance.redriveRequests(replier, ids, discards),
     );
-    this.#lifecycle = new Lifecycle(this.#running);
-    this.maintenance = new Maintenance(this.#running, this.#lifecycle, options);
+    this.lifecycle = new Lifecycle(this.#running);
+    this.maintenance = new Maintenance(this.#running, this.lifecycle, options);
     this.keys = new KeyOperations(this.#running);
     this.#options = options;
   }
@@ -279,7 +277,7 @@ export class Pipelines {
         await stages.sink?.sink.work.measure(late.signal);
         if (countLetters && pipeline.countsLetters) letters.open = await countLetters(name);
       });
-    await raceAbort(Promise.allSettled([...measured, this.untilRecalled()]), late.signal).catch(() => {}); // `stall` says why
+    await raceAbort(Promise.allSettled([...measured, this.maintenance.untilRecalled()]), late.signal).catch(() => {}); // `stall` says why
     clearTimeout(timer);
   }
 
@@ -306,24 +304,14 @@ export class Pipelines {
     return unmerged === null || unhandled === null ? null : unmerged + unhandled;
   }
 
-  /** @internal For a merge or a window in another pool. */
-  describeFeeders(): readonly PoolFeeder[] {
-    return this.#running.services.feeders().describe();
-  }
-
   /** @internal For a merge or a window in another process. */
-  feederReport(request: FeederRequest): Promise<FeederReport> {
-    return this.#running.services.feeders().report(request);
+  get feeders() {
+    return this.#running.services.feeders();
   }
 
   /** The earliest events in this process that are running, waiting for a retry, or not due yet. */
   unfinished(pipeline: string, selection: UnfinishedSelection): readonly UnfinishedEvent[] {
     return this.#running.named(pipeline).stages.sink?.sink.report.list(selection) ?? [];
-  }
-
-  /** @internal Resolves once `deadLetters` has those of earlier runs too. */
-  untilRecalled(): Promise<void> {
-    return this.maintenance.untilRecalled();
   }
 
   /** The dead letters in memory, oldest first: the last 1000 of one pipeline or of each pipeline. */
@@ -374,12 +362,12 @@ export class Pipelines {
    * @returns a promise that resolves once the pause is stored, and so applies to all processes that share the pipeline
    */
   pause(pipeline: string, options?: PauseOptions & MapIndex): Promise<void> {
-    return this.#lifecycle.pause(pipeline, options);
+    return this.lifecycle.pause(pipeline, options);
   }
 
   /** Resumes a paused or drained pipeline. Idempotent. The promise settles as for `pause`. */
   resume(pipeline: string): Promise<void> {
-    return this.#lifecycle.resume(pipeline);
+    return this.lifecycle.resume(pipeline);
   }
 
   /**
@@ -392,7 +380,7 @@ export class Pipelines {
    * logged.
    */
   drain(pipeline?: string, { withinMs }: { readonly withinMs?: number } = {}): Promise<boolean> {
-    return this.#lifecycle.drain(pipeline, withinMs);
+    return this.lifecycle.drain(pipeline, withinMs);
   }
 
   /**
@@ -401,7 +389,7 @@ export class Pipelines {
    * @returns false if a generator or an event did not finish within its pipeline's `stopTimeoutMs`
    */
   stop(): Promise<boolean> {
-    return this.#lifecycle.end('keep');
+    return this.lifecycle.end('keep');
   }
 
   /**
@@ -409,7 +397,7 @@ export class Pipelines {
    * allows. Idempotent.
    */
   close(): Promise<void> {
-    return this.#lifecycle.close();
+    return this.lifecycle.close();
   }
 
   /** Sends the events of dead letters to their pipeline again. Rejects if the pipeline already has a redrive in progress. */
@@ -420,11 +408,6 @@ export class Pipelines {
   /** See `Runtime.erase`. Erases and reloads run one after the other. */
   erase(keys: KeysToErase, options: EraseOptions = {}): Promise<EraseResult> {
     return this.maintenance.erase(keys, options);
-  }
-
-  /** @internal See `Runtime.reprocess`. */
-  reprocess(pipeline: string, options: ReprocessOptions): Promise<ReprocessReport> {
-    return this.maintenance.reprocess(pipeline, options);
   }
 
   /** @internal Logs and returns what stays although the pipeline's group has gone back. */
@@ -458,7 +441,7 @@ export class Pipelines {
 
   /** Creates everything and starts the flow. @internal */
   async open(checked: CheckedConfig, admission: Admission): Promise<void> {
-    await this.#lifecycle.open(checked, admission);
+    await this.lifecycle.open(checked, admission);
     await this.#options.beforeStart?.(this);
     await this.maintenance.start();
   }
@@ -525,9 +508,9 @@ export class Pipelines {
     );
   }
 
-  /** Why `hold` has stopped the pipelines; null if it has not. @internal */
-  get heldFor(): string | null {
-    return this.#running.lock.heldFor;
+  /** @internal Says which long operations may overlap. */
+  get lock() {
+    return this.#running.lock;
   }
 
   /** @internal */
@@ -541,34 +524,9 @@ export class Pipelines {
   }
 
   /** @internal */
-  keysWithTimeline(start: string, limit: number): Promise<readonly string[]> {
-    return this.keys.keysWithTimeline(start, limit);
-  }
-
-  /** @internal */
-  pauseStored(storedName: string, isPaused: boolean): Promise<void> {
-    return this.#lifecycle.pauseStored(storedName, isPaused);
-  }
-
-  /** @internal */
   hasStoredPause(storedName: string): boolean {
     const { pauses } = this.#running.services;
     return pauses.has(storedName) || pauses.has(storedName, { only: 'tasks' });
-  }
-
-  /** @internal */
-  followPauses(data: Uint8Array | null): void {
-    this.#lifecycle.followPauses(data);
-  }
-
-  /** @internal */
-  lend(pipeline: string, lease: GeneratorLease): Promise<void> {
-    return this.#lifecycle.lend(pipeline, lease);
-  }
-
-  /** @internal */
-  withdraw(pipeline: string): Promise<void> {
-    return this.#lifecycle.withdraw(pipeline);
   }
 
   /** @internal An erase would miss the partitions that a seek holds, and a seek would read what the erase has yet to remove. */
@@ -578,16 +536,6 @@ export class Pipelines {
       await Promise.all(this.#running.all().map(({ stages }) => stages.sink?.sink.intake.store.reveal(null)));
       await seek();
     });
-  }
-
-  /** @internal */
-  beginCopy(): Promise<() => void> {
-    return this.#running.lock.beginCopy();
-  }
-
-  /** @internal */
-  betweenReloads<Result>(act: () => Promise<Result>): Promise<Result> {
-    return this.#running.lock.run('a change of the catalog', act);
   }
 
   #chosen(name: string | undefined): readonly Pipeline[] {

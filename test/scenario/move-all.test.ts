@@ -411,7 +411,7 @@ async function startSlowEvent(side: Side = 'log'): Promise<{ finish(): void }> {
 t('a move that stops in its last copy refuses a start on the new side, and a repeat finishes it', async () => {
   const { finish } = await startSlowEvent();
   const moving = events('move', '--all', '--to', `kafka://${broker}`);
-  await eventually(() => app.pipelines.heldFor !== null);
+  await eventually(() => app.pipelines.lock.heldFor !== null);
   const stopping = app.stop();
   assert.not.match(await moving, /^0 /);
   finish();
@@ -434,7 +434,7 @@ t('a command that is interrupted while it waits for a running event can be abort
   const moving = (async () => {
     for await (const _ of client.stream('events.moveAll', { direction: 'to', address: `kafka://${broker}` }));
   })();
-  await eventually(() => app.pipelines.heldFor !== null);
+  await eventually(() => app.pipelines.lock.heldFor !== null);
   assert.match(await events('move', '--abort'), /^1 .*another events move is running/);
   client.close();
   await moving.catch(() => {});
@@ -449,7 +449,7 @@ t('a command that is interrupted while it waits for a running event can be abort
 t('a move back fails if a topic grows meanwhile, and the next one has the new partitions', async () => {
   const slow = await startSlowEvent('kafka');
   const moved = events('move', '--all', '--from', `kafka://${broker}`);
-  await eventually(() => app.pipelines.heldFor !== null);
+  await eventually(() => app.pipelines.lock.heldFor !== null);
   // Typed commands run one at a time.
   const growth = { topic: 'orders', partitions: 20, others: async () => [] };
   assert.match(String(await app.places.growExternal(app.pipelines, growth).catch(String)), /cannot grow during a move/);
@@ -472,7 +472,7 @@ t('a move to Kafka fails if a topic grows meanwhile', async () => {
   const log = await app.eventLog();
   await log.openTopic('spare', { partitions: 1 });
   const moved = events('move', '--all', '--to', `kafka://${broker}`);
-  await eventually(() => app.pipelines.heldFor !== null);
+  await eventually(() => app.pipelines.lock.heldFor !== null);
   await log.growTopic('spare', 3);
   slow.finish();
   assert.match(await moved, /^1 .*topic spare has grown to 3 partitions during the move/s);
@@ -515,7 +515,7 @@ t('a transaction that a client commits after the topic was closed is copied too'
   const transaction = await producer.transaction();
   await transaction.send({ topic: 'orders', messages: [{ value: '"in a transaction"' }] });
   const moving = moveAll('kafka');
-  await eventually(() => app.pipelines.heldFor !== null);
+  await eventually(() => app.pipelines.lock.heldFor !== null);
   await eventually(async () => (await writeHere('orders'))?.errorCode === KafkaErrorCode.invalidTopic);
   await transaction.commit();
   await producer.disconnect();
@@ -576,7 +576,7 @@ for (const [first, second] of [
     await moveAll(second);
     flow = { ...flow, strict: true, pipelines: [COUNTER] };
     await restart(second);
-    assert.is(app.pipelines.heldFor, null);
+    assert.is(app.pipelines.lock.heldFor, null);
     await app.publish('orders', event('ada', 'last'));
     await eventually(() => calls.includes('last'));
     await app.pipelines.drain('counter');
@@ -690,7 +690,7 @@ for (const [how, from, to] of [
     await drop('ada');
     for (const what of ['--all', 'counter.state'])
       assert.match(await events('move', what, ...address), /^1 .*counter has not skipped .* events drain/s);
-    assert.is(app.pipelines.heldFor, null);
+    assert.is(app.pipelines.lock.heldFor, null);
     await app.resume('counter');
     await app.pipelines.drain('counter');
     await app.pause('counter');

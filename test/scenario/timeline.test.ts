@@ -239,7 +239,7 @@ timeline('a search for keys that meets damage in the store waits for its rebuild
     for (const file of stores.map((name) => join(dataDir, 'stores', name)).filter((path) => statSync(path).isFile()))
       writeFileSync(file, readFileSync(file, 'latin1').replaceAll('customer-2345', 'customer-234x'), 'latin1');
     runtime = await run();
-    assert.equal(await runtime.pipelines.keysWithTimeline('customer-2345', 8), ['customer-2345']);
+    assert.equal(await runtime.pipelines.keys.keysWithTimeline('customer-2345', 8), ['customer-2345']);
   } finally {
     await runtime.close();
     rmSync(dataDir, { recursive: true, force: true });

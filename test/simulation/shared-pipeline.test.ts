@@ -144,7 +144,7 @@ class World {
   async #end(how: 'stop' | 'kill'): Promise<void> {
     const [id, pipelines] = this.#pick([...this.#processes]);
     if (how === 'stop') {
-      pipelines.followPauses(Buffer.from('["p"]'));
+      pipelines.lifecycle.followPauses(Buffer.from('["p"]'));
       await this.#clock.advance(STOP_MS);
     }
     await pipelines.close();

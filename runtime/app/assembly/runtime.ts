@@ -60,20 +60,16 @@ import type { LiveWorkers } from '../calls/relay/live-workers.ts';
 import type { LiveConfig } from '../config/live/live-config.ts';
 import type { LoadedConfig } from '../config/load.ts';
 import { sessionTimeoutOf } from '../config/session-timeout.ts';
-import type { MomentKeeper } from '../data/backup/moment.ts';
 import type { AbsentRuns } from '../services/catalog/absent-runs.ts';
 import type { Comparison } from '../services/catalog/comparison.ts';
 import type { Forgotten, PipelineCatalog } from '../services/catalog/pipeline-catalog.ts';
-import type { EnsembleState, ReplicaConnections } from '../services/ensemble/ensemble.ts';
+import type { EnsembleState } from '../services/ensemble/ensemble.ts';
 import type { ProcessStatus } from '../services/health/process-reports.ts';
 import type { RuntimeStatus } from '../services/health/runtime-status.ts';
-import type { TopicPlaces } from '../services/move/topic-places.ts';
 import { type EventsOptions, typedEvents } from '../services/observers/typed-events.ts';
 import type { AllProcesses } from '../services/processes/all-processes.ts';
 import type { StartContext } from './parts/part.ts';
-import type { EntryPoint } from './parts/ports-part.ts';
 import type { LastCalls, RuntimeParts, StopMode } from './parts/runtime-parts.ts';
-import type { ClaimResponse } from './parts/stand-in.ts';
 
 /** Client options, plus where reads are served. */
 export interface RuntimeClientOptions extends ClientOptions {
@@ -127,6 +123,11 @@ export class Runtime extends CoordinatedOperations {
     this.consumers = parts.consumers;
     this.untilBackedUp = parts.pipelines.untilBackedUp;
     this.onDeleted(() => this.#abandon());
+  }
+
+  /** @internal For the requests and sockets that concern a single part. A getter keeps it out of a printed runtime. */
+  get parts(): RuntimeParts {
+    return this.#parts;
   }
 
   /** @internal How long another process may be silent before it loses its locks and its partitions. */
@@ -372,7 +373,9 @@ export class Runtime extends CoordinatedOperations {
     pipeline: string,
     { dryRun = false }: { readonly dryRun?: boolean } = {},
   ): Promise<readonly Forgotten[]> {
-    return await this.pipelines.betweenReloads(() => this.#startedCatalog.forget(pipeline, { dryRun }));
+    return await this.pipelines.lock.run('a change of the catalog', () =>
+      this.#startedCatalog.forget(pipeline, { dryRun }),
+    );
   }
 
   /** @internal Used by `threadkeeper config lint`. */
@@ -387,16 +390,6 @@ export class Runtime extends CoordinatedOperations {
   /** The status of the replicas, the pipelines and the plugins, with `findings` that say what is wrong. */
   async status(): Promise<RuntimeStatus> {
     return await this.#parts.health.status();
-  }
-
-  /** @internal The clients of each replica in this process, at most `max` per replica. */
-  async connections(max: number): Promise<readonly ReplicaConnections[]> {
-    return (await this.#parts.ensemble.here?.connections(max)) ?? [];
-  }
-
-  /** @internal The sessions that watch a znode or its children on the replicas in this process. */
-  async watchers(path: string): Promise<readonly string[]> {
-    return (await this.#parts.ensemble.here?.watchers(path)) ?? [];
   }
 
   /**
@@ -417,21 +410,6 @@ export class Runtime extends CoordinatedOperations {
     return this.#parts.processes.workers;
   }
 
-  /** @internal Used by backups. @throws RangeError with an external ensemble; BackupError with an in-memory one */
-  async momentKeeper(): Promise<MomentKeeper> {
-    return await this.#parts.eventLog.momentKeeper();
-  }
-
-  /** @internal Used by `joinRuntime`. The entry point closes once the pipelines have stopped. */
-  addEntryPoint(entryPoint: EntryPoint): void {
-    this.#parts.ports.add(entryPoint);
-  }
-
-  /** @internal Used by `joinRuntime`: the next owner continues the backup, so the stop keeps its lease and sends no last moment. */
-  handOverBackup(hasGuests = async () => true): void {
-    this.#parts.backup?.handOver(hasGuests);
-  }
-
   /** @internal Whether it is a stand-in in a data directory, where calls for pipelines wait for a worker. */
   get awaitsWorker(): boolean {
     return this.#parts.role.awaitsWorker;
@@ -442,20 +420,10 @@ export class Runtime extends CoordinatedOperations {
     return this.#parts.role.hasWorkersData;
   }
 
-  /** @internal A guest with pipelines wants the data directory. */
-  claim(): ClaimResponse {
-    return this.#parts.role.claim(this.pipelines);
-  }
-
   /** @internal See lifecycle/wind-down.ts. An ensemble in memory would lose its backlog, so it continues. */
   windDown(hasReaders: () => boolean): void {
     void this.#parts.crashes.stop();
     if (this.#keepsBacklog) this.#parts.pipelines.windDown(hasReaders);
-  }
-
-  /** @internal Used by `threadkeeper events move`. @throws RangeError before the start */
-  get places(): TopicPlaces {
-    return this.#parts.topics.places;
   }
 
   /** Fault injection: kills a replica's thread to simulate a crash. @returns the replica's number */

@@ -16,7 +16,7 @@ export type BackupPiece =
 
 export const BACKUP_REQUESTS = {
   'backup.hold': streamed('privileged', {}, async function* (_, { host, signal }): AsyncGenerator<BackupPiece> {
-    const keeper = await host.momentKeeper();
+    const keeper = await host.parts.eventLog.momentKeeper();
     try {
       for await (const taken of keeper.take(signal)) {
         yield* typeof taken === 'string' ? [{ type: 'waiting', reason: taken } as const] : piecesOf(taken);

@@ -60,7 +60,7 @@ export const KEY_REQUESTS = {
     { prefix: text(), limit: number({ min: 1, max: 100, whole: true, otherwise: 8 }) },
     async ({ prefix, limit }, { host }) => {
       const { pipelines } = host;
-      const found = new Set(await pipelines.keysWithTimeline(prefix, limit));
+      const found = new Set(await pipelines.keys.keysWithTimeline(prefix, limit));
       for (const { key } of pipelines.parked()) if (key?.startsWith(prefix)) found.add(key);
       for (const { name } of pipelines.config.pipelines.filter((one) => pipelines.hasState(one.name)))
         for await (const { key } of host.states(name, { prefix, limit, raw: true })) found.add(key);

@@ -11,7 +11,6 @@ import { type RecentLine, recentLines } from '../../../kit/logger.ts';
 import { cronSchedulesOf, timesAfter } from '../../../pipelines/base/config/cron-times.ts';
 import type { PipelineConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import type { Runtime, RuntimeStatus } from '../../assembly/runtime.ts';
-import type { ReplicaConnections } from '../../services/ensemble/ensemble.ts';
 import { outlineOf, type PipelineOutline } from '../../services/health/pipeline-cards.ts';
 import { plain } from './operation-requests.ts';
 
@@ -71,7 +70,7 @@ export const PROCESS_REQUESTS = {
   'sessions.list': answered(
     'read',
     {},
-    (_, { host }): Promise<readonly ReplicaConnections[]> => host.connections(CONNECTIONS_MAX),
+    async (_, { host }) => (await host.parts.ensemble.here?.connections(CONNECTIONS_MAX)) ?? [],
   ),
   schedules: answered('read', {}, (_, { host }) => host.pipelines.declared.flatMap(schedulesOf)),
 } satisfies AdminRequestGroup<Runtime>;

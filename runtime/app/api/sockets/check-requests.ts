@@ -8,7 +8,7 @@ import type { Runtime } from '../../assembly/runtime.ts';
 import { znodeBytes } from '../requests/znode-requests.ts';
 
 export const CHECK_REQUESTS: AdminRequestGroup<Runtime> = {
-  'join.claim': answered('change', {}, (_, { host }) => host.claim()),
+  'join.claim': answered('change', {}, (_, { host }) => host.parts.role.claim(host.pipelines)),
   'join.pipelines': answered('read', {}, (_, { host }) => host.pipelines.config.pipelines.map(({ name }) => name)),
   'join.code': answered('read', {}, async (_, { host }) =>
     (await import('./owners-code.ts')).describeCode(host.pipelines),

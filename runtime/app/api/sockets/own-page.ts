@@ -32,7 +32,7 @@ async function openLink(runtime: Runtime, log: Log): Promise<HttpLink> {
   const folder = new JoinFolder(dataDir);
   const link = linkToOwner(folder, { dataDir, log });
   const opening = openGuestApi(folder.ownerSocket, runtime, log);
-  runtime.addEntryPoint({
+  runtime.parts.ports.add({
     async close() {
       await (await opening.catch(() => null))?.close();
       link.close();

@@ -21,10 +21,10 @@ export function acceptGuests(runtime: Runtime, folder: JoinFolder, log: Log): Pr
     if (process.platform !== 'win32') removeSocket(folder.ownerSocket);
     return openGuestApi(folder.ownerSocket, runtime, log);
   });
-  runtime.addEntryPoint({
+  runtime.parts.ports.add({
     async close() {
       await (await opening.catch(() => null))?.close();
-      runtime.handOverBackup(async () => (await folder.countGuests().catch(() => 0)) > 0);
+      runtime.parts.backup?.handOver(async () => (await folder.countGuests().catch(() => 0)) > 0);
     },
   });
   const accepting = opening.then(() => undefined);

@@ -24,7 +24,7 @@ export class RelayServer {
 
   constructor(host: Runtime, log: Log) {
     const sampler = new FlowSampler(log);
-    host.addEntryPoint({ close: async () => sampler.close() });
+    host.parts.ports.add({ close: async () => sampler.close() });
     this.#host = host;
     this.#requests = new AdminRequests([...COMMON_REQUESTS, dashboardRequests(sampler)]);
   }

@@ -181,7 +181,7 @@ export class PipelinesPart implements Part {
       wantsPipelines: role.runsPipelines,
       others: processes.membership && othersOf(processes.membership, this.#uses.processes),
       isApp: adjust !== undefined,
-      heldFor: () => this.running?.heldFor ?? null,
+      heldFor: () => this.running?.lock.heldFor ?? null,
       eventLog: eventLog.opener,
       hasMembers: (group, topic) =>
         groups().some((one) => one.group === group && one.topic === topic && one.members > 0),

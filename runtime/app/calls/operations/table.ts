@@ -106,7 +106,7 @@ const operations = {
     {
       inStop: 'repeats',
       run({ pipeline }, { pipelines }) {
-        if (pipelines.heldFor !== null) throw new RangeError(pipelines.heldFor);
+        if (pipelines.lock.heldFor !== null) throw new RangeError(pipelines.lock.heldFor);
         return pipelines.resume(pipeline);
       },
     },
@@ -114,7 +114,7 @@ const operations = {
 
   deadLetters: read({ pipeline: maybe(pipeline) }, async ({ pipeline }, { pipelines, allProcesses }) => {
     if (allProcesses) return await allProcesses.letters.list(pipeline);
-    await pipelines.untilRecalled();
+    await pipelines.maintenance.untilRecalled();
     return pipelines.deadLetters(pipeline);
   }),
 
@@ -321,7 +321,7 @@ const operations = {
         if (from !== undefined && place.read(from, [], []) === undefined)
           throw new TypeError(`from: expected ${place.expected}, found ${JSON.stringify(from)}`);
         if (typeof dryRun !== 'boolean') throw new TypeError('dryRun: expected true or false');
-        return (allProcesses ?? pipelines).reprocess(pipeline, { from, dryRun });
+        return (allProcesses ?? pipelines.maintenance).reprocess(pipeline, { from, dryRun });
       },
     },
   ),

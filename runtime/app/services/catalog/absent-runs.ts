@@ -81,7 +81,7 @@ export class AbsentRuns {
     const found = await this.#find(names);
     if (found === null) return null;
     await this.#followPauses();
-    await this.#pipelines.pauseStored(found.storedName, isPaused);
+    await this.#pipelines.lifecycle.pauseStored(found.storedName, isPaused);
     if (isPaused)
       this.#seams.log.warn(`${names.pipeline} is missing from the code, and will be paused when it arrives`);
     return true;
@@ -145,7 +145,7 @@ export class AbsentRuns {
   /** Only workers watch the pauses, so a web process has those of its start. */
   async #followPauses(): Promise<void> {
     if (this.#pipelines.config.pipelines.length > 0) return;
-    this.#pipelines.followPauses((await this.#topics.znodes.read(PAUSED_PATH))?.data ?? null);
+    this.#pipelines.lifecycle.followPauses((await this.#topics.znodes.read(PAUSED_PATH))?.data ?? null);
   }
 
   #commonOf({ storedName, names }: Found) {

@@ -83,7 +83,7 @@ export async function* moveOne(
   const { topic, direction } = request;
   const address = parseKafkaAddress(request.address);
   const known = (await places.read()).get(topic);
-  if (pipelines.heldFor !== null && known !== undefined) throw new RangeError(pipelines.heldFor);
+  if (pipelines.lock.heldFor !== null && known !== undefined) throw new RangeError(pipelines.lock.heldFor);
   const name = address.topic ?? topic;
   // A copy from Kafka under another name is a topic of its own. One to Kafka must not open a topic that is closed.
   const isNoted = direction === 'to' ? !(known && isLogStale(known)) : known !== undefined || name === topic;
@@ -111,7 +111,7 @@ export async function* moveAll(request: AllRequest, context: CommandContext): As
 }
 
 async function* withoutErases<Piece>(pipelines: Pipelines, copy: AsyncGenerator<Piece>): AsyncGenerator<Piece> {
-  const end = await pipelines.beginCopy();
+  const end = await pipelines.lock.beginCopy();
   try {
     yield* copy;
   } finally {
@@ -316,7 +316,7 @@ class MoveOfAll {
       this.#marks.set(topic, marks);
       const refusal = await marks.refusal((read) => this.#routes.get(read)?.source);
       if (refusal !== null)
-        throw new RangeError(pipelines.heldFor === null ? refusal : `run events move --abort first: ${refusal}`);
+        throw new RangeError(pipelines.lock.heldFor === null ? refusal : `run events move --abort first: ${refusal}`);
     }
   }
 

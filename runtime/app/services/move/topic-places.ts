@@ -155,7 +155,7 @@ export class TopicPlaces {
   ): Promise<TopicMoves> {
     const moves = await changeMoves(this.#znodes, change);
     const reason = holdReason(moves, sidesOf(pipelines.config));
-    if (reason !== null && reason !== pipelines.heldFor) this.#options.log('warn', reason);
+    if (reason !== null && reason !== pipelines.lock.heldFor) this.#options.log('warn', reason);
     try {
       if (reason !== null) {
         // First, because their running work may still publish.

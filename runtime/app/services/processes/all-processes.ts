@@ -72,8 +72,8 @@ function responsesOf(
     stages: ({ pipeline, key }: Of<{ readonly key: string | null }>) =>
       host.pipelines.keys.peeksOf(pipeline).ownStages(key),
     settledOffsets: (pipeline: string) => host.pipelines.keys.settledOffsets(pipeline),
-    feeders: (_: null) => host.pipelines.describeFeeders(),
-    feederReport: (request: FeederRequest) => host.pipelines.feederReport(request),
+    feeders: (_: null) => host.pipelines.feeders.describe(),
+    feederReport: (request: FeederRequest) => host.pipelines.feeders.report(request),
     reprocess: (request: StopRequest) => host.pipelines.maintenance.hasStopped(request),
     readOffsets: (pipeline: string) => host.pipelines.keys.readOffsets(pipeline),
     awaitedRuns: (page: RemovalPage) => host.pipelines.keys.awaitedAmong(page),
@@ -208,7 +208,7 @@ export class AllProcesses {
   }
 
   reprocess(pipeline: string, options: ReprocessOptions): Promise<ReprocessReport> {
-    const run = () => this.#host.pipelines.reprocess(pipeline, options);
+    const run = () => this.#host.pipelines.maintenance.reprocess(pipeline, options);
     return options.dryRun === true ? run() : asOnlyLeader(this.#calls(), run);
   }
 

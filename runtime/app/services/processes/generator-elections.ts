@@ -13,7 +13,7 @@ import type { Client } from '../../../client/client.ts';
 import type { Hold } from '../../../client/recipes/hold.ts';
 import { LeaderLatch } from '../../../client/recipes/leader-latch.ts';
 import type { GeneratorLease } from '../../../pipelines/base/config/sharing.ts';
-import type { Pipelines } from '../../../pipelines/pipelines.ts';
+import type { Lifecycle } from '../../../pipelines/running/lifecycle/lifecycle.ts';
 
 export const ELECTIONS_PATH = '/threadkeeper/generators';
 
@@ -21,7 +21,7 @@ interface ElectionsOptions {
   readonly client: Client;
   /** This process's name in the list. */
   readonly name: string;
-  readonly pipelines: Pick<Pipelines, 'lend' | 'withdraw'>;
+  readonly pipelines: Pick<Lifecycle, 'lend' | 'withdraw'>;
   /** When this process became ready to run a generator, in milliseconds since 1970. */
   readonly standbySince: (generator: string) => number;
   /** Called if a generator cannot be made here. */

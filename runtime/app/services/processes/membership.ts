@@ -15,7 +15,7 @@ import { removeZnode } from '../../../client/recipes/pending-work.ts';
 import { persist } from '../../../client/recipes/persist.ts';
 import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
-import type { Pipelines } from '../../../pipelines/pipelines.ts';
+import type { Lifecycle } from '../../../pipelines/running/lifecycle/lifecycle.ts';
 import {
   hasEnded,
   type OwnFacts,
@@ -35,7 +35,7 @@ const LEAVE_WITHIN_MS = 5000;
 
 /** What a process shares with the others, once its pipelines are made. */
 export interface SharedWork {
-  readonly pipelines: Pick<Pipelines, 'lend' | 'withdraw'>;
+  readonly pipelines: Pick<Lifecycle, 'lend' | 'withdraw'>;
   /** Shared znodes, and functions that are called with their data, now and after each change. */
   readonly followed: Readonly<Record<string, (data: Uint8Array | null) => void>>;
   readonly standbySince: (generator: string) => number;

@@ -16,7 +16,6 @@ import type { Neighbours } from '../../../../core/hooks/steps.ts';
 import type { ClientOptions, ObservableClient } from '../../../client/index.ts';
 import { seedZnodes } from '../../../events/shared/client-znodes.ts';
 import { SYSTEM_SEAMS } from '../../../events/shared/seams.ts';
-import { jsonIn } from '../../../events/shared/znodes.ts';
 import type { GroupProcesses } from '../../../events/topics/groups/previous-owners.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
@@ -26,7 +25,7 @@ import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import type { SharingNames } from '../../../pipelines/base/config/sharing.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import { PAUSED_PATH } from '../../../pipelines/running/lifecycle/pauses.ts';
-import { ROUNDS_PATH, roundsIn } from '../../../pipelines/running/lifecycle/rounds.ts';
+import { ROUNDS_PATH } from '../../../pipelines/running/lifecycle/rounds.ts';
 import { APPLIED_PATH } from '../../config/live/config-history.ts';
 import type { LiveConfig } from '../../config/live/live-config.ts';
 import { machineName, makeProcessId, ownFacts, PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';
@@ -108,10 +107,10 @@ export class Processes {
   share({ pipelines, liveConfig }: SharedParts): void {
     this.#pipelines = pipelines;
     this.#work = {
-      pipelines,
+      pipelines: pipelines.lifecycle,
       followed: {
-        [PAUSED_PATH]: (data) => pipelines.followPauses(data),
-        [ROUNDS_PATH]: (data) => pipelines.maintenance.followRounds(roundsIn(jsonIn(data))),
+        [PAUSED_PATH]: (data) => pipelines.lifecycle.followPauses(data),
+        [ROUNDS_PATH]: (data) => pipelines.maintenance.followRounds(data),
         [APPLIED_PATH]: (data) => void liveConfig.follow(data),
       },
       standbySince: (generator) => this.#standbySince.get(generator) ?? wallMs(),

@@ -72,7 +72,7 @@ export class SharedLetters {
 
   async #read(pipeline: string, reading: Reading): Promise<readonly DeadLetter[]> {
     const { pipelines } = this.#host;
-    await pipelines.untilRecalled();
+    await pipelines.maintenance.untilRecalled();
     const topic = await pipelines.lettersTopicOf(pipeline);
     const external = topic?.propagator.external;
     if (topic === null || external === undefined) return pipelines.deadLetters(pipeline);

@@ -50,7 +50,7 @@ export class OwnTransport implements Transport {
   constructor(runtime: Runtime, http: HttpTransport) {
     this.#runtime = runtime;
     this.#http = http;
-    runtime.addEntryPoint(this);
+    runtime.parts.ports.add(this);
     runtime.onDeleted((cause) => this.#cutOff(messageOf(cause)));
   }
 

@@ -456,7 +456,7 @@ export class Succession {
         throw error;
       });
       const own = new OwnRoutes(runtime);
-      runtime.addEntryPoint(own);
+      runtime.parts.ports.add(own);
       if (!runtime.isStopping) {
         this.link.direct = own;
         this.#guestThread?.onRuntime(runtime);

@@ -18,7 +18,7 @@ export function offerCallPort(host: Runtime, offers: MessagePort): void {
     // The main thread's sessions are a guest's, because they outlast this thread.
     requests.answer(name, params, { host, signal, onStored, isOwnCall: name !== 'runtime.connect' }),
   );
-  host.addEntryPoint(server);
+  host.parts.ports.add(server);
   offers.postMessage({ port: port2, unclaimed } satisfies CallPort, [port2]);
 }
 

@@ -7,6 +7,7 @@ import type { Plan } from '../../../../core/events/plan/plan.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import { TIMER_EVENT } from '../../../../core/events/state/key-record.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { jsonIn } from '../../../events/shared/znodes.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
@@ -23,7 +24,7 @@ import {
 import { DRAIN_TIMEOUT_MS, type Lifecycle } from '../../running/lifecycle/lifecycle.ts';
 import { logsFor, writerOf } from '../../running/lifecycle/make-pipeline.ts';
 import type { Pipeline } from '../../running/lifecycle/pipeline.ts';
-import type { StoredRounds } from '../../running/lifecycle/rounds.ts';
+import { roundsIn, type StoredRounds } from '../../running/lifecycle/rounds.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import type { ReloadOptions, ReloadOutcome } from '../reload/reload.ts';
 import type { Reprocessing, StopOthers, StopRequest } from '../reprocess/reprocessing.ts';
@@ -80,7 +81,8 @@ export class Maintenance {
   }
 
   /** Takes the rounds that another process has stored. */
-  followRounds(seen: StoredRounds): void {
+  followRounds(data: Uint8Array | null): void {
+    const seen = roundsIn(jsonIn(data));
     if (this.#running.services.rounds.isBehind(seen)) this.#follow(seen);
   }
 
@@ -143,6 +145,7 @@ export class Maintenance {
     return { ...plan, refusals: [...plan.refusals, ...refusals], ...(warnings.length === 0 ? {} : { warnings }) };
   }
 
+  /** Resolves once `deadLetters` has those of earlier runs too. */
   async untilRecalled(): Promise<void> {
     await this.#recalling;
   }
@@ -215,6 +218,7 @@ export class Maintenance {
     });
   }
 
+  /** @param role  this process's part of an erase by several */
   async erase(keys: KeysToErase, options: EraseOptions, role?: EraseRole): Promise<EraseResult> {
     const { localTopics: local } = this.#options;
     if (local === undefined) throw new RangeError('the runtime was started without pipelines');

@@ -53,7 +53,7 @@ leased('without a lease it stands by; with one it runs, and once that is gone it
     standbySince: 0,
     check: { type: 'check', path: LEASE, version: -1 },
   };
-  await running.lend('numbers', lease);
+  await running.lifecycle.lend('numbers', lease);
   await eventually(async () => (await reached(znodes)) > 0);
   // Another process may have it from now on, and this one does not know that yet.
   await znodes.commit([{ type: 'delete', path: LEASE, version: -1 }]);
@@ -63,7 +63,7 @@ leased('without a lease it stands by; with one it runs, and once that is gone it
   assert.is(await reached(znodes), last);
   lost.abort(new Error('the session is in doubt'));
   await eventually(() => statusOf(running).generator === 'ended');
-  await running.withdraw('numbers');
+  await running.lifecycle.withdraw('numbers');
   assert.is(statusOf(running).generator, 'standby');
   assert.is(await reached(znodes), last);
 });
@@ -78,13 +78,13 @@ leased('a generator that is withdrawn has written its checkpoint, and goes on fr
     standbySince: 0,
     check: { type: 'check', path: LEASE, version: -1 },
   };
-  await running.lend('numbers', lease);
+  await running.lifecycle.lend('numbers', lease);
   await eventually(() => statusOf(running).generated > 100);
-  await running.withdraw('numbers');
+  await running.lifecycle.withdraw('numbers');
   assert.is(await reached(znodes), statusOf(running).generated);
-  await running.lend('numbers', lease);
+  await running.lifecycle.lend('numbers', lease);
   await eventually(() => statusOf(running).generated > 200);
-  await running.withdraw('numbers');
+  await running.lifecycle.withdraw('numbers');
   assert.is(await reached(znodes), statusOf(running).generated);
 });
 

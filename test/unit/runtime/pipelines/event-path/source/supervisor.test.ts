@@ -163,10 +163,10 @@ t('a generator that has lost its election stores nothing more, and the log says 
   const { pipelines, clock, warnings } = await runGenerator(lingering, {}, { sharing });
   const lost = new AbortController();
   const check = { type: 'check', path: '/', version: -1 } as const;
-  await pipelines.lend('p', { signal: lost.signal, isValid: true, standbySince: 0, check });
+  await pipelines.lifecycle.lend('p', { signal: lost.signal, isValid: true, standbySince: 0, check });
   await clock.advance(0);
   lost.abort(new Error('the session is in doubt'));
-  await pipelines.withdraw('p');
+  await pipelines.lifecycle.withdraw('p');
   assert.is(stored(), '');
   assert.match(warnings.join(), 'not stored: the session is in doubt');
 });

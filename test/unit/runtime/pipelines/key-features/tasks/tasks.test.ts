@@ -223,10 +223,11 @@ t('a pause of tasks alone lasts through a restart and a reload, while events and
 
 t('tasks follow the pauses of another process', async () => {
   const { rig, clock, send, starts } = await withTasks(slow);
-  for (const paused of [['p', 'p/tasks'], ['p/tasks']]) rig.pipelines.followPauses(Buffer.from(JSON.stringify(paused)));
+  for (const paused of [['p', 'p/tasks'], ['p/tasks']])
+    rig.pipelines.lifecycle.followPauses(Buffer.from(JSON.stringify(paused)));
   await send('a', { job: {} });
   assert.equal([starts, rig.status.handled], [[], 1]);
-  rig.pipelines.followPauses(Buffer.from('[]'));
+  rig.pipelines.lifecycle.followPauses(Buffer.from('[]'));
   await clock.advance(0);
   assert.equal(starts, ['a/job#1']);
 });
