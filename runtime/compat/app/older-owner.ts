@@ -1,22 +1,18 @@
 /** What a guest or a remote caller does while the owner or the worker has an earlier release. It may lack any request `join.…`. */
 
-import { hasCode } from '../../../core/kit/errors.ts';
-import { propertiesOf } from '../../../core/kit/properties.ts';
 import type { RetryPolicy } from '../../../core/kit/retry.ts';
 import { RuntimeConnectionError } from '../../app/calls/link/http-link.ts';
 import type { DeliveriesPiece } from '../../app/calls/link/messages.ts';
+import { DataDirectoryError } from '../../ensemble/storage/errors.ts';
 import type { Seams } from '../../events/shared/seams.ts';
 import { retry } from '../../kit/retry.ts';
 import { NEVER } from '../../kit/shared-abort.ts';
+import { isOfOlderOwner, lacksRoute } from './lacked-routes.ts';
 
 export const OLDER_OWNER = 'the process with the data still runs a version of Threadkeeper without coordination';
 
 /** About 30 seconds, like the default of `connectTimeoutMs`. */
 const POLICY: RetryPolicy = { attempts: 60, delayMs: 500, maxDelayMs: 500, jitter: 0 };
-
-export function isOfOlderOwner(error: unknown): boolean {
-  return hasCode(propertiesOf(error).cause, 'UNKNOWN_REQUEST');
-}
 
 /**
  * During the first deploy that uses coordination, the owner may lack it. Calls then wait for the next owner, as if there were none.
@@ -32,6 +28,12 @@ export async function afterOlderOwner<Result>(
   } catch (error) {
     throw isOfOlderOwner(error) ? new RuntimeConnectionError('UNREACHABLE', `${OLDER_OWNER}: upgrade it`) : error;
   }
+}
+
+/** @throws DataDirectoryError if the holder of a directory has refused `join.open`, because it does not know that request */
+export function checkTakesGuests(refusal: unknown, pid: number, dataDir: string): void {
+  const problem = `incompatible versions: process ${pid} runs a Threadkeeper that takes no guests. Stop it first`;
+  if (lacksRoute(refusal)) throw new DataDirectoryError(dataDir, problem);
 }
 
 /** How a check fails once the owner's stop has begun. Earlier releases send no code with it. */

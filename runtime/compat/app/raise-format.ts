@@ -8,6 +8,7 @@ import { CATALOG_PATH } from '../../app/services/catalog/catalog-znodes.ts';
 import { PROCESSES_PATH, parseFacts } from '../../app/services/health/process-facts.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
 import { formatAmong, formatFieldsOf, READABLE_FORMAT } from '../events/data-format.ts';
+import { tooOld } from './older-peers.ts';
 
 export interface FormatRequest {
   readonly format: number;
@@ -26,7 +27,7 @@ export interface FormatHost {
 export async function raiseFormat(request: FormatRequest, host: FormatHost): Promise<void> {
   const { format, feature } = request;
   const { znodes, log } = host;
-  if (format > READABLE_FORMAT) throw tooOld('the worker', request);
+  if (format > READABLE_FORMAT) throw tooOld('the worker', request.feature);
   while (formatAmong(await znodes.children(CATALOG_PATH)) < format) {
     await refuseOlderProcesses(request, znodes);
     const ofEventLog = await raiseInEventLog(request, host);
@@ -45,7 +46,7 @@ async function refuseOlderProcesses(request: FormatRequest, znodes: EventZnodes)
     const found = await znodes.read(path);
     if (found === null || parseFacts(name, found.data) === null) continue;
     const { readableFormat = 0 } = parseJsonZnode(path, found.data);
-    if (Number(readableFormat) < request.format) throw tooOld(`process ${name}`, request);
+    if (Number(readableFormat) < request.format) throw tooOld(`process ${name}`, request.feature);
   }
 }
 
@@ -56,12 +57,7 @@ async function raiseInEventLog(request: FormatRequest, { znodes, hasWorkersData 
   if (found === null) return [];
   const fields = parseJsonZnode(path, found.data);
   const { workerReads = 0, free = fields.next } = fields;
-  if (hasWorkersData && Number(workerReads) < request.format) throw tooOld('the last worker', request);
+  if (hasWorkersData && Number(workerReads) < request.format) throw tooOld('the last worker', request.feature);
   const data = jsonBytes({ ...fields, free, ...formatFieldsOf(request.format) });
   return [{ type: 'set', path, data, version: found.version }];
-}
-
-function tooOld(who: string, { feature }: FormatRequest): RangeError {
-  const message = `${who} has a release of Threadkeeper that does not know ${feature}: upgrade it first`;
-  return Object.assign(new RangeError(message), { code: 'WORKER_TOO_OLD' });
 }

@@ -33,8 +33,3 @@ export function currentFlow<Flow extends PipelineStatus>(sent: Flow): Flow {
   // The first copy keeps the order of the members, which `status --json` shows.
   return { ...sent, ...ABSENT, ...sent };
 }
-
-/** A process of an early build has no key, and is silent at every call. */
-export function takesCalls({ publicKey }: { readonly publicKey?: string | undefined }): boolean {
-  return publicKey !== undefined;
-}

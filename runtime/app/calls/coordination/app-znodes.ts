@@ -6,7 +6,8 @@
 import { decodeData, encodeValue, pathOf, type ZnodeDefinition } from '../../../../core/hooks/znode-definition.ts';
 import { SerialQueues } from '../../../../core/kit/serial-queue.ts';
 import type { ZnodeState } from '../../../client/watches/observe.ts';
-import { afterOlderOwner, isOfOlderOwner, OLDER_OWNER } from '../../../compat/app/older-owner.ts';
+import { isOfOlderOwner, orOlderRoute } from '../../../compat/app/lacked-routes.ts';
+import { afterOlderOwner, OLDER_OWNER } from '../../../compat/app/older-owner.ts';
 import { pauseIn } from '../../../events/shared/safe-subscribers.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { describeInvalid, stringOf, ZnodeValues } from '../../../events/shared/znode-values.ts';
@@ -104,13 +105,9 @@ export class AppZnodes {
   }
 
   async #write(znode: string | ZnodeDefinition, write: ParamsOf<'setZnode'>, onStored: () => void): Promise<boolean> {
-    try {
-      if (typeof znode !== 'string') return await this.#calls.perform('setTypedZnode', write, onStored);
-    } catch (error) {
-      // During a deploy, the owner may know only `setZnode`.
-      if (!isOfOlderOwner(error)) throw error;
-    }
-    return await this.#perform('setZnode', write, onStored);
+    const setPlain = () => this.#perform('setZnode', write, onStored);
+    if (typeof znode === 'string') return await setPlain();
+    return await orOlderRoute(this.#calls.perform('setTypedZnode', write, onStored), setPlain);
   }
 
   async #read(path: string): Promise<ServedState> {

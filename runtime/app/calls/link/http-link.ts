@@ -20,6 +20,7 @@ import { unknownPipelineIn } from '../../../../core/events/results/unknown-pipel
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
+import { orOlderRoute, whyStreamWaits } from '../../../compat/app/lacked-routes.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { ownHandle } from '../../../kit/own-handles.ts';
@@ -128,8 +129,6 @@ export interface StreamSubscription<Piece> {
   readonly onBreak: () => void;
   /** Whether a refusal ends with a takeover. The stream then waits for that. */
   readonly isEarly?: (() => Promise<boolean>) | undefined;
-  /** Whether an owner of an earlier release lacks the route. The stream then waits for the takeover. */
-  readonly isNewRoute?: boolean;
   /** Names the stream in the log. */
   readonly subject: string;
   readonly signal: AbortSignal;
@@ -282,13 +281,10 @@ export class HttpLink {
         } catch (error) {
           if (signal.aborted) return;
           const isAway = error instanceof RuntimeConnectionError && error.code !== 'REFUSED';
-          const lacked = hasBegun || isAway ? null : await this.#lackedByOwner(error, following);
+          const wait = hasBegun || isAway ? null : await whyStreamWaits(name, error, following.isEarly);
           if (signal.aborted) return;
-          if (!hasBegun && !isAway && lacked === null) throw error;
-          const cause =
-            lacked === null
-              ? `${messageOf(error)}; reconnecting`
-              : `the older process that owns the data lacks ${lacked}; waiting for the takeover`;
+          if (!hasBegun && !isAway && wait === null) throw error;
+          const cause = wait ?? `${messageOf(error)}; reconnecting`;
           // A guest logs the change of owner once, not for each stream.
           const isHandover = this.isJoined && isAway;
           if (cause !== warned && !isHandover) this.#options.warn(`${following.subject}: ${cause}`);
@@ -298,12 +294,6 @@ export class HttpLink {
         await this.#backOff(attempt, signal);
       }
     });
-  }
-
-  /** @returns null unless a takeover ends this refusal */
-  async #lackedByOwner(error: unknown, following: Pick<StreamSubscription<never>, 'isEarly' | 'isNewRoute'>) {
-    if (following.isNewRoute === true && isUnknownRequest(error)) return 'this observable';
-    return (await following.isEarly?.()) === true ? 'this topic' : null;
   }
 
   /** Reads a stream without parameters over one connection. Rejects when it ends. */
@@ -410,13 +400,14 @@ export class HttpLink {
       return this.#valueFromPort(call, await port.call(call, signal));
     }
     const batches = this.#batchesOf(call.name);
-    try {
-      if (batches !== undefined) return await this.#responseTo(call, batches.send(call.body, signal));
-    } catch (error) {
-      // An owner of an earlier release takes waits only one by one.
-      if (!isUnknownRequest(error)) throw error;
+    if (batches === undefined) return await this.#attemptAlone(call, agent, signal);
+    return await orOlderRoute(this.#responseTo(call, batches.send(call.body, signal)), () => {
       call.isSent = false;
-    }
+      return this.#attemptAlone(call, agent, signal);
+    });
+  }
+
+  async #attemptAlone(call: LinkCall, agent: http.Agent, signal: AbortSignal): Promise<unknown> {
     // Each wait opens a connection, and thousands may begin at once.
     if (call.name === 'runtime.peekUntil') await takeTurn();
     const response = await this.#post(call, { agent, signal });
@@ -634,10 +625,6 @@ export class HttpLink {
   #lost(cause: unknown): never {
     throw new RuntimeConnectionError('CONNECTION_LOST', `lost the connection to ${this.#origin}: ${messageOf(cause)}`);
   }
-}
-
-function isUnknownRequest(error: unknown): boolean {
-  return propertiesOf(propertiesOf(error).cause).code === 'UNKNOWN_REQUEST';
 }
 
 function onceConnected(request: http.ClientRequest, { protocol }: URL, act: () => void): void {

@@ -16,6 +16,7 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { ObservableClient } from '../../../client/index.ts';
 import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
+import { takesRelayedCalls } from '../../../compat/app/older-peers.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
 import type { Log } from '../../../kit/logger.ts';
@@ -148,7 +149,9 @@ export class LiveWorkers implements Workers {
   }
 
   #choose(workers: readonly Worker[], { route, params: { pipeline, key } }: RelayedCall): Worker | undefined {
-    const able = workers.filter(({ process }) => process.hasInbox && !this.#spared.has(spareKey(process, route)));
+    const able = workers.filter(
+      ({ process }) => takesRelayedCalls(process) && !this.#spared.has(spareKey(process, route)),
+    );
     const owners = this.#owners.get(String(pipeline));
     const owner = typeof key === 'string' ? owners?.[partitionOfKey(key, owners.length)] : undefined;
     return able.find(({ process }) => process.id === owner) ?? able[0];
@@ -233,7 +236,7 @@ function spareKey({ id }: ProcessFacts, route: string): string {
 
 function absenceOf(workers: readonly Worker[]) {
   if (workers.length === 0) return 'none';
-  return workers.some(({ process }) => process.hasInbox) ? 'stopping' : 'older';
+  return workers.some(({ process }) => takesRelayedCalls(process)) ? 'stopping' : 'older';
 }
 
 /** These two have the codes of `RuntimeConnectionError`. That class would mean that this process's own runtime has gone. */

@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
+import { lacksRoute } from '../../../compat/app/lacked-routes.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
@@ -76,6 +77,5 @@ async function follow<Input, Item>(
 
 function mayPass(error: unknown): boolean {
   const { code, workers } = propertiesOf(error);
-  // During a deploy, a worker of an earlier release may lack the feed.
-  return workers !== undefined || code === 'UNREACHABLE' || code === 'CONNECTION_LOST' || code === 'UNKNOWN_REQUEST';
+  return workers !== undefined || code === 'UNREACHABLE' || code === 'CONNECTION_LOST' || lacksRoute(error);
 }

@@ -3,6 +3,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { type CatalogEntry, hasName } from '../../../../core/events/plan/catalog.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
+import { takesRelayedCalls } from '../../../compat/app/older-peers.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { hasEnded, type ProcessFacts } from '../../services/health/process-facts.ts';
 
@@ -56,7 +57,7 @@ export class WorkerList {
     const chosen: ProcessFacts[] = [];
     for (const process of (await this.#listed('current')).processes) {
       const added = (process.pipelines ?? []).filter((name) => isWanted(name) && !covered.has(name));
-      if (!process.hasInbox || added.length === 0) continue;
+      if (!takesRelayedCalls(process) || added.length === 0) continue;
       chosen.push(process);
       for (const name of added) covered.add(name);
     }

@@ -367,7 +367,6 @@ export class RemoteRuntime extends CoordinatedOperations {
       return this.#follow<FeedPiece<ItemOf<Name>>>(routeOf(name), output, {
         subject: FEEDS[name].subject(params),
         params: () => reader.params,
-        isNewRoute: name === 'stateUpdates',
         onBreak: () => {
           reader.onBreak();
           output.send([]);

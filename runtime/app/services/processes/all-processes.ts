@@ -10,7 +10,8 @@ import type { RemovalCutoff } from '../../../../core/events/scheduling/removal.t
 import type { UnfinishedSelection } from '../../../../core/events/scheduling/unfinished.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { currentProcess, takesCalls } from '../../../compat/app/status.ts';
+import { lacksCall, tooOld, UNKNOWN_CALL } from '../../../compat/app/older-peers.ts';
+import { currentProcess } from '../../../compat/app/status.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
 import type { Log } from '../../../kit/logger.ts';
@@ -40,8 +41,6 @@ const REPLY_WITHIN_MS = 3000;
 /** Keeps the metrics current while nobody asks for a status. */
 const MEASURE_EVERY_MS = 30_000;
 const PARKED_MAX = 50;
-/** Replies have no error codes, so every release has to keep these words. */
-const UNKNOWN_CALL = 'does not know the call';
 
 type Of<Params> = Params & { readonly pipeline: string };
 type Responses = ReturnType<typeof responsesOf>;
@@ -172,9 +171,7 @@ export class AllProcesses {
   /** Asking again does not help if a process lacks the call, so its pipelines count as described. */
   async feeders(): Promise<DescribedFeeders> {
     const replies = await this.ask('others', 'feeders', null).catch(() => []);
-    const final = replies.filter(
-      (reply) => reply.type === 'value' || !takesCalls(reply.process) || reply.problem.includes(UNKNOWN_CALL),
-    );
+    const final = replies.filter((reply) => reply.type === 'value' || lacksCall(reply));
     return { feeders: valuesIn(replies).flat(), described: final.flatMap(({ process }) => process.pipelines ?? []) };
   }
 
@@ -251,10 +248,9 @@ export class AllProcesses {
   /** See `RunOwners.awaitedAmong`, for the others. @throws RangeError if one of them cannot remove runs */
   async awaitedRuns(page: RemovalPage): Promise<readonly string[]> {
     const replies = await this.ask('others', 'awaitedRuns', page);
-    const older = replies.find((reply) => reply.type === 'failed' && reply.problem.includes(UNKNOWN_CALL));
+    const older = replies.find((reply) => reply.type === 'failed' && lacksCall(reply));
     if (older === undefined) return valuesIn(replies).flat();
-    const message = `process ${older.process.name} has a release of Threadkeeper that does not know remove: upgrade it first`;
-    throw Object.assign(new RangeError(message), { code: 'WORKER_TOO_OLD' });
+    throw tooOld(`process ${older.process.name}`, 'remove');
   }
 
   /** See `RunOwners.remove`, for the others. */

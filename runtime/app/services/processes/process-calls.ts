@@ -5,8 +5,7 @@
  *
  * The znode is ephemeral, so a callee learns that its caller has given up or died. Both messages are encrypted (sealing.ts).
  *
- * Each process watches its own inbox, so a call wakes no other. Older releases have no inbox. Calls to and from them are named
- * /threadkeeper/calls/<callee's id>@<random>.
+ * Each process watches its own inbox, so a call wakes no other.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -16,6 +15,7 @@ import type { ObservableClient, ZnodeState } from '../../../client/index.ts';
 import { removeZnode } from '../../../client/recipes/pending-work.ts';
 import { persist } from '../../../client/recipes/persist.ts';
 import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
+import { callPrefixOf, oldCallPrefixOf, WITHOUT_KEY } from '../../../compat/app/older-peers.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
 import { PROCESSES_PATH, type ProcessFacts, parseFacts } from '../health/process-facts.ts';
@@ -71,9 +71,9 @@ export class ProcessCalls {
 
   /** Responds to calls until the membership ends. */
   serve(): void {
-    const id = this.#options.callee?.id;
+    const id = String(this.#options.callee?.id);
     this.#serveIn(`${CALLS_PATH}/${id}`, '@');
-    this.#serveIn(CALLS_PATH, `${id}@`);
+    this.#serveIn(CALLS_PATH, oldCallPrefixOf(id));
   }
 
   /** All processes that had joined before the call, sorted by name. @throws the signal's reason while the ensemble is unreachable */
@@ -95,7 +95,7 @@ export class ProcessCalls {
       type,
       problem: `process ${process.name} ${what}`,
     });
-    if (process.publicKey === undefined) return failure('silent', 'runs an older Threadkeeper, which does not respond');
+    if (process.publicKey === undefined) return failure('silent', WITHOUT_KEY);
     try {
       const reply = this.isOwn(process)
         ? { value: await raceAbort(this.#respond(name, params, signal), signal) }
@@ -111,10 +111,10 @@ export class ProcessCalls {
   }
 
   /** @returns null if the process has left */
-  async #send({ id, name, publicKey, hasInbox }: ProcessFacts, request: Buffer, signal: AbortSignal): Promise<unknown> {
+  async #send(callee: ProcessFacts, request: Buffer, signal: AbortSignal): Promise<unknown> {
     const { client, sealer, ended, warn } = this.#options;
     // A short name, because the callee lists all its open calls at each change.
-    const path = `${CALLS_PATH}/${id}${hasInbox ? '/' : ''}@${randomUUID().slice(-12)}`;
+    const path = `${CALLS_PATH}/${callPrefixOf(callee)}${randomUUID().slice(-12)}`;
     const create = () => client.create(path, request, { mode: 'ephemeral' });
     const created = unlessAbsent(persist(client, create, signal).catch(unlessExists));
     Promise.allSettled([created, untilAborted(signal)])
@@ -123,10 +123,10 @@ export class ProcessCalls {
     return await withAnySignal([signal, ended], async (until, abort) => {
       // The inbox has gone with its process.
       if ((await raceAbort(created, until)) === null) return null;
-      const isGone = ({ data }: ZnodeState): boolean => parseFacts(name, data)?.publicKey !== publicKey;
+      const isGone = ({ data }: ZnodeState): boolean => parseFacts(callee.name, data)?.publicKey !== callee.publicKey;
       return await Promise.race([
         this.#until(path, ({ stat }) => stat?.version !== 0, until).then(({ data }) => sealer.open(data).message),
-        this.#until(`${PROCESSES_PATH}/${name}`, isGone, until).then(() => null),
+        this.#until(`${PROCESSES_PATH}/${callee.name}`, isGone, until).then(() => null),
       ]).finally(() => abort(null));
     });
   }

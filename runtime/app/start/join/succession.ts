@@ -17,8 +17,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '../../../../core/kit/errors.ts';
-import { OWNER_STOPS } from '../../../compat/app/older-owner.ts';
-import { AdminClient, RefusedError } from '../../../ensemble/admin/admin-client.ts';
+import { checkTakesGuests, OWNER_STOPS } from '../../../compat/app/older-owner.ts';
+import { AdminClient } from '../../../ensemble/admin/admin-client.ts';
 import { StandbyThreads } from '../../../ensemble/replica/standby-threads.ts';
 import { type DirectoryLock, lockDirectory } from '../../../ensemble/storage/directory-lock.ts';
 import { DataDirectoryError, DirectoryInUseError, fullDiskFix } from '../../../ensemble/storage/errors.ts';
@@ -398,9 +398,7 @@ export class Succession {
       try {
         await raceAbort(client.ask('join.open', { dataDir: this.dataDir }), timeout);
       } catch (error) {
-        if (!(error instanceof RefusedError && error.code === 'UNKNOWN_REQUEST') || this.#isAccepted) return;
-        const problem = `incompatible versions: process ${pid} runs a Threadkeeper that takes no guests. Stop it first`;
-        throw new DataDirectoryError(this.dataDir, problem);
+        if (!this.#isAccepted) checkTakesGuests(error, pid, this.dataDir);
       } finally {
         client.close();
       }
