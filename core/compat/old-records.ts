@@ -2,19 +2,22 @@
 
 import type { DeadLetter, Delivery } from '../events/contracts.ts';
 import type { SegmentFacts } from '../events/log/partition/segment-checkpoint.ts';
+import { propertiesOf } from '../kit/properties.ts';
 
 /** The record of a crash had the event's id itself, and not its hash. */
 export function oldCrashIdOf({ event }: Delivery): string {
   return `~${event.id}`.slice(0, 200);
 }
 
-export interface MarkFormat {
-  /** Absent up to format 9, which moved topics whose cancelled events were unread. Only the records' times identify those. */
-  readonly ignoresTimes?: true;
+/** A cancel's mark lacks this flag up to format 9, which moved topics whose cancelled events were unread. */
+export function markText(mark: object): string {
+  return JSON.stringify({ ...mark, ignoresTimes: true });
 }
 
-export function coversByTime(mark: MarkFormat & { readonly atMs: number }, { offset, timeMs = Infinity }: Delivery) {
-  return !mark.ignoresTimes && offset >= 0 && timeMs < mark.atMs;
+/** Without the flag, only the records' times identify those events. */
+export function parseMark(text: string) {
+  const { ignoresTimes, ...mark } = JSON.parse(text);
+  return ignoresTimes ? mark : { ...mark, beforeMs: mark.atMs };
 }
 
 /** False for what a generator yielded, and for an emitted event that its topic did not accept. */
@@ -41,16 +44,15 @@ export function mayHaveExpired({ abortedChecksum, baseOffset }: SegmentFacts, fi
   return abortedChecksum === undefined && baseOffset <= firstOnDisk;
 }
 
-/** What a store of keys saves to notice that an earlier release has written it. */
-export interface StoreFormat {
-  /** Absent before data format 8, which indexes a backlog differently. */
-  readonly hasPacks?: true;
-  /** The position for which the phase index is right. An older release keeps this field, while it moves on without that index. */
-  readonly phasesAt?: string | undefined;
-}
-
+/** A store of keys saves this from data format 8 on, which indexes a backlog differently. */
+export const STORE_FORMAT = { hasPacks: true };
 export const OLD_BACKLOG = 'it has a backlog of data format 7';
 
-export function hasOldBacklog(saved: StoreFormat | null, counts: { backlog?: { events: number } | undefined }[]) {
-  return !saved?.hasPacks && counts.some(({ backlog }) => backlog?.events);
+export function hasOldBacklog(saved: unknown, counts: { backlog?: { events: number } | undefined }[]) {
+  return !propertiesOf(saved).hasPacks && counts.some(({ backlog }) => backlog?.events);
+}
+
+/** The store of an earlier release has not counted its delayed keys, so more may leave than the count has. */
+export function addDelayedKeys(count: number | undefined, more: number): number {
+  return Math.max(0, (count ?? 0) + more);
 }

@@ -5,6 +5,7 @@
  * ignores them from then on. The caller scans again for the keys after `last`.
  */
 
+import { parseMark } from '../../compat/old-records.ts';
 import type { Delivery } from '../contracts.ts';
 import { committedKey, type ViewedKey } from '../entries/viewed-key.ts';
 import { CANCEL_NOTES, type CancelMark, covers } from '../scheduling/cancel-marks.ts';
@@ -75,7 +76,7 @@ export class KeyWindow {
       const store = new KeyStore(memoryStore());
       for (const { record } of own) if (record !== undefined) store.apply(record);
       const viewed = committedKey(store, key);
-      const marks = store.notes(CANCEL_NOTES).map(({ text }): CancelMark => JSON.parse(text));
+      const marks = store.notes(CANCEL_NOTES).map(({ text }): CancelMark => parseMark(text));
       const events = own.flatMap(({ delivery }) => delivery ?? []);
       yield { ...viewed, unhandled: events.filter((one) => !marks.some((mark) => covers(mark, one))) };
     }

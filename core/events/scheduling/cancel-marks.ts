@@ -5,7 +5,6 @@
  * everything before those ends is finished.
  */
 
-import { coversByTime, type MarkFormat } from '../../compat/old-records.ts';
 import type { Delivery } from '../contracts.ts';
 import { timerIn } from '../state/key-record.ts';
 import type { StoredEvent } from '../state/record-format.ts';
@@ -23,7 +22,7 @@ export interface CancelSelection {
   readonly id?: string | undefined;
 }
 
-export interface CancelMark extends CancelSelection, MarkFormat {
+export interface CancelMark extends CancelSelection {
   /** The name and partition of its note. */
   readonly name: string;
   readonly partition: number;
@@ -34,6 +33,8 @@ export interface CancelMark extends CancelSelection, MarkFormat {
   readonly ends: Readonly<Record<number, number>>;
   /** The ids of the events that it covers although they have no offset in that topic: see `hasOffset`. */
   readonly redriven: readonly string[];
+  /** If set, it also covers the records of a moved topic whose times are before this. See `parseMark`. */
+  readonly beforeMs?: number;
 }
 
 /** @throws TypeError, RangeError */
@@ -63,9 +64,9 @@ export function hasOffset(mark: CancelMark, { offset, topic, topicId }: Delivery
 /** @param stored  has the time at which it began to wait in the backlog, of which a cancel reads only a part */
 export function covers(mark: CancelMark, delivery: Delivery, stored?: StoredEvent | null): boolean {
   if (!isSelected(mark, delivery)) return false;
-  const { partition, offset, event } = delivery;
+  const { partition, offset, event, timeMs = Infinity } = delivery;
   if (hasOffset(mark, delivery)) return offset < (mark.ends[partition] ?? 0);
-  if (coversByTime(mark, delivery)) return true;
+  if (offset >= 0 && timeMs < (mark.beforeMs ?? -Infinity)) return true;
   return mark.redriven.includes(event.id) || (stored?.rank?.stamp ?? Infinity) / STAMPS_PER_MS < mark.atMs;
 }
 

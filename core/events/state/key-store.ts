@@ -21,6 +21,7 @@
  * A *note* is a named record that can expire, such as a task or an entry. A key's *home* is the partition that has its records.
  */
 
+import { addDelayedKeys } from '../../compat/old-records.ts';
 import { invariant } from '../../kit/assert.ts';
 import { type KeyFilter, LabelIndex } from '../labels/label-index.ts';
 import { DELAYED_LABEL, type LabelFilter, type Labels, PROBLEM_LABEL } from '../labels/labels.ts';
@@ -427,8 +428,7 @@ export class KeyStore {
     const labels: Labels = JSON.parse(text);
     const counts = this.#countsOf(partition);
     if (labels[PROBLEM_LABEL] !== undefined) counts.problems = (counts.problems ?? 0) + sign;
-    // The store of an earlier release has not counted its keys.
-    if (labels[DELAYED_LABEL] !== undefined) counts.delayedKeys = Math.max(0, (counts.delayedKeys ?? 0) + sign);
+    if (labels[DELAYED_LABEL] !== undefined) counts.delayedKeys = addDelayedKeys(counts.delayedKeys, sign);
     if (labels.status === 'held' && 'workflow' in labels) counts.held = (counts.held ?? 0) + sign;
     if (labels.status === 'failed') counts.failed = (counts.failed ?? 0) + sign;
   }

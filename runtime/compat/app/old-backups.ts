@@ -11,12 +11,22 @@ export interface OldClaim {
   readonly number: number;
 }
 
-export function historyIn({ sent, counted, place }: OldClaim & Record<'sent' | 'place', unknown>, number: number) {
-  if (Array.isArray(sent)) return { sent, counted };
-  return { counted: number === 0 ? null : { to: String(place).replace(/^\S+ /, ''), number } };
+export const NO_OLD_CLAIM: OldClaim = { counted: null, number: 0 };
+
+/** Null for a damaged claim. */
+export function historyIn({ sent, counted, number, place }: OldClaim & Record<'sent' | 'place', unknown>) {
+  if (!Number.isSafeInteger(number)) return null;
+  if (Array.isArray(sent)) return { sent, compat: { counted, number } };
+  return { compat: { counted: number === 0 ? null : { to: String(place).replace(/^\S+ /, ''), number }, number } };
 }
 
-export function hasCounted(counted: OldClaim['counted'], newest: string, to: string): boolean {
+export function oldClaimAfter({ counted }: OldClaim, previous: string | null, newest: string | null): OldClaim {
+  return { counted: previous === null ? counted : null, number: numberOf(newest) };
+}
+
+export const oldLocationOf = ({ counted }: OldClaim) => counted?.to;
+
+export function hasCounted({ counted }: OldClaim, newest: string, to: string): boolean {
   if (counted === null) return false;
   return numberOf(newest) === counted.number || (to === counted.to && numberOf(newest) === counted.number - 1);
 }

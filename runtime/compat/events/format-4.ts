@@ -7,24 +7,22 @@ import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { CONTENT_TYPE, TYPES, typesIn } from '../../../core/events/envelope/kafka-binding.ts';
 import { recordToWrite } from '../../../core/events/envelope/passed-record.ts';
 import type { AvroType } from '../../events/registry/formats/avro-types.ts';
+import type { ParsedSchema } from '../../events/registry/formats/parsed-schema.ts';
 
-export interface ReadsFormat4 {
-  decode(payload: Buffer): unknown;
-  /** Only schemas whose payloads differed from the standard have this. */
-  readonly decodeFormat4?: ((payload: Buffer) => unknown) | undefined;
+/** Has only the schemas whose payloads differed from the standard. */
+export const format4Decoders = new WeakMap<ParsedSchema, ParsedSchema['decode']>();
+
+export function decode(event: CloudEvent, schema: ParsedSchema, payload: Buffer): unknown {
+  return looksLikeFormat4(event, schema) ? format4Decoders.get(schema)?.(payload) : schema.decode(payload);
 }
 
-export function decode(event: CloudEvent, schema: ReadsFormat4, payload: Buffer): unknown {
-  return looksLikeFormat4(event, schema) ? schema.decodeFormat4?.(payload) : schema.decode(payload);
-}
-
-export function marked(event: CloudEvent, schema: ReadsFormat4): CloudEvent {
-  return schema.decodeFormat4 === undefined ? event : { ...event, wireformat: 'confluent' };
+export function marked(event: CloudEvent, schema: ParsedSchema): CloudEvent {
+  return format4Decoders.has(schema) ? { ...event, wireformat: 'confluent' } : event;
 }
 
 /** Other programs write `ce_` headers too, but only we name the kind of a value, and only of one that we wrote. */
-export function looksLikeFormat4(event: CloudEvent, schema: ReadsFormat4): boolean {
-  if (schema.decodeFormat4 === undefined || event.wireformat !== undefined) return false;
+export function looksLikeFormat4(event: CloudEvent, schema: ParsedSchema): boolean {
+  if (!format4Decoders.has(schema) || event.wireformat !== undefined) return false;
   const headers = new Map(recordToWrite(event).headers);
   return typesIn(headers.get(TYPES)?.toString()).get('data') === 'bytes' && !headers.has(CONTENT_TYPE);
 }

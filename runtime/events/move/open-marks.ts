@@ -6,6 +6,7 @@
  * It reads the marks from the state topic, because the pipeline need not be running.
  */
 
+import { parseMark } from '../../../core/compat/old-records.ts';
 import { keyOf } from '../../../core/events/envelope/envelope.ts';
 import { eventOfRecord } from '../../../core/events/envelope/passed-record.ts';
 import { EraseMarks } from '../../../core/events/erase/erase-marks.ts';
@@ -68,7 +69,7 @@ export class OpenMarks {
           trackDecision(this.#decisions, note);
           if (!note.name.startsWith(CANCEL_NOTES.from)) this.#erases.apply(note);
           else if (note.text === null) this.#cancels.delete(note.name);
-          else this.#cancels.set(note.name, JSON.parse(note.text));
+          else this.#cancels.set(note.name, parseMark(note.text));
         }
       }
     }

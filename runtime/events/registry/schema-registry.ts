@@ -20,6 +20,7 @@ import {
   WITH_DELETED,
 } from '../../../core/events/registry/registry-state.ts';
 import { canonicalJson } from '../../../core/kit/json-text.ts';
+import { firstFreeGuid } from '../../compat/events/old-stores.ts';
 import type { Znodes } from '../shared/znodes.ts';
 import type { ParsedSchema } from './formats/parsed-schema.ts';
 import { parseSchema } from './parse-schema.ts';
@@ -153,14 +154,14 @@ async function equalAmong(state: RegistryState, groups: readonly (readonly numbe
   return undefined;
 }
 
-/** Hashes again while the hash belongs to a different schema, to which an earlier release gave it. */
-async function guidOf(state: RegistryState, content: Content): Promise<string> {
-  for (let seed = identityOf(content); ; seed += ' ') {
+function guidOf(state: RegistryState, content: Content): Promise<string> {
+  return firstFreeGuid(identityOf(content), async (seed) => {
     const hash = createHash('sha256').update(seed).digest('hex');
     const guid = hash.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, '$1-$2-$3-$4-$5');
     const holder = idOf(state, guid);
     if (holder === undefined || (await equalAmong(state, [[holder]], { ...content, normalize: true }))) return guid;
-  }
+    return null;
+  });
 }
 
 /** A registered schema. @throws RegistryError for an unknown id */

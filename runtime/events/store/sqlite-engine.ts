@@ -14,6 +14,7 @@ import { StoreDamageError, StoreReadError } from '../../../core/events/store/ord
 import { messageOf } from '../../../core/kit/errors.ts';
 import { SHORT_KEEP_MS } from '../../../core/kit/memory-budget.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
+import { checkMovable, shrinksOnlyByCopy } from '../../compat/events/old-stores.ts';
 import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
 import { spaceAt } from '../../kit/free-space.ts';
 import { isTurnOver, takeTurn } from '../../kit/take-turn.ts';
@@ -198,13 +199,8 @@ export class SqliteEngine implements Engine {
     this.#emptyLog();
     const [pages, spare] = [this.#pragma('page_count'), this.#pragma('freelist_count')];
     if (spare <= Math.max(SPARE_PAGES, Math.min(pages / 8, this.freeBytes / PAGE_BYTES / 16))) return;
-    if (this.#canShrink) await this.#dropFreePages();
+    if (!shrinksOnlyByCopy((name) => this.#pragma(name))) await this.#dropFreePages();
     else if (this.#hasRoomForCopy) await this.purge();
-  }
-
-  /** Files from before data format 10 cannot, but their copies can. */
-  get #canShrink(): boolean {
-    return this.#pragma('auto_vacuum') !== 0;
   }
 
   get #hasRoomForCopy(): boolean {
@@ -235,7 +231,7 @@ export class SqliteEngine implements Engine {
       this.#open();
       this.#emptyLog();
       isMoving = !this.#hasRoomForCopy && this.#pragma('page_count') > PAGES_PER_TURN;
-      if (isMoving && !this.#canShrink) throw new Error('its file is from an earlier release');
+      if (isMoving) checkMovable((name) => this.#pragma(name));
       await this.#copyRecords(isMoving ? 'move' : 'copy');
       // Otherwise a crash could leave the old log beside the new file.
       this.#emptyLog();

@@ -8,6 +8,7 @@
  * nothing.
  */
 
+import { markText } from '../../../core/compat/old-records.ts';
 import type { Instant } from '../../../core/events/envelope/event-times.ts';
 import { partitionOfKey } from '../../../core/events/envelope/partitioner.ts';
 import {
@@ -100,7 +101,7 @@ export class Cancels {
     const redriven: string[] = [];
     const name = cancelNoteName(key, unique);
     const topic = intake.topic.name;
-    const mark: CancelMark = { key, id, name, partition, atMs, topic, ...ends, redriven, ignoresTimes: true };
+    const mark: CancelMark = { key, id, name, partition, atMs, topic, ...ends, redriven };
     const stopped = this.stop(({ delivery }) => (hasOffset(mark, delivery) ? covers : isSelected)(mark, delivery));
     const known = [...stopped.map(({ delivery }) => delivery), ...stored.filter((one) => isSelected(mark, one))];
     for (const id of new Set(known.filter((one) => !hasOffset(mark, one)).map(({ event }) => event.id)))
@@ -193,5 +194,5 @@ export class Cancels {
 }
 
 function noteOf(mark: CancelMark): Note {
-  return { partition: mark.partition, name: mark.name, text: JSON.stringify(mark), expiresMs: NEVER_MS };
+  return { partition: mark.partition, name: mark.name, text: markText(mark), expiresMs: NEVER_MS };
 }

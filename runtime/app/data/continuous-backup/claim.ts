@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import { join } from 'node:path';
-import { hasCounted, historyIn, type OldClaim } from '../../../compat/app/old-backups.ts';
+import { hasCounted, historyIn, NO_OLD_CLAIM, type OldClaim } from '../../../compat/app/old-backups.ts';
 import { nodeFileSystem, readSmallFile, replaceFile } from '../../../ensemble/storage/file-system.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import { FORMAT_VERSION } from './moments.ts';
@@ -22,7 +22,7 @@ export interface Sent {
   readonly moments: readonly string[];
 }
 
-export interface Claim extends OldClaim {
+export interface Claim {
   /** Identifies the data directory. A restored one gets its own. */
   readonly id: string;
   /** The moment that it was restored from. */
@@ -34,10 +34,12 @@ export interface Claim extends OldClaim {
   /** Until then, no other directory takes the lease. */
   readonly heldUntilMs: number;
   readonly safeAtMs: number | null;
+  /** The fields that only compat/ reads and changes. */
+  readonly compat: OldClaim;
 }
 
 /** For a directory without data. */
-export const NO_HISTORY = { restored: null, sent: [], counted: null, number: 0 } as const;
+export const NO_HISTORY = { restored: null, sent: [], compat: NO_OLD_CLAIM } as const;
 
 /** A new one if the file is missing or unreadable: such a directory continues no backup. */
 export function readClaim(dataDir: string, to: string): Claim {
@@ -45,17 +47,17 @@ export function readClaim(dataDir: string, to: string): Claim {
   const blank: Claim = { id: randomUUID(), ...NO_HISTORY, place, heldUntilMs: 0, safeAtMs: null };
   const text = readSmallFile(nodeFileSystem, join(dataDir, CLAIM_FILE))?.toString() ?? '';
   try {
-    const { id, restored, number, heldUntilMs, safeAtMs, ...stored } = JSON.parse(text);
-    if (typeof id !== 'string' || !Number.isSafeInteger(number)) return blank;
-    const history = historyIn(stored, number);
-    return { ...blank, id, restored, number, ...history, ...(stored.place === place ? { heldUntilMs, safeAtMs } : {}) };
+    const { id, restored, heldUntilMs, safeAtMs, ...stored } = JSON.parse(text);
+    const history = historyIn(stored);
+    if (typeof id !== 'string' || history === null) return blank;
+    return { ...blank, id, restored, ...history, ...(stored.place === place ? { heldUntilMs, safeAtMs } : {}) };
   } catch {
     return blank;
   }
 }
 
-export function writeClaim(dataDir: string, claim: Claim): void {
-  const text = JSON.stringify({ version: FORMAT_VERSION, ...claim });
+export function writeClaim(dataDir: string, { id, restored, sent, compat, ...rest }: Claim): void {
+  const text = JSON.stringify({ version: FORMAT_VERSION, id, restored, sent, ...compat, ...rest });
   replaceFile(nodeFileSystem, join(dataDir, CLAIM_FILE), Buffer.from(`${text}\n`));
 }
 
@@ -66,11 +68,11 @@ export function withSent({ sent }: Claim, latest: Sent): readonly Sent[] {
 
 /** Whether the directory has everything that a backup's newest moment has. The backup may have been moved since. */
 export function descendsFrom(
-  { id, restored, sent, counted }: Claim,
+  { id, restored, sent, compat }: Claim,
   { newest, writer, to }: { readonly newest: string; readonly writer: string | null; readonly to: string },
 ): boolean {
   if (newest === restored || sent.some(({ moments }) => moments.includes(newest))) return true;
-  return writer === id && hasCounted(counted, newest, to);
+  return writer === id && hasCounted(compat, newest, to);
 }
 
 export function heldFor(ms: number): Pick<Claim, 'heldUntilMs'> {

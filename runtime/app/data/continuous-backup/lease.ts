@@ -8,13 +8,13 @@
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
-import { currentHeadFields } from '../../../compat/app/old-backups.ts';
+import { currentHeadFields, oldClaimAfter, oldLocationOf } from '../../../compat/app/old-backups.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { BackupError } from '../directory/folder.ts';
 import { type ClockReading, readClock, type TakenAt } from './backup-clock.ts';
 import { type Claim, descendsFrom, heldFor, withSent, writeClaim } from './claim.ts';
 import { type Location, SILENCE_MS_MAX, STALL_MS, type StoredHead, UnreachableError } from './location.ts';
-import { FORMAT_VERSION, isMomentName, numberOf, timeOf } from './moments.ts';
+import { FORMAT_VERSION, isMomentName, timeOf } from './moments.ts';
 
 /** How long a released lease stays with its directory, so that a spare machine does not take over in the middle of a restart. */
 const RELEASED_MS = 5000;
@@ -85,7 +85,7 @@ export async function readHead(location: Location): Promise<FoundHead | null> {
 export function checkCurrent({ newest, writer }: Committed, claim: Claim, to: string): void {
   if (newest === null || descendsFrom(claim, { newest, writer, to })) return;
   const backup = `the backup in ${to}, whose newest moment is from ${new Date(timeOf(newest)).toISOString()}`;
-  const last = (claim.sent.at(-1) ?? claim.counted)?.to;
+  const last = claim.sent.at(-1)?.to ?? oldLocationOf(claim.compat);
   const keep =
     "Each may have data that the other lacks, so delete neither. To continue with this directory's data, set ensemble.backup.to";
   if (last !== undefined && last !== to) {
@@ -212,8 +212,7 @@ export class Lease {
         // First, so that the directory never looks older than the backup.
         this.save({
           sent: withSent(this.#claim, { to: this.#options.location.name, backupId, moments }),
-          counted: previous === null ? this.#claim.counted : null,
-          number: numberOf(moment.newest),
+          compat: oldClaimAfter(this.#claim.compat, previous, moment.newest),
         });
         this.#isInDoubt = true;
         return { ...moment, writer: this.#claim.id };

@@ -11,6 +11,7 @@
 
 import { createHash } from 'node:crypto';
 import { gunzipSync, gzipSync } from 'node:zlib';
+import { currentOrder } from '../../../compat/app/old-files.ts';
 import type { PartitionEnd } from '../backup/moment.ts';
 import { BackupError, isInside } from '../directory/folder.ts';
 import type { Location } from './location.ts';
@@ -60,7 +61,7 @@ interface FileChange extends Omit<StoredFile, 'tail'> {
   readonly addedBytes: number;
 }
 
-/** Where a moment is in the history. Format 6 lacks it. */
+/** Where a moment is in the history. */
 interface MomentOrder {
   readonly previous?: string | null;
   /** When it was taken, on the backup's clock. */
@@ -180,8 +181,7 @@ export async function objectsOf(location: Location, moment: string): Promise<Rea
 /** Empty for a damaged moment, which must not hide the others. */
 export async function readOrder(location: Location, moment: string): Promise<MomentOrder> {
   try {
-    const { header } = await readChanges(location, moment);
-    return { previous: header.base, ...header };
+    return currentOrder((await readChanges(location, moment)).header);
   } catch (error) {
     if (error instanceof DamagedObjectError) return {};
     throw error;

@@ -7,6 +7,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import type { DeclaredSecrets } from '../../../../core/events/plan/declared-secrets.ts';
 import { type Field, list, object, optional, text } from '../../../../core/kit/fields.ts';
+import { pluginsIfListed } from '../../../compat/app/old-files.ts';
 import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
 import { isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';
 import { JOIN_FOLDER } from './join-folder.ts';
@@ -54,10 +55,9 @@ export function listedHandlers(dataDir: string) {
   return readList(join(dataDir, LIST_FILE), LIST);
 }
 
-/** The names of the plugins that the app has passed as objects. Earlier releases wrote no such list. */
+/** The names of the plugins that the app has passed as objects. */
 export function listedPlugins(dataDir: string): readonly string[] {
-  const path = join(dataDir, PLUGINS_FILE);
-  return existsSync(path) ? readList(path, list(text())) : [];
+  return pluginsIfListed(join(dataDir, PLUGINS_FILE), (path) => readList(path, list(text())));
 }
 
 /** Lists which options are secrets, without their values. */

@@ -1,9 +1,8 @@
 /** What the registry needs from each schema format. Values are plain JSON, so that they can cross threads and be stored. */
 
 import type { SchemaSource } from '../../../../core/events/registry/registry-state.ts';
-import type { ReadsFormat4 } from '../../../compat/events/format-4.ts';
 
-export interface ParsedSchema extends ReadsFormat4 {
+export interface ParsedSchema {
   /** What the API returns as the schema. */
   readonly text: string;
   /** Equal for schemas that differ only in formatting. */

@@ -11,7 +11,7 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { hasOldBacklog, OLD_BACKLOG, type StoreFormat } from '../../../../core/compat/old-records.ts';
+import { hasOldBacklog, OLD_BACKLOG, STORE_FORMAT } from '../../../../core/compat/old-records.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { KeyStore, noRecords, type RecordCounts } from '../../../../core/events/state/key-store.ts';
 import type { StandingRule } from '../../../../core/events/state/phase-index.ts';
@@ -69,7 +69,9 @@ const READ_ERRORS_MS = 60_000;
 const unsavedChanges = new UnsavedChanges();
 
 /** What is saved with the store. */
-interface Saved extends StorePosition, StoreFormat {
+interface Saved extends StorePosition {
+  /** The position for which the phase index is right. It is no flag, because an older release keeps it while it moves on. */
+  readonly phasesAt: string | undefined;
   readonly counts: RecordCounts;
 }
 
@@ -586,7 +588,7 @@ export class StateMirror {
       if (this.#repair !== null) return;
     }
     this.#records.flush();
-    const saved: Saved = { ...this.#position, counts: this.counts, hasPacks: true, phasesAt: this.#phasesAt };
+    const saved: Saved = { ...this.#position, counts: this.counts, ...STORE_FORMAT, phasesAt: this.#phasesAt };
     await this.#store.save(JSON.stringify(saved));
     this.#countUnsaved();
   }

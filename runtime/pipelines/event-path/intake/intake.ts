@@ -13,6 +13,7 @@
  */
 
 import { getHeapStatistics } from 'node:v8';
+import { parseMark } from '../../../../core/compat/old-records.ts';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
@@ -247,7 +248,7 @@ export class Intake {
         ),
       onEmptying: () => {
         // Their partitions will remove the marks of cancels as soon as they run.
-        for (const { text } of store.notes(CANCEL_NOTES)) this.scheduler.marks.add(JSON.parse(text));
+        for (const { text } of store.notes(CANCEL_NOTES)) this.scheduler.marks.add(parseMark(text));
         this.gate.marks.load(store.notes(ERASE_NOTES));
         this.#onEmptying();
         this.pullIfRoom();
@@ -695,7 +696,7 @@ export class Intake {
   /** @param restore  gives the scheduler events that the marks may cover */
   #takeMarks(notes: readonly Note[], restore: () => void): void {
     const { marks } = this.scheduler;
-    for (const { text } of notes) marks.add(JSON.parse(text));
+    for (const { text } of notes) marks.add(parseMark(text));
     restore();
     for (const key of new Set(marks.all().map(({ key }) => key)))
       this.store.mirror.attempt(() => this.feed.loadDelayedOf(key, (delivery) => marks.cover(delivery)));

@@ -1,5 +1,6 @@
 /** What a stored cancel covers once its topic has moved. */
 
+import { markText, parseMark } from '../../../../../core/compat/old-records.ts';
 import { type CancelMark, covers } from '../../../../../core/events/scheduling/cancel-marks.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 import { unchecked } from '../../../../support/unchecked.ts';
@@ -17,17 +18,18 @@ const FORMAT_9: CancelMark = {
   redriven: [],
 };
 
-function coveredTimes(mark: CancelMark): number[] {
+function coveredTimes(stored: string): number[] {
   const moved = { key: 'a', topic: 'jobs', topicId: 'cluster/second', partition: 0, offset: 5, event: { id: 'e' } };
-  return [999, 1000, 1001].filter((timeMs) => covers(mark, unchecked({ ...moved, timeMs })));
+  return [999, 1000, 1001].filter((timeMs) => covers(parseMark(stored), unchecked({ ...moved, timeMs })));
 }
 
 t('a cancel that an older release has moved still covers its unread events', () => {
-  assert.equal(coveredTimes(FORMAT_9), [999]);
+  assert.equal(coveredTimes(JSON.stringify(FORMAT_9)), [999]);
 });
 
 t("a new one ignores a record's time, which its producer sets", () => {
-  assert.equal(coveredTimes({ ...FORMAT_9, ignoresTimes: true }), []);
+  assert.is(markText(FORMAT_9), JSON.stringify({ ...FORMAT_9, ignoresTimes: true }));
+  assert.equal(coveredTimes(markText(FORMAT_9)), []);
 });
 
 t.run();
