@@ -249,7 +249,7 @@ export function importProblem(
   const problem = `${from} may not import ${specifier}`;
   if (target !== undefined) {
     const layer = layerServedBy(target);
-    if (layer !== undefined && [rule.from, ...rule.areas].some((area) => area.startsWith(layer))) return undefined;
+    if (layer !== undefined && [from, ...rule.areas].some((area) => area.startsWith(layer))) return undefined;
     return rule.areas.some((area) => isWithin(target, area)) || isSamePlugin(from, target) ? undefined : problem;
   }
   if (specifier.startsWith('node:')) return rule.node ? undefined : problem;
@@ -266,7 +266,7 @@ export function importProblem(
 function layerServedBy(path: string): string | undefined {
   const [top, folder, layer] = path.split('/');
   if (folder !== 'compat') return undefined;
-  if (top === 'plugins') return 'plugins/runs/';
+  if (top === 'plugins') return layer === 'job' || layer === 'workflow' ? 'plugins/runs/' : `plugins/${layer}/`;
   return top === 'core' ? 'core/events/' : `runtime/${layer}/`;
 }
 

@@ -35,6 +35,7 @@ import {
   type StepContext,
   text,
 } from 'threadkeeper/plugin';
+import { oldTailCheckpointIn } from '../../compat/generators/old-checkpoints.ts';
 import { type FollowedNames, isCompressed, isLogOrBackup } from './found-files.ts';
 import { LINE_FIELDS, type LineOptions, lineReader, type ReadLines } from './line-event.ts';
 import type { FilePosition } from './tailed-file.ts';
@@ -187,22 +188,15 @@ function written({ position, prints, closedAtMs }: FilePosition): readonly unkno
   return [position, prints?.head ?? null, prints?.tail ?? null, ...(closedAtMs === undefined ? [] : [closedAtMs])];
 }
 
-/**
- * Null for the checkpoint of another generator. Earlier versions wrote `{ "<device>:<inode>:<time of birth>": position }`, which
- * is read as well.
- */
+/** Null for the checkpoint of another generator. */
 function reachedBy(checkpoint: unknown): TailCheckpoint | null {
   if (typeof checkpoint !== 'object' || checkpoint === null || Array.isArray(checkpoint)) return null;
   const places = new Map<string, FilePosition>();
-  let knowsBackups = true;
   for (const [identity, value] of Object.entries(checkpoint)) {
     const place = Array.isArray(value) ? placeOf(value) : null;
     if (place !== null) places.set(identity, place);
-    if (typeof value !== 'number') continue;
-    knowsBackups = false;
-    places.set(identity.split(':', 2).join(':'), { position: value, prints: null });
   }
-  return { places, knowsBackups };
+  return oldTailCheckpointIn(checkpoint) ?? { places, knowsBackups: true };
 }
 
 function placeOf([position, head, tail, closedAtMs]: readonly unknown[]): FilePosition | null {

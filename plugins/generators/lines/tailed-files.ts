@@ -29,7 +29,7 @@ interface TailedFilesOptions extends FollowedNames, TailedFileOptions {
 /** The content of a checkpoint. */
 export interface TailCheckpoint {
   readonly places: FilePositions;
-  /** Whether it includes backups: earlier versions ignored them. */
+  /** Whether it includes backups. If not, the existing ones count as read, as they do without a checkpoint. */
   readonly knowsBackups: boolean;
 }
 

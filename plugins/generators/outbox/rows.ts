@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { type EventInit, type StepContext, UndecodedEvent } from 'threadkeeper/plugin';
+import { oldContentOf } from '../../compat/generators/old-checkpoints.ts';
 import type { SqlDatabase } from '../../handlers/sql/connection.ts';
 import { Columns, idOf, plain, type Row } from './columns.ts';
 import { findSentColumn, SentColumn } from './sent-column.ts';
@@ -170,14 +171,14 @@ function fieldOf(checkpoint: unknown, name: string): unknown {
   return typeof checkpoint === 'object' && checkpoint !== null ? Reflect.get(checkpoint, name) : undefined;
 }
 
-/** Receipts of earlier releases cover only the three columns that those knew. Others may be from before `sentColumn` was set. */
+/** A receipt may be from before `sentColumn` was set. */
 function matcherOf(stored: readonly Receipt[], sentColumn: string | undefined): (row: Row) => boolean {
   const digests = new Map(stored);
   return (row) => {
     const digest = digests.get(idOf(row));
     if (digest === undefined) return false;
     return (
-      digest === digestOf([row.type, row.partitionkey, row.data]) ||
+      digest === digestOf(oldContentOf(row)) ||
       digest === digestOf(new Columns(row, sentColumn).contentOf(row)) ||
       digest === digestOf(new Columns(row).contentOf(row))
     );

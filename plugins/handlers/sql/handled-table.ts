@@ -12,14 +12,14 @@
  *     orders@ID#2           0…    offset      a further event that operators made of the one at this offset
  *     orders~DIGEST         0…    time        an event without an offset, which operators emitted because time had passed
  *     orders=DIGEST         0…    offset      a second row, by what the event is: after a restore, it can come again at another offset
- *     orders                0…    offset      as earlier releases wrote it; continued by at most one topic id
- *     orders                -1    0, and ID   0: it is decided which id continues those rows; ID as a number: this one
+ *     orders                -1…   offset      one topic id may use the plain name: see compat/handlers/old-sql-rows.ts
  *
  * Bound: an event that is repeated more than `WINDOW` offsets, or `TIMED_MS`, after it was handled is handled again.
  */
 
 import { createHash } from 'node:crypto';
 import { type Delivery, emitIdOf, type StepContext } from 'threadkeeper/plugin';
+import { CLAIM_PART, continuesOldRows } from '../../compat/handlers/old-sql-rows.ts';
 import { isAway, reasonOf, type SqlDatabase, type SqlStatement } from './connection.ts';
 
 export const WINDOW = 100_000;
@@ -30,7 +30,6 @@ const RESTORED_FROM = 10_000_000_000;
 const HOUR_MS = 3_600_000;
 export const TIMED_MS = 7 * 24 * HOUR_MS;
 const ANY_OFFSET = Number.MAX_SAFE_INTEGER;
-const CLAIM_PART = -1;
 /** Leaves room for the suffixes in a column of 255 characters. */
 const TOPIC_CHARS = 200;
 const MEMORY = 'memory-';
@@ -84,7 +83,8 @@ export class HandledTable {
       await database.transaction([{ sql, params: [] }]);
     } catch (cause) {
       // The statement also fails if the table exists and the user may not create tables, or if another thread creates it now.
-      await this.#claims(database).catch((error: unknown) => {
+      const few = { name: this.#context.topic, part: CLAIM_PART };
+      await this.#positions(database, few, { from: 0 }).catch((error: unknown) => {
         if (isAway(error)) throw error;
         const reasons = `cannot be created (${reasonOf(cause)}) or read (${reasonOf(error)})`;
         throw new Error(`the table ${this.#table} ${reasons}; create it with: ${sql}`, { cause });
@@ -179,31 +179,11 @@ export class HandledTable {
     // Each start has a new memory topic, whose rows would pile up.
     const sql = `DELETE FROM ${this.#table} WHERE pipeline = ? AND topic LIKE ? AND topic NOT LIKE ?`;
     if (isMemory) await database.transaction([{ sql, params: [pipeline, `${this.#prefix}@${MEMORY}%`, `${own}%`] }]);
-    const number = Number.parseInt(digestOf(topicId).slice(0, 12), 16);
-    let claims = await this.#claims(database);
-    if (claims.length === 0) {
-      claims = isMemory || (await this.#hasOtherData(database, deliveries)) ? [0] : [0, number];
-      try {
-        await database.transaction(claims.map((claim) => this.#insert({ name: topic, part: CLAIM_PART }, claim)));
-      } catch (error) {
-        // Another thread may have decided first.
-        claims = await this.#claims(database);
-        if (claims.length === 0) throw error;
-      }
-    }
-    return claims.includes(number) ? topic : own;
-  }
-
-  #claims(database: SqlDatabase): Promise<readonly number[]> {
-    return this.#positions(database, { name: this.#context.topic, part: CLAIM_PART }, { from: 0 });
-  }
-
-  /** An event that is newer than this process cannot come before one that an earlier release has handled. */
-  async #hasOtherData(database: SqlDatabase, deliveries: readonly Delivery[]): Promise<boolean> {
-    const recent = deliveries.find(({ event }) => Date.parse(event.time ?? '') > performance.timeOrigin);
-    if (recent === undefined) return false;
-    const series = { name: this.#context.topic, part: recent.partition };
-    return (await this.#positions(database, series, { from: recent.offset })).length > 0;
+    const usesPlainName = await continuesOldRows({ digest: digestOf(topicId), isMemory }, deliveries, {
+      positions: (part, from) => this.#positions(database, { name: topic, part }, { from }),
+      insert: (part, all) => database.transaction(all.map((one) => this.#insert({ name: topic, part }, one))),
+    });
+    return usesPlainName ? topic : own;
   }
 
   async #unlisted(database: SqlDatabase, series: Series): Promise<readonly Delivery[]> {

@@ -359,7 +359,7 @@ class GroupSupply {
     const { groupId } = consumer;
     const { coordinator, state, members: all } = await this.#cluster.describeGroup(groupId);
     const members = all
-      .filter(({ clientId }) => parseClientId(clientId)?.process === process)
+      .filter(({ clientId }) => parseClientId(clientId).process === process)
       .map(({ memberId }) => ({ memberId, groupInstanceId: null, reason: 'its process has ended' }));
     if (members.length > 0) {
       this.#cluster.context.log.info(`group ${groupId}: ${process} has ended, and its partitions go to others`);

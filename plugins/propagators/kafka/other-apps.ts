@@ -8,6 +8,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { BrokerGroups } from 'threadkeeper/plugin';
+import { processInOldId } from '../../compat/propagators/old-client-ids.ts';
 import type { KafkaCluster } from './cluster.ts';
 
 const ID_PATH = '/threadkeeper/ensemble-id';
@@ -35,10 +36,10 @@ export function clientIdOf(process: string | undefined, ensemble: string): strin
   return `threadkeeper-${process ?? 'alone'}@${ensemble}`;
 }
 
-/** Null for another program. Earlier releases name no ensemble. */
-export function parseClientId(clientId: string): { readonly process: string; readonly ensemble?: string } | null {
-  const [, process, ensemble] = /^threadkeeper-([^@]+)(?:@(.+))?$/.exec(clientId) ?? [];
-  return process === undefined ? null : { process, ...(ensemble !== undefined && { ensemble }) };
+/** Both are undefined for another program. */
+export function parseClientId(clientId: string): Record<'process' | 'ensemble', string | undefined> {
+  const [, process = processInOldId(clientId), ensemble] = /^threadkeeper-([^@]+)@(.+)$/.exec(clientId) ?? [];
+  return { process, ensemble };
 }
 
 interface GroupCheck {
@@ -55,7 +56,7 @@ export async function refuseOtherApps(cluster: KafkaCluster, check: GroupCheck):
   const { clock, log } = cluster.context;
   const findOther = async () =>
     (await cluster.describeGroup(groupId)).members.find(
-      ({ clientId }) => (parseClientId(clientId)?.ensemble ?? ensemble) !== ensemble,
+      ({ clientId }) => (parseClientId(clientId).ensemble ?? ensemble) !== ensemble,
     );
   let other = await findOther();
   if (other === undefined) return;
