@@ -2,6 +2,7 @@
  * Reads parts of an event by path: as raw values, keys or numbers. An absent part never counts as a value.
  */
 
+import { canonicalJson } from '../../kit/json-text.ts';
 import type { CloudEvent, EventInit } from './envelope.ts';
 
 /**
@@ -28,16 +29,11 @@ export function keyAt(event: CloudEvent | EventInit, path: string): string | nul
   const value = partOf(event, path);
   if (value === undefined || value === null) return null;
   const isFlat = Array.isArray(value) ? !value.some(isObject) : !isObject(value);
-  return (isFlat ? String(value) : JSON.stringify(value, sortedFields)) || null;
+  return (isFlat ? String(value) : canonicalJson(value)) || null;
 }
 
 function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null;
-}
-
-function sortedFields(_name: string, value: unknown): unknown {
-  if (!isObject(value) || Array.isArray(value)) return value;
-  return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 /** What spreadsheets, R and databases write into a column of numbers where they have none. */

@@ -14,6 +14,7 @@ import { propertiesOf } from '../../../core/kit/properties.ts';
 import type { ConfigEntry } from '../../app/config/live/config-entry.ts';
 import { APPLIED_PATH, type ConfigHistory, HISTORY_PATH } from '../../app/config/live/config-history.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
+import { jsonIn } from '../../events/shared/znodes.ts';
 import type { Log } from '../../kit/logger.ts';
 
 export function withoutSecrets(entry: ConfigEntry, declared: DeclaredSecrets): ConfigEntry {
@@ -58,12 +59,7 @@ export async function fromHistory(znodes: Pick<EventZnodes, 'read' | 'children'>
 /** Such entries have only the long form. What is not understood is left out: the history reports its own damage. */
 export function pipelinesIn(data: Uint8Array | undefined): readonly WantedPipeline[] {
   const at = (value: unknown, ...path: readonly string[]): unknown => path.reduce(fieldOf, value);
-  let written: readonly unknown[];
-  try {
-    written = Object.values(propertiesOf(at(JSON.parse(Buffer.from(data ?? []).toString()), 'config', 'pipelines')));
-  } catch {
-    return [];
-  }
+  const written = Object.values(propertiesOf(at(jsonIn(data ?? null), 'config', 'pipelines')));
   const propagatorOf = (topic: unknown): unknown =>
     written.map((one) => (at(one, 'topic') === topic ? at(one, 'propagator', 'use') : undefined)).find(Boolean);
   return written.flatMap((one): WantedPipeline[] => {

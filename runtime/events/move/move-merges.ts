@@ -13,6 +13,7 @@ import {
   positionIn,
 } from '../../../core/events/groups/merge-position.ts';
 import type { EventZnodes } from '../shared/event-znodes.ts';
+import { jsonIn } from '../shared/znodes.ts';
 
 const PIPELINES_PATH = '/threadkeeper/pipelines';
 
@@ -55,10 +56,5 @@ async function replace(
 
 /** Null if it is absent, or no JSON. The generator reports its own damaged checkpoint. */
 async function readJson(znodes: EventZnodes, path: string): Promise<unknown> {
-  const found = await znodes.read(path);
-  try {
-    return JSON.parse(Buffer.from(found?.data ?? []).toString());
-  } catch {
-    return null;
-  }
+  return jsonIn((await znodes.read(path))?.data ?? null) ?? null;
 }

@@ -9,7 +9,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import { type CloudEvent, type EventInit, isRecord, keyOf } from '../../../core/events/envelope/envelope.ts';
+import { type CloudEvent, type EventInit, keyOf } from '../../../core/events/envelope/envelope.ts';
 import type { KeyMatcher } from '../../../core/events/envelope/key-selection.ts';
 import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
 import {
@@ -35,6 +35,7 @@ import { addressInId } from '../../../core/events/task-requests/task-reply.ts';
 import { replyTopicOf } from '../../../core/events/topics/names.ts';
 import type { TopicCursor } from '../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../core/kit/counted-ids.ts';
+import { canonicalJson } from '../../../core/kit/json-text.ts';
 import { type Seams, systemTimer } from '../../events/shared/seams.ts';
 import type { CheckedPipeline } from '../base/config/check-pipelines.ts';
 import type { Topic } from '../base/topics/topic.ts';
@@ -442,9 +443,7 @@ function digestOf({ type, partitionkey, data, data_base64: base64 = '', datacont
   const boundary = /^multipart\/.*boundary="?([^";]+)/i.exec(String(datacontenttype))?.[1];
   const bytes =
     boundary === undefined ? base64 : Buffer.from(String(base64), 'base64').toString('latin1').split(boundary);
-  const sorted = (_: string, value: unknown): unknown =>
-    isRecord(value) ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value;
-  return hashOf(JSON.stringify([type, partitionkey, data, bytes], sorted));
+  return hashOf(canonicalJson([type, partitionkey, data, bytes]));
 }
 
 function hashOf(text: string): string {

@@ -46,6 +46,7 @@ export class PortsPart implements Part {
     await this.registry?.close();
   }
 
+  /** The entry point closes once the pipelines have stopped. */
   add(entryPoint: EntryPoint): void {
     this.#entryPoints.push(entryPoint);
   }

@@ -8,6 +8,7 @@ import { createHash } from 'node:crypto';
 import { type DeclaredSecrets, secretsIn } from '../../../../core/events/plan/declared-secrets.ts';
 import { fillIn, HIDDEN, type Path, redact, textOf } from '../../../../core/events/plan/redaction.ts';
 import { canonicalJson } from '../../../../core/kit/json-text.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { LoadedConfig } from '../load.ts';
 
 /** Bytes of the largest entry, which one transaction writes into two znodes. */
@@ -45,8 +46,8 @@ export function isDeploy({ comment }: EntryHead): boolean {
 
 /** The pipelines whose handlers an app has passed: as objects, or as files, which it turns into URLs. */
 export function handlersIn({ config }: Pick<ConfigEntry, 'config'>): readonly string[] {
-  return Object.entries(asObject(asObject(config).pipelines)).flatMap(([name, pipeline]) => {
-    const { use } = asObject(asObject(pipeline).handler);
+  return Object.entries(propertiesOf(propertiesOf(config).pipelines)).flatMap(([name, pipeline]) => {
+    const { use } = propertiesOf(propertiesOf(pipeline).handler);
     const isPassed = typeof use === 'string' ? use === HIDDEN || use.startsWith('file:') : use !== undefined;
     return isPassed ? name : [];
   });
@@ -89,14 +90,14 @@ export function sectionsOf(
       `configuration ${entry.number} was stored without ${places}, and the running configuration does not have it: apply a file that has it, or write it as \${NAME}`,
     );
   }
-  const { strict, znodes, plugins, propagator, topics, pipelines, schemas, limiters, timeline } = asObject(value);
+  const { strict, znodes, plugins, propagator, topics, pipelines, schemas, limiters, timeline } = propertiesOf(value);
   return {
     strict,
     znodes,
     propagator,
     topics,
     plugins: Array.isArray(plugins) ? plugins.map(pluginOf) : plugins,
-    pipelines: Object.values(asObject(pipelines)),
+    pipelines: Object.values(propertiesOf(pipelines)),
     schemas,
     limiters,
     timeline,
@@ -112,7 +113,7 @@ export function encodeEntry(entry: ConfigEntry): Uint8Array {
 
 /** @throws Error for invalid data */
 export function parseEntry(path: string, data: Uint8Array): ConfigEntry {
-  const fields = asObject(parseJson(path, data));
+  const fields = propertiesOf(parseJson(path, data));
   const { number, time, author, comment, digest, config, hidden, checksums } = fields;
   const isEntry =
     typeof number === 'number' &&
@@ -124,7 +125,7 @@ export function parseEntry(path: string, data: Uint8Array): ConfigEntry {
     throw new Error(`${path} does not contain an applied configuration: delete the znode to start a new history`);
   // The checks above cover every field.
   const entry = { number, time, author, comment, digest, config, hidden };
-  return (checksums === undefined ? entry : { ...entry, checksums: asObject(checksums) }) as ConfigEntry;
+  return (checksums === undefined ? entry : { ...entry, checksums: { ...propertiesOf(checksums) } }) as ConfigEntry;
 }
 
 function recordable({ znodes = {}, plugins = [], pipelines = [], schemas = {}, ...others }: ConfigSections): unknown {
@@ -139,7 +140,7 @@ function recordable({ znodes = {}, plugins = [], pipelines = [], schemas = {}, .
 }
 
 function pluginOf(value: unknown): unknown {
-  const { use, options } = asObject(value);
+  const { use, options } = propertiesOf(value);
   return options === undefined ? use : [use, options];
 }
 
@@ -149,8 +150,4 @@ function parseJson(path: string, data: Uint8Array): unknown {
   } catch (cause) {
     throw new Error(`${path} does not contain valid JSON: delete the znode to start a new history`, { cause });
   }
-}
-
-function asObject(value: unknown): Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null ? Object.fromEntries(Object.entries(value)) : {};
 }

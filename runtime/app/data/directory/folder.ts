@@ -13,6 +13,7 @@ import { createHash } from 'node:crypto';
 import fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isSystemError } from '../../../../core/kit/errors.ts';
+import { isWhole } from '../../../../core/kit/properties.ts';
 import { currentManifest } from '../../../compat/app/old-files.ts';
 import { lockDirectory } from '../../../ensemble/storage/directory-lock.ts';
 import { DataDirectoryError } from '../../../ensemble/storage/errors.ts';
@@ -263,6 +264,5 @@ export function isInside(path: unknown): boolean {
 
 /** Its paths are removed and written, so none may lead out of the folder. */
 function isBackupFile({ path, bytes, stamp, keptBytes }: Readonly<Record<string, unknown>>): boolean {
-  const isSize = (size: unknown): boolean => typeof size === 'number' && Number.isSafeInteger(size) && size >= 0;
-  return isInside(path) && typeof stamp === 'string' && isSize(bytes) && (keptBytes === null || isSize(keptBytes));
+  return isInside(path) && typeof stamp === 'string' && isWhole(bytes) && (keptBytes === null || isWhole(keptBytes));
 }

@@ -5,8 +5,10 @@ import { hostname, networkInterfaces } from 'node:os';
 import { threadId } from 'node:worker_threads';
 import type { GeneratorHost } from '../../../../core/events/groups/generator-places.ts';
 import { hasCode } from '../../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { READABLE_FORMAT } from '../../../compat/events/data-format.ts';
 import { readVersion } from '../../../ensemble/admin/server-version.ts';
+import { jsonIn } from '../../../events/shared/znodes.ts';
 import { phases } from '../../../kit/plugin-phases.ts';
 
 export const PROCESSES_PATH = '/threadkeeper/processes';
@@ -97,7 +99,7 @@ export function machineName(): string {
 
 /** Null for invalid data: anyone can create a znode there. */
 export function parseFacts(name: string, data: Uint8Array | null): ProcessFacts | null {
-  const found = parseObject(data);
+  const found = propertiesOf(jsonIn(data));
   const { id = '', generators = [], address = '', version = '', pid = 0, pidSpace = '', startedAt = '' } = found;
   const isText = [address, version, startedAt].every((value) => typeof value === 'string');
   if (!isText || version === '' || !Array.isArray(generators)) return null;
@@ -114,14 +116,4 @@ export function parseFacts(name: string, data: Uint8Array | null): ProcessFacts 
     ...(typeof found.publicKey === 'string' && { publicKey: found.publicKey }),
     ...(found.hasInbox === true && { hasInbox: true }),
   };
-}
-
-/** Parses a JSON object; empty for anything else. */
-function parseObject(data: Uint8Array | null): Readonly<Record<string, unknown>> {
-  try {
-    const value: unknown = JSON.parse(Buffer.from(data ?? []).toString('utf8'));
-    return typeof value === 'object' && value !== null ? { ...value } : {};
-  } catch {
-    return {};
-  }
 }

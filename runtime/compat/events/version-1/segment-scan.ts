@@ -14,15 +14,13 @@ import {
   readBatchHeader,
 } from '../../../../core/compat/version-1/batch-header.ts';
 import type { FileSystem } from '../../../ensemble/storage/file-system.ts';
+import { PAGE_BYTES, UNREADABLE } from '../../../events/storage/partition/batch-scan.ts';
 import { ChunkReader } from '../../../events/storage/segments/chunk-reader.ts';
 
 export type Scanned =
   | { readonly type: 'batch'; readonly header: BatchHeader; readonly bytes: Buffer }
   | { readonly type: 'damage'; readonly reason: string };
 
-const UNREADABLE = 'the disk cannot read it (EIO)';
-/** The part that a disk cannot read is about so large. */
-const PAGE_BYTES = 4096;
 const CHUNK_BYTES = 1 << 20;
 
 export class SegmentScan {

@@ -5,6 +5,7 @@
 
 import { canonicalJson, parseJsonConfig } from '../../../../core/kit/json-text.ts';
 import { format4Decoders, withoutLength } from '../../../compat/events/format-4.ts';
+import { jsonIn } from '../../shared/znodes.ts';
 import { asJavaPrints, unescapeNames } from './avro-names.ts';
 import { type AvroType, avroTypeOf, defaultOf, kindOf, readAvro, types, writtenAs } from './avro-types.ts';
 import { fromAvro, toAvro } from './avro-values.ts';
@@ -24,20 +25,11 @@ export const parseAvro: ParseSchema = ({ schema }, dependencies) => {
   const json = parseJsonConfig(schema);
   const others = new Set(dependencies.map((one) => one.schema));
   return new AvroSchema(
-    isJson(schema) ? schema : JSON.stringify(json),
+    jsonIn(Buffer.from(schema)) === undefined ? JSON.stringify(json) : schema,
     json,
     avroTypeOf([...[...others].map((text) => parseJsonConfig(text)), json]),
   );
 };
-
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
-}
 
 class AvroSchema implements ParsedSchema {
   readonly text: string;

@@ -63,9 +63,9 @@ export interface ScanOptions {
   readonly memory?: Pick<ReadMemory, 'take'> | undefined;
 }
 
-const UNREADABLE = 'the disk cannot read it (EIO)';
+export const UNREADABLE = 'the disk cannot read it (EIO)';
 /** The part that a disk cannot read is about so large. */
-const PAGE_BYTES = 4096;
+export const PAGE_BYTES = 4096;
 const SECTOR_BYTES = 512;
 const LENGTH_AT = 8;
 const MAGIC_AT = 16;
