@@ -25,7 +25,6 @@ import type { DeadLetter, Delivery } from '../../core/events/contracts.ts';
 import { copyGiven } from '../../core/events/envelope/data-copy.ts';
 import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
 import type { EraseOptions, EraseResult, KeysToErase } from '../../core/events/erase/erase-plan.ts';
-import type { DeclaredSecrets } from '../../core/events/plan/declared-secrets.ts';
 import type { Plan } from '../../core/events/plan/plan.ts';
 import type { RequestOptions } from '../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
@@ -35,7 +34,7 @@ import type { KeyChange } from '../../core/events/state/key-record.ts';
 import type { SetStateOptions } from '../../core/events/state/set-state.ts';
 import type { TimelineEntry } from '../../core/events/timeline/entry.ts';
 import type { AttemptInfo } from '../../core/hooks/attempts.ts';
-import type { HookTable, PluginHealth } from '../../core/hooks/plugin-hooks.ts';
+import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { ExternalTopic, GeneratorInstances } from '../../core/hooks/steps.ts';
 import type { RegistryApi } from '../events/registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../events/shared/seams.ts';
@@ -133,9 +132,14 @@ export class Pipelines {
     return this.#running.services.directory;
   }
 
-  /** @internal */
-  get secrets(): DeclaredSecrets {
-    return this.#running.loader.secrets;
+  /** @internal It has the plugins' hooks and secrets. */
+  get loader(): PluginLoader {
+    return this.#running.loader;
+  }
+
+  /** @internal What all pipelines share, such as the topics. */
+  get services() {
+    return this.#running.services;
   }
 
   /** @internal The plugins that run until the process ends. */
@@ -190,11 +194,6 @@ export class Pipelines {
   /** @internal A topic in memory carries instances as they are, and a schema may encode them in its own way. */
   keepsInstances(topic: string): boolean {
     return this.isInMemory(topic) || this.schemaOf(topic)?.encodes === true;
-  }
-
-  /** @internal The id that `publish` would give the next event. */
-  newEventId(): string {
-    return this.#running.services.topics.newId();
   }
 
   /**
@@ -255,11 +254,6 @@ export class Pipelines {
     return status.generator === 'no generator' && isElsewhere ? { ...status, generator: 'standby' } : status;
   }
 
-  /** @internal */
-  get hooks(): HookTable {
-    return this.#running.loader.hooks;
-  }
-
   /**
    * @internal Makes `work` current for the next `status`, as far as that is possible within a moment. Never rejects.
    * @param countLetters  for shared pipelines, whose dead letters are not all in this process
@@ -304,11 +298,6 @@ export class Pipelines {
     return unmerged === null || unhandled === null ? null : unmerged + unhandled;
   }
 
-  /** @internal For a merge or a window in another process. */
-  get feeders() {
-    return this.#running.services.feeders();
-  }
-
   /** The earliest events in this process that are running, waiting for a retry, or not due yet. */
   unfinished(pipeline: string, selection: UnfinishedSelection): readonly UnfinishedEvent[] {
     return this.#running.named(pipeline).stages.sink?.sink.report.list(selection) ?? [];
@@ -330,7 +319,7 @@ export class Pipelines {
   /** Releases poison events, so that the events behind them continue. @returns how many matched */
   async release({ pipeline, by = 'retry', ...selection }: ReleaseOptions): Promise<number> {
     this.#running.lock.checkNotHeld();
-    return await this.#running.named(pipeline).release(selection, by);
+    return (await this.#running.named(pipeline).stages.sink?.sink.keys.release(selection, by)) ?? 0;
   }
 
   /**
@@ -491,11 +480,6 @@ export class Pipelines {
   /** Whether the pipeline's handler keeps state and timers. @internal */
   hasState(pipeline: string): boolean {
     return this.#running.services.keyStates.has(pipeline);
-  }
-
-  /** The topics that the pipeline has emitted events to since the process started. @internal */
-  emittedTo(pipeline: string): readonly string[] {
-    return this.#running.services.topics.emittedTo(pipeline);
   }
 
   /** The generators that any of the sharing processes can run, and how many instances of each should run, by stored name. @internal */

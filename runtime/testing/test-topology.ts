@@ -297,7 +297,7 @@ export class TestTopology extends CoordinatedOperations {
 
   /** @internal For the handle of a job or a workflow, which names its events before it publishes them. */
   protected newEventId(): string {
-    return this.#parts.pipelines.newEventId();
+    return this.#parts.pipelines.services.topics.newId();
   }
 
   /** @internal For a handle's `check`, which needs the options of its workflow. */
@@ -449,7 +449,7 @@ export class TestTopology extends CoordinatedOperations {
     work: ConsumeWork<Topic, Batch, Result>,
   ): Observable<ConsumeResult<Result>> {
     const { clock, pipelines, record } = this.#parts;
-    this.#consumers.ownerHooks = () => pipelines.hooks;
+    this.#consumers.ownerHooks = () => pipelines.loader.hooks;
     const warn = (text: string, stack?: string): void => record.log.warn(text, stack);
     checkConsume(options, work);
     const tracked: ConsumeWork<Topic, Batch, Promise<Awaited<Result>>> = (events, context) =>

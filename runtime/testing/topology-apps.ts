@@ -65,7 +65,7 @@ export class TopologyApps {
       coordinator: async () => this.#coordinatorOf(target),
       pipelines: () => this.#topology?.pipelines ?? null,
       isReadBack: () => false,
-      newEventId: () => this.#topology?.pipelines.newEventId(),
+      newEventId: () => this.#topology?.pipelines.services.topics.newId(),
       servePage: async () => new Response('a test topology has no web page', { status: 501 }),
     };
     return target;

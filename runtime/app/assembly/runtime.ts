@@ -35,7 +35,6 @@ import {
   type ConsumeWork,
   checkConsumerOptions,
 } from '../../events/topics/consume/consumer-options.ts';
-import type { DeliverySource } from '../../events/topics/consume/delivery-source.ts';
 import type { OpenConsumers } from '../../events/topics/consume/open-consumers.ts';
 import type { EventLog, TopicSummary } from '../../events/topics/event-log.ts';
 import type { Observable } from '../../kit/rxjs.ts';
@@ -125,7 +124,7 @@ export class Runtime extends CoordinatedOperations {
     this.onDeleted(() => this.#abandon());
   }
 
-  /** @internal For the requests and sockets that concern a single part. A getter keeps it out of a printed runtime. */
+  /** @internal For our own code that needs a single part. A getter keeps it out of a printed runtime. */
   get parts(): RuntimeParts {
     return this.#parts;
   }
@@ -190,7 +189,7 @@ export class Runtime extends CoordinatedOperations {
 
   /** @internal */
   async storeFormat(request: FormatRequest): Promise<void> {
-    await this.#startedCatalog.raiseFormat(request, this);
+    await this.#startedCatalog.raiseFormat(request, this.#parts.role);
   }
 
   /** @internal */
@@ -338,7 +337,7 @@ export class Runtime extends CoordinatedOperations {
     options: ConsumeOptions<Batch>,
     work: ConsumeWork<Topic, Batch, Result>,
   ): Observable<ConsumeResult<Result>> {
-    const join = (name: string, given: ConsumerOptions) => this.joinGroup(name, given);
+    const join = (name: string, given: ConsumerOptions) => this.#parts.topics.joinGroup(name, given);
     return consume({ consumers: this.consumers, clock: systemClock, join, warn: this.warn }, topic, options, work);
   }
 
@@ -353,14 +352,9 @@ export class Runtime extends CoordinatedOperations {
   ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
     checkConsumerOptions(options);
     const { EventConsumer } = await import('../../events/topics/consume/consumer.ts');
-    const join = () => this.joinGroup(topicName(topic), options);
+    const join = () => this.#parts.topics.joinGroup(topicName(topic), options);
     const source = await join();
     return new EventConsumer({ source, join, topic, options, consumers: this.consumers, warn: this.warn });
-  }
-
-  /** @internal @throws RangeError, as `consumer` does */
-  async joinGroup(topic: string, options: ConsumerOptions): Promise<DeliverySource> {
-    return await this.#parts.topics.joinGroup(topic, options);
   }
 
   /**
@@ -410,20 +404,15 @@ export class Runtime extends CoordinatedOperations {
     return this.#parts.processes.workers;
   }
 
-  /** @internal Whether it is a stand-in in a data directory, where calls for pipelines wait for a worker. */
-  get awaitsWorker(): boolean {
-    return this.#parts.role.awaitsWorker;
-  }
-
-  /** @internal Whether it is a stand-in, and pipelines have run here before. */
-  get hasWorkersData(): boolean {
-    return this.#parts.role.hasWorkersData;
-  }
-
   /** @internal See lifecycle/wind-down.ts. An ensemble in memory would lose its backlog, so it continues. */
   windDown(hasReaders: () => boolean): void {
     void this.#parts.crashes.stop();
     if (this.#keepsBacklog) this.#parts.pipelines.windDown(hasReaders);
+  }
+
+  /** @internal Used by `threadkeeper events move`. @throws RangeError before the start */
+  get places() {
+    return this.#parts.topics.places;
   }
 
   /** Fault injection: kills a replica's thread to simulate a crash. @returns the replica's number */

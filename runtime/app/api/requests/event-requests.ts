@@ -214,9 +214,9 @@ export const EVENT_REQUESTS = {
 
 async function moveContext(host: Runtime, asked: AbortSignal) {
   // A stop lets running events finish, and a move that went on meanwhile could miss their results.
-  const signal = sharedSignal(asked, host.parts.topics.places.stopping);
+  const signal = sharedSignal(asked, host.places.stopping);
   const log = await host.eventLog();
-  return { log, places: host.parts.topics.places, pipelines: host.pipelines, nowMs: wallMs, signal, warn: host.warn };
+  return { log, places: host.places, pipelines: host.pipelines, nowMs: wallMs, signal, warn: host.warn };
 }
 
 async function* tailOf(host: Runtime, { topic, ...options }: TailOptions & { readonly topic: string }) {

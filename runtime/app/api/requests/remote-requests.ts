@@ -79,7 +79,7 @@ const REQUESTS = {
   ),
   'runtime.request': answered('traffic', REQUEST_PARAMS, ({ topic: name, event, record, ...options }, context) => {
     const { host, signal } = context;
-    if (host.awaitsWorker) return NO_WORKER;
+    if (host.parts.role.awaitsWorker) return NO_WORKER;
     if (!takesCall(context, name)) return STOPPING;
     return outcomeOf(() => host.request(name, withRecordJson(event, record), { ...options, signal }));
   }),
@@ -261,7 +261,7 @@ async function* deliveriesOf(
   options: ConsumerOptions,
   signal: AbortSignal,
 ): AsyncGenerator<DeliveriesPiece> {
-  const source = await host.joinGroup(name, options);
+  const source = await host.parts.topics.joinGroup(name, options);
   const warn = (text: string): void => host.warn(`consumer ${options.group} of topic ${name} ${text}`);
   const { unackedMax = PULL_MAX } = options;
   const relayed = new RelayedMember(source, { unackedMax, sessionTimeoutMs: host.sessionTimeoutMs, warn });

@@ -207,7 +207,7 @@ export class PipelinesPart implements Part {
     const { ensemble, eventLog, backup } = this.#uses;
     const { adminPort, metricsPort } = this.#uses.role.config.ensemble;
     const attempts = adminPort === null && metricsPort === null ? null : new AttemptCounts();
-    pipelines.hooks.meter = attempts;
+    pipelines.loader.hooks.meter = attempts;
     this.running = pipelines;
     if (this.#hasReaders !== null) pipelines.windDown(this.#hasReaders);
     ensemble.servers.describePipelines(() => ({

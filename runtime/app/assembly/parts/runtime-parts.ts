@@ -77,7 +77,7 @@ export class RuntimeParts {
     this.ports = new PortsPart(context, this);
     this.health = new HealthPart(context, this);
     this.ports.add(page);
-    this.consumers.ownerHooks = () => (this.role.runsPipelines ? this.pipelines.running?.hooks : undefined);
+    this.consumers.ownerHooks = () => (this.role.runsPipelines ? this.pipelines.running?.loader.hooks : undefined);
     this.#inOrder = [
       this.ensemble,
       this.role,

@@ -164,7 +164,7 @@ export class LiveConfig {
   /** The running configuration without secrets, and the origin of each setting. */
   get inForce() {
     const { loaded, pipelines } = this.#options;
-    const config = shownConfig(pipelines.config, this.#placeholders, pipelines.secrets);
+    const config = shownConfig(pipelines.config, this.#placeholders, pipelines.loader.secrets);
     const secrets = secretsIn(this.#sections, this.#secrets);
     const { hidden } = redact(this.#sections, secrets);
     return { file: loaded.file, config, origins: loaded.origins, said: shown(this.#sections, [], secrets), hidden };
@@ -177,7 +177,7 @@ export class LiveConfig {
 
   /** Also by `use` as it is written, which may have variables. */
   get #secrets(): DeclaredSecrets {
-    const all = [...this.#options.pipelines.secrets];
+    const all = [...this.#options.pipelines.loader.secrets];
     return new Map([...all, ...all.map(([use, paths]) => [this.#placeholders.get(use) ?? use, paths] as const)]);
   }
 

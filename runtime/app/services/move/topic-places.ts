@@ -127,8 +127,8 @@ export class TopicPlaces {
   }
 
   /** @throws RangeError during a move, whose two sides must keep the same partitions */
-  checkMayGrow({ heldFor }: Pipelines, topic: string): void {
-    if (this.#isBusy || heldFor !== null)
+  checkMayGrow({ lock }: Pipelines, topic: string): void {
+    if (this.#isBusy || lock.heldFor !== null)
       throw new RangeError(`topic ${topic} cannot grow during a move: finish that, or run events move --abort`);
   }
 

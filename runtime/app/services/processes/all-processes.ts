@@ -71,8 +71,8 @@ function responsesOf(
     stages: ({ pipeline, key }: Of<{ readonly key: string | null }>) =>
       host.pipelines.keys.peeksOf(pipeline).ownStages(key),
     settledOffsets: (pipeline: string) => host.pipelines.keys.settledOffsets(pipeline),
-    feeders: (_: null) => host.pipelines.feeders.describe(),
-    feederReport: (request: FeederRequest) => host.pipelines.feeders.report(request),
+    feeders: (_: null) => host.pipelines.services.feeders().describe(),
+    feederReport: (request: FeederRequest) => host.pipelines.services.feeders().report(request),
     reprocess: (request: StopRequest) => host.pipelines.maintenance.hasStopped(request),
     readOffsets: (pipeline: string) => host.pipelines.keys.readOffsets(pipeline),
     awaitedRuns: (page: RemovalPage) => host.pipelines.keys.awaitedAmong(page),

@@ -422,7 +422,8 @@ export class SharedApp implements AppHost {
       const { inForce } = membership;
       // A stand-in has no configuration to reload.
       const isStandIn =
-        !hasPipelines(inForce) && (joined.owned?.hasWorkersData !== false || inForce.start.pipelines === false);
+        !hasPipelines(inForce) &&
+        (joined.owned?.parts.role.hasWorkersData !== false || inForce.start.pipelines === false);
       if (membership.thread !== null) await this.#reloadThread(membership, next, ifBusy);
       else if (isStandIn || (ifBusy === 'interrupt' && isBusy(joined))) await this.#restart(joined, succession.log);
       else await joined.owned?.liveConfig.applyLoaded(next.loaded);

@@ -294,8 +294,9 @@ export class JoinedRuntime extends RemoteRuntime {
         this.transport = new OwnTransport(opened.runtime, this.http);
         this.#role.next('owner');
         // The app may have got its handlers during this takeover.
-        if (opened.runtime.awaitsWorker && hasPipelines(this.#succession.start)) this.#handOver();
-        else if (opened.runtime.awaitsWorker && opened.runtime.hasWorkersData)
+        const { role } = opened.runtime.parts;
+        if (role.awaitsWorker && hasPipelines(this.#succession.start)) this.#handOver();
+        else if (role.awaitsWorker && role.hasWorkersData)
           log('warn', `no process runs the pipelines of ${dataDir}: this one stores events until a worker joins`);
         return onJoined?.();
       } catch (error) {

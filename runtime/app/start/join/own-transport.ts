@@ -116,7 +116,7 @@ export class OwnTransport implements Transport {
   }
 
   get #runsPipelines(): boolean {
-    return !this.#runtime.refusesCalls && !this.#runtime.awaitsWorker;
+    return !this.#runtime.refusesCalls && !this.#runtime.parts.role.awaitsWorker;
   }
 
   async #publishAlone(topic: string, calls: readonly PublishCall[]): Promise<unknown> {

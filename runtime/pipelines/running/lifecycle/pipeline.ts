@@ -8,7 +8,6 @@
  * dead letters stay. The caller's signal bounds everything that takes time; the log names what did not finish.
  */
 
-import type { ParkedSelection } from '../../../../core/events/scheduling/parked-events.ts';
 import { NO_WORK, sumWork } from '../../../../core/events/scheduling/work.ts';
 import type { Clock, PluginLog } from '../../../../core/hooks/steps.ts';
 import { pluginMessageOf } from '../../../../core/kit/errors.ts';
@@ -17,7 +16,6 @@ import { generatorStall } from '../../base/pipeline-status.ts';
 import type { OperatorStates } from '../../base/state/operator-states.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import type { DeadLetters } from '../../event-path/dead-letters/dead-letters.ts';
-import type { ReleaseMode } from '../../event-path/executor.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import type { GeneratorCondition } from '../../event-path/source/generator-health.ts';
 import type { GeneratorWait } from '../../event-path/source/generator-wait.ts';
@@ -465,10 +463,6 @@ export class Pipeline {
 
   warn(text: string): void {
     this.#log.warn(text);
-  }
-
-  async release(selection: ParkedSelection, mode: ReleaseMode): Promise<number> {
-    return (await this.#sink?.keys.release(selection, mode)) ?? 0;
   }
 
   parked(): readonly ParkedEvent[] {
