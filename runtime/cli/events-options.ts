@@ -51,8 +51,7 @@ function declareReading(events: Command, run: RunCommand): void {
     )
     .option('-f, --follow', 'keep printing new events', false)
     .addHelpText(
-      'after',
-      examples(
+      ...examples(
         'threadkeeper events tail orders -n 100',
         'threadkeeper events tail orders --from 15m --follow --json | jq .event.data',
         'threadkeeper events tail orders --from 2024-05-01T10:00:00Z --partition 3 -n 1',
@@ -65,7 +64,7 @@ function declareReading(events: Command, run: RunCommand): void {
   askingCommand(events, 'grow', 'add partitions to a topic while it is in use; you cannot undo this')
     .argument('<TOPIC>', 'a topic of the event log, or one on Kafka')
     .requiredOption('--partitions <N>', 'the new total', wholeNumber({ min: 1, max: TOPIC_PARTITIONS_MAX }))
-    .addHelpText('after', examples('threadkeeper events grow orders --partitions 16'))
+    .addHelpText(...examples('threadkeeper events grow orders --partitions 16'))
     .action(run(async () => (await import('./events/topics.ts')).growTopic));
 }
 
@@ -76,7 +75,7 @@ function declareSchemas(events: Command, run: RunCommand): void {
   askingCommand(events, 'move-schemas', 'copy all schemas, with their ids, to an external schema registry or from one')
     .addOption(new Option('--to <URL>', 'the registry to copy to').conflicts('from'))
     .option('--from <URL>', 'the registry to copy from')
-    .addHelpText('after', examples('threadkeeper events move-schemas --to https://user:password@registry.example.com'))
+    .addHelpText(...examples('threadkeeper events move-schemas --to https://user:password@registry.example.com'))
     .action(run(async () => (await import('./events/schemas.ts')).moveSchemas));
 }
 
@@ -91,8 +90,7 @@ function declareProduce(events: Command, run: RunCommand): void {
     .option('--type <T>', 'type for events given as data only', 'event')
     .option('--text', 'treat each argument or line as plain text', false)
     .addHelpText(
-      'after',
-      examples(
+      ...examples(
         `threadkeeper events produce orders --key k1 '{"total":12}' '{"total":7}'`,
         'threadkeeper generate load --count 1000 | threadkeeper events produce orders',
         'tail -f app.log | threadkeeper events produce lines --text',
@@ -127,13 +125,13 @@ function declareMove(events: Command, run: RunCommand): void {
         'partitions',
       ]),
     )
+    .addHelpText('after', '\nYou can interrupt it and run it again: it skips the events that it has already copied.')
     .addHelpText(
-      'after',
-      `\nYou can interrupt it and run it again: it skips the events that it has already copied.\n${examples(
+      ...examples(
         'threadkeeper events move --all --to kafka://kafka-1:9092,kafka-2:9092',
         'threadkeeper events move --abort',
         'threadkeeper events move orders --from kafka://kafka-1:9092',
-      )}`,
+      ),
     )
     .action(run(async () => (await import('./events/move.ts')).moveEvents));
 }
@@ -152,8 +150,10 @@ function declareGroups(events: Command, run: RunCommand): void {
     .requiredOption('--to <POSITION>', PLACE_HELP, (text) => parsePlace(text, wallMs()))
     .option('--partition <P>', 'only in this partition', wholeNumber({ min: 0, max: PARTITION_MAX }))
     .addHelpText(
-      'after',
-      examples('threadkeeper events seek billing orders --to start', 'threadkeeper events seek billing orders --to 2h'),
+      ...examples(
+        'threadkeeper events seek billing orders --to start',
+        'threadkeeper events seek billing orders --to 2h',
+      ),
     )
     .action(run(async () => (await import('./events/topics.ts')).seekGroup));
   askingCommand(events, 'lag', 'show how many events each pipeline and group still has to handle').action(
@@ -162,18 +162,17 @@ function declareGroups(events: Command, run: RunCommand): void {
 }
 
 function declareFlow(events: Command, run: RunCommand): void {
-  askingCommand(events, 'pause', 'stop taking new events; running handlers finish')
-    .argument('<PIPELINE>', 'name of a pipeline')
-    .action(run(async () => (await import('./events/pipelines.ts')).pausePipeline));
-  askingCommand(events, 'resume', 'resume a paused or drained pipeline')
-    .argument('<PIPELINE>', 'name of a pipeline')
-    .action(run(async () => (await import('./events/pipelines.ts')).resumePipeline));
-  askingCommand(
+  pipelineCommand(events, 'pause', 'stop taking new events; running handlers finish').action(
+    run(async () => (await import('./events/pipelines.ts')).pausePipeline),
+  );
+  pipelineCommand(events, 'resume', 'resume a paused or drained pipeline').action(
+    run(async () => (await import('./events/pipelines.ts')).resumePipeline),
+  );
+  pipelineCommand(
     events,
     'drain',
     'stop the generator and wait until all published events are handled; continue with resume',
   )
-    .argument('<PIPELINE>', 'name of a pipeline')
     .option(
       '--within <MS>',
       'how long to wait, in milliseconds; then exit with code 1',
@@ -184,11 +183,10 @@ function declareFlow(events: Command, run: RunCommand): void {
 }
 
 function declareParked(events: Command, run: RunCommand): void {
-  askingCommand(events, 'parked', 'list poison events that block others of their key or partition')
-    .argument('<PIPELINE>', 'name of a pipeline')
-    .action(run(async () => (await import('./events/pipelines.ts')).printParked));
-  askingCommand(events, 'release', 'unblock events that wait behind poison events: all of them, or those you choose')
-    .argument('<PIPELINE>', 'name of a pipeline')
+  pipelineCommand(events, 'parked', 'list poison events that block others of their key or partition').action(
+    run(async () => (await import('./events/pipelines.ts')).printParked),
+  );
+  pipelineCommand(events, 'release', 'unblock events that wait behind poison events: all of them, or those you choose')
     .option('--key <K>', "only this key; '' for events without a key")
     .option('--partition <P>', 'only this partition', wholeNumber({ min: 0, max: PARTITION_MAX }))
     .addOption(
@@ -197,8 +195,7 @@ function declareParked(events: Command, run: RunCommand): void {
         .default('retry'),
     )
     .action(run(async () => (await import('./events/pipelines.ts')).releaseParked));
-  askingCommand(events, 'cancel', "cancel a key's events that are running or waiting; its timers stay")
-    .argument('<PIPELINE>', 'name of a pipeline')
+  pipelineCommand(events, 'cancel', "cancel a key's events that are running or waiting; its timers stay")
     .requiredOption('--key <K>', "their key; '' for an event without a key, with --id")
     .option('--id <ID>', 'only the event with this id')
     .action(run(async () => (await import('./events/pipelines.ts')).cancelEvents));
@@ -206,8 +203,7 @@ function declareParked(events: Command, run: RunCommand): void {
 
 function declareState(events: Command, run: RunCommand): void {
   const ofKeys = (name: string, description: string): Command =>
-    askingCommand(events, name, description)
-      .argument('<PIPELINE>', 'name of a pipeline whose handler has state')
+    ofState(name, description)
       .option('--key <K>', 'only this key')
       .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100);
   const ofState = (name: string, description: string): Command =>
@@ -223,7 +219,7 @@ function declareState(events: Command, run: RunCommand): void {
     .option(...prefix)
     .option(...where)
     .option('--after <K>', 'only keys after K, for the next page')
-    .addHelpText('after', examples("threadkeeper events state customers --key ada --json | jq '.[0].state'"))
+    .addHelpText(...examples("threadkeeper events state customers --key ada --json | jq '.[0].state'"))
     .action(run(async () => (await import('./events/state.ts')).printState));
   ofState('count-state', "count a pipeline's keys by the value of a label")
     .requiredOption('--by <LABEL>', 'the name of the label')
@@ -257,7 +253,7 @@ function declareState(events: Command, run: RunCommand): void {
     .option('--labels <JSON>', 'labels that replace all of its labels')
     .option('--tasks <JSON>', 'tasks to start or abort, as a handler returns them')
     .option(...ifState)
-    .addHelpText('after', examples(`threadkeeper events set-state carts --key ada '["tea"]' --timers '{"idle":null}'`))
+    .addHelpText(...examples(`threadkeeper events set-state carts --key ada '["tea"]' --timers '{"idle":null}'`))
     .action(run(async () => (await import('./events/set-state.ts')).setState));
   ofState('delete-state', "delete a key's state, entries and labels, and cancel its timers")
     .requiredOption('--key <K>', 'the key')
@@ -266,10 +262,10 @@ function declareState(events: Command, run: RunCommand): void {
   ofState('export-state', "print a pipeline's keys with their state, timers, entries and labels, as JSON lines")
     .option(...prefix)
     .option(...where)
-    .addHelpText('after', examples('threadkeeper events export-state carts > carts.jsonl'))
+    .addHelpText(...examples('threadkeeper events export-state carts > carts.jsonl'))
     .action(run(async () => (await import('./events/state.ts')).exportState));
   ofState('import-state', 'set keys from JSON lines on stdin, as export-state prints them')
-    .addHelpText('after', examples('threadkeeper events import-state carts < carts.jsonl'))
+    .addHelpText(...examples('threadkeeper events import-state carts < carts.jsonl'))
     .action(run(async () => (await import('./events/set-state.ts')).importState));
 }
 
@@ -287,7 +283,7 @@ function declareRuns(events: Command, run: RunCommand): void {
     .option('--stack', 'also print the stacks of their errors')
     .option('--after <K>', 'only keys after K, for the next page')
     .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100)
-    .addHelpText('after', examples('threadkeeper events runs list orders --status failed'))
+    .addHelpText(...examples('threadkeeper events runs list orders --status failed'))
     .action(run(async () => (await import('./events/runs.ts')).printRuns));
   ofRuns('count', 'count runs by status or phase')
     .addOption(new Option('--by <WHAT>', 'what to count by (default: status)').choices(['status', 'phase']))
@@ -311,7 +307,7 @@ function declareRuns(events: Command, run: RunCommand): void {
       'first give open runs this version, if their steps fit',
       wholeNumber({ min: 1, max: Number.MAX_SAFE_INTEGER }),
     )
-    .addHelpText('after', examples('threadkeeper events runs retry orders --prefix acme/'))
+    .addHelpText(...examples('threadkeeper events runs retry orders --prefix acme/'))
     .action(run(async () => (await import('./events/runs.ts')).retryRuns));
   ofRuns('cancel', 'stop runs and undo their steps; without --key, it shows their count and asks first')
     .addOption(new Option('--key <K>', 'only this run').conflicts(['prefix', 'status', 'phase', 'all']))
@@ -321,14 +317,14 @@ function declareRuns(events: Command, run: RunCommand): void {
     .option('--no-undo', 'undo no steps')
     .option('--all', 'all runs that have not ended, and failed ones without a version')
     .option('-y, --yes', 'do not ask for confirmation')
-    .addHelpText('after', examples('threadkeeper events runs cancel orders --prefix acme/ --status held'))
+    .addHelpText(...examples('threadkeeper events runs cancel orders --prefix acme/ --status held'))
     .action(run(async () => (await import('./events/runs.ts')).cancelRuns));
   ofRuns('remove', 'delete ended runs now; without --key, it shows their count and asks first')
     .addOption(new Option('--key <K>', 'only this run').conflicts(['prefix', 'status', 'all']))
     .addOption(new Option('--status <STATUS>', 'only runs with this status').choices(['done', 'failed', 'cancelled']))
     .option('--all', 'all runs that have ended')
     .option('-y, --yes', 'do not ask for confirmation')
-    .addHelpText('after', examples('threadkeeper events runs remove mail --status failed'))
+    .addHelpText(...examples('threadkeeper events runs remove mail --status failed'))
     .action(run(async () => (await import('./events/runs.ts')).removeRuns));
   ofRuns('upgrade', 'label the runs of data format 6, so that status, the metrics and the web page count them').action(
     run(async () => (await import('../compat/cli/older-process.ts')).upgradeRuns),
@@ -342,7 +338,7 @@ function declareRunCheck(runs: Command, run: RunCommand): void {
     .description('before a deploy, replay open runs with new code; exits with 1 if it would hold any')
     .argument('<FILE>', 'a module that calls defineApp, or exports workflows')
     .option('--json', 'as JSON', false)
-    .addHelpText('after', examples('threadkeeper events runs check dist/app.js'))
+    .addHelpText(...examples('threadkeeper events runs check dist/app.js'))
     .action(run(async () => (await import('./events/check-runs.ts')).checkRuns));
 }
 
@@ -354,7 +350,7 @@ function declareRunCalls(runs: Command, run: RunCommand): void {
   ofEvent('start', 'start a job or a run, unless its key has one')
     .option('--key <K>', 'its key (default: a new one)')
     .option('--replace', "replace the key's ended run")
-    .addHelpText('after', examples(`threadkeeper events runs start mail --data '{"to":"ada"}'`))
+    .addHelpText(...examples(`threadkeeper events runs start mail --data '{"to":"ada"}'`))
     .action(run(async () => (await import('./events/one-run.ts')).startRun));
   runsCommand(runs, 'get', 'print a run as JSON, with its steps and its result')
     .requiredOption('--key <K>', 'key of the run')
@@ -369,6 +365,10 @@ function declareRunCalls(runs: Command, run: RunCommand): void {
   runsCommand(runs, 'resume', 'end a pause').action(
     run(async () => (await import('./events/pipelines.ts')).resumePipeline),
   );
+}
+
+function pipelineCommand(parent: Command, name: string, description: string): Command {
+  return askingCommand(parent, name, description).argument('<PIPELINE>', 'name of a pipeline');
 }
 
 function runsCommand(runs: Command, name: string, description: string): Command {
@@ -404,8 +404,7 @@ function declareDeadLetters(events: Command, run: RunCommand): void {
     .option('--rate <N>', 'events per second (default: no limit)', positive)
     .option('--to <TOPIC>', 'topic of a pipeline (default: the topic that the event came from)')
     .addHelpText(
-      'after',
-      examples(
+      ...examples(
         'threadkeeper events dlq redrive billing --dry-run',
         'threadkeeper events dlq redrive billing --filter cause=timeout --filter since=2024-05-01T00:00:00Z --rate 50',
       ),
@@ -419,8 +418,7 @@ function declareLosses(events: Command, run: RunCommand): void {
     .option('--accept', 'give up on the lost records for good, so that pipelines and backups continue', false)
     .option('--limit <N>', 'name at most N keys, up to 10000', wholeNumber({ min: 0, max: 10_000 }), 100)
     .addHelpText(
-      'after',
-      examples('threadkeeper events losses carts.state', 'threadkeeper events losses carts.state --accept'),
+      ...examples('threadkeeper events losses carts.state', 'threadkeeper events losses carts.state --accept'),
     )
     .action(run(async () => (await import('./events/losses.ts')).printLosses));
 }
@@ -442,10 +440,7 @@ function declareReprocess(events: Command, run: RunCommand): void {
     .option('--from <POSITION>', `${PLACE_HELP}; default: the first event`, (text) => parsePlace(text, wallMs()))
     .option('--dry-run', 'only show what it would delete and repeat', false)
     .option('-y, --yes', 'do not ask for confirmation', false)
-    .addHelpText(
-      'after',
-      examples('threadkeeper events reprocess totals', 'threadkeeper events reprocess totals --from 24h'),
-    )
+    .addHelpText(...examples('threadkeeper events reprocess totals', 'threadkeeper events reprocess totals --from 24h'))
     .action(run(async () => (await import('./events/reprocess.ts')).reprocessPipeline));
 }
 
@@ -473,17 +468,15 @@ function lettersOf(dlq: Command, name: string, description: string): Command {
 }
 
 function filtered(dlq: Command, name: string, description: string): Command {
-  return askingCommand(dlq, name, description)
-    .argument('<PIPELINE>', 'name of a pipeline')
-    .addOption(
-      new Option('--filter <FIELD=VALUE>', `${FILTER_HELP}; repeat it to combine filters`)
-        .argParser(addFilter)
-        .default({}, 'all dead letters'),
-    );
+  return pipelineCommand(dlq, name, description).addOption(
+    new Option('--filter <FIELD=VALUE>', `${FILTER_HELP}; repeat it to combine filters`)
+      .argParser(addFilter)
+      .default({}, 'all dead letters'),
+  );
 }
 
-function examples(...lines: readonly string[]): string {
-  return `\nExamples:\n${lines.map((line) => `  ${line}\n`).join('')}`;
+function examples(...lines: readonly string[]): ['after', string] {
+  return ['after', `\nExamples:\n${lines.map((line) => `  ${line}\n`).join('')}`];
 }
 
 /** Checks the address and returns it unchanged. */

@@ -69,7 +69,7 @@ import { MemoryEventLog } from './memory-event-log.ts';
 import { RunningCalls } from './running-calls.ts';
 import { continuedChance } from './seeded-chance.ts';
 import { withStandIns } from './stand-ins.ts';
-import { TopologyApps } from './topology-apps.ts';
+import { type EarlyParts, TopologyApps } from './topology-apps.ts';
 import { type SeenEvent, TopologyRecord } from './topology-record.ts';
 import { VirtualClock } from './virtual-clock.ts';
 import { type AwaitedRun, WaitReports } from './wait-reports.ts';
@@ -209,13 +209,10 @@ function putZnodes(znodes: MapZnodes, texts: Readonly<Record<string, string>>): 
   }
 }
 
-interface TopologyParts {
+interface TopologyParts extends EarlyParts {
   readonly clock: VirtualClock;
   /** The clock's elapsed time at the start. */
   readonly startMs: number;
-  readonly znodes: MapZnodes;
-  readonly znodeHost: ZnodeHost;
-  readonly seams: Required<Seams>;
   readonly record: TopologyRecord;
   readonly faults: InjectedFaults;
   readonly calls: RunningCalls;

@@ -16,7 +16,7 @@ import { mapRecipes } from './map-coordination.ts';
 import type { MapZnodes } from './map-znodes.ts';
 
 /** What exists before the plugins load. */
-interface EarlyParts {
+export interface EarlyParts {
   readonly znodes: MapZnodes;
   readonly znodeHost: ZnodeHost;
   readonly seams: Required<Seams>;

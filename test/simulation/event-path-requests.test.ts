@@ -213,7 +213,7 @@ class World {
       screen.subscription = this.#rig.pipelines.keys.stream(pipelineOf(key), key, screen.after).subscribe({
         next: (item) => {
           screen.after = item.id;
-          if (item.type !== 'start' && item.type !== 'ended') this.#show(screen, item);
+          if (item.type !== 'start' && item.type !== 'ended') this.#show(screen, item as StreamChunk);
         },
         error: (error: unknown) => this.#check(false, `E202: the stream of ${key} has failed: ${error}`),
       });

@@ -28,12 +28,6 @@ interface SegmentName {
   readonly epoch: number;
 }
 
-interface SegmentHeader {
-  /** Null unless compacted. */
-  readonly compacted: { readonly endOffset: number; readonly bytes: number } | null;
-  readonly epoch: number;
-}
-
 export function segmentFileName({ firstOffset, epoch }: SegmentName): string {
   return `${String(firstOffset).padStart(20, '0')}-${epoch}.log`;
 }
@@ -50,14 +44,12 @@ export function isOfVersion1(name: string): boolean {
 }
 
 /** Null for an invalid header: cut off, damaged, or of another program. */
-export function readSegmentHeader(bytes: Buffer): SegmentHeader | null {
+export function readSegmentHeader(bytes: Buffer) {
   if (bytes.length < SEGMENT_HEADER_SIZE || bytes.readUInt32BE(0) !== MAGIC) return null;
   if (bytes.readUInt32BE(4) !== checksum(bytes, CHECKED_FROM, SEGMENT_HEADER_SIZE)) return null;
   const endOffset = readLong(bytes, 16);
-  return {
-    compacted: endOffset < 0 ? null : { endOffset, bytes: readLong(bytes, 24) },
-    epoch: bytes.readUInt32BE(40),
-  };
+  const madeIn = bytes.readUInt32BE(40);
+  return endOffset < 0 ? { madeIn } : { madeIn, compactedTo: endOffset, bytes: readLong(bytes, 24) };
 }
 
 export interface FoundSegment extends SegmentName {

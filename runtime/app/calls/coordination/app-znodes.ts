@@ -114,13 +114,8 @@ export class AppZnodes {
     return stateOf(path, await this.#perform('getZnode', { path }));
   }
 
-  #perform<Name extends OperationName>(
-    name: Name,
-    params: ParamsOf<Name>,
-    onStored?: () => void,
-  ): Promise<ResultOf<Name>> {
-    return afterOlderOwner(() => this.#calls.perform(name, params, onStored), this.#calls.seams);
-  }
+  readonly #perform: ZnodeCalls['perform'] = (...args) =>
+    afterOlderOwner(() => this.#calls.perform(...args), this.#calls.seams);
 
   #served(path: string): Observable<ServedState> {
     const { observe, seams } = this.#calls;

@@ -47,7 +47,7 @@ import type { MapIndex, PauseOptions } from '../../../pipelines/running/lifecycl
 import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
 import { stateUpdatesOf } from './state-updates.ts';
 import { streamResponseOf } from './stream-response.ts';
-import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './table.ts';
+import type { FeedName, ItemOf, OperationName, ParamsOf, PerformArgs, ResultOf } from './table.ts';
 
 /** What the results of `defineApp`, `start`, `connectRuntime`, `joinRuntime` and `testTopology` share. Code that takes this type works with each. */
 export interface RuntimeOperations
@@ -64,11 +64,7 @@ export abstract class Operations {
   protected hostLog: Log | undefined;
 
   /** @internal */
-  protected abstract perform<Name extends OperationName>(
-    name: Name,
-    params: ParamsOf<Name>,
-    signal?: AbortSignal,
-  ): Promise<ResultOf<Name>>;
+  protected abstract perform<Name extends OperationName>(...args: PerformArgs<Name>): Promise<ResultOf<Name>>;
 
   /** @internal */
   protected abstract observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>>;

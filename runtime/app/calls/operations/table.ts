@@ -459,6 +459,13 @@ export type ParamsOf<Name extends OperationName | FeedName> = Parameters<
 >[0];
 export type ResultOf<Name extends OperationName> =
   (typeof operations)[Name] extends Operation<infer _, infer Result> ? Result : never;
+/** The arguments of `perform`, which passes through several layers. See `Operation.run`. */
+export type PerformArgs<Name extends OperationName> = [
+  name: Name,
+  params: ParamsOf<Name>,
+  signal?: AbortSignal,
+  onStored?: () => void,
+];
 export type ItemOf<Name extends FeedName> = (typeof feeds)[Name] extends Feed<infer _, infer Item> ? Item : never;
 
 // With these types, `OPERATIONS[name].run(params)` is checked for a generic name too.

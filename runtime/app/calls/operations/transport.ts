@@ -11,16 +11,11 @@ import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import type { RecordJson } from '../../../../core/events/envelope/record-json.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import type { Stored } from './publish-queue.ts';
-import type { OperationName, ParamsOf, ResultOf } from './table.ts';
+import type { OperationName, PerformArgs, ResultOf } from './table.ts';
 
 export interface Transport {
   /** Runs an operation. It calls `onStored` once a change is stored, if the response still has to wait for the backup. */
-  perform<Name extends OperationName>(
-    name: Name,
-    params: ParamsOf<Name>,
-    signal?: AbortSignal,
-    onStored?: () => void,
-  ): Promise<ResultOf<Name>>;
+  perform<Name extends OperationName>(...args: PerformArgs<Name>): Promise<ResultOf<Name>>;
 
   /** Resolves with the handler's reply. */
   request(params: RequestParams, limits: RequestLimits): Promise<unknown>;

@@ -37,7 +37,7 @@ import { CoordinatedOperations } from '../coordination/coordinated-operations.ts
 import type { Coordinator } from '../coordination/coordinator.ts';
 import { type AppPageOptions, checkPageOptions } from '../operations/page-options.ts';
 import { requestAfterStart } from '../operations/start-wait.ts';
-import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
+import type { FeedName, ItemOf, OperationName, ParamsOf, PerformArgs, ResultOf } from '../operations/table.ts';
 import { AppGate } from './app-gate.ts';
 
 type TopicCall = 'publish' | 'request' | 'events' | 'consume' | 'consumer';
@@ -54,11 +54,7 @@ export interface AppTarget {
   readonly topics: Pick<AppOfPlugin, TopicCall>;
   readonly seams: Required<Seams>;
   readonly log: Log;
-  perform<Name extends OperationName>(
-    name: Name,
-    params: ParamsOf<Name>,
-    signal?: AbortSignal,
-  ): Promise<ResultOf<Name>>;
+  perform<Name extends OperationName>(...args: PerformArgs<Name>): Promise<ResultOf<Name>>;
   observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>>;
   /** It works before the start. */
   coordinator(): Promise<Coordinator>;
@@ -206,12 +202,8 @@ class AppOfPlugin extends CoordinatedOperations {
   }
 
   /** @internal */
-  protected perform<Name extends OperationName>(
-    name: Name,
-    params: ParamsOf<Name>,
-    signal?: AbortSignal,
-  ): Promise<ResultOf<Name>> {
-    return this.#gate.call(() => this.#target.perform(name, params, signal));
+  protected perform<Name extends OperationName>(...args: PerformArgs<Name>): Promise<ResultOf<Name>> {
+    return this.#gate.call(() => this.#target.perform(...args));
   }
 
   /** @internal */

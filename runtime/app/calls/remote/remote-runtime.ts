@@ -63,6 +63,7 @@ import {
   OPERATIONS,
   type OperationName,
   type ParamsOf,
+  type PerformArgs,
   type ResultOf,
   routeOf,
 } from '../operations/table.ts';
@@ -349,15 +350,11 @@ export class RemoteRuntime extends CoordinatedOperations {
   }
 
   /** @internal */
-  perform<Name extends OperationName>(
-    name: Name,
-    params: ParamsOf<Name>,
-    signal?: AbortSignal,
-    onStored?: () => void,
-  ): Promise<ResultOf<Name>> {
-    if (OPERATIONS[name].followsPublishes !== true) return this.transport.perform(name, params, signal, onStored);
+  perform<Name extends OperationName>(...args: PerformArgs<Name>): Promise<ResultOf<Name>> {
+    const [name] = args;
+    if (OPERATIONS[name].followsPublishes !== true) return this.transport.perform(...args);
     const stored = this.#publishes.after(() => Promise.allSettled(this.#publishing));
-    return stored.then(() => this.transport.perform(name, params, signal, onStored));
+    return stored.then(() => this.transport.perform(...args));
   }
 
   /** @internal */

@@ -18,7 +18,7 @@ import type { Runtime } from '../../assembly/runtime.ts';
 import type { ConfiguredPipelines } from '../../calls/coordination/coordinator.ts';
 import { withFormerAddress, withFormerName } from '../../calls/operations/former-names.ts';
 import type { Stored } from '../../calls/operations/publish-queue.ts';
-import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../../calls/operations/table.ts';
+import type { FeedName, ItemOf, OperationName, ParamsOf, PerformArgs, ResultOf } from '../../calls/operations/table.ts';
 import { RemoteRuntime } from '../../calls/remote/remote-runtime.ts';
 import type { EventsOptions } from '../../services/observers/typed-events.ts';
 import { OwnTransport } from './own-transport.ts';
@@ -124,14 +124,10 @@ export class JoinedRuntime extends RemoteRuntime {
   }
 
   /** @internal */
-  override perform<Name extends OperationName>(
-    name: Name,
-    params: ParamsOf<Name>,
-    signal?: AbortSignal,
-    onStored?: () => void,
-  ): Promise<ResultOf<Name>> {
+  override perform<Name extends OperationName>(...args: PerformArgs<Name>): Promise<ResultOf<Name>> {
+    const [name, params, ...rest] = args;
     if (POLLS.has(name)) this.polledMs = monotonicMs();
-    return this.#byEitherName(params, (named) => super.perform(name, named, signal, onStored));
+    return this.#byEitherName(params, (named) => super.perform(name, named, ...rest));
   }
 
   /** @internal */

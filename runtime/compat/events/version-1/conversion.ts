@@ -116,9 +116,7 @@ class Conversion {
     const fd = files.open(`${directory}/${name}`, 'read');
     try {
       const header = readSegmentHeader(readFully(files, fd, 0, SEGMENT_HEADER_SIZE));
-      const compactedTo = header?.compacted?.endOffset ?? null;
-      const bytes = header?.compacted?.bytes ?? files.size(fd);
-      return { ...parsed, madeIn: header?.epoch ?? null, compactedTo, bytes };
+      return { ...parsed, madeIn: null, compactedTo: null, ...header, bytes: header?.bytes ?? files.size(fd) };
     } finally {
       files.close(fd);
     }

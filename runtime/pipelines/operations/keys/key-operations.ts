@@ -99,13 +99,6 @@ export class KeyOperations {
   }
 
   /** @internal See `Runtime.stream`. */
-  stream(pipeline: string, key: string, after: string | null): Observable<StreamItem | StreamEnd>;
-  stream(
-    pipeline: string,
-    key: string,
-    after: string | null,
-    whole?: Whole,
-  ): Observable<StreamItem | StreamHold | StreamEnd>;
   stream(
     pipeline: string,
     key: string,
