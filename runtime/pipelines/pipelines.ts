@@ -477,11 +477,6 @@ export class Pipelines {
     return this.#running.configOf(pipeline).storedName;
   }
 
-  /** Whether the pipeline's handler keeps state and timers. @internal */
-  hasState(pipeline: string): boolean {
-    return this.#running.services.keyStates.has(pipeline);
-  }
-
   /** The generators that any of the sharing processes can run, and how many instances of each should run, by stored name. @internal */
   get sharedGenerators(): ReadonlyMap<string, Exclude<GeneratorInstances, 'one-per-process'>> {
     return new Map(

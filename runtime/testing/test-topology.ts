@@ -36,6 +36,7 @@ import {
   OPERATIONS,
   type OperationName,
   type ParamsOf,
+  type PerformArgs,
   type ResultOf,
 } from '../app/calls/operations/table.ts';
 import { ZnodeHost } from '../app/calls/operations/znode-host.ts';
@@ -516,11 +517,8 @@ export class TestTopology extends CoordinatedOperations {
   }
 
   /** @internal */
-  protected async perform<Name extends OperationName>(
-    name: Name,
-    params: ParamsOf<Name>,
-    signal?: AbortSignal,
-  ): Promise<ResultOf<Name>> {
+  protected async perform<Name extends OperationName>(...args: PerformArgs<Name>): Promise<ResultOf<Name>> {
+    const [name, params, signal] = args;
     const run = () => this.#localCalls.perform(name, params, this.#host, signal);
     if (OPERATIONS[name].isLong === true) return await this.#advanceUntilSettled(run());
     if (OPERATIONS[name].access === 'read') return await run();

@@ -7,7 +7,6 @@
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { copyGiven } from '../../../core/events/envelope/data-copy.ts';
 import type { EventInit } from '../../../core/events/envelope/envelope.ts';
-import type { WantedPipeline } from '../../../core/events/plan/catalog.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import {
   type EventInitOf,
@@ -51,6 +50,7 @@ import {
   OPERATIONS,
   type OperationName,
   type ParamsOf,
+  type PerformArgs,
   type ResultOf,
 } from '../calls/operations/table.ts';
 import type { ZnodeHost } from '../calls/operations/znode-host.ts';
@@ -60,7 +60,6 @@ import type { LiveConfig } from '../config/live/live-config.ts';
 import type { LoadedConfig } from '../config/load.ts';
 import { sessionTimeoutOf } from '../config/session-timeout.ts';
 import type { AbsentRuns } from '../services/catalog/absent-runs.ts';
-import type { Comparison } from '../services/catalog/comparison.ts';
 import type { Forgotten, PipelineCatalog } from '../services/catalog/pipeline-catalog.ts';
 import type { EnsembleState } from '../services/ensemble/ensemble.ts';
 import type { ProcessStatus } from '../services/health/process-reports.ts';
@@ -184,12 +183,12 @@ export class Runtime extends CoordinatedOperations {
 
   /** @internal */
   async absentRuns(): Promise<AbsentRuns> {
-    return await this.#startedCatalog.absentRuns(this.pipelines);
+    return await this.catalog.absentRuns(this.pipelines);
   }
 
   /** @internal */
   async storeFormat(request: FormatRequest): Promise<void> {
-    await this.#startedCatalog.raiseFormat(request, this.#parts.role);
+    await this.catalog.raiseFormat(request, this.#parts.role);
   }
 
   /** @internal */
@@ -367,14 +366,7 @@ export class Runtime extends CoordinatedOperations {
     pipeline: string,
     { dryRun = false }: { readonly dryRun?: boolean } = {},
   ): Promise<readonly Forgotten[]> {
-    return await this.pipelines.lock.run('a change of the catalog', () =>
-      this.#startedCatalog.forget(pipeline, { dryRun }),
-    );
-  }
-
-  /** @internal Used by `threadkeeper config lint`. */
-  async compare(pipelines: readonly WantedPipeline[]): Promise<Comparison> {
-    return await this.#startedCatalog.compare(pipelines);
+    return await this.pipelines.lock.run('a change of the catalog', () => this.catalog.forget(pipeline, { dryRun }));
   }
 
   async deadLetters(pipeline?: string): Promise<readonly DeadLetter[]> {
@@ -461,12 +453,8 @@ export class Runtime extends CoordinatedOperations {
   }
 
   /** @internal */
-  protected async perform<Name extends OperationName>(
-    name: Name,
-    params: ParamsOf<Name>,
-    signal?: AbortSignal,
-    onStored?: () => void,
-  ): Promise<ResultOf<Name>> {
+  protected async perform<Name extends OperationName>(...args: PerformArgs<Name>): Promise<ResultOf<Name>> {
+    const [name, params, signal, onStored] = args;
     this.#deleted?.throwIfAborted();
     const run = () => this.#calls.perform(name, params, this, signal, onStored);
     return await (OPERATIONS[name].followsPublishes === true ? this.publishes.after(run) : run());
@@ -492,7 +480,8 @@ export class Runtime extends CoordinatedOperations {
     };
   }
 
-  get #startedCatalog(): PipelineCatalog {
+  /** @internal @throws RangeError before the start */
+  get catalog(): PipelineCatalog {
     if (this.#parts.pipelines.catalog === null) throw new RangeError('the runtime is still starting: try again');
     return this.#parts.pipelines.catalog;
   }

@@ -82,7 +82,7 @@ async function compareWithCopy(loaded: LoadedConfig): Promise<Comparison> {
     const servers = ensemble.servers.map((server) => ({ ...server, ...foldersOf(server) }));
     const runtime = await openQuietly(loaded, { ensemble: { ...ensemble, ...common, servers } });
     try {
-      return await runtime.compare(wantedBy(config));
+      return await runtime.catalog.compare(wantedBy(config));
     } finally {
       await runtime.close();
     }

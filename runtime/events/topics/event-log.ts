@@ -470,17 +470,12 @@ export class EventLog implements EventLogAccess {
 
   /** Metrics since the start. */
   report(): EventLogReport {
-    const { transactions, marks } = this.#transactions.counts;
-    const { moveRounds, movedPartitions, movePauseMs } = this.#placement.totals;
     const disk = this.upkeep.disk?.status;
     return {
       ...(disk && { disk }),
       damaged: this.damaged(),
-      transactions,
-      marks,
-      moveRounds,
-      movedPartitions,
-      movePauseMs,
+      ...this.#transactions.counts,
+      ...this.#placement.totals,
       topics: [...this.#topics.values()].map((topic) => topic.report()),
       groups: this.#groupReports(),
     };

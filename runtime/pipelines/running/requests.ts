@@ -393,7 +393,7 @@ export class Requests {
       const refusal = { id: withDigest(String(replyid), undefined), error: { reason: 'duplicate', message } } as const;
       const caller = addressInId(refusal.id)?.caller;
       const sink = caller === undefined ? undefined : this.sinks().find(({ intake }) => intake.pipeline === caller);
-      sink?.parts.replies.refuse([refusal]).catch(ignore); // closed
+      sink?.replies.refuse([refusal]).catch(ignore); // closed
       if (fingerprintIn(refusal.id) === undefined) this.deliver(refusal);
       else this.#refuseIfForgotten(refusal).catch(ignore); // closed, or its store is being rebuilt
     }

@@ -29,7 +29,7 @@ export const CONFIG_REQUESTS = {
   'config.compare': answered(
     'change',
     { pipelines: list(WANTED_PIPELINE), dataDir: optional(text()) },
-    (params, { host }) => withData(host, params.dataDir).compare(params.pipelines),
+    (params, { host }) => withData(host, params.dataDir).catalog.compare(params.pipelines),
   ),
   'pipelines.forget': answered(
     'privileged',

@@ -62,7 +62,7 @@ export const KEY_REQUESTS = {
       const { pipelines } = host;
       const found = new Set(await pipelines.keys.keysWithTimeline(prefix, limit));
       for (const { key } of pipelines.parked()) if (key?.startsWith(prefix)) found.add(key);
-      for (const { name } of pipelines.config.pipelines.filter((one) => pipelines.hasState(one.name)))
+      for (const { name } of pipelines.config.pipelines.filter((one) => pipelines.services.keyStates.has(one.name)))
         for await (const { key } of host.states(name, { prefix, limit, raw: true })) found.add(key);
       return [...found].sort().slice(0, limit);
     },
@@ -114,7 +114,7 @@ async function partOf(
 ): Promise<KeyPart> {
   const { pipelines } = host;
   const letters = (await host.deadLetters(pipeline)).filter((letter) => matches({ key }, letter)).slice(-LETTERS_MAX);
-  const hasState = pipelines.hasState(pipeline);
+  const hasState = pipelines.services.keyStates.has(pipeline);
   const first = { prefix: key, after: null, limit: 1, raw: true };
   const { entries = [] } = hasState ? await pipelines.keysOf(pipeline).entries(first) : {};
   const stored = entries.find((one) => one.key === key);

@@ -43,7 +43,7 @@ export class OperatorRuns {
     this.host = host;
     this.pipeline = pipeline;
     this.filter = filter;
-    this.kind = pipelines.hasState(pipeline) ? pipelines.keysOf(pipeline).view?.runs : undefined;
+    this.kind = pipelines.services.keyStates.has(pipeline) ? pipelines.keysOf(pipeline).view?.runs : undefined;
     this.isJob = this.kind?.startRules.isJob;
     const { topic = pipeline } = pipelines.config.pipelines.find(({ name }) => name === pipeline) ?? {};
     const queue = queueOf(host, { pipeline, topic }, this);

@@ -106,7 +106,8 @@ export function takesCall({ host, isOwnCall }: Context, topic: string): boolean 
 export function onceStarted(requests: AdminRequestGroup<Runtime>): AdminRequestGroup<Runtime> {
   const entries = Object.entries(requests).map(([name, handler]) => {
     const answer: typeof handler.answer = (params, context) => {
-      const { hasStarted, awaitsWorker, hasWorkersData } = context.host;
+      const { hasStarted, parts } = context.host;
+      const { awaitsWorker, hasWorkersData } = parts.role;
       const needsWorker = params.pipeline !== undefined || (hasWorkersData && OF_ALL_PIPELINES.includes(name));
       if (hasStarted && !(awaitsWorker && needsWorker)) return handler.answer(params, context);
       const away = hasStarted ? NO_WORKER : STARTING;

@@ -233,6 +233,6 @@ function othersOf(membership: Processes, processes: ProcessesPart): OtherProcess
 }
 
 /** A command cannot load the plugins that an app passes as objects. */
-function tellCommands({ adjust, config: { ensemble } }: LoadedConfig, { secrets }: Pipelines): void {
+function tellCommands({ adjust, config: { ensemble } }: LoadedConfig, { loader: { secrets } }: Pipelines): void {
   if (adjust !== undefined && !ensemble.inMemory) listSecrets(ensemble, secrets);
 }

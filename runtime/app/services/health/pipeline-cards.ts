@@ -124,7 +124,7 @@ function cardOf({ pipelines }: PipelinesHost, { flow, config, recent, lag }: Car
     outline: outlineOf(config),
     outputs: [...outputs].sort(),
     ...(inputs.length > 0 && { inputs }),
-    hasState: pipelines.hasState(name),
+    hasState: pipelines.services.keyStates.has(name),
     lag,
     callMs: callMsOf(flow),
     rate: rateOf(recent),

@@ -41,15 +41,8 @@ import type { Coordinator } from '../../calls/coordination/coordinator.ts';
 import { type AppPageOptions, checkPageOptions } from '../../calls/operations/page-options.ts';
 import { PublishQueue } from '../../calls/operations/publish-queue.ts';
 import { requestAfterStart } from '../../calls/operations/start-wait.ts';
-import {
-  type FeedName,
-  type ItemOf,
-  OPERATIONS,
-  type OperationName,
-  type ParamsOf,
-  type PerformArgs,
-  type ResultOf,
-} from '../../calls/operations/table.ts';
+import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../../calls/operations/table.ts';
+import { OPERATIONS } from '../../calls/operations/table.ts';
 import type { RemoteRuntime } from '../../calls/remote/remote-runtime.ts';
 import type { AppConfiguration } from '../../config/configuration.ts';
 import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
@@ -277,9 +270,12 @@ export class App extends CoordinatedOperations {
   }
 
   /** @internal */
-  protected perform<Name extends OperationName>(...args: PerformArgs<Name>): Promise<ResultOf<Name>> {
-    const perform = () => this.#with((runtime) => runtime.perform(...args));
-    const [name] = args;
+  protected perform<Name extends OperationName>(
+    name: Name,
+    params: ParamsOf<Name>,
+    signal?: AbortSignal,
+  ): Promise<ResultOf<Name>> {
+    const perform = () => this.#with((runtime) => runtime.perform(name, params, signal));
     const { followsPublishes = false } = OPERATIONS[name];
     if (!mayHoldUpStart()) return followsPublishes ? this.#publishes.after(perform) : perform();
     return this.guardCall(followsPublishes ? () => this.#publishes.after(perform) : perform);

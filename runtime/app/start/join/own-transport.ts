@@ -27,7 +27,13 @@ import { RuntimeConnectionError } from '../../calls/link/http-link.ts';
 import { errorOf, failureOf } from '../../calls/link/messages.ts';
 import { eventsIn } from '../../calls/operations/param-fields.ts';
 import { type Stored, storedUntil } from '../../calls/operations/publish-queue.ts';
-import { OPERATIONS, type OperationName, type ParamsOf, type ResultOf } from '../../calls/operations/table.ts';
+import {
+  OPERATIONS,
+  type OperationName,
+  type ParamsOf,
+  type PerformArgs,
+  type ResultOf,
+} from '../../calls/operations/table.ts';
 import type { PublishCall, RequestLimits, RequestParams, Transport } from '../../calls/operations/transport.ts';
 import type { HttpTransport } from '../../calls/remote/http-transport.ts';
 
@@ -54,12 +60,8 @@ export class OwnTransport implements Transport {
     runtime.onDeleted((cause) => this.#cutOff(messageOf(cause)));
   }
 
-  async perform<Name extends OperationName>(
-    name: Name,
-    given: ParamsOf<Name>,
-    signal?: AbortSignal,
-    onStored?: () => void,
-  ): Promise<ResultOf<Name>> {
+  async perform<Name extends OperationName>(...args: PerformArgs<Name>): Promise<ResultOf<Name>> {
+    const [name, given, signal, onStored] = args;
     const { params: shape, run, access, inStop, returnsCopy } = OPERATIONS[name];
     const copy = copyOf(given);
     await this.#nextTurn();

@@ -252,9 +252,9 @@ export class Erasure {
       key !== null && this.#keys.has(key) && (intent.pipelines.includes(pipeline) || this.#topics.has(topic));
     for (const sink of [...running.values()].flatMap(({ stages }) => stages.sink?.sink ?? [])) {
       const mayWait = sink.tasks !== null || sink.report.status().tasks !== undefined;
-      if (mayWait) await sink.parts.replies.refuseOwn(isErased, 'its key was erased');
+      if (mayWait) await sink.replies.refuseOwn(isErased, 'its key was erased');
       // Another pool erases its keys only if it runs, so a search has to find out which requests are gone.
-      if (services.otherPools !== null) sink.parts.requests?.follow();
+      if (services.otherPools !== null) sink.requests?.follow();
     }
   }
 

@@ -11,6 +11,7 @@
 import { NO_WORK, sumWork } from '../../../../core/events/scheduling/work.ts';
 import type { Clock, PluginLog } from '../../../../core/hooks/steps.ts';
 import { pluginMessageOf } from '../../../../core/kit/errors.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
 import type { FlowState, HealthSigns, ParkedEvent, PipelineStatus, SinkStatus } from '../../base/pipeline-status.ts';
 import { generatorStall } from '../../base/pipeline-status.ts';
 import type { OperatorStates } from '../../base/state/operator-states.ts';
@@ -283,7 +284,7 @@ export class Pipeline {
   }
 
   #closeSink(sink: Sink): Promise<void> {
-    this.#past = sum(this.#past, sinkCounts(sink));
+    this.#past = sum(this.#past, sink.counts);
     this.#started.delete(sink);
     this.#stages = { ...this.#stages, sink: null };
     return sink.close();
@@ -325,7 +326,7 @@ export class Pipeline {
     this.pausedAtMs = this.#clock.now();
     const inTime = (await isBefore(late, this.#untilDrained())) && !this.intake?.halted;
     // The pipeline may have been paused, resumed or closed meanwhile.
-    if (inTime && this.#isDraining) this.#state = 'drained';
+    if (inTime && this.state === 'draining') this.#state = 'drained';
     return inTime;
   }
 
@@ -540,7 +541,7 @@ export class Pipeline {
   /** The counts of the current stages plus all earlier ones. */
   #counts(): Counts {
     const source = this.#stages.source === null ? NO_COUNTS : sourceCounts(this.#stages.source);
-    return sum(sum(this.#past, source), this.#sink === null ? NO_COUNTS : sinkCounts(this.#sink));
+    return sum(sum(this.#past, source), this.#sink?.counts ?? NO_COUNTS);
   }
 
   /** Ends the sink and its threads. Idempotent. */
@@ -549,10 +550,6 @@ export class Pipeline {
     this.#source?.resume();
     await this.#sink?.close();
     if (this.reprocess !== null) await this.intake?.close();
-  }
-
-  get #isDraining(): boolean {
-    return this.#state === 'draining';
   }
 }
 
@@ -572,27 +569,19 @@ function sourceCounts({ source: { generated }, supervisor: { dropped } }: Source
   return { ...NO_COUNTS, generated, dropped };
 }
 
-function sinkCounts({ counts }: Sink): Counts {
-  return { ...NO_COUNTS, ...counts };
-}
-
-function sum(a: Counts, b: Counts): Counts {
+function sum(a: Counts, b: Partial<Counts>): Counts {
   const total = { ...a };
-  for (const name of Object.keys(b) as (keyof Counts)[]) total[name] += b[name];
+  for (const name of Object.keys(b) as (keyof Counts)[]) total[name] += b[name] ?? 0;
   return total;
 }
 
 /** Whether the work finished before the signal was aborted. */
 async function isBefore(signal: AbortSignal, work: Promise<unknown>): Promise<boolean> {
-  let onAbort = (): void => {};
-  const late = new Promise<false>((resolve) => {
-    onAbort = () => resolve(false);
-    if (signal.aborted) onAbort();
-    else signal.addEventListener('abort', onAbort, { once: true });
-  });
   try {
-    return await Promise.race([work.then(() => true), late]);
-  } finally {
-    signal.removeEventListener('abort', onAbort);
+    await raceAbort(work, signal);
+    return true;
+  } catch (error) {
+    if (signal.aborted && error === signal.reason) return false;
+    throw error;
   }
 }

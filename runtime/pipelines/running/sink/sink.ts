@@ -34,6 +34,8 @@ export class Sink implements IntakeReader {
   readonly intake: Intake;
   readonly parts: SinkParts;
   readonly tasks: SinkParts['tasks'];
+  readonly requests: SinkParts['requests'];
+  readonly replies: SinkParts['replies'];
   readonly runs: SinkParts['runs'];
   readonly keys: SinkKeys;
   readonly work: WorkMeter;
@@ -51,6 +53,8 @@ export class Sink implements IntakeReader {
     this.#scheduler = options.intake.scheduler;
     this.parts = new SinkParts(this, options, () => this.#loop.nextChange());
     this.tasks = this.parts.tasks;
+    this.requests = this.parts.requests;
+    this.replies = this.parts.replies;
     this.runs = this.parts.runs;
     this.report = new SinkReport(this, this.parts);
     this.work = new WorkMeter({ sink: this, runner: options.runner, clock: options.seams.clock });

@@ -38,7 +38,7 @@ async function withStream(run: Run, options: Partial<PathOptions<unknown>> = {})
     notes: () => rig.pipelines.keysOf('p').query((all) => all.noteNames({ from: '', before: '~', limit: 9 })),
     async read(after: string | null = null) {
       const items: StreamItem[] = [];
-      follow(after).subscribe((item) => item.type !== 'ended' && items.push(item));
+      follow(after).subscribe((item) => item.type !== 'ended' && items.push(item as StreamItem));
       await rig.clock.advance(0);
       const show = (one: StreamItem) =>
         one.type === 'start' ? [] : one.type === 'data' ? String(one.data) : `${one.type} ${one.task} ${one.data}`;
