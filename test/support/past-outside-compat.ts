@@ -20,7 +20,8 @@ const BY_REASON = {
     'runtime/pipelines/base/config/handler-defaults.ts',
     'runtime/pipelines/base/plugins/check-options.ts',
   ],
-  'old data lacks a fact that no translation can supply, or has one that must stay stored': [
+  'its parser supplies one default itself, so that a start loads no module for that': [
+    'runtime/app/data/directory/folder.ts',
   ],
   'it tells the user, in a message or in the doc comment of a public type': [
     'core/events/contracts.ts',

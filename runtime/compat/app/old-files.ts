@@ -2,11 +2,6 @@
 
 import { existsSync } from 'node:fs';
 
-/** A backup's manifest did not say where its partitions end. */
-export function currentManifest(text: string) {
-  return { endOffsets: {}, ...JSON.parse(text) };
-}
-
 /** A moment of format 6 names only its base, and has no time on the backup's clock. */
 export function currentOrder<Header extends { readonly base: string | null }>(header: Header) {
   return { previous: header.base, ...header };

@@ -14,7 +14,6 @@ import fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isSystemError } from '../../../../core/kit/errors.ts';
 import { isWhole } from '../../../../core/kit/properties.ts';
-import { currentManifest } from '../../../compat/app/old-files.ts';
 import { lockDirectory } from '../../../ensemble/storage/directory-lock.ts';
 import { DataDirectoryError } from '../../../ensemble/storage/errors.ts';
 import { nodeFileSystem, readFully, replaceFile, writeFully } from '../../../ensemble/storage/file-system.ts';
@@ -51,7 +50,7 @@ export interface Manifest {
   readonly time: string;
   readonly zxid: string;
   readonly files: readonly BackupFile[];
-  /** By the folder of each partition, the offset after its last batch. It may be empty. */
+  /** By the folder of each partition, the offset after its last batch. Empty if an earlier release wrote it. */
   readonly endOffsets: Readonly<Record<string, number>>;
   /** By the same folders. */
   readonly topicIds: Readonly<Record<string, unknown>>;
@@ -238,7 +237,7 @@ function readManifestAt(folder: string, name: string): Manifest | null {
 
 function parseManifest(text: string): Manifest | null {
   try {
-    const { version, origin, time, zxid, files, endOffsets, topicIds, firstOffset, isFinal } = currentManifest(text);
+    const { version, origin, time, zxid, files, endOffsets = {}, topicIds, firstOffset, isFinal } = JSON.parse(text);
     const isValid = [origin, time, zxid].every((value) => typeof value === 'string') && files.every(isBackupFile);
     const hasEnds = [...Object.values(endOffsets), firstOffset ?? 0].every(Number.isSafeInteger);
     return version === VERSION && isValid && hasEnds
