@@ -502,12 +502,6 @@ export class Pipelines {
     return this.#running.admits(topic, by);
   }
 
-  /** @internal */
-  hasStoredPause(storedName: string): boolean {
-    const { pauses } = this.#running.services;
-    return pauses.has(storedName) || pauses.has(storedName, { only: 'tasks' });
-  }
-
   /** @internal An erase would miss the partitions that a seek holds, and a seek would read what the erase has yet to remove. */
   seekAlone(seek: () => Promise<void>): Promise<void> {
     return this.#running.lock.run('a seek', async () => {

@@ -518,8 +518,8 @@ export class TestTopology extends CoordinatedOperations {
 
   /** @internal */
   protected async perform<Name extends OperationName>(...args: PerformArgs<Name>): Promise<ResultOf<Name>> {
-    const [name, params, signal] = args;
-    const run = () => this.#localCalls.perform(name, params, this.#host, signal);
+    const [name, params] = args;
+    const run = () => this.#localCalls.perform(this.#host, ...args);
     if (OPERATIONS[name].isLong === true) return await this.#advanceUntilSettled(run());
     if (OPERATIONS[name].access === 'read') return await run();
     this.#onNewWork();

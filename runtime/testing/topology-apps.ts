@@ -60,7 +60,7 @@ export class TopologyApps {
       topics: this.#topics(),
       seams,
       log: (_level, text, stack) => this.#warn(text, stack),
-      perform: (name, params, signal) => calls.perform(name, params, host, signal),
+      perform: (...args) => calls.perform(host, ...args),
       observe: (name, params) => calls.observe(name, params, host),
       coordinator: async () => this.#coordinatorOf(target),
       pipelines: () => this.#topology?.pipelines ?? null,

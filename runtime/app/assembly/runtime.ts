@@ -59,7 +59,6 @@ import type { LiveWorkers } from '../calls/relay/live-workers.ts';
 import type { LiveConfig } from '../config/live/live-config.ts';
 import type { LoadedConfig } from '../config/load.ts';
 import { sessionTimeoutOf } from '../config/session-timeout.ts';
-import type { AbsentRuns } from '../services/catalog/absent-runs.ts';
 import type { Forgotten, PipelineCatalog } from '../services/catalog/pipeline-catalog.ts';
 import type { EnsembleState } from '../services/ensemble/ensemble.ts';
 import type { ProcessStatus } from '../services/health/process-reports.ts';
@@ -179,11 +178,6 @@ export class Runtime extends CoordinatedOperations {
   /** @internal What it serves to the coordinators of all processes. */
   coordination(): Promise<RuntimeCoordination> {
     return this.#parts.ensemble.coordination();
-  }
-
-  /** @internal */
-  async absentRuns(): Promise<AbsentRuns> {
-    return await this.catalog.absentRuns(this.pipelines);
   }
 
   /** @internal */
@@ -454,9 +448,9 @@ export class Runtime extends CoordinatedOperations {
 
   /** @internal */
   protected async perform<Name extends OperationName>(...args: PerformArgs<Name>): Promise<ResultOf<Name>> {
-    const [name, params, signal, onStored] = args;
+    const [name] = args;
     this.#deleted?.throwIfAborted();
-    const run = () => this.#calls.perform(name, params, this, signal, onStored);
+    const run = () => this.#calls.perform(this, ...args);
     return await (OPERATIONS[name].followsPublishes === true ? this.publishes.after(run) : run());
   }
 

@@ -1,4 +1,4 @@
-/** For calls that treat a missing znode as an ordinary answer. */
+/** For calls that treat a missing or an existing znode as an ordinary answer. */
 
 import { isOutcome } from '../../../core/kit/errors.ts';
 
@@ -10,4 +10,8 @@ export async function unlessAbsent<Value>(call: Promise<Value>): Promise<Value |
     if (isOutcome(error, 'NO_NODE')) return null;
     throw error;
   }
+}
+
+export function unlessExists(error: unknown): void {
+  if (!isOutcome(error, 'NODE_EXISTS')) throw error;
 }

@@ -11,6 +11,7 @@ import type { Client } from '../../client/client.ts';
 import { lastingClient } from '../../client/lasting-client.ts';
 import type { ReadResult } from '../../client/requests/replies.ts';
 import type { TransactionOp } from '../../client/requests/transaction.ts';
+import { unlessExists } from '../../client/requests/unless-absent.ts';
 import type { Log } from '../../kit/logger.ts';
 import { retry } from '../../kit/retry.ts';
 import type { ZnodesWithChildren } from './event-znodes.ts';
@@ -101,12 +102,8 @@ async function createIfAbsent(client: () => SeedingClient, { path, text, signal 
   const create = async (): Promise<void> => {
     if ((await client().exists(path)) === null) await client().create(path, text);
   };
-  try {
-    await retry(create, { time: SYSTEM_SEAMS, signal });
-  } catch (error) {
-    // Another process, or this one before a lost reply, was faster.
-    if (!isOutcome(error, 'NODE_EXISTS')) throw error;
-  }
+  // Another process, or this one before a lost reply, may be faster.
+  await retry(create, { time: SYSTEM_SEAMS, signal }).catch(unlessExists);
 }
 
 function toTransactionOp(op: ZnodeOp): TransactionOp {

@@ -108,6 +108,8 @@ export interface GroupServices {
 }
 
 export class EventLog implements EventLogAccess {
+  /** The tree, for other parts that keep state there. */
+  readonly znodes: EventZnodes;
   readonly groupServices: GroupServices;
   /** Coordinates the transactions of Kafka clients. */
   readonly clientTransactions: TransactionCoordinator;
@@ -119,7 +121,6 @@ export class EventLog implements EventLogAccess {
   /** The topics for which `publish` has warned of a duplicate. */
   readonly #withDuplicates = new WeakSet<TopicLog>();
   readonly #closing = sharedAbort();
-  readonly #znodes: EventZnodes;
   readonly #budget = new ByteBudget(PRODUCE_BYTES_MAX);
   readonly #producerIds: ProducerIds;
   readonly #transactions: Transactions;
@@ -146,16 +147,16 @@ export class EventLog implements EventLogAccess {
     this.#ids = new CountedIds(`${options.run}-`);
     const { znodes, hosts, seams } = options;
     const { signal } = this.#closing;
-    this.#znodes = new EventZnodes(znodes, seams, signal);
-    this.#caseGuard = options.ignoresCase === true ? new CaseGuard(this.#znodes) : null;
+    this.znodes = new EventZnodes(znodes, seams, signal);
+    this.#caseGuard = options.ignoresCase === true ? new CaseGuard(this.znodes) : null;
     this.groupServices = {
       coordinator: new GroupCoordinator({ seams, signal }),
-      offsets: new OffsetsOfGroups(this.#znodes),
-      znodes: this.#znodes,
+      offsets: new OffsetsOfGroups(this.znodes),
+      znodes: this.znodes,
       seams,
       signal,
     };
-    this.#placement = new OwnerPlacement({ hosts, znodes: this.#znodes, seams, signal, topics: this.#topics });
+    this.#placement = new OwnerPlacement({ hosts, znodes: this.znodes, seams, signal, topics: this.#topics });
     this.upkeep = new Upkeep({
       ...this.groupServices,
       directories: options.directories,
@@ -167,29 +168,24 @@ export class EventLog implements EventLogAccess {
       isMoving: (topic) => this.#refusalOf(topic) !== null || this.#intakes.has(topic),
     });
     this.#producerIds = new ProducerIds(
-      this.#znodes,
+      this.znodes,
       Math.max(options.firstOffset ?? 0, options.firstProducerId ?? 0),
       options,
     );
     this.clientTransactions = new TransactionCoordinator({
-      znodes: this.#znodes,
+      znodes: this.znodes,
       newProducerId: () => this.newProducerId(),
       writeMarkers: (end) => this.#writeMarkers(end),
       seams,
       signal,
     });
     this.#transactions = new Transactions({
-      znodes: this.#znodes,
+      znodes: this.znodes,
       ids: this.#producerIds,
       outcomeOfClients: (open) => this.clientTransactions.outcomeOf(open),
       seams,
       signal,
     });
-  }
-
-  /** The tree, for other parts that keep state there. */
-  get znodes(): EventZnodes {
-    return this.#znodes;
   }
 
   get hosts(): OwnerHosts {
@@ -341,7 +337,7 @@ export class EventLog implements EventLogAccess {
 
   /** All topics, by name. */
   async topics(): Promise<readonly TopicSummary[]> {
-    const names = [...(await this.#znodes.children(TOPICS_PATH))].sort();
+    const names = [...(await this.znodes.children(TOPICS_PATH))].sort();
     const found = await Promise.all(names.map((name) => this.findTopic(name)));
     return found.filter((topic) => topic !== null).map(summaryOfTopic);
   }
@@ -393,7 +389,7 @@ export class EventLog implements EventLogAccess {
     const close = this.#intakes.begin(name);
     try {
       const topic = await this.openTopic(name, { partitions: from.partitions });
-      return await TopicIntake.open({ topic, from, close, znodes: this.#znodes, signal: this.#closing.signal });
+      return await TopicIntake.open({ topic, from, close, znodes: this.znodes, signal: this.#closing.signal });
     } catch (error) {
       close();
       throw error;
@@ -442,7 +438,7 @@ export class EventLog implements EventLogAccess {
   /** @param topics  null: all */
   async #findGroups(topics: readonly string[] | null): Promise<readonly ConsumerGroup[]> {
     const names =
-      topics ?? (await this.#znodes.children(TOPICS_PATH)).filter((name) => this.movedTo(name) === null).sort();
+      topics ?? (await this.znodes.children(TOPICS_PATH)).filter((name) => this.movedTo(name) === null).sort();
     const found = Array.from(await groupsByTopic(names, this.groupServices), async ([name, groups]) => {
       const topic = groups.length === 0 ? null : await this.findTopic(name);
       return topic === null ? [] : groups.map((group) => this.#groupOf(group, topic));
@@ -452,7 +448,7 @@ export class EventLog implements EventLogAccess {
 
   /** Whether the topic exists, even if it is not open. */
   async hasTopic(name: string): Promise<boolean> {
-    return (await this.#znodes.children(TOPICS_PATH)).includes(name) && !(await isMarkedDeleted(this.#znodes, name));
+    return (await this.znodes.children(TOPICS_PATH)).includes(name) && !(await isMarkedDeleted(this.znodes, name));
   }
 
   /**
@@ -570,7 +566,7 @@ export class EventLog implements EventLogAccess {
   async #delete(name: string, open: TopicLog | null): Promise<void> {
     this.#closing.signal.throwIfAborted();
     this.#checkUnused(name);
-    await markDeleted(this.#znodes, name);
+    await markDeleted(this.znodes, name);
     await this.#closeTopic(name, open);
     this.#topicsRevision += 1;
     await completeDeletion(name, this.#house);
@@ -584,7 +580,7 @@ export class EventLog implements EventLogAccess {
     if (this.#intakes.has(name)) throw new TopicInUseError(name, 'cannot grow while events move fills it');
     await this.#checkNoTable(open);
     const joined = this.#groupsOn(name).filter(({ memberCount }) => memberCount > 0);
-    const earlier = (await groupsOf(this.#znodes, name)).map((group) => this.#groupOf(group, open));
+    const earlier = (await groupsOf(this.znodes, name)).map((group) => this.#groupOf(group, open));
     const groups = [...new Set([...joined, ...earlier])];
     const { clock, log } = this.#options.seams;
     const entries = new Map(groups.map((group) => [group, new GrowthObstacles()]));
@@ -596,7 +592,7 @@ export class EventLog implements EventLogAccess {
       if (groups.length > 0) await catchUp(open, groups, { clock, signal: this.#closing.signal });
       await this.#readEntries(entries);
       for (const [group, its] of entries) its.checkNone(group);
-      await growTopic(this.#znodes, { topic: name, settings, id, partitions });
+      await growTopic(this.znodes, { topic: name, settings, id, partitions });
       const grown = { settings: { ...settings, partitions }, id };
       open.addPartitions(await this.#partitionsOf(name, grown, () => open.settings, settings.partitions));
     } finally {
@@ -621,7 +617,7 @@ export class EventLog implements EventLogAccess {
   async #checkNoTable({ name, settings }: TopicLog): Promise<void> {
     if (settings.cleanup === 'delete') return;
     const pipeline = name.slice(0, -stateTopicOf('').length);
-    const isState = name === stateTopicOf(pipeline) && (await this.#znodes.read(groupRootPath(pipeline))) !== null;
+    const isState = name === stateTopicOf(pipeline) && (await this.znodes.read(groupRootPath(pipeline))) !== null;
     if (isState || this.#readWhole.has(name))
       throw new TopicInUseError(name, 'cannot grow: it is compacted, and a pipeline builds its state from it');
   }
@@ -649,7 +645,7 @@ export class EventLog implements EventLogAccess {
   }
 
   get #house(): DeletionServices {
-    return { znodes: this.#znodes, removeFiles: (topic) => this.#placement.removeFiles(topic) };
+    return { znodes: this.znodes, removeFiles: (topic) => this.#placement.removeFiles(topic) };
   }
 
   async #open(
@@ -661,14 +657,14 @@ export class EventLog implements EventLogAccess {
     this.#closing.signal.throwIfAborted();
     if (open !== null && settings === undefined) return open;
     checkName('topic', name);
-    if (settings !== undefined && open === null && (await isMarkedDeleted(this.#znodes, name)))
+    if (settings !== undefined && open === null && (await isMarkedDeleted(this.znodes, name)))
       await completeDeletion(name, this.#house);
     if (open === null && settings?.partitions !== undefined && this.foundTopics.delete(name)) {
-      const found = await keepSettings(this.#znodes, name, undefined, { id: '', defaults });
+      const found = await keepSettings(this.znodes, name, undefined, { id: '', defaults });
       const { partitions } = settings;
-      if (partitions > found.settings.partitions) await growTopic(this.#znodes, { ...found, topic: name, partitions });
+      if (partitions > found.settings.partitions) await growTopic(this.znodes, { ...found, topic: name, partitions });
     }
-    const keep = () => keepSettings(this.#znodes, name, settings, { id: this.#newTopicId(), defaults });
+    const keep = () => keepSettings(this.znodes, name, settings, { id: this.#newTopicId(), defaults });
     const kept = await (this.#caseGuard === null || settings === undefined
       ? keep()
       : this.#caseGuard.admit(name, keep));
@@ -703,13 +699,13 @@ export class EventLog implements EventLogAccess {
     first = 0,
   ): Promise<Partition[]> {
     const paths = Array.from({ length: partitions - first }, (_, at) => partitionPath(name, first + at));
-    const found = await this.#znodes.readMany(paths);
+    const found = await this.znodes.readMany(paths);
     // A close ends the pause early.
     const markerPause = () =>
       this.#options.seams.clock.wait(STATE_MARKER_WAIT_MS, this.#closing.signal).catch(() => {});
     return await Promise.all(
       paths.map(async (path, at) => {
-        const { data, version } = found[at] ?? (await this.#znodes.ensure(path, encodeOwner(UNOWNED)));
+        const { data, version } = found[at] ?? (await this.znodes.ensure(path, encodeOwner(UNOWNED)));
         return new Partition({
           topic: name,
           topicId: id,
@@ -748,7 +744,7 @@ export class EventLog implements EventLogAccess {
       group: name,
       topic: topic.name,
       partitions: topic.partitions,
-      znodes: this.#znodes,
+      znodes: this.znodes,
       offsets: this.groupServices.offsets.of(name, topic.name),
       findTopic: (other) => this.findTopic(other),
       coordinator: this.groupServices.coordinator,

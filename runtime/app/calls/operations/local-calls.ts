@@ -18,6 +18,7 @@ import {
   OPERATIONS,
   type OperationName,
   type ParamsOf,
+  type PerformArgs,
   type ResultOf,
   routeOf,
 } from './table.ts';
@@ -33,13 +34,8 @@ export class LocalCalls {
     this.#warn = warn;
   }
 
-  async perform<Name extends OperationName>(
-    name: Name,
-    params: ParamsOf<Name>,
-    host: OperationHost,
-    signal?: AbortSignal,
-    onStored?: () => void,
-  ): Promise<ResultOf<Name>> {
+  async perform<Name extends OperationName>(host: OperationHost, ...args: PerformArgs<Name>): Promise<ResultOf<Name>> {
+    const [name, params, signal, onStored] = args;
     const issue = issueIn(params, OPERATIONS[name].params);
     try {
       const result = await OPERATIONS[name].run(params, host, signal, onStored);

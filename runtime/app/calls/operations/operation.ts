@@ -25,7 +25,7 @@ export interface OperationHost {
   /** It loads with the first call. */
   znodeHost(): Promise<ZnodeHost>;
   /** @internal A test's pipelines store nothing for a job that they lack. */
-  absentRuns?(): Promise<AbsentRuns>;
+  readonly catalog?: { absentRuns(pipelines: Pipelines): Promise<AbsentRuns> };
   /** @internal A test's data has no format. */
   storeFormat?(request: FormatRequest): Promise<void>;
 }

@@ -194,21 +194,25 @@ const operations = {
   peekAbsent: withoutWorker(
     wait(
       { pipeline, topic: text(), ...absentQuery, ...readSettings },
-      async (request, host, signal): Promise<unknown> => (await host.absentRuns?.())?.page(request, signal),
+      async (request, host, signal): Promise<unknown> =>
+        (await host.catalog?.absentRuns(host.pipelines))?.page(request, signal),
     ),
   ),
 
   peekAbsentKey: withoutWorker(
     wait(
       { pipeline, topic: text(), key, query, ...readSettings },
-      async (request, host): Promise<unknown> => (await host.absentRuns?.())?.peek(request),
+      async (request, host): Promise<unknown> => (await host.catalog?.absentRuns(host.pipelines))?.peek(request),
     ),
   ),
 
   pauseAbsent: withoutWorker(
     change(
       { pipeline, topic: text(), isPaused: flag(true) },
-      { inStop: 'repeats', run: async (request, host) => (await host.absentRuns?.())?.pause(request) },
+      {
+        inStop: 'repeats',
+        run: async (request, host) => (await host.catalog?.absentRuns(host.pipelines))?.pause(request),
+      },
     ),
   ),
 

@@ -12,7 +12,7 @@ import { type Acl, Permission } from '../../../../core/ensemble/jute/acl.ts';
 import { ConfigError, isOutcome } from '../../../../core/kit/errors.ts';
 import type { Client } from '../../../client/client.ts';
 import { deleteSubtree } from '../../../client/requests/subtree.ts';
-import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
+import { unlessAbsent, unlessExists } from '../../../client/requests/unless-absent.ts';
 import { SYSTEM_SEAMS } from '../../../events/shared/seams.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -155,11 +155,7 @@ async function removeSeal(client: Client): Promise<void> {
 
 /** Looks first, so that a start on a full disk needs no write. */
 async function createIfAbsent(client: Client, path: string, acl: readonly Acl[]): Promise<void> {
-  try {
-    if ((await client.exists(path)) === null) await client.create(path, null, { acl });
-  } catch (error) {
-    if (!isOutcome(error, 'NODE_EXISTS')) throw error;
-  }
+  if ((await client.exists(path)) === null) await client.create(path, null, { acl }).catch(unlessExists);
 }
 
 function isSubset(entries: readonly Acl[], acl: readonly Acl[]): boolean {

@@ -91,7 +91,8 @@ export class AbsentRuns {
     const found = await this.#find(request);
     if (found === null) return null;
     await this.#followPauses();
-    const isPaused = this.#pipelines.hasStoredPause(found.storedName);
+    const { pauses } = this.#pipelines.services;
+    const isPaused = pauses.has(found.storedName) || pauses.has(found.storedName, { only: 'tasks' });
     const page = { isPaused, counts: {}, runs: [], keys: [], snapshots: [], next: null };
     if (request.type === 'pause') return page;
     return await scans.run(async () => {

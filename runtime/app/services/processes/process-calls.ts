@@ -9,12 +9,12 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import { isOutcome, messageOf } from '../../../../core/kit/errors.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { ObservableClient, ZnodeState } from '../../../client/index.ts';
 import { removeZnode } from '../../../client/recipes/pending-work.ts';
 import { persist } from '../../../client/recipes/persist.ts';
-import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
+import { unlessAbsent, unlessExists } from '../../../client/requests/unless-absent.ts';
 import { callPrefixOf, oldCallPrefixOf, WITHOUT_KEY } from '../../../compat/app/older-peers.ts';
 import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
@@ -48,10 +48,6 @@ export async function openInbox(client: ObservableClient, id: string): Promise<v
   const inbox = `${CALLS_PATH}/${id}`;
   await persist(client, () => client.create(inbox, null, { mode: 'container' })).catch(unlessExists);
   await persist(client, () => client.create(`${inbox}/open-`, null, { mode: 'ephemeralSequential' }));
-}
-
-function unlessExists(error: unknown): void {
-  if (!isOutcome(error, 'NODE_EXISTS')) throw error;
 }
 
 export class ProcessCalls {

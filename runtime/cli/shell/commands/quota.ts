@@ -12,6 +12,7 @@ import { EnsembleError } from '../../../../core/kit/errors.ts';
 import type { JsonObject } from '../../../app/api/requests/json-shapes.ts';
 import type { Client } from '../../../client/client.ts';
 import { listPaths, readSubtree } from '../../../client/requests/subtree.ts';
+import { unlessExists } from '../../../client/requests/unless-absent.ts';
 import { type Command, type CommandTable, type OptionSpec, operand, type ParsedArguments } from '../command.ts';
 import { CommandError, usageError } from '../command-error.ts';
 
@@ -245,11 +246,7 @@ async function writeLimit(
 async function makeParents(client: Client, path: string): Promise<void> {
   for (let end = path.indexOf('/', 1); ; end = path.indexOf('/', end + 1)) {
     const each = end < 0 ? path : path.slice(0, end);
-    if ((await client.exists(each)) === null) {
-      await client.create(each).catch((error: unknown) => {
-        if (!(error instanceof EnsembleError) || error.code !== 'NODE_EXISTS') throw error;
-      });
-    }
+    if ((await client.exists(each)) === null) await client.create(each).catch(unlessExists);
     if (end < 0) return;
   }
 }
