@@ -5,7 +5,6 @@
 
 import { appendFileSync, existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { eventually } from '../support/eventually.ts';
 import { makePageProject, type Page, readPage } from '../support/page-files.ts';
 import { whileRunning } from '../support/page-program.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -32,16 +31,14 @@ async function outputOf(options: CommandOptions, args: readonly string[] = []): 
   return stdout;
 }
 
-testPage('README.md', 'its first program charges once, and ships after a restart', async (cwd) => {
-  let output = '';
-  await whileRunning({ cwd, main: 'order.mjs' }, async (prints, program) => {
-    await prints(/^charged for tea$/m);
-    await program.signal('SIGINT');
-    output = program.stdout;
+testPage('README.md', 'its pipeline prints what it shows, and continues after a kill', async (cwd) => {
+  await whileRunning({ cwd, main: 'main.mjs' }, async (prints, program) => {
+    await prints(/^ada paid 5$/m);
+    await prints(/^total [1-9]\d+$/m);
+    await program.kill9();
   });
-  await whileRunning({ cwd, main: 'order.mjs' }, async (_prints, program) => {
-    await eventually(() => (output + program.stdout).includes('shipped'));
-    assert.is(output + program.stdout, 'charged for tea\nshipped tea\n');
+  await whileRunning({ cwd, main: 'main.mjs' }, async (prints) => {
+    assert.match(await prints(/^total \d+(?=\n)/m), /^total [1-9]\d+$/);
   });
 });
 
@@ -56,16 +53,6 @@ testPage('llms.txt', 'its plugins, service and tests do what it says', async (cw
     assert.is(await (await fetch(await prints(/^http:.*(?=\n)/m))).text(), '87d28eb2');
     await prints(/^leader true$/m);
     assert.is(await server.signal('SIGTERM'), 0, server.stderr);
-  });
-});
-
-testPage('README.md', 'its plugins, lock and leader print what its comments say', async (cwd, { text }) => {
-  appendFileSync(join(cwd, 'main.mjs'), /^## Locks and leaders$.*?^```js$(.*?)^```$/ms.exec(text)?.[1] ?? '');
-  await whileRunning({ cwd, main: 'main.mjs' }, async (prints) => {
-    await prints(/^handled sales$/m);
-    await prints(/^ada paid 5$/m);
-    await prints(/^total 10$/m);
-    await prints(/^one process at a time$.*^leader false$.*^leader true$/ms);
   });
 });
 

@@ -1,4 +1,4 @@
-/** The README's tour: the configuration of `npm start`, with one replica, on free ports and in a temporary data directory. */
+/** The tour of docs/demo.md: the configuration of `npm start`, with one replica, on free ports and in a temporary data directory. */
 
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
