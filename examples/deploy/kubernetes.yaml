@@ -61,6 +61,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # For a worker. If the pod serves web traffic, probe a route of your own: /readyz also fails for one failing generator.
           readinessProbe:
             httpGet: { path: /readyz, port: admin }
             periodSeconds: 5

@@ -4,7 +4,7 @@
  *     { "use": "forward", "options": { "topic": "shipments", "type": "shipped" } }
  *
  * Between `log` topics, forwarding is exactly once: the new event and the offset are committed in one transaction. A
- * [record](kafka.md#forwarded-records) keeps its key, value and headers, unless the options change them.
+ * [record](reference/kafka.md#forwarded-records) keeps its key, value and headers, unless the options change them.
  */
 
 import {

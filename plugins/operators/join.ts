@@ -15,7 +15,7 @@
  * stream passes through unchanged.
  *
  * As in SQL, an event whose `by` part is absent, `null` or empty matches nothing. It is emitted on its own if `unmatched` includes its
- * side, and [discarded](pipelines.md#discarded-events) otherwise. Events that are too early, or too late to find a match, are discarded
+ * side, and [discarded](reference/operators.md#discarded-events) otherwise. Events that are too early, or too late to find a match, are discarded
  * too.
  */
 

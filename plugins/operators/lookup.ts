@@ -6,7 +6,7 @@
  * A row is the event's data. Null data deletes the row, and binary data appears as `{ "data_base64": … }`. Table events are not passed on.
  * Rows and events must be in the same topic, keyed by the join key: use [`merge`](joins-and-windows.md#join-two-topics) to bring them there.
  * An event whose `by` part is absent, `null` or empty matches no row. A
- * row without that part is [discarded](pipelines.md#discarded-events).
+ * row without that part is [discarded](reference/operators.md#discarded-events).
  */
 
 import {

@@ -30,7 +30,7 @@ export interface BuiltIn {
 const KINDS: readonly (readonly [StepKind, string])[] = [
   ['generator', 'Generators produce events.'],
   ['propagator', 'Propagators carry the events of [topics](pipelines.md#topics).'],
-  ['operator', '[Operators](pipelines.md#operators) transform events.'],
+  ['operator', '[Operators](operators.md#operators) transform events.'],
   ['handler', 'Handlers process events.'],
 ];
 

@@ -5,7 +5,7 @@
  *
  *     curl -d '{"celsius":21.5}' -H 'content-type: application/json' http://127.0.0.1:8080/readings
  *
- * [Events over HTTP](events.md#events-over-http) is the guide. A CloudEvent sent as `application/json` becomes the data of a new event. JSON is decoded with
+ * [Events over HTTP](webhooks.md#events-over-http) is the guide. A CloudEvent sent as `application/json` becomes the data of a new event. JSON is decoded with
  * the charset in its content type, or else as UTF-8 or UTF-16. Bodies may be gzipped. The CloudEvents validation handshake (OPTIONS) is
  * supported. The `traceparent` and `tracestate` headers are copied to events that lack them.
  *

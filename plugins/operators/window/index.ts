@@ -23,7 +23,7 @@
  * `null` if all are missing. Any other value that is not a number fails the event.
  *
  * Without new events, event time does not advance and the last windows stay open, unless you set `idleMs`. Events that are late or too early are
- * [discarded](pipelines.md#discarded-events).
+ * [discarded](reference/operators.md#discarded-events).
  */
 
 import {

@@ -65,7 +65,7 @@ export const options = fields({
   eventBytesMax: number({ ...count, min: 1024, otherwise: 1_000_000 }),
   /** Where a new consumer group starts. */
   from: oneOf(['start', 'end'], 'start'),
-  /** After [a restore](backups.md#state-on-kafka): `undo` takes a pipeline's state back to the backup, like its offsets. `keep` leaves it, so events count twice. */
+  /** After [a restore](reference/backups.md#state-on-kafka): `undo` takes a pipeline's state back to the backup, like its offsets. `keep` leaves it, so events count twice. */
   afterRestore: oneOf(['undo', 'keep'], 'undo'),
   /** Bytes to fetch at once for each member of a group. */
   prefetchBytes: number({ ...count, min: 64 << 10, max: 64 << 20, otherwise: 1 << 20 }),
