@@ -7,7 +7,7 @@
  * Each partition keeps its order, and equal times go by the order of `inputs`. Each event comes once, also through crashes. For that, the
  * inputs and the pipeline's own topic must be on `log` or `kafka`, and `overflow` must be `wait`.
  *
- * An event that lacks the part `key` gets no key, and the log warns once. [The guide](joins-and-windows.md) has examples, and says what `merge`
+ * An event that lacks the part `key` gets no key, and the log warns once. [The guide](joins-and-windows.md) has examples, and [the reference](reference/operators.md#what-merge-waits-for) says what `merge`
  * waits for.
  */
 

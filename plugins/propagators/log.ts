@@ -3,7 +3,7 @@
  *
  *     { "use": "log", "options": { "partitions": 8, "retentionMs": 604800000, "compression": "gzip" } }
  *
- * Defaults apply to new topics. If you omit a topic option, an existing topic keeps its value. [Topics](pipelines.md#topics) explains partitions
+ * Defaults apply to new topics. If you omit a topic option, an existing topic keeps its value. [The reference](reference/pipelines.md#topics-on-disk) explains partitions
  * and retention.
  */
 

@@ -31,7 +31,7 @@ import { startEnsemble } from '../services/ensemble/ensemble.ts';
 /** The options of `start`. */
 export interface StartOptions {
   /**
-   * The configuration file, or each server's zoo.cfg. By default, it is searched for as docs/configuration.md
+   * The configuration file, or each server's zoo.cfg. By default, it is searched for as docs/reference/configuration.md
    * describes.
    */
   readonly file?: string | readonly string[];

@@ -30,7 +30,7 @@ interface Rejection {
 const hasErased = (history: History): boolean => possible(history, 'erase').length > 0;
 
 const REJECTIONS: readonly Rejection[] = [
-  // docs/requests.md
+  // docs/reference/requests.md
   { of: ['post'], says: /did not reply within/ },
   { of: ['post'], says: /became a dead letter: .*the service/ },
   { of: ['post'], says: /was cancelled: its key was erased/, when: hasErased },

@@ -88,7 +88,7 @@ function mayHaveChangedPartition({ growths, onKafkaSince }: History, post: Span,
   return growths.some((at) => at > onKafkaSince && at < later.began && post.began < at + GROWTH_MS);
 }
 
-/** Its caller may repeat a request, and so does its process if the owner of the data directory changes (docs/requests.md). */
+/** Its caller may repeat a request, and so does its process if the owner of the data directory changes (docs/reference/requests.md). */
 function mayBeStoredTwice(history: History, id: string): boolean {
   const tries = possible(history, 'post').filter(({ given }) => given.id === id && given.isRequest);
   const stops = history.isAlone ? [] : stopsOf(history);

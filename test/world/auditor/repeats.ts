@@ -1,4 +1,4 @@
-/** When the manual lets a job, a step or a task run again (docs/jobs.md, apache-kafka.md). Their effects are outside, so a repeat shows in no state. */
+/** When the manual lets a job, a step or a task run again (docs/jobs.md, reference/apache-kafka.md). Their effects are outside, so a repeat shows in no state. */
 
 import { excuseForRepeat, untilStored } from './excuses.ts';
 import {

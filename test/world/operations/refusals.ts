@@ -31,16 +31,16 @@ function lacksTopic({ pipelines }: Situation, command: string): boolean {
 }
 
 const REFUSALS: readonly Refusal[] = [
-  // docs/apps.md: only the owner takes commands.
+  // Only the owner takes commands.
   { of: ANY, codes: NOT_SERVING, when: ({ isGuest }) => isGuest },
 
-  // docs/pipelines.md
+  // docs/reference/pipelines.md
   { of: /^events grow/, says: /can only grow, not to|at least that many partitions/, when: always },
   { of: /^events grow/, says: /events, whose keys would move|may have unread events/, when: always },
   { of: /^events grow/, says: /has moved to|events move/, when: ({ isMoving }) => isMoving },
   { of: /^events grow/, says: /there is no topic|has moved to/, when: lacksTopic },
 
-  // docs/jobs.md
+  // docs/reference/runs.md
   { of: /^events (grow|move)/, says: /has not finished the cancel or retry of a selection/, when: always },
 
   // docs/reference/moving-topics.md
