@@ -48,6 +48,7 @@ const BY_REASON = {
     'runtime/cli/events/tail.ts',
     'runtime/events/storage/partition/verify-partition.ts',
   ],
+  'a public type has to keep a member that it had in 0.1.0': ['runtime/events/registry/formats/parsed-schema.ts'],
   'the ensemble is below every compat folder': [
     'core/ensemble/jute/extensions.ts',
     'runtime/ensemble/storage/data-directory.ts',

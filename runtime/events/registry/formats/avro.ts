@@ -4,7 +4,7 @@
  */
 
 import { canonicalJson, parseJsonConfig } from '../../../../core/kit/json-text.ts';
-import { format4Decoders, withoutLength } from '../../../compat/events/format-4.ts';
+import { withoutLength } from '../../../compat/events/format-4.ts';
 import { jsonIn } from '../../shared/znodes.ts';
 import { asJavaPrints, unescapeNames } from './avro-names.ts';
 import { type AvroType, avroTypeOf, defaultOf, kindOf, readAvro, types, writtenAs } from './avro-types.ts';
@@ -36,6 +36,7 @@ class AvroSchema implements ParsedSchema {
   readonly canonical: string;
   readonly normalized: string;
   readonly outdated: string | undefined;
+  readonly decodeFormat4: ParsedSchema['decodeFormat4'];
   readonly #type: AvroType;
   /** Confluent's serializers write the bytes of such a schema as they are, without Avro's length prefix. */
   readonly #isBytes: boolean;
@@ -47,7 +48,7 @@ class AvroSchema implements ParsedSchema {
     if (invalidNames.length > 0) this.outdated = `invalid name: ${JSON.stringify(invalidNames[0])}`;
     this.#type = type;
     this.#isBytes = kindOf(type) === 'bytes';
-    if (this.#isBytes) format4Decoders.set(this, (payload) => this.decode(withoutLength(type, payload)));
+    if (this.#isBytes) this.decodeFormat4 = (payload) => this.decode(withoutLength(type, payload));
   }
 
   problemsReading(writer: ParsedSchema): readonly string[] {

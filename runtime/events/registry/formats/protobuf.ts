@@ -10,7 +10,6 @@ import { readMessagePath, writeMessagePath } from '../../../../core/events/regis
 import { isKeywords } from '../../../../core/events/schemas/schema-document.ts';
 import { canonicalJson } from '../../../../core/kit/json-text.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import { format4Decoders } from '../../../compat/events/format-4.ts';
 import { oldNestingOf } from '../../../compat/events/format-4-protobuf.ts';
 import { type Dependency, OTHER_TYPE, type ParsedSchema, type ParseSchema } from './parsed-schema.ts';
 import { messagesIn, protobufProblems, withNested } from './protobuf-compatibility.ts';
@@ -28,6 +27,7 @@ class ProtobufSchema implements ParsedSchema {
   readonly canonical: string;
   readonly normalized: string;
   readonly serialized: string;
+  readonly decodeFormat4: ParsedSchema['decodeFormat4'];
   /** The top-level messages. */
   readonly #messages: readonly protobuf.Type[];
 
@@ -40,8 +40,7 @@ class ProtobufSchema implements ParsedSchema {
     this.serialized = isSerialized(schema) ? schema : serializeFile(descriptor);
     this.#messages = messagesIn(file.objects);
     const oldAt = oldNestingOf(this.text, this.#messages);
-    if (oldAt)
-      format4Decoders.set(this, (payload) => this.#decode(payload, (...at) => oldAt(...at) ?? nestedAt(...at)));
+    if (oldAt) this.decodeFormat4 = (payload) => this.#decode(payload, (...at) => oldAt(...at) ?? nestedAt(...at));
   }
 
   problemsReading(writer: ParsedSchema): readonly string[] {
