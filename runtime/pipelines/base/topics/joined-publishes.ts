@@ -11,12 +11,12 @@ import type { Topic } from './topic.ts';
 
 const CALLS_MAX = 256;
 
-interface Call {
+interface WaitingPublish {
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
 }
 
-type Group = Map<CloudEvent, Call>;
+type Group = Map<CloudEvent, WaitingPublish>;
 
 export class JoinedPublishes {
   readonly #open = new Map<Topic, Group>();
