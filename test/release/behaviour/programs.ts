@@ -10,14 +10,18 @@ import { playOperators } from './programs/operators.ts';
 import { playPropagators } from './programs/propagators.ts';
 import { playRepeats } from './programs/repeats.ts';
 import { playWorkflows } from './programs/workflows.ts';
+import { storedBy } from './stored-records.ts';
 
-/** `seeds` is how many CI plays. */
+/** `seeds` is how many CI plays. Those in real time come last, because they leave real random ids in the process. */
 export const PROGRAMS = {
   handlers: { play: playHandlers, seeds: 5, isInRealTime: false },
   jobs: { play: playJobs, seeds: 3, isInRealTime: false },
   handovers: { play: playHandovers, seeds: 2, isInRealTime: false },
   backlogs: { play: playBacklogs, seeds: 1, isInRealTime: false },
   workflows: { play: playWorkflows, seeds: 4, isInRealTime: false },
+  'stored-jobs': { play: storedBy(playJobs), seeds: 2, isInRealTime: false },
+  'stored-backlogs': { play: storedBy(playBacklogs), seeds: 1, isInRealTime: false },
+  'stored-workflows': { play: storedBy(playWorkflows), seeds: 2, isInRealTime: false },
   operators: { play: playOperators, seeds: 6, isInRealTime: false },
   propagators: { play: playPropagators, seeds: 3, isInRealTime: false },
   repeats: { play: playRepeats, seeds: 2, isInRealTime: false },

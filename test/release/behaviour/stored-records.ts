@@ -1,0 +1,77 @@
+/**
+ * Plays a program, and notes what it has stored instead of what it has seen: the records of all topics, and the znodes.
+ * Times are virtual and most ids are seeded, so they are compared too. A build that draws one more random number changes those ids.
+ */
+
+import type { StepContext } from 'threadkeeper/plugin';
+import type { TestTopologyOptions } from 'threadkeeper/testing';
+import { Scene } from './scene.ts';
+import type { Trace } from './trace.ts';
+
+const PARTITION_PATH = /^\/model\/topics\/([^/]+)\/(\d+)$/;
+/** A workflow's token is random in spite of the seed. */
+const TOKEN = /(?<=\\")[0-9a-f]{12}[0-9a-z]{1,3}(?=\\")/g;
+/** The id of a state topic's record counts the records of all keys, whose order no release promises. */
+const RECORD_ID = /(?<=^\{"specversion":"1.0","id":")[\w-]+(?=".*"type":"threadkeeper\.(key|note)")/;
+
+export function storedBy(play: (scene: Scene) => Promise<void>): (scene: Scene) => Promise<void> {
+  return async (outer) => {
+    const scene = new StoringScene(outer);
+    const { stackTraceLimit } = Error;
+    // A stored stack would have the paths and lines of its build.
+    Error.stackTraceLimit = 0;
+    await play(scene);
+    await scene.close();
+    Error.stackTraceLimit = stackTraceLimit;
+  };
+}
+
+class StoringScene extends Scene {
+  readonly #stored: Trace;
+  /** By a partition's path, the first offset that is not noted yet. */
+  readonly #offsets = new Map<string, number>();
+  #eventLog: StepContext['eventLog'];
+
+  constructor({ build, seed, trace }: Scene) {
+    super(build, seed);
+    this.#stored = trace;
+  }
+
+  /** Adds a generator, because only a plugin can read the runtime's own topics. */
+  override restart(options: TestTopologyOptions = {}): Promise<void> {
+    const use = this.build.plugin.defineGenerator({
+      name: 'reader',
+      generate: (_, { eventLog }) => {
+        this.#eventLog = eventLog;
+        return (async function* () {})();
+      },
+    });
+    return super.restart({ ...options, pipelines: [{ name: 'reader', topic: 'reader', generator: { use } }] });
+  }
+
+  override async close(): Promise<void> {
+    const eventLog = this.#eventLog;
+    this.#eventLog = undefined;
+    if (eventLog !== undefined) for (const path of this.topology.znodes.paths) await this.#notePath(path, eventLog);
+    await super.close();
+  }
+
+  async #notePath(path: string, eventLog: NonNullable<StepContext['eventLog']>): Promise<void> {
+    const text = this.topology.znodes.text(path) ?? '';
+    if (!path.startsWith('/model/')) this.#note(path, text);
+    const [, topic, partition] = PARTITION_PATH.exec(path) ?? [];
+    if (topic === undefined) return;
+    const reader = await eventLog.reader(topic);
+    // The partition's znode has its high watermark.
+    for (let offset = this.#offsets.get(path) ?? 0; offset < Number(text); ) {
+      const { events, next } = await reader.read(Number(partition), offset, 1 << 20);
+      for (const { event } of events) this.#note(`${topic} ${event.partitionkey}`, JSON.stringify(event));
+      offset = next;
+    }
+    this.#offsets.set(path, Number(text));
+  }
+
+  #note(subject: string, text: string): void {
+    this.#stored.note(subject, text.replace(TOKEN, 'TOKEN').replace(RECORD_ID, 'ID'));
+  }
+}
