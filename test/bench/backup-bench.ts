@@ -11,9 +11,10 @@ import { eventually } from '../support/eventually.ts';
 import { conditions, showConditions } from './conditions.ts';
 import type { BenchOptions } from './options.ts';
 import { recordSection } from './record.ts';
-import { markdownTable, showSpread, spreadOf } from './spread.ts';
+import { markdownTable, showNumber, showSpread, spreadOf } from './spread.ts';
 
 const CALLERS = 64;
+const LONE_PAUSE_MS = 450;
 const KEYS = 10_000;
 const STEADY_PER_SECOND = 100;
 const SECONDS_PER_DAY = 86_400;
@@ -29,6 +30,7 @@ export async function backupBench(options: BenchOptions): Promise<void> {
   const seaweed = await startSeaweed();
   try {
     if ('throughput'.includes(options.only)) parts.push(await throughput(options, seaweed.endpoint));
+    if ('acknowledge'.includes(options.only)) parts.push(await latency(options, seaweed.endpoint));
     if ('traffic'.includes(options.only)) parts.push(await traffic(options, seaweed.endpoint));
   } finally {
     await seaweed.stop();
@@ -68,6 +70,38 @@ async function throughput(options: BenchOptions, endpoint: string): Promise<stri
   ]);
 }
 
+async function latency(options: BenchOptions, endpoint: string): Promise<string> {
+  const rows = [['a publish, median ms', 'one caller', 'one of 50 callers']];
+  for (const acknowledge of [false, true]) {
+    await withRuntime({ ...options, acknowledge }, endpoint, async (runtime) => {
+      await publishMs(runtime, { callers: 50, seconds: options.warmup });
+      const cells = [acknowledge ? 'with `acknowledge`' : 'by default'];
+      for (const callers of [1, 50]) cells.push(showNumber(await publishMs(runtime, { ...options, callers })));
+      rows.push(cells);
+    });
+  }
+  return markdownTable(rows);
+}
+
+/** A lone caller pauses, or it would measure the backup's limit of five moments per second. */
+async function publishMs(
+  runtime: Runtime,
+  { callers, seconds }: { callers: number; seconds: number },
+): Promise<number> {
+  const endMs = performance.now() + 1000 * seconds;
+  const times: number[] = [];
+  const caller = async (): Promise<void> => {
+    while (performance.now() < endMs) {
+      if (callers === 1) await delay(LONE_PAUSE_MS);
+      const startMs = performance.now();
+      await runtime.publish('counts', { type: 'count', partitionkey: String(times.length % KEYS) });
+      times.push(performance.now() - startMs);
+    }
+  };
+  await Promise.all(Array.from({ length: callers }, caller));
+  return spreadOf(times)?.median ?? Number.NaN;
+}
+
 async function traffic(options: BenchOptions, endpoint: string): Promise<string> {
   const seconds = options.isQuick ? 10 : 60;
   const rows = [['data', 'load', 'KiB/s sent', 'bucket requests/day', 'processor ms/s']];
@@ -91,12 +125,12 @@ async function traffic(options: BenchOptions, endpoint: string): Promise<string>
 }
 
 async function withRuntime(
-  { directory }: BenchOptions,
+  { directory, acknowledge = false }: BenchOptions & { readonly acknowledge?: boolean },
   endpoint: string | null,
   use: (runtime: Runtime) => Promise<void>,
 ): Promise<void> {
   const dataDir = mkdtempSync(join(directory, 'threadkeeper-backup-'));
-  const backup = endpoint === null ? null : { to: `s3://${BUCKET}/${basename(dataDir)}`, endpoint };
+  const backup = endpoint === null ? null : { to: `s3://${BUCKET}/${basename(dataDir)}`, endpoint, acknowledge };
   const runtime = await start({
     config: {
       ensemble: { clientPort: 0, dataDir, backup },

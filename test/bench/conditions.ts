@@ -19,7 +19,7 @@ export function conditions(directory: string): Conditions {
   return {
     date: new Date().toISOString().slice(0, 16).replace('T', ' '),
     command: `npm run bench -- ${process.argv.slice(2).map(quoted).join(' ')}`,
-    commit: said('git', ['describe', '--always', '--dirty']),
+    commit: commitOfCheckout(),
     machine: `${cpus().length} × ${cpus()[0]?.model ?? 'unknown'}, ${Math.round(totalmem() / 2 ** 30)} GiB, ${type()} ${release()}`,
     disk: said('findmnt', ['--noheadings', '--output', 'FSTYPE', '--target', directory]),
     node: process.version,
@@ -33,6 +33,22 @@ export function showConditions(taken: Conditions): string {
     `- \`${taken.command}\` on ${taken.date} UTC at commit ${taken.commit}; load average before: ${taken.loadBefore.toFixed(2)}`,
     `- ${taken.machine}, ${taken.disk}; Node.js ${taken.node}; ${taken.java}`,
   ].join('\n');
+}
+
+/** Finds what `showConditions` has written in a report. The command comes without `--record`. */
+export function readConditions(report: string): Record<'block' | 'command' | 'commit' | 'machine', string> {
+  const found = /^- (`.*`) on .* at commit (\S+);.*\n- (.*)$/m.exec(report);
+  if (found === null) throw new Error('the report does not state its conditions');
+  const [block, command = '', commit = '', machine = ''] = found;
+  return { block, command: command.replace(' --record', ''), commit, machine };
+}
+
+/** Recorded results change no code, so they don't make it dirty. */
+function commitOfCheckout(): string {
+  const commit = said('git', ['rev-parse', '--short=8', 'HEAD']);
+  if (!/^[0-9a-f]+$/.test(commit)) return 'unknown';
+  const changes = said('git', ['diff', '--name-only', 'HEAD', '--', ':/', ':(top,exclude)test/bench/RESULTS.md']);
+  return changes === '' ? commit : `${commit}-dirty`;
 }
 
 /** As you type it into a shell. */

@@ -27,6 +27,8 @@ const DELAYED_AT_ONCE = 2000;
 const DAY_MS = 86_400_000;
 const CHECKOUT = resolve(import.meta.dirname, '../../..');
 const TURN = { warmup: 0.1, seconds: 0.4 };
+const JOB_METHOD =
+  '- Rows with `defineJob`: an app with its defaults, on the main thread. Both sides keep their finished jobs';
 
 export type Turn = typeof TURN;
 
@@ -79,7 +81,7 @@ export async function handlersBench(options: BenchOptions): Promise<void> {
   const taken = conditions(options.directory);
   const missing = redisMissing();
   if (missing !== null) process.stderr.write(`${missing}\n`);
-  const rows = ROWS.filter(({ name }) => options.only.split('|').some((part) => `${name}$`.includes(part)));
+  const rows = ROWS.filter(({ name }) => options.only.split('|').some((part) => `^${name}$`.includes(part)));
   if (options.baseline !== undefined) return await compareWith(resolve(options.baseline), rows, options);
   const all = rows.map((row) => ({ row, ours: [] as Sample[], theirs: [] as Sample[] }));
   for (let run = 0; run < options.repeats; run += 1) {
@@ -101,7 +103,7 @@ export async function handlersBench(options: BenchOptions): Promise<void> {
   });
   const load = [
     '- Ours: a plugin on one pool thread, over `log` with its defaults. BullMQ 6: a worker in the same process, on Redis with `appendfsync always`. Both have the same concurrency',
-    '- Rows with `defineJob`: an app with its defaults, on the main thread. Both sides keep their finished jobs',
+    ...(rows.some(({ isJob }) => isJob) ? [JOB_METHOD] : []),
     `- ${PUBLISHERS} publishers of single events, each with its own key; ${options.seconds} s for each row. Latency is from the publish to the handler's end, without its own wait`,
   ].join('\n');
   const text = ['## Handlers beside BullMQ', showConditions(taken), load, markdownTable([head, ...table])].join('\n\n');

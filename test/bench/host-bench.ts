@@ -13,6 +13,7 @@ import {
   type HostRequest,
   PARTS,
   type Part,
+  RATES,
   REQUEST_VARIABLE,
 } from './host/contracts.ts';
 import { keepRequesting } from './host/requests.ts';
@@ -40,10 +41,11 @@ export async function hostBench(options: BenchOptions): Promise<void> {
       if (parts.includes('types') && checkout !== null && !ownThread) await run('types', column, options);
     }
   }
-  const tables = [tableOf(FLOORS, columns, 'floor'), tableOf(AIMS, columns, 'aim')].filter((rows) => rows.length > 1);
-  const text = [showConditions(taken), ...tables.map(markdownTable)].join('\n\n');
-  process.stdout.write(`${text}\n`);
-  if (options.record) recordSection('host', text);
+  const reportOf = (...tables: string[][][]): string =>
+    [showConditions(taken), ...tables.filter((rows) => rows.length > 1).map(markdownTable)].join('\n\n');
+  const times = tableOf(AIMS, columns, 'aim');
+  process.stdout.write(`${reportOf(tableOf(FLOORS, columns, 'floor'), times, tableOf(RATES, columns, 'aim'))}\n`);
+  if (options.record) recordSection('host', reportOf(times));
 }
 
 function* columnsFor(options: BenchOptions): Generator<Column> {
@@ -96,7 +98,11 @@ async function run(program: 'server' | 'types', column: Column, options: BenchOp
 }
 
 /** Leaves out the rows and columns that have no figure. */
-function tableOf(rows: typeof FLOORS | typeof AIMS, all: readonly Column[], goalTitle: string): string[][] {
+function tableOf(
+  rows: typeof FLOORS | typeof AIMS | typeof RATES,
+  all: readonly Column[],
+  goalTitle: string,
+): string[][] {
   const columns = all.filter(({ figures }) => Object.keys(rows).some((name) => figures.has(name)));
   const table = [['side, backlog', ...columns.map(({ title }) => title), goalTitle]];
   for (const [name, [title, goal]] of Object.entries(rows)) {

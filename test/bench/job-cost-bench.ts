@@ -13,19 +13,20 @@ import { markdownTable, showSpread, spreadOf } from './spread.ts';
 
 const METHOD = [
   '- `defineJob` with its defaults, on the main thread, with 60 bytes of data and 100 callers. The job returns at once',
-  "- JSON is what passes `JSON.parse` and `JSON.stringify`. Allocations are from V8's sampling heap profiler, with collected objects",
-  '- A function counts if it runs at least once for every 100 jobs, by precise coverage of the main thread',
+  "- Allocations are from V8's sampling heap profiler, with collected objects, after 20,000 jobs",
 ].join('\n');
 
 const ROWS = {
-  json: [{ title: 'KB of JSON, encoded and decoded', floor: '3' }],
-  heap: [{ title: 'KB allocated on the main thread', floor: '80' }],
+  calls: [{ title: "calls of the handler's contract: `handle`, `runTask` and `onTask`", floor: '1' }],
+  heap: [{ title: 'KB allocated on the main thread', floor: '45' }],
+  publishes: [{ title: 'for 500 starts in one `Promise.all`: publishes to the log', floor: '10' }],
+  json: [{ title: 'KB that pass `JSON.parse` and `JSON.stringify`', floor: '3' }],
   records: [{ title: 'records in the state topic', floor: '1.5' }],
   busy: [{ title: 'the same, beside four busy loops', floor: '1.5' }],
   step: [{ title: "times that a step's result is encoded or decoded", floor: '4' }],
   code: [
-    { title: 'files that run', floor: '–' },
-    { title: 'functions that run', floor: '–' },
+    { title: 'files that run on the main thread, at least once in 100 jobs', floor: '–' },
+    { title: 'functions that do so', floor: '–' },
   ],
 } as const satisfies Record<CountName, readonly object[]>;
 

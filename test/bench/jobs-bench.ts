@@ -1,4 +1,4 @@
-/** Six loads of jobs beside BullMQ: speed, processor time, memory and disk, and the records that each job of ours takes. */
+/** Six loads of jobs beside BullMQ: speed, processor time and disk, and the records that each job of ours takes. */
 
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -11,13 +11,13 @@ import type { Figures, SideRequest } from './jobs/side.ts';
 import type { BenchOptions } from './options.ts';
 import { recordSection } from './record.ts';
 import { redisMissing } from './rivals/redis-server.ts';
-import { markdownTable, showSpread, spreadOf } from './spread.ts';
+import { markdownTable, type Spread, showNumber, showSpread, spreadOf } from './spread.ts';
 
 const QUICK_SCALE = 0.25;
 const LOAD = [
   '- `defineJob` and `defineApp` with their defaults, on the main thread. The callers are in the same process',
-  '- BullMQ keeps its finished jobs, and its Redis has `appendfsync always`. Processor time and memory include Redis',
-  '- The concurrency is 10, unless the row says otherwise. 4,000 jobs warm each side up',
+  '- BullMQ keeps its finished jobs, and its Redis has `appendfsync always`. Processor time includes Redis',
+  '- The concurrency is 10, unless the row says otherwise. 20,000 jobs warm each side up',
 ].join('\n');
 
 /** By side: the figures of all its runs. */
@@ -32,9 +32,8 @@ export async function jobsBench(options: BenchOptions): Promise<void> {
   for (let run = 0; run < options.repeats; run += 1)
     for (const loads of byWorker(names))
       for (const [name, side] of sides) results.get(name)?.push(...(await measure(side, loads, options)));
-  const tables = [speedTable(names, results), floorTable(names, results)];
-  const text = ['## Jobs', showConditions(taken), LOAD, ...tables.map(markdownTable)].join('\n\n');
-  process.stdout.write(`${text}\n`);
+  const text = ['## Jobs', showConditions(taken), LOAD, markdownTable(speedTable(names, results))].join('\n\n');
+  process.stdout.write(`${text}\n\n${markdownTable(floorTable(names, results))}\n`);
   if (options.record) recordSection('jobs', text);
 }
 
@@ -71,23 +70,31 @@ async function measure(side: Side, loads: SideRequest['loads'], options: BenchOp
   }
 }
 
-function cellsOf(results: Results, load: LoadName, pick: (figures: Figures) => number | undefined): readonly string[] {
-  return [...results.values()].map((all) =>
-    showSpread(spreadOf(all.flatMap((one) => (one.load === load ? (pick(one) ?? []) : [])))),
-  );
+type Picker = (figures: Figures) => number | undefined;
+
+function spreadIn(all: readonly Figures[] | undefined, load: LoadName, pick: Picker): Spread | undefined {
+  return spreadOf(all?.flatMap((one) => (one.load === load ? (pick(one) ?? []) : [])) ?? []);
+}
+
+function cellsOf(results: Results, load: LoadName, pick: Picker): readonly string[] {
+  return Array.from(results.values(), (all) => showSpread(spreadIn(all, load, pick)));
 }
 
 function speedTable(names: readonly LoadName[], results: Results): readonly (readonly string[])[] {
-  const rows = names.flatMap((name) => [
-    ...loadOf(name).rows.map((row, at) => [row, ...cellsOf(results, name, ({ values }) => values[at])]),
-    ['the same: processor time for each job, µs', ...cellsOf(results, name, ({ cpuMs }) => 1000 * cpuMs)],
-  ]);
-  return [
-    ['load', ...results.keys()],
-    ...rows,
-    ['after 20,000 jobs: memory (PSS), MiB', ...cellsOf(results, 'flowing', ({ size }) => size?.memoryMiB)],
-    ['the same: disk for each job, KB', ...cellsOf(results, 'flowing', ({ size }) => size?.diskKb)],
-  ];
+  const table = [['load', ...results.keys(), 'ours ÷ BullMQ', 'aim']];
+  const add = (title: string, load: LoadName, pick: Picker, aim?: number): void => {
+    const [ours, theirs] = ['ours', 'BullMQ'].map((side) => spreadIn(results.get(side), load, pick));
+    const ratio = ours && theirs ? showNumber(ours.median / theirs.median) : '–';
+    if (ours || theirs) table.push([title, ...cellsOf(results, load, pick), ratio, aim ? `${aim}×` : '–']);
+  };
+  for (const name of names) {
+    const { rows, aim } = loadOf(name);
+    for (const [at, row] of rows.entries())
+      add(row, name, ({ values }) => values[at], row === rows.at(-1) ? aim : undefined);
+    add('the same: processor time for each job, µs', name, ({ cpuMs }) => 1000 * cpuMs);
+  }
+  add('disk for each job, KB', 'flowing', ({ diskKb }) => diskKb);
+  return table;
 }
 
 function floorTable(names: readonly LoadName[], results: Results): readonly (readonly string[])[] {

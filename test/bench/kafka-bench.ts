@@ -51,7 +51,7 @@ export async function kafkaBench(options: BenchOptions): Promise<void> {
   const text = [
     "## Kafka's performance tools: three replicas of ours against Apache Kafka",
     showConditions(taken),
-    `- ${options.repeats} starts of each side, after ${options.warmup} s of warm-up; one partition, acks=all; latency at ${EQUAL_RATE} records per second`,
+    `- Each side warms up for ${options.warmup} s; one partition, acks=all; latency at ${EQUAL_RATE} records per second`,
     tableOf(samples),
   ].join('\n\n');
   process.stdout.write(`${text}\n`);
@@ -110,5 +110,6 @@ function tableOf({ ours, theirs }: { readonly ours: readonly Sample[]; readonly 
       `${nameOf(bytes, false)}: produced per second`,
     ),
   );
-  return markdownTable([['', 'Threadkeeper', 'Apache Kafka', 'ratio'], ...withDefaults, ...alike]);
+  const ratios = withDefaults.map(([title = '', , , ratio = '']) => [title, '', '', ratio]);
+  return markdownTable([['', 'Threadkeeper', 'Apache Kafka', 'ratio'], ...alike, ...ratios]);
 }

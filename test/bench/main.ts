@@ -22,6 +22,7 @@ import { memoryBench } from './memory-bench.ts';
 import { HELP, parseOptions, UsageError } from './options.ts';
 import { processesBench } from './processes-bench.ts';
 import { profileBench } from './profile-bench.ts';
+import { scaleBench } from './scale-bench.ts';
 import { segmentsBench } from './segments-bench.ts';
 import { startBench } from './start-bench.ts';
 import { stepsBench } from './steps-bench.ts';
@@ -31,6 +32,7 @@ import { tenantsBench } from './tenants-bench.ts';
 import { testingBench } from './testing-bench.ts';
 import { timelineBench } from './timeline-bench.ts';
 import { topicsBench } from './topics-bench.ts';
+import { tracingBench } from './tracing-bench.ts';
 import { zookeeperBench } from './zookeeper-bench.ts';
 
 const BENCHES = {
@@ -47,6 +49,8 @@ const BENCHES = {
   keys: keysBench,
   commits: commitsBench,
   timeline: timelineBench,
+  tracing: tracingBench,
+  scale: scaleBench,
   chunks: chunksBench,
   streams: streamsBench,
   subscribers: subscribersBench,

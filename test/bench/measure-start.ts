@@ -29,6 +29,8 @@ export interface Plan {
   readonly say: (line: string) => void;
 }
 
+/** The long warm-up comes once, before all rows, and has both reads and writes. */
+const ROW_WARM_UP_SECONDS = 3;
 const IDLE_MS = 2_000;
 const KILL_AFTER_MS = 500;
 const FAILOVER_SECONDS = 3;
@@ -46,7 +48,7 @@ export async function measureStart(side: Side, plan: Plan): Promise<Sample> {
     for (const row of plan.rows) {
       // A side that creates faster has more to hold afterwards.
       if (row.work === 'create') sample['memory loaded'] = memoryMib(running.pids());
-      const report = await loadWith(running, row, plan);
+      const report = await loadWith(running, row, { ...plan, warmup: Math.min(plan.warmup, ROW_WARM_UP_SECONDS) });
       Object.assign(sample, figuresOf(row, report));
       plan.say(
         `${side.name}: ${row.name}: ${Math.round(report.operationsPerSecond)}/s, p50 ${report.latencyMs.p50} ms`,

@@ -27,7 +27,8 @@ const ROWS = {
   one: ['MiB with one job type: idle; after 20,000 jobs; 30 s later', 'aim: 70; 220; 90'],
   container: ['the same in a container of 512 MB', 'aim: 55; 100; 75'],
   many: ['the same with 30 job types', 'aim: 90; 260; 115'],
-  growth: ["MiB after a minute's rest: with 20,000 jobs; with 200,000", 'floor: a fifth more'],
+  rest: ["MiB with one job type, after those jobs and a minute's rest", ''],
+  growth: ['the same after 200,000 jobs', 'floor: a fifth more'],
   wakeUps: ['wake-ups per minute, idle', 'floor: 800'],
   modules: ['modules on the main thread until its first job has ended', 'floor: 600'],
   syncs: ['syncs for each further job type, unused: first start; restart', 'floor: 5; 1'],
@@ -75,8 +76,8 @@ export async function memoryBench(options: BenchOptions): Promise<void> {
   }
   const line = process.versions.node.split('.')[0];
   const title = `## Memory, the start and doing nothing, on Node.js ${line}`;
-  const text = [title, showConditions(taken), METHOD, tableOf(columns)].join('\n\n');
-  process.stdout.write(`${text}\n`);
+  const text = [title, showConditions(taken), tableOf(columns)].join('\n\n');
+  process.stdout.write(`${text}\n\n${METHOD}\n`);
   if (options.record) recordSection(`memory-${line}`, text);
 }
 
@@ -104,13 +105,17 @@ async function measureStarts(columns: readonly Column[], folder: string): Promis
   }
 }
 
-async function measureMemory(columns: readonly Column[], folder: string, { isQuick }: BenchOptions): Promise<void> {
+async function measureMemory(
+  columns: readonly Column[],
+  folder: string,
+  { isQuick, sizes }: BenchOptions,
+): Promise<void> {
   const bare = await startOnce(null, folder);
   const note = ({ guest, column, row }: Watched): void => add(column, row, guest.rssMib - bare.rssMib);
   const all = await startAll(columns, folder);
   const plain = all.filter(({ row }) => row === 'one');
-  const growing = isQuick ? [] : plain.filter(({ column }) => column.name !== 'baseline');
-  const noteGrowth = (watched: Watched) => pause(MINUTE_MS).then(() => note({ ...watched, row: 'growth' }));
+  const growing = Math.max(...sizes) < 10 * BURST_JOBS ? [] : plain.filter(({ column }) => column.name !== 'baseline');
+  const noteRest = (watched: Watched, row: Row) => pause(MINUTE_MS).then(() => note({ ...watched, row }));
 
   await pause(SETTLE_MS);
   all.forEach(note);
@@ -121,13 +126,13 @@ async function measureMemory(columns: readonly Column[], folder: string, { isQui
     await watched.guest.runUpTo(BURST_JOBS);
     note(watched);
     rests.push(pause(MINUTE_MS / 2).then(() => note(watched)));
-    if (growing.includes(watched)) rests.push(noteGrowth(watched));
+    if (plain.includes(watched)) rests.push(noteRest(watched, 'rest'));
   }
   await Promise.all(rests);
 
   for (const watched of growing) {
     await watched.guest.runUpTo(10 * BURST_JOBS);
-    rests.push(noteGrowth(watched));
+    rests.push(noteRest(watched, 'growth'));
   }
   await Promise.all(rests);
   await Promise.all(all.map(({ guest }) => guest.close()));
@@ -158,7 +163,8 @@ function add({ cells }: Column, row: Row, figure: number): void {
 function tableOf(columns: readonly Column[]): string {
   const show = (figure: number): string =>
     figure.toLocaleString('en-US', { maximumFractionDigits: figure < 10 ? 1 : 0 });
-  const rows = Object.entries(ROWS).map(([row, [title, target]]) => [
+  const measured = Object.entries(ROWS).filter(([row]) => columns.some(({ cells }) => row in cells));
+  const rows = measured.map(([row, [title, target]]) => [
     title,
     ...columns.map(({ cells }) => cells[row as Row]?.map(show).join('; ') ?? '–'),
     target,

@@ -35,7 +35,7 @@ export class UsageError extends Error {}
 const REPEATS: Readonly<Record<string, number>> = { start: 15, testing: 100, kafka: 2, keys: 2, 'long-requests': 9 };
 const REPEATS_OF_OTHERS = 3;
 /** A JVM compiles for about 20 seconds, and reaches half of its speed until then. */
-const WARMUP_SECONDS: Readonly<Record<string, number>> = { zookeeper: 20, kafka: 20 };
+const WARMUP_SECONDS: Readonly<Record<string, number>> = { zookeeper: 20, kafka: 20, tracing: 6 };
 const TMPFS_MAGIC = 0x01021994;
 
 export const HELP = `npm run bench -- <name> [options]
@@ -47,11 +47,11 @@ export const HELP = `npm run bench -- <name> [options]
   start       time, memory and idle wake-ups of an app, beside Restate as in keys (--only one), and with 200 pipelines (--only many);
               an ensemble until its line "ready" and its first acknowledged write (--only ensemble)
   memory      memory, the start and idle wake-ups of an app with jobs, beside BullMQ, with their floors. Needs a C compiler.
-              --only memory or start; --quick: without wake-ups and 200,000 jobs
+              --only memory or start; --sizes 20000: without 200,000 jobs; --quick: also without wake-ups
   handlers    handlers that return at once or wait, beside BullMQ (needs Debian's redis-server); behind delayed events; with state
-  jobs        six loads of jobs beside BullMQ (needs Debian's redis-server), with memory and disk; the records of each job and their floors.
+  jobs        six loads of jobs beside BullMQ (needs Debian's redis-server), with their aims; the records of each job and their floors.
               --only flowing, wide, paused, single, awaited or waiting, or several, separated by |
-  job-cost    counts for one short job, with their floors: --only json, heap, records, busy, step or code
+  job-cost    counts for one short job, with their floors: --only calls, heap, publishes, json, records, busy, step or code
   host        what a queue costs its web server, beside BullMQ: five counts with their floors, the route's p99, rates and memory.
               --only flowing, add, poll, drain, empty, large, awaited, single, expiry or types, or several, separated by |
   hashing     a job that only computes, on 0, 1 and 2 worker threads: jobs per second, and how long the host's requests wait meanwhile
@@ -77,9 +77,12 @@ export const HELP = `npm run bench -- <name> [options]
               ten million events. --repeats counts warm rounds, --sizes N sets their bids, and --baseline takes several, with commas
   chunks      200 streams of 50 chunks per second, from write to a reader (--quick: 10)
   subscribers the processor time of an event with 1 and with 200 subscribers of events
-  timeline    requests with the timeline off and on; a key's last 100 entries among --keys entries, and among a tenth of them
+  timeline    requests with the timeline off and on; a key's last 100 entries among --keys entries, and among a tenth of them.
+              --only TEXT: only those rows of requests
+  tracing     the processor time of a job without a watcher, and with a tap, a metrics port or OpenTelemetry
+  scale       memory and the time of a restart with --keys keys, and with a tenth of them
   backup      the continuous backup, against SeaweedFS (weed on the path, or WEED): request throughput with and without it; bytes and
-              requests with 100 MiB and 1 GiB of data. --only throughput or traffic
+              requests with 100 MiB and 1 GiB of data; the time of a publish with acknowledge. --only throughput, traffic or acknowledge
   testing     from startTestEnsemble() to the first acknowledged write, for one and three replicas; restore, fork, close
   local-reads reads in the caller's thread, at once and awaited, against the same over the bus
   long-requests
@@ -89,8 +92,8 @@ export const HELP = `npm run bench -- <name> [options]
   --quick              one start, one second for each row; for a first look, never for a claim
   --repeats N          starts of each side (3; start: 15; testing: 100; kafka, keys: 2; long-requests: 9 rounds)
   --seconds S          measured seconds of a row (5)
-  --warmup S           seconds before them (2; zookeeper, kafka: 20)
-  --only TEXT          only rows whose name contains TEXT (zookeeper, handlers, keys, events: one of several, separated by |; handlers: $ ends a name)
+  --warmup S           seconds before them (2; zookeeper, kafka: 20; tracing: 6)
+  --only TEXT          only rows whose name contains TEXT (zookeeper, handlers, keys, events: one of several, separated by |; handlers: ^ begins a name, and $ ends it)
   --sides WHICH        both, ours or theirs (both)
   --baseline DIR       memory, start, keys, commits, kafka-commits, kafka-cost, jobs, job-cost, host: another built checkout, as one more side. handlers: instead of BullMQ, at full load
   --keys N             keys: how many are stored for restarts and scattered requests (200000); a tenth as many timers, half as many workflows

@@ -8,8 +8,10 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { defineHandler } from '../../core/hooks/index.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
+import { conditions, showConditions } from './conditions.ts';
 import type { BenchOptions } from './options.ts';
-import { showSpread, spreadOf } from './spread.ts';
+import { recordSection } from './record.ts';
+import { markdownTable, showSpread, spreadOf } from './spread.ts';
 
 const PER_KEY = 100;
 const LOOKUPS = 300;
@@ -40,8 +42,11 @@ interface Setup {
 export type Side = Setup & { readonly callers: number };
 
 /** `--keys` is the larger number of entries. An entry costs more once timelines are long, so use 30 or more for `--seconds`. */
-export async function timelineBench({ directory, seconds, repeats, keys: entries }: BenchOptions): Promise<void> {
-  for (const { title, ...load } of LOADS) {
+export async function timelineBench(options: BenchOptions): Promise<void> {
+  const { directory, seconds, repeats, only, keys: entries } = options;
+  const taken = conditions(directory);
+  const table = [['requests per second', 'timeline off', 'on', 'loss in %']];
+  for (const { title, ...load } of LOADS.filter((one) => one.title.includes(only))) {
     const runs: { off: number; on: number; loss: number }[] = [];
     for (let run = 0; run < repeats; run += 1) {
       const [off = 0, on = 0] = await withDirectory(directory, (parent) => {
@@ -51,8 +56,12 @@ export async function timelineBench({ directory, seconds, repeats, keys: entries
       runs.push({ off, on, loss: 100 * (1 - on / off) });
     }
     const show = (name: 'off' | 'on' | 'loss'): string => showSpread(spreadOf(runs.map((run) => run[name])));
-    console.log(`requests per second, ${title}: ${show('off')} off, ${show('on')} on, ${show('loss')} % less`);
+    table.push([title, show('off'), show('on'), show('loss')]);
   }
+  const text = ['## The timeline', showConditions(taken), markdownTable(table)].join('\n\n');
+  console.log(text);
+  if (options.record) recordSection('timeline', text);
+  if (only !== '') return;
   await withEntries(directory, entries / 10, (few) =>
     withEntries(directory, entries, (many) => printLookups([few, many])),
   );

@@ -35,7 +35,7 @@ function report(options: BenchOptions, taken: ReturnType<typeof conditions>, sam
   const text = [
     '## Three durable replicas against Apache ZooKeeper 3.9',
     showConditions(taken),
-    `- ${options.repeats} starts of each side, ${options.seconds} s for each row after ${options.warmup} s of warm-up, 100-byte values unless the row says otherwise, all with fdatasync before an acknowledgement`,
+    `- Each side warms up for ${options.warmup} s with reads and writes, and briefly before each row of ${options.seconds} s. 100-byte values unless the row says otherwise, all with fdatasync before an acknowledgement`,
     comparisonTables(samples, { ours: threadkeeper.name, theirs: apacheZooKeeper.name }, ceiling),
   ].join('\n\n');
   process.stdout.write(`${text}\n`);

@@ -72,7 +72,7 @@ export async function playScale(
 }
 
 /** Kills the process at the first report that is enough, or when its reports have stood still for a minute. */
-async function liveUntil(args: readonly string[], isOver: (report: Report) => boolean): Promise<Life> {
+export async function liveUntil(args: readonly string[], isOver: (report: Report) => boolean): Promise<Life> {
   const child = spawn(process.execPath, ['--max-old-space-size=256', PROGRAM, ...args], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });

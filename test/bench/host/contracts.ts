@@ -17,7 +17,6 @@ export const PARTS = [
 ] as const;
 export type Part = (typeof PARTS)[number];
 
-export const WARM_UP_JOBS = 4000;
 export const WORKER = { concurrency: 10, waitMs: 0 };
 /** How many jobs of each phase an admin page shows. */
 export const PAGE_JOBS = 20;
@@ -56,22 +55,27 @@ export const FLOORS = {
 
 export const AIMS = {
   poll: ['one poll of an admin page, ms', '20'],
-  addP99: ["the route's p99 in a bulk add, ms", '20'],
-  drainP99: ['the same in a drain', '10'],
+  addP99: ["the route's p99 in a bulk add, ms", '1×'],
+  drainP99: ['the same in a drain', '2×'],
   emptyP99: ['the same while the queue is emptied', '15'],
+  emptied: ['emptying the rest of the backlog, ms', '–'],
   large: ['a job of 100 KB, ms on the main thread', '2×'],
-  flowing: ['100 callers add while the worker runs, per second', '1×'],
+} as const;
+
+/** RESULTS.md has these from `jobs` and `memory`. Here they show what `ownThread` and a large backlog change. */
+export const RATES = {
+  flowing: ['100 callers add while the worker runs, per second', '1.2×'],
   added: ['added in a pause, per second', '0.6×'],
   queued: ['the same, until the worker has read them all', '–'],
   addCpu: ['the same: processor time for each job, µs', '–'],
-  drained: ['and then drained, per second', '0.7×'],
+  drained: ['and then drained, per second', '0.8×'],
   drainCpu: ['the same: processor time for each job, µs', '–'],
   awaited: ['64 callers add and await, per second', '0.8×'],
-  single: ['one at a time, from add to result, p50 ms', '1.4×'],
+  single: ['one at a time, from add to result, p50 ms', '1.5×'],
   memory: ['memory (PSS) after the first jobs, MiB', '1.2× with `ownThread`'],
 } as const;
 
-export type Figure = keyof typeof FLOORS | keyof typeof AIMS;
+export type Figure = keyof typeof FLOORS | keyof typeof AIMS | keyof typeof RATES;
 
 /** From a side to the benchmark's process, which also asks the route. */
 export type HostMessage =

@@ -3,21 +3,10 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { type JobData, LOADS } from '../jobs/loads.ts';
+import { type JobData, LOADS, WARM_UP_JOBS } from '../jobs/loads.ts';
 import { cpuSeconds, memoryMib, threadCpuMs } from '../process-cost.ts';
 import { spreadOf } from '../spread.ts';
-import {
-  callAll,
-  dataOf,
-  type Figure,
-  type HostQueue,
-  ROWS,
-  readRequest,
-  report,
-  tell,
-  WARM_UP_JOBS,
-  WORKER,
-} from './contracts.ts';
+import { callAll, dataOf, type Figure, type HostQueue, ROWS, readRequest, report, tell, WORKER } from './contracts.ts';
 
 /** A smaller backlog makes the other loads smaller too. */
 const FULL_SIZE = 20_000;
@@ -115,7 +104,8 @@ const MEASURES = {
     await report('drainCpu', cpuUs / jobs);
   },
   async empty() {
-    await withRequests('emptyP99', queue.empty);
+    const { ms } = await withRequests('emptyP99', queue.empty);
+    await report('emptied', ms);
     await queue.resume();
   },
   async large() {

@@ -2,9 +2,10 @@
 
 import { Session } from 'node:inspector/promises';
 import { setTimeout as pause } from 'node:timers/promises';
+import { WARM_UP_JOBS } from '../jobs/loads.ts';
 import { observeJson } from '../jobs/observe-json.ts';
 import { countWritten, importFrom, readSegments } from '../jobs/ours.ts';
-import { callAll, dataOf, ROWS, readRequest, report, WARM_UP_JOBS } from './contracts.ts';
+import { callAll, dataOf, ROWS, readRequest, report } from './contracts.ts';
 
 const TYPES = 30;
 const CALLERS = 100;

@@ -2,24 +2,31 @@
 
 import type { HeapProfiler } from 'node:inspector';
 import { Session } from 'node:inspector/promises';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { Worker } from 'node:worker_threads';
-import type { JobQueue } from './loads.ts';
+import { type JobQueue, WARM_UP_JOBS } from './loads.ts';
 import { observeJson } from './observe-json.ts';
 import { importFrom, openOurs } from './ours.ts';
 
-const WARM_UP_JOBS = 4000;
+/** Enough for the counts that don't depend on what V8 has compiled. */
+const FIRST_JOBS = 4000;
 /** Enough to include several saves of the store. */
 const JOBS = 12_000;
 const CALLERS = 100;
+/** Only these modules can be imported one by one. */
+const UNPACKED = 'threadkeeper-unpacked';
 const STEPS = 100;
+const STARTS_AT_ONCE = 500;
+const WORKER = { concurrency: 10, waitMs: 0 };
 
 const [name, checkout = '', directory = ''] = process.argv.slice(2);
 
 /** Begins to count. The function that it returns gives the figures. */
 type Meter = (queue: JobQueue) => Promise<() => Promise<number[]>>;
 
-async function overWarmJobs(meter: Meter): Promise<number[]> {
-  const queue = await openOurs(checkout, { concurrency: 10, waitMs: 0 }, directory);
+async function overWarmJobs(meter: Meter, { firstJobs = FIRST_JOBS, condition = 'default' } = {}): Promise<number[]> {
+  const queue = await openOurs(checkout, WORKER, directory, condition);
   let added = 0;
   const runUpTo = async (total: number): Promise<void> => {
     const caller = async (): Promise<void> => {
@@ -28,9 +35,9 @@ async function overWarmJobs(meter: Meter): Promise<number[]> {
     await Promise.all(Array.from({ length: CALLERS }, caller));
     await queue.untilDone(total);
   };
-  await runUpTo(WARM_UP_JOBS);
+  await runUpTo(firstJobs);
   const read = await meter(queue);
-  await runUpTo(WARM_UP_JOBS + JOBS);
+  await runUpTo(firstJobs + JOBS);
   const figures = await read();
   await queue.close();
   return figures;
@@ -55,13 +62,14 @@ function countAllocations(): Promise<number[]> {
     includeObjectsCollectedByMajorGC: true,
   };
   session.connect();
-  return overWarmJobs(async () => {
+  const meter: Meter = async () => {
     await session.post('HeapProfiler.startSampling', sampling);
     return async () => {
       const { profile } = await session.post('HeapProfiler.stopSampling');
       return [bytesUnder(profile.head) / 1024 / JOBS];
     };
-  });
+  };
+  return overWarmJobs(meter, { firstJobs: WARM_UP_JOBS });
 }
 
 function bytesUnder({ selfSize, children }: HeapProfiler.SamplingHeapProfileNode): number {
@@ -80,6 +88,50 @@ function countRecords(busyLoops: number): Promise<number[]> {
       return [(records() - before) / JOBS];
     };
   });
+}
+
+/**
+ * Wraps those of the methods that the class has. V8's coverage would also count each time that an async one resumes.
+ * @returns a function that gives their calls since it was last called. It throws for none, so that a new name does not look like a gain
+ */
+async function watchMethods(file: string, className: string, methods: readonly string[]): Promise<() => number> {
+  const { prototype } = (await import(pathToFileURL(join(checkout, 'dist', file)).href))[className];
+  let calls = 0;
+  for (const method of methods.filter((one) => one in prototype)) {
+    prototype[method] = new Proxy(prototype[method], {
+      apply(original, self, args) {
+        calls += 1;
+        return Reflect.apply(original, self, args);
+      },
+    });
+  }
+  return () => {
+    const taken = calls;
+    if (taken === 0) throw new Error(`${className} has had no call of ${methods.join(', ')}`);
+    calls = 0;
+    return taken;
+  };
+}
+
+async function countHandlerCalls(): Promise<number[]> {
+  const takeCalls = await watchMethods('plugins/job/handler.js', 'JobHandler', ['handle', 'runTask', 'onTask']);
+  const meter: Meter = async () => {
+    takeCalls();
+    return async () => [takeCalls() / JOBS];
+  };
+  return await overWarmJobs(meter, { condition: UNPACKED });
+}
+
+async function countPublishes(): Promise<number[]> {
+  const takeCalls = await watchMethods('runtime/events/topics/topic-log.js', 'TopicLog', ['publish', 'publishJoined']);
+  const queue = await openOurs(checkout, WORKER, directory, UNPACKED);
+  const add = (number: number) => queue.add({ to: `new-customer-${number}@mail.example.com`, number });
+  await add(-1);
+  takeCalls();
+  await Promise.all(Array.from({ length: STARTS_AT_ONCE }, (_, number) => add(number)));
+  const figures = [takeCalls()];
+  await queue.close();
+  return figures;
 }
 
 async function countCode(): Promise<number[]> {
@@ -125,6 +177,8 @@ async function countStepCopies(): Promise<number[]> {
 }
 
 const COUNTS = {
+  calls: countHandlerCalls,
+  publishes: countPublishes,
   json: countJson,
   heap: countAllocations,
   records: () => countRecords(0),

@@ -2,6 +2,9 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 
+/** V8 still compiles our code until about then. */
+export const WARM_UP_JOBS = 20_000;
+
 export interface Side {
   readonly kind: 'checkout' | 'bullmq';
   /** Where a checkout's code is. */
@@ -46,6 +49,8 @@ interface Load extends Worker {
   readonly jobs: number;
   /** One for each phase. */
   readonly rows: readonly string[];
+  /** For its last row, as a multiple of BullMQ's figure. */
+  readonly aim?: number;
   /** Shows the median time of a call, instead of a rate. */
   readonly isLatency?: true;
   /** The most records in the state topic that a job may take, and their bytes. */
@@ -64,6 +69,7 @@ export const LOADS = {
     ...INSTANT,
     jobs: 16_000,
     rows: ['100 callers add while the worker runs, per second'],
+    aim: 1.2,
     floor: { records: 1.5, bytes: 1200 },
     run: (queue, callers) => callers(100, queue.add),
   },
@@ -79,6 +85,7 @@ export const LOADS = {
     ...INSTANT,
     jobs: 10_000,
     rows: ['added in a pause, per second', 'and then drained, per second'],
+    aim: 0.8,
     floor: { records: 5.5 },
     async run(queue, callers, lap) {
       await queue.pause();
@@ -91,6 +98,7 @@ export const LOADS = {
     ...INSTANT,
     jobs: 400,
     rows: ['one at a time, from add to result, p50 ms'],
+    aim: 1.5,
     isLatency: true,
     floor: { records: 4 },
     run: (queue, callers) => callers(1, queue.addAndAwait),
@@ -99,6 +107,7 @@ export const LOADS = {
     ...INSTANT,
     jobs: 6000,
     rows: ['64 callers add and await, per second'],
+    aim: 0.8,
     floor: { records: 4 },
     run: (queue, callers) => callers(64, queue.addAndAwait),
   },

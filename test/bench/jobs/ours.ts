@@ -11,14 +11,20 @@ const POLL_MS = 2;
 
 type Product = typeof import('threadkeeper') & typeof import('threadkeeper/workflow');
 
-export async function importFrom(checkout: string): Promise<Product> {
+/** @param condition  of the package's exports */
+export async function importFrom(checkout: string, condition = 'default'): Promise<Product> {
   const { exports } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8'));
-  const load = (name: string) => import(pathToFileURL(join(checkout, exports[name].default)).href);
+  const load = (name: string) => import(pathToFileURL(join(checkout, exports[name][condition])).href);
   return { ...(await load('.')), ...(await load('./workflow')) };
 }
 
-export async function openOurs(checkout: string, worker: Worker, directory: string): Promise<JobQueue> {
-  const { defineApp, defineJob, runsOf } = await importFrom(checkout);
+export async function openOurs(
+  checkout: string,
+  worker: Worker,
+  directory: string,
+  condition?: string,
+): Promise<JobQueue> {
+  const { defineApp, defineJob, runsOf } = await importFrom(checkout, condition);
   let calls = 0;
   const job = defineJob({
     name: 'mail',

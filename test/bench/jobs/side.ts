@@ -3,9 +3,9 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { cpuSeconds, memoryMib, SETTLE_MS } from '../process-cost.ts';
+import { cpuSeconds, SETTLE_MS } from '../process-cost.ts';
 import { spreadOf } from '../spread.ts';
-import { type JobData, type JobQueue, type LoadName, loadOf, type Side } from './loads.ts';
+import { type JobData, type JobQueue, type LoadName, loadOf, type Side, WARM_UP_JOBS } from './loads.ts';
 
 export interface SideRequest {
   readonly side: Side;
@@ -13,7 +13,7 @@ export interface SideRequest {
   readonly loads: readonly [LoadName, ...LoadName[]];
   /** Multiplies the number of jobs. */
   readonly scale: number;
-  /** Whether to measure memory and disk after the first load. */
+  /** Whether to measure the disk after the first load. */
   readonly withSize: boolean;
   readonly directory: string;
 }
@@ -26,11 +26,8 @@ export interface Figures {
   readonly cpuMs: number;
   readonly records?: number;
   readonly bytes?: number;
-  readonly size?: { readonly memoryMiB: number; readonly diskKb: number };
+  readonly diskKb?: number;
 }
-
-/** V8 needs about so many. */
-const WARM_UP_JOBS = 4000;
 
 const { side, loads, scale, withSize, directory }: SideRequest = JSON.parse(process.argv[2] ?? '');
 let added = 0;
@@ -74,12 +71,11 @@ async function measure(queue: JobQueue, name: LoadName): Promise<Figures> {
   return { ...figures, records, bytes: (stored.bytes - before.stored.bytes) / jobs };
 }
 
-async function sizeOf({ pids }: JobQueue): Promise<NonNullable<Figures['size']>> {
-  const memoryMiB = memoryMib(pids);
+async function diskKbForEachJob(): Promise<number> {
   if (side.kind === 'checkout') await pause(SETTLE_MS);
   const names = readdirSync(directory, { recursive: true, encoding: 'utf8' });
   const blocks = names.map((name) => statSync(join(directory, name), { throwIfNoEntry: false })?.blocks ?? 0);
-  return { memoryMiB, diskKb: (blocks.reduce((sum, count) => sum + count, 0) * 512) / 1000 / added };
+  return (blocks.reduce((sum, count) => sum + count, 0) * 512) / 1000 / added;
 }
 
 const queue = await open();
@@ -88,7 +84,7 @@ await queue.untilDone(added);
 const all: Figures[] = [];
 for (const name of loads) {
   const figures = await measure(queue, name);
-  all.push(withSize && all.length === 0 ? { ...figures, size: await sizeOf(queue) } : figures);
+  all.push(withSize && all.length === 0 ? { ...figures, diskKb: await diskKbForEachJob() } : figures);
 }
 await queue.close();
 console.log(`\n${JSON.stringify(all)}`);

@@ -1,10 +1,5 @@
-/**
- * What it costs to watch attempts: `node dist/test/bench/tracing-cost.js`. Each way gets a process, and 7 seconds of instant jobs.
- * Every trace is sampled, and the exporter drops its batches, so encoding and sending them comes on top.
- */
+/** A process of the `tracing` benchmark: `tracing-side.js WATCHER WARM_UP_SECONDS SECONDS` runs instant jobs, and prints their cost. */
 
-import { execFileSync } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { context, ROOT_CONTEXT, trace } from '@opentelemetry/api';
 import { BasicTracerProvider, BatchSpanProcessor, type SpanExporter } from '@opentelemetry/sdk-trace-base';
 import type { Plugin } from '../../core/hooks/index.ts';
@@ -15,18 +10,25 @@ import { defineApp } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const WARM_UP_MS = 3000;
-const MEASURED_MS = 4000;
 const JOBS_AT_ONCE = 200;
 
 const tap: Plugin = { name: 'tap', apply: ({ hooks }) => hooks.attempted.tap(() => {}) };
 const WAYS = {
-  unwatched: {},
+  nobody: {},
   'an empty tap': { plugins: [tap] },
   'a metrics port': { flags: { metricsPort: 0 } },
   OpenTelemetry: { plugins: [opentelemetry] },
 };
 
+export type Watcher = keyof typeof WAYS;
+
+/** For each job, on all threads. */
+export interface Cost {
+  readonly micros: number;
+  readonly spans: number;
+}
+
+const [watcher, warmup, seconds] = process.argv.slice(2);
 let spans = 0;
 
 function startSdk(): void {
@@ -41,7 +43,7 @@ function startSdk(): void {
   trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [new BatchSpanProcessor(exporter)] }));
 }
 
-async function measure(way: keyof typeof WAYS): Promise<void> {
+async function measure(way: Watcher): Promise<Cost> {
   if (way === 'OpenTelemetry') startSdk();
   const directory = makeTemporaryDirectory('tracing-cost');
   let ran = 0;
@@ -58,19 +60,13 @@ async function measure(way: keyof typeof WAYS): Promise<void> {
     return ran - before;
   };
   await app.start();
-  await runFor(WARM_UP_MS);
+  await runFor(1000 * Number(warmup));
   const before = process.cpuUsage();
-  const count = await runFor(MEASURED_MS);
+  const count = await runFor(1000 * Number(seconds));
   const { user, system } = process.cpuUsage(before);
-  console.log(
-    `${way}: ${Math.round((user + system) / count)} µs on all threads and ${Math.round(spans / ran)} spans for each of ${count} jobs`,
-  );
   await app.stop();
   directory.remove();
+  return { micros: (user + system) / count, spans: Math.round(spans / ran) };
 }
 
-const [, , chosen] = process.argv;
-if (chosen !== undefined) await measure(chosen as keyof typeof WAYS);
-else
-  for (const way of Object.keys(WAYS))
-    execFileSync(process.execPath, [fileURLToPath(import.meta.url), way], { stdio: 'inherit' });
+console.log(JSON.stringify(await measure(watcher as Watcher)));
