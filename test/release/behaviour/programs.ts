@@ -3,6 +3,7 @@
 import { playApps } from './programs/apps.ts';
 import { playBacklogs } from './programs/backlogs.ts';
 import { playBursts } from './programs/bursts.ts';
+import { playDeeds } from './programs/deeds.ts';
 import { playHandlers } from './programs/handlers.ts';
 import { playHandovers } from './programs/handovers.ts';
 import { playJobs } from './programs/jobs.ts';
@@ -20,7 +21,7 @@ export const PROGRAMS = {
   backlogs: { play: playBacklogs, seeds: 1, isInRealTime: false },
   workflows: { play: playWorkflows, seeds: 4, isInRealTime: false },
   'stored-jobs': { play: storedBy(playJobs), seeds: 2, isInRealTime: false },
-  'stored-backlogs': { play: storedBy(playBacklogs), seeds: 1, isInRealTime: false },
+  'stored-deeds': { play: storedBy(playDeeds), seeds: 1, isInRealTime: false },
   'stored-workflows': { play: storedBy(playWorkflows), seeds: 2, isInRealTime: false },
   operators: { play: playOperators, seeds: 6, isInRealTime: false },
   propagators: { play: playPropagators, seeds: 3, isInRealTime: false },

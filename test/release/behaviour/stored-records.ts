@@ -9,10 +9,21 @@ import { Scene } from './scene.ts';
 import type { Trace } from './trace.ts';
 
 const PARTITION_PATH = /^\/model\/topics\/([^/]+)\/(\d+)$/;
-/** A workflow's token is random in spite of the seed. */
-const TOKEN = /(?<=\\")[0-9a-f]{12}[0-9a-z]{1,3}(?=\\")/g;
-/** The id of a state topic's record counts the records of all keys, whose order no release promises. */
-const RECORD_ID = /(?<=^\{"specversion":"1.0","id":")[\w-]+(?=".*"type":"threadkeeper\.(key|note)")/;
+/** The ids that may differ. A release only reads them back. */
+const GENERATED_IDS = [
+  // A workflow's token, which is random in spite of the seed.
+  /(?<=\\")[0-9a-f]{12}[0-9a-z]{1,3}(?=\\")/g,
+  // The id of a state topic's record. It counts the records of all keys, whose order no release promises.
+  /(?<=^\{"specversion":"1.0","id":")[\w-]+(?=".*"type":"threadkeeper\.(key|note)")/,
+  // The id of a task, or of the call that has set a timer.
+  /(?<=\\")[0-9a-f]{24}(?=\\",(\\"lineage\\":)?\{\\"taskorder)/g,
+  // A task's id in the key of a note about its stream.
+  /(?<=n\/\d+\/[a-z]\/\\?"[^"]*"[\w/]*\/)[0-9a-f]{24}/g,
+];
+
+function withoutIds(text: string): string {
+  return GENERATED_IDS.reduce((rest, id) => rest.replace(id, 'ID'), text);
+}
 
 export function storedBy(play: (scene: Scene) => Promise<void>): (scene: Scene) => Promise<void> {
   return async (outer) => {
@@ -72,6 +83,6 @@ class StoringScene extends Scene {
   }
 
   #note(subject: string, text: string): void {
-    this.#stored.note(subject, text.replace(TOKEN, 'TOKEN').replace(RECORD_ID, 'ID'));
+    this.#stored.note(withoutIds(subject), withoutIds(text));
   }
 }
