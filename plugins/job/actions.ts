@@ -10,7 +10,7 @@ import { rowOf } from './phases.ts';
 import { type Calls, type Job, TASKS } from './record.ts';
 import type { Turn } from './turn.ts';
 
-export const CANCEL_ACTIONS = { cancel, cancelBegun, abort, cancelFailure };
+export const CANCEL_ACTIONS = { cancel, abort, cancelFailure };
 const RETRY_ACTIONS = { retry: runAgain, retryLater, release };
 export const OUTCOME_ACTIONS = { end, queue, endCancel, endFailure, countAttempts };
 
@@ -55,11 +55,6 @@ export function isExhausted({ phase, run }: Job): boolean {
 function cancel(turn: Turn, job: Job, why: string): void {
   abort(turn, job, why);
   finish(turn, job, 'cancelled');
-}
-
-/** A child waits for its task's outcome, which says whether a call may have had an effect that the parent has to undo. */
-function cancelBegun(turn: Turn, job: Job, why: string): void {
-  return isOwned(job.start.event) ? abort(turn, job, why) : cancel(turn, job, why);
 }
 
 /** Removes a task that has had no failure, and records what its outcome would say. That halves the cost of emptying a queue. */

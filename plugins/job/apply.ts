@@ -6,7 +6,7 @@
 import { RequestError } from '../../core/hooks/index.ts';
 import { isRetried } from '../compat/job/older-handles.ts';
 import { type Conditions, isLater, withDecision } from '../runs/commands.ts';
-import { isOwned, isSameChild } from '../runs/owner.ts';
+import { isSameChild } from '../runs/owner.ts';
 import { CANCEL_ACTIONS, discardTask, OUTCOME_ACTIONS, queue, retry } from './actions.ts';
 import type { CancelInput, Input, OutcomeInput, StartInput } from './inputs.ts';
 import { isEnd, rowOf, statusOf } from './phases.ts';
@@ -75,7 +75,7 @@ function onCancel(turn: Turn, job: Job, cancel: CancelInput): void {
   if (keepRunning && (wasRunning || turn.stage === 'running')) return;
   const action = rowFor(turn, job).cancel;
   if (action === null) return;
-  const idleStage = action === 'abort' ? undefined : idleStageOf(job, cancel);
+  const idleStage = action === 'cancel' ? idleStageOf(job, cancel) : undefined;
   if (idleStage !== undefined) discardTask(turn, job, idleStage);
   CANCEL_ACTIONS[action](turn, job, cancel.why);
   turn.hasActed = true;
@@ -117,7 +117,6 @@ export function needsStage(record: JobRecord | undefined, input: Input): boolean
   return input.type === 'start' || idleStageOf(job, input) === undefined;
 }
 
-function idleStageOf({ phase, task, start }: Job, { conditions }: CancelInput): Conditions['idleStage'] {
-  if (conditions.idleStage === 'begun' && isOwned(start.event)) return undefined;
+function idleStageOf({ phase, task }: Job, { conditions }: CancelInput): Conditions['idleStage'] {
   return phase === 'queued' && task !== undefined ? conditions.idleStage : undefined;
 }

@@ -43,7 +43,7 @@ export const IF_OPEN: readonly unknown[] = ['update', 'reschedule', 'ignore'] sa
 export type StartAction = 'update' | 'reschedule' | 'join' | 'runNext' | 'replace';
 
 interface Row extends Readonly<Record<IfOpen, StartAction>> {
-  readonly cancel: 'cancel' | 'cancelBegun' | 'abort' | 'cancelFailure' | null;
+  readonly cancel: 'cancel' | 'abort' | 'cancelFailure' | null;
   readonly retry: 'retry' | 'retryLater' | 'release' | null;
   /** What to do when the job's task ends. */
   readonly outcome: 'end' | 'queue' | 'endCancel' | 'endFailure' | 'countAttempts' | null;
@@ -55,7 +55,7 @@ interface Row extends Readonly<Record<IfOpen, StartAction>> {
 export const TABLE = {
   delayed:    { update: 'update',     reschedule: 'reschedule', ignore: 'join',    cancel: 'cancel',        retry: null,         outcome: null,            timer: 'queue' },
   waiting:    { update: 'update',     reschedule: 'reschedule', ignore: 'join',    cancel: 'cancel',        retry: null,         outcome: 'end',           timer: null },
-  begun:      { update: 'runNext',    reschedule: 'runNext',    ignore: 'join',    cancel: 'cancelBegun',   retry: null,         outcome: 'end',           timer: null },
+  begun:      { update: 'runNext',    reschedule: 'runNext',    ignore: 'join',    cancel: 'cancel',        retry: null,         outcome: 'end',           timer: null },
   running:    { update: 'runNext',    reschedule: 'runNext',    ignore: 'join',    cancel: 'abort',         retry: null,         outcome: 'end',           timer: null },
   requeued:   { update: 'update',     reschedule: 'reschedule', ignore: 'join',    cancel: 'cancel',        retry: null,         outcome: 'queue',         timer: null },
   postponed:  { update: 'reschedule', reschedule: 'reschedule', ignore: 'join',    cancel: 'cancel',        retry: null,         outcome: null,            timer: 'queue' },

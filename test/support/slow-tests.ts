@@ -67,7 +67,6 @@ export const SLOW: readonly string[] = [
   'scenario/pools',
   'scenario/true-reads',
   'scenario/unbegun-restarts',
-  'scenario/interrupted-children',
   'unit/plugins/workflow/model-queue',
   'scenario/reprocess',
   'scenario/restore',

@@ -1,5 +1,5 @@
 /**
- * Ends the load of a partition in order, at a stop or a rebalance, so that a step or a child job that has only waited gets no undo later.
+ * Ends the load of a partition in order, at a stop or a rebalance, so that a step that has only waited gets no undo later.
  * core/events/tasks/release-note.ts says why that is safe. Without a note, every task that was due counts as uncertain.
  */
 

@@ -81,7 +81,7 @@ export class Tasks implements LeavingTasks {
   readonly #detached: DetachedCalls;
   readonly #awaited: AwaitedCalls;
   readonly #backoffs: BackoffShift;
-  /** It is null unless the handler is a workflow or a job. */
+  /** It is null unless the handler is a workflow. */
   readonly #releases: LoadReleases | null;
   readonly #cursors: Readonly<Record<TimedKind, DueCursors>>;
   /** `intake.loads` when the cursors last started over; null if they have to. */
@@ -120,7 +120,7 @@ export class Tasks implements LeavingTasks {
     this.#awaited = awaited;
     this.#backoffs = new BackoffShift(intake, records, options.onChange);
     this.isPaused = options.areTasksPaused();
-    this.#releases = this.word === 'tasks' ? null : new LoadReleases(options);
+    this.#releases = this.word === 'steps' ? new LoadReleases(options) : null;
     this.#cursors = { wake: cursorsOf('wake'), outcome: cursorsOf('outcome') };
     this.parts = [outcomes, records, eager];
     this.eager = eager;
