@@ -41,7 +41,7 @@ import { type Seams, SYSTEM_SEAMS } from '../events/shared/seams.ts';
 import { raceAbort } from '../kit/race-abort.ts';
 import { type CheckedConfig, checkPipelines } from './base/config/check-pipelines.ts';
 import type { Config, RunningConfig } from './base/config/pipeline-config.ts';
-import { runsHere } from './base/config/sharing.ts';
+import { type GeneratorLease, runsHere } from './base/config/sharing.ts';
 import type { ParkedEvent, PipelineStatus, PipelinesStatus, TopicStatus } from './base/pipeline-status.ts';
 import type { PluginApps } from './base/plugins/plugin-apps.ts';
 import type { PluginSource } from './base/plugins/plugin-code.ts';
@@ -56,7 +56,7 @@ import type { ReleaseMode } from './event-path/executor.ts';
 import { KeyOperations } from './operations/keys/key-operations.ts';
 import type { TimelineOptions } from './operations/keys/timelines.ts';
 import type { Readers } from './operations/maintenance/grow.ts';
-import { Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
+import { type HoldOptions, Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
 import type { ReloadOptions, ReloadOutcome } from './operations/reload/reload.ts';
 import { type Admission, admitted, NO_CATALOG } from './running/lifecycle/catalog-access.ts';
 import { Lifecycle } from './running/lifecycle/lifecycle.ts';
@@ -513,6 +513,58 @@ export class Pipelines {
 
   #chosen(name: string | undefined): readonly Pipeline[] {
     return name === undefined ? this.#running.all() : [this.#running.named(name)];
+  }
+
+  // The API reference has listed these, so programs may call them.
+
+  /** @internal */
+  hasState(pipeline: string): boolean {
+    return this.services.keyStates.has(pipeline);
+  }
+
+  /** @internal */
+  emittedTo(pipeline: string): readonly string[] {
+    return this.services.topics.emittedTo(pipeline);
+  }
+
+  /** @internal */
+  get heldFor(): string | null {
+    return this.lock.heldFor;
+  }
+
+  /** @internal */
+  keysWithTimeline(start: string, limit: number): Promise<readonly string[]> {
+    return this.keys.keysWithTimeline(start, limit);
+  }
+
+  /** @internal */
+  followPauses(data: Uint8Array | null): void {
+    this.lifecycle.followPauses(data);
+  }
+
+  /** @internal */
+  lend(pipeline: string, lease: GeneratorLease): Promise<void> {
+    return this.lifecycle.lend(pipeline, lease);
+  }
+
+  /** @internal */
+  withdraw(pipeline: string): Promise<void> {
+    return this.lifecycle.withdraw(pipeline);
+  }
+
+  /** @internal */
+  hold(reason: string, options: HoldOptions): Promise<void> {
+    return this.maintenance.hold(reason, options);
+  }
+
+  /** @internal */
+  endHold(): Promise<void> {
+    return this.maintenance.endHold();
+  }
+
+  /** @internal */
+  betweenReloads<Result>(act: () => Promise<Result>): Promise<Result> {
+    return this.lock.run('a change of the catalog', act);
   }
 }
 

@@ -7,6 +7,7 @@
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { copyGiven } from '../../../core/events/envelope/data-copy.ts';
 import type { EventInit } from '../../../core/events/envelope/envelope.ts';
+import type { WantedPipeline } from '../../../core/events/plan/catalog.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import {
   type EventInitOf,
@@ -66,6 +67,7 @@ import type { RuntimeStatus } from '../services/health/runtime-status.ts';
 import { type EventsOptions, typedEvents } from '../services/observers/typed-events.ts';
 import type { AllProcesses } from '../services/processes/all-processes.ts';
 import type { StartContext } from './parts/part.ts';
+import type { EntryPoint } from './parts/ports-part.ts';
 import type { LastCalls, RuntimeParts, StopMode } from './parts/runtime-parts.ts';
 
 /** Client options, plus where reads are served. */
@@ -360,7 +362,7 @@ export class Runtime extends CoordinatedOperations {
     pipeline: string,
     { dryRun = false }: { readonly dryRun?: boolean } = {},
   ): Promise<readonly Forgotten[]> {
-    return await this.pipelines.lock.run('a change of the catalog', () => this.catalog.forget(pipeline, { dryRun }));
+    return await this.pipelines.betweenReloads(() => this.catalog.forget(pipeline, { dryRun }));
   }
 
   async deadLetters(pipeline?: string): Promise<readonly DeadLetter[]> {
@@ -490,5 +492,37 @@ export class Runtime extends CoordinatedOperations {
   #close(mode: StopMode): Promise<boolean> {
     this.#closing ??= this.#parts.stop(mode, this.#coordinator);
     return this.#closing;
+  }
+
+  // The API reference has listed these, so programs may call them.
+
+  /** @internal */
+  async compare(pipelines: readonly WantedPipeline[]) {
+    return await this.catalog.compare(pipelines);
+  }
+
+  /** @internal */
+  async connections(max: number) {
+    return (await this.#parts.ensemble.here?.connections(max)) ?? [];
+  }
+
+  /** @internal */
+  async watchers(path: string) {
+    return (await this.#parts.ensemble.here?.watchers(path)) ?? [];
+  }
+
+  /** @internal */
+  async momentKeeper() {
+    return await this.#parts.eventLog.momentKeeper();
+  }
+
+  /** @internal */
+  addEntryPoint(entryPoint: EntryPoint): void {
+    this.#parts.ports.add(entryPoint);
+  }
+
+  /** @internal */
+  handOverBackup(hasGuests = async () => true): void {
+    this.#parts.backup?.handOver(hasGuests);
   }
 }

@@ -67,11 +67,7 @@ export const PROCESS_REQUESTS = {
       }
     },
   ),
-  'sessions.list': answered(
-    'read',
-    {},
-    async (_, { host }) => (await host.parts.ensemble.here?.connections(CONNECTIONS_MAX)) ?? [],
-  ),
+  'sessions.list': answered('read', {}, (_, { host }) => host.connections(CONNECTIONS_MAX)),
   schedules: answered('read', {}, (_, { host }) => host.pipelines.declared.flatMap(schedulesOf)),
 } satisfies AdminRequestGroup<Runtime>;
 

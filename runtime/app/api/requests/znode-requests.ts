@@ -112,11 +112,7 @@ export const ZNODE_REQUESTS: AdminRequestGroup<Runtime> = {
   'znodes.blame': answered('read', { path }, async (params, { host }) =>
     JSON_SHAPES.blame(await clientOf(host).blame(params.path)),
   ),
-  'znodes.watchers': answered(
-    'read',
-    { path },
-    (params, { host }) => host.parts.ensemble.here?.watchers(params.path) ?? [],
-  ),
+  'znodes.watchers': answered('read', { path }, (params, { host }) => host.watchers(params.path)),
 };
 
 /** The whole data of a znode, for a download. */
