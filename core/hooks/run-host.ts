@@ -7,6 +7,8 @@ import type { AttemptSettings } from '../events/tasks/task-record.ts';
 export interface RunHost {
   /** Set only while attempts are watched. */
   watch?: Watch | undefined;
+  /** Set for the event of a free key, if its result may have a `trip` in place of a state. */
+  offersTrip?: boolean;
   /** Set only for the command `retry`, so that no other call pays for it. */
   isInBackoff?(task: string): Promise<boolean>;
   /** Only for a task. Its first attempt adopts these settings, and later ones keep those (E472). Returns the ones that apply. */

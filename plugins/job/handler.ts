@@ -1,5 +1,6 @@
 /** A job as a handler. Each method turns what has happened into an input, and commits what apply.ts makes of it. */
 
+import type { RunResult } from '../../core/events/entries/run-kind.ts';
 import type {
   CloudEvent,
   FailedCall,
@@ -16,7 +17,7 @@ import type {
 import type { RunHost } from '../../core/hooks/run-host.ts';
 import { askForResult } from '../compat/job/older-handles.ts';
 import { commandOfTimer } from '../compat/runs/timer-commands.ts';
-import { skipped } from '../runs/attempts.ts';
+import { skipped, traceAndPriorityOf } from '../runs/attempts.ts';
 import { COMMANDS, isCommand, isCommandFor } from '../runs/commands.ts';
 import type { Provided } from '../runs/context.ts';
 import { messageOf, UsageError } from '../runs/errors.ts';
@@ -37,6 +38,7 @@ import { IF_OPEN } from './phases.ts';
 import { forgetAtMs, type JobRecord, type Loaded, TASKS, taskNameOf } from './record.ts';
 import { originalOf, startsOf } from './repeats.ts';
 import { reportEnds } from './reports.ts';
+import { type TripHost, tripOf } from './trip.ts';
 import type { Turn } from './turn.ts';
 
 /** How long a task waits for an abort that is being committed. If it ended first, it would be logged and counted as failed. */
@@ -55,6 +57,7 @@ export class JobHandler {
   readonly #warn: WarnOfKey;
   readonly #inform: WarnOfKey;
   readonly #createdMs: number;
+  readonly #tripHost: TripHost;
   /**
    * By task: the key's latest record, if that has changed since the task was queued. The runtime gives a task only the committed
    * record. Without this map, a task could begin with data that a start has just replaced, or after a cancel.
@@ -67,6 +70,12 @@ export class JobHandler {
     this.#warn = warningsOf(context);
     this.#inform = warningsOf(context, 'info');
     this.#createdMs = context.clock.now();
+    this.#tripHost = {
+      definition,
+      context,
+      run: (key, record, task) =>
+        this.#run({ key, name: TASKS.run, data: { ref: record.job?.task ?? '' } }, record, task),
+    };
     catchRejections();
   }
 
@@ -173,9 +182,17 @@ export class JobHandler {
     return await this.#apply(call, { type: 'look' });
   }
 
-  async runTask({ key, name, data }: Task<TaskData>, task: Provided<TaskContext> & RunHost): Promise<unknown> {
-    const stored = { key, state: task.state, entries: task.entries };
+  async runTask(given: Task<TaskData>, task: Provided<TaskContext> & RunHost): Promise<unknown> {
+    const stored = { key: given.key, state: task.state, entries: task.entries };
     const { record } = loadNow(stored) ?? (await load(stored, 'without result'));
+    return await this.#run(given, record, task);
+  }
+
+  async #run(
+    { key, name, data }: Task<TaskData>,
+    record: JobRecord | undefined,
+    task: Provided<TaskContext> & RunHost,
+  ): Promise<unknown> {
     const changed = this.#changes.size === 0 ? undefined : this.#changes.get(`${data.ref}/${key}`);
     const job =
       changed !== undefined && changed.order > (record?.order ?? 0) ? structuredClone(changed.job) : record?.job;
@@ -249,7 +266,12 @@ export class JobHandler {
     return this.#takeTurn(call, input, { ...loaded, stage }, addTo);
   }
 
-  #takeTurn(call: JobCall, input: Input, loaded: Loaded & Pick<Turn, 'stage'>, addTo?: AddToTurn): TypedResult {
+  #takeTurn(
+    call: JobCall,
+    input: Input,
+    loaded: Loaded & Pick<Turn, 'stage'>,
+    addTo?: AddToTurn,
+  ): TypedResult & RunResult {
     const { labels, isUncertain } = call;
     const { record: before, stage } = loaded;
     const key = call.key ?? '';
@@ -264,6 +286,8 @@ export class JobHandler {
     for (const [kind, text, error] of turn.warnings) this.#warn(key, kind, text, error);
     if (turn.hasIgnored)
       this.#inform(key, 'ignored', "a start is dropped, because its job is open and ifOpen is 'ignore'");
+    const trip = call.offersTrip && tripOf(this.#tripHost, key, turn);
+    if (trip) return { trip, tasks: turn.tasks, ...traceAndPriorityOf(call.event) };
     return commitOf(turn, loaded, key, this.#context);
   }
 

@@ -4,7 +4,7 @@ import { textEntry } from '../../core/events/envelope/text-data.ts';
 import type { Entries, ViewedKey } from '../../core/hooks/index.ts';
 import { digestOfJson } from '../runs/ids.ts';
 import { plainSizeOf } from '../runs/plain-json.ts';
-import type { JobRecord, Next, Value } from './record.ts';
+import type { JobRecord, Next, Start, Value } from './record.ts';
 import type { StoredRecord } from './stored.ts';
 
 const INLINE_CHARS_MAX = 8192;
@@ -73,6 +73,11 @@ function isSmall(record: JobRecord, before: JobRecord | undefined): boolean {
 
 function fits(given: Value | undefined, stored: Value | undefined): boolean {
   return given === undefined || given === stored || isSurelySmall(given);
+}
+
+/** Whether the start needs no entry, and surely fits into a record. */
+export function isSmallStart({ event, data }: Start): boolean {
+  return isSurelySmall(data) && plainSizeOf(event) <= INLINE_CHARS_MAX;
 }
 
 function isSurelySmall(given: Value): boolean {

@@ -144,6 +144,12 @@ function eventOf(short: ShortEvent, key: string, atMs: number): CloudEvent {
   return withRest(event, short, ATTRIBUTES);
 }
 
+/** The event as `recordOf` would give it back, with its attributes in the same order. */
+export function copyOfEvent(event: CloudEvent): CloudEvent {
+  const { id, source, type, partitionkey = null, time } = event;
+  return withRest(eventOf({ id, source, type, partitionkey, time }, '', 0), event, ATTRIBUTES);
+}
+
 /** A time stays a string if a number would change it, as with a time zone or microseconds. */
 function shortTimeOf(time: string, atMs: number): string | number {
   const ms = Date.parse(time) - atMs;

@@ -9,6 +9,7 @@ import type { StandardSchema } from '../../kit/standard-schema.ts';
 import type { Delivery } from '../contracts.ts';
 import type { LabelFilter } from '../labels/labels.ts';
 import type { OpenRun, Standing } from '../state/phase-index.ts';
+import type { RunTrip } from '../tasks/trip.ts';
 import type { Listing, RunPhase } from './run-listing.ts';
 import type { CurrentKey, ViewedKey } from './viewed-key.ts';
 
@@ -92,6 +93,8 @@ export interface RunTaskSetting {
 export interface RunResult {
   /** Events that the key has accepted earlier, and that no run will read. The commit stores each as a dead letter. */
   readonly unread?: readonly UnreadEvent[];
+  /** Only if the call offers it. The result then has nothing else but one eager task, its trace and its priority. */
+  readonly trip?: RunTrip;
 }
 
 export interface UnreadEvent {

@@ -18,6 +18,7 @@ import type { EntryChanges } from '../entries/entries.ts';
 import type { RunResult } from '../entries/run-kind.ts';
 import { type CloudEvent, type EventInit, isRecord } from '../envelope/envelope.ts';
 import type { PlainError, TaskChange } from '../tasks/task-record.ts';
+import type { Trip } from '../tasks/trip.ts';
 import { replyTopicOf } from '../topics/names.ts';
 import { plainErrorOf } from './task-changes.ts';
 
@@ -98,6 +99,8 @@ export interface RepliedResult extends HandlerResult, RunResult {
   readonly clearsStream?: true;
   /** With `tasks`: the view's `bytesOf` for the new state. It saves the main thread from parsing that state. */
   readonly stateBytes?: number | undefined;
+  /** Stands for the key's record, which is encoded only if somebody needs it. */
+  readonly trip?: Trip;
 }
 
 /** A delivery after its handler has returned. */

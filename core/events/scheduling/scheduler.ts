@@ -401,6 +401,13 @@ export class Scheduler {
     return length === 1 && !(mayHaveGap && key !== null && this.#settings.backlog?.countOf(key, 1));
   }
 
+  /** Whether the event's result still stands, and further work of its key would be next, with nothing to hold it up. */
+  isClearAfter(event: PendingEvent): boolean {
+    if (event.status !== 'committing' || event.isCancelled || queueOf(event).holds > 0) return false;
+    if (this.areStartsBlocked || this.isLeaving(event.partition) || this.parked.stops(event)) return false;
+    return this.isAlone(event);
+  }
+
   /** Queues the outcome of a task whose start is not committed yet. It does not wait for unread events (E195). */
   joinOutcome(delivery: Delivery, now: Instant): PendingEvent {
     const outcome = this.timers.addOutcome(delivery);

@@ -5,9 +5,10 @@
  */
 
 import { TransientMap } from '../../kit/transient-map.ts';
+import type { Trip } from '../tasks/trip.ts';
 
 interface Staged {
-  text: string | null;
+  text: string | Trip | null;
   /** Results that are staged and not committed. Their records cannot tell them apart: a state may return to an earlier value. */
   uncommitted: number;
 }
@@ -27,10 +28,12 @@ export class UncommittedKeys {
 
   latest(key: string): string | null {
     const staged = this.#staged.get(key);
-    return staged === undefined ? this.committed(key) : staged.text;
+    if (staged === undefined) return this.committed(key);
+    const { text } = staged;
+    return text === null || typeof text === 'string' ? text : text.queuedRecord();
   }
 
-  stage(key: string, text: string | null): void {
+  stage(key: string, text: Staged['text']): void {
     this.#staged.set(key, { text, uncommitted: (this.#staged.get(key)?.uncommitted ?? 0) + 1 });
   }
 

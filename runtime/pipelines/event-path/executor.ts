@@ -51,6 +51,7 @@ import {
   type CommitListener,
   type Commits,
   type DroppedCommit,
+  endedTripOf,
 } from './commit/commit.ts';
 import type { EventSuspects } from './crashes/event-suspects.ts';
 import { letterOf, NoLettersTopicError } from './dead-letters/dead-letters.ts';
@@ -476,6 +477,8 @@ export class Executor implements RunSource, CommitListener {
   #count(commit: Commit): void {
     const { counts } = this;
     counts.handled -= batchOf(commit)?.unhandled ?? 0;
+    // A task's outcome counts as an event.
+    if (endedTripOf(commit) !== undefined) counts.handled += 1;
     counts.skipped += batchOf(commit)?.skipped ?? 0;
     if (commit.type === 'given-up' && commit.givenUp.fate === 'skipped') counts.skipped += 1;
     if (commit.type !== 'dropped') return;

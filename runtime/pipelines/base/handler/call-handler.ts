@@ -43,6 +43,7 @@ import { merged } from '../../../../core/kit/merged.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { StandardResult, StandardSchema } from '../../../../core/kit/standard-schema.ts';
 import { causeOf, deriveId, withDerivedIds } from './causes.ts';
+import { CheckedTrip } from './checked-trip.ts';
 import { entriesOf, IS_IN_BACKOFF, RESOLVE_CHANGE, TASK_STAGE, TASKS_PAUSED, UNDECLARED_ENTRIES } from './key-reads.ts';
 import type { CallMain } from './main-calls.ts';
 import { callOnTask, nextOrder, outcomeOf, withTasks } from './task-results.ts';
@@ -71,7 +72,7 @@ interface LastFailure extends Pick<GivenUp, 'fate' | 'message'> {
   readonly thrown: PlainError | undefined;
 }
 
-type AnyCall = Handling & { readonly lastFailure?: LastFailure; readonly ended?: EndedTask };
+type AnyCall = Handling & RunHost & { readonly lastFailure?: LastFailure; readonly ended?: EndedTask };
 
 /** The delivery that calls `onFailure`. */
 export function failedDelivery(delivery: Delivery, { fate, message, letter, thrown }: GivenUp): Delivery {
@@ -283,6 +284,11 @@ function callWithState(
         nowMs: clock.now(),
         cause: () => callIdOf(handling, text),
       };
+      const { trip }: RunResult = propertiesOf(returned);
+      if (handling.offersTrip && trip !== undefined) {
+        const result = { trip: new CheckedTrip(trip, called.lineage, handling.watch) };
+        return withTasks({ result }, returned, loaded, called);
+      }
       const plain = withVerdict(checkResult(returned, handling, called, warn), handling, returned);
       const checked = declares?.tasks
         ? withTasks(withUnread(plain, returned, loaded), returned, loaded, called)

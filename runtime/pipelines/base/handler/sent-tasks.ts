@@ -98,10 +98,20 @@ export class SentTasks {
     const place = placeOf(given.task.key, given.record);
     if (place === null) return false;
     const { id, name, key, attempt, data, timeoutMs, retry } = given.task;
-    const { type, callId, record, resumed, hasWritten } = given;
+    const { type, callId, record, resumed, trip, hasWritten } = given;
     const task = { id, name, key, attempt, data, timeoutMs, retry };
     // `#place` copies it with its ticket. A copy that adds no field keeps its shape, which is cheaper.
-    const message = { type, callId, task, record, resumed, hasWritten, contexts: contextsOf?.(event()), ticket: 0 };
+    const message = {
+      type,
+      callId,
+      task,
+      record,
+      resumed,
+      trip,
+      hasWritten,
+      contexts: contextsOf?.(event()),
+      ticket: 0,
+    };
     const watched = this.onStart(callId, given.task);
     if (watched !== null) Object.assign(message, { attemptContexts: this.options.attemptContextsOf?.(watched) ?? [] });
     const call = { message, isSuspect: isSuspect(given.task), place: null, ticket: 0, isAborted: false };

@@ -292,6 +292,7 @@ export class Slots {
     if (this.unit === 'event' && delivery !== undefined) {
       const handling: Handling & RunHost = handlingOf(delivery, attempt, call, copy);
       if (this.#isWatched && this.#isBookkeeping) handling.watch = this.#watchOf(call.work);
+      if (this.#offersTrips) handling.offersTrip = record === null && deliveries.length === 1;
       return callEvent(loaded, handling, record, this.#warn);
     }
     const handlings = deliveries.map((one) => handlingOf(one, attempt, call, copy));
@@ -301,6 +302,11 @@ export class Slots {
   /** Whether the handler is a job or a workflow, so that its errors are not the user's. */
   get #isBookkeeping(): boolean {
     return this.#options.loaded.declares?.view?.runs !== undefined;
+  }
+
+  get #offersTrips(): boolean {
+    const { isInline, loaded } = this.#options;
+    return isInline === true && loaded.declares?.view?.runs?.startRules.isJob === true;
   }
 
   #watchOf(run: SlotRun): CallWatch {

@@ -17,6 +17,7 @@ import {
 } from '../../../../core/events/scheduling/task-retry.ts';
 import { parseState } from '../../../../core/events/state/key-record.ts';
 import { type AttemptSettings, type StoredTask, valueIn } from '../../../../core/events/tasks/task-record.ts';
+import type { Trip } from '../../../../core/events/tasks/trip.ts';
 import { LineLog, type WriteLine } from '../../../../core/hooks/context-log.ts';
 import type { RunHost } from '../../../../core/hooks/run-host.ts';
 import type { TaskContext } from '../../../../core/hooks/tasks.ts';
@@ -40,6 +41,8 @@ export interface StartTask {
   /** Its key's record, and its checkpoint. */
   readonly record: string | null;
   readonly resumed: string;
+  /** Stands for the record, and for the handler's `runTask`. */
+  readonly trip?: Trip | undefined;
   /** Whether an earlier attempt has written to the stream. */
   readonly hasWritten: boolean;
   /** Its values of the hook `callContext`. */
@@ -187,7 +190,7 @@ export class TaskCalls {
   #invoke(attempt: TaskAttempt): unknown {
     const { handler, declares, get, clock } = this.#options.loaded;
     if (handler.runTask === undefined) throw new RefusedError('the handler has no runTask');
-    const { task, resumed } = attempt.work.message;
+    const { task, resumed, trip } = attempt.work.message;
     const { id, name, key } = task;
     const context: TaskContext & RunHost & Pick<LoadedHandler, 'get' | 'log'> = {
       id,
@@ -201,7 +204,6 @@ export class TaskCalls {
       get,
       log: new LineLog(this.#writeLine, key, task.attempt),
     };
-    const given = { name, key, data: valueIn(task.data) };
     const { watch } = attempt.work;
     if (declares?.view?.runs !== undefined) {
       context.watch = watch;
@@ -209,7 +211,11 @@ export class TaskCalls {
       context.setPreparing = (isPreparing) => {
         attempt.work.isPreparing = isPreparing;
       };
-    } else if (watch !== undefined) return watch.enter(handler.runTask.bind(handler, given, context));
+    }
+    if (trip !== undefined) return trip.run(context);
+    const given = { name, key, data: valueIn(task.data) };
+    if (watch !== undefined && declares?.view?.runs === undefined)
+      return watch.enter(handler.runTask.bind(handler, given, context));
     return handler.runTask(given, context);
   }
 

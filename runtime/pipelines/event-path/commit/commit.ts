@@ -5,6 +5,7 @@ import type { RefusalReason, RepliedResult } from '../../../../core/events/resul
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
 import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
+import type { StoredTask } from '../../../../core/events/tasks/task-record.ts';
 import type { OperatorBatch } from '../../base/handler/outcome.ts';
 import type { Draft } from './draft.ts';
 
@@ -23,8 +24,10 @@ interface CommitBase {
 /** What a handler has returned. If it is refused, its events fail. */
 interface HandledCommit extends CommitBase {
   readonly type: 'handled';
-  /** The record of the one event's key. Undefined: unchanged. */
-  readonly record: string | null | undefined;
+  /** The record of the one event's key. Undefined: unchanged, or the result's trip is not handed over yet. */
+  record: string | null | undefined;
+  /** The task of the trip that this commit ends. The record includes its outcome. */
+  readonly endedTrip?: StoredTask;
   readonly batch?: OperatorBatch | undefined;
   /** Set if `onFailure` has dealt with the failure. */
   readonly givenUp?: GivenUp;
@@ -126,6 +129,10 @@ export function addressOf(events: readonly PendingEvent[]): { readonly partition
 
 export function recordOf(commit: Commit): string | null | undefined {
   return commit.type === 'handled' || commit.type === 'given-up' ? commit.record : undefined;
+}
+
+export function endedTripOf(commit: Commit): StoredTask | undefined {
+  return commit.type === 'handled' ? commit.endedTrip : undefined;
 }
 
 export function batchOf(commit: Commit): OperatorBatch | undefined {

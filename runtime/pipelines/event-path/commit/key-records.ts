@@ -22,11 +22,11 @@ export function keyRecords(
       draft.add({ type: 'key', partition, key, text });
     },
     onAdded(commit) {
-      const text = recordOf(commit);
+      const text = commit.result.trip ?? recordOf(commit);
       if (text === undefined || commit.events[0]?.isDiscarded !== false) return;
       const { key } = addressOf(commit.events);
       keys.stage(key, text);
-      gate.onRecord(key, text, commit.result.stateBytes);
+      gate.onRecord(key, recordOf(commit) ?? null, commit.result.stateBytes);
     },
     onCommitted(commit) {
       if (recordOf(commit) !== undefined) keys.settle(addressOf(commit.events).key);

@@ -22,7 +22,14 @@ import { type ReadyEntry, rankOf } from '../../../../core/events/tasks/task-inde
 import type { StoredTask, TaskChange } from '../../../../core/events/tasks/task-record.ts';
 import { TransientMap, TransientSet } from '../../../../core/kit/transient-map.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
-import { addressOf, type Commit, type CommitPart, type HeldCommits, recordOf } from '../../event-path/commit/commit.ts';
+import {
+  addressOf,
+  type Commit,
+  type CommitPart,
+  endedTripOf,
+  type HeldCommits,
+  recordOf,
+} from '../../event-path/commit/commit.ts';
 import type { TaskIntake, TaskRecords } from './task-records.ts';
 
 /** How long a call may run before we store its task after all. The short hold applies if somebody waits for the held result. */
@@ -102,6 +109,18 @@ export class EagerStarts implements CommitPart {
     return this.#begun.get(key)?.task.ref === ref;
   }
 
+  /** The held result that creates the task. */
+  heldCommitOf({ key, ref }: StoredTask): Commit | undefined {
+    const start = this.#begun.get(key) ?? this.#waiting.get(key);
+    return start?.task.ref === ref ? start.commit : undefined;
+  }
+
+  /** Drops the held result of a task that has ended. This commit finishes its event instead. */
+  replace(task: StoredTask, commit: Commit): void {
+    this.#begun.delete(task.key);
+    this.#storedBegun.set(commit, task);
+  }
+
   /** Decides whether to hold a commit back. The committer asks this for each new commit. */
   holds(commit: Commit): boolean {
     if (this.#waiting.size + this.#begun.size > 0) {
@@ -112,6 +131,7 @@ export class EagerStarts implements CommitPart {
     const task = this.#eagerTaskOf(commit);
     const hasSlot = this.#options.freeSlots() > this.#waiting.size;
     if (task === null || (!hasSlot && this.#isAwaited(commit))) {
+      handOver(commit);
       this.#storedWaiting.add(commit);
       return false;
     }
@@ -248,6 +268,7 @@ export class EagerStarts implements CommitPart {
     (begun === undefined ? this.#waiting : this.#begun).delete(key);
     if (begun === undefined) this.#storedWaiting.add(start.commit);
     else this.#storedBegun.set(start.commit, start.task);
+    handOver(start.commit);
     this.#options.commits.release(start.commit);
   }
 
@@ -303,7 +324,7 @@ export class EagerStarts implements CommitPart {
   addRecords(): void {}
 
   onCommitted(commit: Commit): void {
-    if (commit.result.tasks === undefined) return;
+    if (commit.result.tasks === undefined && endedTripOf(commit) === undefined) return;
     this.#storedBegun.delete(commit);
     this.#storedWaiting.delete(commit);
     const wasRevealed = this.#revealed.delete(commit);
@@ -317,6 +338,11 @@ export class EagerStarts implements CommitPart {
     for (const event of commit.events) event.isUncertain = true;
     this.onUndoneTask(task);
   }
+}
+
+/** Ends a trip early. With its record, the commit is that of any other start, and nothing else knows that it was a trip (E198). */
+function handOver(commit: Commit): void {
+  if (commit.type === 'handled' && commit.result.trip !== undefined) commit.record = commit.result.trip.queuedRecord();
 }
 
 /** Held starts wait in the order of their arrival. Only the store sorts tasks by tenant and priority, so such tasks must wait there. */

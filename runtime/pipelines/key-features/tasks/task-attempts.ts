@@ -68,6 +68,7 @@ import type { TaskOutcomes } from './task-outcomes.ts';
 import { charsIn, recordsFor, type TaskIntake, type TaskRecords } from './task-records.ts';
 import { TaskReports } from './task-reports.ts';
 import { TaskSuspects } from './task-suspects.ts';
+import type { TripEnds } from './trip-ends.ts';
 
 /** The mean duration covers about this many recent calls. */
 const MEAN_CALLS = 16;
@@ -109,6 +110,7 @@ interface TaskAttemptsOptions extends TaskEnvironment {
   readonly records: TaskRecords;
   readonly outcomes: TaskOutcomes;
   readonly eager: EagerStarts;
+  readonly trips: TripEnds;
   readonly order: ResumeOrder;
   readonly detached: DetachedCalls;
   readonly awaited: Pick<AwaitedCalls, 'has' | 'size' | 'tasks' | 'startOf'>;
@@ -272,9 +274,11 @@ export class TaskAttempts {
     return false;
   }
 
-  #recordOf({ key }: StoredTask, isEager: boolean): string | null {
-    const { keys } = this.#options.intake.store;
-    return isEager ? keys.latest(key) : keys.committed(key);
+  /** A trip needs no record, and is too small for the gate to count it. */
+  #recordOf(task: StoredTask, isEager: boolean): string | null {
+    const { intake, eager } = this.#options;
+    if (!isEager) return intake.store.keys.committed(task.key);
+    return eager.heldCommitOf(task)?.result.trip ? null : intake.store.keys.latest(task.key);
   }
 
   /** Why the disk lets no more tasks start; null if it does. */
@@ -325,13 +329,14 @@ export class TaskAttempts {
   }
 
   #run(attempt: Attempt): void {
-    const { records, sent, pipeline } = this.#options;
+    const { records, sent, pipeline, eager } = this.#options;
     const { callId, task, isEager } = attempt;
     const record = this.#recordOf(task, isEager);
+    const trip = eager.heldCommitOf(task)?.result.trip;
     const resumed = records.valueOf(task);
     const hasWritten = !isEager && records.streams.hasWritten(task);
     announceCall(pipeline);
-    attempt.isRunning = sent.start({ type: 'start task', callId, task, record, resumed, hasWritten }, () =>
+    attempt.isRunning = sent.start({ type: 'start task', callId, task, record, resumed, trip, hasWritten }, () =>
       taskEvent(task, pipeline),
     );
     if (attempt.isRunning) this.#unsent.delete(attempt);
@@ -549,7 +554,7 @@ export class TaskAttempts {
 
   /** Stores the task's progress for a retry, or gives the task its outcome. A task that sends a request ends here too. */
   conclude(task: StoredTask, { progress, end }: TaskVerdict): void {
-    const { outcomes, queue } = this.#options;
+    const { outcomes, queue, trips } = this.#options;
     if ((progress.attempt ?? 0) > task.attempt) this.counts.retried += 1;
     if (progress.outage?.tries === 1) this.#log(task, 'waits for its target', { message: progress.failure ?? '' });
     if (end === undefined) return this.#update(task, progress);
@@ -557,7 +562,7 @@ export class TaskAttempts {
       this.counts.failed += 1;
       this.#logLastFailure(task, end.error);
     }
-    outcomes.end(task, { progress, end });
+    if (!trips.finish(task, end)) outcomes.end(task, { progress, end });
     queue.onChanged(task.key);
   }
 

@@ -124,6 +124,13 @@ export class TaskOutcomes implements CommitPart {
     this.#memory.bytes += charsOf(held);
   }
 
+  /** Counts an outcome that is already part of a commit, until you call `forget`. */
+  holdTaken(task: StoredTask, end: EndedTask['end']): void {
+    const held = { task, end, pending: null, isTaken: true, commitAtMs: 0 };
+    this.#held.set(task.ref, held);
+    this.#memory.bytes += charsOf(held);
+  }
+
   /** Gives the scheduler the task's outcome. It returns null if the scheduler already has that outcome. */
   offer(task: StoredTask): PendingEvent | null {
     const { intake, pipeline, clock, isCommitDeferred, shortcut } = this.#options;

@@ -45,6 +45,7 @@ import { ResumeOrder } from './resume-order.ts';
 import { TaskAttempts, type TaskEnvironment } from './task-attempts.ts';
 import { TaskOutcomes } from './task-outcomes.ts';
 import { TaskRecords } from './task-records.ts';
+import { TripEnds } from './trip-ends.ts';
 import { UnreadStarts } from './unread-starts.ts';
 
 /** How many entries of a partition it takes at a time. */
@@ -55,6 +56,7 @@ interface TasksOptions extends TaskEnvironment {
   readonly timeoutMs: number;
   readonly limiterOf: (name: string | undefined) => LimiterMember | null;
   readonly main: MainServices;
+  readonly timeline: { readonly isOn: boolean };
   readonly hasStreamReader: (key: string) => boolean;
   readonly areTasksPaused: () => boolean;
   readonly commits: Pick<Commits, 'add'> & HeldCommits;
@@ -122,7 +124,9 @@ export class Tasks implements LeavingTasks {
     this.isPaused = options.areTasksPaused();
     this.#releases = this.word === 'steps' ? new LoadReleases(options) : null;
     this.#cursors = { wake: cursorsOf('wake'), outcome: cursorsOf('outcome') };
-    this.parts = [outcomes, records, eager];
+    const onFree = ({ ref }: StoredTask): void => void this.#freed.add(ref);
+    const trips = new TripEnds({ ...options, eager, outcomes, records, onFree });
+    this.parts = [outcomes, records, eager, trips];
     this.eager = eager;
     this.order = order;
     this.#shortcut = shortcut;
@@ -139,7 +143,8 @@ export class Tasks implements LeavingTasks {
       order,
       detached,
       awaited,
-      onFree: ({ ref }) => this.#freed.add(ref),
+      trips,
+      onFree,
     });
     this.#serveWrites();
     const stop = intake.store.listen({
