@@ -36,7 +36,7 @@ export interface Attempt {
 }
 
 export async function callRun(attempt: Attempt): Promise<TaskResult> {
-  const { definition, key, job, task, context, warn } = attempt;
+  const { definition, job, task } = attempt;
   const runId = job.start.id;
   if (job.result !== undefined) return { runId, value: (await readValue(job.result, task.entries)).value };
   task.setPreparing?.(true);
@@ -46,6 +46,18 @@ export async function callRun(attempt: Attempt): Promise<TaskResult> {
   if (resumed === undefined && job.checkpoint) resumed = (await readValue(job.checkpoint, task.entries)).value;
   task.signal.throwIfAborted();
   task.setPreparing?.(false);
+  return await callPrepared(attempt, { event, attempts, resumed });
+}
+
+interface Prepared {
+  readonly event: CloudEvent;
+  readonly attempts: number;
+  readonly resumed: unknown;
+}
+
+export async function callPrepared(attempt: Attempt, { event, attempts, resumed }: Prepared): Promise<TaskResult> {
+  const { definition, key, job, task, context, warn } = attempt;
+  const runId = job.start.id;
   // A task that returns loses its checkpoint, so one that asks to wait has to pass it on.
   let saved = copyOf(task.resumed);
   const checkpoint = async (value: unknown): Promise<void> => {

@@ -17,7 +17,7 @@ import type {
 import type { RunHost } from '../../core/hooks/run-host.ts';
 import { askForResult } from '../compat/job/older-handles.ts';
 import { commandOfTimer } from '../compat/runs/timer-commands.ts';
-import { skipped, traceAndPriorityOf } from '../runs/attempts.ts';
+import { skipped } from '../runs/attempts.ts';
 import { COMMANDS, isCommand, isCommandFor } from '../runs/commands.ts';
 import type { Provided } from '../runs/context.ts';
 import { messageOf, UsageError } from '../runs/errors.ts';
@@ -73,8 +73,10 @@ export class JobHandler {
     this.#tripHost = {
       definition,
       context,
-      run: (key, record, task) =>
-        this.#run({ key, name: TASKS.run, data: { ref: record.job?.task ?? '' } }, record, task),
+      warn: this.#warn,
+      deployedMs: this.#createdMs,
+      hasChanged: (key, ref) => this.#changeOf(key, ref) !== undefined,
+      runTask: (given, task) => this.runTask(given, task),
     };
     catchRejections();
   }
@@ -182,18 +184,10 @@ export class JobHandler {
     return await this.#apply(call, { type: 'look' });
   }
 
-  async runTask(given: Task<TaskData>, task: Provided<TaskContext> & RunHost): Promise<unknown> {
-    const stored = { key: given.key, state: task.state, entries: task.entries };
+  async runTask({ key, name, data }: Task<TaskData>, task: Provided<TaskContext> & RunHost): Promise<unknown> {
+    const stored = { key, state: task.state, entries: task.entries };
     const { record } = loadNow(stored) ?? (await load(stored, 'without result'));
-    return await this.#run(given, record, task);
-  }
-
-  async #run(
-    { key, name, data }: Task<TaskData>,
-    record: JobRecord | undefined,
-    task: Provided<TaskContext> & RunHost,
-  ): Promise<unknown> {
-    const changed = this.#changes.size === 0 ? undefined : this.#changes.get(`${data.ref}/${key}`);
+    const changed = this.#changeOf(key, data.ref);
     const job =
       changed !== undefined && changed.order > (record?.order ?? 0) ? structuredClone(changed.job) : record?.job;
     const isWanted = job?.task === data.ref && (name === TASKS.onFailure || job.phase === 'queued');
@@ -287,8 +281,12 @@ export class JobHandler {
     if (turn.hasIgnored)
       this.#inform(key, 'ignored', "a start is dropped, because its job is open and ifOpen is 'ignore'");
     const trip = call.offersTrip && tripOf(this.#tripHost, key, turn);
-    if (trip) return { trip, tasks: turn.tasks, ...traceAndPriorityOf(call.event) };
+    if (trip) return { trip, tasks: turn.tasks };
     return commitOf(turn, loaded, key, this.#context);
+  }
+
+  #changeOf(key: string, ref: string): JobRecord | undefined {
+    return this.#changes.size === 0 ? undefined : this.#changes.get(`${ref}/${key}`);
   }
 
   #noteChange(task: string, record: JobRecord): void {

@@ -1,15 +1,17 @@
 /** A job that stays an object from its start until it is done (E198). It takes the same turns as any other, and stores only the last. */
 
 import type { RunTrip } from '../../core/events/tasks/trip.ts';
-import type { HandlerContext } from '../../core/hooks/index.ts';
-import { copyOf } from '../runs/values.ts';
+import type { HandlerContext, Task, TypedResult } from '../../core/hooks/index.ts';
+import { copyOfPlain } from '../runs/plain-json.ts';
+import { copyOf, readOutput } from '../runs/values.ts';
+import type { WarnOfKey } from '../runs/warnings.ts';
 import { apply } from './apply.ts';
-import type { Attempt, JobDefinition } from './attempt.ts';
+import { type Attempt, callPrepared, type JobDefinition } from './attempt.ts';
 import { commitOf } from './commit.ts';
-import type { TaskResult } from './inputs.ts';
+import type { TaskData, TaskResult } from './inputs.ts';
 import { checkInvariants } from './invariants.ts';
 import { isSmallStart } from './large-values.ts';
-import type { Job, JobRecord } from './record.ts';
+import { type Job, type JobRecord, TASKS } from './record.ts';
 import { copyOfEvent } from './stored.ts';
 import { beginTurn, type Turn } from './turn.ts';
 
@@ -17,48 +19,65 @@ import { beginTurn, type Turn } from './turn.ts';
 export interface TripHost {
   readonly definition: JobDefinition;
   readonly context: HandlerContext;
-  /** The call may change the record. */
-  run(key: string, record: JobRecord, task: Attempt['task']): Promise<unknown>;
+  readonly warn: WarnOfKey;
+  readonly deployedMs: number;
+  /** Whether a later event has changed the task's job. */
+  hasChanged(key: string, ref: string): boolean;
+  runTask(given: Task<TaskData>, task: Attempt['task']): Promise<unknown>;
+}
+
+interface Queued {
+  readonly key: string;
+  readonly record: JobRecord;
+  readonly job: Job;
+  readonly ref: string;
+  readonly attempts: number;
 }
 
 /** Null unless the turn has only queued a small job, for which no caller waits. @param turn  the first of its key */
-export function tripOf(host: TripHost, key: string, { record }: Turn): RunTrip | null {
+export function tripOf(host: TripHost, key: string, { record, tasks }: Turn): RunTrip | null {
   const { job } = record;
-  if (job?.phase !== 'queued' || job.hasBegun || job.callers !== undefined || job.owner !== undefined) return null;
+  const attempts = tasks[TASKS.run]?.retry?.attempts;
+  if (job?.task === undefined || attempts === undefined) return null;
+  if (job.hasBegun || job.callers !== undefined || job.owner !== undefined) return null;
   if (host.context.isShared || host.definition.reply !== undefined || !isSmallStart(job.start)) return null;
-  return new JobTrip(host, key, record, job);
+  return new JobTrip(host, { key, record, job, ref: job.task, attempts });
 }
 
 class JobTrip implements RunTrip {
+  readonly id: string;
   readonly #host: TripHost;
-  readonly #key: string;
-  /** Nothing changes these two. */
-  readonly #record: JobRecord;
-  readonly #job: Job;
+  /** Nothing may change it, because a handover can come at any time. */
+  readonly #queued: Queued;
 
-  constructor(host: TripHost, key: string, record: JobRecord, job: Job) {
+  constructor(host: TripHost, queued: Queued) {
+    this.id = queued.job.start.id;
     this.#host = host;
-    this.#key = key;
-    this.#record = record;
-    this.#job = job;
+    this.#queued = queued;
   }
 
-  queued(): object {
-    const record = this.#record;
-    const turn = beginTurn(undefined, this.#host.definition, { nowMs: this.#job.startedAtMs });
-    return commitOf({ ...turn, record }, { record }, this.#key, this.#host.context);
+  queued(): TypedResult {
+    const { key, record, job } = this.#queued;
+    const turn = beginTurn(undefined, this.#host.definition, { nowMs: job.startedAtMs });
+    return commitOf({ ...turn, record }, { record }, key, this.#host.context);
   }
 
   run(task: Attempt['task']): Promise<unknown> {
-    const { start } = this.#job;
-    const job = { ...this.#job, start: { ...start, event: copyOfEvent(start.event), data: copyOf(start.data) } };
-    return this.#host.run(this.#key, { ...this.#record, job }, task);
+    const { definition, context, warn, deployedMs, hasChanged, runTask } = this.#host;
+    const { key, job, ref, attempts } = this.#queued;
+    const { value, output } = job.start.data;
+    if (output === 'unstorable' || hasChanged(key, ref))
+      return runTask({ key, name: TASKS.run, data: { ref } }, { ...task, state: copyOf(this.queued().state) });
+    const data = output === undefined ? copyOfPlain(value) : readOutput(value, output);
+    const event = Object.assign(copyOfEvent(job.start.event), { data });
+    const attempt = { definition, key, job, task, context, warn: warn.bind(null, key), deployedMs };
+    return callPrepared(attempt, { event, attempts, resumed: undefined });
   }
 
   done({ id, name, key, attempt }: Parameters<RunTrip['done']>[0], result: TaskResult): object | null {
     const { definition, context } = this.#host;
-    const record = this.#record;
-    const outcome = { id, name, key, attempt, data: { ref: this.#job.task ?? '' }, result };
+    const { record, ref } = this.#queued;
+    const outcome = { id, name, key, attempt, data: { ref }, result };
     const turn = apply(record, { type: 'outcome', outcome }, definition, { nowMs: context.clock.now() });
     if (turn.record.job?.phase !== 'done') return null;
     checkInvariants(record, turn.record);

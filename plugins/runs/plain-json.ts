@@ -68,6 +68,18 @@ export function copyOfParsed(whole: unknown): unknown {
   return result;
 }
 
+/** Copies a value that has a `plainSizeOf`, as JSON would: without undefined fields, and without the sign of a zero. */
+export function copyOfPlain(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value === 0 ? 0 : value;
+  if (Array.isArray(value)) return value.map(copyOfPlain);
+  const fields: Record<string, unknown> = { ...value };
+  for (const name in fields) {
+    if (fields[name] === undefined) delete fields[name];
+    else fields[name] = copyOfPlain(fields[name]);
+  }
+  return fields;
+}
+
 /** Finds a promise whose `await` is missing. A database's query often is one only by its `then`. @returns its path, or null */
 export function promiseIn(value: unknown, path: string, seen = new Set<object>(), depth = 0): string | null {
   if (typeof value !== 'object' || value === null || seen.has(value) || depth === DEPTH_MAX) return null;

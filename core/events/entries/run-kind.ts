@@ -93,7 +93,7 @@ export interface RunTaskSetting {
 export interface RunResult {
   /** Events that the key has accepted earlier, and that no run will read. The commit stores each as a dead letter. */
   readonly unread?: readonly UnreadEvent[];
-  /** Only if the call offers it. The result then has nothing else but one eager task, its trace and its priority. */
+  /** Only if the call offers it. The result then has nothing else but one eager task. */
   readonly trip?: RunTrip;
 }
 

@@ -43,7 +43,7 @@ import { merged } from '../../../../core/kit/merged.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { StandardResult, StandardSchema } from '../../../../core/kit/standard-schema.ts';
 import { causeOf, deriveId, withDerivedIds } from './causes.ts';
-import { CheckedTrip } from './checked-trip.ts';
+import { checkTrip } from './checked-trip.ts';
 import { entriesOf, IS_IN_BACKOFF, RESOLVE_CHANGE, TASK_STAGE, TASKS_PAUSED, UNDECLARED_ENTRIES } from './key-reads.ts';
 import type { CallMain } from './main-calls.ts';
 import { callOnTask, nextOrder, outcomeOf, withTasks } from './task-results.ts';
@@ -268,6 +268,8 @@ function callWithState(
     const own = withKeyAccess(handling, loaded, key, state, before);
     const value = callMethod(handler, own, timer === null ? null : merged(timer, { key, data: timer.data }));
     return whenReturned(value, (returned) => {
+      const { trip, tasks }: RunResult & KeyChange = propertiesOf(returned);
+      if (handling.offersTrip && trip !== undefined) return checkTrip({ trip, tasks, lineage }, handling, clock);
       const keepsState = propertiesOf(returned).state === undefined;
       // Parsed again: what the handler has done to its copy must not reach the record.
       const kept = keepsState && typeof before.state === 'object' ? parseKeyRecord(text) : before;
@@ -284,11 +286,6 @@ function callWithState(
         nowMs: clock.now(),
         cause: () => callIdOf(handling, text),
       };
-      const { trip }: RunResult = propertiesOf(returned);
-      if (handling.offersTrip && trip !== undefined) {
-        const result = { trip: new CheckedTrip(trip, called.lineage, handling.watch) };
-        return withTasks({ result }, returned, loaded, called);
-      }
       const plain = withVerdict(checkResult(returned, handling, called, warn), handling, returned);
       const checked = declares?.tasks
         ? withTasks(withUnread(plain, returned, loaded), returned, loaded, called)

@@ -1,14 +1,39 @@
 /** Turns the results of a job's trip into its key's records, with the checks of any other result. */
 
 import type { Watch } from '../../../../core/events/entries/run-kind.ts';
+import { HASH_DIGITS } from '../../../../core/events/envelope/emit-id.ts';
 import { parseLabels } from '../../../../core/events/labels/labels.ts';
+import type { CheckedResult } from '../../../../core/events/results/handler-result.ts';
+import { taskChangesOf } from '../../../../core/events/results/task-changes.ts';
 import { type KeyChange, keyRecordText, withChange } from '../../../../core/events/state/key-record.ts';
+import { checkKeyLength } from '../../../../core/events/state/state-pages.ts';
 import type { Lineage } from '../../../../core/events/tasks/lineage.ts';
 import { type StoredTask, valueIn } from '../../../../core/events/tasks/task-record.ts';
 import type { RunTrip, Trip } from '../../../../core/events/tasks/trip.ts';
-import { deriveId } from './causes.ts';
+import type { RunHost } from '../../../../core/hooks/run-host.ts';
+import type { Clock, Handling } from '../../../../core/hooks/steps.ts';
+import { nextOrder } from './task-results.ts';
 
-export class CheckedTrip implements Trip {
+interface TripStart {
+  readonly trip: RunTrip;
+  readonly tasks: unknown;
+  readonly lineage: Lineage | undefined;
+}
+
+/** Checks a result that has a trip. @throws as `withTasks` */
+export function checkTrip(
+  { trip, tasks, lineage = {} }: TripStart,
+  call: Handling & RunHost,
+  clock: Clock,
+): CheckedResult {
+  checkKeyLength(call.key ?? '');
+  // A job emits no events, so its ids need not follow causes.ts. That saves three hashes.
+  const id = `${trip.id}${call.offset.toString(16)}`.slice(-HASH_DIGITS);
+  const changes = taskChangesOf(tasks, 'handler', () => ({ id, lineage, order: nextOrder(clock) }));
+  return { result: { tasks: changes, trip: new CheckedTrip(trip, lineage, call.watch) } };
+}
+
+class CheckedTrip implements Trip {
   readonly #trip: RunTrip;
   readonly #lineage: Lineage | undefined;
   /** The watch of the start's call. Its notes are reported when the start is committed. */
@@ -33,7 +58,7 @@ export class CheckedTrip implements Trip {
   finish(task: StoredTask, result: string): string | null {
     try {
       const done = this.#trip.done(task, valueIn(result));
-      const record = done && this.#recordOf(done, () => deriveId(task.id));
+      const record = done && this.#recordOf(done, () => task.id);
       if (record !== null) this.#watch?.endedRun('done');
       return record;
     } catch {

@@ -13,6 +13,8 @@ import type { TaskEnvironment } from './task-attempts.ts';
 import type { TaskOutcomes } from './task-outcomes.ts';
 import type { TaskRecords } from './task-records.ts';
 
+/** A trip's attributes, data and result have at most 8,192 characters each. */
+const RECORD_BYTES_MAX = 64 << 10;
 const NO_EFFECTS = Object.freeze({});
 
 interface TripEndsOptions extends Pick<TaskEnvironment, 'intake' | 'hooks' | 'sent'> {
@@ -59,8 +61,9 @@ export class TripEnds implements CommitPart {
 
   /** If the one commit is refused, the job runs again. An outcome of its own can wait for room. */
   get #mayLackRoom(): boolean {
-    const { store, topic } = this.#options.intake;
-    return !store.mirror.isOnDisk || Boolean(topic.propagator.diskGate?.problemAt('tight'));
+    const { intake, outcomes } = this.#options;
+    if (!intake.store.mirror.isOnDisk && intake.storeRoom < (outcomes.held + 1) * RECORD_BYTES_MAX) return true;
+    return Boolean(intake.topic.propagator.diskGate?.problemAt('tight'));
   }
 
   countOf(commit: Commit): number {
