@@ -10,7 +10,7 @@
 
 import type { CloudEvent } from '../../core/hooks/index.ts';
 import { HANDLE_SOURCE } from '../runs/ids.ts';
-import { timeText } from '../runs/time-text.ts';
+import { timeMsOf, timeText } from '../runs/time-text.ts';
 import type { Calls, Job, JobRecord, Start } from './record.ts';
 
 const USUAL_TYPE = 'start';
@@ -152,7 +152,7 @@ export function copyOfEvent(event: CloudEvent): CloudEvent {
 
 /** A time stays a string if a number would change it, as with a time zone or microseconds. */
 function shortTimeOf(time: string, atMs: number): string | number {
-  const ms = Date.parse(time) - atMs;
+  const ms = timeMsOf(time) - atMs;
   return timeOf(ms, atMs) === time ? ms : time;
 }
 

@@ -15,3 +15,11 @@ export function timeText(ms: number): string {
   if (text && Number.isInteger(ms)) last = { second, text: text.slice(0, -'000Z'.length) };
   return text;
 }
+
+let parsed = { text: '', ms: Number.NaN };
+
+/** The same as `Date.parse`. The starts of a burst share their times. */
+export function timeMsOf(text: string): number {
+  if (text !== parsed.text) parsed = { text, ms: Date.parse(text) };
+  return parsed.ms;
+}

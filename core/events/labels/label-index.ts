@@ -33,8 +33,35 @@ export function keyAt(position: string): string {
   return position.replace(/^"(?:[^"\\]|\\.)*"/, '');
 }
 
-function labelsIn(text: string): Labels {
-  return text === '' ? {} : JSON.parse(text);
+/** A label with the beginnings of its entries' names. */
+interface IndexedLabel {
+  readonly value: string;
+  readonly counted: string;
+  readonly withValue: string;
+  readonly withAny: string;
+}
+
+type IndexedLabels = ReadonlyMap<string, IndexedLabel>;
+
+/** Keys that change together mostly have the same labels, so the returned function reuses what it can of its last result. */
+function labelReader(): (text: string) => IndexedLabels {
+  let last = { text: '', labels: new Map<string, IndexedLabel>() };
+  return (text) => {
+    if (text === last.text) return last.labels;
+    const parsed: Labels = text === '' ? {} : JSON.parse(text);
+    const labels = new Map<string, IndexedLabel>();
+    for (const [name, value = ''] of Object.entries(parsed)) {
+      const known = last.labels.get(name);
+      labels.set(name, known?.value === value ? known : indexedLabel(name, value));
+    }
+    last = { text, labels };
+    return labels;
+  };
+}
+
+function indexedLabel(name: string, value: string): IndexedLabel {
+  const counted = json(name) + json(value);
+  return { value, counted, withValue: `L${counted}`, withAny: `A${json(name)}` };
 }
 
 export class LabelIndex {
@@ -58,10 +85,11 @@ export class LabelIndex {
   /** @param count  of the keys that have changed first. Default: all */
   flush(count = Infinity): void {
     if (this.#changed.size === 0) return;
+    const [readBefore, readAfter] = [labelReader(), labelReader()];
     const kept = this.#changed.size - count;
     for (const [key, { before, after }] of this.#changed) {
       if (this.#changed.size <= kept) break;
-      this.#write(key, labelsIn(before), labelsIn(after));
+      this.#write(key, readBefore(before), readAfter(after));
       this.#changed.delete(key);
     }
     this.#counts.flush();
@@ -117,26 +145,23 @@ export class LabelIndex {
     return Number(this.#store.get(`C${json(name)}${json(value)}`));
   }
 
-  #write(key: string, before: Labels, after: Labels): void {
-    for (const name in before) {
-      const value = before[name] ?? '';
-      if (after[name] !== value) this.#set(key, name, value, -1);
-      if (!Object.hasOwn(after, name)) this.#store.set(`A${json(name)}${key}`, null);
+  #write(key: string, before: IndexedLabels, after: IndexedLabels): void {
+    for (const [name, label] of before) {
+      if (after.get(name)?.value !== label.value) this.#set(key, label, -1);
+      if (!after.has(name)) this.#store.set(label.withAny + key, null);
     }
-    for (const name in after) {
-      const value = after[name] ?? '';
-      if (before[name] === value) continue;
-      this.#set(key, name, value, 1);
+    for (const [name, label] of after) {
+      if (before.get(name)?.value === label.value) continue;
+      this.#set(key, label, 1);
       // `add` is cheaper, but replaces nothing.
-      if (Object.hasOwn(before, name)) this.#store.set(`A${json(name)}${key}`, value);
-      else this.#store.add(`A${json(name)}${key}`, value);
+      if (before.has(name)) this.#store.set(label.withAny + key, label.value);
+      else this.#store.add(label.withAny + key, label.value);
     }
   }
 
-  #set(key: string, name: string, value: string, sign: 1 | -1): void {
-    const label = json(name) + json(value);
-    if (sign > 0) this.#store.add(`L${label}${key}`, '');
-    else this.#store.set(`L${label}${key}`, null);
-    this.#counts.add(label, sign);
+  #set(key: string, { withValue, counted }: IndexedLabel, sign: 1 | -1): void {
+    if (sign > 0) this.#store.add(withValue + key, '');
+    else this.#store.set(withValue + key, null);
+    this.#counts.add(counted, sign);
   }
 }

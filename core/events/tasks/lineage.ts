@@ -13,10 +13,16 @@ export type Lineage = Readonly<Record<string, string>>;
 /** Later versions of the standard may append anything. */
 const TRACE_PARENT_MAX = 256;
 export const ORDER_DIGITS = 11;
+const LOW_DIGITS = 5;
+const LOW_RANGE = 36 ** LOW_DIGITS;
 
 /** Sorts like the number. */
 export function orderText(number: number): string {
-  return number.toString(36).padStart(ORDER_DIGITS, '0');
+  if (number < LOW_RANGE || !Number.isSafeInteger(number)) return number.toString(36).padStart(ORDER_DIGITS, '0');
+  // V8 converts a large number digit by digit with floating-point divisions, which takes several times as long as two small ones.
+  const low = number % LOW_RANGE;
+  const high = (number - low) / LOW_RANGE;
+  return high.toString(36).padStart(ORDER_DIGITS - LOW_DIGITS, '0') + low.toString(36).padStart(LOW_DIGITS, '0');
 }
 
 /** @param order  of this call; undefined for a handler without tasks */

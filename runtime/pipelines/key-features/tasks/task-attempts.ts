@@ -477,11 +477,12 @@ export class TaskAttempts {
     this.#unsent.delete(attempt);
     this.suspects.onEnded(task);
     queue.onEnded(task);
-    this.#slotTime.onEnd(seams.clock.elapsedMs());
-    if (attempt.isRunning) this.#countCall(attempt, end);
-    this.#noteQueueCall(attempt, end);
+    const elapsedMs = seams.clock.elapsedMs();
+    this.#slotTime.onEnd(elapsedMs);
+    if (attempt.isRunning) this.#countCall(attempt, end, elapsedMs);
+    this.#noteQueueCall(attempt, end, elapsedMs);
     this.#options.gate.onTaskEnded(task, end.type === 'returned' ? end.result.length : null);
-    if (end.type === 'failed') queue.onFailed(task, end.failure, seams.clock.elapsedMs());
+    if (end.type === 'failed') queue.onFailed(task, end.failure, elapsedMs);
     this.#reports.end(attempt.callId, abortedBy === null ? end : null, notes);
     this.#tellOwner(attempt, { type: 'ended', end, lingersMs });
     if (attempt.isDetached) this.#detachedCount -= 1;
@@ -524,9 +525,9 @@ export class TaskAttempts {
     this.conclude(task, verdict);
   }
 
-  #noteQueueCall(attempt: Attempt, end: AttemptEnd): void {
+  #noteQueueCall(attempt: Attempt, end: AttemptEnd, elapsedMs: number): void {
     if (!attempt.isRunning || end.isUnbegun) return;
-    const tookMs = this.#options.seams.clock.elapsedMs() - attempt.startedElapsedMs;
+    const tookMs = elapsedMs - attempt.startedElapsedMs;
     // What an aborted call returns does not count.
     this.queueCalls?.onEnded(attempt, tookMs, attempt.abortedBy === null ? end : { type: 'interrupted' });
   }
@@ -539,8 +540,7 @@ export class TaskAttempts {
     this.streaks.onFailed(name, { id, failure, retryInMs }, clock.elapsedMs());
   }
 
-  #countCall({ startedElapsedMs, abortedBy }: Attempt, end: AttemptEnd): void {
-    const nowMs = this.#options.seams.clock.elapsedMs();
+  #countCall({ startedElapsedMs, abortedBy }: Attempt, end: AttemptEnd, nowMs: number): void {
     const ms = nowMs - startedElapsedMs;
     const isOwnEnd = end.type === 'returned' || (end.type === 'failed' && !end.failure.isTimeout);
     this.#ends.onEnded(isOwnEnd && abortedBy === null ? ms : null, nowMs);
