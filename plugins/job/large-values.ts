@@ -75,9 +75,15 @@ function fits(given: Value | undefined, stored: Value | undefined): boolean {
   return given === undefined || given === stored || isSurelySmall(given);
 }
 
-/** Whether the start needs no entry, and surely fits into a record. */
+/** Whether the start needs no entry, surely fits into a record, and has only flat attributes. */
 export function isSmallStart({ event, data }: Start): boolean {
-  return isSurelySmall(data) && plainSizeOf(event) <= INLINE_CHARS_MAX;
+  let chars = 0;
+  for (const name in event) {
+    const value = event[name];
+    if (typeof value === 'object') return false;
+    chars += name.length + (typeof value === 'string' ? value.length : plainSizeOf(value ?? null));
+  }
+  return chars <= INLINE_CHARS_MAX && isSurelySmall(data);
 }
 
 function isSurelySmall(given: Value): boolean {

@@ -55,8 +55,21 @@ export function isEndedByHand(job: Job): boolean {
 function startRun(turn: Turn, job: Job): void {
   const { nowMs, rules } = turn;
   job.run ??= { status: 'pending', startedAtMs: nowMs, dueAtMs: nowMs };
+  const { timeoutMs, limiter, retry } = settingsOf(rules, job);
   const begin = job.checkpoint === undefined ? { eager: true } : { resumes: true };
-  turn.tasks[TASKS.run] = { data: newTask(turn, job), ...taskOf(retryOf(rules, job, 'run'), job.run), ...begin };
+  turn.tasks[TASKS.run] = { data: newTask(turn, job), timeoutMs, limiter, retry, ...begin };
+}
+
+/** Most jobs have no attempts of their own and have used none, so they share their settings. */
+const usualSettings = new WeakMap<Rules, ReturnType<typeof taskOf>>();
+
+function settingsOf(rules: Rules, job: Job): ReturnType<typeof taskOf> {
+  const isUsual = job.start.event.workflowattempts === undefined && job.run?.attempts === undefined;
+  const known = isUsual ? usualSettings.get(rules) : undefined;
+  if (known !== undefined) return known;
+  const settings = taskOf(retryOf(rules, job, 'run'), job.run ?? {});
+  if (isUsual) usualSettings.set(rules, settings);
+  return settings;
 }
 
 function continueFailure(turn: Turn, job: Job): void {

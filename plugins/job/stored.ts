@@ -58,6 +58,8 @@ interface ShortEvent {
   readonly time: string | number | undefined;
 }
 
+type OwnEvent = { -readonly [Name in keyof CloudEvent]: CloudEvent[Name] };
+
 export function isStoredRecord(state: unknown): state is StoredRecord {
   return typeof state === 'object' && state !== null && 'queue' in state && 'order' in state;
 }
@@ -138,16 +140,18 @@ function shortEventOf(event: CloudEvent, key: string, atMs: number): ShortEvent 
 
 function eventOf(short: ShortEvent, key: string, atMs: number): CloudEvent {
   const { id, source = HANDLE_SOURCE, type = USUAL_TYPE, partitionkey = key, time } = short;
-  const event: { -readonly [Name in keyof CloudEvent]: CloudEvent[Name] } = { specversion: '1.0', id, source, type };
+  const event: OwnEvent = { specversion: '1.0', id, source, type };
   if (time !== undefined) event.time = timeOf(time, atMs);
   if (partitionkey !== null) event.partitionkey = partitionkey;
   return withRest(event, short, ATTRIBUTES);
 }
 
-/** The event as `recordOf` would give it back, with its attributes in the same order. */
-export function copyOfEvent(event: CloudEvent): CloudEvent {
+/** A copy of the event with its data. Its attributes are in the order that `recordOf` gives them. */
+export function eventWith(event: CloudEvent, data: unknown): CloudEvent {
   const { id, source, type, partitionkey = null, time } = event;
-  return withRest(eventOf({ id, source, type, partitionkey, time }, '', 0), event, ATTRIBUTES);
+  const copy: OwnEvent = withRest(eventOf({ id, source, type, partitionkey, time }, '', 0), event, ATTRIBUTES);
+  copy.data = data;
+  return copy;
 }
 
 /** A time stays a string if a number would change it, as with a time zone or microseconds. */

@@ -12,7 +12,7 @@ import type { TaskData, TaskResult } from './inputs.ts';
 import { checkInvariants } from './invariants.ts';
 import { isSmallStart } from './large-values.ts';
 import { type Job, type JobRecord, TASKS } from './record.ts';
-import { copyOfEvent } from './stored.ts';
+import { eventWith } from './stored.ts';
 import { beginTurn, type Turn } from './turn.ts';
 
 /** What all trips of a handler share. */
@@ -69,7 +69,7 @@ class JobTrip implements RunTrip {
     if (output === 'unstorable' || hasChanged(key, ref))
       return runTask({ key, name: TASKS.run, data: { ref } }, { ...task, state: copyOf(this.queued().state) });
     const data = output === undefined ? copyOfPlain(value) : readOutput(value, output);
-    const event = Object.assign(copyOfEvent(job.start.event), { data });
+    const event = eventWith(job.start.event, data);
     const attempt = { definition, key, job, task, context, warn: warn.bind(null, key), deployedMs };
     return callPrepared(attempt, { event, attempts, resumed: undefined });
   }

@@ -20,6 +20,7 @@ import { SlotWait, type WaitCauses } from '../../../../core/events/scheduling/sl
 import { dueMsOf } from '../../../../core/events/state/key-record.ts';
 import { type ReadyEntry, rankOf } from '../../../../core/events/tasks/task-index.ts';
 import type { StoredTask, TaskChange } from '../../../../core/events/tasks/task-record.ts';
+import type { Trip } from '../../../../core/events/tasks/trip.ts';
 import { TransientMap, TransientSet } from '../../../../core/kit/transient-map.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
 import {
@@ -74,6 +75,8 @@ export class EagerStarts implements CommitPart {
    */
   readonly #storedBegun = new TransientMap<Commit, StoredTask>();
   readonly #storedWaiting = new TransientSet<Commit>();
+  /** Counts the trips whose last records are being committed. */
+  #endedTrips = 0;
   readonly #slotWait: SlotWait;
   /** No hold in `#begun` ends before this elapsed time. */
   #firstEndMs = Infinity;
@@ -95,7 +98,7 @@ export class EagerStarts implements CommitPart {
 
   /** Tasks that wait or have begun, and that the store does not count yet. */
   get size(): number {
-    return this.#waiting.size + this.#begun.size + this.#storedBegun.size;
+    return this.#waiting.size + this.#begun.size + this.#storedBegun.size + this.#endedTrips;
   }
 
   /** The elapsed time at which `storeOverdue` has more to do. */
@@ -115,10 +118,14 @@ export class EagerStarts implements CommitPart {
     return start?.task.ref === ref ? start.commit : undefined;
   }
 
-  /** Drops the held result of a task that has ended. This commit finishes its event instead. */
-  replace(task: StoredTask, commit: Commit): void {
+  tripOf(task: StoredTask): Trip | undefined {
+    return this.heldCommitOf(task)?.result.trip;
+  }
+
+  /** Drops the held result of a task that has ended. The commit with this `endedTrip` finishes its event instead. */
+  endTrip(task: StoredTask): void {
     this.#begun.delete(task.key);
-    this.#storedBegun.set(commit, task);
+    this.#endedTrips += 1;
   }
 
   /** Decides whether to hold a commit back. The committer asks this for each new commit. */
@@ -324,7 +331,8 @@ export class EagerStarts implements CommitPart {
   addRecords(): void {}
 
   onCommitted(commit: Commit): void {
-    if (commit.result.tasks === undefined && endedTripOf(commit) === undefined) return;
+    if (endedTripOf(commit) !== undefined) this.#endedTrips -= 1;
+    if (commit.result.tasks === undefined) return;
     this.#storedBegun.delete(commit);
     this.#storedWaiting.delete(commit);
     const wasRevealed = this.#revealed.delete(commit);
@@ -332,7 +340,7 @@ export class EagerStarts implements CommitPart {
   }
 
   onUndone(commit: Commit): void {
-    const task = this.#storedBegun.get(commit);
+    const task = endedTripOf(commit) ?? this.#storedBegun.get(commit);
     this.onCommitted(commit);
     if (task === undefined) return;
     for (const event of commit.events) event.isUncertain = true;

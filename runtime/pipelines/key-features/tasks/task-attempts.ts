@@ -258,7 +258,9 @@ export class TaskAttempts {
     const heldBy = queue.holdOf(task, elapsedMs);
     if (heldBy === 'limits' || intake.guard?.isActive || this.suspects.needsRecord(task)) return 'store';
     if (heldBy === 'slots' || eager.wouldOvertake(task) || intake.guard?.admitsEagerTask() === false) return 'wait';
-    return eager.isAlone(task) && !this.isBusy(task.ref) && !bars.has(task.key) ? 'begin' : 'store';
+    if (!eager.isAlone(task) || this.isBusy(task.ref)) return 'store';
+    const isBarred = eager.tripOf(task) ? bars.hasBehindStart(task.key) : bars.has(task.key);
+    return isBarred ? 'store' : 'begin';
   }
 
   /** Says whether the task is next in order, and the disk and the memory have room for it. */
@@ -278,7 +280,7 @@ export class TaskAttempts {
   #recordOf(task: StoredTask, isEager: boolean): string | null {
     const { intake, eager } = this.#options;
     if (!isEager) return intake.store.keys.committed(task.key);
-    return eager.heldCommitOf(task)?.result.trip ? null : intake.store.keys.latest(task.key);
+    return eager.tripOf(task) ? null : intake.store.keys.latest(task.key);
   }
 
   /** Why the disk lets no more tasks start; null if it does. */
@@ -331,8 +333,8 @@ export class TaskAttempts {
   #run(attempt: Attempt): void {
     const { records, sent, pipeline, eager } = this.#options;
     const { callId, task, isEager } = attempt;
-    const record = this.#recordOf(task, isEager);
-    const trip = eager.heldCommitOf(task)?.result.trip;
+    const trip = eager.tripOf(task);
+    const record = trip ? null : this.#recordOf(task, isEager);
     const resumed = records.valueOf(task);
     const hasWritten = !isEager && records.streams.hasWritten(task);
     announceCall(pipeline);

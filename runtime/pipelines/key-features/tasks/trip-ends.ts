@@ -47,7 +47,7 @@ export class TripEnds implements CommitPart {
 
     const commit = { type: 'handled', events: start.events, result: NO_EFFECTS, record, endedTrip: task } as const;
     intake.store.keys.discard(task.key);
-    eager.replace(task, commit);
+    eager.endTrip(task);
     outcomes.holdTaken(task, end);
     commits.add(commit);
     return true;

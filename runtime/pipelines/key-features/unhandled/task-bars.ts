@@ -84,6 +84,11 @@ export class TaskBars {
     return isBarred;
   }
 
+  /** Like `has`, for a key whose only queued event is a job's start. */
+  hasBehindStart(key: string): boolean {
+    return (this.awaitsDecision !== null || this.#lookups.has(key) || this.#unread.has(key)) && this.has(key);
+  }
+
   /** Whether the key certainly has an unhandled cancel. Call it inside a step of the store. */
   hasFound(key: string): boolean {
     const { stopsTasks } = this.#options;
