@@ -92,7 +92,7 @@ export interface Reply {
 }
 
 /** A checked result, with the replies to its requests. */
-export interface RepliedResult extends HandlerResult, RunResult {
+export interface RepliedResult extends HandlerResult, Omit<RunResult, 'trip'> {
   readonly entries?: EntryChanges;
   readonly tasks?: readonly TaskChange[];
   readonly replies?: readonly Reply[];

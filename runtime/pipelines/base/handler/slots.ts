@@ -292,7 +292,7 @@ export class Slots {
     if (this.unit === 'event' && delivery !== undefined) {
       const handling: Handling & RunHost = handlingOf(delivery, attempt, call, copy);
       if (this.#isWatched && this.#isBookkeeping) handling.watch = this.#watchOf(call.work);
-      if (this.#offersTrips) handling.offersTrip = record === null && deliveries.length === 1;
+      if (this.#offersTrips) handling.offersTrip = record === null && deliveries.length === 1 && delivery.offset >= 0;
       return callEvent(loaded, handling, record, this.#warn);
     }
     const handlings = deliveries.map((one) => handlingOf(one, attempt, call, copy));
