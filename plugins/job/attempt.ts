@@ -20,7 +20,8 @@ import type { Rules } from './turn.ts';
 export interface JobDefinition extends Rules {
   readonly input: StandardSchema | undefined;
   readonly reply: StandardSchema | undefined;
-  run(event: CloudEvent, context: Provided<StepContext> & { readonly key: string }): unknown;
+  readonly options: unknown;
+  run(event: CloudEvent, context: Provided<StepContext> & { readonly key: string; readonly options: unknown }): unknown;
   onFailure(error: Error, event: CloudEvent, call: Provided<StepContext>): unknown;
 }
 
@@ -67,15 +68,11 @@ export async function callPrepared(attempt: Attempt, { event, attempts, resumed 
     saved = copy;
   };
   const log = task.log ?? runLogOf(context.log, key, () => task.attempt);
-  const call = Object.assign(contextOf(task, `${runId}:step:1:run`, job.run?.attempts), {
-    checkpoint,
-    resumed,
-    key,
-    log,
-  });
+  const { id, attempt: number, signal, write, get } = contextOf(task, `${runId}:step:1:run`, job.run?.attempts);
+  const call = { id, attempt: number, signal, write, checkpoint, resumed, get, log, key, options: definition.options };
   task.watch?.wasDue(firstDueAtMs(job));
   try {
-    const run = async () => await definition.run(event, call);
+    const run = () => definition.run(event, call);
     const value = await scopes.run({ warn, inside: 'the job' }, callWatched, task, run);
     if (task.watch) await foreseeHold(attempt, value);
     return { runId, value: asTaskResult(value, 'its result', (found) => warn('Buffer', `its result has ${found}`)) };

@@ -36,11 +36,13 @@ export function commitOf(turn: Turn, loaded: Loaded, key: string, context: Handl
 
   const timers = timersOf(record, turn.rules.keepMs);
   if (turn.voidsRetry) timers.retry = null;
+  const { trace, priority } = traceAndPriorityOf(job?.start.event);
   const commit: Commit = {
     state: keepsLongForm(context) ? record : storedOf(record, key),
     labels: labelsOf(record),
     timers,
-    ...traceAndPriorityOf(job?.start.event),
+    trace,
+    priority,
   };
   if (turn.clearsStream) commit.stream = null;
   if (!isEmpty(entries)) commit.entries = entries;

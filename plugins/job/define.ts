@@ -145,7 +145,8 @@ export function defineJob<
     retry: withConfigured(retry, setup),
     timeoutMs: withConfigured({ timeoutMs: rules.timeoutMs }, setup).timeoutMs,
     ...schemasOf(definition),
-    run: (event, context) => definition.run?.(event as never, { ...context, options }),
+    options,
+    run: (event, context) => definition.run?.(event as never, context as never),
     onFailure: (error, event, call) => definition.onFailure?.(error, event as never, call),
   });
   const handler = {

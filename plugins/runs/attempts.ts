@@ -23,12 +23,14 @@ const DELAY_MAX_MS = 2 ** 31 - 1;
 /** A task's error loses its class on the way to `onTask`. So this code marks an error that the user's code has declared final. */
 export const DECLARED = 'step-declared';
 
-export function callWatched({ watch }: RunHost, call: () => Promise<unknown>): Promise<unknown> {
+export function callWatched({ watch }: RunHost, call: () => unknown): unknown {
   if (watch === undefined) return call();
-  return watch.enter(call).catch((error: unknown) => {
-    watch.threw(error);
-    throw error;
-  });
+  return watch
+    .enter(async () => await call())
+    .catch((error: unknown) => {
+      watch.threw(error);
+      throw error;
+    });
 }
 
 export function marked(error: unknown): unknown {

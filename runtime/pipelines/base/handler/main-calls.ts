@@ -90,6 +90,15 @@ export class MainServices {
     this.#services.set(name, service);
   }
 
+  /** Serves a call of `tell`, without the promises of a response. */
+  hear({ name, input }: MainRequest): void {
+    try {
+      this.#services.get(name)?.(input as never);
+    } catch {
+      // As with `respond`, a failure must not cost the report's other calls.
+    }
+  }
+
   /** Never rejects. */
   async respond({ id, name, input }: MainRequest): Promise<MainResponse> {
     try {

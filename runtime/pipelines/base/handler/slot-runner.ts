@@ -486,8 +486,8 @@ export class SlotRunner implements HandlerRunner {
       this.#tell(outcomes);
     }
     for (const request of requests ?? []) {
-      const responding = this.main.respond(request);
-      if (request.id !== 0) void responding.then((response) => thread?.post(response));
+      if (request.id === 0) this.main.hear(request);
+      else void this.main.respond(request).then((response) => thread?.post(response));
     }
     this.#retire(worker);
   }

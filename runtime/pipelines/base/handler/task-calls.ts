@@ -181,6 +181,7 @@ export class TaskCalls {
 
   #readState(call: TaskCall): unknown {
     const { record, task } = call.message;
+    if (record === null) return undefined;
     const checked = checkStoredState(this.#options.loaded.state, parseState(record), task.key);
     return andThen(checked, (state) => {
       call.state = state;
