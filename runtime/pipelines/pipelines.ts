@@ -18,6 +18,7 @@
  *     home        the partition under which a key's records are stored. Only its owner may change them
  *     credit      room for one unfinished event, as in credit-based flow control. The commit of its offset gives it back
  *     one pass    a short job's start, call and outcome share one commit (eager-starts.ts)
+ *     one trip    in that pass, the job also stays an object, and needs one call of its handler (trip-ends.ts)
  */
 
 import type { Observable } from 'rxjs';

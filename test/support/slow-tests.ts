@@ -134,4 +134,5 @@ export const SLOW: readonly string[] = [
   'world/seams',
   'world/spare-worker',
   'world/splits',
+  'world/trips',
 ];

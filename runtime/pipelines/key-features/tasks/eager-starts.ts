@@ -14,6 +14,8 @@
  *     a lack of memory                       see start-gate.ts
  *     a read of committed records            see `reveal`
  *     the end of its hold                    see `HOLD_MS` and slot-wait.ts
+ *
+ * A job's result may have a trip in place of its record. It gets that record when it goes to the store, unless trip-ends.ts replaces it.
  */
 
 import { SlotWait, type WaitCauses } from '../../../../core/events/scheduling/slot-wait.ts';
