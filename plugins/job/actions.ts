@@ -177,14 +177,15 @@ function countAttempts(_: Turn, job: Job, { outcome: { attempt, error } }: Outco
 }
 
 function ended({ nowMs }: Turn, calls: Calls | undefined, { attempt, error }: OutcomeInput['outcome']): Calls {
-  const times = {
+  const done: Calls = {
+    status: 'done',
     startedAtMs: calls?.startedAtMs ?? nowMs,
     endedAtMs: nowMs,
     attempts: (calls?.attempts ?? 0) + attempt,
   };
-  if (error === undefined) return { status: 'done', ...times };
+  if (error === undefined) return done;
   const failure =
     error.code === DECLARED ? failureOf(error.cause) : { ...failureOf(error), isExhausted: true as const };
   const isUncertain = calls?.isUncertain || error.isUncertain || error.code === USAGE_CODE;
-  return { status: 'failed', ...times, ...failure, ...(isUncertain && { isUncertain }) };
+  return { ...done, status: 'failed', ...failure, ...(isUncertain && { isUncertain }) };
 }

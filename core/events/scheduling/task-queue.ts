@@ -23,6 +23,8 @@ interface TaskQueueOptions extends TaskLanes {
   readonly firstIn: TaskSearch['firstIn'];
   /** Skips the tasks that have started. */
   readonly firstOf: TaskSearch['firstOf'];
+  /** False if the store has no task at all, as while every job ends in one pass. We then need no search. */
+  readonly hasStored?: () => boolean;
   /** Without a name: the handler's limiter, if it has one. */
   readonly limiterOf: (name: string | undefined) => LimiterMember | null;
 }
@@ -110,7 +112,11 @@ export class TaskQueue {
     if (this.#limiter.room(this.#calls, elapsedMs) <= 0) return null;
     const free = this.#options.slots - this.#busy.size;
     this.heldBy = free > 0 ? null : 'slots';
-    return this.#search(free, elapsedMs);
+    return this.#needsSearch ? this.#search(free, elapsedMs) : null;
+  }
+
+  get #needsSearch(): boolean {
+    return this.fair !== null || this.#options.hasStored?.() !== false;
   }
 
   /** A task that has missed its limiter's turn keeps a free slot from later tasks. Otherwise it might never have both (E242). */
@@ -163,7 +169,7 @@ export class TaskQueue {
     this.#options.limiterOf(limiter)?.onStarted(1, elapsedMs);
     this.fair?.onStarted(key, elapsedMs);
     // Its tasks in other lines need no slot now.
-    if (calls === 0) (this.fair ?? this.#lines).open(key);
+    if (calls === 0 && this.#needsSearch) (this.fair ?? this.#lines).open(key);
     this.onChanged(key);
   }
 

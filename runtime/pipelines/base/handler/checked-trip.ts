@@ -14,6 +14,8 @@ import type { RunHost } from '../../../../core/hooks/run-host.ts';
 import type { Clock, Handling } from '../../../../core/hooks/steps.ts';
 import { nextOrder } from './task-results.ts';
 
+const NONE = [] as const;
+
 interface TripStart {
   readonly trip: RunTrip;
   readonly tasks: unknown;
@@ -69,7 +71,7 @@ class CheckedTrip implements Trip {
 
   /** The key was free, and a job gives each timer its time. So we need neither an earlier record nor a clock. */
   #recordOf(change: KeyChange, cause?: () => string): string | null {
-    const labelled = { state: undefined, timers: [], dead: [], labels: parseLabels(change.labels) };
+    const labelled = { state: undefined, timers: NONE, dead: NONE, labels: parseLabels(change.labels) };
     return keyRecordText(withChange(labelled, change, Number.NaN, cause, this.#lineage));
   }
 }

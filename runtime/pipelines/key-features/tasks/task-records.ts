@@ -129,7 +129,7 @@ export class TaskRecords implements CommitPart {
 
   /** Whether any task is committed. While all tasks run in one pass, this saves three searches for each. */
   get hasStored(): boolean {
-    return this.#intake.store.mirror.read((records) => records.hasTasks);
+    return this.#intake.store.mirror.read(hasTasks);
   }
 
   /** Whether the key has no committed task of this one's name. @param task  from `firstTask` */
@@ -299,6 +299,10 @@ export class TaskRecords implements CommitPart {
     if (value !== '') putNote(added, valueNameOf(added.ref), value, draft);
     if (lines) this.streams.restore({ ...added, id: imported.id }, lines, draft);
   }
+}
+
+function hasTasks(records: { readonly hasTasks: boolean }): boolean {
+  return records.hasTasks;
 }
 
 function put(task: StoredTask, draft: Draft): void {

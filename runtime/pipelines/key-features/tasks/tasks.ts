@@ -109,6 +109,7 @@ export class Tasks implements LeavingTasks {
       ...sent.options,
       read: (use) => this.#read(use),
       isOwn: this.#mayStartIn,
+      hasStored: () => records.hasStored,
       limiterOf: options.limiterOf,
       firstIn: (home, from, limiter) => this.#read((index) => index.firstReady(home, from, limiter)),
       firstOf: (key, limiter) => this.#firstOf(key, limiter),
