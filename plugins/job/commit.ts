@@ -20,7 +20,7 @@ export const FORGOTTEN = {
   timers: { continue: null, forget: null, expire: null },
 };
 
-type Commit = { -readonly [Name in keyof TypedResult]: TypedResult[Name] } & { stream?: null };
+type Commit = { -readonly [Name in keyof TypedResult]: TypedResult[Name] } & { stream?: null; priority?: unknown };
 
 export function commitOf(turn: Turn, loaded: Loaded, key: string, context: HandlerContext): TypedResult {
   const { record, replies, tasks } = turn;

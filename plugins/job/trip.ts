@@ -1,6 +1,6 @@
 /** A job that stays an object from its start until it is done (E198). It takes the same turns as any other, and stores only the last. */
 
-import type { RunTrip } from '../../core/events/tasks/trip.ts';
+import type { RunTrip, TripTask } from '../../core/events/entries/run-kind.ts';
 import type { HandlerContext, Task, TypedResult } from '../../core/hooks/index.ts';
 import { copyOfPlain } from '../runs/plain-json.ts';
 import { copyOf, readOutput } from '../runs/values.ts';
@@ -74,7 +74,7 @@ class JobTrip implements RunTrip {
     return callPrepared(attempt, { event, attempts, resumed: undefined });
   }
 
-  done({ id, name, key, attempt }: Parameters<RunTrip['done']>[0], result: TaskResult): object | null {
+  done({ id, name, key, attempt }: TripTask, result: TaskResult): object | null {
     const { definition, context } = this.#host;
     const { record, ref } = this.#queued;
     const outcome = { id, name, key, attempt, data: { ref }, result };

@@ -9,7 +9,6 @@ import type { StandardSchema } from '../../kit/standard-schema.ts';
 import type { Delivery } from '../contracts.ts';
 import type { LabelFilter } from '../labels/labels.ts';
 import type { OpenRun, Standing } from '../state/phase-index.ts';
-import type { RunTrip } from '../tasks/trip.ts';
 import type { Listing, RunPhase } from './run-listing.ts';
 import type { CurrentKey, ViewedKey } from './viewed-key.ts';
 
@@ -95,6 +94,25 @@ export interface RunResult {
   readonly unread?: readonly UnreadEvent[];
   /** Only if the call offers it. The result then has nothing else but one eager task. */
   readonly trip?: RunTrip;
+}
+
+/** A job that stays an object until it is done (E198). Its results have the form of a handler's. */
+export interface RunTrip {
+  /** The job's id: a hash in hexadecimal digits. */
+  readonly id: string;
+  /** The result that `handle` has left out. It is the same at any time, and has no timers, entries or replies. */
+  queued(): object;
+  /** Stands for `runTask`. Its context needs no state. */
+  run(context: object): unknown;
+  /** Stands for `onTask`. It returns null unless the job is done, and its record is all that changes. It has no effect. */
+  done(task: TripTask, result: unknown): object | null;
+}
+
+export interface TripTask {
+  readonly id: string;
+  readonly name: string;
+  readonly key: string;
+  readonly attempt: number;
 }
 
 export interface UnreadEvent {

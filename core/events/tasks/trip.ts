@@ -7,19 +7,7 @@
 
 import type { StoredTask } from './task-record.ts';
 
-/** The job's side. Its results have the form of a handler's. */
-export interface RunTrip {
-  /** The job's id: a hash in hexadecimal digits. */
-  readonly id: string;
-  /** The result that `handle` has left out. It is the same at any time, and has no timers, entries or replies. */
-  queued(): object;
-  /** Stands for `runTask`. Its context needs no state. */
-  run(context: object): unknown;
-  /** Stands for `onTask`. It returns null unless the job is done, and its record is all that changes. It has no effect. */
-  done(task: Pick<StoredTask, 'id' | 'name' | 'key' | 'attempt'>, result: unknown): object | null;
-}
-
-/** The engine's side: the same, with the results as the key's records. */
+/** A `RunTrip` as the engine holds it, with its results as the key's records. */
 export interface Trip {
   queuedRecord(): string | null;
   run(context: object): unknown;

@@ -1,6 +1,6 @@
 /** Turns the results of a job's trip into its key's records, with the checks of any other result. */
 
-import type { Watch } from '../../../../core/events/entries/run-kind.ts';
+import type { RunTrip, Watch } from '../../../../core/events/entries/run-kind.ts';
 import { HASH_DIGITS } from '../../../../core/events/envelope/emit-id.ts';
 import { parseLabels } from '../../../../core/events/labels/labels.ts';
 import type { CheckedResult } from '../../../../core/events/results/handler-result.ts';
@@ -9,7 +9,7 @@ import { type KeyChange, keyRecordText, withChange } from '../../../../core/even
 import { checkKeyLength } from '../../../../core/events/state/state-pages.ts';
 import type { Lineage } from '../../../../core/events/tasks/lineage.ts';
 import { type StoredTask, valueIn } from '../../../../core/events/tasks/task-record.ts';
-import type { RunTrip, Trip } from '../../../../core/events/tasks/trip.ts';
+import type { Trip } from '../../../../core/events/tasks/trip.ts';
 import type { RunHost } from '../../../../core/hooks/run-host.ts';
 import type { Clock, Handling } from '../../../../core/hooks/steps.ts';
 import { nextOrder } from './task-results.ts';

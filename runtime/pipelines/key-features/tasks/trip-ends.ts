@@ -6,18 +6,22 @@
  */
 
 import type { EndedTask, StoredTask } from '../../../../core/events/tasks/task-record.ts';
+import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
+import type { SentTasks } from '../../base/handler/sent-tasks.ts';
 import { type Commit, type CommitPart, type Commits, endedTripOf } from '../../event-path/commit/commit.ts';
 import type { Draft } from '../../event-path/commit/draft.ts';
 import type { EagerStarts } from './eager-starts.ts';
-import type { TaskEnvironment } from './task-attempts.ts';
 import type { TaskOutcomes } from './task-outcomes.ts';
-import type { TaskRecords } from './task-records.ts';
+import type { TaskIntake, TaskRecords } from './task-records.ts';
 
 /** A trip's attributes, data and result have at most 8,192 characters each. */
 const RECORD_BYTES_MAX = 64 << 10;
 const NO_EFFECTS = Object.freeze({});
 
-interface TripEndsOptions extends Pick<TaskEnvironment, 'intake' | 'hooks' | 'sent'> {
+interface TripEndsOptions {
+  readonly intake: TaskIntake;
+  readonly hooks: HookTable;
+  readonly sent: SentTasks;
   readonly eager: EagerStarts;
   readonly outcomes: TaskOutcomes;
   readonly records: TaskRecords;
