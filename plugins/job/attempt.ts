@@ -72,7 +72,8 @@ export async function callPrepared(attempt: Attempt, { event, attempts, resumed 
   const call = { id, attempt: number, signal, write, checkpoint, resumed, get, log, key, options: definition.options };
   task.watch?.wasDue(firstDueAtMs(job));
   try {
-    const run = () => definition.run(event, call);
+    // A query builder starts its work in `then`, which must be called inside the scope too.
+    const run = () => Promise.resolve(definition.run(event, call));
     const value = await scopes.run({ warn, inside: 'the job' }, callWatched, task, run);
     if (task.watch) await foreseeHold(attempt, value);
     return { runId, value: asTaskResult(value, 'its result', (found) => warn('Buffer', `its result has ${found}`)) };

@@ -45,13 +45,11 @@ export function tripOf(host: TripHost, key: string, { record, tasks }: Turn): Ru
 }
 
 class JobTrip implements RunTrip {
-  readonly id: string;
   readonly #host: TripHost;
   /** Nothing may change it, because a handover can come at any time. */
   readonly #queued: Queued;
 
   constructor(host: TripHost, queued: Queued) {
-    this.id = queued.job.start.id;
     this.#host = host;
     this.#queued = queued;
   }

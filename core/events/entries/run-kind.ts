@@ -98,8 +98,6 @@ export interface RunResult {
 
 /** A job that stays an object until it is done (E198). Its results have the form of a handler's. */
 export interface RunTrip {
-  /** The job's id: a hash in hexadecimal digits. */
-  readonly id: string;
   /** The result that `handle` has left out. It is the same at any time, and has no timers, entries or replies. */
   queued(): object;
   /** Stands for `runTask`. Its context needs no state. */

@@ -15,10 +15,6 @@ const GENERATED_IDS = [
   /(?<=\\")[0-9a-f]{12}[0-9a-z]{1,3}(?=\\")/g,
   // The id of a state topic's record. It counts the records of all keys, whose order no release promises.
   /(?<=^\{"specversion":"1.0","id":")[\w-]+(?=".*"type":"threadkeeper\.(key|note)")/,
-  // The id of a task, or of the call that has set a timer.
-  /(?<=\\")[0-9a-f]{24}(?=\\",(\\"lineage\\":)?\{\\"taskorder)/g,
-  // A task's id in the key of a note about its stream.
-  /(?<=n\/\d+\/[a-z]\/\\?"[^"]*"[\w/]*\/)[0-9a-f]{24}/g,
 ];
 
 function withoutIds(text: string): string {

@@ -269,7 +269,8 @@ function callWithState(
     const value = callMethod(handler, own, timer === null ? null : merged(timer, { key, data: timer.data }));
     return whenReturned(value, (returned) => {
       const { trip, tasks }: RunResult & KeyChange = propertiesOf(returned);
-      if (handling.offersTrip && trip !== undefined) return checkTrip({ trip, tasks, lineage }, handling, clock);
+      if (handling.offersTrip && trip !== undefined)
+        return checkTrip({ trip, tasks, lineage, cause: callIdOf(handling, text) }, handling, loaded);
       const keepsState = propertiesOf(returned).state === undefined;
       // Parsed again: what the handler has done to its copy must not reach the record.
       const kept = keepsState && typeof before.state === 'object' ? parseKeyRecord(text) : before;

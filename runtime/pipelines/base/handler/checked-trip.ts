@@ -1,7 +1,6 @@
 /** Turns the results of a job's trip into its key's records, with the checks of any other result. */
 
 import type { RunTrip, Watch } from '../../../../core/events/entries/run-kind.ts';
-import { HASH_DIGITS } from '../../../../core/events/envelope/emit-id.ts';
 import { parseLabels } from '../../../../core/events/labels/labels.ts';
 import type { CheckedResult } from '../../../../core/events/results/handler-result.ts';
 import { taskChangesOf } from '../../../../core/events/results/task-changes.ts';
@@ -12,6 +11,7 @@ import { type StoredTask, valueIn } from '../../../../core/events/tasks/task-rec
 import type { Trip } from '../../../../core/events/tasks/trip.ts';
 import type { RunHost } from '../../../../core/hooks/run-host.ts';
 import type { Clock, Handling } from '../../../../core/hooks/steps.ts';
+import { deriveId } from './causes.ts';
 import { nextOrder } from './task-results.ts';
 
 const NONE = [] as const;
@@ -19,19 +19,22 @@ const NONE = [] as const;
 interface TripStart {
   readonly trip: RunTrip;
   readonly tasks: unknown;
+  readonly cause: string;
   readonly lineage: Lineage | undefined;
 }
 
 /** Checks a result that has a trip. @throws as `withTasks` */
 export function checkTrip(
-  { trip, tasks, lineage = {} }: TripStart,
+  { trip, tasks, cause, lineage = {} }: TripStart,
   call: Handling & RunHost,
-  clock: Clock,
+  { pipeline, clock }: { readonly pipeline?: string; readonly clock: Clock },
 ): CheckedResult {
   checkKeyLength(call.key ?? '');
-  // A job emits no events, so its ids need not follow causes.ts. That saves three hashes.
-  const id = `${trip.id}${call.offset.toString(16)}`.slice(-HASH_DIGITS);
-  const changes = taskChangesOf(tasks, 'handler', () => ({ id, lineage, order: nextOrder(clock) }));
+  const changes = taskChangesOf(tasks, 'handler', (name) => ({
+    id: deriveId(pipeline, cause, 'task', name),
+    lineage,
+    order: nextOrder(clock),
+  }));
   return { result: { tasks: changes, trip: new CheckedTrip(trip, lineage, call.watch) } };
 }
 
@@ -60,7 +63,7 @@ class CheckedTrip implements Trip {
   finish(task: StoredTask, result: string): string | null {
     try {
       const done = this.#trip.done(task, valueIn(result));
-      const record = done && this.#recordOf(done, () => task.id);
+      const record = done && this.#recordOf(done, () => deriveId(task.id));
       if (record !== null) this.#watch?.endedRun('done');
       return record;
     } catch {
