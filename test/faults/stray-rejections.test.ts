@@ -106,6 +106,24 @@ t('a step that fails before an inline workflow awaits it does not end the host',
   assert.equal([status, stdout], [0, 'step "hotel" failed: full\n'], stderr);
 });
 
+t('a stray of a lazy query that a job returns does not end the host', () => {
+  write(
+    'query.mjs',
+    `import { defineApp } from ${JSON.stringify(import.meta.resolve('threadkeeper'))};
+    import { defineJob, runsOf } from ${JSON.stringify(import.meta.resolve('threadkeeper/workflow'))};
+    const query = { then(resolve) { Promise.reject('no connection'); resolve('rows'); } };
+    const report = defineJob({ name: 'report', run: () => query });
+    const app = defineApp({ handlers: [report], config: { ensemble: ${JSON.stringify(ENSEMBLE)} } });
+    const reports = runsOf(app, report);
+    console.log(await reports.result((await reports.start()).key));
+    await app.stop();`,
+  );
+  const options = { cwd: directory.path, encoding: 'utf8', timeout: 50_000 } as const;
+  const { status, stdout, stderr } = spawnSync(process.execPath, ['query.mjs'], options);
+  assert.equal([status, stdout], [0, 'rows\n'], stderr);
+  assert.match(stderr, /rejected in the job.*no connection/);
+});
+
 /** The host's timer stands for a connection: it keeps the async context of its first user. */
 function runWithSharedTimer(firstUse: string, listener: string | null) {
   write(
