@@ -21,7 +21,7 @@ const PAGE = { first: 24, max: 256 } as const;
 export function liveRuns(queue: Queue): RunsBackend {
   const { runtime, calls, pipeline, topic } = queue;
   return {
-    start: async (to, { event }) => await runtime.publish(to, event),
+    start: (to, { event }) => Promise.resolve(runtime.publish(to, event)),
     send: async (to, { event }) => await runtime.publish(to, event),
     get: async (key) => (await freshRun(queue, storedKey(key))) as WorkflowRun | undefined,
     result: async (key, { wanted, looks: _, ...wait }) =>

@@ -120,10 +120,10 @@ export class Runs<Data = unknown, Result = unknown> {
     const { key = keyFor(givenId) } = options;
     const id = givenId ?? this.#queue.calls.newEventId();
     const event = { ...eventOf(key, type, data), id, ...attributesOf(options) };
-    const stored = this.#storeStart(options.key, keepStart(event, this.#queue, runs?.input !== undefined));
+    const kept = keepStart(event, this.#queue, runs?.input !== undefined);
     const onSettled = options.key === undefined ? undefined : this.#noteStoring(key);
     try {
-      await stored;
+      await this.#storeStart(options.key, kept);
     } catch (error) {
       throw withKeyAndId(error, { key, id });
     } finally {

@@ -224,11 +224,12 @@ export class RunningPipelines {
     this.draining.abort(new Error('the pipelines are draining'));
   }
 
-  async publish(topic: string, events: readonly EventInit[]): Promise<void> {
+  /** It may throw at once, so call it from an async function. That saves a promise for each start of a job. */
+  publish(topic: string, events: readonly EventInit[]): Promise<void> {
     const { topics } = this.services;
     const target = topics.addressed(topic);
     if (!this.admits(topic, 'publish')) this.draining.signal.throwIfAborted();
-    await this.#publish(target, this.#complete(target.name, markPublished(topic, events, this.#isForRun)));
+    return this.#publish(target, this.#complete(target.name, markPublished(topic, events, this.#isForRun)));
   }
 
   async request(topic: string, event: EventInit, options: RequestOptions = {}): Promise<unknown> {
