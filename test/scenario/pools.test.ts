@@ -126,6 +126,23 @@ t('an erase names the topics of a pool whose only process is stopping', async ()
   assert.match(left, /topics upload, upload\.state, .* took no part/);
 });
 
+t('a release of parked events ignores a process of another pool that has not named its pipelines yet', async () => {
+  await machine([video]);
+  const client = server.client();
+  const [name] = (await client.getChildren(`/app${PROCESSES_PATH}`)).children;
+  const path = `/app${PROCESSES_PATH}/${name}`;
+  const light = await machine([upload]);
+  const { pipelines, ...starting } = JSON.parse(String((await client.getData(path)).data));
+  assert.equal(pipelines, ['video']);
+  await client.setData(path, JSON.stringify(starting));
+
+  const body = JSON.stringify({ pipeline: 'upload', by: 'retry', everywhere: true });
+  const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body };
+  const page = light.page({ base: '/admin', authorize: () => true });
+  const response = await page(new Request('http://shop/admin/api/pipelines.release', post));
+  assert.equal(await response.json(), { released: 0 });
+});
+
 t('children run in both directions, and a retry, a cancel and an erase cross the pools', async () => {
   const album = parentOf('album', upload);
   const shared = { pipelines: [{ name: 'video', handler: { concurrency: 3 } }] };

@@ -263,7 +263,9 @@ export class AllProcesses {
   async release(options: ReleaseOptions): Promise<number> {
     const replies = await this.ask('all', 'release', options);
     const released = valuesIn(replies).reduce((sum, count) => sum + count, 0);
-    if (released === 0 && problemsIn(replies) !== '') throw new Error(problemsIn(replies));
+    // A process of another pool is asked too while it starts.
+    const problems = problemsIn(replies.filter((reply) => reply.type === 'value' || !reply.lacksPipeline));
+    if (released === 0 && problems !== '') throw new Error(problems);
     return released;
   }
 }

@@ -9,7 +9,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import { messageOf } from '../../../../core/kit/errors.ts';
+import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { ObservableClient, ZnodeState } from '../../../client/index.ts';
 import { removeZnode } from '../../../client/recipes/pending-work.ts';
@@ -30,7 +30,7 @@ export type Respond = (name: string, params: unknown, signal: AbortSignal) => Pr
 
 export type Reply<Value> = { readonly process: ProcessFacts } & (
   | { readonly type: 'value'; readonly value: Value }
-  | { readonly type: 'failed' | 'silent' | 'gone'; readonly problem: string }
+  | { readonly type: 'failed' | 'silent' | 'gone'; readonly problem: string; readonly lacksPipeline?: boolean }
 );
 
 interface CallsOptions {
@@ -97,8 +97,9 @@ export class ProcessCalls {
         ? { value: await raceAbort(this.#respond(name, params, signal), signal) }
         : await this.#send(process, this.#sealed({ name, params }, process.publicKey), signal);
       if (reply === null) return failure('gone', 'has left');
-      const { value, error } = propertiesOf(reply);
-      return error === undefined ? { process, type: 'value', value } : failure('failed', `has failed: ${error}`);
+      const { value, error, lacksPipeline } = propertiesOf(reply);
+      if (error === undefined) return { process, type: 'value', value };
+      return { ...failure('failed', `has failed: ${error}`), lacksPipeline: lacksPipeline === true };
     } catch (error) {
       return signal.aborted
         ? failure('silent', 'does not respond')
@@ -170,7 +171,9 @@ export class ProcessCalls {
     const { name, params } = propertiesOf(message);
     const reply = await this.#respond(String(name), params, signal)
       .then((value) => this.#sealed({ value }, sender))
-      .catch((error: unknown) => this.#sealed({ error: messageOf(error) }, sender));
+      .catch((error: unknown) =>
+        this.#sealed({ error: messageOf(error), lacksPipeline: hasCode(error, 'UNKNOWN_PIPELINE') }, sender),
+      );
     if (!signal.aborted) await persist(client, () => client.setData(path, reply));
   }
 
