@@ -1,6 +1,6 @@
 /** The comparison of behaviour can fail: it finds what 0.1.0 broke in programs of the build before it. */
 
-import { builtRelease, builtUnnumbered } from '../support/releases.ts';
+import { builtRelease, builtUnnumbered, RELEASES } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { checkProgram } from './behaviour/check.ts';
 import { Comparison } from './behaviour/comparison.ts';
@@ -8,7 +8,7 @@ import type { ProgramName } from './behaviour/programs.ts';
 import { EXCEPTIONS } from './exceptions.ts';
 
 const t = suite('release/known-breaks');
-const comparison = new Comparison(await builtUnnumbered(), await builtRelease('7c9b0a44'));
+const comparison = new Comparison(await builtUnnumbered(), await builtRelease(RELEASES['0.1.0']));
 
 t.after(() => comparison.close());
 

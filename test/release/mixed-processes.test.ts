@@ -1,5 +1,5 @@
 // timeout: 1200s
-/** A web process of release 0.1.0 with this worker, and the reverse. */
+/** A web process of the last release with this worker, and the reverse. */
 
 import { join } from 'node:path';
 import { defineWorkflow, runsOf } from 'threadkeeper/workflow';

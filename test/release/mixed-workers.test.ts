@@ -1,5 +1,5 @@
 // timeout: 1200s
-/** An upgrade on Kafka: a worker of release 0.1.0 and a new one share a pipeline, beside a new web process. */
+/** An upgrade on Kafka: a worker of the last release and a new one share a pipeline, beside a new web process. */
 
 import { fork } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,6 +1,6 @@
 // timeout: 900s
 /**
- * An upgrade can be rolled back (E122). Release 0.1.0 and this build take turns on one data directory, and each finishes the work that
+ * An upgrade can be rolled back (E122). The last release and this build take turns on one data directory, and each finishes the work that
  * the other has left open. If you store something in a new way, leave an example of it open here.
  */
 

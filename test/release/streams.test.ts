@@ -1,18 +1,18 @@
 // timeout: 900s
-/** The last release continues after a reprocess, takes no part in one, and refuses the names for streams that it lacks. */
+/** Release 0.1.0 continues after a reprocess, takes no part in one, and refuses the names for streams that it lacks. */
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { startTestEnsemble } from 'threadkeeper/testing';
 import { propertiesOf } from '../../core/kit/properties.ts';
-import { builtRelease, commandFile, entryFile, THIS_CHECKOUT } from '../support/releases.ts';
+import { builtRelease, commandFile, entryFile, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { startThreadkeeper } from '../support/threadkeeper-process.ts';
 
 const t = suite('release/streams', { timeoutMs: 400_000 });
-const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease() };
+const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease(RELEASES['0.1.0']) };
 const MINUTE = { tumbling: { sizeMs: 60_000 } };
 const cleanUps: (() => unknown)[] = [];
 
@@ -51,7 +51,7 @@ async function started(age: keyof typeof ROOTS, cwd: string, settings: object = 
   return { runtime, countsAfter };
 }
 
-t('the last release continues with the state, open windows and offsets that a reprocess has left', async () => {
+t('release 0.1.0 continues with the state, open windows and offsets that a reprocess has left', async () => {
   const cwd = newFolder();
   const first = await started('old', cwd);
   assert.is(await first.countsAfter(0, 0, 0, 1), '3');
@@ -69,7 +69,7 @@ t('the last release continues with the state, open windows and offsets that a re
   assert.is(await (await started('new', cwd)).countsAfter(3), '121');
 });
 
-t('a reprocess is refused while a process of the last release shares the pipeline', async () => {
+t('a reprocess is refused while a process of release 0.1.0 shares the pipeline', async () => {
   const site = await startTestEnsemble({ replicas: 1, kafka: true });
   cleanUps.push(() => site.close());
   const shared = {
@@ -94,7 +94,7 @@ const NEW_NAMES = {
 };
 
 for (const [name, steps] of Object.entries(NEW_NAMES)) {
-  t(`the last release refuses a configuration with ${name}`, async () => {
+  t(`release 0.1.0 refuses a configuration with ${name}`, async () => {
     const settings = { topics: { bids: {} }, pipelines: [{ name: 'one', topic: 'in', to: 'out', ...steps }] };
     await assert.rejects(started('old', newFolder(), settings), new RegExp(`\\b${name}\\b`));
   });

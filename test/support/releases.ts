@@ -7,8 +7,11 @@ import { makeOnce } from './made-once.ts';
 import { buildPackage, buildPlainModules } from './old-builds.ts';
 
 export const THIS_CHECKOUT = resolve(import.meta.dirname, '../../..');
-/** Release 0.1.0. The variable may name another commit, or the folder of a built checkout. */
-export const LAST_RELEASE = process.env.LAST_RELEASE ?? '7c9b0a44';
+/** The commit of each release, newest first. */
+export const RELEASES = { '0.1.1': '261b4b49', '0.1.0': '7c9b0a44' } as const;
+export type Version = keyof typeof RELEASES;
+/** The variable may name another commit, or the folder of a built checkout. */
+export const LAST_RELEASE = process.env.LAST_RELEASE ?? RELEASES['0.1.1'];
 /** The build before 0.1.0. It lacks data format 14, the index of phases and some calls, so it shows how we treat such a process. */
 export const UNNUMBERED = '167dc9f3';
 
