@@ -1,7 +1,8 @@
 /** The order of `merge`, what it waits for and what waits for it, and what a source that is down does to `idleMs`. */
 
 import type { EventInit } from '../../core/events/envelope/envelope.ts';
-import { defineGenerator } from '../../core/hooks/define.ts';
+import { EventClock } from '../../core/events/operators/event-clock.ts';
+import { defineGenerator, defineOperator } from '../../core/hooks/define.ts';
 import { loadConfig } from '../../runtime/app/config/load.ts';
 import { start } from '../../runtime/app/index.ts';
 import { findingsOfPipeline } from '../../runtime/app/services/health/pipeline-findings.ts';
@@ -190,6 +191,34 @@ for (const [outage, acknowledges, count] of [
     },
   );
 }
+
+t("while a source is down, runningMs grows, but an operator's EventClock does not count idle time", async () => {
+  const source = broker();
+  const seen = { runningMs: 0, watermarkMs: 0 };
+  const clock = new EventClock({ outOfOrderMs: 0, idleMs: 2000, aheadMs: 0, onRestart() {} });
+  const use = defineOperator({
+    name: 'alarm',
+    create: () => ({
+      apply(_, { state, nowMs }) {
+        clock.observe(state, 0, nowMs);
+        return [];
+      },
+      tick({ state, nowMs, runningMs }) {
+        Object.assign(seen, { runningMs, watermarkMs: clock.atTick({ state, nowMs, runningMs }) });
+        return [];
+      },
+    }),
+  });
+  const topology = await open([{ ...source.pipeline, operators: [{ use }], to: 'a' }]);
+  source.messages.push(at(1));
+  await topology.advance(500);
+  source.isDown = true;
+  await topology.advance(19_500);
+  assert.equal(seen, { runningMs: 20_000, watermarkMs: 0 });
+  source.isDown = false;
+  await topology.advance(45_000);
+  assert.ok(seen.watermarkMs > 60_000);
+});
 
 const PATIENT_WINDOW = { use: 'window', options: { tumbling: { sizeMs: 1000 }, idleMs: 20_000 } };
 const PATIENT_MERGES = {

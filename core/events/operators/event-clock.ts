@@ -8,11 +8,14 @@
  * An event far ahead of the system clock is too early, and does not move the watermark. The exception is a stream that
  * has been in the future since its first event, such as a forecast. If a present-day event follows, the first one came
  * from a wrong clock, and event time restarts. Only then does the watermark move back.
+ *
+ * The engine may hold the watermark back, or move it (time-limits.ts). A held one is stored, so that it does not go back at a restart.
  * Source: Akidau et al., "The Dataflow Model" (VLDB 2015).
  */
 
 import type { CloudEvent } from '../envelope/envelope.ts';
 import type { StateStore } from './state-table.ts';
+import { noLimits, type TimeLimits } from './time-limits.ts';
 
 /** How far events may be out of order, and when a partition counts as idle. */
 export interface EventClockRules {
@@ -27,10 +30,14 @@ interface WatermarkState {
   readonly newestMs: number;
   readonly atMs: number;
   readonly floorMs: number;
+  /** The watermark, while a hold keeps it behind what the other members say. Otherwise null. */
+  readonly heldMs: number | null;
 }
 
 /** Sorts before all keys that operators use for entries by time. */
 const KEY = '!clock';
+/** JSON has no -Infinity. */
+const NEVER = Number.MIN_SAFE_INTEGER;
 
 /** Events that were published together have the same time, and parsing it is slow. */
 const lastParsed = { time: '', ms: Number.NaN };
@@ -50,7 +57,17 @@ interface EventClockOptions extends EventClockRules {
   readonly aheadMs: number;
   /** Called with a log message when event time restarts. */
   readonly onRestart: (text: string) => void;
+  /**
+   * @internal What waits for events that are on their way through the app's pipelines: the `watermark`, only `finalMs`, or `nothing`.
+   * If absent, the clock cannot be pinned either.
+   */
+  readonly holds?: Holds;
 }
+
+/** @internal */
+export type Holds = 'watermark' | 'final' | 'nothing';
+
+const NO_LIMITS: Readonly<TimeLimits> = noLimits();
 
 /** Tracks an operator's watermark. The object holds only the rules; each partition's progress is in its state. */
 export class EventClock {
@@ -75,22 +92,28 @@ export class EventClock {
     }
     const newestMs = Math.max(timeMs, seen?.newestMs ?? timeMs);
     const floorMs = seen?.floorMs ?? Number.NEGATIVE_INFINITY;
+    const freeMs = Math.max(floorMs, newestMs - outOfOrderMs);
+    const finalMs = this.#released(state, seen, freeMs);
+    const heldMs = finalMs < freeMs ? finalMs : null;
     // An unchanged table needs no commit.
-    if (newestMs !== seen?.newestMs || (idleMs !== null && nowMs !== seen.atMs))
-      store(state, { newestMs, atMs: nowMs, floorMs });
-    return Math.max(floorMs, newestMs - outOfOrderMs);
+    if (newestMs !== seen?.newestMs || heldMs !== seen.heldMs || (idleMs !== null && nowMs !== seen.atMs))
+      store(state, { newestMs, atMs: nowMs, floorMs, heldMs });
+    return this.#isPrompt(state) ? freeMs : finalMs;
   }
 
   /** Returns the watermark for a tick, advanced by idle time. The advance is temporary unless you call `keep`. */
-  atTick({ state, nowMs, runningMs }: { state: StateStore; nowMs: number; runningMs: number }): number {
-    const { outOfOrderMs, idleMs } = this.#options;
+  atTick(scope: { state: StateStore; nowMs: number; runningMs: number }): number {
+    const { state, nowMs } = scope;
+    this.keep(state, limitsOf(state).advancedMs);
     const seen = seenIn(state);
     if (seen === null) return Number.NEGATIVE_INFINITY;
+    const freeMs = this.#freeMs(seen);
+    const finalMs = this.#released(state, seen, freeMs);
+    const heldMs = finalMs < freeMs ? finalMs : null;
     // The clock was set back. Idle time counts from here, or the last windows would stay open until the clock has caught up.
-    if (idleMs !== null && nowMs < seen.atMs) store(state, { ...seen, atMs: nowMs });
-    const silentMs = nowMs - seen.atMs;
-    const isIdle = idleMs !== null && Math.min(silentMs, runningMs) >= idleMs;
-    return Math.max(seen.floorMs, seen.newestMs + (isIdle ? silentMs : 0) - outOfOrderMs);
+    const atMs = this.#options.idleMs === null ? seen.atMs : Math.min(nowMs, seen.atMs);
+    if (atMs !== seen.atMs || heldMs !== seen.heldMs) store(state, { ...seen, atMs, heldMs });
+    return this.#isPrompt(state) ? Math.max(freeMs, this.#idleMs(seen, scope, nowMs)) : this.finalMs(scope);
   }
 
   /**
@@ -98,9 +121,66 @@ export class EventClock {
    * it makes no event late.
    */
   keep(state: StateStore, watermarkMs: number): void {
-    const seen = seenIn(state);
-    if (seen !== null && watermarkMs > seen.floorMs) store(state, { ...seen, floorMs: watermarkMs });
+    this.keepBoth(state, watermarkMs, watermarkMs);
   }
+
+  /** @internal Like `keep`, for a clock whose watermark may be ahead of `finalMs`. */
+  keepBoth(state: StateStore, watermarkMs: number, finalMs: number): void {
+    const seen = seenIn(state);
+    if (seen === null || Number.isNaN(watermarkMs)) return;
+    const floorMs = Math.max(seen.floorMs, watermarkMs);
+    const keptMs = Math.max(seen.heldMs ?? this.#freeMs(seen), finalMs);
+    const heldMs = keptMs < this.#freeMs({ ...seen, floorMs }) ? keptMs : null;
+    if (floorMs !== seen.floorMs || heldMs !== seen.heldMs) store(state, { ...seen, floorMs, heldMs });
+  }
+
+  /**
+   * @internal The watermark as far as the hold has released it. Call it after `observe` or `atTick`.
+   * @param scope  with `runningMs` for a tick, in which idle time counts
+   */
+  finalMs({ state, nowMs, runningMs = 0 }: { state: StateStore; nowMs: number; runningMs?: number }): number {
+    const seen = seenIn(state);
+    if (seen === null) return Number.NEGATIVE_INFINITY;
+    const { silentUntilMs, pendingMs } = this.#holdIn(state);
+    const idleMs = this.#idleMs(seen, { state, runningMs }, Math.min(nowMs, silentUntilMs));
+    return Math.max(seen.heldMs ?? this.#freeMs(seen), Math.min(idleMs, pendingMs - this.#options.outOfOrderMs));
+  }
+
+  /** The watermark without a hold. */
+  #freeMs({ floorMs, newestMs }: WatermarkState): number {
+    return Math.max(floorMs, newestMs - this.#options.outOfOrderMs);
+  }
+
+  /** Where the silence up to `untilMs` leads. -Infinity if it is too short. */
+  #idleMs(seen: WatermarkState, scope: { state: StateStore; runningMs: number }, untilMs: number): number {
+    const { outOfOrderMs, idleMs } = this.#options;
+    const silentMs = untilMs - seen.atMs;
+    const isIdle = idleMs !== null && Math.min(silentMs, scope.runningMs, limitsOf(scope.state).suppliedMs) >= idleMs;
+    return isIdle ? seen.newestMs + silentMs - outOfOrderMs : Number.NEGATIVE_INFINITY;
+  }
+
+  /** How far the hold lets the watermark follow `freeMs`. It never takes back what it has released. */
+  #released(state: StateStore, before: WatermarkState | null, freeMs: number): number {
+    const allowedMs = Math.min(freeMs, this.#holdIn(state).clearedMs - this.#options.outOfOrderMs);
+    return before === null ? allowedMs : Math.max(allowedMs, before.heldMs ?? this.#freeMs(before));
+  }
+
+  #holdIn(state: StateStore): Readonly<TimeLimits> {
+    const { holds } = this.#options;
+    if (holds === undefined) return NO_LIMITS;
+    if (limitsOf(state).isPinned) return PINNED;
+    return holds === 'nothing' ? NO_LIMITS : limitsOf(state);
+  }
+
+  #isPrompt(state: StateStore): boolean {
+    return this.#options.holds === 'final' && !limitsOf(state).isPinned;
+  }
+}
+
+const PINNED: Readonly<TimeLimits> = { ...NO_LIMITS, clearedMs: -Infinity, silentUntilMs: -Infinity };
+
+function limitsOf(state: StateStore): Readonly<TimeLimits> {
+  return state.limits ?? NO_LIMITS;
 }
 
 /**
@@ -129,17 +209,21 @@ export function watermark(state: StateStore, nowMs: number, { outOfOrderMs, idle
   return Math.max(seen.floorMs, seen.newestMs + passedMs - outOfOrderMs);
 }
 
-function store(state: StateStore, { newestMs, atMs, floorMs }: WatermarkState): void {
-  // JSON has no -Infinity.
-  state.put(KEY, floorMs === Number.NEGATIVE_INFINITY ? [newestMs, atMs] : [newestMs, atMs, floorMs]);
+function store(state: StateStore, { newestMs, atMs, floorMs, heldMs }: WatermarkState): void {
+  if (heldMs !== null) state.put(KEY, [newestMs, atMs, Math.max(NEVER, floorMs), Math.max(NEVER, heldMs)]);
+  else state.put(KEY, floorMs === Number.NEGATIVE_INFINITY ? [newestMs, atMs] : [newestMs, atMs, floorMs]);
 }
 
 function seenIn(state: StateStore): WatermarkState | null {
   const value = state.get(KEY);
   if (!Array.isArray(value)) return null;
-  const [newestMs, atMs, floorMs = Number.NEGATIVE_INFINITY] = value;
-  const isSeen = typeof newestMs === 'number' && typeof atMs === 'number' && typeof floorMs === 'number';
-  return isSeen ? { newestMs, atMs, floorMs } : null;
+  const [newestMs, atMs, floorMs = NEVER, heldMs] = value;
+  if (typeof newestMs !== 'number' || typeof atMs !== 'number' || typeof floorMs !== 'number') return null;
+  return { newestMs, atMs, floorMs: timeIn(floorMs), heldMs: typeof heldMs === 'number' ? timeIn(heldMs) : null };
+}
+
+function timeIn(stored: number): number {
+  return stored === NEVER ? Number.NEGATIVE_INFINITY : stored;
 }
 
 /**

@@ -9,6 +9,7 @@
  */
 
 import { SortedKeys } from '../state/sorted-keys.ts';
+import { noLimits, type TimeLimits } from './time-limits.ts';
 
 export interface StateStore {
   /** Returns the value, or undefined. Don't mutate it. */
@@ -27,6 +28,8 @@ export interface StateStore {
   range(from: string, below: string, max?: number): readonly (readonly [key: string, value: unknown])[];
   /** @internal The length of that range, without reading it. */
   countRange?(from: string, below: string): number;
+  /** @internal What the engine tells `EventClock`. */
+  readonly limits?: Readonly<TimeLimits>;
 }
 
 /** The state of operators that declare themselves stateless. */
@@ -59,6 +62,7 @@ interface Undo {
 }
 
 export class StateTable implements StateStore {
+  readonly limits = noLimits();
   readonly #entriesMax: number;
   readonly #values = new Map<string, unknown>();
   readonly #keys = new SortedKeys();

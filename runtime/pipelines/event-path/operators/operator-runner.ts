@@ -18,6 +18,7 @@ import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.
 import { addCounts } from '../../../../core/events/operators/discard-rate.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { setLimits } from '../../../../core/events/operators/time-limits.ts';
 import { inRound } from '../../../../core/events/reprocess/round.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import { asRequest, type Reply } from '../../../../core/events/results/reply.ts';
@@ -223,9 +224,10 @@ class OperatorRunner implements HandlerRunner {
     // The time first: a partition without a backlog has then processed all that came before it.
     const nowMs = seams.clock.now();
     const hasBacklog = await this.#gate.backlogs();
-    const { runningMs } = this.#gate;
+    const { runningMs, suppliedMs } = this.#gate;
     for (const state of states?.values() ?? []) {
       if (hasBacklog(state.partition)) continue;
+      setLimits(state, { suppliedMs });
       const roomMax = sizeOf(output) === 0 ? Number.POSITIVE_INFINITY : this.#options.changesMax;
       const outcome = this.#apply(() => chain.tick(state, nowMs, runningMs), { state, offset: -1, output, roomMax });
       // The next tick does the rest.

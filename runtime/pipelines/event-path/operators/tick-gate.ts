@@ -3,7 +3,7 @@
  *
  * A tick lets operators conclude something from silence. A partition with a backlog is not silent, however long its events have
  * waited, and neither is one whose backlog is unknown. After a start or a pause, events may still wait in front of the topic.
- * The same holds while a source that feeds the topic is down.
+ * The same holds while a source that feeds the topic is down, but that concerns only `idleMs`: an alarm must still go off.
  */
 
 import type { Clock } from '../../../../core/hooks/steps.ts';
@@ -22,6 +22,8 @@ export class TickGate {
   readonly #isSourceDown: () => Promise<boolean>;
   #sinceMs: number;
   #activeMs: number;
+  /** When a source was last down. Null while one is. */
+  #downMs: number | null = -Infinity;
   #isAsking = false;
   #wasInterrupted = false;
 
@@ -34,6 +36,11 @@ export class TickGate {
 
   get runningMs(): number {
     return this.#clock.elapsedMs() - this.#sinceMs;
+  }
+
+  /** See `TimeLimits`. */
+  get suppliedMs(): number {
+    return this.#downMs === null ? 0 : this.#clock.elapsedMs() - this.#downMs;
   }
 
   /** The pipeline is paused, or has lost a partition. */
@@ -66,11 +73,8 @@ export class TickGate {
   async #ask(): Promise<HasBacklog> {
     this.#isAsking = true;
     try {
-      if (await this.#isSourceDown()) {
-        this.#sinceMs = this.#clock.elapsedMs();
-        // It may stay down until just before the next tick.
-        this.interrupt();
-      }
+      // It may have stayed down until just before this tick.
+      this.#downMs = (await this.#isSourceDown()) ? null : (this.#downMs ?? this.#clock.elapsedMs());
       const lags = await this.#subscription.lags();
       if (lags !== null) {
         const behind = new Set(lags.filter(({ lag }) => lag > 0).map(({ partition }) => partition));

@@ -1,0 +1,40 @@
+/**
+ * What the engine knows about the time of a partition, beyond the events that an operator has seen.
+ *
+ * It reaches `EventClock` as the member `limits` of the operator's state, because a user's operator may pass nothing else on. It is
+ * never stored. Each member has one writer.
+ */
+
+export interface TimeLimits {
+  /** How long no source before the topic has been down. `idleMs` counts only within this time. */
+  suppliedMs: number;
+  /** The hold: no event that is older than this is on its way through the app's pipelines. */
+  clearedMs: number;
+  /** The hold: silence counts up to this time of the system clock. Later, an event may have been on its way. */
+  silentUntilMs: number;
+  /** The hold: a feeder with state may still emit this time, so silence does not lead beyond it. */
+  pendingMs: number;
+  /** The watermarks of `window` and `join` stand still, whatever their option `hold` says. */
+  isPinned: boolean;
+  /** No earlier event will come. The next tick moves every watermark here, past any hold. */
+  advancedMs: number;
+}
+
+export function noLimits(): TimeLimits {
+  return {
+    suppliedMs: Infinity,
+    clearedMs: Infinity,
+    silentUntilMs: Infinity,
+    pendingMs: Infinity,
+    isPinned: false,
+    advancedMs: -Infinity,
+  };
+}
+
+/** Changes the limits of all operators in a partition. They stay until you change them again, or the state is loaded again. */
+export function setLimits(
+  { tables }: { readonly tables: readonly { readonly limits: TimeLimits }[] },
+  changed: Partial<TimeLimits>,
+): void {
+  for (const { limits } of tables) Object.assign(limits, changed);
+}
