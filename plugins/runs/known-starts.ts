@@ -76,6 +76,11 @@ export function findOriginal(key: KeyStarts, start: StartId, sinceMs: number): K
 /** The time of a refused request. `result` still finds it, and its caller may try again as if for the first time. */
 export const NEVER_HANDLED_MS = Number.MIN_SAFE_INTEGER;
 
+/** How many starts have led to this run. */
+export function countStartsOf(starts: KnownStarts | undefined, run: number): number {
+  return starts?.filter(([, , led, , dropped]) => led === run && dropped === undefined).length ?? 0;
+}
+
 /** Lets the starts that have led to one run lead to another. */
 export function redirectStarts(starts: KnownStarts | undefined, from: number, to: number): KnownStarts | undefined {
   return starts?.map(([identity, atMs, run, ...rest]) => [identity, atMs, run === from ? to : run, ...rest]);

@@ -3,13 +3,14 @@
  * return, and otherwise become dead letters (E343).
  */
 
-import type { CloudEvent } from '../../../core/hooks/index.ts';
+import type { CloudEvent, Delivery } from '../../../core/hooks/index.ts';
 import { carriedIdOf, carriedStartOf, carriesStart } from '../../runs/carried-start.ts';
 import { UsageError } from '../../runs/errors.ts';
+import { countStartsOf } from '../../runs/known-starts.ts';
 import { andMore } from '../stored/labels.ts';
-import type { StoredEvent } from '../stored/records.ts';
+import type { NewStart, StoredEvent } from '../stored/records.ts';
 import type { Run } from '../stored/run.ts';
-import { takeStart } from './accept-start.ts';
+import { checkedStart, remember, takeStart } from './accept-start.ts';
 import type { Turn } from './turn.ts';
 
 export const NO_RESTART = "the key's run is over. Give the workflow restart: true, or remove that run";
@@ -77,20 +78,43 @@ function dropPlainEvents({ run, workflow, warn }: Turn, events: readonly StoredE
 /** A deploy may have made `input` stricter, so the oldest event may be unable to begin a run. */
 async function planFromOldest(turn: Turn, passing: readonly StoredEvent[]): Promise<boolean> {
   const { run, cached } = turn;
+  const { next } = run.extras;
+  if (next !== undefined && !isFromUnreadEvent(turn, next)) return true;
   for (const early of passing) {
-    if (run.extras.next !== undefined) break;
     if (run.isFull) return false;
     const { event, storedAtMs: timeMs, partition = -1, offset = -1 } = early;
     try {
       // The topic only tells whether an event was emitted, which this start never is.
       const start = { topic: '', key: cached.services.key, partition, offset, timeMs, event: startIn(event) };
-      run.setExtra('next', await takeStart(turn, start));
+      run.setExtra('next', next === undefined ? await takeStart(turn, start) : await takeOver(turn, next, start));
+      break;
     } catch (error) {
       if (!(error instanceof UsageError)) throw error;
       run.giveUp(early, noRunText(event, error.message));
     }
   }
   return true;
+}
+
+/** Whether an event has brought this start, during a cancel that has then come too late. */
+function isFromUnreadEvent({ run, workflow }: Turn, { start }: NewStart): boolean {
+  return [...run.early.values()].some(
+    ({ event }) => carriesStart(event, workflow) && carriedIdOf(event) === start.event.id,
+  );
+}
+
+/**
+ * Lets an older event begin the planned run. That run reads the older event first, and may return before it gets to the newer one, which
+ * then needs its start for a run of its own. Callers keep waiting for the same run, and a start that has joined it keeps its data.
+ */
+async function takeOver(turn: Turn, next: NewStart, older: Delivery): Promise<NewStart> {
+  const { run } = turn;
+  const { number = 0, callers, start: planned } = next;
+  const isShared = callers.length > 0 || countStartsOf(run.extras.starts, number) > 1;
+  const event = isShared ? { ...older.event, data: planned.event.data } : older.event;
+  const start = await checkedStart(turn, { ...older, event });
+  remember(run, older.event, { run: number });
+  return { ...start, number, callers };
 }
 
 /** @throws UsageError if the start is damaged */

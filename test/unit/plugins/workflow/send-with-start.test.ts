@@ -149,6 +149,24 @@ t('a cancel covers more earlier events than fit into a commit, and no later one'
   );
 });
 
+for (const [what, joins, firstRead] of [
+  ['the oldest event begins the next run', false, 'b:b'],
+  ['a start that has joined the next run keeps its data', true, 'c:b'],
+] as const)
+  t(`after a cancel that comes too late, each event is read, and ${what}`, async () => {
+    await open(mailOne);
+    await sendEach('ab');
+    await digests().cancel('ada');
+    await sendEach('cd');
+    if (joins) await digests().start('c', { key: 'ada' });
+    const result = digests().result('ada');
+    await rest();
+    await sendEach('bcd');
+    await rest();
+    assert.match(log(), 'its cancel is ignored');
+    assert.equal([reads, deadIds(), await result], [['a:a', firstRead, 'c:c', 'd:d'], [], firstRead[0]]);
+  });
+
 t('an event that its own run leaves unread is one dead letter, and begins no second run', async () => {
   await open(async (data) => data);
   await sendEach('aa');
