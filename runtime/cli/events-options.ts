@@ -438,6 +438,7 @@ function declareReprocess(events: Command, run: RunCommand): void {
   askingCommand(events, 'reprocess', 'delete the state of a pipeline, and compute its results again')
     .argument('<PIPELINE>', 'a pipeline on log or kafka')
     .option('--from <POSITION>', `${PLACE_HELP}; default: the first event`, (text) => parsePlace(text, wallMs()))
+    .option('--downstream', 'also compute the later pipelines with state again')
     .option('--dry-run', 'only show what it would delete and repeat', false)
     .option('-y, --yes', 'do not ask for confirmation', false)
     .addHelpText(...examples('threadkeeper events reprocess totals', 'threadkeeper events reprocess totals --from 24h'))

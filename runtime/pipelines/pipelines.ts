@@ -187,6 +187,11 @@ export class Pipelines {
     return this.#running.publish(topic, events);
   }
 
+  /** @internal See `Pipeline`. It is true for a pipeline that this process lacks. */
+  isAtRest(pipeline: string): boolean {
+    return this.#running.byName.get(pipeline)?.isAtRest !== false;
+  }
+
   /** @internal Copies the events of a call (E376). */
   copyFor<Events>(topic: string, events: Events): Events {
     return copyGiven(events, this.keepsInstances(topic) ? 'shared' : 'as JSON');

@@ -7,6 +7,11 @@ export interface ReprocessOptions {
    * Default: the start, provided that retention has removed nothing.
    */
   readonly from?: 'start' | 'end' | { readonly offset: number } | { readonly timeMs: number } | undefined;
+  /**
+   * Also computes the later pipelines with state again, and those on the way to them. They skip the old results. A crash cannot split
+   * this. It refuses if another pipeline writes to a topic in between. Default false.
+   */
+  readonly downstream?: boolean | undefined;
   /** Only reports what would happen. Default false. */
   readonly dryRun?: boolean | undefined;
 }
@@ -14,6 +19,8 @@ export interface ReprocessOptions {
 /** What `reprocess` deletes and repeats. */
 export interface ReprocessReport {
   readonly pipeline: string;
+  /** With `downstream`: the later pipelines that are computed again. The other members include them. */
+  readonly downstream?: readonly string[];
   readonly deletes: {
     /** How many keys lose their state. */
     readonly keys: number;

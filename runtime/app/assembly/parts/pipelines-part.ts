@@ -140,7 +140,7 @@ export class PipelinesPart implements Part {
       },
       sharing: processes.membership?.names ?? null,
       askOthers: processes.all && (async (request) => (await processes.all?.gather('feederReport', request)) ?? []),
-      stopOthers: processes.all?.stopOthers.bind(processes.all) ?? null,
+      others: processes.all ?? null,
       seams: pipelineSeams(this.#context.log),
       onPublished: this.#warnOfJson,
       untilBackedUp: this.untilBackedUp,

@@ -608,10 +608,10 @@ export abstract class Operations {
    * await meters.close();
    */
   async reprocess(pipeline: string, options: ReprocessOptions = {}): Promise<ReprocessReport> {
-    const { from, dryRun, ...others } = copyData(options, 'shared');
+    const { from, downstream, dryRun, ...others } = copyData(options, 'shared');
     // A misspelled `dryRun` would delete the state.
     if (typeof options !== 'object' || Object.keys(others).length > 0)
-      throw new TypeError(`expected the options from and dryRun, found ${JSON.stringify(options)}`);
-    return await this.perform('reprocess', { pipeline, from, dryRun });
+      throw new TypeError(`expected the options from, downstream and dryRun, found ${JSON.stringify(options)}`);
+    return await this.perform('reprocess', { pipeline, from, dryRun, ...(downstream !== false && { downstream }) });
   }
 }

@@ -317,15 +317,16 @@ const operations = {
 
   /** A repeat would emit all results once more, so that is left to the caller. */
   reprocess: change(
-    { pipeline, from: maybe(place), dryRun: maybe(flag(false)) },
+    { pipeline, from: maybe(place), downstream: maybe(flag(false)), dryRun: maybe(flag(false)) },
     {
       inStop: 'waits',
       followsPublishes: true,
-      run: ({ pipeline, from, dryRun = false }, { pipelines, allProcesses }) => {
+      run: ({ pipeline, from, ...flags }, { pipelines, allProcesses }) => {
         if (from !== undefined && place.read(from, [], []) === undefined)
           throw new TypeError(`from: expected ${place.expected}, found ${JSON.stringify(from)}`);
-        if (typeof dryRun !== 'boolean') throw new TypeError('dryRun: expected true or false');
-        return (allProcesses ?? pipelines.maintenance).reprocess(pipeline, { from, dryRun });
+        for (const [name, value] of Object.entries(flags))
+          if (value !== undefined && typeof value !== 'boolean') throw new TypeError(`${name}: expected true or false`);
+        return (allProcesses ?? pipelines.maintenance).reprocess(pipeline, { from, ...flags });
       },
     },
   ),

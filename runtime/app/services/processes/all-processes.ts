@@ -22,7 +22,7 @@ import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts'
 import type { KeyStage } from '../../../pipelines/operations/keys/peeks.ts';
 import type { RemovalPage, RunOwners } from '../../../pipelines/operations/keys/removal.ts';
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
-import type { StopRequest } from '../../../pipelines/operations/reprocess/reprocessing.ts';
+import type { OtherProcesses, StopRequest } from '../../../pipelines/operations/reprocess/other-processes.ts';
 import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
 import type { DescribedFeeders, RequestRedrive } from '../../../pipelines/running/lifecycle/catalog-access.ts';
 import type { FeederRequest } from '../../../pipelines/running/lifecycle/feeder-reports.ts';
@@ -74,6 +74,9 @@ function responsesOf(
     feeders: (_: null) => host.pipelines.services.feeders().describe(),
     feederReport: (request: FeederRequest) => host.pipelines.services.feeders().report(request),
     reprocess: (request: StopRequest) => host.pipelines.maintenance.hasStopped(request),
+    /** A release has this call if it knows `downstream`, `countLate` and `advanceTime`. */
+    knowsReplay: (_pipeline: string) => true,
+    isAtRest: (pipeline: string) => host.pipelines.isAtRest(pipeline),
     readOffsets: (pipeline: string) => host.pipelines.keys.readOffsets(pipeline),
     awaitedRuns: (page: RemovalPage) => host.pipelines.keys.awaitedAmong(page),
     removeRuns: ({ cutoff, ...page }: RemovalPage & { readonly cutoff: RemovalCutoff }) =>
@@ -93,7 +96,7 @@ interface AllProcessesOptions {
   readonly topicsBeside: (pipelines: readonly string[], znodes: EventZnodes) => Promise<readonly string[]>;
 }
 
-export class AllProcesses {
+export class AllProcesses implements OtherProcesses {
   readonly letters: SharedLetters;
   readonly #closing = sharedAbort();
   readonly #host: PipelinesHost;
@@ -209,11 +212,22 @@ export class AllProcesses {
     return options.dryRun === true ? run() : asOnlyLeader(this.#calls(), run);
   }
 
-  /** See `StopOthers`. They learn of the reprocess from its znode. */
   async stopOthers(request: StopRequest): Promise<string> {
     const replies = await this.ask('others', 'reprocess', request);
     const running = replies.filter((reply) => reply.type === 'value' && !reply.value);
     return problemsIn(replies) || running.map(({ process }) => `process ${process.name} still runs it`).join('; ');
+  }
+
+  async requireOfOthers(pipeline: string, feature: string): Promise<void> {
+    const replies = await this.ask('others', 'knowsReplay', pipeline);
+    const older = replies.find((reply) => reply.type !== 'value' && lacksCall(reply));
+    if (older !== undefined) throw tooOld(`process ${older.process.name}`, feature);
+    const problems = problemsIn(replies);
+    if (problems !== '') throw new Error(`${feature} needs all processes that run pipeline ${pipeline}: ${problems}`);
+  }
+
+  async areOthersAtRest(pipeline: string): Promise<boolean> {
+    return !(await this.gather('isAtRest', pipeline)).includes(false);
   }
 
   /** The start of a task is not stored, so only the process that runs it knows. */

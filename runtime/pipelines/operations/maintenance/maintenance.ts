@@ -27,7 +27,8 @@ import type { Pipeline } from '../../running/lifecycle/pipeline.ts';
 import { roundsIn, type StoredRounds } from '../../running/lifecycle/rounds.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import type { ReloadOptions, ReloadOutcome } from '../reload/reload.ts';
-import type { Reprocessing, StopOthers, StopRequest } from '../reprocess/reprocessing.ts';
+import { NO_OTHERS, type OtherProcesses, type StopRequest } from '../reprocess/other-processes.ts';
+import type { Reprocessing } from '../reprocess/reprocessing.ts';
 import type { EraseRole, LocalTopics } from './erase.ts';
 
 const HOLD_POLL_MS = 20;
@@ -40,7 +41,7 @@ export interface MaintenanceOptions {
   /** Default: `erase` is not available. */
   readonly localTopics?: LocalTopics;
   /** Default: no other process runs the pipelines. */
-  readonly stopOthers?: StopOthers | null;
+  readonly others?: OtherProcesses | null;
   /** Rejects to refuse a reload. Default: does nothing. */
   readonly beforeReload?: (wanted: Config) => Promise<void>;
 }
@@ -113,7 +114,7 @@ export class Maintenance {
 
   async #loadReprocessing(): Promise<Reprocessing> {
     const { Reprocessing } = await import('../reprocess/reprocessing.ts');
-    this.#reprocessing ??= new Reprocessing(this.#running, this.#options.stopOthers ?? null);
+    this.#reprocessing ??= new Reprocessing(this.#running, this.#options.others ?? NO_OTHERS);
     return this.#reprocessing;
   }
 

@@ -23,6 +23,12 @@ export function statefulOperatorsOf({ operators }: CheckedPipeline): readonly st
   return operators.filter(({ recipe }) => recipe.stateless !== true).map(({ name }) => name);
 }
 
+/** Jobs and workflows don't count: their state is what keeps a start from running twice. */
+export function keepsState(pipeline: CheckedPipeline): boolean {
+  if (pipeline.handler?.view?.runs !== undefined) return false;
+  return pipeline.handler?.hasState === true || statefulOperatorsOf(pipeline).length > 0;
+}
+
 export function downstreamOf(running: RunningPipelines, parts: Parts, seen: readonly SeenOutput[] = []): Downstream {
   const feeders = running.services.feeders().all(seen);
   const own = feeders.filter(
@@ -42,9 +48,16 @@ export function downstreamOf(running: RunningPipelines, parts: Parts, seen: read
   return readers;
 }
 
-export function* reprocessWarnings(running: RunningPipelines, parts: Parts, downstream: Downstream): Generator<string> {
-  const readers = readersIn(running, downstream);
-  for (const part of parts) yield* ownWarnings(running, part);
+/** @param later  the pipelines that it takes along */
+export function* reprocessWarnings(
+  running: RunningPipelines,
+  { first, later }: { readonly first: Parts; readonly later: Parts },
+  downstream: Downstream,
+): Generator<string> {
+  const parts = [...first, ...later];
+  const readers = readersIn(running, downstream).filter((one) => !later.includes(one));
+  for (const part of first) yield* ownWarnings(running, part, 'its handler');
+  for (const part of later) yield* ownWarnings(running, part, `the handler of ${part.config.name}`);
   if (parts.some(({ config }) => isReader(config)))
     yield 'it forgets every cancel, so cancelled events are handled too if it reads them again';
   // A handler need not declare its topics, so it may emit to any of them.
@@ -52,8 +65,8 @@ export function* reprocessWarnings(running: RunningPipelines, parts: Parts, down
   for (const reader of readers) {
     const { name } = reader.config;
     if (reader.handler?.view?.runs !== undefined) yield `the results may start runs of ${name} again`;
-    else if (reader.handler?.hasState || statefulOperatorsOf(reader).length > 0)
-      yield `pipeline ${name} keeps its state, so it may count the results twice, or discard them as late. To empty it first: threadkeeper events reprocess ${name} --from end`;
+    else if (keepsState(reader))
+      yield `pipeline ${name} keeps its state, so it may count the results twice, or discard them as late. To compute it again too, add --downstream. To only empty it: threadkeeper events reprocess ${name} --from end`;
     else if (hasHandledTable && reader.handler !== null && !isSql(reader))
       yield `if pipeline ${name} emits with idFrom, its ids repeat, and sql with handled skips the corrections. To give it new ids first, let it catch up and run: threadkeeper events reprocess ${name} --from end`;
   }
@@ -63,18 +76,32 @@ export function* reprocessWarnings(running: RunningPipelines, parts: Parts, down
     yield 'Kafka keeps the events of erased keys, so erase those again. Groups of other programs get the results too, and are not listed';
 }
 
-function* ownWarnings(running: RunningPipelines, part: CheckedPipeline): Generator<string> {
+function* ownWarnings(running: RunningPipelines, part: CheckedPipeline, handler: string): Generator<string> {
   const { name, topic } = part.config;
   const { state, letters } = running.named(name);
   if (part.handler !== null && !isSql(part)) {
-    yield 'its handler repeats its external calls, and may emit to topics that are not listed';
-    yield 'an id that its handler sets stays the same, so dedupeMs or a reader may drop that event as a duplicate';
+    yield `${handler} repeats its external calls, and may emit to topics that are not listed`;
+    yield `an id that ${handler} sets stays the same, so dedupeMs or a reader may drop that event as a duplicate`;
   }
   if (inputsOf(part.config).length > 0)
     yield `it skips what topic ${topic} holds, including events that its merge has not put there`;
   if (letters.open > 0)
     yield `${name} keeps its dead letters. Their events are read again, so a redrive would count them twice: discard them first`;
   if (state === 'paused') yield `${name} is paused, and computes nothing until you resume it`;
+}
+
+/** For a reprocess with `downstream`. @param skips  the topics between its pipelines */
+export function* laterWarnings(
+  running: RunningPipelines,
+  skips: readonly string[],
+  downstream: Downstream,
+): Generator<string> {
+  const filling = running.config.pipelines.filter(({ name, splitFrom }) => splitFrom ?? running.mergeOf(name));
+  for (const topic of skips.filter((one) => !filling.some((pipeline) => pipeline.topic === one)))
+    yield `it skips what topic ${topic} holds, including any events that your program or a Kafka client has published there`;
+  for (const name of new Set([...downstream.values()].flat().map((one) => one.name)))
+    if (!running.byName.has(name))
+      yield `pipeline ${name} runs in another pool, so it is not computed again. If it has state, it may count the results twice`;
 }
 
 /** For a seek that goes back. */

@@ -1,6 +1,6 @@
 /**
  * Guesses where handlers emit to, from the last events of each topic. A handler need not declare that, and the process that a fix has
- * just started has not seen it emit. Only the report of a reprocess uses the guess.
+ * just started has not seen it emit. It may miss a topic, but it names only those that hold events of that handler.
  */
 
 import { emitIdOf } from '../../../../core/events/envelope/emit-id.ts';

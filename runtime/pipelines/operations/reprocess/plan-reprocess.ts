@@ -2,43 +2,76 @@
 
 import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
 import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import type { LaterPipelines } from '../../../../core/events/reprocess/later-pipelines.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
-import { type Downstream, downstreamOf, partsOf, reprocessWarnings, statefulOperatorsOf } from './consequences.ts';
+import {
+  type Downstream,
+  downstreamOf,
+  laterWarnings,
+  partsOf,
+  reprocessWarnings,
+  statefulOperatorsOf,
+} from './consequences.ts';
+import { laterPipelinesOf } from './downstream.ts';
 import { earlierOutputs } from './earlier-outputs.ts';
+import type { OtherProcesses } from './other-processes.ts';
+import { untilFeedersRest } from './paused-feeders.ts';
 import { accessTo } from './reset.ts';
 
 export interface ReprocessPlan {
-  readonly storedNames: readonly string[];
+  readonly parts: readonly CheckedPipeline[];
   readonly from: readonly InputPosition[];
+  readonly skips: readonly string[];
   readonly report: ReprocessReport;
 }
+
+const NO_LATER: LaterPipelines = { names: [], skips: [], rereads: [] };
 
 /** @throws RangeError with the reason for a refusal */
 export async function planReprocess(
   running: RunningPipelines,
   name: string,
-  from: ReprocessOptions['from'],
+  options: ReprocessOptions,
+  others: OtherProcesses,
 ): Promise<ReprocessPlan> {
-  const parts = partsOf(running, name);
+  const first = partsOf(running, name);
   const pipeline = running.configOf(name).splitFrom ?? name;
-  for (const part of parts) checkKind(part);
+  for (const part of first) checkKind(part);
   const merge = running.mergeOf(pipeline);
-  const topics = merge === null ? [running.configOf(pipeline).topic] : inputsOf(merge);
-  const reads = await Promise.all(topics.map((topic) => readOf(running, topic, from)));
+  const starts = merge === null ? [running.configOf(pipeline).topic] : inputsOf(merge);
   await running.services.feeders().askPools();
-  const downstream = downstreamOf(running, parts, await earlierOutputs(running));
+  const seen = await earlierOutputs(running);
+  const { names, skips, rereads } = options.downstream
+    ? laterPipelinesOf(running, pipeline, { starts, seen })
+    : NO_LATER;
+  const later = names.flatMap((one) => partsOf(running, one));
+  for (const part of later) checkKind(part);
+  for (const topic of skips) accessTo(running.services.topics.named(topic));
+  const topics = [...new Set([...starts, ...rereads])];
+  const waits = options.from === 'end' && !options.dryRun;
+  const unfinished = waits ? await untilFeedersRest(running, { topics, seen }, others) : [];
+  const reads = await Promise.all(topics.map((topic) => readOf(running, topic, options.from)));
+  const downstream = downstreamOf(running, first, seen);
+  const parts = [...first, ...later];
   return {
-    storedNames: parts.map(({ config }) => config.storedName),
+    parts,
     from: reads.map(({ position }) => position),
+    skips,
     report: {
       pipeline,
+      ...(options.downstream && { downstream: names }),
       deletes: await deletesOf(running, parts),
       reads: reads.map(({ position: { topic }, offsets }) => ({ topic, offsets })),
-      results: await resultsOf(running, parts, downstream),
-      warnings: [...reads.flatMap(({ warnings }) => warnings), ...reprocessWarnings(running, parts, downstream)],
+      results: await resultsOf(running, first, downstream),
+      warnings: [
+        ...reads.flatMap(({ warnings }) => warnings),
+        ...unfinished,
+        ...reprocessWarnings(running, { first, later }, downstream),
+        ...(options.downstream ? laterWarnings(running, skips, downstream) : []),
+      ],
     },
   };
 }

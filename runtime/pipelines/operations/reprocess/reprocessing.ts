@@ -21,45 +21,34 @@ import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import { joinGroup, makeStages } from '../../running/lifecycle/make-pipeline.ts';
 import { ROUNDS_PATH, roundsIn, type StoredRounds } from '../../running/lifecycle/rounds.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { OtherProcesses, StopRequest } from './other-processes.ts';
 import { planReprocess, type ReprocessPlan } from './plan-reprocess.ts';
-import { Reset } from './reset.ts';
+import { Reset, withEnds } from './reset.ts';
 
 const LOOK_MS = 200;
 
-/** Other processes get it, so only add members. */
-export interface StopRequest {
-  readonly pipeline: string;
-  readonly storedName: string;
-  /** With `FIRST_ROUND`, it only asks whether they can take part. */
-  readonly round: string;
-}
-
-/** @returns what keeps the other processes from having stopped; empty once all have */
-export type StopOthers = (request: StopRequest) => Promise<string>;
-
 export class Reprocessing {
   readonly #running: RunningPipelines;
-  readonly #stopOthers: StopOthers;
+  readonly #others: OtherProcesses;
   /** By stored name, the last round for which this process has stopped the pipeline. */
   readonly #stoppedFor = new Map<string, string>();
 
-  constructor(running: RunningPipelines, stopOthers: StopOthers | null) {
+  constructor(running: RunningPipelines, others: OtherProcesses) {
     this.#running = running;
-    this.#stopOthers = stopOthers ?? (async () => '');
+    this.#others = others;
   }
 
   /** Resolves once the pipeline runs again. */
-  async run(name: string, { from, dryRun = false }: ReprocessOptions): Promise<ReprocessReport> {
+  async run(name: string, options: ReprocessOptions): Promise<ReprocessReport> {
     const { lock, services } = this.#running;
-    const unfinished = this.#running.named(name).reprocess;
-    if (unfinished !== null) throw new Error(`pipeline ${name} is already being reprocessed: ${unfinished.step}`);
+    const { dryRun = false } = options;
+    this.#checkNotBegun(name);
     return await lock.run(dryRun ? 'a dry run' : 'a reprocess', async () => {
       services.draining.throwIfAborted();
       lock.checkNotHeld();
-      const plan = await planReprocess(this.#running, name, from);
-      const { storedName } = this.#running.configOf(name);
-      const obstacle = await this.#stopOthers({ pipeline: name, storedName, round: FIRST_ROUND });
-      if (obstacle !== '') throw new Error(`a reprocess needs all processes that run pipeline ${name}: ${obstacle}`);
+      const plan = await planReprocess(this.#running, name, options, this.#others);
+      for (const one of [name, ...(plan.report.downstream ?? [])]) await this.#checkProcesses(one, options);
+      for (const one of plan.report.downstream ?? []) this.#checkNotBegun(one);
       if (dryRun) return plan.report;
       await this.#decide(plan);
       await inEmptyContext(() => this.#complete()).catch((cause: unknown) => {
@@ -94,16 +83,28 @@ export class Reprocessing {
     return !runsHere || (this.#stoppedFor.get(storedName) ?? FIRST_ROUND) >= round;
   }
 
-  async #decide({ storedNames, from, report }: ReprocessPlan): Promise<void> {
+  #checkNotBegun(name: string): void {
+    const unfinished = this.#running.named(name).reprocess;
+    if (unfinished !== null) throw new Error(`pipeline ${name} is already being reprocessed: ${unfinished.step}`);
+  }
+
+  async #checkProcesses(pipeline: string, { downstream }: ReprocessOptions): Promise<void> {
+    const { storedName } = this.#running.configOf(pipeline);
+    if (downstream) await this.#others.requireOfOthers(pipeline, 'reprocess with downstream');
+    const obstacle = await this.#others.stopOthers({ pipeline, storedName, round: FIRST_ROUND });
+    if (obstacle !== '') throw new Error(`a reprocess needs all processes that run pipeline ${pipeline}: ${obstacle}`);
+  }
+
+  async #decide({ parts, from, skips, report }: ReprocessPlan): Promise<void> {
     const { znodes, seams, closing, sharing } = this.#running.services;
-    const pending = { by: sharing?.neighbours.ownId ?? '', from };
+    const pending = { by: sharing?.neighbours.ownId ?? '', from, ...(skips.length > 0 && { skips }) };
     await updateJson({ znodes, path: ROUNDS_PATH, time: seams, signal: closing }, (json) => {
       const all = new Map(roundsIn(json));
       const last = Array.from(all.values(), (one) => one.round)
         .sort()
         .at(-1);
       const round = roundAfter(last ?? FIRST_ROUND, seams.clock.now());
-      for (const name of storedNames) all.set(name, { round, pending });
+      for (const { config } of parts) all.set(config.storedName, { round, pending });
       return Object.fromEntries(all);
     });
     for (const text of report.warnings) seams.log.info(`reprocess of ${report.pipeline}: ${text}`);
@@ -161,7 +162,11 @@ export class Reprocessing {
       const { by = '' } = rounds.pendingOf(storedName) ?? {};
       if (by !== sharing.neighbours.ownId && sharing.neighbours.isRunning?.(by))
         return `it waits for process ${by}, which has begun it`;
-      const obstacle = await this.#stopOthers({ pipeline, storedName, round: rounds.of(storedName) ?? FIRST_ROUND });
+      const obstacle = await this.#others.stopOthers({
+        pipeline,
+        storedName,
+        round: rounds.of(storedName) ?? FIRST_ROUND,
+      });
       if (obstacle !== '') return obstacle;
     }
     return null;
@@ -174,10 +179,15 @@ export class Reprocessing {
     const after = new Map(rounds.stored);
     this.#show('its state is being deleted');
     try {
+      // Otherwise a process that was frozen could still add old results after the ends of the skipped topics.
+      for (const { config } of pending.filter((one) => rounds.pendingOf(one.config.storedName)?.skips))
+        await new Reset(config, services).endCommits();
+      // A pipeline that this process lacks keeps these ends, because the others may run again before it is reset.
+      for (const [name, stored] of after) after.set(name, await withEnds(stored, services));
       for (const { config } of pending) {
         const { name, storedName } = config;
         const store = this.#running.named(name).intake?.store ?? null;
-        await new Reset(config, services).run(rounds.pendingOf(storedName)?.from ?? [], store);
+        await new Reset(config, services).run(after.get(storedName)?.pending?.from ?? [], store);
         after.set(storedName, { round: rounds.of(storedName) ?? FIRST_ROUND });
       }
     } catch (error) {

@@ -7,7 +7,7 @@
  */
 
 import { type InputPosition, mergedOffsets, mergePositionIn } from '../../../../core/events/groups/merge-position.ts';
-import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
+import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import { type Removal, removalFor } from '../../../../core/events/reprocess/discarded-records.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
@@ -21,7 +21,7 @@ import type { PipelineStore } from '../../base/state/pipeline-store.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import { checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
-import { ROUNDS_PATH } from '../../running/lifecycle/rounds.ts';
+import { ROUNDS_PATH, type StoredRound } from '../../running/lifecycle/rounds.ts';
 
 const FOUND_MAX = 100_000;
 const COMMIT_MAX = 500;
@@ -31,6 +31,22 @@ export function accessTo({ name, propagator: { bounds, rewind } }: Topic): Topic
   if (bounds === undefined || rewind === undefined)
     throw new RangeError(`reprocess needs topic ${name} on log or kafka, which keep their events`);
   return { ...bounds, ...rewind };
+}
+
+/** Turns the topics that a pending reprocess skips into positions, as far as this process has them. */
+export async function withEnds(stored: StoredRound, { topics, draining }: PipelineServices): Promise<StoredRound> {
+  const { pending } = stored;
+  if (pending?.skips === undefined) return stored;
+  const ends = pending.skips
+    .flatMap((name) => topics.get(name) ?? [])
+    .map(async (topic) => {
+      await topic.untilPublished();
+      const { topicId, ends: offsets } = await accessTo(topic).extent(draining);
+      return { topic: topic.name, topicId, offsets };
+    });
+  const from = [...pending.from, ...(await Promise.all(ends))];
+  const skips = pending.skips.filter((name) => !from.some(({ topic }) => topic === name));
+  return { ...stored, pending: { ...pending, from, skips } };
 }
 
 export class Reset {
@@ -57,6 +73,12 @@ export class Reset {
    */
   async run(from: readonly InputPosition[], store: PipelineStore | null): Promise<void> {
     await raceAbort(this.#run(from, store), this.#services.draining).finally(() => this.#writer.close());
+  }
+
+  /** After this, no handler of the old round can commit. `run` sets the offsets that count. @throws as `run` */
+  async endCommits(): Promise<void> {
+    this.#writer.close();
+    if (isReader(this.#config)) await this.#moveGroup([]);
   }
 
   async #run(from: readonly InputPosition[], store: PipelineStore | null): Promise<void> {
@@ -90,7 +112,8 @@ export class Reset {
       throw new FencedError(`a commit in topic ${topic} is in the way of its new offsets`);
   }
 
-  async #moveMerge(merged: readonly InputPosition[]): Promise<void> {
+  async #moveMerge(from: readonly InputPosition[]): Promise<void> {
+    const merged = from.filter(({ topic }) => inputsOf(this.#config).includes(topic));
     const { znodes, seams, draining: signal } = this.#services;
     const path = checkpointPath(this.#config.storedName);
     const { seen } = mergePositionIn(await readCheckpoint({ znodes, path, seams, signal }));

@@ -290,6 +290,11 @@ export class Pipeline {
     return sink.close();
   }
 
+  /** Whether it is paused, and no call is running or waits for its commit. */
+  get isAtRest(): boolean {
+    return this.#state === 'paused' && this.#sink?.isQuiet !== false;
+  }
+
   /** For a paused pipeline: resolves once nothing runs any more. @param late  running tasks are interrupted then */
   async untilStill(late: AbortSignal): Promise<void> {
     if (this.#sink !== null) await endTasks(this.#sink, late, 'move');

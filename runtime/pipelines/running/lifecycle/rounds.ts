@@ -17,6 +17,8 @@ export interface PendingReprocess {
   readonly by: string;
   /** Where the topics are read from. If the pipeline's own topic is not among them, what that holds is skipped. */
   readonly from: readonly InputPosition[];
+  /** Topics that the same reprocess writes again. They are read from where they end once all its pipelines have stopped. */
+  readonly skips?: readonly string[];
 }
 
 export interface StoredRound {

@@ -116,6 +116,11 @@ export class Sink implements IntakeReader {
     return this.#scheduler.totals.out;
   }
 
+  /** See `SinkLoop`. */
+  get isQuiet(): boolean {
+    return this.#loop.isQuiet;
+  }
+
   /** Counts the running calls of the handler and its tasks. */
   get calls(): number {
     return this.#options.runner.load.running + (this.tasks?.attempts.size ?? 0);
