@@ -7,6 +7,9 @@ import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { INTERNAL_CODES, PUBLIC_CODES } from '../core/kit/error-codes.ts';
+import { NODE_LINES } from './ci/node-lines.ts';
+import { ALWAYS, selectTests } from './ci/selection.ts';
+import { readDurations } from './support/durations.ts';
 import { importProblem } from './support/import-rules.ts';
 import { NAMES_THE_PAST, PAST_OUTSIDE_COMPAT } from './support/past-outside-compat.ts';
 import {
@@ -18,7 +21,7 @@ import {
   sourceOfCompiled,
 } from './support/source-graph.ts';
 import { assert, suite } from './support/suite.ts';
-import { findTestFiles, ON_REQUEST, RELEASE, SLOW_FILES, SOAK } from './support/test-files.ts';
+import { listTestFiles, MAIN_FEATURES, SOAK } from './support/test-files.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const files = listProjectFiles(root);
@@ -332,9 +335,9 @@ repository('an error chooses a path by a code from the closed list, and not by a
 });
 
 repository('every test file is run, by npm test, by a stage of .ci/run or by a soak', () => {
-  const run = [...findTestFiles(root, []), ...findTestFiles(root, [...ON_REQUEST, ...SLOW_FILES, RELEASE, SOAK])].map(
-    ({ name }) => `test/${name}`,
-  );
+  const names = listTestFiles(root);
+  const { chosen } = selectTests({ names, durations: readDurations(root), changed: [], all: true });
+  const run = [...chosen.keys(), ...names.filter((name) => name.startsWith(SOAK))].map((name) => `test/${name}`);
   const looksLikeTest = files.filter((path) => /[.-](test|spec)\.[cm]?[jt]sx?$/.test(path));
   // Those of other people's runners are run by a test of ours, each by its name.
   const runners = read('test/programs/examples.test.ts') + read('test/soak/test-runners.test.ts');
@@ -350,17 +353,11 @@ repository('every test file is run, by npm test, by a stage of .ci/run or by a s
   assertNone(run.filter((path) => !fileExists(root, `dist/${path.replace(/\.ts$/, '.js')}`)));
   const ci = read('.ci/run');
   assert.match(ci, /^tests 'npm test' npm test --ignore-scripts$/m);
-  const [, more = ''] = /^tests 'all others.*' npm run test:rest --ignore-scripts -- (.+) \\$/m.exec(ci) ?? [];
-  const rest = `${packageJson.scripts['test:rest']} ${more}`.split(' ');
-  assertNone([...ON_REQUEST, '--slow'].filter((part) => !rest.includes(part)));
-  assertNone(SLOW_FILES.filter((name) => !files.includes(`test/${name}`)));
-  const choices = [...ci.matchAll(/^on_new(?:er_lines|est_line)=\(\n([^)]+)\n\)$/gm)];
-  assert.is(choices.length, 2);
-  const chosen = choices.flatMap(([, choice = '']) =>
-    choice.split('\n').map((line) => line.trim().split(' ')[0] ?? ''),
-  );
-  assert.ok(chosen.length > 10);
-  assertNone(chosen.filter((part) => !run.some((path) => path.includes(part))));
+  assert.match(ci, /^tests '.*' node dist\/test\/run\.js "\$\{chosen\[@\]\}"$/m);
+  assertNone([...ALWAYS, ...MAIN_FEATURES].filter((name) => !names.includes(`${name}.test.ts`)));
+  assertNone(Object.keys(NODE_LINES).filter((line) => !ci.includes(`"node-${line}@npm:`)));
+  const starts = Object.values(NODE_LINES).flat();
+  assertNone(starts.filter((start) => !names.some((name) => name.startsWith(start))));
 });
 
 repository('a unit test lies where its subject does', () => {

@@ -1,23 +1,21 @@
 /**
- * The test runner: `node dist/test/run.js [--jobs N] [--slow] [--affected] [--shake SEED] [--on NODE=PART,PART …] [part of a path …]`.
+ * The test runner: `node dist/test/run.js [--jobs N] [--slow] [--shake SEED] [--on NODE=PART,PART …] [part of a path …]`.
  *
  * Runs a few processes at a time, prints a line for each file and the whole output of those that failed, and closes with
  * `N passed, N failed, N skipped`. Without a part of a path it runs what `npm test` runs (support/test-files.ts). A part that no
- * file has fails the run, and so does a run in which no test passed. `--slow` adds the files of support/slow-tests.ts.
- * `--affected` leaves out the tests of the protocols that no change can affect (support/protocol-tests.ts).
+ * file has fails the run, and so does a run in which no test passed. `--slow` adds the files that are too slow for `npm test`.
  * `--on` adds the files of these parts once more, on the Node.js whose program it names.
  * `--shake` changes the timing of disks and threads (support/shake-preload.cts).
  */
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { readDurations } from './support/durations.ts';
 import { summarizeFailures } from './support/failure-summary.ts';
 import { portVariables } from './support/free-ports.ts';
 import { fetchPackages } from './support/packages.ts';
-import { unaffectedSince } from './support/protocol-tests.ts';
-import { LAST_RELEASE } from './support/releases.ts';
 import { shakingVariables } from './support/shake.ts';
-import { findTestFiles, groupFiles, SLOW_FILES, type TestFile } from './support/test-files.ts';
+import { findTestFiles, groupFiles, isInNpmTest, isPlain, listTestFiles, type TestFile } from './support/test-files.ts';
 import { type FileResult, killRunning, runTestFiles } from './support/test-process.ts';
 
 /** Tests wait for timers, disks and other processes: with two a core, a tenth of the processor is idle. Three slow each other down. */
@@ -29,7 +27,6 @@ const { values, positionals: filters } = parseArgs({
   allowPositionals: true,
   options: {
     slow: { type: 'boolean', default: false },
-    affected: { type: 'boolean', default: false },
     shake: { type: 'string' },
     on: { type: 'string', multiple: true, default: [] },
     jobs: { type: 'string', default: String(Math.min(JOBS_MAX, Math.ceil(JOBS_A_CORE * availableParallelism()))) },
@@ -48,10 +45,8 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   });
 }
 
-const unaffected = values.affected ? unaffectedSince(LAST_RELEASE, root) : [];
-for (const name of unaffected) console.log(`left out ${name}: what it covers is unchanged since ${LAST_RELEASE}`);
 const files = [
-  ...findKnown(values.slow ? [...filters, ...SLOW_FILES] : filters).filter(({ name }) => !unaffected.includes(name)),
+  ...findKnown(values.slow ? [...filters, ...slowFiles()] : filters),
   ...values.on.flatMap((text) => {
     const [node = '', parts = ''] = text.split('=');
     return findKnown(parts.split(',')).map((file) => ({ ...file, node }));
@@ -59,6 +54,11 @@ const files = [
 ];
 const queue = groupFiles(files);
 const results: FileResult[] = [];
+
+function slowFiles(): readonly string[] {
+  const durations = readDurations(root);
+  return listTestFiles(root).filter((name) => isPlain(name) && !isInNpmTest(durations, name));
+}
 
 function findKnown(parts: readonly string[]): readonly TestFile[] {
   const found = findTestFiles(root, parts);

@@ -1,5 +1,6 @@
-/** The one list of expected differences from release 0.1.0. Empty it when `LAST_RELEASE` moves on. */
+/** The one list of expected differences from each release. */
 
+import type { Version } from '../support/releases.ts';
 import type { ProgramName } from './behaviour/programs.ts';
 import type { Lines } from './behaviour/trace.ts';
 
@@ -16,32 +17,36 @@ export interface Correction {
   correct(lines: Lines): Lines;
 }
 
-export const EXCEPTIONS: readonly (Exception | Correction)[] = [
-  {
-    program: 'repeats',
-    reason: 'a corrected wrong result: an exact copy in one publish counts once',
-    correct: withoutBookedCopies,
-  },
-  {
-    program: 'propagators',
-    reason: "a corrected wrong result: an error of a propagator's publish never calls the handler again",
-    correct: withOneCall,
-  },
-  {
-    program: 'workflows',
-    reason: 'a corrected wrong result: a step that has not begun has no undo',
-    // The subject is a step, and it has had no call.
-    correct: (lines) => (lines.join() === 'undo undefined' ? [] : lines),
-  },
-  {
-    what: 'plugins/workflow, repeats: a run takes each event of one publish, and none of its repeat',
-    reason: 'a corrected wrong result: an exact copy in one publish counts once',
-  },
-  {
-    what: 'plugins/workflow, repeats: a run takes each event of one publish that a handler passes on, and none of its repeat',
-    reason: 'a corrected wrong result: an exact copy in one publish counts once',
-  },
-];
+/** What has changed between a release and the next one. The comparison with an earlier release allows it too. */
+export const EXCEPTIONS: Readonly<Record<Version, readonly (Exception | Correction)[]>> = {
+  '0.1.1': [],
+  '0.1.0': [
+    {
+      program: 'repeats',
+      reason: 'a corrected wrong result: an exact copy in one publish counts once',
+      correct: withoutBookedCopies,
+    },
+    {
+      program: 'propagators',
+      reason: "a corrected wrong result: an error of a propagator's publish never calls the handler again",
+      correct: withOneCall,
+    },
+    {
+      program: 'workflows',
+      reason: 'a corrected wrong result: a step that has not begun has no undo',
+      // The subject is a step, and it has had no call.
+      correct: (lines) => (lines.join() === 'undo undefined' ? [] : lines),
+    },
+    {
+      what: 'plugins/workflow, repeats: a run takes each event of one publish, and none of its repeat',
+      reason: 'a corrected wrong result: an exact copy in one publish counts once',
+    },
+    {
+      what: 'plugins/workflow, repeats: a run takes each event of one publish that a handler passes on, and none of its repeat',
+      reason: 'a corrected wrong result: an exact copy in one publish counts once',
+    },
+  ],
+};
 
 function withoutBookedCopies(lines: Lines): Lines {
   return lines.filter((line, at) => {

@@ -13,7 +13,7 @@ const comparison = new Comparison(await builtUnnumbered(), await builtRelease(RE
 t.after(() => comparison.close());
 
 async function problemsOf(program: ProgramName): Promise<string> {
-  const corrections = EXCEPTIONS.filter((one) => 'program' in one);
+  const corrections = EXCEPTIONS['0.1.0'].filter((one) => 'program' in one);
   return (await checkProgram(comparison, { program, seeds: [1] }, corrections)).problems.join('\n');
 }
 

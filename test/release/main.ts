@@ -1,4 +1,4 @@
-/** Holds a change against a release: see docs/contributing.md. Its last line is `N passed, N failed, N skipped`. */
+/** Holds a change against earlier releases: see docs/contributing.md. Its last line is `N passed, N failed, N skipped`. */
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -6,17 +6,26 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { Command, InvalidArgumentError } from 'commander';
-import { builtRelease, isAvailable, LAST_RELEASE, manifestOf, THIS_CHECKOUT } from '../support/releases.ts';
+import {
+  builtRelease,
+  isAvailable,
+  LAST_RELEASE,
+  RELEASES,
+  THIS_CHECKOUT,
+  VERSIONS,
+  type Version,
+  versionOf,
+  versionsFrom,
+} from '../support/releases.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
-import { findTestFiles, RELEASE, SLOW_FILES } from '../support/test-files.ts';
 import { checkProgram } from './behaviour/check.ts';
 import { Comparison } from './behaviour/comparison.ts';
 import { PROGRAMS, type ProgramName } from './behaviour/programs.ts';
 import { EXCEPTIONS } from './exceptions.ts';
-import { COMPUTED_INPUTS, OLD_TESTS, TOO_SLOW } from './old-tests.ts';
+import { chooseOldTests } from './old-test-choice.ts';
+import { OLD_TESTS, TOO_SLOW, WITH_ANY_RELEASE } from './old-tests.ts';
 import { findTypeBreaks } from './public-types.ts';
 import { redirectRelease } from './redirected-release.ts';
-import { TestInputs } from './test-inputs.ts';
 
 const SHOWN_PROBLEMS = 3;
 
@@ -29,6 +38,15 @@ interface Options {
   readonly seed?: number;
 }
 
+/** One release and the change, as folders of built packages. */
+interface Pair {
+  readonly release: string;
+  readonly change: string;
+  readonly version: Version;
+  /** The command that compares these two. */
+  readonly repeat: string;
+}
+
 const command = new Command('node dist/test/release/main.js')
   .description('Check that what worked with a release still works. A build is a commit or a built checkout.')
   .argument(
@@ -38,27 +56,15 @@ const command = new Command('node dist/test/release/main.js')
   .option('--release <build>', `the release (default: ${LAST_RELEASE})`)
   .option('--change <build>', 'the change (default: this checkout)')
   .option('--jobs <count>', 'how many test processes run at once')
-  .option('--all', "also run the release's test files that equal today's")
+  .option('--all', "compare with every release, and run all of their test files that differ from today's")
   .option('--seeds <count>', 'how many seeds of each program to compare', wholeNumber)
   .option('--seed <number>', 'compare only this seed, and print all its differences', wholeNumber)
   .parse();
 const options = command.opts<Options>();
 const isWanted = (name: string) => command.args.length === 0 || command.args.some((part) => name.includes(part));
 
-const excepted = EXCEPTIONS.filter((one) => 'what' in one).map(({ what }) => what);
 const programs = Object.keys(PROGRAMS) as ProgramName[];
-const flags = (['release', 'change', 'jobs'] as const).flatMap((name) =>
-  options[name] ? `--${name} ${options[name]}` : [],
-);
-const repeat = [command.name(), ...flags].join(' ');
-// Our own tests of two releases always take this checkout as the newer one.
-const ownTests =
-  options.change === undefined
-    ? findTestFiles(THIS_CHECKOUT, [RELEASE])
-        .map(({ name }) => name)
-        .filter((name) => name.startsWith(RELEASE))
-    : [];
-const oldTests = OLD_TESTS.map((name) => `${name}.test.ts`);
+const filesOf = (names: readonly string[]) => names.map((name) => `${name}.test.ts`);
 const sum = { passed: 0, failed: 0, skipped: 0 };
 
 function wholeNumber(text: string): number {
@@ -70,34 +76,50 @@ function checkArguments(): void {
   for (const build of [options.release, options.change]) {
     if (build !== undefined && !isAvailable(build)) command.error(`${build} is neither a commit nor a checkout`);
   }
-  const names = ['public-types', ...programs.map((name) => `behaviour/${name}`), ...oldTests, ...ownTests];
+  const tests = filesOf([...Object.values(OLD_TESTS).flat(), ...WITH_ANY_RELEASE]);
+  const names = ['public-types', ...programs.map((name) => `behaviour/${name}`), ...tests];
   for (const part of command.args) {
     if (!names.some((name) => name.includes(part))) command.error(`no test of this stage has a path with ${part}`);
   }
 }
 
-function compareTypes(release: string, change: string): void {
-  const breaks = findTypeBreaks(release, change).filter((line) => !excepted.includes(line));
+function exceptionsOf(version: Version) {
+  return versionsFrom(version).flatMap((one) => EXCEPTIONS[one]);
+}
+
+/** Old tests, and lines of the comparison of types. */
+function exceptedIn(version: Version): readonly string[] {
+  return exceptionsOf(version).flatMap((one) => ('what' in one ? one.what : []));
+}
+
+function compareTypes({ release, change, version }: Pair): void {
+  const breaks = findTypeBreaks(release, change).filter((line) => !exceptedIn(version).includes(line));
   console.log([`${breaks.length === 0 ? 'ok  ' : 'FAIL'}  public-types`, ...breaks].join('\n  | '));
   if (breaks.length === 0) sum.passed += 1;
   sum.failed += breaks.length;
 }
 
-async function compareBehaviour(release: string, change: string): Promise<void> {
-  const comparison = new Comparison(release, change);
-  for (const program of programs) if (isWanted(`behaviour/${program}`)) await compareProgram(comparison, program);
+async function compareBehaviour(pair: Pair): Promise<void> {
+  const comparison = new Comparison(pair.release, pair.change);
+  for (const program of programs) {
+    const settings = PROGRAMS[program];
+    const isPossible = !('since' in settings) || versionsFrom(settings.since).includes(pair.version);
+    if (isPossible && isWanted(`behaviour/${program}`)) await compareProgram(comparison, program, pair);
+  }
   await comparison.close();
 }
 
-async function compareProgram(comparison: Comparison, program: ProgramName): Promise<void> {
+async function compareProgram(comparison: Comparison, program: ProgramName, { version, repeat }: Pair): Promise<void> {
   const length = options.seeds ?? PROGRAMS[program].seeds;
   const seeds = options.seed === undefined ? Array.from({ length }, (_, at) => at + 1) : [options.seed];
-  const corrections = EXCEPTIONS.filter((one) => 'program' in one).filter((one) => one.program === program);
+  const corrections = exceptionsOf(version)
+    .filter((one) => 'program' in one)
+    .filter((one) => one.program === program);
   const linesBefore = comparison.lineCount;
   const { problems, used } = await checkProgram(comparison, { program, seeds }, corrections);
-  // Other builds and seeds may not need a correction.
+  // Other builds, releases and seeds may not need a correction.
   const isUsual = (options.release ?? options.change ?? options.seeds ?? options.seed) === undefined;
-  const unused = corrections.filter((one) => isUsual && !used.includes(one));
+  const unused = corrections.filter((one) => isUsual && EXCEPTIONS[version].includes(one) && !used.includes(one));
   const shown = [
     ...problems.slice(0, options.seed === undefined ? SHOWN_PROBLEMS : undefined),
     ...unused.map(({ reason }) => `no seed shows ${reason}`),
@@ -110,45 +132,33 @@ async function compareProgram(comparison: Comparison, program: ProgramName): Pro
   console.log(`to repeat one: ${repeat} behaviour/${program} --seed NUMBER`);
 }
 
-/** Those of `npm test` and `npm run test:rest`, which CI always runs. */
-function testsOfCi(): Set<string> {
-  const words = manifestOf(THIS_CHECKOUT).scripts['test:rest']?.split(' ') ?? [];
-  const rest = [...words.filter((word) => word.endsWith('/')), ...(words.includes('--slow') ? SLOW_FILES : [])];
-  return new Set([[], rest].flatMap((parts) => findTestFiles(THIS_CHECKOUT, parts)).map(({ name }) => name));
-}
-
-/** Leaves out the old files that CI has already run as today's. */
-function withoutEqual(names: readonly string[], release: string): readonly string[] {
-  if (options.all || options.change !== undefined || names.length === 0) return names;
-  const [inputs, inCi] = [new TestInputs(release), testsOfCi()];
-  return names.filter((name) => {
-    const changed = inputs.findChanged(THIS_CHECKOUT, `test/${name}`, COMPUTED_INPUTS[name]);
-    const isEqual = changed === undefined && inCi.has(name);
-    const cause = changed === undefined ? "CI does not run today's" : `${changed} has changed`;
-    console.log(isEqual ? `equal ${name}` : `runs  ${name}: ${cause}`);
-    return !isEqual;
-  });
-}
-
-async function runOldTests(release: string, change: string): Promise<void> {
-  const wanted = oldTests.filter(isWanted);
-  // An earlier release lacks some. If the usual one does, the list is wrong, and the stage fails.
+/** @param compared  the folders of the releases whose tests have run */
+async function runOldTests(pair: Pair, compared: readonly string[]): Promise<void> {
+  const { release, change, version } = pair;
+  const wanted = filesOf(OLD_TESTS[version]).filter(isWanted);
+  // A build before a release lacks some. If a release does, the list is wrong, and the stage fails.
   const absent = wanted.filter((name) => options.release !== undefined && !existsSync(join(release, 'test', name)));
   for (const name of absent) console.log(`skipped ${name}: that release does not have it`);
   sum.skipped += absent.length;
-  const names = withoutEqual(
-    wanted.filter((name) => !absent.includes(name)),
-    release,
-  );
+  const present = wanted.filter((name) => !absent.includes(name));
+  const isAskedFor = command.args.length > 0 || options.change !== undefined;
+  const names = isAskedFor ? present : chooseOldTests(present, { release, compared, all: options.all ?? false });
   if (names.length === 0) return;
   const { path: copy, remove } = makeTemporaryDirectory('release');
   process.once('exit', remove);
-  await redirectRelease({ release, change, copy }, [...excepted, ...TOO_SLOW]);
-  await runTests(copy, names, release);
+  await redirectRelease({ release, change, copy }, [...exceptedIn(version), ...TOO_SLOW]);
+  await runTests(copy, names, pair);
 }
 
-/** Runs the test runner of `root`, and adds its closing line to the sum. */
-async function runTests(root: string, names: readonly string[], release: string): Promise<void> {
+async function runOwnTests(pair: Pair): Promise<void> {
+  const isRunElsewhere = pair.version === VERSIONS[0] && command.args.length === 0;
+  const names = filesOf(WITH_ANY_RELEASE).filter(isWanted);
+  // They always take this checkout as the newer build.
+  if (names.length > 0 && !isRunElsewhere && options.change === undefined) await runTests(THIS_CHECKOUT, names, pair);
+}
+
+/** Runs the test runner of `root`, and adds its closing line to the sum. The version before each line keeps it out of our durations. */
+async function runTests(root: string, names: readonly string[], { release, version, repeat }: Pair): Promise<void> {
   const jobs = options.jobs === undefined ? [] : ['--jobs', options.jobs];
   const runner = spawn(process.execPath, [join(root, 'dist/test/run.js'), ...jobs, ...names], {
     env: { ...process.env, LAST_RELEASE: release },
@@ -159,7 +169,7 @@ async function runTests(root: string, names: readonly string[], release: string)
   let counts: number[] = [];
   for await (const line of createInterface(runner.stdout)) {
     const closing = /^(\d+) passed, (\d+) failed, \d+ skipped$/.exec(line);
-    if (closing === null) console.log(line.replace('node dist/test/run.js', `${repeat} --all`));
+    if (closing === null) console.log(`${version}: ${line.replace('node dist/test/run.js', repeat)}`);
     else counts = closing.slice(1).map(Number);
   }
   const [exitCode] = await closed;
@@ -168,23 +178,38 @@ async function runTests(root: string, names: readonly string[], release: string)
   sum.failed += Math.max(failed, exitCode === 0 ? 0 : 1);
 }
 
+async function pairWith(build: string): Promise<Pair> {
+  const [release, change] = [await builtRelease(build), await builtRelease(options.change ?? THIS_CHECKOUT)];
+  const given = { ...options, release: build };
+  const flags = (['release', 'change', 'jobs'] as const).flatMap((name) =>
+    given[name] ? `--${name} ${given[name]}` : [],
+  );
+  return { release, change, version: versionOf(release), repeat: [command.name(), ...flags].join(' ') };
+}
+
+async function compare(pair: Pair, compared: readonly string[]): Promise<void> {
+  console.log(`\nrelease ${pair.version}`);
+  for (const one of exceptionsOf(pair.version))
+    console.log(`except "${'what' in one ? one.what : `behaviour/${one.program}`}", for ${one.reason}`);
+  if (isWanted('public-types')) compareTypes(pair);
+  await runOldTests(pair, compared);
+  // Our own tests often wait for their processes, and the load does not affect the comparison.
+  await Promise.all([compareBehaviour(pair), runOwnTests(pair)]);
+}
+
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
 checkArguments();
-if (isAvailable(options.release ?? LAST_RELEASE)) {
-  const release = await builtRelease(options.release);
-  const change = await builtRelease(options.change ?? THIS_CHECKOUT);
-  for (const one of EXCEPTIONS)
-    console.log(`except "${'what' in one ? one.what : `behaviour/${one.program}`}", for ${one.reason}`);
-  if (isWanted('public-types')) compareTypes(release, change);
-  await runOldTests(release, change);
-  // Our own tests often wait for their processes, and the load does not affect the comparison.
-  await Promise.all([
-    compareBehaviour(release, change),
-    ownTests.some(isWanted) && runTests(THIS_CHECKOUT, ownTests.filter(isWanted), release),
-  ]);
-} else {
-  console.log(`skipped: this copy has no git history with the release ${LAST_RELEASE}`);
-  sum.skipped += 1;
+const earlier = options.all ? Object.values(RELEASES).slice(1) : [];
+const compared: string[] = [];
+for (const build of options.release === undefined ? [LAST_RELEASE, ...earlier] : [options.release]) {
+  if (isAvailable(build)) {
+    const pair = await pairWith(build);
+    await compare(pair, compared);
+    compared.push(pair.release);
+  } else {
+    console.log(`skipped: this copy has no git history with the release ${build}`);
+    sum.skipped += 1;
+  }
 }
 console.log(`${sum.passed} passed, ${sum.failed} failed, ${sum.skipped} skipped`);
 process.exitCode = sum.failed > 0 ? 1 : 0;

@@ -1,6 +1,9 @@
-/** Which of the tests of release 0.1.0 run against a change. The paths and names are those of that release. */
+/** Which of the tests of each release run against a change. The paths and names are those of that release. */
 
-const MANUAL = ['programs/pages', 'programs/first-pages', 'programs/guides', 'programs/built-in-plugins'];
+import type { Version } from '../support/releases.ts';
+
+/** Every run of CI has these. */
+export const MANUAL = ['programs/pages', 'programs/first-pages', 'programs/guides', 'programs/built-in-plugins'];
 
 const EXAMPLES = [
   'programs/examples',
@@ -65,7 +68,27 @@ const BEHAVIOUR = [
   'unit/runtime/testing/test-topology',
 ];
 
-export const OLD_TESTS = [...MANUAL, ...EXAMPLES, ...BEHAVIOUR];
+const NEW_IN_0_1_1 = [
+  'programs/define-app-in-plugin',
+  'programs/own-thread-process',
+  'programs/reprocess',
+  'scenario/plugin-app-findings',
+  'scenario/reprocess',
+  'unit/plugins/workflow/unbegun-steps',
+];
+
+export const OLD_TESTS: Readonly<Record<Version, readonly string[]>> = {
+  '0.1.1': [...MANUAL, ...EXAMPLES, ...BEHAVIOUR, ...NEW_IN_0_1_1],
+  '0.1.0': [...MANUAL, ...EXAMPLES, ...BEHAVIOUR],
+};
+
+/** Our own tests that work with any release. .ci/run has them with the last one, and this stage with the earlier ones. */
+export const WITH_ANY_RELEASE = [
+  'release/mixed-processes',
+  'release/mixed-workers',
+  'release/older-definitions',
+  'release/rollback',
+];
 
 /** The pages and examples whose paths a test computes. test-inputs.ts finds the files that it imports or names. */
 export const COMPUTED_INPUTS: Readonly<Record<string, RegExp>> = {
@@ -79,7 +102,7 @@ export const COMPUTED_INPUTS: Readonly<Record<string, RegExp>> = {
   'install/shop.test.ts': /^examples\/shop\//,
 };
 
-/** Tests in those files that would take too much of the stage's three minutes. */
+/** Tests in those files that would take too long. */
 export const TOO_SLOW = [
   'install/service: with ownThread, a kill of that thread loses nothing, and a deploy and a stop also repeat nothing',
   'install/service: it runs as a remote web process and a worker, which outlives the web process',

@@ -40,10 +40,10 @@ export class TestInputs {
   }
 
   /** The first input that `change` has edited or removed. */
-  findChanged(change: string, test: string, computed?: RegExp): string | undefined {
+  findChanged(change: string, test: string, computed?: RegExp, ignored?: RegExp): string | undefined {
     const isEqual = (path: string): boolean =>
       existsSync(join(change, path)) && readFileSync(join(change, path)).equals(readFileSync(join(this.#root, path)));
-    return this.of(test, computed).find((path) => !isEqual(path));
+    return this.of(test, computed).find((path) => !ignored?.test(path) && !isEqual(path));
   }
 
   /** What a file imports or names in a string. Types don't run. */

@@ -10,8 +10,9 @@ export const THIS_CHECKOUT = resolve(import.meta.dirname, '../../..');
 /** The commit of each release, newest first. */
 export const RELEASES = { '0.1.1': '261b4b49', '0.1.0': '7c9b0a44' } as const;
 export type Version = keyof typeof RELEASES;
+export const VERSIONS = Object.keys(RELEASES) as [Version, ...Version[]];
 /** The variable may name another commit, or the folder of a built checkout. */
-export const LAST_RELEASE = process.env.LAST_RELEASE ?? RELEASES['0.1.1'];
+export const LAST_RELEASE = process.env.LAST_RELEASE ?? RELEASES[VERSIONS[0]];
 /** The build before 0.1.0. It lacks data format 14, the index of phases and some calls, so it shows how we treat such a process. */
 export const UNNUMBERED = '167dc9f3';
 
@@ -20,6 +21,7 @@ const BUILDS = join(THIS_CHECKOUT, 'dist/releases');
 type ExportTarget = string | { readonly [condition: string]: ExportTarget };
 
 interface Manifest {
+  readonly version: string;
   readonly bin: Readonly<Record<string, string>>;
   readonly exports: Readonly<Record<string, ExportTarget>>;
   readonly scripts: Readonly<Record<string, string>>;
@@ -27,6 +29,16 @@ interface Manifest {
 
 export function manifestOf(root: string): Manifest {
   return JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+}
+
+/** The release that a build says it is. One that is not released yet counts as the last release. */
+export function versionOf(root: string): Version {
+  return VERSIONS.find((version) => version === manifestOf(root).version) ?? VERSIONS[0];
+}
+
+/** This release and the later ones. */
+export function versionsFrom(version: Version): readonly Version[] {
+  return VERSIONS.slice(0, VERSIONS.indexOf(version) + 1);
 }
 
 /** The entry points, as keys of `exports` such as `./workflow`. */

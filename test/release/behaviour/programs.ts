@@ -1,4 +1,4 @@
-/** The seeded programs that both builds play. They may use only what the release has. */
+/** The seeded programs that both builds play. They may use only what 0.1.0 has, or the release that `since` names. */
 
 import { playApps } from './programs/apps.ts';
 import { playBacklogs } from './programs/backlogs.ts';
@@ -7,6 +7,7 @@ import { playDeeds } from './programs/deeds.ts';
 import { playHandlers } from './programs/handlers.ts';
 import { playHandovers } from './programs/handovers.ts';
 import { playJobs } from './programs/jobs.ts';
+import { playMerges, playRankings, playReprocesses } from './programs/merges.ts';
 import { playOperators } from './programs/operators.ts';
 import { playPropagators } from './programs/propagators.ts';
 import { playRepeats } from './programs/repeats.ts';
@@ -24,6 +25,9 @@ export const PROGRAMS = {
   'stored-deeds': { play: storedBy(playDeeds), seeds: 1, isInRealTime: false },
   'stored-workflows': { play: storedBy(playWorkflows), seeds: 2, isInRealTime: false },
   operators: { play: playOperators, seeds: 6, isInRealTime: false },
+  merges: { play: playMerges, seeds: 4, isInRealTime: false, since: '0.1.1' },
+  rankings: { play: playRankings, seeds: 2, isInRealTime: false, since: '0.1.1' },
+  reprocesses: { play: playReprocesses, seeds: 2, isInRealTime: false, since: '0.1.1' },
   propagators: { play: playPropagators, seeds: 3, isInRealTime: false },
   repeats: { play: playRepeats, seeds: 2, isInRealTime: false },
   apps: { play: playApps, seeds: 1, isInRealTime: true },

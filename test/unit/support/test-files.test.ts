@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { assert, suite } from '../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
-import { findTestFiles, groupFiles, LONGEST, ONE_SERVER } from '../../support/test-files.ts';
+import { findTestFiles, groupFiles, ONE_SERVER } from '../../support/test-files.ts';
 
 const finding = suite('support/test-files');
 const root = makeTemporaryDirectory('find');
@@ -37,6 +37,11 @@ finding('a filter takes the files whose path contains it, whatever their folder'
   assert.equal(names('left-over'), []);
 });
 
+finding('a whole name takes only that file', () => {
+  put('test/page/faults/kill.test.ts', '');
+  assert.equal(names('faults/kill.test.ts'), ['faults/kill.test.ts']);
+});
+
 finding('the first line of a source may give the file more time than the usual ten minutes', () => {
   const timeouts = findTestFiles(root.path, ['core/path', 'long']).map((file) => file.timeoutMs);
   assert.equal(timeouts, [900_000, 600_000]);
@@ -63,8 +68,8 @@ finding('files that ask for the same server share a process, and all of them are
   for (const name of ['apache-server', 'client-cli', 'events-move']) put(`test/interop/${name}.test.ts`, '');
   const groups = groupFiles(findTestFiles(root.path, ['interop'])).map((group) => group.map(({ name }) => name));
   assert.equal(groups, [
-    ['interop/events-move.test.ts'],
     ['interop/apache-server.test.ts', 'interop/client-cli.test.ts'],
+    ['interop/events-move.test.ts'],
     ['interop/zk-cli.test.ts'],
   ]);
   assert.equal(missing(ONE_SERVER.flat()), []);
@@ -76,11 +81,21 @@ function missing(names: readonly string[]): readonly string[] {
   return names.filter((name) => !existsSync(join(sources, `${name}.test.ts`)));
 }
 
-finding('the longest files come first, each in a process of its own, and all of them are there', () => {
-  put('test/unit/support/suite.test.ts', '');
+function putTable(seconds: Readonly<Record<string, readonly [processor: number, wall: number]>>): void {
+  const rows = Object.entries(seconds).map(([name, row]) => `${row.join('\t')}\t1\t${name}.test.ts`);
+  put('test/durations.tsv', rows.join('\n'));
+}
+
+finding('the longest files come first, each in a process of its own', () => {
+  putTable({ 'unit/core/zxid': [1, 60], 'unit/core/path': [1, 1], 'scenario/long': [1, 2] });
   const groups = groupFiles(findTestFiles(root.path, [])).map((group) => group.map(({ name }) => name));
-  assert.equal(groups[0], ['unit/support/suite.test.ts']);
-  assert.equal(missing(LONGEST), []);
+  assert.equal(groups, [['unit/core/zxid.test.ts'], ['scenario/long.test.ts'], ['unit/core/path.test.ts']]);
+});
+
+finding('npm test leaves out what the table calls slow, unless it tests a main feature', () => {
+  put('test/scenario/jobs.test.ts', '');
+  putTable({ 'unit/core/zxid': [6, 6], 'unit/core/path': [3, 3], 'scenario/long': [3, 3], 'scenario/jobs': [9, 9] });
+  assert.equal(names(), ['scenario/jobs.test.ts', 'unit/core/path.test.ts']);
 });
 
 finding('a source is paired with its output under dist', () => {
