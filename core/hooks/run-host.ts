@@ -11,6 +11,11 @@ export interface RunHost {
   offersTrip?: boolean;
   /** Set only for the command `retry`, so that no other call pays for it. */
   isInBackoff?(task: string): Promise<boolean>;
+  /**
+   * Set only for the command `cancel`. Whether a task that is not running may have had an effect that no outcome will report, because of a
+   * crash, a stop or a timeout. Null if its record does not tell.
+   */
+  isTaskUncertain?(task: string): Promise<boolean | null>;
   /** Only for a task. Its first attempt adopts these settings, and later ones keep those (E472). Returns the ones that apply. */
   offerSettings?(present: AttemptSettings): AttemptSettings | Promise<AttemptSettings>;
   /** Only for a task. While this is true, the user's code has not been called, so a cancel leaves nothing uncertain. */

@@ -53,6 +53,8 @@ export function isExhausted({ phase, run }: Job): boolean {
 
 /** No call runs, so the job ends at once. */
 function cancel(turn: Turn, job: Job, why: string): void {
+  // Its parent gets the reply before the task's outcome could say so.
+  if (turn.isTaskUncertain) job.run &&= { ...job.run, isUncertain: true };
   abort(turn, job, why);
   finish(turn, job, 'cancelled');
 }
@@ -61,7 +63,8 @@ function cancel(turn: Turn, job: Job, why: string): void {
 export function discardTask(turn: Turn, job: Job, stage: 'waiting' | 'begun'): void {
   turn.tasks[TASKS.run] = { discard: true };
   job.task = undefined;
-  job.run &&= { ...job.run, attempts: job.run.attempts ?? 0, ...(stage === 'begun' && { isUncertain: true }) };
+  const isUncertain = turn.isTaskUncertain ?? stage === 'begun';
+  job.run &&= { ...job.run, attempts: job.run.attempts ?? 0, ...(isUncertain && { isUncertain }) };
 }
 
 function abort(turn: Turn, job: Job, why: string): void {

@@ -6,7 +6,7 @@
 import { RequestError } from '../../core/hooks/index.ts';
 import { isRetried } from '../compat/job/older-handles.ts';
 import { type Conditions, isLater, withDecision } from '../runs/commands.ts';
-import { isSameChild } from '../runs/owner.ts';
+import { isOwned, isSameChild } from '../runs/owner.ts';
 import { CANCEL_ACTIONS, discardTask, OUTCOME_ACTIONS, queue, retry } from './actions.ts';
 import type { CancelInput, Input, OutcomeInput, StartInput } from './inputs.ts';
 import { isEnd, rowOf, statusOf } from './phases.ts';
@@ -115,6 +115,11 @@ export function needsStage(record: JobRecord | undefined, input: Input): boolean
   const job = record?.job;
   if (job?.task === undefined || isEnd(job.phase)) return false;
   return input.type === 'start' || idleStageOf(job, input) === undefined;
+}
+
+/** Whether this input may cancel a queued child, whose parent undoes it only if it may have had an effect. */
+export function needsUncertainty(record: JobRecord | undefined, input: Input): boolean {
+  return input.type === 'cancel' && record?.job?.phase === 'queued' && isOwned(record.job.start.event);
 }
 
 function idleStageOf({ phase, task }: Job, { conditions }: CancelInput): Conditions['idleStage'] {

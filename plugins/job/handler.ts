@@ -27,7 +27,7 @@ import { repliesForReplaced } from '../runs/replaced-child.ts';
 import { catchRejections } from '../runs/scope.ts';
 import { check, type SchemaOutput, writeOutput } from '../runs/values.ts';
 import { type WarnOfKey, warningsOf } from '../runs/warnings.ts';
-import { apply, needsStage } from './apply.ts';
+import { apply, needsStage, needsUncertainty } from './apply.ts';
 import { callOnFailure, callRun, type JobDefinition } from './attempt.ts';
 import { commitOf, FORGOTTEN } from './commit.ts';
 import { commandOf, dataOf, type Input, ifOpenIn, type OutcomeInput, startOf, type TaskData } from './inputs.ts';
@@ -249,28 +249,32 @@ export class JobHandler {
   /** Applies an input. Most jobs need no reads, so this usually returns without a promise. */
   #apply(call: JobCall, input: Input, addTo?: AddToTurn): Result {
     const loaded = loadNow(call);
-    if (loaded === null || needsStage(loaded.record, input)) return this.#readAndApply(call, input, addTo);
+    if (loaded === null || needsStage(loaded.record, input) || needsUncertainty(loaded.record, input))
+      return this.#readAndApply(call, input, addTo);
     return this.#takeTurn(call, input, loaded, addTo);
   }
 
   async #readAndApply(call: JobCall, input: Input, addTo?: AddToTurn): Promise<TypedResult> {
     const loaded = await load(call);
-    if (!needsStage(loaded.record, input)) return this.#takeTurn(call, input, loaded, addTo);
-    const stage = await call.stageOf?.(taskNameOf(loaded.record?.job));
-    return this.#takeTurn(call, input, { ...loaded, stage }, addTo);
+    const { record } = loaded;
+    const [stage, isTaskUncertain] = await Promise.all([
+      needsStage(record, input) ? call.stageOf?.(taskNameOf(record?.job)) : undefined,
+      needsUncertainty(record, input) ? call.isTaskUncertain?.(TASKS.run) : undefined,
+    ]);
+    return this.#takeTurn(call, input, { ...loaded, stage, isTaskUncertain }, addTo);
   }
 
   #takeTurn(
     call: JobCall,
     input: Input,
-    loaded: Loaded & Pick<Turn, 'stage'>,
+    loaded: Loaded & Pick<Turn, 'stage' | 'isTaskUncertain'>,
     addTo?: AddToTurn,
   ): TypedResult & RunResult {
     const { labels, isUncertain } = call;
-    const { record: before, stage } = loaded;
+    const { record: before, stage, isTaskUncertain } = loaded;
     const key = call.key ?? '';
     const nowMs = this.#context.clock.now();
-    const turn = apply(before, input, this.#definition, { nowMs, stage, labels, isUncertain });
+    const turn = apply(before, input, this.#definition, { nowMs, stage, isTaskUncertain, labels, isUncertain });
     addTo?.(turn);
     checkInvariants(before, turn.record);
     if (call.watch) reportEnds(call.watch, before?.job, turn);

@@ -3,6 +3,7 @@
 import { resolveSettings } from '../../core/kit/resolve-settings.ts';
 import { taskOf } from '../runs/attempts.ts';
 import type { StepRetry } from '../runs/context.ts';
+import { isOwned } from '../runs/owner.ts';
 import { finish, isExhausted, queue, retry } from './actions.ts';
 import type { TaskData } from './inputs.ts';
 import { isEnd, type Phase, rowOf } from './phases.ts';
@@ -55,6 +56,8 @@ export function isEndedByHand(job: Job): boolean {
 function startRun(turn: Turn, job: Job): void {
   const { nowMs, rules } = turn;
   job.run ??= { status: 'pending', startedAtMs: nowMs, dueAtMs: nowMs };
+  // A child's cancel may come before this task is committed, and so cannot learn of the crash from it.
+  if (turn.isUncertain && isOwned(job.start.event)) job.run = { ...job.run, isUncertain: true };
   const { timeoutMs, limiter, retry } = settingsOf(rules, job);
   const begin = job.checkpoint === undefined ? { eager: true } : { resumes: true };
   turn.tasks[TASKS.run] = { data: newTask(turn, job), timeoutMs, limiter, retry, ...begin };

@@ -23,6 +23,8 @@ export interface Circumstances {
   readonly nowMs: number;
   /** How far the job's task has come. Only starts and cancels need it. Default `waiting`. */
   readonly stage?: TaskStage | undefined;
+  /** See `RunHost.isTaskUncertain`. Only the cancel of a child needs it. */
+  readonly isTaskUncertain?: boolean | null | undefined;
   /** The key's labels: see `isRetried`. */
   readonly labels?: Labels | undefined;
   /** A crash may have interrupted this start after its job had begun. */
@@ -53,8 +55,19 @@ export interface Turn extends Circumstances {
 
 export function beginTurn(before: JobRecord | undefined, rules: Rules, circumstances: Circumstances): Turn {
   const record = before === undefined ? { queue: rules.name, order: 0 } : copyToChange(before);
-  const { nowMs, stage, isUncertain } = circumstances;
-  return { nowMs, stage, isUncertain, rules, record, tasks: {}, replies: [], answers: [], warnings: [] };
+  const { nowMs, stage, isTaskUncertain, isUncertain } = circumstances;
+  return {
+    nowMs,
+    stage,
+    isTaskUncertain,
+    isUncertain,
+    rules,
+    record,
+    tasks: {},
+    replies: [],
+    answers: [],
+    warnings: [],
+  };
 }
 
 /** The key's next record, whose `job` and `next` you may change. */

@@ -8,6 +8,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { RunResult } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { type DeliveredRecord, recordOf } from '../../../../core/events/envelope/plain-record.ts';
+import { isRunCancel } from '../../../../core/events/envelope/run-cancel.ts';
 import { RefusedError } from '../../../../core/events/results/failure.ts';
 import {
   type CheckedResult,
@@ -44,7 +45,15 @@ import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { StandardResult, StandardSchema } from '../../../../core/kit/standard-schema.ts';
 import { causeOf, deriveId, withDerivedIds } from './causes.ts';
 import { checkTrip } from './checked-trip.ts';
-import { entriesOf, IS_IN_BACKOFF, RESOLVE_CHANGE, TASK_STAGE, TASKS_PAUSED, UNDECLARED_ENTRIES } from './key-reads.ts';
+import {
+  entriesOf,
+  IS_IN_BACKOFF,
+  IS_TASK_UNCERTAIN,
+  RESOLVE_CHANGE,
+  TASK_STAGE,
+  TASKS_PAUSED,
+  UNDECLARED_ENTRIES,
+} from './key-reads.ts';
 import type { CallMain } from './main-calls.ts';
 import { callOnTask, nextOrder, outcomeOf, withTasks } from './task-results.ts';
 
@@ -317,6 +326,7 @@ function withKeyAccess(
     own.areTasksPaused = () => callMain(TASKS_PAUSED, null);
     if (handling.event.type === 'threadkeeper.run.retry')
       own.isInBackoff = (name) => callMain(IS_IN_BACKOFF, { key, name });
+    if (isRunCancel(handling.event)) own.isTaskUncertain = (name) => callMain(IS_TASK_UNCERTAIN, { key, name });
   }
   return own;
 }

@@ -17,6 +17,7 @@ const LIST_ENTRIES: MainCall<EntriesOptions & { key: string; limit: number }, En
 };
 export const TASK_STAGE: MainCall<{ key: string; name: string }, TaskStage> = { name: 'stageOf' };
 export const IS_IN_BACKOFF: MainCall<{ key: string; name: string }, boolean> = { name: 'isInBackoff' };
+export const IS_TASK_UNCERTAIN: MainCall<{ key: string; name: string }, boolean | null> = { name: 'isTaskUncertain' };
 export const TASKS_PAUSED: MainCall<null, boolean> = { name: 'areTasksPaused' };
 /** Completes a `setState` that is large, or goes through a view. Null: `ifState` does not match. */
 export const RESOLVE_CHANGE: MainCall<{ key: string; record: string | null; change: StateChange }, KeyChange | null> = {

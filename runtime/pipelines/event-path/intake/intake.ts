@@ -26,6 +26,7 @@ import { Scheduler, type SchedulerSettings } from '../../../../core/events/sched
 import type { PartitionLoad } from '../../../../core/events/scheduling/task-retry.ts';
 import type { KeyAddress } from '../../../../core/events/scheduling/timers.ts';
 import type { Note, WaitingEvent } from '../../../../core/events/state/record-format.ts';
+import { loadIdOf } from '../../../../core/events/tasks/release-note.ts';
 import { InvariantViolation } from '../../../../core/kit/assert.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { PieceSize } from '../../../../core/kit/piece-size.ts';
@@ -561,7 +562,7 @@ export class Intake {
     this.#process ??= Math.floor(random() * 2 ** 48).toString(36) + Math.floor(clock.now()).toString(36);
     const process = this.#process;
     const load = this.#loadsByPartition.get(partition) ?? {
-      id: `${process}/${++this.#lastLoadNumber}`,
+      id: loadIdOf(process, ++this.#lastLoadNumber),
       process,
       atMs: clock.now(),
     };
@@ -572,7 +573,7 @@ export class Intake {
   /** Gives a loaded partition's load a new id, so that its stored tasks count as left over. @returns the old id */
   renewLoad(partition: number): string {
     const load = this.loadOf(partition);
-    this.#loadsByPartition.set(partition, { ...load, id: `${load.process}/${++this.#lastLoadNumber}` });
+    this.#loadsByPartition.set(partition, { ...load, id: loadIdOf(load.process, ++this.#lastLoadNumber) });
     return load.id;
   }
 

@@ -1,8 +1,9 @@
 /**
- * Ends the load of a partition in order, at a stop or a rebalance, so that a step that has only waited gets no undo later.
+ * Ends the load of a partition in order, at a stop or a rebalance, so that a step or a child job that has only waited gets no undo later.
  * core/events/tasks/release-note.ts says why that is safe. Without a note, every task that was due counts as uncertain.
  */
 
+import { isLeftover } from '../../../../core/events/scheduling/task-retry.ts';
 import { isKnownUnbegun, releaseNoteName, releaseNoteText } from '../../../../core/events/tasks/release-note.ts';
 import type { StoredTask } from '../../../../core/events/tasks/task-record.ts';
 import { writerFor } from '../../event-path/commit/commit.ts';
@@ -16,6 +17,11 @@ const BUSY_MAX = 2000;
 /** Whether a task from an earlier load is known not to have begun. Call it inside a step of the store. */
 export function hasOnlyWaited(task: StoredTask, { store, crashGuard }: TaskIntake): boolean {
   return isKnownUnbegun(task, store.noteOf(releaseNoteName(task.load))?.text, crashGuard.restoreId);
+}
+
+/** Whether an earlier load may have begun the task, without recording that. Call it inside a step of the store. */
+export function mayHaveBegunEarlier(task: StoredTask, intake: TaskIntake): boolean {
+  return isLeftover(task, intake.loadOf(task.home)) && !hasOnlyWaited(task, intake);
 }
 
 export class LoadReleases {

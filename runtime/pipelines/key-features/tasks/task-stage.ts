@@ -3,9 +3,11 @@
  * tell.
  */
 
+import { isFromOldLoad } from '../../../../core/compat/old-loads.ts';
 import { isLeftover } from '../../../../core/events/scheduling/task-retry.ts';
 import { firstRef, isInBackoff, refRange, type StoredTask } from '../../../../core/events/tasks/task-record.ts';
 import type { TaskStage } from '../../../../core/hooks/key-access.ts';
+import { mayHaveBegunEarlier } from './load-releases.ts';
 import type { TaskIntake } from './task-records.ts';
 import type { Tasks } from './tasks.ts';
 
@@ -28,6 +30,16 @@ export function stageOf({ attempts, outcomes }: Tasks, intake: TaskIntake, key: 
   if (task.status !== 'ready' || outcomes.has(task.ref)) return 'running';
   const hasRun = task.failure !== undefined || task.isUncertain || attempts.isBusy(task.ref);
   return hasRun || isLeftover(task, intake.loadOf(task.home)) ? 'begun' : 'waiting';
+}
+
+/** See `RunHost.isTaskUncertain`. A call whose end is not committed may have timed out, so it counts. */
+export function isTaskUncertain({ attempts }: Tasks, intake: TaskIntake, key: string, name: string): boolean | null {
+  const task = latestTask(intake, key, name);
+  // It belongs to the key's last job, or waits behind that one's task.
+  if (task !== null && (task.isAborted || task.status !== 'ready')) return null;
+  if (attempts.isBusy(task?.ref ?? firstRef(key, name))) return true;
+  if (task === null || isFromOldLoad(task)) return null;
+  return task.isUncertain === true || mayHaveBegunEarlier(task, intake);
 }
 
 /** The keys with a call whose stage is `running`, although its stored task only says that it is ready. */

@@ -17,7 +17,7 @@ import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { LimiterMember } from '../../../../core/events/scheduling/shared-limiter.ts';
 import { TaskQueue } from '../../../../core/events/scheduling/task-queue.ts';
-import { afterAbort, isLeftover } from '../../../../core/events/scheduling/task-retry.ts';
+import { afterAbort } from '../../../../core/events/scheduling/task-retry.ts';
 import { DueCursors } from '../../../../core/events/state/due-cursors.ts';
 import { keyInNoteName, keyNoteRange, type StoreRecord } from '../../../../core/events/state/record-format.ts';
 import {
@@ -39,7 +39,7 @@ import { AwaitedCalls } from './awaited-calls.ts';
 import { BackoffShift } from './backoff-shift.ts';
 import { DetachedCalls } from './detached-calls.ts';
 import { EagerStarts } from './eager-starts.ts';
-import { hasOnlyWaited, LoadReleases } from './load-releases.ts';
+import { LoadReleases, mayHaveBegunEarlier } from './load-releases.ts';
 import { OutcomeShortcut } from './outcome-shortcut.ts';
 import { ResumeOrder } from './resume-order.ts';
 import { TaskAttempts, type TaskEnvironment } from './task-attempts.ts';
@@ -83,7 +83,7 @@ export class Tasks implements LeavingTasks {
   readonly #detached: DetachedCalls;
   readonly #awaited: AwaitedCalls;
   readonly #backoffs: BackoffShift;
-  /** It is null unless the handler is a workflow. */
+  /** It is null unless the handler is a workflow or a job. */
   readonly #releases: LoadReleases | null;
   readonly #cursors: Readonly<Record<TimedKind, DueCursors>>;
   /** `intake.loads` when the cursors last started over; null if they have to. */
@@ -123,7 +123,7 @@ export class Tasks implements LeavingTasks {
     this.#awaited = awaited;
     this.#backoffs = new BackoffShift(intake, records, options.onChange);
     this.isPaused = options.areTasksPaused();
-    this.#releases = this.word === 'steps' ? new LoadReleases(options) : null;
+    this.#releases = this.word === 'tasks' ? null : new LoadReleases(options);
     this.#cursors = { wake: cursorsOf('wake'), outcome: cursorsOf('outcome') };
     const onFree = ({ ref }: StoredTask): void => void this.#freed.add(ref);
     const trips = new TripEnds({ ...options, eager, outcomes, records, onFree });
@@ -482,12 +482,11 @@ export class Tasks implements LeavingTasks {
       this.queue.onReady(readyEntryOf(task));
       this.#options.intake.store.touch(task.key);
     } else if (this.attempts.isBusy(task.ref)) this.attempts.onStored(task.ref, task);
-    else this.outcomes.end(task, afterAbort(task, request !== undefined || this.#mayHaveBegunEarlier(task)));
-  }
-
-  #mayHaveBegunEarlier(task: StoredTask): boolean {
-    const { intake } = this.#options;
-    return isLeftover(task, intake.loadOf(task.home)) && !hasOnlyWaited(task, intake);
+    else
+      this.outcomes.end(
+        task,
+        afterAbort(task, request !== undefined || mayHaveBegunEarlier(task, this.#options.intake)),
+      );
   }
 
   #onRecord(record: StoreRecord): void {

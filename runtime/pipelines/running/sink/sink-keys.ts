@@ -8,10 +8,10 @@ import type { CancelSelection } from '../../../../core/events/scheduling/cancel-
 import type { ParkedSelection } from '../../../../core/events/scheduling/parked-events.ts';
 import type { TaskStage } from '../../../../core/hooks/key-access.ts';
 import type { EntryKeyFinders } from '../../base/handler/handler-runner.ts';
-import { IS_IN_BACKOFF, TASK_STAGE } from '../../base/handler/key-reads.ts';
+import { IS_IN_BACKOFF, IS_TASK_UNCERTAIN, TASK_STAGE } from '../../base/handler/key-reads.ts';
 import type { ReleaseMode } from '../../event-path/executor.ts';
 import { eraseInSink } from '../../key-features/erase-in-sink.ts';
-import { hasBackoff, stageOf } from '../../key-features/tasks/task-stage.ts';
+import { hasBackoff, isTaskUncertain, stageOf } from '../../key-features/tasks/task-stage.ts';
 import type { SinkLoop } from './sink-loop.ts';
 import type { SinkParts, SinkState } from './sink-parts.ts';
 import type { SinkReport } from './sink-status.ts';
@@ -40,6 +40,9 @@ export class SinkKeys {
     main?.serve(TASK_STAGE, ({ key, name }) => mirror.whenReady(() => this.stageOf(key, name)));
     main?.serve(IS_IN_BACKOFF, (task) =>
       mirror.whenReady(() => hasBackoff(this.#parts.intake, task, seams.clock.now())),
+    );
+    main?.serve(IS_TASK_UNCERTAIN, ({ key, name }) =>
+      mirror.whenReady(() => this.#parts.tasks && isTaskUncertain(this.#parts.tasks, this.#parts.intake, key, name)),
     );
     if (sent) sent.isLatest = (key, record) => mirror.attempt(() => keys.latest(key)) === record;
   }
