@@ -57,16 +57,16 @@ function events(folder: string, below: readonly string[]): ImportRule {
 
 /** From the ground up. Give a new folder its place here: until then, no other folder may import it. */
 const CORE_EVENT_FOLDERS = `batch-bytes envelope contracts.ts records topics disk groups kafka log move schemas registry
-  store labels tenants tasks state entries streams results task-requests operators progress scheduling timeline plan erase reprocess`.split(
+  store labels tenants tasks state entries streams results task-requests operators progress scheduling timeline plan time erase reprocess`.split(
   /\s+/,
 );
 const PIPELINE_FOLDERS = grouped({
   base: 'plugins schemas pipeline-status.ts memory effects topics handler config state',
   'event-path':
-    'source merge crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts operators',
+    'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts operators',
   'key-features':
     'cancels.ts key-entries.ts count-states.ts unhandled streams tasks decisions tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts failed-runs.ts keep-times.ts expiry run-engine.ts',
-  running: 'sink requests.ts lifecycle',
+  running: 'sink requests.ts feeders lifecycle',
   operations: 'reload reprocess maintenance keys',
 });
 /** `*` stands for the files that lie directly in the group's folder. */
@@ -209,7 +209,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     packages: 'dependencies',
     node: true,
   },
-  core('plugins/generators/topic-replay/', 'core/events/operators/merge-queue.ts'),
+  core('plugins/generators/topic-replay/', 'core/events/time/merge-queue.ts'),
   { from: 'plugins/generators/outbox/', areas: ['plugins/handlers/sql/connection.ts'], packages: [], node: true },
   { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
   { from: 'examples/next/', areas: [], packages: ['@/lib', 'zod'], node: true },

@@ -26,7 +26,7 @@ import {
   type TopicReader,
   text,
 } from 'threadkeeper/plugin';
-import { nextQueue } from '../../../core/events/operators/merge-queue.ts';
+import { nextQueue } from '../../../core/events/time/merge-queue.ts';
 import { PartitionTape } from './partition-tape.ts';
 import { beginReplay, place, type ReplayCheckpoint, readReplayPlace, type Selection } from './selection.ts';
 

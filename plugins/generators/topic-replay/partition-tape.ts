@@ -4,7 +4,7 @@
  */
 
 import type { RecordedEvent, TopicReader } from 'threadkeeper/plugin';
-import { MergeQueue } from '../../../core/events/operators/merge-queue.ts';
+import { MergeQueue } from '../../../core/events/time/merge-queue.ts';
 import type { ReplayRange } from './selection.ts';
 
 interface TapeOptions {

@@ -24,8 +24,9 @@ import type { RemovalPage, RunOwners } from '../../../pipelines/operations/keys/
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
 import type { OtherProcesses, StopRequest } from '../../../pipelines/operations/reprocess/other-processes.ts';
 import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
-import type { DescribedFeeders, RequestRedrive } from '../../../pipelines/running/lifecycle/catalog-access.ts';
-import type { FeederRequest } from '../../../pipelines/running/lifecycle/feeder-reports.ts';
+import type { FeederRequest } from '../../../pipelines/running/feeders/feeder-reports.ts';
+import type { DescribedFeeders } from '../../../pipelines/running/feeders/host.ts';
+import type { RequestRedrive } from '../../../pipelines/running/lifecycle/catalog-access.ts';
 import { withOthersWork } from '../health/combined-flows.ts';
 import { FlowSampler } from '../health/flow-sampler.ts';
 import { ownCards } from '../health/pipeline-cards.ts';

@@ -2,11 +2,11 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { RunExpiry } from '../../../../core/events/entries/run-kind.ts';
-import type { CatalogEntry, NameProblem } from '../../../../core/events/plan/catalog.ts';
+import type { NameProblem } from '../../../../core/events/plan/catalog.ts';
 import type { Replier } from '../../../../core/events/plan/pools.ts';
-import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import type { Config } from '../../base/config/pipeline-config.ts';
+import type { PoolFeederAccess } from '../feeders/host.ts';
 
 export interface CatalogAccess {
   /** @throws ConfigError for a name that is in use */
@@ -22,10 +22,9 @@ export interface CatalogAccess {
 }
 
 /** The pipelines that the app has, whichever pool runs them. */
-export interface PoolAccess {
+export interface PoolAccess extends PoolFeederAccess {
   /** Loads what can be asked of any workflow's run, without its definition. */
   parentRules(): Promise<Pick<RunExpiry, 'childrenNeededBy'>>;
-  entries(): Promise<readonly CatalogEntry[]>;
   /** The pipeline for which a topic was created before any worker had it. */
   awaitedOn(topic: string): Promise<string | undefined>;
   /** Records such a topic. */
@@ -36,22 +35,8 @@ export interface PoolAccess {
     ends: ReadonlyMap<number, number>,
     visit: (delivery: Delivery) => void,
   ): Promise<void>;
-  hasUnsettled(replier: Replier): Promise<boolean>;
-  /** What the other processes run. Empty if they run only these pipelines. */
-  liveFeeders(own: readonly string[]): Promise<LiveFeeders>;
   /** @throws Error unless a live process has done it */
   redrive(redrive: RequestRedrive): Promise<void>;
-}
-
-export interface DescribedFeeders {
-  readonly feeders: readonly PoolFeeder[];
-  /** The pipelines of the processes that have replied. */
-  readonly described: readonly string[];
-}
-
-export interface LiveFeeders extends DescribedFeeders {
-  /** The pipelines that have processes, none of which has replied. */
-  readonly silent: readonly string[];
 }
 
 /** Redrives or discards the dead letters of some requests. It is JSON. */

@@ -24,11 +24,12 @@ import { backoffMs } from '../../../../core/kit/retry.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
-import { type FeederWait, MergeRun } from '../../event-path/merge/merge-run.ts';
-import { Wakeups } from '../../event-path/merge/wakeups.ts';
 import { checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import type { Extents } from './feeder-reports.ts';
-import { type Feeders, type FeedersHost, idleTimesOf } from './feeders.ts';
+import { type Feeders, idleTimesOf } from './feeders.ts';
+import type { FeedersHost } from './host.ts';
+import { type FeederWait, MergeRun } from './merge-run.ts';
+import { Wakeups } from './wakeups.ts';
 
 /** Sources and other processes don't announce their progress. */
 const LOOKS = { delayMs: 5, maxDelayMs: 500 };

@@ -8,12 +8,7 @@ import { type SeenOutput, seenTopicsOf } from '../../../../core/events/groups/me
 import { fieldOf } from '../../../../core/events/plan/config-shape.ts';
 import { feedersOf, type PoolFeeder, upstreamOf } from '../../../../core/events/plan/upstream.ts';
 import { spanText } from '../../../../core/kit/findings/finding.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
-import type { Znodes } from '../../../events/shared/znodes.ts';
-import type { CheckedConfig } from '../../base/config/check-pipelines.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
-import type { Topics } from '../../base/topics/topics.ts';
-import type { CatalogAccess } from './catalog-access.ts';
 import {
   type Extents,
   type FeederReport,
@@ -23,7 +18,7 @@ import {
   type SourceReport,
   sourceReportOf,
 } from './feeder-reports.ts';
-import type { Pipeline } from './pipeline.ts';
+import type { FeedersHost, HostedPipeline } from './host.ts';
 import { PoolFeeders } from './pool-feeders.ts';
 
 /** A longer wait is logged, and is a finding. */
@@ -33,18 +28,6 @@ const MERGE_DOWN_MS = 500;
 const WHAT_WAITS = { merge: 'its merge', idle: 'idleMs' } as const;
 
 export type AskOthers = (request: FeederRequest) => Promise<readonly FeederReport[]>;
-
-export interface FeedersHost {
-  readonly checked: CheckedConfig;
-  readonly catalog: CatalogAccess;
-  readonly byName: ReadonlyMap<string, Pipeline>;
-  readonly services: {
-    readonly topics: Topics;
-    readonly seams: Seams;
-    readonly znodes: Znodes;
-    readonly closing: AbortSignal;
-  };
-}
 
 interface Wait {
   readonly cause: string;
@@ -173,7 +156,7 @@ export class Feeders {
   }
 
   /** For `status`. Null unless the pipeline has waited for long. */
-  longWaitOf({ stages: { source, sink }, state }: Pipeline): string | null {
+  longWaitOf({ stages: { source, sink }, state }: HostedPipeline): string | null {
     if (state === 'paused') return null;
     const [merge, idle] = [source && this.#waits.get(source), sink && this.#waits.get(sink)];
     if (merge?.isLong) return this.#textOf('merge', merge);

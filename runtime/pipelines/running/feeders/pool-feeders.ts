@@ -8,13 +8,13 @@ import { type SeenOutput, seenTopicsOf } from '../../../../core/events/groups/me
 import type { CatalogEntry } from '../../../../core/events/plan/catalog.ts';
 import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
-import type { PoolAccess } from './catalog-access.ts';
+import type { PoolFeederAccess } from './host.ts';
 
 /** Asking takes writes, and the answer changes only with a deploy, or with a handler's first event for a topic. */
 const KEEP_MS = 5000;
 
 export class PoolFeeders {
-  readonly access: PoolAccess;
+  readonly access: PoolFeederAccess;
   /** Live pipelines that no process has described yet. They may feed any topic. */
   unknown: readonly string[] = [];
   readonly #clock: Clock;
@@ -24,7 +24,7 @@ export class PoolFeeders {
   #freshUntilMs = -Infinity;
   #asking: Promise<void> | null = null;
 
-  constructor(access: PoolAccess, clock: Clock) {
+  constructor(access: PoolFeederAccess, clock: Clock) {
     this.access = access;
     this.#clock = clock;
   }

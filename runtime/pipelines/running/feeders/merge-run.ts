@@ -13,7 +13,7 @@ import {
   positionIn,
   type SeenOutput,
 } from '../../../../core/events/groups/merge-position.ts';
-import { type Clearance, nextStep } from '../../../../core/events/operators/merge-order.ts';
+import { type Clearance, nextStep } from '../../../../core/events/time/merge-order.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { CheckpointedEvents } from '../../../../core/hooks/steps.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';

@@ -8,7 +8,7 @@ import type { Clock } from '../../../../core/hooks/steps.ts';
 import { takeTurn } from '../../../kit/take-turn.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import { hasBacklog } from '../../key-features/unhandled/stored-backlog.ts';
-import type { Pipeline } from './pipeline.ts';
+import type { HostedPipeline } from './host.ts';
 
 export interface FeederRequest {
   readonly pipeline: string;
@@ -41,7 +41,7 @@ export function mayBringOldEvents({ generator }: PipelineShape): boolean {
   return generator !== null && flowOf(generator).ticks === undefined;
 }
 
-export function sourceReportOf({ name, state, stages }: Pipeline, clock: Clock): SourceReport | null {
+export function sourceReportOf({ name, state, stages }: HostedPipeline, clock: Clock): SourceReport | null {
   if (stages.source === null || stages.source.supervisor.isStopped) return null;
   const {
     supervisor,
@@ -57,7 +57,7 @@ export function sourceReportOf({ name, state, stages }: Pipeline, clock: Clock):
 }
 
 export async function passedPartitions(
-  { intake, reprocess }: Pipeline,
+  { intake, reprocess }: HostedPipeline,
   ends: readonly number[],
   clock: Clock,
 ): Promise<readonly number[]> {

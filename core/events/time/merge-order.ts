@@ -13,7 +13,7 @@
  */
 
 import type { CloudEvent } from '../envelope/envelope.ts';
-import { eventTimeMs } from './event-clock.ts';
+import { eventTimeMs } from '../operators/event-clock.ts';
 import { type MergeQueue, nextQueue } from './merge-queue.ts';
 
 export interface StoredInput {

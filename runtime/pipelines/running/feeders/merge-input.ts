@@ -10,8 +10,8 @@ import {
   type InputQueue,
   type OrderedInput,
   type StoredInput,
-} from '../../../../core/events/operators/merge-order.ts';
-import { MergeQueue } from '../../../../core/events/operators/merge-queue.ts';
+} from '../../../../core/events/time/merge-order.ts';
+import { MergeQueue } from '../../../../core/events/time/merge-queue.ts';
 import { DEFAULT_AHEAD_MS } from '../../../../core/hooks/keyed-operators.ts';
 import type { MergeRequest, TopicBounds } from '../../../../core/hooks/merge-access.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
