@@ -1,7 +1,7 @@
 /** Reads a Kafka topic without a consumer group, and remembers how far it has come. */
 
 import type { CloudEvent, ScannedEvents, TopicCursor } from 'threadkeeper/plugin';
-import type { KafkaCluster } from './cluster.ts';
+import { type KafkaCluster, kafkaCode } from './cluster.ts';
 import { isCopy } from './copy-format.ts';
 import { eventsIn, fetchBatches, offsetsAt, type ReadBatches } from './reading.ts';
 
@@ -29,7 +29,8 @@ export async function openCursor(cluster: KafkaCluster, options: CursorOptions):
   ): Promise<readonly ReadBatches[]> => {
     signal.throwIfAborted();
     const limits = { maxWaitMs, bytesMax, unpacking: cluster.unpacking };
-    const once = async () => await fetchBatches(cluster, await cluster.layout(), wanted, limits);
+    const once = () =>
+      fetchKept(cluster, wanted, async (from) => fetchBatches(cluster, await cluster.layout(), from, limits));
     return cluster.withRetries(WHAT, once, { signal });
   };
   return {
@@ -53,6 +54,21 @@ export async function openCursor(cluster: KafkaCluster, options: CursorOptions):
       }
     },
   };
+}
+
+/** Retention may remove an offset just before its fetch, which would then fail for ever. So it continues with what is left. */
+async function fetchKept<Read>(
+  cluster: KafkaCluster,
+  wanted: ReadonlyMap<number, number>,
+  fetch: (from: ReadonlyMap<number, number>) => Promise<Read>,
+): Promise<Read> {
+  try {
+    return await fetch(wanted);
+  } catch (error) {
+    if (kafkaCode(error) !== 'OFFSET_OUT_OF_RANGE') throw error;
+    const starts = await offsetsAt(cluster, [...wanted.keys()], 'start');
+    return await fetch(new Map(Array.from(wanted, ([one, offset]) => [one, Math.max(offset, starts.get(one) ?? 0)])));
+  }
 }
 
 /** The copy of a commit comes before its records. A reader that woke up for it would only wait for the open transaction. */
@@ -79,7 +95,9 @@ export async function* scanFrom(
   const [start, end] = await Promise.all([offsetAt('start'), offsetAt('written end')]);
   let maxWaitMs = 0;
   for (let next = Math.max(start, offset < 0 ? end + offset : offset); next < end; ) {
-    const read = await cluster.withRetries(WHAT, () => fetch(next, maxWaitMs), { signal });
+    const once = () =>
+      fetchKept(cluster, new Map([[partition, next]]), (from) => fetch(from.get(partition) ?? next, maxWaitMs));
+    const read = await cluster.withRetries(WHAT, once, { signal });
     // The records exist, so only an open transaction is a reason to wait.
     maxWaitMs = read.next > next ? 0 : REST_WAIT_MS;
     next = read.next;
