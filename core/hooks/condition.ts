@@ -39,7 +39,14 @@ const DEPTH_MAX = 16;
 
 /** An option that holds a condition. */
 export function condition(): Field<Condition> {
-  return { expected: EXPECTED, read: (value, path, issues) => readCondition(value, path, issues, DEPTH_MAX) };
+  return {
+    expected: EXPECTED,
+    read(value, path, issues) {
+      const holds = readCondition(value, path, issues, DEPTH_MAX);
+      // An operator's state records its options as JSON.
+      return holds && Object.defineProperty(holds, 'toJSON', { value: () => value });
+    },
+  };
 }
 
 function readCondition(

@@ -15,6 +15,7 @@ import type { HandlerDefaults } from './handler-defaults.ts';
 import type { KeyAccess, KeyChangesMatch, KeyDeclarations, KnownKey } from './key-access.ts';
 import type { Operator } from './operator.ts';
 import type { AttemptHooks, FullHooks, PluginHooks } from './plugin-hooks.ts';
+import type { ChangeEffects } from './state-definition.ts';
 import type {
   FailureVerdict,
   Generator,
@@ -253,6 +254,8 @@ export interface OperatorDefinition<Options> extends StepDefinition<Options> {
   readonly stateless?: boolean;
   /** Declares where it sends events. Default: that is unknown. */
   flow?(options: Options): StepFlow;
+  /** @internal What a change of each option does to open state. */
+  readonly changeEffects?: ChangeEffects | undefined;
   create(options: Options, context: StepContext): Operator;
 }
 
@@ -383,12 +386,13 @@ export function defineHandler<
 
 /** Defines a plugin that provides one operator under the plugin's name. */
 export function defineOperator<Options = undefined>(definition: OperatorDefinition<Options>): Plugin {
-  const { stateless = false } = definition;
+  const { stateless = false, changeEffects } = definition;
   const recipe = {
     ...recipeOf<Options, Operator>(definition, (options, context) => definition.create(options, context)),
     stateless,
+    changeEffects,
   };
-  return pluginOf(definition, ['create', 'stateless', 'flow'], (hooks) =>
+  return pluginOf(definition, ['create', 'stateless', 'flow', ...(changeEffects ? ['changeEffects'] : [])], (hooks) =>
     hooks.operator.for(definition.name).tap(() => recipe),
   );
 }

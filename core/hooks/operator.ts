@@ -43,6 +43,11 @@ export interface OperatorOutput {
    * dropped if `topic` is null.
    */
   readonly discard?: Discard;
+  /**
+   * @internal It comes from the state, and not from the event at hand, as a window's result does. If a later operator throws on it, only
+   * this output fails. All outputs of a tick count as results.
+   */
+  readonly isResult?: boolean;
 }
 
 /** Why an operator has dropped an event. */
@@ -60,6 +65,8 @@ export interface TickScope extends OperatorScope {
    * been delayed on their way to the topic.
    */
   readonly runningMs: number;
+  /** @internal Asks for the next tick right after this one is committed, because more is due. */
+  tickAgain?(): void;
 }
 
 /** What an operator gets with each event: its partition, its state and the time. */

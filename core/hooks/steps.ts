@@ -757,6 +757,8 @@ export interface StepRecipe<Step> extends KeyDeclarations {
    * false.
    */
   readonly stateless?: boolean;
+  /** @internal For operators: see `ChangeEffects`. */
+  readonly changeEffects?: Readonly<Record<string, string | null>> | undefined;
   /** For propagators: see `PropagatorDefinition.inMemory`. */
   readonly inMemory?: boolean | undefined;
   /** For generators, operators and handlers: see `StepFlow`. */

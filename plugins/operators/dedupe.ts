@@ -20,18 +20,26 @@ import {
   partOf,
   type StateStore,
   text,
-  timeKey,
+  type ValuesOf,
   warnOnce,
 } from 'threadkeeper/plugin';
+import { type DueEntries, TimeIndex } from '../../core/events/operators/time-index.ts';
+import { type ChangeEffects, StateDefinition } from '../../core/hooks/state-definition.ts';
 
-const options = fields({
+const shape = {
   /** Parts of the event that identify a duplicate. An empty list means `source` and `id`. */
   by: list(text()),
   /** How long an event is remembered, in event time. */
   withinMs: number({ min: 1, otherwise: 3_600_000 }),
   /** Maximum events to remember per partition. The oldest are forgotten first. */
-  keysMax: number({ min: 1, max: 500_000, whole: true, otherwise: 100_000 }),
-});
+  keysMax: number({ min: 1, whole: true, otherwise: 100_000 }),
+};
+
+const changeEffects: ChangeEffects<ValuesOf<typeof shape>> = {
+  by: 'Events are remembered by their old parts until they expire, so their duplicates may pass',
+  withinMs: 'Remembered events expire by the new span. Those that are forgotten stay so',
+  keysMax: 'If it is smaller, the oldest events are forgotten',
+};
 
 /**
  * State: `e/<identity>` holds the time from which an event is remembered, and `t/<time>/<identity>` orders events by it. Where that is
@@ -39,16 +47,16 @@ const options = fields({
  */
 type SeenTimes = number | readonly [sinceMs: number, timeMs: number];
 const BY_EVENT = 'e/';
-const BY_TIME = 't/';
-const AFTER_BY_TIME = 't0';
+const BY_TIME = new TimeIndex({ prefix: 't/', separator: '/' });
 const COUNT = '!count';
-/** How many are forgotten with one event, which is one transaction. Expired ones no longer count even while they are stored. */
-const FORGET_MAX = 200;
 
 export default defineOperator({
   name: 'dedupe',
-  options,
-  create({ by, withinMs, keysMax }, { log }) {
+  options: fields(shape),
+  changeEffects,
+  create(options, { log }) {
+    const { by, withinMs, keysMax } = options;
+    const definition = new StateDefinition({ operator: 'dedupe', options, effects: changeEffects, log });
     const parts = by.length === 0 ? ['source', 'id'] : by;
     const clock = new EventClock({
       outOfOrderMs: withinMs,
@@ -61,8 +69,8 @@ export default defineOperator({
     const keyIndex = parts.indexOf('partitionkey');
     return {
       keyOfEntry(name) {
-        if (keyIndex < 0 || !(name.startsWith(BY_EVENT) || name.startsWith(BY_TIME))) return null;
-        return JSON.parse(name.slice(name.indexOf('[')))[keyIndex];
+        const identity = name.startsWith(BY_EVENT) ? name.slice(BY_EVENT.length) : BY_TIME.restOf(name);
+        return keyIndex < 0 || identity === null ? null : JSON.parse(identity)[keyIndex];
       },
       onErase(name, state) {
         if (name.startsWith(BY_EVENT)) state.put(COUNT, countIn(state) - 1);
@@ -75,16 +83,18 @@ export default defineOperator({
         }
         const identity = JSON.stringify(parts.map((part) => partOf(event, part)));
         checkPartition(identity, partition);
+        definition.record(state);
         const timeMs = eventTimeMs(event, nowMs);
         const observed = clock.observe(state, timeMs, nowMs);
         const watermarkMs = observed ?? clock.atTick({ state, nowMs, runningMs: 0 });
-        for (const [place] of state.range(BY_TIME, BY_TIME + timeKey(watermarkMs), FORGET_MAX)) forgetOne(state, place);
+        forget(state, BY_TIME.takeDue(state, watermarkMs - 1));
         const before = state.get(BY_EVENT + identity) as SeenTimes | undefined;
         if (before !== undefined) {
           const sinceMs = typeof before === 'number' ? before : before[0];
           const isNear = typeof before === 'number' || Math.abs(timeMs - before[1]) <= withinMs;
           if (sinceMs >= watermarkMs && isNear) return [];
-          forgetOne(state, placeOf(sinceMs, identity));
+          state.delete(BY_TIME.nameOf(sinceMs, identity));
+          forgetOne(state, identity);
         }
         if (makeRoom(state, keysMax)) {
           warnFull(`more than ${keysMax} events within withinMs: duplicates of the oldest pass. Raise keysMax`);
@@ -99,26 +109,24 @@ export default defineOperator({
 
 function remember(state: StateStore, identity: string, value: SeenTimes): void {
   state.put(BY_EVENT + identity, value);
-  state.put(placeOf(typeof value === 'number' ? value : value[0], identity), 0);
+  state.put(BY_TIME.nameOf(typeof value === 'number' ? value : value[0], identity), 0);
   state.put(COUNT, countIn(state) + 1);
 }
 
 /** Forgets the oldest events if one more would be too many. @returns whether it did */
 function makeRoom(state: StateStore, keysMax: number): boolean {
-  const over = Math.min(FORGET_MAX, countIn(state) + 1 - keysMax);
-  if (over <= 0) return false;
-  for (const [place] of state.range(BY_TIME, AFTER_BY_TIME, over)) forgetOne(state, place);
-  return true;
+  const over = countIn(state) + 1 - keysMax;
+  if (over > 0) forget(state, BY_TIME.takeDue(state, Number.POSITIVE_INFINITY, over));
+  return over > 0;
 }
 
-function forgetOne(state: StateStore, place: string): void {
-  state.delete(place);
-  state.delete(BY_EVENT + place.slice(place.indexOf('/', BY_TIME.length) + 1));
+function forget(state: StateStore, { entries }: DueEntries): void {
+  for (const { rest: identity } of entries) forgetOne(state, identity);
+}
+
+function forgetOne(state: StateStore, identity: string): void {
+  state.delete(BY_EVENT + identity);
   state.put(COUNT, countIn(state) - 1);
-}
-
-function placeOf(timeMs: number, identity: string): string {
-  return `${BY_TIME}${timeKey(timeMs)}/${identity}`;
 }
 
 function countIn(state: StateStore): number {

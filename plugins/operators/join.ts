@@ -39,13 +39,15 @@ import {
   type StateStore,
   text,
   timeKey,
-  timeOfKey,
+  type ValuesOf,
   warnOnce,
 } from 'threadkeeper/plugin';
+import { TimeIndex } from '../../core/events/operators/time-index.ts';
+import { type ChangeEffects, StateDefinition } from '../../core/hooks/state-definition.ts';
 
 const ms = { min: 0, max: 1e12, whole: true };
 
-const options = fields({
+const shape = {
   /** Selects the events of the left stream. */
   left: condition(),
   /** Selects the events of the right stream. */
@@ -68,12 +70,31 @@ const options = fields({
   discarded: optional(text()),
   /** Type of the pairs. */
   type: text('join'),
-});
+};
+
+const KEEP_SIDES = 'Waiting events keep their side and key';
+
+const changeEffects: ChangeEffects<ValuesOf<typeof shape>> = {
+  left: KEEP_SIDES,
+  right: KEEP_SIDES,
+  by: KEEP_SIDES,
+  withinMs: 'Waiting events match and expire by the new span. Those that have expired stay gone',
+  outOfOrderMs: 'Waiting events expire by the new watermark. Those that have expired stay gone',
+  unmatched: 'It applies to the waiting events too',
+  perKeyMax: null,
+  idleMs: null,
+  aheadMs: null,
+  discarded: null,
+  type: null,
+};
 
 export default defineOperator({
   name: 'join',
-  options,
-  create({ left, right, by, withinMs, outOfOrderMs, unmatched, perKeyMax, idleMs, aheadMs, discarded, type }, { log }) {
+  options: fields(shape),
+  changeEffects,
+  create(options, { log }) {
+    const { left, right, by, withinMs, outOfOrderMs, unmatched, perKeyMax, idleMs, aheadMs, discarded, type } = options;
+    const definition = new StateDefinition({ operator: 'join', options, effects: changeEffects, log });
     const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log) });
     const checkPartition = partitionCheck(log, by, 'they are not joined');
     const buffer = new JoinBuffer({ withinMs, perKeyMax });
@@ -82,7 +103,9 @@ export default defineOperator({
       output(side === 'left' ? pair(event, other, type) : pair(other, event, type));
     const goesAlone = (side: Side): boolean => unmatched === 'both' || unmatched === side;
     const alone = ({ events }: Expired) =>
-      events.flatMap(({ side, event, isMatched }) => (!isMatched && goesAlone(side) ? paired(side, event, null) : []));
+      events.flatMap(({ side, event, isMatched }) =>
+        !isMatched && goesAlone(side) ? { ...paired(side, event, null), isResult: true } : [],
+      );
     return {
       keyOfEntry,
       apply(event, { state, partition, nowMs }) {
@@ -91,6 +114,7 @@ export default defineOperator({
         const key = keyAt(event, by);
         if (key === null)
           return [goesAlone(side) ? paired(side, event, null) : discardWithoutKey(event, by, discarded)];
+        definition.record(state);
         const timeMs = eventTimeMs(event, nowMs);
         const watermarkMs = clock.observe(state, timeMs, nowMs);
         if (watermarkMs === null) return [discardTooEarly(event, discarded)];
@@ -101,8 +125,10 @@ export default defineOperator({
         return [...expired, ...partners.map((other) => paired(side, event, other.event))];
       },
       tick(scope) {
+        if (clock.progress(scope.state) !== null) definition.record(scope.state);
         const expired = buffer.expire(scope.state, clock.atTick(scope));
         clock.keep(scope.state, expired.reachedMs);
+        if (expired.hasMore) scope.tickAgain?.();
         return alone(expired);
       },
     };
@@ -149,12 +175,12 @@ interface Expired {
   readonly events: readonly BufferedEvent[];
   /** The lowest watermark at which they all expire; -Infinity if nothing waits. */
   readonly reachedMs: number;
+  readonly hasMore: boolean;
 }
 
-const DUE_MAX = 200;
 const SEPARATOR = '\u0000';
 const AFTER = '\u0001';
-const EXPIRY = 'x';
+const EXPIRIES = new TimeIndex({ prefix: `x${SEPARATOR}` });
 const LETTER: Readonly<Record<Side, string>> = { left: 'l', right: 'r' };
 const OTHER: Readonly<Record<Side, Side>> = { left: 'right', right: 'left' };
 
@@ -162,8 +188,7 @@ const OTHER: Readonly<Record<Side, Side>> = { left: 'right', right: 'left' };
  * The events of both sides that wait for a partner, by key and time.
  *
  * State: `l|r <key> <time> <id>` holds an event and whether it had a partner; `x <time> …` lists them by time, to find expired ones.
- * Bounds: `perKeyMax` events of one key and side; another one fails. At most `DUE_MAX` expired events are removed with one event or
- * tick, because that is one transaction.
+ * Bounds: `perKeyMax` events of one key and side; another one fails.
  */
 class JoinBuffer {
   readonly #withinMs: number;
@@ -198,23 +223,19 @@ class JoinBuffer {
     if (timeMs < oldestMs) return partners.length === 0 ? null : partners;
     const place = own + SEPARATOR + timeKey(timeMs) + SEPARATOR + event.source + SEPARATOR + event.id;
     state.put(place, { side, event, isMatched: partners.length > 0 });
-    state.put(EXPIRY + SEPARATOR + timeKey(timeMs) + SEPARATOR + place, place);
+    state.put(EXPIRIES.nameOf(timeMs, place), place);
     return partners;
   }
 
   /** Removes events that can no longer find a partner. */
   expire(state: StateStore, watermarkMs: number): Expired {
-    const over = state.range(EXPIRY + SEPARATOR, EXPIRY + SEPARATOR + timeKey(watermarkMs - this.#withinMs), DUE_MAX);
-    const events = over.flatMap(([place, value]) => {
-      const waiting = typeof value === 'string' ? state.get(value) : undefined;
+    const { entries, reachedMs, hasMore } = EXPIRIES.takeDue(state, watermarkMs - this.#withinMs - 1);
+    const events = entries.flatMap(({ rest: place }) => {
+      const waiting = state.get(place) as BufferedEvent | undefined;
       state.delete(place);
-      if (typeof value !== 'string' || waiting === undefined) return [];
-      state.delete(value);
-      return waiting as BufferedEvent;
+      return waiting ?? [];
     });
-    const lastTime = over.at(-1)?.[0].split(SEPARATOR)[1];
-    const reachedMs = lastTime === undefined ? Number.NEGATIVE_INFINITY : timeOfKey(lastTime) + this.#withinMs + 1;
-    return { events, reachedMs };
+    return { events, reachedMs: reachedMs + this.#withinMs + 1, hasMore };
   }
 }
 
@@ -223,8 +244,7 @@ function countIn(state: StateStore, from: string, below: string): number {
 }
 
 function keyOfEntry(name: string): string | null {
-  const parts = name.split(SEPARATOR);
-  return parts[parts[0] === EXPIRY ? 3 : 1] ?? null;
+  return (EXPIRIES.restOf(name) ?? name).split(SEPARATOR)[1] ?? null;
 }
 
 function keyPlace(side: Side, key: string): string {

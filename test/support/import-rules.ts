@@ -127,6 +127,14 @@ const RUNS = [
   'plugins/runs/',
 ];
 
+/** What the operators with state share, and the plugin API does not offer. */
+const OF_OPERATORS = [
+  'core/events/operators/time-index.ts',
+  'core/events/plan/differences.ts',
+  'core/hooks/state-definition.ts',
+  'core/kit/assert.ts',
+];
+
 export const IMPORT_RULES: readonly ImportRule[] = [
   core('core/kit/'),
   ensemble('jute'),
@@ -210,6 +218,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     node: true,
   },
   core('plugins/generators/topic-replay/', 'core/events/time/merge-queue.ts'),
+  core('plugins/operators/', ...OF_OPERATORS),
   { from: 'plugins/generators/outbox/', areas: ['plugins/handlers/sql/connection.ts'], packages: [], node: true },
   { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
   { from: 'examples/next/', areas: [], packages: ['@/lib', 'zod'], node: true },

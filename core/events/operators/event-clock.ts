@@ -116,6 +116,11 @@ export class EventClock {
     return this.#isPrompt(state) ? Math.max(freeMs, this.#idleMs(seen, scope, nowMs)) : this.finalMs(scope);
   }
 
+  /** @internal The newest event time, and how far idle time has moved the watermark. Null before the first event. */
+  progress(state: StateStore): { readonly newestMs: number; readonly floorMs: number } | null {
+    return seenIn(state);
+  }
+
   /**
    * Keeps the watermark at or after this time. Call it once you have emitted results up to that time. Idle time beyond
    * it makes no event late.

@@ -19,6 +19,9 @@ export interface LoggedChange {
 
 const TYPE = 'threadkeeper.state';
 
+/** The entry in which an operator records its options. */
+export const DEFINITION_ENTRY = '\u0001definition';
+
 /** The topic of a pipeline's change log. */
 export function stateTopicOf(pipeline: string): string {
   return `${pipeline}.state`;
@@ -48,6 +51,12 @@ export function readStateEvent({ type, partitionkey, data }: CloudEvent): Logged
   const [partition, operator, key]: readonly unknown[] = parts;
   if (typeof partition !== 'number' || typeof operator !== 'string' || typeof key !== 'string') return null;
   return { partition, operator, key, value: data };
+}
+
+/** Whether the event sets or deletes an entry that holds work. The record of an operator's options holds none. */
+export function isOperatorEntry(event: CloudEvent): boolean {
+  const change = readStateEvent(event);
+  return change !== null && change.key !== DEFINITION_ENTRY;
 }
 
 function partsOf(text: string): unknown {

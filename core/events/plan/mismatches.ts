@@ -7,7 +7,7 @@
 
 import { keyOfEntryRecord } from '../entries/stored-entries.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
-import { readStateEvent, stateTopicOf } from '../operators/state-log.ts';
+import { isOperatorEntry, stateTopicOf } from '../operators/state-log.ts';
 import { parseKeyRecord } from '../state/key-record.ts';
 import { eventTextsIn } from '../state/packs.ts';
 import { readStoreEvent } from '../state/record-format.ts';
@@ -292,7 +292,7 @@ function countsOf(event: CloudEvent): StoreCounts | undefined {
   // A task's outcome is an event to come.
   if (record?.type === 'note') return isTaskNote(record.name) ? WAITING_EVENT : undefined;
   // A propagator may keep records of its own there.
-  if (record === null) return readStateEvent(event) === null ? undefined : OPERATOR_ENTRY;
+  if (record === null) return isOperatorEntry(event) ? OPERATOR_ENTRY : undefined;
   if (record.type !== 'key') return { ...WAITING_EVENT, waiting: eventTextsIn(record.text).length };
   const { state, timers, labels } = parseKeyRecord(record.text);
   if (state === undefined && timers.length === 0 && labels === undefined) return undefined;

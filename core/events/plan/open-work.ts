@@ -5,7 +5,7 @@
 
 import { keyOfEntryRecord } from '../entries/stored-entries.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
-import { readStateEvent } from '../operators/state-log.ts';
+import { isOperatorEntry } from '../operators/state-log.ts';
 import { parseKeyRecord } from '../state/key-record.ts';
 import { eventTextsIn } from '../state/packs.ts';
 import { readStoreEvent } from '../state/record-format.ts';
@@ -55,7 +55,7 @@ export class OpenWorkTally {
   #workIn(event: CloudEvent): readonly [Kind, number] | null {
     const record = readStoreEvent(event);
     // A propagator may keep records of its own there.
-    if (record === null) return readStateEvent(event) === null ? null : ['keys', 1];
+    if (record === null) return isOperatorEntry(event) ? ['keys', 1] : null;
     if (keyOfEntryRecord(record) !== null) return ['entries', 1];
     if (record.type === 'note') return isTaskNote(record.name) ? ['tasks', 1] : null;
     if (record.type !== 'key') return ['waiting', eventTextsIn(record.text).length];

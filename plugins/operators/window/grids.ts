@@ -8,8 +8,26 @@ export interface Grid {
   startOf(endMs: number): number;
 }
 
+/** At most one of them is set. */
+export interface GridOptions {
+  readonly tumbling: { readonly sizeMs: number } | null;
+  readonly hopping: { readonly sizeMs: number; readonly everyMs: number } | null;
+  readonly days: { readonly count: number; readonly timezone: string } | null;
+}
+
+export function gridOf({ tumbling, hopping, days }: GridOptions): Grid | null {
+  if (tumbling !== null) return evenGrid({ sizeMs: tumbling.sizeMs, everyMs: tumbling.sizeMs });
+  if (hopping !== null) return evenGrid(hopping);
+  return days === null ? null : new DayGrid(days);
+}
+
+/** No window is longer. A change of the clocks can add to a day. */
+export function longestMs({ tumbling, hopping, days }: GridOptions): number {
+  return days === null ? ((tumbling ?? hopping)?.sizeMs ?? 0) : (days.count + 1) * DAY_MS;
+}
+
 /** Windows of `sizeMs` that begin at each multiple of `everyMs` since 1970. */
-export function evenGrid({ sizeMs, everyMs }: { readonly sizeMs: number; readonly everyMs: number }): Grid {
+function evenGrid({ sizeMs, everyMs }: { readonly sizeMs: number; readonly everyMs: number }): Grid {
   return {
     endsAround(timeMs) {
       const ends: number[] = [];
@@ -28,7 +46,7 @@ const FIRST_MONDAY = 4;
 const CACHE_MAX = 1024;
 
 /** Windows of calendar days. Where clocks change, a day has 23 or 25 hours, and may begin at one o'clock. */
-export class DayGrid implements Grid {
+class DayGrid implements Grid {
   readonly #count: number;
   readonly #localTime: (timeMs: number) => number;
   readonly #starts = new Map<number, number>();

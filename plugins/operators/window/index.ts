@@ -23,7 +23,8 @@
  * `null` if all are missing. Any other value that is not a number fails the event.
  *
  * Without new events, event time does not advance and the last windows stay open, unless you set `idleMs`. Events that are late or too early are
- * [discarded](reference/operators.md#discarded-events).
+ * [discarded](reference/operators.md#discarded-events). A result that [a change of the options](reference/operators.md#changing-the-options) may have
+ * touched has the attribute `partial`.
  */
 
 import {
@@ -42,14 +43,19 @@ import {
   partitionCheck,
   partOf,
   record,
+  type StateStore,
   text,
   timeZone,
   type ValuesOf,
   warnOnce,
 } from 'threadkeeper/plugin';
+import { type ChangeEffects, StateDefinition } from '../../../core/hooks/state-definition.ts';
 import { type AggregateRules, aggregateField } from './aggregates.ts';
-import { DayGrid, evenGrid } from './grids.ts';
-import { type ClosedWindow, FixedWindows, keyOfEntry, SessionWindows, type Windows } from './windows.ts';
+import { CHANGE_ENTRY, type Change, changeIn, type Layout, nextChange } from './changes.ts';
+import { groupOfFixed } from './fixed-windows.ts';
+import { endChange, windowsUnder } from './partition-windows.ts';
+import { groupOfSession } from './sessions.ts';
+import type { WindowResult } from './windows.ts';
 
 const size = number({ min: 1, max: 1e12, whole: true });
 
@@ -92,37 +98,81 @@ const shape = {
 
 type WindowOptions = ValuesOf<typeof shape>;
 
-const COUNT_ONLY: AggregateRules = { count: { by: 'count', of: null, take: null, max: 1 } };
+const COUNT_ONLY: AggregateRules = { count: { by: 'count', of: null, take: null, max: 100 } };
+
+const PARTIAL = 'Results that the change may have touched have the attribute partial';
+const KEEP_BOUNDS = `Open windows keep their start and end, and new events count in the new windows. ${PARTIAL}`;
+const REOPENS = `If it is larger, late events can open windows again that were emitted. ${PARTIAL}`;
+
+const changeEffects: ChangeEffects<WindowOptions> = {
+  tumbling: KEEP_BOUNDS,
+  hopping: KEEP_BOUNDS,
+  days: KEEP_BOUNDS,
+  session: `Open sessions continue under the new gap, or end without one. ${PARTIAL}`,
+  by: `Open windows keep their groups. ${PARTIAL}`,
+  aggregates: `In open windows, an aggregate with a new name or a new "by" begins empty, and the others continue. ${PARTIAL}`,
+  outOfOrderMs: REOPENS,
+  lateMs: REOPENS,
+  aheadMs: null,
+  discarded: null,
+  late: null,
+  idleMs: null,
+  type: null,
+};
 
 export default defineOperator({
   name: 'window',
   options: fields(shape, faultOf),
+  changeEffects,
   create(options, { log, round }) {
-    const { by, discarded, late, type, outOfOrderMs, idleMs, aheadMs } = options;
+    const { by, discarded, late, type, outOfOrderMs, lateMs, idleMs, aheadMs } = options;
     const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log) });
     const checkPartition = partitionCheck(log, by ?? 'key', 'each partition emits its own share of their window');
-    const windows = windowsOf(options);
-    const emitted = (closed: readonly ClosedWindow[]) =>
-      closed.map((window) => ({ event: eventOf(window, type, round), topic: null }));
+    const definition = new StateDefinition({ operator: 'window', options, effects: changeEffects, log });
+    const layout = layoutOf(options);
+    const windowsIn = windowsUnder(layout);
+    const emitted = (results: readonly WindowResult[]) =>
+      results.map((result) => ({ event: eventOf(result, type, round), topic: null, isResult: true }));
+    /** The partition's change, if its state was written under these options. */
+    const changeAfter = (state: StateStore, before: WindowOptions | null): Change | null => {
+      const progress = before === null ? null : clock.progress(state);
+      if (before === null || progress === null) return changeIn(state);
+      return nextChange({ ...progress, open: changeIn(state), before: layoutOf(before), after: layout });
+    };
+    const recordOptions = (state: StateStore): Change | null => {
+      const before = definition.record(state);
+      const change = changeAfter(state, before);
+      if (before !== null && change !== null) state.put(CHANGE_ENTRY, change);
+      return change;
+    };
     return {
       apply(event, { state, partition, nowMs }) {
+        const change = recordOptions(state);
+        const windows = windowsIn(change);
         const timeMs = eventTimeMs(event, nowMs);
         // An event never moves the watermark past its own windows.
         const watermarkMs = clock.observe(state, timeMs, nowMs);
         if (watermarkMs === null) return [discardTooEarly(event, discarded)];
         const key = groupOf(event, by);
         checkPartition(key, partition);
+        // Closing first makes room in a full state. But an event behind the watermark may belong to a window that is due.
+        const closedFirst = timeMs >= watermarkMs ? windows.close(state, watermarkMs) : null;
         const { isLate, amended } = windows.add(state, { event, key, timeMs }, watermarkMs);
-        const { closed } = windows.close(state, watermarkMs);
-        const outputs = emitted(amended.length === 0 ? closed : [...amended, ...closed]);
+        const closing = closedFirst ?? windows.close(state, watermarkMs);
+        if (change !== null) endChange(state, change, closing, watermarkMs - lateMs);
+        const outputs = emitted(amended.length === 0 ? closing.closed : [...amended, ...closing.closed]);
         return isLate ? [...outputs, discardLate(event, watermarkMs, late ?? discarded)] : outputs;
       },
-      keyOfEntry,
       tick(scope) {
-        const { closed, reachedMs } = windows.close(scope.state, clock.atTick(scope));
-        clock.keep(scope.state, reachedMs);
+        const { state } = scope;
+        // A partition without events stores nothing.
+        const windows = windowsIn(clock.progress(state) === null ? null : recordOptions(state));
+        const { closed, reachedMs, hasMore } = windows.close(state, clock.atTick(scope));
+        clock.keep(state, reachedMs);
+        if (hasMore) scope.tickAgain?.();
         return emitted(closed);
       },
+      keyOfEntry: (name) => groupOfFixed(name) ?? groupOfSession(name),
     };
   },
 });
@@ -134,12 +184,8 @@ function faultOf({ tumbling, hopping, days, session, lateMs }: WindowOptions): s
   return session === null || lateMs === 0 ? null : 'outOfOrderMs instead of lateMs: closed sessions are not amended';
 }
 
-function windowsOf({ tumbling, hopping, days, session, aggregates, lateMs }: WindowOptions): Windows {
-  const rules = aggregates ?? COUNT_ONLY;
-  if (session !== null) return new SessionWindows(session.gapMs, rules);
-  const sizeMs = tumbling?.sizeMs ?? hopping?.sizeMs ?? 0;
-  const grid = days === null ? evenGrid({ sizeMs, everyMs: hopping?.everyMs ?? sizeMs }) : new DayGrid(days);
-  return new FixedWindows({ grid, lateMs }, rules);
+function layoutOf(options: WindowOptions): Layout {
+  return { ...options, aggregates: options.aggregates ?? COUNT_ONLY };
 }
 
 function groupOf(event: CloudEvent, by: string | null): string {
@@ -160,7 +206,8 @@ function timeFormatter(): (ms: number) => string {
 const [startText, endText] = [timeFormatter(), timeFormatter()];
 
 /** A window that is emitted again has the same id after a crash, and a new one after a reprocess. */
-function eventOf({ key, startMs, endMs, revision, results }: ClosedWindow, type: string, round: string | undefined) {
+function eventOf(window: WindowResult, type: string, round: string | undefined) {
+  const { key, startMs, endMs, revision, results, isPartial } = window;
   const [start, end] = [startText(startMs), endText(endMs)];
   const amended = revision === 0 ? {} : { revision };
   return {
@@ -169,5 +216,6 @@ function eventOf({ key, startMs, endMs, revision, results }: ClosedWindow, type:
     time: end,
     data: { key, start, end, ...results, ...amended },
     ...(key === '' ? {} : { partitionkey: key }),
+    ...(isPartial ? { partial: true } : {}),
   };
 }

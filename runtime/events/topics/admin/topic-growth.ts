@@ -13,7 +13,7 @@
  */
 
 import { encodeOffset, parseGroup } from '../../../../core/events/groups/group-state.ts';
-import { readStateEvent } from '../../../../core/events/operators/state-log.ts';
+import { isOperatorEntry } from '../../../../core/events/operators/state-log.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import { trackDecision, unfinishedText } from '../../../../core/events/scheduling/decision.ts';
 import { readStoreEvent } from '../../../../core/events/state/record-format.ts';
@@ -79,7 +79,7 @@ export class GrowthObstacles {
       for await (const { events, next } of scanPartition(partition, signal, this.#next.get(partition.index))) {
         for (const { event } of events) {
           trackDecision(this.#decisions, readStoreEvent(event));
-          if (readStateEvent(event) === null) continue;
+          if (!isOperatorEntry(event)) continue;
           if (event.data === undefined) this.#live.delete(event.partitionkey);
           else this.#live.add(event.partitionkey);
         }

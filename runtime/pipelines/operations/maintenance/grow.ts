@@ -1,6 +1,6 @@
 /** `events grow` for a topic at an external broker. It refuses if a pipeline would lose state, or the order of a backlog. */
 
-import { readStateEvent, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { isOperatorEntry, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { unfinishedText } from '../../../../core/events/scheduling/decision.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
@@ -59,7 +59,7 @@ export async function growExternalTopic(
 async function hasOperatorState({ store }: Intake, { topics, closing }: PipelineServices): Promise<boolean> {
   const live = new Set<string | undefined>();
   for await (const events of topics.get(store.topic.name)?.propagator.scan(closing) ?? []) {
-    for (const { data, partitionkey } of events.filter((event) => readStateEvent(event) !== null))
+    for (const { data, partitionkey } of events.filter(isOperatorEntry))
       live[data === undefined ? 'delete' : 'add'](partitionkey);
   }
   return live.size > 0;

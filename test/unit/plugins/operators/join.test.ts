@@ -61,7 +61,8 @@ joins('emits events without a partner once none can arrive', async () => {
 joins('forgets expired events, and refuses more than perKeyMax', async () => {
   const bench = await operatorBench(join, { ...SIDES, perKeyMax: 3 });
   for (let n = 0; n < 100; n += 1) bench.feed(order(n * 5, n));
-  assert.ok(bench.state.size <= 3 * 2 + 1, `${bench.state.size} entries`);
+  // The clock and the options take one entry each.
+  assert.ok(bench.state.size <= 3 * 2 + 2, `${bench.state.size} entries`);
   const full = await operatorBench(join, { ...SIDES, perKeyMax: 2 });
   full.feed(order(0, 1), order(0, 2));
   assert.throws(() => full.feed(order(0, 3)), /2 events of "k" already wait on the left/);

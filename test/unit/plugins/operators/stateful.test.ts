@@ -37,7 +37,8 @@ operators('dedupe forgets the oldest events beyond keysMax', async () => {
   const bench = await operatorBench(dedupe, { keysMax: 3, withinMs: 1e9 });
   const at = (seconds: number, id: string) => ({ id, time: second(seconds) });
   bench.feed(at(1, 'a'), at(2, 'b'), at(3, 'c'), at(4, 'd'));
-  assert.ok(bench.state.size <= 3 * 2 + 2, `${bench.state.size} entries`);
+  // The clock, the count and the options take one entry each.
+  assert.ok(bench.state.size <= 3 * 2 + 3, `${bench.state.size} entries`);
   assert.equal(
     bench.feed(at(5, 'd'), at(5, 'c'), at(5, 'a')).map(({ event }) => event.id),
     ['a'],

@@ -1,0 +1,142 @@
+/**
+ * What a change of its options does to a window's state (E37).
+ *
+ * No entry is rewritten at the change, because a table may have millions. One entry notes the change instead, until event time has passed
+ * all windows that it may have touched. Meanwhile each window that is written gets a label, which says how to read it. A window without a
+ * label is from before the change. Without a change, nothing of this is stored.
+ */
+
+import type { StateStore } from 'threadkeeper/plugin';
+import { isSame } from '../../../core/events/plan/differences.ts';
+import type { Accumulator, AggregateRules } from './aggregates.ts';
+import { type Grid, type GridOptions, gridOf, longestMs } from './grids.ts';
+
+/** The options that give the state its meaning. */
+export interface Layout extends GridOptions {
+  readonly session: { readonly gapMs: number } | null;
+  readonly by: string | null;
+  readonly aggregates: AggregateRules;
+  readonly outOfOrderMs: number;
+  readonly lateMs: number;
+}
+
+/** One change, or several that overlap. A bound is null if it marks nothing. */
+export interface Change {
+  /** The options of the windows without a label. */
+  readonly unlabelled: Layout;
+  /** Of the latest options that had sessions. */
+  readonly gapMs: number | null;
+  /** A window that starts by this time may lack events, or have them under other rules. */
+  readonly startsByMs: number | null;
+  /** A window that ends by this time may have been emitted and forgotten. */
+  readonly endsByMs: number | null;
+  /** Once no window that ends by this time is left, the change is over. */
+  readonly untilMs: number;
+}
+
+export interface Label {
+  /** The `by` of each aggregate. */
+  readonly kinds: Readonly<Record<string, string>>;
+  readonly startMs: number;
+  readonly isPartial: boolean;
+}
+
+export interface StoredWindow {
+  readonly sum: Accumulator;
+  readonly label?: Label;
+}
+
+export const CHANGE_ENTRY = '!change';
+
+export function changeIn(state: StateStore): Change | null {
+  return (state.get(CHANGE_ENTRY) ?? null) as Change | null;
+}
+
+interface ChangeFacts {
+  /** The change that is not over yet. */
+  readonly open: Change | null;
+  readonly before: Layout;
+  readonly after: Layout;
+  /** The progress of event time at the change. */
+  readonly newestMs: number;
+  readonly floorMs: number;
+}
+
+const RESHAPING = ['tumbling', 'hopping', 'days', 'session', 'by', 'aggregates'] as const;
+
+/** @returns `open` if the new options touch no window */
+export function nextChange({ open, before, after, newestMs, floorMs }: ChangeFacts): Change | null {
+  const reshapes = RESHAPING.some((option) => !isSame(before[option], after[option]));
+  const reopens = after.outOfOrderMs > before.outOfOrderMs || after.lateMs > before.lateMs;
+  if (!reshapes && !reopens && after.lateMs === before.lateMs) return open;
+  // A session that starts within the gap would have continued an earlier one.
+  const reachMs = after.session === null ? 0 : after.session.gapMs - 1;
+  const watermarkMs = Math.max(floorMs, newestMs - before.outOfOrderMs);
+  const untilMs = Math.max(newestMs, floorMs) + Math.max(spanOf(before), spanOf(after));
+  return {
+    unlabelled: open?.unlabelled ?? layoutOf(before),
+    gapMs: (after.session ?? before.session)?.gapMs ?? open?.gapMs ?? null,
+    startsByMs: latest(open?.startsByMs ?? null, reshapes ? Math.max(newestMs + reachMs, floorMs - 1) : null),
+    endsByMs: latest(open?.endsByMs ?? null, reopens ? watermarkMs : null),
+    untilMs: Math.max(open?.untilMs ?? untilMs, untilMs),
+  };
+}
+
+function layoutOf({ tumbling, hopping, days, session, by, aggregates, outOfOrderMs, lateMs }: Layout): Layout {
+  return { tumbling, hopping, days, session, by, aggregates, outOfOrderMs, lateMs };
+}
+
+function spanOf(layout: Layout): number {
+  return layout.session?.gapMs ?? longestMs(layout);
+}
+
+function latest(a: number | null, b: number | null): number | null {
+  return a === null || b === null ? (a ?? b) : Math.max(a, b);
+}
+
+/** Reads stored windows under the current options, and labels those that are written. */
+export class Reader {
+  readonly aggregates: AggregateRules;
+  readonly change: Change | null;
+  readonly #kinds: Label['kinds'];
+  readonly #unlabelledKinds: Label['kinds'];
+  readonly #unlabelledGrid: Grid | null;
+
+  constructor(layout: Layout, change: Change | null) {
+    this.aggregates = layout.aggregates;
+    this.change = change;
+    this.#kinds = kindsOf(layout);
+    this.#unlabelledKinds = change === null ? this.#kinds : kindsOf(change.unlabelled);
+    this.#unlabelledGrid = gridOf(change?.unlabelled ?? layout) ?? gridOf(layout);
+  }
+
+  /** An aggregate with a new `by` begins empty. */
+  sumOf({ sum, label }: StoredWindow): Accumulator {
+    const kinds = label?.kinds ?? this.#unlabelledKinds;
+    if (kinds === this.#kinds) return sum;
+    return Object.fromEntries(Object.entries(sum).filter(([name]) => kinds[name] === this.#kinds[name]));
+  }
+
+  /** For fixed windows. One that no recorded options explain has no length. */
+  startOf({ label }: StoredWindow, endMs: number): number {
+    return label?.startMs ?? this.#unlabelledGrid?.startOf(endMs) ?? endMs;
+  }
+
+  /** @param closedByMs  if the watermark was here before the change, the window may have lost events to it */
+  isPartial(stored: StoredWindow | null, startMs: number, closedByMs: number): boolean {
+    if (stored?.label?.isPartial === true) return true;
+    if (this.change === null) return false;
+    const { startsByMs, endsByMs } = this.change;
+    return (startsByMs !== null && startMs <= startsByMs) || (endsByMs !== null && closedByMs <= endsByMs);
+  }
+
+  /** A session may outlast the change, and stays partial. */
+  labelled<Stored extends StoredWindow>(window: Stored, startMs: number, isPartial: boolean): Stored {
+    if (this.change === null && !isPartial) return window;
+    return { ...window, label: { kinds: this.#kinds, startMs, isPartial } };
+  }
+}
+
+function kindsOf({ aggregates }: Layout): Label['kinds'] {
+  return Object.fromEntries(Object.entries(aggregates).map(([name, { by }]) => [name, by]));
+}

@@ -1,0 +1,66 @@
+/** The windows of a partition under the current options, and those that earlier options have left open. */
+
+import type { StateStore } from 'threadkeeper/plugin';
+import { CHANGE_ENTRY, type Change, type Layout, Reader } from './changes.ts';
+import { FixedWindows } from './fixed-windows.ts';
+import { gridOf } from './grids.ts';
+import { SessionWindows } from './sessions.ts';
+import type { Added, Closing, HeldWindow, TimedEvent, Windows } from './windows.ts';
+
+/** Creates the `Windows` for a partition's change, and keeps them while partitions use them. */
+export function windowsUnder(layout: Layout): (change: Change | null) => Windows {
+  const steady = windowsOf(layout, null);
+  const byChange = new WeakMap<Change, Windows>();
+  return (change) => {
+    if (change === null) return steady;
+    const windows = byChange.get(change) ?? windowsOf(layout, change);
+    byChange.set(change, windows);
+    return windows;
+  };
+}
+
+function windowsOf(layout: Layout, change: Change | null): Windows {
+  const reader = new Reader(layout, change);
+  const fixed = new FixedWindows({ grid: gridOf(layout), lateMs: layout.lateMs, reader });
+  const gapMs = layout.session?.gapMs ?? change?.gapMs ?? null;
+  if (gapMs === null) return fixed;
+  const sessions = new SessionWindows(gapMs, reader);
+  if (change === null) return sessions;
+  return layout.session === null ? new BothKinds(fixed, sessions) : new BothKinds(sessions, fixed);
+}
+
+/**
+ * Forgets a change once it can touch no more windows. Only an event may do that: idle time does not keep earlier events away.
+ * @param closing  what the event has closed
+ */
+export function endChange(state: StateStore, { untilMs }: Change, closing: Closing, finalMs: number): void {
+  if (finalMs >= untilMs && !closing.hasMore) state.delete(CHANGE_ENTRY);
+}
+
+/** After a change between fixed windows and sessions, the former kind gets no events, and still closes. */
+class BothKinds implements Windows {
+  readonly #current: Windows;
+  readonly #former: Windows;
+
+  constructor(current: Windows, former: Windows) {
+    this.#current = current;
+    this.#former = former;
+  }
+
+  add(state: StateStore, event: TimedEvent, watermarkMs: number): Added {
+    return this.#current.add(state, event, watermarkMs);
+  }
+
+  close(state: StateStore, watermarkMs: number): Closing {
+    const [former, current] = [this.#former.close(state, watermarkMs), this.#current.close(state, watermarkMs)];
+    return {
+      closed: [...former.closed, ...current.closed].sort((a, b) => a.endMs - b.endMs),
+      reachedMs: Math.max(former.reachedMs, current.reachedMs),
+      hasMore: former.hasMore || current.hasMore,
+    };
+  }
+
+  heldBy(state: StateStore, key: string, max: number): readonly HeldWindow[] {
+    return [...this.#former.heldBy(state, key, max), ...this.#current.heldBy(state, key, max)];
+  }
+}

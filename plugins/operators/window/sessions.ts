@@ -1,0 +1,163 @@
+/**
+ * Sessions: windows that last until no event of a key arrives within a gap. An event between two sessions joins them.
+ *
+ * State: `s <key> <start>` holds a session with the time of its last event and its accumulator. `e <end> <key> <start>` says when to look
+ * at it again. That end is only a hint, because the gap may have changed since: the session and the current gap decide.
+ */
+
+import { type StateStore, timeKey } from 'threadkeeper/plugin';
+import { TimeIndex } from '../../../core/events/operators/time-index.ts';
+import { invariant } from '../../../core/kit/assert.ts';
+import { accumulate, mergeAccumulators, resultsOf } from './aggregates.ts';
+import type { Reader, StoredWindow } from './changes.ts';
+import {
+  type Added,
+  type Closing,
+  type HeldWindow,
+  SEPARATOR,
+  type TimedEvent,
+  type WindowResult,
+  type Windows,
+} from './windows.ts';
+
+interface Session extends StoredWindow {
+  readonly startMs: number;
+  readonly lastMs: number;
+}
+
+const SESSION = `s${SEPARATOR}`;
+const ENDS = new TimeIndex({ prefix: `e${SEPARATOR}` });
+/** Most keys have fewer open sessions, and so need one read. */
+const PAGE = 4;
+
+/** The group of a session's entry; null for any other entry. */
+export function groupOfSession(name: string): string | null {
+  const rest = name.startsWith(SESSION) ? name.slice(SESSION.length) : ENDS.restOf(name);
+  return rest === null ? null : rest.slice(0, rest.lastIndexOf(SEPARATOR));
+}
+
+export class SessionWindows implements Windows {
+  readonly #gapMs: number;
+  readonly #reader: Reader;
+
+  constructor(gapMs: number, reader: Reader) {
+    this.#gapMs = gapMs;
+    this.#reader = reader;
+  }
+
+  add(state: StateStore, { event, key, timeMs }: TimedEvent, watermarkMs: number): Added {
+    const around = this.#around(state, key, timeMs);
+    const touched = around.filter(({ lastMs }) => lastMs + this.#gapMs > watermarkMs);
+    // On its own it would be a session that is already over.
+    if (touched.length === 0 && timeMs + this.#gapMs <= watermarkMs) return { isLate: true, amended: [] };
+    const sum = accumulate(this.#reader.aggregates, null, event, timeMs);
+    // These are only still here because much was due at once. The result must not depend on that.
+    const amended = around.filter((session) => !touched.includes(session)).map((over) => this.#end(state, key, over));
+    for (const session of touched) this.#remove(state, key, session);
+    const own: Session = { startMs: timeMs, lastMs: timeMs, sum };
+    const joined = touched.reduce((whole, session) => this.#merge(session, whole), own);
+    const isPartial = this.#isPartial(joined) || touched.some((session) => this.#isPartial(session));
+    state.put(SESSION + idOf(key, joined.startMs), this.#reader.labelled(joined, joined.startMs, isPartial));
+    state.put(this.#endName(key, joined), key);
+    return { isLate: false, amended };
+  }
+
+  close(state: StateStore, watermarkMs: number): Closing {
+    const { entries, hasMore } = ENDS.takeDue(state, watermarkMs);
+    const closed: WindowResult[] = [];
+    let reachedMs = Number.NEGATIVE_INFINITY;
+    for (const { rest, value } of entries) {
+      const [key, session] = [String(value), state.get(SESSION + rest) as Session | undefined];
+      if (session === undefined) continue;
+      const endMs = session.lastMs + this.#gapMs;
+      if (endMs > Math.round(watermarkMs)) state.put(this.#endName(key, session), key);
+      else {
+        closed.push(this.#end(state, key, session));
+        reachedMs = Math.max(reachedMs, endMs);
+      }
+    }
+    return { closed, reachedMs, hasMore };
+  }
+
+  heldBy(state: StateStore, key: string, max: number): readonly HeldWindow[] {
+    const sessions = startingIn(state, key, [Number.NEGATIVE_INFINITY, LAST_START_MS], max);
+    return sessions.map((session) => ({ ...this.#resultOf(key, session), isOpen: true }));
+  }
+
+  /** The key's sessions that this time belongs to, by their start. Its cost does not grow with the key's other sessions. */
+  #around(state: StateStore, key: string, timeMs: number): readonly Session[] {
+    const [afterMs, beforeMs] = [timeMs - this.#gapMs, timeMs + this.#gapMs];
+    let sessions = startingIn(state, key, [Number.NEGATIVE_INFINITY, beforeMs - 1], PAGE);
+    if (sessions.length === PAGE) {
+      // Sessions don't overlap, so only the last of the earlier ones can reach this far.
+      const fromMs = lastStartIn(state, key, [sessions[0]?.startMs ?? afterMs, afterMs], this.#gapMs);
+      sessions = startingIn(state, key, [fromMs, beforeMs - 1]);
+    }
+    return sessions.filter(({ lastMs }) => lastMs > afterMs);
+  }
+
+  /** @param whole  is already under the current options */
+  #merge(stored: Session, whole: Session): Session {
+    return {
+      startMs: Math.min(stored.startMs, whole.startMs),
+      lastMs: Math.max(stored.lastMs, whole.lastMs),
+      sum: mergeAccumulators(this.#reader.aggregates, this.#reader.sumOf(stored), whole.sum),
+    };
+  }
+
+  #end(state: StateStore, key: string, session: Session): WindowResult {
+    this.#remove(state, key, session);
+    return this.#resultOf(key, session);
+  }
+
+  #resultOf(key: string, session: Session): WindowResult {
+    const { startMs, lastMs } = session;
+    invariant(startMs <= lastMs, 'E37 a session starts with its first event');
+    const results = resultsOf(this.#reader.aggregates, this.#reader.sumOf(session));
+    return { key, startMs, endMs: lastMs + this.#gapMs, revision: 0, results, isPartial: this.#isPartial(session) };
+  }
+
+  #isPartial(session: Session): boolean {
+    return this.#reader.isPartial(session, session.startMs, session.startMs);
+  }
+
+  #remove(state: StateStore, key: string, session: Session): void {
+    state.delete(SESSION + idOf(key, session.startMs));
+    state.delete(this.#endName(key, session));
+  }
+
+  #endName(key: string, { startMs, lastMs }: Session): string {
+    return ENDS.nameOf(lastMs + this.#gapMs, idOf(key, startMs));
+  }
+}
+
+/** Both ends count. */
+type Span = readonly [fromMs: number, toMs: number];
+
+const LAST_START_MS = 8e15;
+
+function idOf(key: string, startMs: number): string {
+  return key + SEPARATOR + timeKey(startMs);
+}
+
+function startingIn(state: StateStore, key: string, [fromMs, toMs]: Span, max?: number): readonly Session[] {
+  const entries = state.range(SESSION + idOf(key, fromMs), SESSION + idOf(key, toMs + 1), max);
+  return entries.map(([, value]) => value as Session);
+}
+
+/**
+ * The latest start of a session in a span that begins with one. A table reads only forwards, so this bisects. It tries short steps back
+ * from the end first, because that session is usually near.
+ */
+function lastStartIn(state: StateStore, key: string, span: Span, firstStepMs: number): number {
+  let [lowMs, highMs] = span;
+  for (let stepMs = firstStepMs; lowMs < highMs; stepMs *= 2) {
+    const fromMs = Math.max(Math.ceil((lowMs + highMs) / 2), highMs - stepMs);
+    const found = startingIn(state, key, [fromMs, highMs], PAGE);
+    const last = found.at(-1);
+    if (last === undefined) highMs = fromMs - 1;
+    else if (found.length < PAGE) return last.startMs;
+    else lowMs = last.startMs;
+  }
+  return lowMs;
+}
