@@ -33,6 +33,17 @@ async function topologyWith(apply: Plugin['apply'] = () => {}, handlers: readonl
   return { topology, app: apps[0] as PluginApp };
 }
 
+t("a plugin may put its own value into its host's app", async () => {
+  const server = { routes: [] };
+  let kept: unknown;
+  const { app } = await topologyWith((host) => {
+    Object.assign(host, { app: server });
+    kept = host.app;
+  });
+  assert.is(kept, server);
+  assert.is(await app.request('keep', eventOf(1)), 1);
+});
+
 t('calls in apply wait for the start, in their order and with their data, but get and set work in init', async () => {
   const seen: unknown[] = [];
   const replies: unknown[] = [];

@@ -212,6 +212,10 @@ export class PluginLoader {
       get app() {
         return slot.app;
       },
+      // A plugin may keep its own value here, such as its web server.
+      set app(value) {
+        Object.defineProperty(this, 'app', { value, writable: true, enumerable: true, configurable: true });
+      },
     };
     try {
       this.hooks.watchResult(name, 'apply', plugin.apply(host));
