@@ -89,16 +89,19 @@ export class MergingReaders {
   #send(reader: Reader, items: readonly unknown[], position: string | undefined): void {
     reader.isNew = false;
     reader.position = undefined;
-    const members = items.length === 0 ? [] : [...reader.members];
-    for (const [index, { subscriber, context }] of members.entries()) {
-      // The originals go last, because their subscriber may change them.
-      const isLast = index === members.length - 1;
-      context.runInAsyncScope(() => {
-        for (const item of items) subscriber.next(isLast ? item : this.#copy(item));
-      });
-    }
+    for (const item of items) this.#sendToAll(reader.members, item);
     reader.position = position;
     if (position !== undefined) this.#mergeAt(reader.subject, position);
+  }
+
+  /** All subscribers get an item before any gets the next, as with a subject. `takeUntil` and `withLatestFrom` rely on that. */
+  #sendToAll(members: ReadonlySet<ReaderSubscriber>, item: unknown): void {
+    let left = members.size;
+    for (const { subscriber, context } of members) {
+      left -= 1;
+      // The original goes last, because its subscriber may change it.
+      context.runInAsyncScope(subscriber.next, subscriber, left === 0 ? item : this.#copy(item));
+    }
   }
 
   #mergeAt(subject: string, position: string): void {

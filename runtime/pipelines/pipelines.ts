@@ -49,7 +49,7 @@ import type { PluginSource } from './base/plugins/plugin-code.ts';
 import { mainThreadLoader, type PluginLoader } from './base/plugins/plugin-loader.ts';
 import type { TopicSchema } from './base/schemas/topic-schema.ts';
 import type { KeyStates } from './base/state/key-states.ts';
-import { observeFeed } from './base/topics/observe.ts';
+import { observeFeed, observeWithPositions } from './base/topics/observe.ts';
 import type { Topic } from './base/topics/topic.ts';
 import type { RedriveOptions, RedriveReport } from './event-path/dead-letters/redrive.ts';
 import { attemptKindsOf } from './event-path/event-reports.ts';
@@ -170,6 +170,11 @@ export class Pipelines {
    */
   events(topic: string): Observable<CloudEvent> {
     return observeFeed(this.#running.services.topics.named(topic).feed);
+  }
+
+  /** @internal Like `events`, for a subscriber in another process or thread. */
+  eventsWithPositions(topic: string, onPosition: (position: string) => void): Observable<CloudEvent> {
+    return observeWithPositions(this.#running.services.topics.named(topic).feed, onPosition);
   }
 
   /**

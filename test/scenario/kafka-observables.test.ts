@@ -55,6 +55,14 @@ t.after.each(() => worker.close());
 
 t.after(() => broker.close());
 
+t('two subscriptions get each event before either gets the next', async () => {
+  const seen: string[] = [];
+  for (const name of ['a', 'b']) worker.events(orders).subscribe(({ data }) => seen.push(`${name}${data}`));
+  await worker.publish(orders, [0, 7, 14].map(order));
+  await eventually(() => seen.length === 6);
+  assert.is(seen.join(' '), 'a0 b0 a7 b7 a14 b14');
+});
+
 t('a subscriber gets what any program writes after it subscribed, up to the close', async () => {
   await worker.publish(orders, order(-1));
   const early = watch(worker, orders);

@@ -4,7 +4,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { ClientRequest } from 'node:http';
 import { mock } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { firstValueFrom, type Observable, Subscription } from 'rxjs';
+import { filter, firstValueFrom, map, type Observable, Subscription, takeUntil, toArray, withLatestFrom } from 'rxjs';
 import { type JoinedRuntime, joinRuntime, type Runtime } from 'threadkeeper';
 import { defineHandler } from 'threadkeeper/plugin';
 import { defineJob, runsOf } from 'threadkeeper/workflow';
@@ -163,6 +163,37 @@ for (const topic of ['prices', 'hints']) {
       numbers.map((first) => numbers.slice(first)),
     );
   });
+}
+
+for (const [role, placeOf] of Object.entries({ owner: () => owner, guest: () => guest, runtime: () => runtime })) {
+  for (const topic of ['prices', 'hints']) {
+    const price = (data: unknown) => ({ type: 'price', partitionkey: 'tea', data });
+
+    t(`beside another subscriber of ${topic} in the ${role}, a new one gets no earlier event`, async () => {
+      const place = placeOf();
+      listen(place.events(topic));
+      for (let round = 0; round < 5; round += 1) {
+        await place.publish(
+          topic,
+          Array.from({ length: 600 }, () => price('old')),
+        );
+        const first = firstValueFrom(place.events(topic));
+        await place.publish(topic, price(round));
+        assert.is((await first).data, round);
+      }
+    });
+
+    t(`two subscriptions of ${topic} in the ${role} get each event before either gets the next`, async () => {
+      const numbers$ = placeOf()
+        .events(topic)
+        .pipe(map(({ data }) => Number(data)));
+      const only = (wanted: (n: number) => boolean) => numbers$.pipe(filter(wanted));
+      const pairs$ = only((n) => n % 2 === 1).pipe(withLatestFrom(only((n) => n % 2 === 0)));
+      const pairs = firstValueFrom(pairs$.pipe(takeUntil(only((n) => n === 4)), toArray()));
+      await placeOf().publish(topic, [0, 1, 2, 3, 4, 5].map(price));
+      assert.equal((await pairs).join(' '), '1,0 3,2');
+    });
+  }
 }
 
 t(

@@ -1,6 +1,6 @@
 /** The requests that carry the events of `connectRuntime`: publishes, requests, observers and consumers. */
 
-import { type CloudEvent, type EventInit, isRecord } from '../../../../core/events/envelope/envelope.ts';
+import { type EventInit, isRecord } from '../../../../core/events/envelope/envelope.ts';
 import { recordsJsonOf, withRecordJson } from '../../../../core/events/envelope/record-json.ts';
 import {
   canStayText,
@@ -27,8 +27,7 @@ import {
   UNACKED_MAX,
 } from '../../../events/topics/consume/consumer-options.ts';
 import { followTopic } from '../../../events/topics/consume/topic-follow.ts';
-import { Observable } from '../../../kit/rxjs.ts';
-import { type FeedOutlet, SharedFeeds } from '../../../kit/shared-feeds.ts';
+import type { FeedOutlet } from '../../../kit/shared-feeds.ts';
 import { hasCalls } from '../../../pipelines/running/lifecycle/end-pipelines.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import {
@@ -55,9 +54,6 @@ type Context = AdminContext<Runtime>;
 
 /** By their ids. */
 const MEMBERS = new Map<string, RelayedMember>();
-
-/** They give positions to the events of topics without offsets. */
-const MEMORY_FEEDS = new WeakMap<Runtime, SharedFeeds<CloudEvent | string>>();
 
 const topic = text();
 const member = text();
@@ -241,18 +237,9 @@ async function* eventsOf(
 }
 
 async function* eventsInMemory(host: Runtime, name: string, signal: AbortSignal): AsyncGenerator<EventsPiece> {
-  // Each stream makes its own copy, as JSON.
-  const feeds = MEMORY_FEEDS.get(host) ?? new SharedFeeds<CloudEvent | string>((item) => item);
-  MEMORY_FEEDS.set(host, feeds);
-  const source = new Observable<CloudEvent | string>((subscriber) =>
-    host.events(name, { onGap: ({ reason }) => subscriber.next(reason) }).subscribe(subscriber),
-  );
-  const open = ({ onPosition }: FeedOutlet) => feeds.observe(name, source, onPosition);
-  for await (const { items, position } of batchesOf(open, signal)) {
-    const gaps = items.filter((item) => typeof item === 'string');
-    const seen = items.filter((item) => typeof item !== 'string');
-    yield { events: seen, records: recordsJsonOf(seen), gaps, place: null, position };
-  }
+  const open = ({ onPosition }: FeedOutlet) => host.pipelines.eventsWithPositions(name, onPosition);
+  for await (const { items: events, position } of batchesOf(open, signal))
+    yield { events, records: recordsJsonOf(events), gaps: [], place: null, position };
 }
 
 async function* deliveriesOf(

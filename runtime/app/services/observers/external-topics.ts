@@ -93,13 +93,15 @@ export class ExternalTopics {
     try {
       for await (const { deliveries, gaps, place } of topic.follow(await from, reading.leaving.signal)) {
         const decoded = await decode(deliveries);
+        const firsts = new Map<Subscriber<CloudEvent | string>, readonly number[]>();
         for (const [subscriber, starting] of reading.starts) {
           const start = await starting;
-          const first = start?.topicId === place.topicId ? start.offsets : [];
-          for (const gap of gaps) subscriber.next(gap);
-          for (const { event, partition, offset } of decoded)
-            if (offset >= (first[partition] ?? 0)) subscriber.next(event);
+          firsts.set(subscriber, start?.topicId === place.topicId ? start.offsets : []);
         }
+        // All subscribers get an event before any gets the next, as with a subject.
+        for (const gap of gaps) for (const subscriber of firsts.keys()) subscriber.next(gap);
+        for (const { event, partition, offset } of decoded)
+          for (const [subscriber, first] of firsts) if (offset >= (first[partition] ?? 0)) subscriber.next(event);
       }
     } catch (error) {
       finish = (subscriber) => subscriber.error(error);

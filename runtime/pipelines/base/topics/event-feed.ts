@@ -1,11 +1,13 @@
 /**
- * Shows the events of a topic to observers. Each has a buffer, which is served between turns of the event loop.
+ * Shows the events of a topic to observers, from a buffer that is served between turns of the event loop. As with a subject, all
+ * observers get an event before any gets the next.
  *
- * An observer gets `TURN_MAX` events per turn, so that sockets and timers are served too. It misses none: what exceeds
- * `BUFFER_MAX` is delivered right after the publish, so a slow observer slows its publishers.
+ * They get `TURN_MAX` events per turn, so that sockets and timers are served too. They miss none: what exceeds `BUFFER_MAX` is
+ * delivered right after the publish, so a slow observer slows its publishers.
  */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { Fifo } from '../../../../core/kit/fifo.ts';
 
 export const BUFFER_MAX = 1024;
 const TURN_MAX = 256;
@@ -18,14 +20,22 @@ interface FeedListener {
 
 interface Listening {
   readonly listener: FeedListener;
-  readonly buffer: CloudEvent[];
+  /** The feed's `count` when it began. The buffer may still have earlier events. */
+  readonly after: number;
 }
 
 export class EventFeed {
   readonly #listeners = new Set<Listening>();
+  readonly #buffer = new Fifo<CloudEvent>();
+  #served = 0;
   #turn: NodeJS.Immediate | null = null;
   #closed = false;
   #isOverfull = false;
+
+  /** How many events it has taken for its listeners. */
+  get count(): number {
+    return this.#served + this.#buffer.size;
+  }
 
   /** @returns a function that removes the listener; idempotent */
   listen(listener: FeedListener): () => void {
@@ -33,16 +43,15 @@ export class EventFeed {
       listener.complete();
       return () => {};
     }
-    const entry: Listening = { listener, buffer: [] };
+    const entry: Listening = { listener, after: this.count };
     this.#listeners.add(entry);
     return () => this.#listeners.delete(entry);
   }
 
   publish(events: readonly CloudEvent[]): void {
     if (this.#listeners.size === 0) return;
-    for (const entry of this.#listeners) {
-      for (const event of events) entry.buffer.push(event);
-      if (entry.buffer.length <= BUFFER_MAX || this.#isOverfull) continue;
+    for (const event of events) this.#buffer.push(event);
+    if (this.#buffer.size > BUFFER_MAX && !this.#isOverfull) {
       this.#isOverfull = true;
       // Not at once, because the publisher may be in the middle of a commit.
       queueMicrotask(() => this.#serveExcess());
@@ -52,7 +61,7 @@ export class EventFeed {
 
   /** Delivers what is buffered. */
   flush(): void {
-    for (const entry of this.#listeners) this.#give(entry, entry.buffer.length);
+    this.#give(this.#buffer.size);
   }
 
   /** Delivers what is buffered and completes every listener. Idempotent. */
@@ -60,33 +69,28 @@ export class EventFeed {
     if (this.#closed) return;
     this.#closed = true;
     if (this.#turn !== null) clearImmediate(this.#turn);
-    for (const entry of this.#listeners) {
-      for (const event of entry.buffer) entry.listener.next(event);
-      entry.listener.complete();
-    }
+    this.flush();
+    for (const { listener } of this.#listeners) listener.complete();
     this.#listeners.clear();
   }
 
   #serve(): void {
     this.#turn = null;
-    let left = false;
-    for (const entry of this.#listeners) {
-      this.#give(entry, TURN_MAX);
-      left ||= entry.buffer.length > 0;
-    }
-    if (left && !this.#closed) this.#turn ??= setImmediate(() => this.#serve());
+    this.#give(TURN_MAX);
+    if (this.#buffer.size > 0 && !this.#closed) this.#turn ??= setImmediate(() => this.#serve());
   }
 
   #serveExcess(): void {
     this.#isOverfull = false;
-    for (const entry of this.#listeners) this.#give(entry, entry.buffer.length - BUFFER_MAX);
+    this.#give(this.#buffer.size - BUFFER_MAX);
   }
 
-  #give(entry: Listening, count: number): void {
-    for (const event of entry.buffer.splice(0, count)) {
-      // A listener may leave while it is being served.
-      if (!this.#listeners.has(entry)) break;
-      entry.listener.next(event);
+  #give(max: number): void {
+    for (let left = Math.min(max, this.#buffer.size); left > 0; left -= 1) {
+      const event = this.#buffer.shift();
+      if (event === undefined) return;
+      this.#served += 1;
+      for (const { listener, after } of this.#listeners) if (after < this.#served) listener.next(event);
     }
   }
 }
