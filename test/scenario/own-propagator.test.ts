@@ -5,6 +5,7 @@ import { start } from 'threadkeeper';
 import { connectRuntime } from 'threadkeeper/client';
 import { defineHandler, definePropagator, type ExternalTopic, NonRetryableError } from 'threadkeeper/plugin';
 import { MapZnodes, testTopology } from 'threadkeeper/testing';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
 import { SmallBroker } from '../support/small-broker.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -168,6 +169,113 @@ t('a dead letter whose publish fails keeps the result of onFailure', async () =>
   await topology.close();
 });
 
+const PATIENT = { attempts: 20, delayMs: 1000, maxDelayMs: 1000 };
+
+/** A shop that counts each key's sales. Its broker refuses the receipts that `refuses` selects. */
+async function patientShop(refuses: (receipt: string) => boolean, more: object = {}) {
+  const [calls, stored]: [string[], string[]] = [[], []];
+  const propagator = new SmallBroker().plugin('fails', {
+    async publish(events) {
+      const receipts = events.map(({ data }) => String(data));
+      if (receipts.some(refuses)) throw new Error('no connection');
+      stored.push(...receipts);
+    },
+  });
+  const use = defineHandler<undefined, number>({
+    name: 'count',
+    state: true,
+    create: () => ({
+      handle({ partitionkey }, { state = 0 }) {
+        const data = `${partitionkey} ${state + 1}`;
+        calls.push(data);
+        return { state: state + 1, events: [{ topic: 'out', event: { type: 'receipt', data } }] };
+      },
+    }),
+  });
+  const pipelines = [{ name: 'shop', topic: 'sales', propagator: 'log', handler: { use, retry: PATIENT, ...more } }];
+  const topology = await testTopology({ topics: { out: { propagator } }, pipelines });
+  const sell = (...keys: readonly string[]) =>
+    topology.publish(
+      'sales',
+      keys.map((partitionkey) => ({ type: 'sale', partitionkey })),
+    );
+  return { topology, calls, stored, sell };
+}
+
+t('a publish is repeated for as long as retry says, while other keys continue', async () => {
+  let isDown = true;
+  const { topology, calls, stored, sell } = await patientShop((receipt) => isDown && receipt.startsWith('ada'));
+  await sell('bob', 'ada', 'ada', 'bob');
+  await sell('ada', 'bob');
+  await topology.advance(18_500);
+  assert.equal(stored, ['bob 1', 'bob 2', 'bob 3']);
+  assert.equal([await topology.stateOf('shop', 'ada'), await topology.stateOf('shop', 'bob')], [undefined, 3]);
+  assert.match(JSON.stringify(await topology.statusOf('shop')), 'topic out cannot be written: Error: no connection');
+  isDown = false;
+  await topology.advance(1000);
+  assert.equal(stored.slice(3), ['ada 1', 'ada 2', 'ada 3']);
+  assert.equal([calls.length, await topology.stateOf('shop', 'ada'), topology.deadLetters()], [6, 3, []]);
+  await topology.close();
+});
+
+t('an event is given up when retry ends, and the next one of its key gets its own attempts', async () => {
+  let isDown = true;
+  const { topology, calls, stored, sell } = await patientShop(() => isDown);
+  await sell('ada', 'ada');
+  await topology.advance(30_000);
+  isDown = false;
+  await topology.advance(1000);
+  const lost = topology.deadLetters().map(({ event }) => propertiesOf(event).data);
+  assert.equal([lost, stored, calls.length], [['ada 1'], ['ada 2'], 2]);
+  await topology.close();
+});
+
+t('thousands of events of other keys pass a key whose publish fails', async () => {
+  let isDown = true;
+  const { topology, calls, stored, sell } = await patientShop((receipt) => isDown && receipt.startsWith('ada'));
+  await sell(...Array.from({ length: 1500 }, () => 'ada'));
+  await sell(...Array.from({ length: 1500 }, (_, at) => `key${at % 50}`));
+  await topology.advance(10_000);
+  assert.is(stored.length, 1500);
+  isDown = false;
+  await topology.advance(10_000);
+  const inOrder = Array.from({ length: 1500 }, (_, at) => `ada ${at + 1}`);
+  assert.equal([stored.slice(1500), calls.length], [inOrder, 3000]);
+  await topology.close();
+});
+
+t('an erase leaves nothing of a key whose publish is being repeated', async () => {
+  let isDown = true;
+  const { topology, sell } = await patientShop(() => isDown);
+  await sell('ada', 'ada');
+  const erasing = topology.erase(['ada']);
+  await topology.advance(3000);
+  isDown = false;
+  await topology.advance(3000);
+  await erasing;
+  assert.is(await topology.stateOf('shop', 'ada'), undefined);
+  await topology.close();
+});
+
+for (const seed of [1, 2, 3]) {
+  t(`with random errors of publish, each key's receipts are stored once and in order (seed ${seed})`, async () => {
+    let chance = seed;
+    const below = (limit: number): number => {
+      chance = (chance * 48_271) % 2_147_483_647;
+      return chance % limit;
+    };
+    const { topology, calls, stored, sell } = await patientShop(() => below(3) === 0, { concurrency: 4 });
+    for (let round = 0; round < 20; round += 1) {
+      await sell(...Array.from({ length: 1 + below(9) }, () => `key${below(5)}`));
+      await topology.advance(below(400));
+    }
+    await topology.advance(120_000);
+    const byKey = (list: readonly string[]) => list.toSorted((a, b) => a.slice(0, 4).localeCompare(b.slice(0, 4)));
+    assert.equal([byKey(stored), new Set(calls).size], [byKey(calls), calls.length]);
+    await topology.close();
+  });
+}
+
 /** Each topic's handler emits a sale to the next topic, and the last one a receipt to the first. */
 function ringOn(propagator: ReturnType<SmallBroker['plugin']>, names: readonly string[], onSale = () => {}) {
   const pipelines = names.map((name, at) => {
@@ -213,6 +321,23 @@ t('a cycle repeats a publish after an ordinary error', async () => {
   await topology.advance(500);
   broker.start();
   await topology.advance(30_000);
+  assert.equal([broker.eventsOf('a').length, topology.status().pipelines[0]?.deadLetters], [2, 0]);
+  await topology.close();
+});
+
+t('a cycle repeats a publish for as long as retry says', async () => {
+  const broker = new SmallBroker();
+  const use = ({ type }: { type: string }) => {
+    if (type !== 'sale') return {};
+    broker.stop();
+    return { events: [{ topic: 'a', event: { type: 'receipt' } }] };
+  };
+  const pipeline = { name: 'a', topic: 'a', propagator: { use: broker.plugin('fails') } };
+  const topology = await testTopology({ pipelines: [{ ...pipeline, handler: { use, retry: PATIENT } }] });
+  await topology.publish('a', { type: 'sale' });
+  await topology.advance(15_000);
+  broker.start();
+  await topology.advance(1000);
   assert.equal([broker.eventsOf('a').length, topology.status().pipelines[0]?.deadLetters], [2, 0]);
   await topology.close();
 });

@@ -47,6 +47,8 @@ export class IndexPlan {
   policy: IndexPolicy = 'nothing';
   /** The elapsed time at which a call last succeeded. */
   succeededMs = -Infinity;
+  /** Their results wait outside any transaction, so these events can be stored like running ones. */
+  readonly setAside = new Set<PendingEvent>();
   readonly #delayed = new Fifo<PendingEvent>();
   #wanted = new Set<KeyQueue>();
   readonly #long = new Set<KeyQueue>();
@@ -77,7 +79,7 @@ export class IndexPlan {
 
   want(queue: KeyQueue): void {
     if (!this.takesQueues) return;
-    queue.isStoreDeferred = mustDefer(queue);
+    queue.isStoreDeferred = mustDefer(queue, this.setAside);
     if (!queue.isStoreDeferred) this.#wanted.add(queue);
   }
 
@@ -130,7 +132,7 @@ export class IndexPlan {
     // A set that lives long keeps its past members in memory: see `TransientMap`.
     const left = new Set<KeyQueue>();
     for (const queue of this.#wanted) {
-      queue.isStoreDeferred = mustDefer(queue);
+      queue.isStoreDeferred = mustDefer(queue, this.setAside);
       if (!queue.isStoreDeferred && (taken.length >= max || !takeFrom(queue, taken, max))) left.add(queue);
     }
     this.#wanted = left;
@@ -153,10 +155,10 @@ export class IndexPlan {
 }
 
 /** Its results may be committed already, offsets included. Discarded ones are about to come back. */
-function mustDefer({ first }: KeyQueue): boolean {
+function mustDefer({ first }: KeyQueue, setAside: ReadonlySet<PendingEvent>): boolean {
   // Only the first event's attempt is stored again, so a retry waits for the `setState` that has overtaken it.
   if (first?.kind.overtakes && first.stored !== null) return true;
-  return first !== null && (first.status === 'committing' || first.isDiscarded);
+  return first !== null && ((first.status === 'committing' && !setAside.has(first)) || first.isDiscarded);
 }
 
 /** @returns whether the whole queue was taken */

@@ -102,7 +102,7 @@ export interface CommitPart extends RecordWriter {
 }
 
 export interface Commits {
-  /** Commits take effect in the order in which they are added. One that is held keeps only the order of its key. */
+  /** Commits take effect in the order in which they are added. One that is held, or repeats a publish, keeps only the order of its key. */
   add(commit: Commit): void;
   /** Commits only the offsets of finished events. */
   settle(deliveries: readonly Delivery[]): void;
@@ -143,4 +143,9 @@ export function lettersOf(commit: Commit): readonly DeadLetter[] {
   if (commit.type === 'given-up' && commit.givenUp.fate === 'dead-letter')
     return [commit.givenUp.letter, ...(commit.unread ?? [])];
   return commit.unread ?? batchOf(commit)?.letters ?? [];
+}
+
+export function isDiscarded({ events }: Commit): boolean {
+  for (const event of events) if (event.isDiscarded) return true;
+  return false;
 }

@@ -3,7 +3,7 @@
  * during the one before.
  *
  * A transaction holds znodes, events for topics that can prepare, state, timers, dead letters, replies, and the offsets if the
- * subscription has `progress`. Events for other durable topics are published before it. Events for topics in memory or in a cycle follow
+ * subscription has `progress`. Events for other durable topics are published before it (outbox.ts). Events for topics in memory or in a cycle follow
  * it, and then the offsets that could not join it. So this is what a crash can do, by propagator:
  *
  *   events come from | and go to       | a handler's znodes | what it emits, and its dead letters
@@ -26,8 +26,8 @@ import { keyBytes } from '../../../../core/events/state/key-store.ts';
 import { NEVER, type StoreRecord } from '../../../../core/events/state/record-format.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
-import { Fifo } from '../../../../core/kit/fifo.ts';
 import { PieceSize } from '../../../../core/kit/piece-size.ts';
+import type { RetryPolicy } from '../../../../core/kit/retry.ts';
 import { SerialQueues } from '../../../../core/kit/serial-queue.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -38,7 +38,7 @@ import type { TopicEvents } from '../../base/effects/transaction.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import type { SinkContext } from '../../base/handler/sink-context.ts';
 import { whyNoStore } from '../../base/plugins/propagator-features.ts';
-import { type LostEvent, logRepeat, publishOrGiveUp, type TopicEvent } from '../../base/topics/emitted-publish.ts';
+import { type LostEvent, logRepeat, type TopicEvent } from '../../base/topics/emitted-publish.ts';
 import { publishWithRetries, type Topic } from '../../base/topics/topic.ts';
 import { type DurableEvents, NO_EMISSION, type Topics } from '../../base/topics/topics.ts';
 import { type DeadLetters, NoLettersTopicError } from '../dead-letters/dead-letters.ts';
@@ -51,13 +51,16 @@ import {
   type CommitPart,
   type Commits,
   type HeldCommits,
+  isDiscarded,
   lettersOf,
   recordOf,
 } from './commit.ts';
 import { CommitParts } from './commit-parts.ts';
+import { CommitQueue } from './commit-queue.ts';
 import { type DiskRoom, NoRoomError } from './disk-room.ts';
 import { Draft } from './draft.ts';
 import { type IndexIntake, IndexMoves } from './index-moves.ts';
+import { Outbox } from './outbox.ts';
 
 /** A transaction changes at most this many znodes, unless a single commit has more. All effects on one znode become one write. */
 const GROUP_ZNODES_MAX = 500;
@@ -88,6 +91,8 @@ interface CommitterOptions extends SinkContext {
   readonly topics: Topics;
   readonly letters: DeadLetters;
   readonly replies: Replies;
+  /** The handler's. It says for how long a failed `publish` is repeated. */
+  readonly retry: RetryPolicy;
   readonly room: DiskRoom;
   readonly parts: readonly CommitPart[];
   /** Opens the topics of other pools that the group sends to. Null if there can be none. */
@@ -107,6 +112,16 @@ interface Composed {
   readonly draft: Draft;
 }
 
+/** Ends a transaction before it writes, because some of its commits have to repeat a publish. */
+class SetAside extends Error {
+  readonly others: readonly Commit[];
+
+  constructor(others: readonly Commit[]) {
+    super('a result waits for its publish');
+    this.others = others;
+  }
+}
+
 export class Committer implements Commits, HeldCommits {
   readonly index: IndexMoves;
   /** Finished events whose offsets are still being committed, outside a transaction. */
@@ -119,7 +134,9 @@ export class Committer implements Commits, HeldCommits {
   isGathering = false;
   readonly #options: CommitterOptions;
   readonly #parts: CommitParts;
-  readonly #queue = new Fifo<Commit>();
+  readonly #queue = new CommitQueue((commit) => this.#keysOf(commit));
+  /** Null until a result emits to a durable topic without `prepare`. */
+  #outbox: Outbox | null = null;
   readonly #groupSize = new PieceSize(GROUP_COMMITS.min);
   /** Orders each key's publishes that happen outside the transaction. Later commits of the key wait for them; other keys do not. */
   readonly #publishing = new SerialQueues<unknown>();
@@ -144,20 +161,23 @@ export class Committer implements Commits, HeldCommits {
 
   get isIdle(): boolean {
     const isWriting =
-      this.#busySinceMs !== null || (this.#queue.size > 0 && !this.isSuspended) || this.#publishing.size > 0;
+      this.#busySinceMs !== null || (!this.#queue.isEmpty && !this.isSuspended) || this.#publishing.size > 0;
     return !isWriting && this.settling === 0 && !this.index.isOpening;
   }
 
   /** The elapsed time since which a write has been waiting; null if none is. */
   get waitingSinceMs(): number | null {
-    return this.#busySinceMs ?? this.#settlingSinceMs;
+    return this.#outbox?.oldestRepeat?.sinceMs ?? this.#busySinceMs ?? this.#settlingSinceMs;
   }
 
-  /** Why a topic holds up the current transaction; null: none does. */
+  /** Why a topic holds up a commit; null: none does. */
   get problem(): string | null {
+    const repeat = this.#outbox?.oldestRepeat;
+    if (repeat !== undefined) return repeat.problem;
     if (this.#busySinceMs === null) return null;
-    if (this.#awaited !== null)
-      return `topic ${this.#awaited.name} cannot be written: ${this.#awaited.writeProblem ?? 'it is full, or its broker is unavailable'}`;
+    const awaited = this.#outbox?.awaited ?? this.#awaited;
+    if (awaited !== null)
+      return `topic ${awaited.name} cannot be written: ${awaited.writeProblem ?? 'it is full, or its broker is unavailable'}`;
     const { topics, intake, letters } = this.#options;
     const own = [intake.store.topic.own.current, letters.topic];
     const written = [...this.#publishes.map(({ topic }) => topics.get(topic.name)), ...own];
@@ -211,9 +231,7 @@ export class Committer implements Commits, HeldCommits {
 
   get #hasWork(): boolean {
     const least = this.isGathering ? GATHERED_BATCHES : 1;
-    return (
-      (this.#queue.size >= least || this.index.waitMs() === 0) && !this.isSuspended && !this.#options.signal.aborted
-    );
+    return (this.#queue.has(least) || this.index.waitMs() === 0) && !this.isSuspended && !this.#options.signal.aborted;
   }
 
   /** Results and moves to the index alternate, so an event is never stored and finished at the same time. */
@@ -245,6 +263,7 @@ export class Committer implements Commits, HeldCommits {
       return room >= 0;
     };
     const paths = new Set<string>();
+    this.#queue.takeBack();
     for (let next = this.#queue.peek(); next !== undefined; next = this.#queue.peek()) {
       const { result } = next;
       if (result.znodes !== undefined) for (const { path } of result.znodes) paths.add(path);
@@ -263,9 +282,17 @@ export class Committer implements Commits, HeldCommits {
     return group;
   }
 
+  /** Operators' results build on each other, so they all keep their order. */
+  #keysOf(commit: Commit): readonly unknown[] {
+    if (this.#options.intake.settings.by === 'partition') return [this];
+    if (commit.type === 'records') return commit.key === undefined ? [] : [commit.key];
+    return commit.events.flatMap(({ delivery }) => delivery.key ?? []);
+  }
+
   /** Commits the group, or splits it to find the commit that is refused. It rejects only if an invariant is broken. */
-  async #commit(group: readonly Commit[]): Promise<void> {
+  async #commit(taken: readonly Commit[]): Promise<void> {
     const { signal, intake } = this.#options;
+    const group = this.#queue.withoutWaiting(taken);
     if (group.length === 0 || signal.aborted) return;
     intake.dropReassigned();
     // A discarded commit rolls back what is uncommitted, so those before it have to be committed first.
@@ -276,6 +303,7 @@ export class Committer implements Commits, HeldCommits {
     } catch (error) {
       // Once the sink has closed, the effects may be applied or not, and nothing here needs to know.
       if (intake.haltIfBug(error) || signal.aborted) return;
+      if (error instanceof SetAside) return await this.#commit(error.others);
       const [only] = group;
       if (only !== undefined && group.length === 1) return this.#refuse(only, error);
       await this.#commit(group.slice(0, group.length >>> 1));
@@ -381,30 +409,41 @@ export class Committer implements Commits, HeldCommits {
     this.#groupSize.onDone(commits, { tookMs, allowedMs: Math.max(TURN_MS, (writtenMs - sentMs) / 2) });
   }
 
-  /** Waits for as long as a topic is unavailable. If the transaction then fails, these events are published again. */
+  /** Waits for as long as a topic is unavailable. @throws SetAside */
   async #publishEarlier(
     group: readonly Commit[],
     earlier: readonly DurableEvents[],
     { publishes: emitted }: Draft['emission'],
   ): Promise<void> {
-    const { seams, signal, letters } = this.#options;
-    const lost: LostEvent[] = [];
+    const { signal, letters } = this.#options;
+    this.#outbox ??= new Outbox({ ...this.#options, queue: this.#queue, holdKeys: (one) => this.#holdKeys(one) });
+    const others = await this.#outbox.publish(
+      group,
+      earlier.filter((one) => emitted.includes(one)),
+    );
+    if (others.length < group.length) throw new SetAside(others);
     try {
-      // Only these can refuse the group. They go first, so that its halves don't repeat the emitted events.
       for (const required of earlier.filter((one) => !emitted.includes(one))) {
         this.#awaited = required.topic;
         await this.#publishRequired(group, required);
       }
-      for (const { topic, events } of earlier.filter((one) => emitted.includes(one))) {
-        this.#awaited = topic;
-        append(lost, await publishOrGiveUp(events, { topic, seams }, signal));
-      }
       this.#awaited = letters.topic;
       // Before the commit, because nothing would bring these events back after it.
-      await letters.write(this.#lettersFor(lost), signal);
+      await letters.write(this.#lettersFor(this.#outbox.takeLost(group)), signal);
     } finally {
       this.#awaited = null;
     }
+  }
+
+  /** The keys start nothing more. Their events may move to the index, and leave their credits to other keys. */
+  #holdKeys({ events }: Commit): () => void {
+    const { scheduler } = this.#options.intake;
+    const releases = events.map((event) => scheduler.hold(event));
+    for (const event of events) scheduler.index.setAside.add(event);
+    return () => {
+      for (const event of events) scheduler.index.setAside.delete(event);
+      for (const release of releases) release();
+    };
   }
 
   /** Dead letters and replies are never given up. If a refusal would count against a handler's result, the commit waits here. */
@@ -549,7 +588,7 @@ export class Committer implements Commits, HeldCommits {
 
   async #publish(events: readonly TopicEvent[], lost: readonly DeadLetter[]): Promise<void> {
     const { topics, signal, letters } = this.#options;
-    const undeliverable = this.#lettersFor(await topics.publishLater(events, signal));
+    const undeliverable = this.#lettersFor(await topics.publishLater(events, signal, this.#options.retry));
     if (lost.length + undeliverable.length > 0)
       await letters.write([...lost, ...undeliverable], signal).catch(() => {}); // The pipeline has closed.
   }
@@ -610,11 +649,6 @@ function replyEventsOf({ events, result }: Commit, target: Replies): EventInit[]
 
 function isFinal({ isLater }: Reply): boolean {
   return isLater !== true;
-}
-
-function isDiscarded({ events }: Commit): boolean {
-  for (const event of events) if (event.isDiscarded) return true;
-  return false;
 }
 
 /** A refused commit that cannot count as a failed attempt is retried for as long as the pipeline runs. */

@@ -162,6 +162,7 @@ export class SinkParts {
     const { otherPools } = this.options.peers;
     return new Committer({
       ...this.options,
+      retry: this.options.handler.retry,
       room: this.disk.room,
       parts,
       lookUpTopics: otherPools && ((group) => lookUpTopics(group, otherPools, this.options.view?.runs)),
