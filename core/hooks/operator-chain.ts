@@ -14,6 +14,7 @@ import type { KeyMatcher } from '../events/envelope/key-selection.ts';
 import { withTraceOf } from '../events/envelope/trace-context.ts';
 import type { PartitionState } from '../events/operators/partition-state.ts';
 import { NO_STATE } from '../events/operators/state-table.ts';
+import { copyOf } from '../events/operators/state-values.ts';
 import { messageOf } from '../kit/errors.ts';
 import type { Discard, Operator, OperatorOutput, OperatorScope } from './operator.ts';
 
@@ -26,6 +27,8 @@ export interface ChainLink {
   readonly operator: Operator;
   /** Default false. */
   readonly isStateless?: boolean;
+  /** Whether it may change a value after it has put that into an output. Default false. */
+  readonly changesValues?: boolean;
 }
 
 /** An output as a complete event. */
@@ -99,26 +102,27 @@ export class OperatorChain {
     });
   }
 
-  /** Deletes up to `max` of the keys' entries. @returns how many @throws OperatorError, with the state rolled back */
-  erase(keys: KeyMatcher, state: PartitionState, max: number): number {
-    let count = 0;
+  /** Whether the operator at this position tells which key an entry belongs to. */
+  canErase(at: number): boolean {
+    return this.#links[at]?.operator.keyOfEntry !== undefined;
+  }
+
+  /**
+   * Deletes those of these entries of one operator that belong to the keys.
+   * @returns how many @throws OperatorError, with the state rolled back
+   */
+  erase(keys: KeyMatcher, state: PartitionState, { at, names }: { at: number; names: readonly string[] }): number {
+    const [link, table] = [this.#links[at], state.tables[at]];
+    if (link === undefined || table === undefined) return 0;
+    const { operator } = link;
+    const theirs = attributed(link, () => names.filter((name) => keys.has(operator.keyOfEntry?.(name) ?? null)));
     this.#whole(state, () => {
-      for (const [at, link] of this.#links.entries()) {
-        const { operator } = link;
-        const table = state.tables[at];
-        if (table === undefined || operator.keyOfEntry === undefined) continue;
-        attributed(link, () => {
-          const names = table.names().filter((name) => keys.has(operator.keyOfEntry?.(name) ?? null));
-          for (const name of names.slice(0, max - count)) {
-            operator.onErase?.(name, table);
-            table.delete(name);
-            count += 1;
-          }
-          return [];
-        });
+      for (const name of theirs) {
+        attributed(link, () => operator.onErase?.(name, table));
+        table.delete(name);
       }
     });
-    return count;
+    return theirs.length;
   }
 
   #whole(state: PartitionState, act: (outputs: ChainOutput[]) => void): readonly ChainOutput[] {
@@ -151,7 +155,9 @@ export class OperatorChain {
     // Most events of a window have no output.
     if (link === undefined || (Array.isArray(made) && made.length === 0)) return;
     for (const output of attributedEach(link, made)) {
-      const event = attributed(link, () => this.#wholeEvent(output, step.event));
+      const event = attributed(link, () =>
+        this.#wholeEvent(link.changesValues ? withOwnData(output, step.event) : output, step.event),
+      );
       if (outputs.length >= OUTPUTS_MAX)
         throw new OperatorError(link, new RangeError(`more than ${OUTPUTS_MAX} events at once`));
       if (output.discard !== undefined)
@@ -164,6 +170,15 @@ export class OperatorChain {
   #wholeEvent({ event }: OperatorOutput, cause: CloudEvent | null): CloudEvent {
     return this.#complete(cause === null ? event : withTraceOf(cause, event));
   }
+}
+
+/** An output keeps the value that it has now. Data that is only passed on needs no copy: the table guards it, if it has it. */
+function withOwnData(output: OperatorOutput, cause: CloudEvent | null): OperatorOutput {
+  const { event } = output;
+  // Reading `data` through a getter would parse it.
+  const data: unknown = event == null ? undefined : Object.getOwnPropertyDescriptor(event, 'data')?.value;
+  if (typeof data !== 'object' || data === null || event === cause || data === cause?.data) return output;
+  return { ...output, event: { ...event, data: copyOf(data) } };
 }
 
 function discarded(

@@ -15,6 +15,11 @@ export function runsExpensiveChecks(): boolean {
   return process.env[VIOLATIONS_FILE_VARIABLE] !== undefined;
 }
 
+/** The budget for the tables of operators, if a test wants them on disk early. */
+export function operatorCacheBytes(): number | null {
+  return Number(process.env.TK_TEST_OPERATOR_CACHE_BYTES) || null;
+}
+
 /** Call it wherever a violation is caught. Otherwise a test could pass, because the product has recovered. */
 export function reportToTests(violation: InvariantViolation): void {
   const file = process.env[VIOLATIONS_FILE_VARIABLE];

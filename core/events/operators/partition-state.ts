@@ -6,7 +6,7 @@
  */
 
 import type { LoggedChange } from './state-log.ts';
-import { type Savepoint, StateTable } from './state-table.ts';
+import { type Savepoint, StateTable, type TableOptions } from './state-table.ts';
 
 export class PartitionState {
   readonly partition: number;
@@ -15,10 +15,23 @@ export class PartitionState {
   readonly #operators: readonly string[];
 
   /** @param operators  their names in the change log, each unique */
-  constructor(partition: number, operators: readonly string[], entriesMax?: number, hasRoom?: () => boolean) {
+  constructor(partition: number, operators: readonly string[], optionsOf?: (operator: string) => TableOptions) {
     this.partition = partition;
     this.#operators = operators;
-    this.tables = operators.map(() => new StateTable(entriesMax, hasRoom));
+    this.tables = operators.map((operator) => new StateTable(optionsOf?.(operator)));
+  }
+
+  /** See `StateTable.failure`. */
+  get failure(): Error | null {
+    for (const { failure } of this.tables) if (failure !== null) return failure;
+    return null;
+  }
+
+  /** See `StateTable.sharedValues`. */
+  get sharedValues(): number {
+    let count = 0;
+    for (const { sharedValues } of this.tables) count += sharedValues;
+    return count;
   }
 
   /** Keys that changed since the last commit, over all operators. */
@@ -49,6 +62,10 @@ export class PartitionState {
   /** See `StateTable.seal`. */
   seal(): void {
     for (const table of this.tables) table.seal();
+  }
+
+  skip(): void {
+    for (const table of this.tables) table.skip();
   }
 
   commit(): void {

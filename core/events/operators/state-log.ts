@@ -27,9 +27,10 @@ export function stateTopicOf(pipeline: string): string {
   return `${pipeline}.state`;
 }
 
-export function stateEvent({ partition, operator, key, value }: LoggedChange): EventInit {
+export function stateEvent({ partition, operator, key, value }: LoggedChange, id?: string): EventInit {
   const partitionkey = JSON.stringify([partition, operator, key]);
-  return value === undefined ? { type: TYPE, partitionkey } : { type: TYPE, partitionkey, data: value };
+  const event = id === undefined ? { type: TYPE, partitionkey } : { type: TYPE, partitionkey, id };
+  return value === undefined ? event : Object.assign(event, { data: value });
 }
 
 /** For batches that share a transaction: leaves out each change of this change log that a later one replaces. */

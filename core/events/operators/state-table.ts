@@ -1,14 +1,20 @@
 /**
- * The state of one operator in one partition: a table of JSON values, sorted by key, that records changes since the last
- * commit.
+ * The state of one operator in one partition: a table of JSON values, sorted by key, that records changes since the last commit.
  *
- * Every uncommitted change can be undone, because its batch may fail and run again. A journal records the old values, so a
- * savepoint costs nothing, and undoing only what was changed. `changes` returns what a change log needs to rebuild the table
- * elsewhere: a value, or undefined for a deleted key.
- * Bound: `entriesMax` keys, and the memory that `hasRoom` allows. Adding more throws, and the event that needs it fails.
+ *     put ─▶ journal ──seal──▶ waits for its commit ──commit──▶ unsaved ──save──▶ in the copy ──evict──▶ only there
+ *
+ * Every uncommitted change can be undone, because its batch may fail and run again. A journal records the old values, so a savepoint
+ * costs nothing, and an undo never reads the copy. `changes` returns what a change log needs to rebuild the table elsewhere.
+ *
+ * The copy gets only committed values (E570). A table reads it only for the entries that memory lacks, so one that fits never does.
+ * Bound: what `room` allows. Adding more throws.
  */
 
+import { invariant } from '../../kit/assert.ts';
+import { messageOf } from '../../kit/errors.ts';
 import { SortedKeys } from '../state/sorted-keys.ts';
+import { bytesOf, copyOf, survivesJson } from './state-values.ts';
+import type { TableCopy } from './table-copy.ts';
 import { noLimits, type TimeLimits } from './time-limits.ts';
 
 export interface StateStore {
@@ -42,169 +48,418 @@ export const NO_STATE: StateStore = Object.freeze({
   range: () => [],
 });
 
+/** The heap has no room for an entry. */
+export class StateFullError extends RangeError {
+  constructor() {
+    super('the state of operators has nearly filled the heap: raise --max-old-space-size, or keep less');
+  }
+}
+
 interface StateChange {
   readonly key: string;
   /** JSON. Undefined: the key was deleted. */
   readonly value: unknown;
 }
 
-const STATE_ENTRIES_MAX = 1_000_000;
-/** Measuring a value costs more than storing it, so only one in so many is measured. */
-const SAMPLE_EVERY = 64;
-const ENTRY_BYTES = 150;
+/** With `full`, the event fails. With `outage`, it waits, because a copy should have made room. */
+export type Room = 'free' | 'full' | 'outage';
 
-/** One uncommitted change: the key's previous value, or undefined. */
-interface Undo {
+export interface TableOptions {
+  /** Asked before the table grows by so many bytes. Default: there is always room. */
+  readonly room?: ((table: StateTable, bytes: number) => Room) | undefined;
+  /** Set it if an operator may change a value in place. It then gets copies, so that an undo has the old value. */
+  readonly guardsValues?: boolean | undefined;
+  readonly copy?: TableCopy | undefined;
+}
+
+/** What V8 needs for an entry, besides its value and its key's characters. */
+const ENTRY_BYTES = 136;
+/** The same for a change that waits for a save, or for the key that it deletes. */
+const UNSAVED_BYTES = 64;
+/** A larger value is measured and copied once in a batch, and not for each event. */
+const LARGE_BYTES = 4096;
+/** `save` and `evict` pause after so many entries. */
+const PIECE_ENTRIES = 64;
+
+interface Entry {
+  /** Undefined: it is deleted, but the copy or a journal still has it. */
+  value: unknown;
+  bytes: number;
+  /** The step in which a journal has last recorded it. */
+  step: number;
+  /** Whether the copy has the key. */
+  isStored: boolean;
+  /** Since `evict` last came by. */
+  isUsed: boolean;
+}
+
+/** An entry as it was before an uncommitted change. */
+interface Undo extends Readonly<Pick<Entry, 'value' | 'bytes' | 'step'>> {
   readonly key: string;
-  readonly value: unknown;
-  /** Whether this is the key's first change since the last commit. */
+  readonly entry: Entry;
+  /** Whether this is the key's first change in its batch. */
   readonly isFirst: boolean;
 }
 
-export class StateTable implements StateStore {
-  readonly limits = noLimits();
-  readonly #entriesMax: number;
-  readonly #values = new Map<string, unknown>();
-  readonly #keys = new SortedKeys();
-  /** Keys that were changed since the last commit, even if they have their old value again. */
-  readonly #changed = new Set<string>();
-  #journal: Undo[] = [];
-  /** The journals of batches that wait for their commit, oldest first. */
-  #sealed: Undo[][] = [];
-
-  readonly #hasRoom: () => boolean;
-  #writes = 0;
-  #meanBytes = 0;
-
-  constructor(entriesMax: number = STATE_ENTRIES_MAX, hasRoom: () => boolean = () => true) {
-    this.#entriesMax = entriesMax;
-    this.#hasRoom = hasRoom;
-  }
-
-  /** An estimate of the memory that it takes. */
-  get bytes(): number {
-    return this.#values.size * this.#meanBytes;
-  }
-
-  get size(): number {
-    return this.#values.size;
-  }
-
-  get(key: string): unknown {
-    return this.#values.get(key);
-  }
-
-  put(key: string, value: unknown): void {
-    const before = this.#values.get(key);
-    if (before === undefined && this.#values.size >= this.#entriesMax) {
-      throw new RangeError(`the state is full (${this.#entriesMax} entries): no room for ${JSON.stringify(key)}`);
-    }
-    if (before === undefined && !this.#hasRoom()) {
-      throw new RangeError(
-        `the state of operators takes half of the heap's limit: raise --max-old-space-size, or keep less`,
-      );
-    }
-    this.#remember(key, before);
-    this.#sample(key, value);
-    this.#set(key, value);
-  }
-
-  #sample(key: string, value: unknown): void {
-    if (value === undefined || this.#writes++ % SAMPLE_EVERY !== 0) return;
-    const bytes = ENTRY_BYTES + key.length + 2 * (JSON.stringify(value)?.length ?? 0);
-    this.#meanBytes += (bytes - this.#meanBytes) / Math.min(16, 1 + Math.floor(this.#writes / SAMPLE_EVERY));
-  }
-
-  delete(key: string): void {
-    const before = this.#values.get(key);
-    if (before === undefined) return;
-    this.#remember(key, before);
-    this.#set(key, undefined);
-  }
-
-  range(from: string, below: string, max = Number.POSITIVE_INFINITY): readonly (readonly [string, unknown])[] {
-    return this.#keys.between(from, below, max).map((key) => [key, this.#values.get(key)] as const);
-  }
-
-  countRange(from: string, below: string): number {
-    return this.#keys.count(from, below);
-  }
-
-  /** All keys, in no order. */
-  names(): readonly string[] {
-    return [...this.#values.keys()];
-  }
-
-  /** Sets a committed value, from a change log. */
-  restore({ key, value }: StateChange): void {
-    this.#sample(key, value);
-    this.#set(key, value);
-  }
-
-  /** Number of keys that changed since the last commit. */
-  get changedKeys(): number {
-    return this.#changed.size;
-  }
-
-  /** Changes since the last commit, in the order in which the keys were first changed. */
-  changes(): readonly StateChange[] {
-    return [...this.#changed].map((key) => ({ key, value: this.#values.get(key) }));
-  }
-
-  /** Marks the current state, for `undoTo`. */
-  savepoint(): Savepoint {
-    return { length: this.#journal.length };
-  }
-
-  /** Returns to the savepoint. Savepoints are valid until the next commit or rollback, or until an earlier savepoint is undone. */
-  undoTo({ length }: Savepoint): void {
-    for (let undo = this.#journal.length - 1; undo >= length; undo -= 1) this.#undo(this.#journal[undo]);
-    this.#journal.length = Math.min(length, this.#journal.length);
-  }
-
-  /** Ends a batch: its changes wait for their commit, and the next batch builds on them. Marks end here too. */
-  seal(): void {
-    this.#sealed.push(this.#journal);
-    this.#changed.clear();
-    this.#journal = [];
-  }
-
-  /** The changes of the oldest batch are durable. */
-  commit(): void {
-    if (this.#sealed.length === 0) this.seal();
-    this.#sealed.shift();
-  }
-
-  /** Returns to the state of the last commit. */
-  rollback(): void {
-    this.#journal = [...this.#sealed.flat(), ...this.#journal];
-    this.#sealed = [];
-    this.undoTo({ length: 0 });
-  }
-
-  #undo(undo: Undo | undefined): void {
-    if (undo === undefined) return;
-    this.#set(undo.key, undo.value);
-    if (undo.isFirst) this.#changed.delete(undo.key);
-  }
-
-  #remember(key: string, value: unknown): void {
-    const { size } = this.#changed;
-    this.#journal.push({ key, value, isFirst: this.#changed.add(key).size > size });
-  }
-
-  #set(key: string, value: unknown): void {
-    if (value === undefined) {
-      this.#keys.delete(key);
-      this.#values.delete(key);
-    } else {
-      const { size } = this.#values;
-      if (this.#values.set(key, value).size > size) this.#keys.add(key);
-    }
-  }
+interface SealedBatch {
+  readonly firstStep: number;
+  readonly journal: readonly Undo[];
+  readonly changes: readonly StateChange[];
 }
 
 /** A position in the journal. */
 export interface Savepoint {
   readonly length: number;
+}
+
+export class StateTable implements StateStore {
+  readonly limits = noLimits();
+  /** Why the table cannot be used now. It stays until the owner clears it, because an operator may catch the error. */
+  failure: Error | null = null;
+  /** It has had a value that JSON would change, so no entry leaves memory. */
+  isPinned = false;
+  /** Counts the large values that an operator has got without a copy. Only an undo of the whole batch restores those. */
+  sharedValues = 0;
+  readonly #options: TableOptions;
+  readonly #entries = new Map<string, Entry>();
+  /** Of the entries that have a value. */
+  readonly #keys = new SortedKeys();
+  #sizeInMemory = 0;
+  /** How many entries are only in the copy. */
+  #sizeOnDisk: number;
+  #bytes = 0;
+  /** The most that it has had in this batch. It may always grow back to that, so a full table can replace what expires. */
+  #peakBytes = 0;
+  /** The keys that this batch has changed, even if they have their old value again. */
+  readonly #changed = new Map<string, Entry>();
+  #journal: Undo[] = [];
+  /** The batches that wait for their commit, oldest first. */
+  #sealed: SealedBatch[] = [];
+  /** The committed values that the copy lacks. */
+  readonly #unsaved = new Map<string, unknown>();
+  /** Each savepoint and each batch begins a new step. */
+  #step = 1;
+  #firstStep = 1;
+
+  constructor(options: TableOptions = {}) {
+    this.#options = options;
+    this.#sizeOnDisk = options.copy?.size ?? 0;
+  }
+
+  /** An estimate of the memory that it takes. */
+  get bytes(): number {
+    return this.#bytes + UNSAVED_BYTES * (this.#unsaved.size + 3 * (this.#entries.size - this.#sizeInMemory));
+  }
+
+  get size(): number {
+    return this.#sizeInMemory + this.#sizeOnDisk;
+  }
+
+  get(key: string): unknown {
+    const entry = this.#find(key);
+    if (entry === undefined) return undefined;
+    entry.isUsed = true;
+    if (this.#options.guardsValues === true) this.#guard(key, entry);
+    return entry.value;
+  }
+
+  put(key: string, value: unknown): void {
+    if (value === undefined) return this.delete(key);
+    const known = this.#find(key);
+    const isMeasuredLater = known !== undefined && known.bytes > LARGE_BYTES && this.#changed.has(key);
+    const bytes = isMeasuredLater ? known.bytes : entryBytes(key, value);
+    if (known?.value === undefined || bytes > LARGE_BYTES) this.#requireRoom(bytes - (known?.bytes ?? 0));
+    this.#change(key, known ?? this.#add(key), value, bytes);
+  }
+
+  delete(key: string): void {
+    const entry = this.#find(key);
+    if (entry?.value !== undefined) this.#change(key, entry, undefined, 0);
+  }
+
+  range(from: string, below: string, max = Infinity): readonly (readonly [string, unknown])[] {
+    if (this.#sizeOnDisk > 0) this.#load(from, below, max);
+    return this.#keys.between(from, below, max).map((key) => [key, this.get(key)] as const);
+  }
+
+  countRange(from: string, below: string): number {
+    if (this.#sizeOnDisk > 0) this.#load(from, below, Infinity);
+    return this.#keys.count(from, below);
+  }
+
+  /** One page of the keys, in order. It adds nothing to memory. The next page is from the last key plus `\0`. */
+  names(from = '', max = Infinity): readonly string[] {
+    const names = [...this.#keys.between(from, null, max)];
+    if (this.#sizeOnDisk === 0) return names;
+    const last = names.length < max ? undefined : names.at(-1);
+    this.#read((copy) => {
+      let left = max;
+      for (const name of copy.namesFrom(from)) {
+        if (left === 0 || (last !== undefined && name > last)) return;
+        if (this.#entries.has(name)) continue;
+        names.push(name);
+        left -= 1;
+      }
+    });
+    return names.sort().slice(0, max);
+  }
+
+  /** Like `get`, but it adds nothing to memory. Never change the value. */
+  peek(key: string): unknown {
+    const entry = this.#entries.get(key);
+    return entry !== undefined || this.#sizeOnDisk === 0 ? entry?.value : this.#read((copy) => copy.get(key));
+  }
+
+  // Batches
+
+  /** Sets a committed value, from a change log. @throws like `put` */
+  restore({ key, value }: StateChange): void {
+    const known = this.#find(key);
+    if (known === undefined && value === undefined) return;
+    const bytes = entryBytes(key, value);
+    this.#requireRoom(bytes - (known?.bytes ?? 0));
+    const entry = known ?? this.#add(key);
+    this.#set(key, entry, value, bytes);
+    this.#onCommitted(key, entry, value);
+  }
+
+  /** Number of keys that this batch has changed. */
+  get changedKeys(): number {
+    return this.#changed.size;
+  }
+
+  /** The changes of this batch, in the order in which the keys were first changed. */
+  changes(): readonly StateChange[] {
+    const changes: StateChange[] = [];
+    for (const [key, { value }] of this.#changed) changes.push({ key, value });
+    return changes;
+  }
+
+  /** Marks the current state, for `undoTo`. */
+  savepoint(): Savepoint {
+    this.#step += 1;
+    return { length: this.#journal.length };
+  }
+
+  /** Returns to the savepoint. Savepoints are valid until the batch ends, or until an earlier savepoint is undone. */
+  undoTo({ length }: Savepoint): void {
+    while (this.#journal.length > length) this.#undo(this.#journal.pop() as Undo);
+  }
+
+  /** Ends a batch: its changes wait for their commit, and the next batch builds on them. */
+  seal(): void {
+    for (const [key, entry] of this.#changed)
+      if (entry.bytes > LARGE_BYTES) this.#set(key, entry, entry.value, entryBytes(key, entry.value));
+    this.#sealed.push({ firstStep: this.#firstStep, journal: this.#journal, changes: this.changes() });
+    this.#beginBatch();
+  }
+
+  /** Ends a batch that needs no commit, because it has only read. */
+  skip(): void {
+    if (this.#changed.size === 0) this.#beginBatch();
+  }
+
+  /** The changes of the oldest batch are durable. */
+  commit(): void {
+    if (this.#sealed.length === 0) this.seal();
+    for (const { key, value } of this.#sealed.shift()?.changes ?? []) {
+      const entry = this.#entries.get(key);
+      invariant(entry !== undefined, 'E571: an entry stays in memory until its batch is committed');
+      this.#onCommitted(key, entry, value);
+    }
+  }
+
+  /** Returns to the state of the last commit. */
+  rollback(): void {
+    this.#journal = [...this.#sealed.flatMap(({ journal }) => journal), ...this.#journal];
+    this.undoTo({ length: 0 });
+    this.#sealed = [];
+  }
+
+  #beginBatch(): void {
+    this.#changed.clear();
+    this.#journal = [];
+    this.#step += 1;
+    this.#firstStep = this.#step;
+    this.#peakBytes = this.#bytes;
+  }
+
+  #change(key: string, entry: Entry, value: unknown, bytes: number): void {
+    const { size } = this.#changed;
+    this.#remember(key, entry, this.#changed.set(key, entry).size > size);
+    this.#set(key, entry, value, bytes);
+  }
+
+  #remember(key: string, entry: Entry, isFirst: boolean): void {
+    this.#journal.push({ key, entry, value: entry.value, bytes: entry.bytes, step: entry.step, isFirst });
+    entry.step = this.#step;
+  }
+
+  /** The table continues with a copy of the value. So the one that a journal, an output or a commit has never changes (E32). */
+  #guard(key: string, entry: Entry): void {
+    if (typeof entry.value !== 'object' || entry.step === this.#step) return;
+    if (entry.bytes > LARGE_BYTES && entry.step >= this.#firstStep) this.sharedValues += 1;
+    else {
+      this.#remember(key, entry, false);
+      entry.value = copyOf(entry.value);
+    }
+  }
+
+  #undo({ key, entry, value, bytes, step, isFirst }: Undo): void {
+    this.#set(key, entry, value, bytes);
+    entry.step = step;
+    if (isFirst) this.#changed.delete(key);
+    this.#forgetIfDeleted(key, entry);
+  }
+
+  #onCommitted(key: string, entry: Entry, value: unknown): void {
+    if (value === undefined && !entry.isStored) this.#unsaved.delete(key);
+    else if (this.#options.copy !== undefined) this.#unsaved.set(key, value);
+    this.#forgetIfDeleted(key, entry);
+  }
+
+  // Memory
+
+  #requireRoom(bytes: number): void {
+    if (bytes <= 0 || this.#bytes + bytes <= this.#peakBytes) return;
+    const room = this.#options.room?.(this, bytes) ?? 'free';
+    if (room === 'free') return;
+    const error = new StateFullError();
+    if (room === 'outage') this.failure ??= error;
+    throw error;
+  }
+
+  #add(key: string): Entry {
+    const entry: Entry = { value: undefined, bytes: 0, step: 0, isStored: false, isUsed: false };
+    this.#entries.set(key, entry);
+    return entry;
+  }
+
+  #set(key: string, entry: Entry, value: unknown, bytes: number): void {
+    const growth = Number(value !== undefined) - Number(entry.value !== undefined);
+    if (growth > 0) this.#keys.add(key);
+    else if (growth < 0) this.#keys.delete(key);
+    this.#sizeInMemory += growth;
+    this.#bytes += bytes - entry.bytes;
+    this.#peakBytes = Math.max(this.#peakBytes, this.#bytes);
+    entry.value = value;
+    entry.bytes = bytes;
+  }
+
+  /** Whether the copy has the entry as it is, and no undo can change it. */
+  #isSaved(key: string, entry: Entry): boolean {
+    return entry.step < (this.#sealed[0]?.firstStep ?? this.#firstStep) && !this.#unsaved.has(key);
+  }
+
+  #forgetIfDeleted(key: string, entry: Entry): void {
+    if (entry.value === undefined && this.#isSaved(key, entry)) this.#entries.delete(key);
+  }
+
+  // The copy
+
+  get hasUnsaved(): boolean {
+    return this.#unsaved.size > 0;
+  }
+
+  /** Gives the copy all that is committed now, in pieces. Anything may happen between them. @throws the store's errors */
+  *save(): Generator<void> {
+    let left = this.#unsaved.size;
+    for (const [key, value] of this.#unsaved) {
+      const entry = this.#entries.get(key);
+      invariant(entry !== undefined, 'E571: an entry stays in memory until the copy has it');
+      this.isPinned ||= value !== undefined && !survivesJson(value);
+      this.#options.copy?.set(key, value, entry);
+      entry.isStored = value !== undefined;
+      this.#unsaved.delete(key);
+      this.#forgetIfDeleted(key, entry);
+      left -= 1;
+      if (left === 0) return;
+      if (left % PIECE_ENTRIES === 0 || entry.bytes > LARGE_BYTES) yield;
+    }
+  }
+
+  /** Drops saved entries until it takes at most so many bytes, in pieces. The oldest go first, but a used one gets a second round. */
+  *evict(bytesMax: number): Generator<void> {
+    let left = 2 * this.#entries.size;
+    for (const [key, entry] of this.#entries) {
+      if (this.bytes <= bytesMax || this.isPinned || left === 0) return;
+      if (entry.isStored && this.#isSaved(key, entry)) this.#evictOne(key, entry);
+      left -= 1;
+      if (left % PIECE_ENTRIES === 0) yield;
+    }
+  }
+
+  #evictOne(key: string, entry: Entry): void {
+    invariant(entry.value !== undefined, 'E571: the copy has no key whose deletion is saved');
+    this.#entries.delete(key);
+    if (entry.isUsed) {
+      entry.isUsed = false;
+      this.#entries.set(key, entry);
+      return;
+    }
+    this.#set(key, entry, undefined, 0);
+    this.#sizeOnDisk += 1;
+    this.#options.copy?.onEvicted();
+  }
+
+  #find(key: string): Entry | undefined {
+    const known = this.#entries.get(key);
+    if (known !== undefined || this.#sizeOnDisk === 0) return known;
+    const value = this.#read((copy) => copy.get(key));
+    if (value === undefined) return undefined;
+    const entry = this.#add(key);
+    entry.isStored = true;
+    this.#set(key, entry, value, entryBytes(key, value));
+    this.#sizeOnDisk -= 1;
+    return entry;
+  }
+
+  /** Brings the first `max` entries of the range into memory. */
+  #load(from: string, below: string, max: number): void {
+    const isEnough = (end: string): boolean => end >= below || (max < Infinity && this.#keys.count(from, end) >= max);
+    this.#read((copy) => {
+      const start = copy.loadedBelow(from);
+      if (isEnough(start)) return;
+      for (const name of copy.namesFrom(start)) {
+        if (isEnough(name)) return copy.onLoaded(from, name);
+        this.#find(name);
+      }
+      copy.onLoaded(from, below);
+    });
+  }
+
+  #read<Result>(use: (copy: TableCopy) => Result): Result {
+    const { copy } = this.#options;
+    invariant(copy !== undefined, 'E571: a table without a copy has all its entries in memory');
+    try {
+      return use(copy);
+    } catch (error) {
+      this.failure ??= error instanceof Error ? error : new Error(messageOf(error));
+      throw error;
+    }
+  }
+
+  /** Counts everything again. It reads the whole copy. @returns how many entries it has visited */
+  check(): number {
+    const { copy } = this.#options;
+    const entries = [...this.#entries.values()];
+    const names = [...(copy?.namesFrom('') ?? [])];
+    const onDisk = names.filter((name) => !this.#entries.has(name)).length;
+    const stored = entries.filter(({ isStored }) => isStored).length;
+    const bytes = entries.reduce((sum, entry) => sum + entry.bytes, 0);
+    const seen = { onDisk, stored, names: names.length, bytes };
+    invariant(onDisk === this.#sizeOnDisk, 'E571: a table knows how many entries are only in its copy', seen);
+    invariant(onDisk + stored === names.length, 'E571: a table knows which of its entries the copy has', seen);
+    invariant(names.length === (copy?.size ?? 0), 'E571: a copy knows its size', seen);
+    invariant(bytes === this.#bytes, 'E571: a table counts the bytes of each entry once', seen);
+    for (const [key, entry] of this.#entries) {
+      if (copy === undefined || !this.#isSaved(key, entry)) continue;
+      invariant(entry.isStored, 'E571: an entry is uncommitted, unsaved, or in the copy', seen);
+    }
+    return entries.length + names.length;
+  }
+}
+
+function entryBytes(key: string, value: unknown): number {
+  return value === undefined ? 0 : ENTRY_BYTES + key.length + bytesOf(value);
 }

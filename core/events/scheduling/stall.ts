@@ -32,7 +32,29 @@ export interface Stall {
 /** Shorter waits are normal. */
 export const STALL_MS = 5000;
 
+/** Partitions whose operators wait for their state. */
+export interface RestoreStatus {
+  /** What is restored and how far it is, or the problem. */
+  readonly detail: string;
+  /** Why it cannot continue; null: it can. */
+  readonly problem: string | null;
+  readonly forMs: number;
+  /** Whether a copy has had to be discarded. */
+  readonly isRebuild: boolean;
+  /** Whether no partition runs meanwhile. */
+  readonly isComplete: boolean;
+}
+
+/** Null for a restore that is as short as at any start. */
+export function restoreNotice(restore: RestoreStatus | null | undefined): string | null {
+  if (restore == null) return null;
+  return restore.problem !== null || restore.isRebuild || restore.forMs >= RESTORE_MS ? restore.detail : null;
+}
+
+const RESTORE_MS = 1000;
+
 export interface StallFacts {
+  readonly restore?: RestoreStatus | null | undefined;
   /** Why the topic cannot be read; null: it can. */
   readonly readProblem: string | null;
   /** How long the current load and the current transaction have taken, or 0 if not running. */
@@ -75,6 +97,8 @@ export function stallOf(facts: StallFacts): Stall | null {
   const share = facts.rebuild == null ? '' : ` (${Math.floor(100 * facts.rebuild.share)} %)`;
   if (facts.rebuild?.reason != null)
     return { cause: 'loading', detail: `it is rebuilding its store of keys${share}: ${facts.rebuild.reason}` };
+  if (facts.restore?.isComplete && facts.restore.forMs >= STALL_MS)
+    return { cause: 'loading', detail: facts.restore.detail };
   if (loadingMs >= STALL_MS)
     return {
       cause: 'loading',

@@ -31,14 +31,14 @@ export class SortedKeys {
     if (chunk.length === 0 && this.#chunks.length > 1) this.#chunks.splice(index, 1);
   }
 
-  /** Keys from `from` to before `below`, at most `max`. */
-  between(from: string, below: string, max: number): readonly string[] {
+  /** Keys from `from` to before `below`, at most `max`. @param below  null: to the end */
+  between(from: string, below: string | null, max: number): readonly string[] {
     const found: string[] = [];
     for (let index = this.#chunkOf(from); index < this.#chunks.length; index += 1) {
       const chunk = this.#chunks[index] ?? [];
       for (let place = lowerBound(chunk, from); place < chunk.length; place += 1) {
         const key = chunk[place] ?? '';
-        if (key >= below || found.length >= max) return found;
+        if ((below !== null && key >= below) || found.length >= max) return found;
         found.push(key);
       }
     }

@@ -8,7 +8,7 @@
 /** Compaction keeps tombstones for a day, here and by Kafka's default. A store that is further behind accepts no gaps. */
 const TOMBSTONES_SAFE_MS = 12 * 3_600_000;
 /** A process that is the only writer finds its anchor among so many offsets at the end. */
-const TAIL_OFFSETS = 16;
+export const TAIL_OFFSETS = 16;
 
 export interface Anchor {
   readonly offset: number;
@@ -66,6 +66,28 @@ export const NO_FINDINGS: TopicFindings = {
   hasLastCommit: false,
   isComplete: false,
 };
+
+/** What `findingsAfter` needs of a chunk of the topic. */
+interface ReadChunk {
+  readonly events: readonly ReadEvent[];
+  readonly end: number;
+  readonly losses?: string;
+  readonly isGapless?: boolean;
+}
+
+interface ReadEvent {
+  readonly offset: number;
+  readonly event: { readonly id: string };
+}
+
+export function anchorOf(one: ReadEvent | undefined): Anchor | null {
+  return one === undefined ? null : { offset: one.offset, id: one.event.id };
+}
+
+export function findingsAfter(found: TopicFindings, { events, end, losses = '', isGapless }: ReadChunk): TopicFindings {
+  const first = found.first ?? anchorOf(events[0]);
+  return { ...found, first, end, losses, isGapless: isGapless === true, hasRemovals: isGapless === false };
+}
 
 const NO_LAST_COMMIT = 'the topic does not have its last commit, as after a restore, a move or an erase';
 

@@ -31,6 +31,8 @@ export interface NotingSubscription extends Subscription {
   positionOf?(partition: number): Promise<GroupPosition | null>;
   /** False only if no event that is still to be pulled has a `priority`. */
   mayHavePriority?(): boolean;
+  /** From now on, exactly these partitions deliver nothing. */
+  pausePartitions?(partitions: ReadonlySet<number>): void;
   readonly positions?: Positions;
 }
 

@@ -192,7 +192,7 @@ export class Executor implements RunSource, CommitListener {
     for (;;) {
       const next = this.#scheduler.peek(this.#now);
       if (next === null) return null;
-      if (lingering?.holdIfRunning(next)) continue;
+      if (lingering?.holdIfRunning(next) || this.#holdForState(next)) continue;
       const { key } = next.delivery;
       this.#record = keys === null || key === null ? null : keys.latest(key);
       if (!next.kind.isPublished && this.#isObsolete(next)) {
@@ -234,6 +234,14 @@ export class Executor implements RunSource, CommitListener {
       if (verdict === 'start' || verdict === 'wait') return verdict === 'start' ? next : null;
       this.#fail(this.#scheduler.takeRun(1, this.#now), verdict, { isCrash: true });
     }
+  }
+
+  /** @returns whether the event's partition has to wait for the state of its operators */
+  #holdForState(event: PendingEvent): boolean {
+    const wait = this.#options.runner.states?.waitFor(event.partition) ?? null;
+    if (wait === null) return false;
+    void wait.then(this.#scheduler.hold(event)).then(this.#options.onChange);
+    return true;
   }
 
   take(max: number): Run {

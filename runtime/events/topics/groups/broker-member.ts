@@ -274,7 +274,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
 
   wanted(): ReadonlyMap<number, number> {
     const wanted = new Map<number, number>();
-    const shares = [...this.cursors].filter(([, { leaving }]) => leaving === null);
+    const shares = [...this.cursors].filter(([one, { leaving }]) => leaving === null && !this.isPaused(one));
     this.#memory.bytes = shares.reduce((sum, [, { bytes }]) => sum + bytes, 0);
     if (this.#memory.room <= 0) return wanted;
     // The first partitions of a read may use up its budget, so those that have waited longest come first.
@@ -294,6 +294,11 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
     this.#reads += 1;
     if (share !== null && read.next > read.from) share.lastRead = this.#reads;
     this.serve();
+  }
+
+  protected override onResumed(): void {
+    this.serve();
+    this.#tellChange();
   }
 
   override serve(): boolean {

@@ -59,6 +59,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   readonly #onProblem: (text: string) => void;
   #unsettled: UnsettledBytes | null = null;
   readonly #listeners = new Set<() => void>();
+  #paused: ReadonlySet<number> = new Set();
   #granted = 0;
   #rotation = 0;
   #pending: Pull | null = null;
@@ -113,6 +114,22 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   onAssigned(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
+  }
+
+  /** From now on, exactly these partitions deliver nothing. */
+  pausePartitions(partitions: ReadonlySet<number>): void {
+    const isResumed = [...this.#paused].some((partition) => !partitions.has(partition));
+    this.#paused = partitions;
+    // Later, because the caller may be in the middle of granting partitions.
+    if (isResumed) queueMicrotask(() => this.onResumed());
+  }
+
+  protected isPaused(partition: number): boolean {
+    return this.#paused.has(partition);
+  }
+
+  protected onResumed(): void {
+    this.serve();
   }
 
   isFull(): boolean {
@@ -232,6 +249,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     const { topic } = this;
     const topicId = this.#topicId();
     const assignment = this.#grants.get(partition);
+    if (this.isPaused(partition)) return;
     while (this.#hasRoom(taken)) {
       const pulled = cursor.next();
       if (pulled === null) return;

@@ -94,7 +94,7 @@ export class LogMember extends GroupMember<PartitionCursor> implements NotingSub
   /** Assigns a partition to the member, starting at this position. */
   grant(partition: Partition, place: GroupPosition): PartitionCursor {
     const events: CursorEvents = {
-      room: () => this.#options.prefetchBytes - this.#bytes,
+      room: () => (this.isPaused(partition.index) ? 0 : this.#options.prefetchBytes - this.#bytes),
       share: () => this.#share(),
       reserve: (bytes) => {
         const onFetched = this.#memory.reserve(bytes);
@@ -137,6 +137,16 @@ export class LogMember extends GroupMember<PartitionCursor> implements NotingSub
   protected override onRoom(): void {
     this.serve();
     if (this.#memory.isShort) this.#fetch();
+  }
+
+  /** What a paused partition has fetched would take the room of the others. */
+  override pausePartitions(partitions: ReadonlySet<number>): void {
+    super.pausePartitions(partitions);
+    for (const partition of partitions) this.cursor(partition)?.drop();
+  }
+
+  protected override onResumed(): void {
+    this.#onChange();
   }
 
   async joined(): Promise<void> {

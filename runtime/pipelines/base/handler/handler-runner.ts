@@ -10,6 +10,7 @@ import type { FailureStreaks } from '../../../../core/events/scheduling/failure-
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
+import type { OperatorStates } from '../state/operator-states.ts';
 import type { WatchedCall } from './call-watch.ts';
 import type { EventProgress } from './event-progress.ts';
 import type { MainServices } from './main-calls.ts';
@@ -32,6 +33,8 @@ export interface HandlerRunner {
   readonly hasMoreSoon?: boolean;
   /** Serves the handler's calls to the main thread. Operators have none. */
   readonly main?: MainServices;
+  /** Only operators have it. */
+  readonly states?: OperatorStates;
   /** Only if the handler declares tasks. */
   readonly tasks?: SentTasks | undefined;
   /** Resolves once the handler is loaded on all its threads. Rejects if loading fails. */

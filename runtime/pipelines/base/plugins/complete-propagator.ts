@@ -76,6 +76,7 @@ export function completeSubscription(given: NotingSubscription) {
     keptBelowOf: (partition: number) => given.keptBelowOf?.(partition) ?? 0,
     seeksBackOf: (partition: number) => given.seeksBackOf?.(partition),
     mayHavePriority: () => given.mayHavePriority?.() ?? true,
+    pausePartitions: (partitions: ReadonlySet<number>) => given.pausePartitions?.(partitions),
     isFull: () => given.isFull?.() === true,
     problem: () => given.problem?.() ?? null,
     joined: () => given.joined?.() ?? Promise.resolve(),

@@ -1,111 +1,349 @@
 /**
- * The operator state of this member's partitions: loaded when first needed, and dropped when another member may have changed
- * it.
+ * The operator state of this member's partitions: loaded when a partition arrives, and dropped when another member may have changed it.
  *
- *     absent ──of──▶ restored from the change log ──▶ current ──partition moved, or drop──▶ absent
+ *     absent ──▶ restoring ──▶ ready ──partition moved, batch fenced, or copy damaged──▶ absent
+ *                              ▲   │ memory is full, and the copy cannot be written
+ *                              └─ outage
  *
  * Each state is stored with the number of its partition's assignment, which differs for a partition that went away and came
- * back. Without a change log, state starts empty and lives in memory only.
+ * back. Only the events of a partition that is not ready wait. Without a change log, state starts empty and lives in memory only.
  */
 
-import { getHeapStatistics } from 'node:v8';
-import type { EmittedEvent } from '../../../../core/events/contracts.ts';
-import { PartitionState } from '../../../../core/events/operators/partition-state.ts';
-import { stateEvent } from '../../../../core/events/operators/state-log.ts';
-import type { WorkAccount } from '../../../../core/kit/memory-budget.ts';
-import { threadBudget } from '../../../kit/thread-memory.ts';
+import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import { StateFullError } from '../../../../core/events/operators/state-table.ts';
+import type { RestoreStatus } from '../../../../core/events/scheduling/stall.ts';
+import { InvariantViolation } from '../../../../core/kit/assert.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
+import { pauseAfter } from '../../../kit/retry.ts';
+import { sharedAbort } from '../../../kit/shared-abort.ts';
+import { reportToTests } from '../../../kit/test-checks.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
-import type { StateTopic } from './state-topic.ts';
+import type { PipelineStore } from './pipeline-store.ts';
+import { type BatchChanges, Checkpoints } from './tables/checkpoints.ts';
+import { PartitionCopy, type TablesOptions } from './tables/partition-copy.ts';
+import { describeRestores, openCopy, Restore, type RestoreOptions, restoreAll } from './tables/restore.ts';
+import { tableMemory } from './tables/table-memory.ts';
 
-const BYTES_MAX = getHeapStatistics().heap_size_limit / 2;
-/** How many new entries pass between two sums over all tables. */
-const SUM_EVERY = 64;
+/** Faults of a copy with less time between them count as one lasting problem. */
+const FAULTS_MS = 60_000;
+const NO_CHANGES: BatchChanges = { events: [], lastNumbers: new Map() };
 
-interface OperatorStatesOptions {
-  /** Names of the operators in the change log. */
-  readonly operators: readonly string[];
+interface OperatorStatesOptions extends TablesOptions {
   readonly subscription: CompleteSubscription;
-  /** Null: the state is kept in memory only. */
-  readonly changeLog: StateTopic | null;
-  /** Aborted when the operators close. */
-  readonly signal: AbortSignal;
+  /** Whether the intake has loaded the partition. Before that, a reprocess may still be deleting its state. */
+  readonly isLoaded: (partition: number) => boolean;
+  /** Its topic is the change log. Null: the state is kept in memory only. */
+  readonly store: PipelineStore | null;
 }
 
-interface OwnedState {
-  readonly state: PartitionState;
+interface Slot {
+  readonly partition: number;
   /** Null: the partition was not assigned to this member, so a transaction with this state will be refused. */
   readonly assignment: number | null;
+  /** Null while it is restored. */
+  copy: PartitionCopy | null;
+  restore: Restore | null;
+  /** Null if it is ready. Never rejects. */
+  wait: Promise<void> | null;
+  isFenced: boolean;
+  /** Why its last event has found no room, and how often in a row. */
+  outage: { readonly problem: string; readonly count: number } | null;
+}
+
+/** A batch's changes between its end and its commit. */
+export interface StagedTables {
+  committed(): void;
+  aborted(why: 'refused' | 'fenced'): void;
 }
 
 export class OperatorStates {
   readonly #options: OperatorStatesOptions;
-  readonly #owned = new Map<number, OwnedState>();
-  /** Tables cannot be evicted, so caches and other work give way to them. */
-  readonly #memory: WorkAccount;
-  #unchecked = 0;
+  readonly #slots = new Map<number, Slot>();
+  readonly #closing = sharedAbort();
+  /** Both are null without a change log. */
+  readonly #restoring: RestoreOptions | null;
+  readonly #checkpoints: Checkpoints | null;
+  readonly #faults = new Map<number, { readonly plan: Pick<Restore, 'repair' | 'reason'>; readonly atMs: number }>();
+  /** Copies that are being opened or closed. */
+  readonly #busy = new Set<Promise<void>>();
+  /** Resolves once the copies of dropped slots are closed. */
+  #dropped: Promise<void> = Promise.resolve();
+  readonly #stopListening: () => void;
+  #hasWarned = false;
+  #closed: Promise<void> | null = null;
 
   constructor(options: OperatorStatesOptions) {
+    const { store, seams, subscription } = options;
+    const { signal } = this.#closing;
     this.#options = options;
-    this.#memory = threadBudget.workAccount(Infinity, options.signal);
+    this.#restoring = store && { ...options, ...store.place, topic: store.topic, signal };
+    this.#checkpoints = store && new Checkpoints({ store, copies: () => this.#copies, seams, signal });
+    this.#stopListening = store === null ? () => {} : subscription.onAssigned(() => this.#pauseUnready());
+    this.#pauseUnready();
   }
 
-  /** The states of these partitions and of all that are assigned to this member. @throws the signal's reason on closing */
-  async of(partitions: Iterable<number>): Promise<ReadonlyMap<number, PartitionState>> {
-    this.#dropMoved();
-    const assignments = new Map(this.#options.subscription.assignments());
-    const absent = [...new Set([...partitions, ...assignments.keys()])].filter((one) => !this.#owned.has(one));
-    if (absent.length > 0) {
-      for (const [partition, state] of await this.#restored(absent)) {
-        this.#owned.set(partition, { state, assignment: assignments.get(partition) ?? null });
-      }
-    }
-    this.#count();
-    return new Map([...this.#owned].map(([partition, { state }]) => [partition, state]));
+  get isClosed(): boolean {
+    return this.#closing.signal.aborted;
   }
 
-  /** Forgets these states, which may be out of date. They are restored when next needed. */
-  drop(partitions: Iterable<number>): void {
-    for (const partition of partitions) this.#owned.delete(partition);
+  get #copies(): readonly PartitionCopy[] {
+    return [...this.#slots.values()].flatMap(({ copy }) => copy ?? []);
   }
 
-  readonly #hasRoom = (): boolean => {
-    if (this.#unchecked-- > 0) return true;
-    const bytes = this.#count();
-    this.#unchecked = bytes < BYTES_MAX ? SUM_EVERY : 0;
-    return bytes < BYTES_MAX;
-  };
-
-  #count(): number {
-    let bytes = 0;
-    for (const { state } of this.#owned.values()) for (const table of state.tables) bytes += table.bytes;
-    this.#memory.bytes = Math.ceil(bytes);
-    return bytes;
+  /** A test's clock would run on while events wait outside the runner. */
+  get #waitsInBatch(): boolean {
+    return this.#options.seams.clock.isVirtual === true;
   }
 
-  #dropMoved(): void {
-    if (!this.#options.subscription.hasAssignments) return;
-    const assignments = this.#options.subscription.assignments();
-    for (const [partition, { assignment }] of this.#owned) {
-      if (assignment === null || assignments.get(partition) !== assignment) this.#owned.delete(partition);
+  /**
+   * The states that are ready, of these partitions and of all that are assigned to this member. Call it only between batches.
+   * @throws the signal's reason on closing
+   */
+  async of(partitions: readonly number[]): Promise<ReadonlyMap<number, PartitionState>> {
+    const room = tableMemory.makeRoom();
+    if (room !== null) await room;
+    if (this.#waitsInBatch) return await this.all(partitions);
+    this.#update(partitions);
+    return this.ready();
+  }
+
+  /** Like `of`, but it waits until all are ready. */
+  async all(partitions: readonly number[] = []): Promise<ReadonlyMap<number, PartitionState>> {
+    for (;;) {
+      this.#closing.signal.throwIfAborted();
+      this.#update([...partitions, ...this.#options.subscription.assignments().keys()]);
+      const waits = [...this.#slots.values()].flatMap(({ wait }) => wait ?? []);
+      if (waits.length === 0) return this.ready();
+      await raceAbort(Promise.all(waits), this.#closing.signal);
     }
   }
 
-  async #restored(partitions: readonly number[]): Promise<ReadonlyMap<number, PartitionState>> {
-    const { operators, changeLog, signal } = this.#options;
-    const make = () =>
-      new Map(
-        partitions.map((partition) => [partition, new PartitionState(partition, operators, undefined, this.#hasRoom)]),
-      );
-    if (changeLog === null) return make();
-    return await changeLog.loadOperators(signal, make, (states, change) =>
-      states.get(change.partition)?.restore(change),
-    );
+  /** The states that are ready. A batch may be running on them. */
+  ready(): ReadonlyMap<number, PartitionState> {
+    const states = new Map<number, PartitionState>();
+    for (const { partition, copy, wait } of this.#slots.values()) {
+      if (copy === null || wait !== null) continue;
+      // State in memory outlives its runner in a reload.
+      tableMemory.join(copy);
+      states.set(partition, copy.state);
+    }
+    return states;
   }
-}
 
-/** The changes since the last commit, as events for the change log. */
-export function changesOf(states: Iterable<PartitionState>, topic: string): readonly EmittedEvent[] {
-  const events: EmittedEvent[] = [];
-  for (const state of states) for (const change of state.changes()) events.push({ topic, event: stateEvent(change) });
-  return events;
+  /** @returns what the events of this partition have to wait for. It never rejects */
+  waitFor(partition: number): Promise<void> | null {
+    return this.#waitsInBatch ? null : (this.#slots.get(partition)?.wait ?? null);
+  }
+
+  /** Begins to load the partitions that have arrived. Call it only between batches. */
+  follow(): void {
+    this.#update(null);
+  }
+
+  /** Follows the assignments, and repairs what has failed. @param needed  by a batch, also if they are not assigned */
+  #update(needed: readonly number[] | null): void {
+    const { subscription, isLoaded } = this.#options;
+    if (this.#closing.signal.aborted) return;
+    const assignments = subscription.assignments();
+    const absent: Slot[] = [];
+    const add = (partition: number): void => {
+      if (!this.#slots.has(partition)) absent.push(this.#addSlot(partition));
+    };
+    for (const slot of this.#slots.values()) {
+      if (slot.wait !== null) continue;
+      const assignment = assignments.get(slot.partition) ?? (needed?.includes(slot.partition) ? null : undefined);
+      const hasMoved = subscription.hasAssignments && assignment !== slot.assignment;
+      const failure = slot.copy?.failure ?? null;
+      // The next owner of a fenced partition may still write, so its state is read as late as possible.
+      if (hasMoved || (slot.isFenced && needed !== null)) this.#drop(slot);
+      else if (failure instanceof StateFullError) this.#setWait(slot, this.#waitForRoom(slot, failure));
+      else if (failure !== null) this.#onFault(slot, failure);
+    }
+    for (const partition of assignments.keys()) if (!this.#slots.has(partition) && isLoaded(partition)) add(partition);
+    for (const partition of needed ?? []) add(partition);
+    if (absent.length > 0) this.#load(absent);
+  }
+
+  #addSlot(partition: number): Slot {
+    const assignment = this.#options.subscription.assignments().get(partition) ?? null;
+    const slot = { partition, assignment, copy: null, restore: null, wait: null, isFenced: false, outage: null };
+    this.#slots.set(partition, slot);
+    return slot;
+  }
+
+  #setWait(slot: Slot, wait: Promise<void>): void {
+    slot.wait = wait.then(() => {
+      slot.wait = null;
+      this.#pauseUnready();
+    });
+    this.#pauseUnready();
+  }
+
+  /** Otherwise the events of these partitions would take the credits of all others. */
+  #pauseUnready(): void {
+    const { subscription, store } = this.#options;
+    if (store === null || this.#waitsInBatch || this.#closing.signal.aborted) return;
+    const unready = [...subscription.assignments()].filter(([partition, assignment]) => {
+      const slot = this.#slots.get(partition);
+      // A slot that has moved is replaced at the next `#update`, which an event brings about.
+      return slot === undefined || (slot.assignment === assignment && slot.wait !== null);
+    });
+    subscription.pausePartitions(new Set(unready.map(([partition]) => partition)));
+  }
+
+  #load(slots: readonly Slot[]): void {
+    const options = this.#restoring;
+    if (options === null) {
+      for (const slot of slots) slot.copy = new PartitionCopy(slot.partition, null, this.#options);
+      return;
+    }
+    const restores = slots.map((slot) => this.#restoreOf(slot));
+    this.#track(this.#dropped.then(() => restoreAll(restores, options)));
+  }
+
+  #restoreOf(slot: Slot): Restore {
+    const nowMs = this.#options.seams.clock.elapsedMs();
+    let onEnd = (): void => {};
+    const restore = this.#newRestore(slot.partition, nowMs);
+    restore.onEnd = (copy) => {
+      slot.copy = copy;
+      slot.restore = null;
+      this.#onRestored(copy);
+      onEnd();
+    };
+    slot.restore = restore;
+    this.#setWait(slot, new Promise((resolve) => (onEnd = resolve)));
+    return restore;
+  }
+
+  #newRestore(partition: number, nowMs: number): Restore {
+    const restore = new Restore(partition, nowMs);
+    const fault = this.#faults.get(partition);
+    if (fault !== undefined && nowMs - fault.atMs < FAULTS_MS) Object.assign(restore, fault.plan);
+    return restore;
+  }
+
+  #onRestored(copy: PartitionCopy | null): void {
+    if (copy?.hasUnsaved) this.#checkpoints?.saveSoon();
+    if (copy?.problem == null || this.#hasWarned) return;
+    this.#hasWarned = true;
+    this.#options.seams.log.warn(copy.problem);
+  }
+
+  #onFault(slot: Slot, failure: Error): void {
+    const { log, clock } = this.#options.seams;
+    if (failure instanceof InvariantViolation) {
+      reportToTests(failure);
+      log.warn('Threadkeeper has found a bug in itself. Please report it', failure.stack);
+    }
+    const atMs = clock.elapsedMs();
+    const next = this.#newRestore(slot.partition, atMs);
+    next.onFault(failure);
+    if (next.repair === 'reopen')
+      log.warn(`the copy of its operators' state is opened again, after a read error: ${failure.message}`);
+    this.#faults.set(slot.partition, { plan: { repair: next.repair, reason: next.reason }, atMs });
+    this.#drop(slot);
+  }
+
+  /** The next state of the partition has to see the commits that are still on their way. */
+  #drop({ partition, copy }: Slot): void {
+    const checkpoints = this.#checkpoints;
+    this.#slots.delete(partition);
+    if (copy === null) return;
+    const close = async (): Promise<void> => {
+      await checkpoints?.untilSettled(this.#closing.signal).catch(() => {}); // closed
+      await copy.save();
+      await copy.close();
+    };
+    this.#dropped = Promise.all([this.#dropped, close()]).then(() => {});
+  }
+
+  async #waitForRoom(slot: Slot, full: Error): Promise<void> {
+    const { seams } = this.#options;
+    const { copy, partition } = slot;
+    if (copy === null || this.#restoring === null) return;
+    const problem = `partition ${partition} waits, because ${full.message}. Besides, ${copy.problem}`;
+    if (slot.outage === null) seams.log.warn(problem);
+    slot.outage = { problem, count: (slot.outage?.count ?? 0) + 1 };
+    await pauseAfter(slot.outage.count, seams, this.#closing.signal).catch(() => {}); // closed
+    if (this.#closing.signal.aborted) return;
+    for (const table of copy.state.tables) if (table.failure === full) table.failure = null;
+    if (copy.hasStore) return await copy.save();
+    const store = await openCopy(new Restore(partition, 0), this.#restoring);
+    if (store === null || typeof store === 'string') return;
+    await store.close().catch(() => {}); // the restore opens it again
+    slot.isFenced = true;
+  }
+
+  #track(work: Promise<void>): void {
+    this.#busy.add(work);
+    void work.then(() => this.#busy.delete(work));
+  }
+
+  /** The changes of the running batch, as events for the change log. */
+  changesOf(states: Iterable<PartitionState>): BatchChanges {
+    return this.#checkpoints?.changesOf(states) ?? NO_CHANGES;
+  }
+
+  /** Ends the running batch. The next one builds on it. */
+  stage(states: readonly PartitionState[], changes: BatchChanges): StagedTables {
+    const slots = states.flatMap(({ partition }) => this.#slots.get(partition) ?? []);
+    const onSettled = this.#checkpoints?.onStaged(slots.flatMap(({ copy }) => copy ?? []));
+    for (const state of states) state.seal();
+    return {
+      committed: () => {
+        for (const state of states) state.commit();
+        for (const slot of slots) if (slot.wait === null && slot.copy?.failure === null) slot.outage = null;
+        onSettled?.(changes);
+      },
+      aborted: (why) => {
+        for (const state of states) state.rollback();
+        // Another member may have changed these states, even if the partitions are back here by now.
+        if (why === 'fenced') for (const slot of slots) slot.isFenced = true;
+        onSettled?.(null);
+      },
+    };
+  }
+
+  /** Null if all partitions are ready. */
+  get restoring(): RestoreStatus | null {
+    const slots = [...this.#slots.values()];
+    const restores = slots.flatMap(({ restore }) => restore ?? []);
+    const problem = slots.map(({ restore, outage }) => restore?.problem ?? outage?.problem).find(Boolean) ?? null;
+    if (this.#restoring === null || (restores.length === 0 && problem === null)) return null;
+    const nowMs = this.#options.seams.clock.elapsedMs();
+    return {
+      detail: problem ?? describeRestores(restores, this.#restoring.topic.name),
+      problem,
+      forMs: nowMs - Math.min(nowMs, ...restores.map(({ sinceMs }) => sinceMs)),
+      isRebuild: restores.some(({ reason }) => reason !== null),
+      isComplete: restores.length === slots.length,
+    };
+  }
+
+  /** Removes the bytes of deleted entries from the copies that are open. @throws Error if they may still be there */
+  async purge(): Promise<void> {
+    await Promise.all([this.#dropped, ...this.#busy]);
+    for (const copy of this.#copies) await copy.purge();
+    await Promise.all([this.#dropped, ...this.#busy]);
+  }
+
+  /**
+   * Saves and closes the copies. State without a change log stays, for the next runner. Never rejects. Idempotent.
+   * @param saves  false if the tables cannot be trusted
+   */
+  close({ saves }: { readonly saves: boolean }): Promise<void> {
+    if (this.#checkpoints === null) for (const copy of this.#copies) tableMemory.leave(copy);
+    else this.#closed ??= this.#close(this.#checkpoints, saves);
+    return this.#closed ?? Promise.resolve();
+  }
+
+  async #close(checkpoints: Checkpoints, saves: boolean): Promise<void> {
+    this.#closing.abort(new Error('the pipeline was closed'));
+    this.#stopListening();
+    this.#options.subscription.pausePartitions(new Set());
+    await Promise.all([this.#dropped, ...this.#busy]);
+    await checkpoints.close({ saves });
+    for (const copy of this.#copies) await copy.close();
+  }
 }

@@ -98,6 +98,11 @@ export class PipelineStore {
     return this.#options.seams.clock;
   }
 
+  /** Where its stores are, and those of its operators. */
+  get place(): Pick<MirrorOptions, 'pipeline' | 'directory'> {
+    return { pipeline: this.#options.pipeline, directory: this.#options.directory };
+  }
+
   /** Whether other processes write to its topic. */
   get isShared(): boolean {
     return this.#options.isShared && this.kind === 'durable';

@@ -18,7 +18,8 @@ import type { StandingRule } from '../../../../core/events/state/phase-index.ts'
 import { readStoreEvent, type StoreRecord, storeEvent } from '../../../../core/events/state/record-format.ts';
 import { checkKeyStore } from '../../../../core/events/state/store-invariants.ts';
 import {
-  type Anchor,
+  anchorOf,
+  findingsAfter,
   NEW_STORE,
   NO_FINDINGS,
   progressOf,
@@ -114,6 +115,8 @@ export class StateMirror {
   isOnDisk = false;
   /** Set if it was closed because its pipeline has halted. */
   halted: Error | null = null;
+  /** Gets each event that is read from the topic, also the changes of operators. */
+  onEvent: ((offset: number, event: CloudEvent) => void) | null = null;
   readonly clockGap = new ClockGap();
   readonly #options: MirrorOptions;
   readonly #listener: MirrorListener;
@@ -130,6 +133,7 @@ export class StateMirror {
   /** Calls of `catchUp` for partitions that have arrived, which no read has served yet. */
   #takeovers = 0;
   #position = NEW_STORE;
+  #savedNext = 0;
   /** The id prefix of the events that this process has applied directly. */
   #idPrefix = '';
   #idCount = 0;
@@ -298,6 +302,21 @@ export class StateMirror {
     } while (!this.isReady);
   }
 
+  /**
+   * For operators, whose changes fill the topic and change nothing here: saves that the store is at the topic's end, so that the next
+   * start does not read them. @throws Error once it is closed
+   */
+  async saveAtEnd(): Promise<StorePosition> {
+    await this.catchUp();
+    const position = this.#position;
+    const write = async (): Promise<void> => {
+      if (this.isOnDisk && this.isReady && position.next !== this.#savedNext) await this.#write();
+    };
+    // The next save reports a full disk.
+    await this.#queue.run(write).catch((error: unknown) => error instanceof StoreDamageError && this.#onFailure(error));
+    return position;
+  }
+
   /** Opens the folder only after the mirror that this one replaces has closed. */
   openAfter(other: StateMirror): void {
     const closed = other.#closed ?? new Promise<void>((resolve) => (other.#onClosed = resolve));
@@ -438,6 +457,7 @@ export class StateMirror {
 
   #continueAt(saved: Saved | null): void {
     this.#position = { ...NEW_STORE, ...saved };
+    this.#savedNext = this.#position.next;
     this.#records = this.#recordsOf(saved?.counts ?? noRecords());
     if (saved !== null && saved.phasesAt !== this.#phasesAt) this.#records.phases.distrust();
   }
@@ -472,15 +492,8 @@ export class StateMirror {
     const saveAtShare = purpose === 'load' || takeovers > 0 ? 1 : SAVE.atShare;
     let found = NO_FINDINGS;
     for await (const chunk of topic.scanFrom({ offset: startOffsetOf(read), isTakeover: takeovers > 0 }, signal)) {
-      const { events, next, end, losses = '', isGapless = false } = chunk;
-      found = {
-        ...found,
-        first: found.first ?? anchorOf(events[0]),
-        end,
-        losses,
-        isGapless,
-        hasRemovals: chunk.isGapless === false,
-      };
+      const { events, next, end } = chunk;
+      found = findingsAfter(found, chunk);
       requireTrust(read, found);
       // A commit of ours may come before these records, and has to be applied first.
       if (this.#commits.size > 0) await Promise.allSettled(this.#commits);
@@ -506,6 +519,7 @@ export class StateMirror {
   #take({ events, losses = '' }: ScannedChunk, { purpose, from }: TopicRead): void {
     if (purpose === 'load') this.#move({ losses });
     for (const { offset, event } of events) {
+      this.onEvent?.(offset, event);
       if (purpose === 'load') this.clockGap.lastTime = event.time;
       if (event.id === this.#position.unreadId) this.#move({ unreadId: null });
       const isNew = offset >= from.next && purpose !== 'anchor' && !event.id.startsWith(this.#idPrefix);
@@ -590,6 +604,7 @@ export class StateMirror {
     this.#records.flush();
     const saved: Saved = { ...this.#position, counts: this.counts, ...STORE_FORMAT, phasesAt: this.#phasesAt };
     await this.#store.save(JSON.stringify(saved));
+    this.#savedNext = saved.next;
     this.#countUnsaved();
   }
 
@@ -623,8 +638,4 @@ export class StateMirror {
 function requireTrust(read: TopicRead, found: TopicFindings): void {
   const reason = reasonToRebuild(read, found);
   if (reason !== null) throw new OutdatedStore(reason);
-}
-
-function anchorOf(one: ScannedChunk['events'][number] | undefined): Anchor | null {
-  return one === undefined ? null : { offset: one.offset, id: one.event.id };
 }

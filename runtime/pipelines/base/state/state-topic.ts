@@ -3,33 +3,31 @@
  * its operators.
  */
 
-import { type LoggedChange, readStateEvent } from '../../../../core/events/operators/state-log.ts';
 import type { ScanStart } from '../../../../core/hooks/steps.ts';
 import type { ScannedChunk } from '../../../events/shared/scanned-chunk.ts';
-import type { Seams } from '../../../events/shared/seams.ts';
-import { retry } from '../../../kit/retry.ts';
+import type { CompletePropagator } from '../plugins/complete-propagator.ts';
 import type { OwnTopic } from '../topics/own-topic.ts';
 import type { Topics } from '../topics/topics.ts';
 
 export class StateTopic {
   readonly own: OwnTopic;
-  /** Why the last attempt of `loadOperators` failed; null once one succeeds. */
-  problem: string | null = null;
   /** False once a `scanFrom` had to read the whole topic. */
   hasOffsets = true;
   readonly #topics: Topics;
-  readonly #seams: Seams;
   /** The offset after the events that a scan has read, or is about to read. */
   #next = 0;
 
-  constructor(own: OwnTopic, { topics, seams }: { readonly topics: Topics; readonly seams: Seams }) {
+  constructor(own: OwnTopic, { topics }: { readonly topics: Topics }) {
     this.own = own;
     this.#topics = topics;
-    this.#seams = seams;
   }
 
   get name(): string {
     return this.own.name;
+  }
+
+  get isExternal(): boolean {
+    return this.#topics.get(this.name)?.propagator.external !== undefined;
   }
 
   /**
@@ -37,23 +35,31 @@ export class StateTopic {
    * a scan. Call it once the topic is open.
    */
   async *scanFrom(start: ScanStart, signal: AbortSignal): AsyncGenerator<ScannedChunk> {
+    this.#next = Math.max(0, start.offset);
+    for await (const chunk of this.#scan(this.own.current?.propagator, start, signal)) {
+      this.#next = chunk.next;
+      yield chunk;
+    }
+  }
+
+  /** Like `scanFrom`, for operators. Their topic is open from the start, and their reads don't count for `follow`. */
+  scanChanges(start: ScanStart, signal: AbortSignal): AsyncGenerator<ScannedChunk> {
+    return this.#scan(this.#topics.get(this.name)?.propagator, start, signal);
+  }
+
+  async *#scan(
+    propagator: CompletePropagator | undefined,
+    start: ScanStart,
+    signal: AbortSignal,
+  ): AsyncGenerator<ScannedChunk> {
     const { offset } = start;
-    const propagator = this.own.current?.propagator;
     const chunks = (await propagator?.scanFrom(start, signal)) ?? null;
     this.hasOffsets = chunks !== null;
-    if (chunks !== null) return yield* this.#track(chunks, offset);
+    if (chunks !== null) return yield* chunks;
     let next = 0;
     for await (const some of propagator?.scan(signal) ?? []) {
       const events = some.map((event) => ({ offset: next++, event })).filter((one) => one.offset >= offset);
       if (next > offset) yield { events, next, end: next };
-    }
-  }
-
-  async *#track(chunks: AsyncIterable<ScannedChunk>, offset: number): AsyncGenerator<ScannedChunk> {
-    this.#next = Math.max(0, offset);
-    for await (const chunk of chunks) {
-      this.#next = chunk.next;
-      yield chunk;
     }
   }
 
@@ -73,35 +79,6 @@ export class StateTopic {
       await onMore();
       await cursor.untilMore(signal);
       for await (const _ of cursor.rest(signal));
-    }
-  }
-
-  /**
-   * Reads the changes of operators into what `create` returns. A failed read starts over for as long as the pipeline lives, because
-   * waiting is better than working with a part of the state.
-   * @throws the signal's reason
-   */
-  async loadOperators<Result>(
-    signal: AbortSignal,
-    create: () => Result,
-    visit: (result: Result, change: LoggedChange) => void,
-  ): Promise<Result> {
-    const readOnce = async (): Promise<Result> => {
-      const result = create();
-      for await (const events of this.#topics.get(this.name)?.propagator.scan(signal) ?? []) {
-        for (const change of events.map(readStateEvent)) if (change !== null) visit(result, change);
-      }
-      return result;
-    };
-    const onFailure = (error: unknown): void => {
-      if (this.problem === null && !signal.aborted)
-        this.#seams.log.warn(`cannot read topic ${this.name} yet; retrying: ${String(error)}`);
-      this.problem = String(error);
-    };
-    try {
-      return await retry(readOnce, { time: this.#seams, signal, passes: () => true, onFailure });
-    } finally {
-      this.problem = null;
     }
   }
 }

@@ -1,4 +1,10 @@
-/** Opens a pipeline's store of keys in `<directory>/<pipeline>`. It is loaded only for pipelines that have one. */
+/**
+ * Opens a pipeline's stores: that of its keys in `<directory>/<pipeline>`, and those of its operators in `<pipeline>@0<partition>`. It is
+ * loaded only for pipelines that have one.
+ *
+ * Processes that share a pipeline may share the directory too. Each takes the first store that is free: `@2` and so on for keys, and
+ * one more zero for operators. An erase and `forget` find all of them by `@` and digits, so keep that form.
+ */
 
 import fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -19,24 +25,46 @@ interface StoreFolder {
   readonly log: PluginLog;
 }
 
-/** Processes that share a pipeline may share the directory too. Each takes the first store that is free. @returns null if no engine loads */
+/** @returns null if no engine loads, or the folder cannot be written */
 export async function openPipelineStore({ directory, pipeline, log }: StoreFolder): Promise<OrderedStore | null> {
+  let folder = '';
+  const folderOf = (number: number) => (folder = join(directory, number === 1 ? pipeline : `${pipeline}@${number}`));
+  try {
+    return await openFirstFree(folderOf, ({ message }) =>
+      log.warn(`rebuilding its store of keys from its topic: ${message}`),
+    );
+  } catch (error) {
+    if (!(error instanceof StoreEngineError || isForbidden(error))) throw error;
+    log.warn(
+      `its keys stay in memory, within stateMiB, because the store in ${folder} cannot be used: ${String(error)}`,
+    );
+    return null;
+  }
+}
+
+/** The store for the operators of one partition. @param onDamage  called if it begins empty for that reason */
+export function openPartitionStore(
+  { directory, pipeline, partition }: Omit<StoreFolder, 'log'> & { readonly partition: number },
+  onDamage: (damage: Error) => void,
+): Promise<OrderedStore> {
+  return openFirstFree((number) => join(directory, `${pipeline}@${'0'.repeat(number)}${partition}`), onDamage);
+}
+
+async function openFirstFree(
+  folderOf: (number: number) => string,
+  onDamage: (damage: Error) => void,
+): Promise<OrderedStore> {
   for (let number = 1, wasRemoved = false; ; ) {
-    const folder = join(directory, number === 1 ? pipeline : `${pipeline}@${number}`);
+    const folder = folderOf(number);
     try {
       if (!isOfTwin(folder)) return await openStore({ directory: folder, cacheBytes: storeCacheBytes() });
       number += 1;
     } catch (error) {
       if (error instanceof StoreLockedError) number += 1;
       else if (error instanceof StoreDamageError && !wasRemoved) {
-        log.warn(`rebuilding its store of keys from its topic: ${error.message}`);
+        onDamage(error);
         await removeStore(folder);
         wasRemoved = true;
-      } else if (error instanceof StoreEngineError || isForbidden(error)) {
-        log.warn(
-          `its keys stay in memory, within stateMiB, because the store in ${folder} cannot be used: ${String(error)}`,
-        );
-        return null;
       } else throw error;
     }
   }

@@ -48,12 +48,14 @@ import type {
   RunSource,
 } from '../../base/handler/handler-runner.ts';
 import type { DoneOutcome, Outcome } from '../../base/handler/outcome.ts';
+import { builtInUrl } from '../../base/plugins/built-in.ts';
 import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
-import { changesOf, OperatorStates } from '../../base/state/operator-states.ts';
-import type { StateTopic } from '../../base/state/state-topic.ts';
+import { OperatorStates, type StagedTables } from '../../base/state/operator-states.ts';
 import type { Topics } from '../../base/topics/topics.ts';
+import type { Intake } from '../intake/intake.ts';
 import type { Limiters } from '../limiters.ts';
 import { type BatchCounts, Discards, type DiscardsByPipeline } from './discards.ts';
+import { EntryErase } from './entry-erase.ts';
 import { HandlerStage, pastOperators, type StageResult } from './handler-stage.ts';
 import { TickGate } from './tick-gate.ts';
 
@@ -71,7 +73,6 @@ interface OperatorRunnerOptions {
   readonly entryKeyFinders: EntryKeyFinders;
   readonly subscription: CompleteSubscription;
   readonly states: OperatorStates;
-  readonly changeLog: StateTopic | null;
   readonly discards: Discards;
   /** How often `lookup` has found no row for the event that is being applied. */
   readonly misses: { count: number };
@@ -84,7 +85,7 @@ interface OperatorRunnerOptions {
   readonly changesMax: number;
   readonly batchMax: number;
   readonly seams: Seams;
-  /** Aborted by `close`: ends all waiting for the change log and the handler. */
+  /** Aborted by `close`: ends all waiting for the handler. */
   readonly closing: AbortController;
 }
 
@@ -101,6 +102,13 @@ interface BatchOutput {
   readonly passed: Delivery[];
   /** For requests that no operator output carries on. */
   readonly replies: Reply[];
+}
+
+interface AppliedBatch {
+  readonly done: readonly PendingEvent[];
+  readonly left: readonly PendingEvent[];
+  readonly failed: readonly Outcome[];
+  readonly output: BatchOutput;
 }
 
 interface ApplyOptions {
@@ -128,6 +136,7 @@ class OperatorRunner implements HandlerRunner {
   #batch: readonly PendingEvent[] = [];
   /** How many batches were refused, and have taken the state back to the last commit. */
   #rollbacks = 0;
+  readonly #erases = new WeakMap<KeyMatcher, EntryErase>();
   readonly #times = { meanMs: null as number | null, calls: 0, totalMs: 0 };
 
   constructor(options: OperatorRunnerOptions) {
@@ -172,6 +181,7 @@ class OperatorRunner implements HandlerRunner {
   feed(source: RunSource): void {
     const { stage, batchMax, seams } = this.#options;
     if (this.#batch.length > 0) return;
+    this.states.follow();
     const batch = source.takeBatch(stage?.batchMax ?? batchMax);
     if (batch.length === 0) return;
     this.#batch = batch;
@@ -205,8 +215,8 @@ class OperatorRunner implements HandlerRunner {
   async #run(batch: readonly PendingEvent[]): Promise<readonly Outcome[]> {
     const states = await this.#statesOf(batch.map(({ partition }) => partition));
     if (states === null) return [{ status: 'returned', events: batch }];
-    const output = emptyOutput();
-    const { done, left, failed } = await this.#applyAll(batch, states, output);
+    const { done, left, failed, output } = await this.#applyAll(batch, states);
+    for (const state of states.values()) if (!output.states.has(state.partition)) state.skip();
     const outcomes = [...failed, { status: 'returned', events: left } as const];
     if (done.length === 0) return outcomes;
     const outcome = await this.#outcomeOf(done, output);
@@ -232,17 +242,26 @@ class OperatorRunner implements HandlerRunner {
       const outcome = this.#apply(() => chain.tick(state, nowMs, runningMs), { state, offset: -1, output, roomMax });
       // The next tick does the rest.
       if (outcome === 'no room') break;
-      if (outcome !== 'applied') this.#reportTick(outcome.failure);
+      if (typeof outcome !== 'string') this.#reportTick(outcome.failure);
+      if (!output.states.has(state.partition)) state.skip();
     }
     return sizeOf(output) === 0 ? null : await this.#outcomeOf([], output);
   }
 
   async erase(keys: KeyMatcher): Promise<DoneOutcome | null> {
-    const { chain, changesMax } = this.#options;
-    for (const state of (await this.#statesOf([]))?.values() ?? []) {
-      // An operator may change one more entry for each that is deleted.
-      if (chain.erase(keys, state, Math.max(1, changesMax >>> 1)) === 0) continue;
-      return await this.#outcomeOf([], { ...emptyOutput(), states: new Map([[state.partition, state]]) });
+    const { chain, changesMax, seams } = this.#options;
+    const erase = this.#erases.get(keys) ?? new EntryErase({ keys, chain, changesMax, clock: seams.clock });
+    this.#erases.set(keys, erase);
+    for (const state of (await this.#statesOf('all'))?.values() ?? []) {
+      const undo = state.savepoint();
+      try {
+        if (await erase.deleteSome(state))
+          return await this.#outcomeOf([], { ...emptyOutput(), states: new Map([[state.partition, state]]) });
+      } catch (error) {
+        undo();
+        if (state.failure === null) throw error;
+        return await this.erase(keys);
+      }
     }
     return null;
   }
@@ -250,19 +269,12 @@ class OperatorRunner implements HandlerRunner {
   /** Idempotent. */
   async close(): Promise<void> {
     this.#options.closing.abort(new Error('the pipeline was closed'));
-    await this.#options.stage?.close();
+    await Promise.all([this.#options.stage?.close(), this.states.close({ saves: true })]);
   }
 
   /** Yields within the batch (E374). Ending the batch instead would write the same entries of the state many times. */
-  async #applyAll(
-    batch: readonly PendingEvent[],
-    states: ReadonlyMap<number, PartitionState>,
-    output: BatchOutput,
-  ): Promise<{
-    readonly done: readonly PendingEvent[];
-    readonly left: readonly PendingEvent[];
-    readonly failed: readonly Outcome[];
-  }> {
+  async #applyAll(batch: readonly PendingEvent[], states: ReadonlyMap<number, PartitionState>): Promise<AppliedBatch> {
+    const output = emptyOutput();
     const [done, left, failed]: [PendingEvent[], PendingEvent[], Outcome[]] = [[], [], []];
     const halted = new Set<number>();
     const { clock } = this.#options.seams;
@@ -276,14 +288,25 @@ class OperatorRunner implements HandlerRunner {
       }
       if (done.length > 0 && isTurnOver(clock) && !(await this.#survivesTurn())) {
         for (const undo of undos) undo();
-        return { done: [], left: batch, failed: [] };
+        return { done: [], left: batch, failed: [], output: emptyOutput() };
       }
       const roomMax = done.length === 0 ? Number.POSITIVE_INFINITY : this.#options.changesMax;
       const { offset, timeMs, topicId, replyId } = delivery;
       const options = { state, offset, timeMs, topicId, replyId, output, roomMax };
+      const { sharedValues } = state;
       const outcome = this.#apply(() => this.#outputsOf(delivery, state), options);
+      if (outcome !== 'applied' && state.sharedValues > sharedValues && done.length > 0) {
+        // The event may have changed a large value in place, which only the start of the batch has as it was.
+        for (const undo of undos) undo();
+        const at = batch.indexOf(pending);
+        const again = await this.#applyAll(batch.slice(0, at), states);
+        return { ...again, left: [...again.left, ...batch.slice(at)] };
+      }
       if (outcome === 'applied') done.push(pending);
-      else if (outcome === 'no room') {
+      else if (outcome === 'outage') {
+        left.push(pending);
+        halted.add(delivery.partition);
+      } else if (outcome === 'no room') {
         left.push(pending);
         for (const partition of states.keys()) halted.add(partition);
       } else {
@@ -291,7 +314,7 @@ class OperatorRunner implements HandlerRunner {
         failed.push({ status: 'failed', events: [pending], ...outcome });
       }
     }
-    return { done, left, failed };
+    return { done, left, failed, output };
   }
 
   /** Lets the host run. @returns false if the batch has to start again, because the state that it builds on is gone */
@@ -323,6 +346,8 @@ class OperatorRunner implements HandlerRunner {
     this.#options.misses.count = 0;
     try {
       const outputs = act();
+      // An operator may have caught it.
+      if (state.failure !== null) throw state.failure;
       const size = sizeOf(output) + outputs.length + (output.states.has(state.partition) ? 0 : state.changedKeys);
       if (size > roomMax) {
         undo();
@@ -335,7 +360,7 @@ class OperatorRunner implements HandlerRunner {
       return 'applied';
     } catch (error) {
       undo();
-      return failedBy(error);
+      return state.failure === null ? failedBy(error) : 'outage';
     }
   }
 
@@ -375,21 +400,21 @@ class OperatorRunner implements HandlerRunner {
   /** Null if the handler was aborted. */
   async #outcomeOf(events: readonly PendingEvent[], output: BatchOutput): Promise<DoneOutcome | null> {
     const { states, emitted, passed } = output;
-    const { stage, changeLog } = this.#options;
+    const { stage } = this.#options;
     const nothing: StageResult = { result: {}, letters: [], skipped: 0, givenUp: [] };
-    const changes = changeLog === null ? [] : changesOf(states.values(), changeLog.name);
+    const changes = this.states.changesOf(states.values());
     const handled = stage === null || passed.length === 0 ? nothing : await stage.run(passed);
     if (handled === null) return null;
     const { result, letters, skipped, givenUp } = handled;
     for (const { partition, offset } of givenUp) if (offset >= 0) output.unhandled.add(`${partition}/${offset}`);
-    for (const state of states.values()) state.seal();
-    const published = [...this.#inRound(emitted), ...(result.events ?? []), ...changes];
+    const tables = this.states.stage([...states.values()], changes);
+    const published = [...this.#inRound(emitted), ...(result.events ?? []), ...changes.events];
     return {
       status: 'done',
       events,
       result: { ...result, events: published, replies: [...output.replies, ...(result.replies ?? [])] },
       batch: {
-        staged: this.#staged([...states.values()], {
+        staged: this.#staged([...states.keys()], tables, {
           inputs: output.inputs,
           discards: output.discards,
           withoutRow: output.withoutRow,
@@ -408,29 +433,26 @@ class OperatorRunner implements HandlerRunner {
     return emitted.map((one) => ({ ...one, event: inRound(one.event, round) }));
   }
 
-  #staged(states: readonly PartitionState[], counts: BatchCounts) {
-    const partitions = states.map(({ partition }) => partition);
+  #staged(partitions: readonly number[], tables: StagedTables, counts: BatchCounts) {
     return {
       partitions,
       committed: () => {
-        for (const state of states) state.commit();
+        tables.committed();
         this.#options.discards.add(counts, this.#options.seams);
       },
       aborted: (why: 'refused' | 'fenced') => {
         this.#rollbacks += 1;
-        for (const state of states) state.rollback();
-        // Another member may have changed these states, even if the partitions are back here by now.
-        if (why === 'fenced') this.#options.states.drop(partitions);
+        tables.aborted(why);
       },
     };
   }
 
   /** Null once the pipeline closes. */
-  async #statesOf(partitions: readonly number[]): Promise<ReadonlyMap<number, PartitionState> | null> {
+  async #statesOf(partitions: readonly number[] | 'all'): Promise<ReadonlyMap<number, PartitionState> | null> {
     try {
-      return await this.#options.states.of(partitions);
+      return await (partitions === 'all' ? this.states.all() : this.states.of(partitions));
     } catch (error) {
-      if (this.#options.closing.signal.aborted) return null;
+      if (this.states.isClosed) return null;
       throw error;
     }
   }
@@ -482,8 +504,7 @@ function failedBy(error: unknown) {
 
 interface OperatorParts {
   readonly checked: CheckedPipeline;
-  readonly subscription: CompleteSubscription;
-  readonly stateTopic: StateTopic;
+  readonly intake: Pick<Intake, 'subscription' | 'store' | 'partitionOf'>;
   readonly context: StepContext;
   readonly isSourceDown: () => Promise<boolean>;
   /** State of the previous runner of the same operators: used if there is no change log. */
@@ -504,7 +525,8 @@ interface OperatorServices {
  * @throws PluginError if one of them cannot be created
  */
 export async function makeOperatorRunner(parts: OperatorParts, services: OperatorServices): Promise<OperatorRunner> {
-  const { checked, subscription, context } = parts;
+  const { checked, intake, context } = parts;
+  const { subscription } = intake;
   const { name: pipeline, storedName, topic, to } = checked.config;
   const { seams, topics } = services;
   const closing = sharedAbort();
@@ -516,10 +538,10 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
   for (const step of checked.operators) {
     const { name, plugin, recipe } = step;
     const operator = await makeStep(step, 'operator', { ...context, onMissingRow });
-    links.push({ name, plugin, operator, isStateless: recipe.stateless === true });
+    const isStateless = recipe.stateless === true;
+    links.push({ name, plugin, operator, isStateless, changesValues: !isStateless && !isBuiltIn(step) });
   }
-  const log = subscription.isTransactional ? topics.get(stateTopicOf(storedName)) : undefined;
-  const changeLog = log === undefined ? null : parts.stateTopic;
+  const stage = await makeStage(parts, services, closing.signal);
   const discards = services.discards?.get(pipeline) ?? new Discards();
   services.discards?.set(pipeline, discards);
   return new OperatorRunner({
@@ -530,21 +552,44 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     chain: new OperatorChain(links, (event) => topics.complete(event, `/pipelines/${storedName}`)),
     entryKeyFinders: entryKeyFindersOf(links),
     subscription,
-    states:
-      changeLog === null && parts.states
-        ? parts.states
-        : new OperatorStates({ operators: loggedNames(links), subscription, changeLog, signal: closing.signal }),
-    changeLog,
+    states: makeStates(parts, links, services),
     discards,
     misses,
     isSourceDown: parts.isSourceDown,
-    stage: await makeStage(parts, services, closing.signal),
+    stage,
     to,
     changesMax: Math.min(CHANGES_MAX, topics.named(topic).batchMax),
     batchMax: checked.config.handling.batchMax,
     seams,
     closing,
   });
+}
+
+function makeStates(
+  { checked, intake, states }: OperatorParts,
+  links: readonly ChainLink[],
+  { seams, topics }: OperatorServices,
+): OperatorStates {
+  const { subscription } = intake;
+  const hasChangeLog =
+    subscription.isTransactional && topics.get(stateTopicOf(checked.config.storedName)) !== undefined;
+  if (!hasChangeLog && states) return states;
+  const operators = loggedNames(links);
+  return new OperatorStates({
+    operators,
+    stateful: operators.filter((_, at) => links[at]?.isStateless !== true),
+    // A later operator may change what an earlier one has stored and emitted, such as the row of a `lookup`.
+    guardsValues: !links.every(isBuiltIn),
+    subscription,
+    isLoaded: (partition) => intake.partitionOf(partition) !== null,
+    store: hasChangeLog ? intake.store : null,
+    seams,
+  });
+}
+
+/** These never change a value in place. */
+function isBuiltIn({ name, plugin }: Pick<ChainLink, 'name' | 'plugin'>): boolean {
+  return name === plugin && builtInUrl('operator', name) !== null;
 }
 
 async function makeStage(

@@ -173,6 +173,7 @@ export class Erasure {
       throw error;
     });
     for (const { intake } of this.#sinks) await this.#wait(intake.store.mirror.purge());
+    for (const { parts } of this.#sinks) await this.#wait(Promise.resolve(parts.options.runner.states?.purge()));
     for (const storedName of intent.pipelines) await local.clearUnusedStores(storedName);
     await this.#purgeMirrors();
     if (this.#isLeader) await this.#wait(this.#discardExternalLetters());

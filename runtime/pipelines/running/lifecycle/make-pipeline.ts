@@ -607,12 +607,10 @@ async function makeRunner(
   const round = services.rounds.of(config.storedName);
   const context = { ...contextOf(config.storedName, config.topic, services), ...(round && { round }) };
   if (operators.length > 0) {
-    const { subscription, store } = intake;
     const runner = await makeOperatorRunner(
       {
         checked,
-        subscription,
-        stateTopic: store.topic,
+        intake,
         context,
         states,
         isSourceDown: () => services.feeders().isSourceDown(config),

@@ -5,7 +5,13 @@ import { ERASED_MESSAGE, type FailureStreaks } from '../../../../core/events/sch
 import { withGap } from '../../../../core/events/scheduling/fair/gap.ts';
 import { describeTenant, type TenantStatus } from '../../../../core/events/scheduling/fair/waiting-tenants.ts';
 import type { ParkedKey } from '../../../../core/events/scheduling/parked-events.ts';
-import { type LateTimers, lateTimersOf, type Stall, stallOf } from '../../../../core/events/scheduling/stall.ts';
+import {
+  type LateTimers,
+  lateTimersOf,
+  restoreNotice,
+  type Stall,
+  stallOf,
+} from '../../../../core/events/scheduling/stall.ts';
 import type { UnfinishedEvent, UnfinishedSelection } from '../../../../core/events/scheduling/unfinished.ts';
 import { tenantOf } from '../../../../core/events/tenants/lane.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
@@ -88,7 +94,8 @@ export class SinkReport {
     const { counts, parked, totals, fair, index } = intake.scheduler;
     const { slots, running, meanMs, inner } = runner.load;
     const { feed, storeBytes } = intake;
-    const partitionProblem = intake.partitionProblem ?? this.#parts.lingering.problem;
+    const partitionProblem =
+      intake.partitionProblem ?? this.#parts.lingering.problem ?? restoreNotice(runner.states?.restoring);
     const { keys, timers, delayed, problems, failed } = feed.counts;
     const [tenants, oldestMs] = [this.#tenants(), intake.scheduler.unfinished.oldestMs(seams.clock.elapsedMs())];
     const memoryProblem = this.#parts.gate.problem;
@@ -197,7 +204,8 @@ export class SinkReport {
     if (intake.halted !== null) return { cause: 'internal-error', detail: intake.halted.message };
     if (this.#sink.isPaused || !this.#sink.isAttached) return null;
     const { runner, seams } = this.#parts.options;
-    const { mirror, topic } = intake.store;
+    const { mirror } = intake.store;
+    const restore = runner.states?.restoring;
     const { slots, running, inner, threadProblem } = runner.load;
     const { counts, ready } = intake.scheduler;
     const { waitingSinceMs, problem: commitProblem, index } = this.#parts.committer;
@@ -207,7 +215,8 @@ export class SinkReport {
     return stallOf({
       readProblem: intake.problem,
       loadingMs: nowMs - (intake.loadingSinceMs ?? nowMs),
-      loadProblem: topic.problem ?? (mirror.isReady ? null : mirror.problem),
+      restore,
+      loadProblem: restore?.problem ?? (mirror.isReady ? null : mirror.problem),
       threadProblem,
       rebuild: mirror.loading,
       blockProblem: this.#parts.options.blocks?.look(),

@@ -298,6 +298,8 @@ export class Sink implements IntakeReader {
     const { runner, writer } = this.#options;
     this.#closing.abort(this.intake.halted ?? new Error('the pipeline was closed'));
     this.#loop.close();
+    // Before the intake, whose mirror finds the position of their copies.
+    if (runner.states) await runner.states.close({ saves: this.intake.halted === null });
     if (this.isAttached) await this.intake.close();
     writer.close();
     await runner.close();

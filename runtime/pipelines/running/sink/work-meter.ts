@@ -52,8 +52,7 @@ export class WorkMeter {
     const { sink } = this.#options;
     const { intake } = sink;
     const isLoading = (): boolean => intake.loadingSinceMs !== null || (!intake.store.isShared && intake.loads === 0);
-    const isStuck = (): boolean =>
-      (intake.problem ?? intake.store.topic.problem ?? intake.store.mirror.problem) !== null;
+    const isStuck = (): boolean => (intake.problem ?? intake.store.mirror.problem) !== null;
     while (sink.isRunning && isLoading() && !isStuck() && !late.aborted) await pause(LOAD_POLL_MS);
     if (isStuck()) return;
     while (sink.isRunning && !late.aborted && !this.#dueRuns().isComplete) await takeTurn(this.#options.clock);

@@ -55,10 +55,10 @@ state('changes can be undone to a savepoint or to the last commit, and rebuild t
 });
 
 state('a full table refuses new keys, and still accepts changes of existing ones', () => {
-  const table = new StateTable(2);
+  const table = new StateTable({ room: ({ size }) => (size < 2 ? 'free' : 'full') });
   table.put('a', 1);
   table.put('b', 1);
-  assert.throws(() => table.put('c', 1), /the state is full \(2 entries\): no room for "c"/);
+  assert.throws(() => table.put('c', 1), /nearly filled the heap/);
   table.put('a', 2);
   table.delete('b');
   table.put('c', 1);

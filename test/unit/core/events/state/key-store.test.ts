@@ -94,11 +94,11 @@ t(
 );
 
 t('the table of an operator refuses new keys once its memory is used up, and still takes changes', () => {
-  const table: StateTable = new StateTable(undefined, () => table.bytes < 1_000_000);
+  const table = new StateTable({ room: ({ bytes }, more) => (bytes + more < 510_000 ? 'free' : 'full') });
   const fill = (): void => {
     for (let key = 0; key < 1000; key += 1) table.put(String(key), 'x'.repeat(10_000));
   };
-  assert.throws(fill, /half of the heap/);
+  assert.throws(fill, /nearly filled the heap/);
   assert.is(table.size, 50);
   table.put('0', 'changed');
   assert.is(table.get('0'), 'changed');

@@ -1,0 +1,98 @@
+/** What a table needs to know of the values that operators store: their size, whether JSON keeps them, and how to copy them. */
+
+/** Deeper values are cycles, or too deep for a topic. */
+const DEPTH_MAX = 200;
+/** Estimates for V8. A character counts as one byte, so text outside Latin-1 takes up to twice its share. */
+const BYTES = { header: 24, slot: 8, boxed: 16, collectionEntry: 40 };
+
+/** An estimate of the memory that a value takes. */
+export function bytesOf(value: unknown): number {
+  const bytes = bytesAt(value, 0);
+  return bytes === Infinity ? BYTES.header * DEPTH_MAX : bytes;
+}
+
+/** Infinity ends the walk, which would go round a cycle on every path. */
+function bytesAt(value: unknown, depth: number): number {
+  if (typeof value === 'string') return BYTES.boxed + value.length;
+  if (typeof value === 'number') return (value | 0) === value ? 0 : BYTES.boxed;
+  if (typeof value !== 'object' || value === null) return 0;
+  if (depth === DEPTH_MAX) return Infinity;
+  let bytes = BYTES.header;
+  if (Array.isArray(value)) {
+    for (let at = 0; at < value.length && bytes < Infinity; at += 1)
+      bytes += BYTES.slot + bytesAt(value[at], depth + 1);
+    return bytes + BYTES.header;
+  }
+  if (!isPlain(value)) {
+    if (ArrayBuffer.isView(value)) return bytes + value.byteLength;
+    if (value instanceof Set || value instanceof Map)
+      return BYTES.collectionEntry * value.size + bytesAt([...value], depth + 1);
+  }
+  for (const name in value) {
+    bytes += BYTES.slot + bytesAt((value as Record<string, unknown>)[name], depth + 1);
+    if (bytes === Infinity) break;
+  }
+  return bytes;
+}
+
+/** Whether an operator could not tell the value from what its JSON gives. A member that is undefined counts as absent. */
+export function survivesJson(value: unknown, depth = 0): boolean {
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return true;
+  if (typeof value !== 'object') return Number.isFinite(value);
+  if (depth === DEPTH_MAX) return false;
+  if (Array.isArray(value)) {
+    for (const item of value) if (!survivesJson(item, depth + 1)) return false;
+    return true;
+  }
+  if (!isPlain(value)) return false;
+  for (const name in value) if (value[name] !== undefined && !survivesJson(value[name], depth + 1)) return false;
+  return true;
+}
+
+/**
+ * A deep copy. Two references to one object stay that. An instance of a user's class is shared, because a copy would lack its private
+ * fields, and so is a frozen object.
+ */
+export function copyOf<Value>(value: Value): Value {
+  return typeof value === 'object' && value !== null ? (copyAt(value, new Map(), 0) as Value) : value;
+}
+
+function copyAt(value: unknown, copies: Map<object, unknown>, depth: number): unknown {
+  if (typeof value !== 'object' || value === null || depth === DEPTH_MAX) return value;
+  const known = copies.get(value);
+  if (known !== undefined) return known;
+  const copy = shallowCopyOf(value);
+  if (copy === value) return value;
+  copies.set(value, copy);
+  if (Array.isArray(copy)) for (let at = 0; at < copy.length; at += 1) copy[at] = copyAt(copy[at], copies, depth + 1);
+  else if (copy instanceof Map) for (const [key, item] of copy) copy.set(key, copyAt(item, copies, depth + 1));
+  else {
+    const members = copy as Record<string, unknown>;
+    for (const name in members) members[name] = copyAt(members[name], copies, depth + 1);
+  }
+  return copy;
+}
+
+function shallowCopyOf(value: object): object {
+  if (Object.isFrozen(value)) return value;
+  switch (Object.getPrototypeOf(value)) {
+    case Object.prototype:
+      return { ...value };
+    case Array.prototype:
+      return (value as unknown[]).slice();
+    case null:
+      return Object.assign(Object.create(null), value);
+    case Map.prototype:
+      return new Map(value as Map<unknown, unknown>);
+    case Set.prototype:
+      return new Set(value as Set<unknown>);
+    case Date.prototype:
+      return new Date(value as Date);
+    default:
+      return value;
+  }
+}
+
+function isPlain(value: object): value is Record<string, unknown> {
+  return Object.getPrototypeOf(value) === Object.prototype;
+}

@@ -1,0 +1,177 @@
+/**
+ * Follows a pipeline's commits, and saves the copies of its tables a few seconds after one, with a new position (E570).
+ *
+ *     find where the change log ends ─▶ wait for the commits on their way ─▶ save each copy with that position
+ *
+ * The tables then have all of this process's changes before that end. Where processes share the log, the mirror reads up to it, and a
+ * partition with a change by another process keeps its old position.
+ */
+
+import type { EmittedEvent } from '../../../../../core/events/contracts.ts';
+import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
+import type { PartitionState } from '../../../../../core/events/operators/partition-state.ts';
+import { readStateEvent, stateEvent } from '../../../../../core/events/operators/state-log.ts';
+import { anchorOf, type StorePosition, TAIL_OFFSETS } from '../../../../../core/events/state/store-trust.ts';
+import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
+import { type Seams, systemTimer } from '../../../../events/shared/seams.ts';
+import { raceAbort } from '../../../../kit/race-abort.ts';
+import type { PipelineStore } from '../pipeline-store.ts';
+import type { PartitionCopy } from './partition-copy.ts';
+
+/** After a kill, a start reads this much of the log again, and what was written during the last save. */
+const SAVE_MS = 4000;
+/** How long a stop waits for the end of the log. Without it, the next start reads more. */
+const CLOSE_MS = 1000;
+
+/** What one batch writes to the change log. */
+export interface BatchChanges {
+  readonly events: readonly EmittedEvent[];
+  /** For each state that has changed, the number of its last event. */
+  readonly lastNumbers: ReadonlyMap<PartitionState, number>;
+}
+
+type LogEnd = Pick<StorePosition, 'anchor' | 'next'>;
+
+interface CheckpointsOptions {
+  readonly store: PipelineStore;
+  /** Those that are loaded. */
+  readonly copies: () => readonly PartitionCopy[];
+  readonly seams: Seams;
+  readonly signal: AbortSignal;
+}
+
+export class Checkpoints {
+  readonly #options: CheckpointsOptions;
+  readonly #queue = new SerialQueue();
+  /** Our events have this prefix and a number as their id. */
+  readonly #idPrefix: string;
+  /** The highest number that was given out, is committed, and is known to be before the end that was found last. */
+  readonly #numbers = { given: 0, committed: 0, read: 0 };
+  readonly #batches = { staged: 0, settled: 0 };
+  #waiting: (() => void)[] = [];
+  /** By partition, the last change that the mirror has seen from somebody else. */
+  readonly #foreignOffsets = new Map<number, number>();
+  #stopTimer: (() => void) | null = null;
+
+  constructor(options: CheckpointsOptions) {
+    const { random, clock } = options.seams;
+    this.#options = options;
+    this.#idPrefix = `${Math.floor(random() * 2 ** 48).toString(36)}${Math.floor(clock.now()).toString(36)}.`;
+    options.store.mirror.onEvent = this.#onEvent;
+  }
+
+  changesOf(states: Iterable<PartitionState>): BatchChanges {
+    const topic = this.#options.store.topic.name;
+    const events: EmittedEvent[] = [];
+    const lastNumbers = new Map<PartitionState, number>();
+    for (const state of states) {
+      for (const change of state.changes())
+        events.push({ topic, event: stateEvent(change, this.#idPrefix + ++this.#numbers.given) });
+      if (state.changedKeys > 0) lastNumbers.set(state, this.#numbers.given);
+    }
+    return { events, lastNumbers };
+  }
+
+  /** A batch is on its way to its commit. @returns what to call once it is committed, with its changes, or refused */
+  onStaged(copies: readonly PartitionCopy[]): (committed: BatchChanges | null) => void {
+    this.#batches.staged += 1;
+    return (committed) => {
+      if (committed !== null && committed.events.length > 0) this.#onCommitted(committed, copies);
+      this.#batches.settled += 1;
+      for (const wake of this.#waiting.splice(0)) wake();
+    };
+  }
+
+  #onCommitted({ lastNumbers }: BatchChanges, copies: readonly PartitionCopy[]): void {
+    for (const number of lastNumbers.values()) this.#numbers.committed = number;
+    for (const copy of copies) {
+      const number = lastNumbers.get(copy.state);
+      if (number !== undefined) copy.onCommitted(this.#idPrefix + number);
+    }
+    this.saveSoon();
+  }
+
+  /** Resolves once the batches that are on their way are committed or refused. @throws the signal's reason */
+  async untilSettled(signal: AbortSignal): Promise<void> {
+    const { staged } = this.#batches;
+    while (this.#batches.settled < staged)
+      await raceAbort(new Promise<void>((resolve) => this.#waiting.push(resolve)), signal);
+  }
+
+  saveSoon(): void {
+    const { seams, signal, copies } = this.#options;
+    if (this.#stopTimer !== null || signal.aborted || !copies().some(({ hasStore }) => hasStore)) return;
+    this.#stopTimer = (seams.startTimer ?? systemTimer)(SAVE_MS, () => {
+      this.#stopTimer = null;
+      if (this.#queue.size < 2) void this.#queue.run(() => this.#save(signal));
+    });
+  }
+
+  /** Saves for the last time. Call it after the signal is aborted. Never rejects. */
+  async close({ saves }: { readonly saves: boolean }): Promise<void> {
+    const { mirror } = this.#options.store;
+    this.#stopTimer?.();
+    await this.#queue.settled();
+    const late = new AbortController();
+    const isSettled = this.#batches.settled === this.#batches.staged;
+    // A commit that is on its way never reports back.
+    if (!isSettled) late.abort();
+    const stopTimer = systemTimer(CLOSE_MS, () => late.abort());
+    if (saves) await this.#save(late.signal);
+    stopTimer();
+    if (mirror.onEvent === this.#onEvent) mirror.onEvent = null;
+  }
+
+  async #save(signal: AbortSignal): Promise<void> {
+    const { copies, store } = this.#options;
+    const before = copies().filter(({ hasStore }) => hasStore);
+    if (before.length === 0) return;
+    // The pipeline reports a topic that cannot be read. A copy is right with its old position too.
+    if (store.topic.hasOffsets) await this.#moveToEnd(before, signal).catch(() => this.saveSoon());
+    for (const copy of before) await copy.save();
+    if (before.some(({ problem }) => problem !== null)) this.saveSoon();
+  }
+
+  async #moveToEnd(before: readonly PartitionCopy[], signal: AbortSignal): Promise<void> {
+    const { copies, seams } = this.#options;
+    const [numbers, atMs] = [this.#numbers, seams.clock.now()];
+    const { committed } = numbers;
+    signal.throwIfAborted();
+    const end = await raceAbort(this.#findEnd(signal), signal);
+    const read = Math.max(committed, numbers.read);
+    await this.untilSettled(signal);
+    for (const copy of copies()) {
+      const { reached, state } = copy;
+      if (reached === null || !before.includes(copy) || end.next < reached.next) continue;
+      if ((this.#foreignOffsets.get(state.partition) ?? -1) >= reached.next) continue;
+      const unreadId = this.#numberOf(reached.unreadId ?? '') > read ? reached.unreadId : null;
+      copy.moveTo({ ...reached, anchor: end.anchor ?? reached.anchor, next: end.next, atMs, unreadId });
+    }
+  }
+
+  /** A mirror that has the topic needs the new position too. On a broker it would read the whole topic at the next start. */
+  async #findEnd(signal: AbortSignal): Promise<LogEnd> {
+    const { topic, mirror, isShared } = this.#options.store;
+    if (isShared || topic.isExternal) await topic.own.create();
+    if (topic.own.current !== null) return await mirror.saveAtEnd();
+    let end: LogEnd = { anchor: null, next: 0 };
+    for await (const { events, next } of topic.scanChanges({ offset: -TAIL_OFFSETS, isTakeover: false }, signal)) {
+      for (const { offset, event } of events) this.#onEvent(offset, event);
+      end = { anchor: anchorOf(events.at(-1)) ?? end.anchor, next };
+    }
+    return end;
+  }
+
+  readonly #onEvent = (offset: number, event: CloudEvent): void => {
+    const number = this.#numberOf(event.id);
+    this.#numbers.read = Math.max(this.#numbers.read, number);
+    const change = number > 0 ? null : readStateEvent(event);
+    if (change === null) return;
+    this.#foreignOffsets.set(change.partition, Math.max(offset, this.#foreignOffsets.get(change.partition) ?? -1));
+  };
+
+  /** 0 for an id that is not ours. */
+  #numberOf(id: string): number {
+    return id.startsWith(this.#idPrefix) ? Number(id.slice(this.#idPrefix.length)) : 0;
+  }
+}

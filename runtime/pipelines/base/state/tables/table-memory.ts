@@ -1,0 +1,120 @@
+/**
+ * The memory that the tables of all operators on this thread take (E572).
+ *
+ * Tables with a copy on disk are a cache: together they may fill half of the heap, and less if its use is high. Other tables cannot
+ * give way. They grow until the heap is nearly full.
+ */
+
+import type { PartitionState } from '../../../../../core/events/operators/partition-state.ts';
+import type { StateTable } from '../../../../../core/events/operators/state-table.ts';
+import { preciseMs } from '../../../../kit/clock.ts';
+import { collectGarbage } from '../../../../kit/large-garbage.ts';
+import { operatorCacheBytes } from '../../../../kit/test-checks.ts';
+import { memoryUse, threadBudget } from '../../../../kit/thread-memory.ts';
+
+/** Of the thread's limit. Tables below `least` are not what fills the heap. */
+const SHARE = { most: 1 / 2, least: 1 / 8 };
+/** A cache that is too large shrinks to this part of its budget, so that many entries share a save. */
+const SHRINK_TO = 0.7;
+/** V8 ends a process whose collections keep leaving more than this. */
+const FULL_USE = 0.8;
+/** Tables may grow by this much between two looks. */
+const LOOK_BYTES = 64 << 10;
+/** Forced collections take at most one part in so many of the time, unless the tables grow by `COLLECT_SHARE` of the limit. */
+const COLLECT_RATIO = 50;
+const COLLECT_SHARE = 0.02;
+
+export interface CachedTables {
+  readonly state: PartitionState;
+  canEvict(table: StateTable): boolean;
+  /** Saves, and drops entries until this share of its bytes is left. Never rejects. */
+  shrink(share: number): Promise<void>;
+}
+
+class TableMemory {
+  readonly #members = new Set<CachedTables>();
+  /** Caches of other kinds, and work in flight, give way to the tables. */
+  readonly #account = threadBudget.workAccount();
+  #bytesForTests: number | null = null;
+  #uncheckedBytes = 0;
+  #collected = { use: 0, fixedBytes: 0, nextMs: -Infinity };
+  #shrinking: Promise<void> | null = null;
+
+  /** Idempotent. */
+  join(member: CachedTables): void {
+    if (this.#members.has(member)) return;
+    this.#members.add(member);
+    this.#bytesForTests = operatorCacheBytes();
+  }
+
+  leave(member: CachedTables): void {
+    this.#members.delete(member);
+    this.#count();
+  }
+
+  /** What each copy may hold back, if they may hold this much together. */
+  unsavedBytesEach(bytes: number): number {
+    return this.#bytesForTests === null ? bytes / this.#members.size : 0;
+  }
+
+  /** Call it between batches. @returns what to wait for, if the cache has to shrink first. That never rejects */
+  makeRoom(): Promise<void> | null {
+    if (this.#shrinking !== null) return this.#shrinking;
+    const { cachedBytes, fixedBytes } = this.#count();
+    const budget = this.#bytesForTests ?? budgetFor(cachedBytes, fixedBytes);
+    if (cachedBytes <= budget) return null;
+    this.#shrinking = this.#shrink((SHRINK_TO * budget) / cachedBytes).finally(() => (this.#shrinking = null));
+    return this.#shrinking;
+  }
+
+  async #shrink(share: number): Promise<void> {
+    for (const member of [...this.#members])
+      if (member.state.tables.some((table) => member.canEvict(table))) await member.shrink(share);
+    this.#count();
+  }
+
+  /** Whether a table that cannot give way may grow by so many bytes. */
+  hasRoom(bytes: number): boolean {
+    this.#uncheckedBytes += bytes;
+    if (this.#uncheckedBytes < LOOK_BYTES) return true;
+    const { fixedBytes } = this.#count();
+    if (fixedBytes > SHARE.least * threadBudget.limitBytes && this.#isHeapFull(fixedBytes)) return false;
+    this.#uncheckedBytes = 0;
+    return true;
+  }
+
+  /** The measured use includes garbage, so only a collection can confirm it. Between two, the growth of the tables counts. */
+  #isHeapFull(fixedBytes: number): boolean {
+    if (memoryUse().share <= FULL_USE) return false;
+    const { use, fixedBytes: before, nextMs } = this.#collected;
+    const growth = (fixedBytes - before) / threadBudget.limitBytes;
+    const startMs = preciseMs();
+    const isDue = startMs >= nextMs || (use <= FULL_USE && use + growth > FULL_USE && growth > COLLECT_SHARE);
+    if (!isDue) return use > FULL_USE && growth > -COLLECT_SHARE;
+    collectGarbage();
+    const endMs = preciseMs();
+    this.#collected = { use: memoryUse().share, fixedBytes, nextMs: endMs + COLLECT_RATIO * (endMs - startMs) };
+    return this.#collected.use > FULL_USE;
+  }
+
+  #count(): { readonly cachedBytes: number; readonly fixedBytes: number } {
+    let [cachedBytes, fixedBytes] = [0, 0];
+    for (const member of this.#members) {
+      for (const table of member.state.tables) {
+        if (member.canEvict(table)) cachedBytes += table.bytes;
+        else fixedBytes += table.bytes;
+      }
+    }
+    this.#account.bytes = cachedBytes + fixedBytes;
+    return { cachedBytes, fixedBytes };
+  }
+}
+
+function budgetFor(cachedBytes: number, fixedBytes: number): number {
+  const least = SHARE.least * threadBudget.limitBytes;
+  if (cachedBytes <= least) return least;
+  const usual = SHARE.most * threadBudget.limitBytes - fixedBytes;
+  return Math.max(least, threadBudget.isUseHigh ? Math.min(usual, cachedBytes - 1) : usual);
+}
+
+export const tableMemory = new TableMemory();
