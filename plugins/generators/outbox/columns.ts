@@ -2,7 +2,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { type EventInit, parseJson } from 'threadkeeper/plugin';
-import { reasonOf } from '../../handlers/sql/connection.ts';
+import { reasonOf } from '../../handlers/sql/faults.ts';
 
 export type Row = Readonly<Record<string, unknown>>;
 

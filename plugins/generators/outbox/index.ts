@@ -56,7 +56,8 @@ import {
   type StepContext,
   text,
 } from 'threadkeeper/plugin';
-import { Connection, loadDriver, reasonOf, type SqlDatabase } from '../../handlers/sql/connection.ts';
+import { Connection, loadDriver, type SqlDatabase } from '../../handlers/sql/connection.ts';
+import { reasonOf } from '../../handlers/sql/faults.ts';
 import { OutboxTable, type Receipt, receiptsIn } from './rows.ts';
 
 /** The names are inserted into statements. */

@@ -3,12 +3,13 @@
  *
  * It distinguishes two kinds of failure. If the database is unavailable, the error becomes an `UnavailableError`. If
  * the database rejects a statement, its error is passed on unchanged. Drivers report a lost connection in many ways, so
- * a `SELECT 1` decides doubtful cases.
+ * a `SELECT 1` decides the cases that faults.ts leaves unclear.
  */
 
 import { isAbsolute, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { isError, UnavailableError } from 'threadkeeper/plugin';
+import { UnavailableError } from 'threadkeeper/plugin';
+import { type Fault, faultOf, isOutage, reasonOf } from './faults.ts';
 
 export type SqlValue = string | number | null;
 
@@ -34,17 +35,6 @@ interface Opened {
 }
 
 const PING: SqlStatement = { sql: 'SELECT 1', params: [] };
-/** Node.js: the network. ENOENT is a missing socket file only where `connect` reports it. */
-const NETWORK_CODE = /^E(?:CONN\w+|PIPE|TIMEDOUT|NOTFOUND|AI_AGAIN|(?:HOST|NET)(?:UNREACH|DOWN))$/;
-/**
- * SQLSTATE: connection exceptions, insufficient resources, a shutdown or start, and a server that a failover has made read-only.
- * Then their counterparts in the drivers for MySQL, SQL Server and SQLite.
- */
-const SERVER_CODE =
-  /^(?:08(?!P01)\w{3}|53[13]00|57P0[1235]|25006|PROTOCOL_CONNECTION_LOST|ER_(?:SERVER_SHUTDOWN|CON_COUNT_ERROR)|ESOCKET|SQLITE_(?:BUSY|FULL))$/;
-const SQLSTATE = /^\d[\dA-Z]{4}$/;
-/** node-postgres gives these no code. */
-const LOST_MESSAGE = /^(?:connection terminated|timeout expired|timeout exceeded when trying to connect)/i;
 
 /** @param driver  a path (beginning with a dot or a slash) or a package @throws Error that names what the module lacks */
 export async function loadDriver(driver: string, directory: string) {
@@ -80,7 +70,7 @@ export class Connection {
     try {
       await this.#connect();
     } catch (error) {
-      throw isAway(error) ? unavailable(error) : error;
+      throw isOutage(error) ? unavailable(error) : error;
     }
   }
 
@@ -93,8 +83,9 @@ export class Connection {
       // A failure to connect is never the event's fault, whatever the cause.
       const opened = await current.catch((error: unknown) => Promise.reject(unavailable(error)));
       return await work(opened.database).catch(async (error: unknown) => {
-        if (!(await isLost(opened, error))) throw error;
-        drop();
+        const fault = await faultOn(opened, error);
+        if (fault === 'refused') throw error;
+        if (fault === 'away') drop();
         throw unavailable(error);
       });
     } finally {
@@ -125,7 +116,7 @@ export class Connection {
     try {
       // A pool connects at its first query.
       const failure = await pingFailure(database);
-      if (isAway(failure)) throw failure;
+      if (faultOf(failure) === 'away') throw failure;
       await this.#prepare(database);
       return { database, canPing: failure === null };
     } catch (error) {
@@ -160,26 +151,12 @@ async function pingFailure(database: SqlDatabase): Promise<unknown> {
   }
 }
 
-async function isLost({ database, canPing }: Opened, error: unknown): Promise<boolean> {
-  if (isAway(error)) return true;
-  return canPing && !SQLSTATE.test(propertyOf(error, 'code')) && (await pingFailure(database)) !== null;
-}
-
-export function isAway(error: unknown): boolean {
-  if (!isError(error)) return false;
-  const code = propertyOf(error, 'code');
-  if (error instanceof UnavailableError || NETWORK_CODE.test(code) || SERVER_CODE.test(code)) return true;
-  if (propertyOf(error, 'syscall') === 'connect' || LOST_MESSAGE.test(error.message)) return true;
-  return isError(error.cause) && NETWORK_CODE.test(propertyOf(error.cause, 'code'));
-}
-
-function propertyOf(error: unknown, name: string): string {
-  return String((error as Record<string, unknown> | null)?.[name] ?? '');
-}
-
-export function reasonOf(error: unknown): string {
-  // A host with several addresses fails with a code and no message.
-  return propertyOf(error, 'message') || propertyOf(error, 'code') || String(error);
+async function faultOn({ database, canPing }: Opened, error: unknown): Promise<Exclude<Fault, 'unclear'>> {
+  const fault = faultOf(error);
+  if (fault !== 'unclear') return fault;
+  const failure = canPing ? await pingFailure(database) : null;
+  if (failure === null) return 'refused';
+  return faultOf(failure) === 'busy' ? 'busy' : 'away';
 }
 
 function unavailable(cause: unknown): UnavailableError {

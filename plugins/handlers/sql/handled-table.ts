@@ -20,7 +20,8 @@
 import { createHash } from 'node:crypto';
 import { type Delivery, emitIdOf, type StepContext } from 'threadkeeper/plugin';
 import { CLAIM_PART, continuesOldRows } from '../../compat/handlers/old-sql-rows.ts';
-import { isAway, reasonOf, type SqlDatabase, type SqlStatement } from './connection.ts';
+import type { SqlDatabase, SqlStatement } from './connection.ts';
+import { isOutage, reasonOf } from './faults.ts';
 
 export const WINDOW = 100_000;
 /** Offsets between two removals of old rows. */
@@ -85,7 +86,9 @@ export class HandledTable {
       // The statement also fails if the table exists and the user may not create tables, or if another thread creates it now.
       const few = { name: this.#context.topic, part: CLAIM_PART };
       await this.#positions(database, few, { from: 0 }).catch((error: unknown) => {
-        if (isAway(error)) throw error;
+        // A lock or a read-only server keeps us from creating the table, and reading then only finds that it is missing.
+        const outage = [error, cause].find(isOutage);
+        if (outage !== undefined) throw outage;
         const reasons = `cannot be created (${reasonOf(cause)}) or read (${reasonOf(error)})`;
         throw new Error(`the table ${this.#table} ${reasons}; create it with: ${sql}`, { cause });
       });

@@ -57,7 +57,8 @@
  *     };
  *
  * While the database is unavailable, even at startup, events wait without using up attempts, and the handler calls your function again to
- * reconnect. A statement that the database rejects is retried.
+ * reconnect. That includes an outage behind PgBouncer, and a server that a failover has made read-only. Events also wait for a locked
+ * SQLite file. A statement that the database rejects is retried.
  *
  * Without `handled`, an event is written at least once. With it, exactly once: the handler records each event in that table, in the same
  * transaction, and skips events that it finds there. If the table exists, the handler needs only SELECT, INSERT and DELETE on it.
