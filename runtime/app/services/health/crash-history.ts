@@ -10,7 +10,7 @@ import { callListeners } from '../../../kit/call-starts.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import { phases } from '../../../kit/plugin-phases.ts';
 import type { HealthFiles } from '../../data/directory/health-files.ts';
-import { hasEnded, machineName, makeProcessId, pidSpace } from './process-facts.ts';
+import { hasEnded, machineName, makeProcessId, pidSpace, processIdPrefix } from './process-facts.ts';
 import { CRASH_LOOP, type Crash } from './process-reports.ts';
 
 const WORKER_PREFIX = 'worker-';
@@ -90,6 +90,9 @@ export class CrashHistory {
     if (worker?.host !== machineName()) return false;
     // A container that restarts keeps its host name, and gets new pids.
     if (worker.pidSpace !== pidSpace()) return true;
-    return worker.pid === process.pid ? phases.lastDeath !== undefined : hasEnded(worker);
+    if (worker.pid !== process.pid) return hasEnded(worker);
+    // Linux reuses the number of a namespace, so the container's last process may have had our pid in what looks like our namespace.
+    const isOurs = file.startsWith(WORKER_PREFIX + processIdPrefix());
+    return !isOurs || phases.lastDeath !== undefined;
   }
 }

@@ -44,7 +44,12 @@ export function makeProcessId(): string {
   ids += 1;
   // Each thread counts from 1, also one that replaces an app's own thread.
   const serial = phases.isOwnThread === true ? `${threadId}t${ids}` : ids;
-  return `${machineName()}-${process.pid}-${Math.floor(performance.timeOrigin).toString(36)}-${serial}`;
+  return `${processIdPrefix()}${serial}`;
+}
+
+/** How all ids of this process begin, on all its threads. Its start time tells it from an earlier process with the same pid. */
+export function processIdPrefix(): string {
+  return `${machineName()}-${process.pid}-${Math.floor(performance.timeOrigin).toString(36)}-`;
 }
 
 export function ownFacts(id: string, publicKey?: string): OwnFacts {

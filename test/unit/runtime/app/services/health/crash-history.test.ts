@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { HealthFiles } from '../../../../../../runtime/app/data/directory/health-files.ts';
 import { CrashHistory } from '../../../../../../runtime/app/services/health/crash-history.ts';
-import { machineName } from '../../../../../../runtime/app/services/health/process-facts.ts';
+import { machineName, pidSpace } from '../../../../../../runtime/app/services/health/process-facts.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../../../../support/temporary-directory.ts';
 
@@ -26,6 +26,21 @@ t('in a shared folder, a restarted container is a crash, but a living worker or 
   assert.is(names.filter((name) => name.startsWith('worker')).length, 3);
   assert.equal(
     new CrashHistory(files).crashes.map(({ running }) => running),
+    [['mail']],
+  );
+});
+
+t('an earlier process with our pid and our namespace has crashed', () => {
+  const path = join(directory.path, 'same pid');
+  mkdirSync(path);
+  const files = new HealthFiles(path, (_, text) => assert.unreachable(text));
+  const worker = { host: machineName(), pid: process.pid, pidSpace: pidSpace(), running: ['mail'] };
+  files.write(`worker-${worker.host}-${worker.pid}-earlier-1.json`, worker);
+  const next = new CrashHistory(files);
+  next.beginWork('shared');
+  next.endWork('stop');
+  assert.equal(
+    next.crashes.map(({ running }) => running),
     [['mail']],
   );
 });
