@@ -63,7 +63,7 @@ export function assertIncidents(targets: readonly Scrapes[], { causes, firing }:
 }
 
 /** The query has to give 1 for each of these sets of labels, and nothing else. */
-function checkOf(at: number, expr: string, labels: readonly string[]): object {
+export function checkOf(at: number, expr: string, labels: readonly string[]): object {
   return {
     expr,
     eval_time: `${at * SCRAPE_MS}ms`,
@@ -72,11 +72,16 @@ function checkOf(at: number, expr: string, labels: readonly string[]): object {
 }
 
 function evaluate(name: string, targets: readonly Scrapes[], checks: readonly object[]): void {
+  const used = new Set(readFileSync(join(EXAMPLES, name), 'utf8').match(/\w+/g));
+  const series = targets.flatMap((scrapes, at) => seriesOf(scrapes, `job="threadkeeper",instance="${at + 1}"`, used));
+  assertRules(name, series, checks);
+}
+
+/** @param series  in promtool's notation, with one value for each scrape */
+export function assertRules(name: string, series: readonly object[], checks: readonly object[]): void {
   assert.ok(existsSync(PROMTOOL), 'run test/interop/monitoring/install first');
   const rules = join(EXAMPLES, name);
   const interval = `${SCRAPE_MS}ms`;
-  const used = new Set(readFileSync(rules, 'utf8').match(/\w+/g));
-  const series = targets.flatMap((scrapes, at) => seriesOf(scrapes, `job="threadkeeper",instance="${at + 1}"`, used));
   const tests = [{ interval, input_series: series, promql_expr_test: checks }];
   const directory = makeTemporaryDirectory('alerts');
   const file = join(directory.path, 'test.yml');
