@@ -5,8 +5,10 @@
  * before anything runs. The runner plays it, waits for the faults to end, and lets the auditor finish.
  */
 
+import { propertiesOf } from '../../core/kit/properties.ts';
 import type { App } from '../../runtime/app/index.ts';
 import type { Prng } from '../simulation/prng.ts';
+import type { Graph } from './auditor/graph.ts';
 import type { Failure, History, Trouble } from './auditor/history.ts';
 import type { Clock, Computer, Thread } from './machine/contracts.ts';
 import type { Network } from './machine/network.ts';
@@ -34,6 +36,15 @@ export interface Mix {
   readonly settings: number;
   /** How many worker threads each handler has. Default 0: it runs on the main thread. */
   readonly threads?: number;
+  readonly streams?: Streams;
+}
+
+export interface Streams {
+  readonly graph: Graph;
+  /** Default true. */
+  readonly holds?: boolean;
+  /** Once the results are right, it computes them again. */
+  readonly endsWithReprocess?: boolean;
 }
 
 export interface Step {
@@ -95,6 +106,10 @@ export interface Release {
   readonly names: Readonly<Record<string, readonly string[]>>;
   /** What the site adds to the app's configuration. The app merges `ensemble` and `topics` with its own. */
   readonly config: Readonly<Record<string, unknown>>;
+}
+
+export function isOnLog({ config }: Release): boolean {
+  return (propertiesOf(config.propagator).use ?? 'log') === 'log';
 }
 
 /** What a program has in its process. It must use no global timer, clock or randomness. */

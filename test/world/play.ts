@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { Prng } from '../simulation/prng.ts';
+import { describeGraph } from './auditor/graph.ts';
 import { type Leniency, leniencyOf } from './auditor/leniency.ts';
 import { type Auditor, type Site, type Step, type Story, Violation, type World } from './contracts.ts';
 import { WorldClock } from './machine/clock.ts';
@@ -81,6 +82,7 @@ class Play {
 
   async #play(): Promise<void> {
     const clock = this.#clock;
+    for (const line of describeGraph(this.#story.mix.streams?.graph)) this.#note(line);
     const cancel = clock.later(SETTLE_MS, () => this.#end(new Violation('the site does not start', 'it hangs')));
     const { world, services } = await this.#build();
     cancel();
@@ -90,7 +92,15 @@ class Play {
         () =>
           violationOf('the app does not start', services.find((one) => one.startFailure)?.startFailure ?? 'it hangs'),
       );
-    for (const service of services) service.restart('kill').catch(this.#fail);
+    // No fault has struck yet, so another try would fail too.
+    const onFirstStart = ({ startFailure }: AppService): void => {
+      if (startFailure !== null) throw violationOf('the app does not start', startFailure);
+    };
+    for (const one of services)
+      one
+        .restart('kill')
+        .then(() => onFirstStart(one))
+        .catch(this.#fail);
     await untilReady();
     for (const step of this.#story.steps) {
       await clock.sleep(step.afterMs);

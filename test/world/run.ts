@@ -3,8 +3,9 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import type { Story } from './contracts.ts';
+import { FAMILIES, withoutHold } from './families.ts';
 import { Runner } from './runner.ts';
-import { partOf, storyOf } from './story.ts';
+import { partOf } from './story.ts';
 import { SITES } from './tables.ts';
 
 const HELP = `node dist/test/world/run.js [options]
@@ -24,6 +25,9 @@ Many seeds:
   --go-on        go on after a failure, and group the failures by cause
 
 Both:
+  --streams      stories of operators with state, merges and reprocesses, through all faults and operations
+  --graphs       stories of random graphs of pipelines in front of a window or a join
+  --no-hold      switch the hold off in those
   --trace        print all that happens
   --shrink N     play a failing story at most N times to shrink it. Default 100; 0 with one story or --go-on
   --twice        play each story twice, and fail if the two differ`;
@@ -33,6 +37,7 @@ const { values } = parseArgs({
   options: {
     ...{ seed: text, story: text, steps: text, save: text, from: text, count: text, seconds: text, site: text },
     ...{ seeds: text, shrink: text, trace: flag, 'go-on': flag, twice: flag, help: flag },
+    ...{ streams: flag, graphs: flag, 'no-hold': flag },
   },
 });
 const { site, trace, twice, 'go-on': goesOn } = values;
@@ -52,12 +57,14 @@ if (
   process.exit(values.help ? 0 : 2);
 }
 
-const runner = new Runner({ playsMax, trace, twice });
+const chosen = FAMILIES[(['streams', 'graphs'] as const).find((name) => values[name]) ?? 'app'];
+const family = values['no-hold'] ? withoutHold(chosen) : chosen;
+const runner = new Runner({ playsMax, family, trace, twice });
 const hasPassed = await (isOne ? runOne(values.story) : runner.runMany({ from, seeds, count, seconds, site, goesOn }));
 process.exitCode = hasPassed ? 0 : 1;
 
 function runOne(file: string | undefined): Promise<boolean> {
-  const whole: Story = file === undefined ? storyOf(from) : JSON.parse(readFileSync(file, 'utf8'));
+  const whole: Story = file === undefined ? family.storyOf(from) : JSON.parse(readFileSync(file, 'utf8'));
   const story = steps === undefined ? whole : partOf(whole, steps);
   if (values.save !== undefined) writeFileSync(values.save, `${JSON.stringify(story, null, 2)}\n`);
   return runner.runOne(story, file === undefined ? `--seed ${from}` : `--story ${file}`);

@@ -5,11 +5,12 @@ import { fileURLToPath } from 'node:url';
 import { setFlagsFromString } from 'node:v8';
 import { describeLeniency, type Leniency } from './auditor/leniency.ts';
 import type { Story } from './contracts.ts';
+import { FAMILIES, type Family } from './families.ts';
 import { pairOf } from './play.ts';
 import { Player } from './player.ts';
 import { shrink } from './shrink.ts';
-import { kindsAt, partOf, storyOf } from './story.ts';
-import { SITES, STEP_KINDS } from './tables.ts';
+import { kindOf, partOf } from './story.ts';
+import { SITES } from './tables.ts';
 
 const COMMAND = `node ${relative('.', fileURLToPath(new URL('./run.js', import.meta.url)))}`;
 const PROGRESS_MS = 60_000;
@@ -18,6 +19,8 @@ const SEEDS_SHOWN = 8;
 export interface RunnerOptions {
   /** How often a failing story may be played to shrink it. */
   readonly playsMax: number;
+  /** Default: the app without streams. */
+  readonly family?: Family;
   readonly trace?: boolean | undefined;
   readonly twice?: boolean | undefined;
 }
@@ -34,6 +37,7 @@ export interface Range {
 
 export class Runner {
   readonly #options: RunnerOptions;
+  readonly #family: Family;
   readonly #player = new Player();
   readonly #seedsByCause = new Map<string, number[]>();
   readonly #reached = new Set<string>();
@@ -42,6 +46,7 @@ export class Runner {
 
   constructor(options: RunnerOptions) {
     this.#options = options;
+    this.#family = options.family ?? FAMILIES.app;
     // Each simulated thread has its own classes, so optimized code is soon thrown away. Making it took a third of the time.
     setFlagsFromString('--no-opt');
   }
@@ -69,7 +74,7 @@ export class Runner {
     const progress = setInterval(() => this.#printTotals(), PROGRESS_MS);
     for (const seed of seeds ?? numbersFrom(from)) {
       if (totals.seeds >= count || Date.now() >= endMs || (totals.failed > 0 && !goesOn)) break;
-      const story = storyOf(seed);
+      const story = this.#family.storyOf(seed);
       if (site === undefined || story.mix.site === site) await this.#play(story, `--seed ${seed}`);
     }
     clearInterval(progress);
@@ -99,7 +104,8 @@ export class Runner {
     this.#seedsByCause.set(cause, [...before, seed]);
     // One rule can find different faults, so each is printed.
     console.log(`seed ${seed} (${story.mix.site}) FAILED: ${differs ? cause : failure?.message}`);
-    if (!differs && before.length === 0) await this.#printReplay(story, cause, `${COMMAND} ${flags}`);
+    if (!differs && before.length === 0)
+      await this.#printReplay(story, cause, [COMMAND, ...this.#family.flags, flags].join(' '));
   }
 
   async #printReplay(story: Story, rule: string, command: string): Promise<void> {
@@ -128,9 +134,9 @@ export class Runner {
     for (const [cause, seeds] of this.#seedsByCause)
       console.log(`  ${seeds.length} × ${cause}: ${seeds.slice(0, SEEDS_SHOWN).join(' ')}`);
     console.log(describeLeniency(this.#leniencies).join('\n'));
-    const unreached = Object.keys(STEP_KINDS).filter((kind) => !this.#reached.has(kind));
+    const unreached = this.#family.kinds.filter((kind) => !this.#reached.has(kind));
     console.log(`Steps that no seed has reached: ${unreached.join(', ') || 'none'}`);
-    const lines = missingPairs(site === undefined ? Object.keys(SITES) : [site], this.#reached);
+    const lines = missingPairs(this.#family, site === undefined ? Object.keys(SITES) : [site], this.#reached);
     console.log(`Pairs of operation and fault that no seed has reached:${lines.length === 0 ? ' none' : ''}`);
     for (const line of lines) console.log(`  ${line}`);
   }
@@ -141,7 +147,9 @@ function* numbersFrom(first: number): Iterable<number> {
 }
 
 /** A line for each operation, with the faults that it has not met. */
-function missingPairs(sites: readonly string[], reached: ReadonlySet<string>): string[] {
+function missingPairs({ kinds }: Family, sites: readonly string[], reached: ReadonlySet<string>): string[] {
+  const kindsAt = (site: string, type: string): string[] =>
+    kinds.filter((name) => kindOf(name).type === type && (kindOf(name).sites?.includes(site) ?? true));
   const operations = new Set(sites.flatMap((site) => kindsAt(site, 'operation')));
   return [...operations].flatMap((operation) => {
     const own = sites.filter((site) => kindsAt(site, 'operation').includes(operation));

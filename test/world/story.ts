@@ -6,6 +6,7 @@
 import { Prng } from '../simulation/prng.ts';
 import { pipelinesOf } from './app/program.ts';
 import type { Mix, Step, StepKind, Story } from './contracts.ts';
+import { STREAM_STEPS } from './streams/steps.ts';
 import { SITES, STEP_KINDS, WOVEN_GROUPS, WOVEN_KINDS } from './tables.ts';
 
 /** A step on Kafka costs several times as much. */
@@ -18,7 +19,7 @@ const THREADS = [0, 0, 0, 0, 0, 0, 1, 2];
 const AMID_WORK = { work: 0, operation: 0.1, fault: 0.5 };
 
 export function kindOf(name: string): StepKind {
-  const kind = STEP_KINDS[name];
+  const kind = STEP_KINDS[name] ?? STREAM_STEPS[name];
   if (kind === undefined) throw new RangeError(`there is no step ${name}`);
   return kind;
 }
@@ -110,7 +111,11 @@ export function partOf(story: Story, indexes: readonly number[]): Story {
   return { ...story, steps };
 }
 
-function pickByWeight<Item>(chance: Prng, items: readonly Item[], weightOf: (item: Item) => number | undefined): Item {
+export function pickByWeight<Item>(
+  chance: Prng,
+  items: readonly Item[],
+  weightOf: (item: Item) => number | undefined,
+): Item {
   const weights = items.map((item) => weightOf(item) ?? 1);
   let left = chance.unit() * weights.reduce((sum, weight) => sum + weight, 0);
   for (const [index, item] of items.entries()) {

@@ -2,6 +2,7 @@
 
 import { assert, suite } from '../../support/suite.ts';
 import { audit, RULES } from '../../world/auditor/audit.ts';
+import type { Graph } from '../../world/auditor/graph.ts';
 import type {
   Attempt,
   Call,
@@ -23,6 +24,14 @@ import { describeLeniency, leniencyOf } from '../../world/auditor/leniency.ts';
 const key = 'acme/ada';
 const WORK = { waitMs: 0, mishap: 'none' } as const;
 const ORDER = { at: 'charge', isDeclined: false, approvalMs: null, child: 'shipping', childTimeoutMs: null } as const;
+
+const TALLY: Graph = {
+  sources: [{ topic: 'in', hasTime: true }],
+  pipelines: [{ name: 'in', merges: [], stages: [{ type: 'tally' }], to: 'out' }],
+  partitions: { in: 1, out: 1 },
+  growable: [],
+  disorderMs: 0,
+};
 
 /** `a` is an event, `a!` its timer, and `a:done` the outcome of its task. */
 function linesOf(text: string): Line[] {
@@ -126,6 +135,18 @@ class Script {
     for (const id of 'ab') this.call('comment', { id }, { pipeline: 'digest' });
     const letters = [...dead].map((id) => ({ pipeline: 'digest', id, cause }));
     this.rest({ letters, comments: { [key + READ_SUFFIX]: [...read] } });
+  }
+
+  /** Publishes two events with `n` 1. @param results  the number of each result's event, and its round: `1 2 1b 2b` */
+  tally(stored: string, results: string): void {
+    this.call('feed', { first: 1, last: 2 }, { pipeline: 'in', key: 'in' });
+    const eventsOf = (text: string, more: (seq: number) => object) =>
+      (text.match(/\S+/g) ?? []).map((word) => {
+        const seq = Number.parseInt(word, 10);
+        return { type: 'order', key, timeMs: seq, data: { seq, n: 1, ...more(seq) }, round: word.slice(1) };
+      });
+    const topics = { in: eventsOf(stored, () => ({})), out: eventsOf(results, (seq) => ({ total: seq, recent: seq })) };
+    this.rest({ streams: { graph: TALLY, topics, dueBeforeMs: Infinity } });
   }
 
   addAndRemove(count: number): void {
@@ -954,6 +975,28 @@ const CASES: Record<string, Record<string, Case>> = {
   },
   'events with a start pass from run to run in their order': {
     'a swap': (s, isWrong) => s.comment(isWrong ? 'ba' : 'ab', ''),
+  },
+  'a source has each acknowledged event once': {
+    'a lost event': (s, isWrong) => (isWrong ? s.tally('1', '1') : s.tally('1 2', '1 2')),
+  },
+  'no event of a stream is discarded, or becomes a dead letter': {
+    'a late event'(s, isWrong) {
+      if (isWrong) s.warn('[in] operator window discards events (late)');
+      s.tally('1 2', '1 2');
+    },
+  },
+  'the results of a stream equal a plain computation': {
+    'a lost result': (s, isWrong) => s.tally('1 2', isWrong ? '1' : '1 2'),
+    'a repeated result': (s, isWrong) => s.tally('1 2', isWrong ? '1 2 2' : '1 2'),
+    'a false result': (s, isWrong) => s.tally('1 2', isWrong ? '1 2 3' : '1 2'),
+    'a result that only an earlier round has': (s, isWrong) => s.tally('1 2', isWrong ? '1 2 2b' : '1 1b 2b'),
+    'a false result of an earlier round': (s, isWrong) => s.tally('1 2', isWrong ? '3 1b 2b' : '1 1b 2b'),
+  },
+  'a reprocess gives all results again': {
+    'one without results'(s, isWrong) {
+      s.call('reprocess', {}, { pipeline: 'in', key: 'out' });
+      s.tally('1 2', isWrong ? '1 2' : '1 2 1b 2b');
+    },
   },
 };
 

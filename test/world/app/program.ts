@@ -15,6 +15,7 @@ import { APP_MODULE } from '../machine/contracts.ts';
 import { defineDigest } from './digests.ts';
 import { defineLedger, defineMirror } from './ledger.ts';
 import type { Perform } from './outside.ts';
+import { askPage, PAGE_OPTIONS } from './page.ts';
 import { defineBill, definePlan, defineReceipt } from './plans.ts';
 import { runsOn } from './pools.ts';
 import {
@@ -27,6 +28,7 @@ import {
   defineShipping,
   defineTick,
 } from './runs.ts';
+import { streamsOf } from './streams.ts';
 
 export const VERSION_MAX = 3;
 
@@ -81,6 +83,11 @@ export function pipelinesOf({ kinds }: Mix, version = VERSION_MAX): string[] {
     .map(([name]) => name);
 }
 
+/** Also those of its streams. */
+export function allPipelinesOf(mix: Mix, version = VERSION_MAX): string[] {
+  return [...pipelinesOf(mix, version), ...(mix.streams?.graph.pipelines.map(({ name }) => name) ?? [])];
+}
+
 export interface Shop extends Program {
   readonly slots: ReturnType<typeof defineSlots>;
   /** A pipeline's name in this release. */
@@ -121,17 +128,23 @@ export function settingsOf(mix: Mix, version: number) {
   };
 }
 
-function configOf({ release }: Host, pipelines: readonly string[], settings: Parts['settings']): AppConfiguration {
-  const { partitions, ledger } = settings;
+function configOf(host: Host, mix: Mix, pipelines: readonly string[]): AppConfiguration {
+  const { release } = host;
+  const { partitions, ledger } = settingsOf(mix, release.version);
+  const streams = mix.streams ? streamsOf(host, mix.streams) : { topics: {}, pipelines: {} };
+  const settings: Record<string, object> = { ledger, ...streams.pipelines };
   const given = (release.config.topics ?? {}) as Record<string, object>;
   // An older release may create the topic of a later job, with the default number of partitions.
   const own = (topic: string) => HANDLERS[topic]?.sinceVersion === undefined && { partitions };
   return {
     ...release.config,
-    topics: Object.fromEntries(pipelines.map((topic) => [topic, { ...own(topic), ...given[topic] }])),
-    pipelines: pipelines.map((first) => {
+    topics: {
+      ...Object.fromEntries(pipelines.map((topic) => [topic, { ...own(topic), ...given[topic] }])),
+      ...streams.topics,
+    },
+    pipelines: [...pipelines, ...Object.keys(streams.pipelines)].map((first) => {
       const [name = first, formerly] = (release.names[first] ?? []).toReversed();
-      return { name, ...(formerly && { formerly }), ...(first === 'ledger' && ledger) };
+      return { name, ...(formerly && { formerly }), ...settings[first] };
     }),
   };
 }
@@ -164,33 +177,24 @@ function defineHandlers(host: Host, mix: Mix, connect: (host: Host) => Perform):
 
 export function defineShop(host: Host, mix: Mix, connect: (host: Host) => Perform): Shop {
   const { library, release, log } = host;
-  const plugins = defineHandlers(host, mix, connect);
+  const plugins = mix.streams ? {} : defineHandlers(host, mix, connect);
   host.thread.defineAppModule((thread) =>
     defineHandlers({ ...host, thread, library: libraryOf(thread) }, mix, connect),
   );
   const pipelines = pipelinesOf(mix, release.version).filter((name) => runsOn(host.thread.computer, mix, name));
   const app = library.threadkeeper.defineApp({
     handlers: pipelines.flatMap((name) => plugins[name] ?? []),
-    config: configOf(host, pipelines, settingsOf(mix, release.version)),
+    config: configOf(host, mix, pipelines),
     ...(host.isWeb && { pipelines: false }),
     signals: false,
     log,
   });
-  const page = app.page({ base: '/admin', authorize: () => true });
+  const page = app.page(PAGE_OPTIONS);
   return {
     app,
     slots: defineSlots(host, mix),
     nameOf: (pipeline) => nameIn(release, pipeline),
     runs: (pipeline) => library.workflow.runsOf(app, plugins[pipeline] as RunPlugin<unknown, Result>),
-    async ask(name, params) {
-      // A `Request` of the platform would read its body in a turn of the real event loop.
-      const headers = new Headers({ 'content-type': 'application/json' });
-      const request = { url: `http://shop/admin/api/${name}`, method: 'POST', headers };
-      const body = [Buffer.from(JSON.stringify(params))];
-      const response = await page({ ...request, body } as unknown as Request);
-      const text = await response.text();
-      if (!response.ok) throw Object.assign(new Error(`${name}: ${text}`), { code: JSON.parse(text).code });
-      return JSON.parse(text);
-    },
+    ask: (name, params) => askPage(page, name, params),
   };
 }

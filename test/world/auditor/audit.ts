@@ -15,6 +15,7 @@ import { QUEUE_RULES } from './queues.ts';
 import { REPEAT_RULES } from './repeats.ts';
 import { RESTART_RULES } from './restarts.ts';
 import { RUN_RULES } from './runs.ts';
+import { STREAM_RULES } from './streams.ts';
 import { timelinesOf } from './timelines.ts';
 import { TIMER_AND_TASK_RULES } from './timers-and-tasks.ts';
 
@@ -31,6 +32,7 @@ export const RULES: Rules = {
   ...CALM_RULES,
   ...CLEANUP_RULES,
   ...DIGEST_RULES,
+  ...STREAM_RULES,
 };
 
 export type Finding = Suspicion & { readonly rule: string };

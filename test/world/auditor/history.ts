@@ -4,6 +4,8 @@
  * Times are milliseconds of the world's clock, which never jumps. No two are equal, so they also give the order.
  */
 
+import type { StreamSurvey } from './graph.ts';
+
 export interface Span {
   readonly began: number;
   readonly ended: number;
@@ -178,6 +180,10 @@ export interface Calls {
   remove: [Nothing, number];
   /** A `send` with `start`, to a digest. */
   comment: [{ readonly id: string }, unknown];
+  /** A publish to the source that `key` names, of the events with these numbers. */
+  feed: [{ readonly first: number; readonly last: number }, unknown];
+  /** `key` is the topic that gets the last results. */
+  reprocess: [Nothing, unknown];
 }
 
 export interface Target {
@@ -243,6 +249,7 @@ export interface Survey extends Span {
   readonly runs: Readonly<Record<string, RunViews>>;
   /** By key: the ids of a digest's unread comments, and with `READ_SUFFIX` those that its runs have read. */
   readonly comments?: Readonly<Record<string, readonly string[]>>;
+  readonly streams?: StreamSurvey;
   /** How much was written during these reads. */
   readonly written: number;
 }

@@ -19,6 +19,7 @@ const WAIT_FOR_BACKUP = [
   'add',
   'remove',
   'comment',
+  'feed',
 ];
 
 /** One timeline that ends at each restore, and one that ends with the story. */

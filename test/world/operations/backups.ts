@@ -1,11 +1,11 @@
 /** Backups, and the loss of the computer after one: single backups on demand, and the continuous backup. */
 
 import { propertiesOf } from '../../../core/kit/properties.ts';
-import { type Service, type StepKinds, stepKind, type World } from '../contracts.ts';
+import { isOnLog, type Service, type StepKinds, stepKind, type World } from '../contracts.ts';
 import type { Computer } from '../machine/contracts.ts';
 import { runCommand } from './command.ts';
 import { type Backup, inTurn, type Operator } from './operator.ts';
-import { isOnLog, rollOut } from './releases.ts';
+import { rollOut } from './releases.ts';
 
 const DATA_DIR = '/world/app/data';
 /** Always the same, so that later backups copy only the changes. */

@@ -33,9 +33,12 @@ export async function runCommand(world: World, words: readonly string[]): Promis
   const situation = {
     history: auditor.history,
     isGuest: wasGuest || (running.isReady && !takesCommands(running)),
-    pipelines: pipelinesOf(world.mix, running.host.release.version).filter((name) =>
-      runsOn(running.host.thread.computer, world.mix, name),
-    ),
+    topics: [
+      ...pipelinesOf(world.mix, running.host.release.version).filter((name) =>
+        runsOn(running.host.thread.computer, world.mix, name),
+      ),
+      ...Object.keys(world.mix.streams?.graph.partitions ?? {}),
+    ],
     hasGrown: operatorOf(world).hasGrown,
     isMoving: wasMoving || operatorOf(world).isMoving,
   };

@@ -1,11 +1,11 @@
 /** The operations on an installation's topics: more partitions, and a move to Kafka and back. */
 
 import { pipelinesOf } from '../app/program.ts';
-import { type Release, type StepKinds, stepKind, type World } from '../contracts.ts';
+import { isOnLog, type Release, type StepKinds, stepKind, type World } from '../contracts.ts';
 import { backendOf } from '../sites/backends.ts';
 import { runCommand } from './command.ts';
 import { inTurn, type Operator, operatorOf } from './operator.ts';
-import { isOnLog, rollOut } from './releases.ts';
+import { rollOut } from './releases.ts';
 
 const MOVE_ATTEMPTS = 4;
 const BETWEEN_ATTEMPTS_MS = 3000;
@@ -40,7 +40,10 @@ async function repeat(world: World, words: readonly string[], attempts: number):
 export const DATA_OPERATIONS: StepKinds = {
   grow: stepKind({
     type: 'operation',
-    pick: (chance, mix) => ({ topic: chance.pick(pipelinesOf(mix)), partitions: chance.between(2, 6) }),
+    pick: (chance, mix) => ({
+      topic: chance.pick(mix.streams?.graph.growable ?? pipelinesOf(mix)),
+      partitions: chance.between(2, 6),
+    }),
     async play({ topic, partitions }, world) {
       world.auditor.hear({ type: 'grown', topic });
       operatorOf(world).hasGrown = true;

@@ -9,8 +9,8 @@ export interface Situation {
   readonly isGuest: boolean;
   readonly isMoving: boolean;
   readonly hasGrown: boolean;
-  /** Those that the process has, by the names of their topics. */
-  readonly pipelines: readonly string[];
+  /** Those of the pipelines that the process has. */
+  readonly topics: readonly string[];
 }
 
 interface Refusal extends ExpectedError {
@@ -26,8 +26,8 @@ function hasErased({ history }: Situation): boolean {
   return possible(history, 'erase').length > 0;
 }
 
-function lacksTopic({ pipelines }: Situation, command: string): boolean {
-  return !command.split(' ').some((word) => pipelines.includes(word));
+function lacksTopic({ topics }: Situation, command: string): boolean {
+  return !command.split(' ').some((word) => topics.includes(word));
 }
 
 const REFUSALS: readonly Refusal[] = [

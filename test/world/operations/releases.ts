@@ -1,8 +1,8 @@
 /** The operations that deploy another release: new code, old code, a new name, or a new retention. */
 
 import { propertiesOf } from '../../../core/kit/properties.ts';
-import { pipelinesOf, VERSION_MAX } from '../app/program.ts';
-import { type Args, type Release, type StepKinds, stepKind, type World } from '../contracts.ts';
+import { allPipelinesOf, pipelinesOf, VERSION_MAX } from '../app/program.ts';
+import { type Args, isOnLog, type Release, type StepKinds, stepKind, type World } from '../contracts.ts';
 
 /** Restarts one process after the other, so that two releases run side by side. */
 export async function rollOut({ site }: Pick<World, 'site'>, change: Partial<Release>): Promise<void> {
@@ -10,16 +10,12 @@ export async function rollOut({ site }: Pick<World, 'site'>, change: Partial<Rel
   for (const service of site.services) await service.restart('stop');
 }
 
-export function isOnLog({ config }: Release): boolean {
-  return (propertiesOf(config.propagator).use ?? 'log') === 'log';
-}
-
 /** The names after a rename. Null if the pipeline cannot be renamed now. */
 export function renamed({ site, mix }: World, pipeline: string, isBack: boolean): Release['names'] | null {
   const { names, version } = site.release;
   // `formerly` takes one name, so the last rename must have arrived.
   const isRolledOut = site.services.every(({ running }) => running?.isReady && running.host.release === site.release);
-  if (!isRolledOut || !pipelinesOf(mix, version).includes(pipeline)) return null;
+  if (!isRolledOut || !allPipelinesOf(mix, version).includes(pipeline)) return null;
   const earlier = names[pipeline] ?? [pipeline];
   const name = (isBack ? earlier.at(-2) : undefined) ?? `${pipeline}-${earlier.length + 1}`;
   return { ...names, [pipeline]: [...earlier, name] };
@@ -38,7 +34,7 @@ export const RELEASES: StepKinds = {
   }),
   rename: stepKind({
     type: 'operation',
-    pick: (chance, mix) => ({ pipeline: chance.pick(pipelinesOf(mix)), isBack: chance.chance(0.3) }),
+    pick: (chance, mix) => ({ pipeline: chance.pick(allPipelinesOf(mix)), isBack: chance.chance(0.3) }),
     async play({ pipeline, isBack }, world) {
       const names = renamed(world, pipeline, isBack);
       if (names !== null) await rollOut(world, { names });

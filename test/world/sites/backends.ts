@@ -3,6 +3,7 @@
  * ZooKeeper. Both are Threadkeeper's own ports, so the app reaches them with the real `kafka` propagator and the real client.
  */
 
+import { askPage, PAGE_OPTIONS } from '../app/page.ts';
 import type { Library, World } from '../contracts.ts';
 import type { Computer, Thread } from '../machine/contracts.ts';
 
@@ -34,6 +35,7 @@ export class Backend {
   readonly #computer: Computer;
   /** Null while it is down, or starts. */
   #thread: Thread | null = null;
+  #page: ((request: Request) => Promise<Response>) | null = null;
 
   constructor(name: BackendName, world: Ground) {
     this.#name = name;
@@ -49,8 +51,18 @@ export class Backend {
     const thread = this.#computer.spawn({ print: (text) => log('prints', text) });
     const host = this.#world.network.addressOf(this.#computer);
     const ensemble = { replicas: 1, dataDir: 'data', host, ...HEARTBEAT, ...SETTINGS[this.#name] };
-    await thread.load<Library['threadkeeper']>('runtime/app/index.js').start({ config: { ensemble }, log });
+    const { start, defineApp } = thread.load<Library['threadkeeper']>('runtime/app/index.js');
+    // Only an app has a page, on which the auditor of streams reads topics.
+    const app = this.#world.mix.streams && defineApp({ config: { ensemble }, signals: false, log });
+    await (app?.start() ?? start({ config: { ensemble }, log }));
+    this.#page = app?.page(PAGE_OPTIONS) ?? null;
     this.#thread = thread;
+  }
+
+  ask(name: string, params: object): Promise<unknown> {
+    const [thread, page] = [this.#thread, this.#page];
+    if (thread === null || page === null) throw new Error(`the ${this.#name} has no page`);
+    return new Promise((resolve) => thread.later(0, () => resolve(askPage(page, name, params))));
   }
 
   /** Resolves once it serves again. Does nothing if it is down already. */

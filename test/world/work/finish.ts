@@ -39,10 +39,7 @@ const ZNODE_FILES = /\/version-2\/log\./;
 export async function finish(recorder: Recorder): Promise<void> {
   const { mix } = recorder.world;
   await deployLatest(recorder);
-  for (const pipeline of new Set(possible(recorder.history, 'pause').map((call) => String(call.pipeline))))
-    await recorder.insist(0, { name: 'resume', pipeline, key: '', isPrefix: true, given: {} }, ({ app, nameOf }) =>
-      app.resume(nameOf(pipeline)),
-    );
+  await resumeAll(recorder);
   let stopConsuming = (): void => {};
   const consuming =
     mix.kinds.includes('consume') && consume(recorder, 0, 10, new Promise((resolve) => (stopConsuming = resolve)));
@@ -57,6 +54,14 @@ export async function finish(recorder: Recorder): Promise<void> {
   await consuming;
 }
 
+/** A restore may have brought a pause back. */
+export async function resumeAll(recorder: Recorder): Promise<void> {
+  for (const pipeline of new Set(possible(recorder.history, 'pause').map((call) => String(call.pipeline))))
+    await recorder.insist(0, { name: 'resume', pipeline, key: '', isPrefix: true, given: {} }, ({ app, nameOf }) =>
+      app.resume(nameOf(pipeline)),
+    );
+}
+
 /** An older release holds the runs of a newer one, and lacks its jobs. */
 async function deployLatest({ world: { site }, history, versionMax }: Recorder): Promise<void> {
   const version = possible(history, 'start', { pipeline: 'report' }).length > 0 ? VERSION_MAX : versionMax;
@@ -66,7 +71,7 @@ async function deployLatest({ world: { site }, history, versionMax }: Recorder):
 }
 
 /** Without faults, every call has to resolve. */
-async function ask<Value>(recorder: Recorder, via: number, act: (shop: Shop) => Promise<Value>): Promise<Value> {
+export async function ask<Value>(recorder: Recorder, via: number, act: (shop: Shop) => Promise<Value>): Promise<Value> {
   const outcome = await recorder.reach(via, act);
   if (outcome?.type === 'returned') return outcome.value;
   throw new Violation(

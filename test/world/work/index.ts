@@ -3,6 +3,7 @@
 import { VERSION_MAX } from '../app/program.ts';
 import { audit } from '../auditor/audit.ts';
 import { type Auditor, type StepKinds, Violation, type World } from '../contracts.ts';
+import { finishStreams } from '../streams/survey.ts';
 import { finish } from './finish.ts';
 import { OPERATION_STEPS } from './operation-steps.ts';
 import { PLAN_STEPS } from './plan-steps.ts';
@@ -14,7 +15,7 @@ export const WORK: StepKinds = { ...WORK_STEPS, ...PLAN_STEPS, ...OPERATION_STEP
 
 class RecordingAuditor extends Recorder implements Auditor {
   async finish(): Promise<void> {
-    await finish(this);
+    await (this.world.mix.streams ? finishStreams(this) : finish(this));
     const [finding] = audit(this.history);
     if (finding !== undefined) throw new Violation(finding.rule, finding.detail);
   }

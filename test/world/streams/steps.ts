@@ -1,0 +1,92 @@
+/** The steps that only stories with streams have. */
+
+import type { Prng } from '../../simulation/prng.ts';
+import { type Graph, inputsOf, lastPipelinesOf, type StreamPipeline } from '../auditor/graph.ts';
+import type { Mix, StepKinds } from '../contracts.ts';
+import { EVERY_KEY, inPause } from '../work/commands.ts';
+import { callStep } from '../work/picks.ts';
+import type { Recorder } from '../work/recorder.ts';
+import { type Feed, graphOf, KEY_COUNT, senderOf } from './sender.ts';
+
+const HOUR_MS = 3_600_000;
+
+function pickFeed(chance: Prng): Feed {
+  const [first, count] = [chance.below(KEY_COUNT), chance.pick([1, 3, KEY_COUNT, KEY_COUNT])];
+  return {
+    seed: chance.next(),
+    publishes: chance.between(1, 5),
+    eventsMax: chance.pick([2, 8, 16]),
+    everyMs: chance.pick([0, 5, 300]),
+    skipMs: chance.pick([0, 0, 0, 0, 5000, 9 * HOUR_MS]),
+    keys: Array.from({ length: count }, (_, at) => (first + at) % KEY_COUNT),
+  };
+}
+
+function namesOf({ streams }: Mix): string[] {
+  return streams?.graph.pipelines.map(({ name }) => name) ?? [];
+}
+
+/** No pipeline runs while one that feeds it is paused, because that would hold nothing. */
+async function whilePaused(recorder: Recorder, via: number, meanwhile: () => Promise<void>): Promise<void> {
+  const names = namesOf(recorder.world.mix);
+  for (const pipeline of names.toReversed())
+    await recorder.insist(via, { name: 'pause', pipeline, ...EVERY_KEY, given: { only: undefined } }, (shop) =>
+      shop.app.pause(shop.nameOf(pipeline)),
+    );
+  await meanwhile();
+  for (const pipeline of names)
+    await recorder.insist(via, { name: 'resume', pipeline, ...EVERY_KEY, given: {} }, (shop) =>
+      shop.app.resume(shop.nameOf(pipeline)),
+    );
+}
+
+/** The earliest pipeline from which `downstream` reaches this one. It refuses to pass a topic that has two writers. */
+function headOf(graph: Graph, pipeline: StreamPipeline): StreamPipeline {
+  const writers = inputsOf(pipeline).map((topic) => graph.pipelines.filter(({ to }) => to === topic));
+  const [only] = writers.find(({ length }) => length === 1) ?? [];
+  return only === undefined ? pipeline : headOf(graph, only);
+}
+
+/** Computes the results of a last pipeline again, with as many of its feeders as one call can take. */
+export function reprocess(recorder: Recorder, via: number, last: StreamPipeline) {
+  const { name } = headOf(graphOf(recorder), last);
+  return recorder.call(via, { name: 'reprocess', pipeline: name, key: last.to, given: {} }, async ({ app, nameOf }) => {
+    await app.reprocess(nameOf(name), { downstream: name !== last.name });
+  });
+}
+
+export const STREAM_STEPS: StepKinds = {
+  feed: callStep({
+    type: 'work',
+    weight: 5,
+    pick: pickFeed,
+    play: (feed, recorder, via) => senderOf(recorder).inTurn(() => senderOf(recorder).feed(feed, via)),
+  }),
+
+  'feed-backlog': callStep({
+    type: 'work',
+    pick: (chance) => ({ ...pickFeed(chance), publishes: chance.between(6, 16), everyMs: 0 }),
+    play(feed, recorder, via) {
+      const sender = senderOf(recorder);
+      return sender.inTurn(() => whilePaused(recorder, via, () => sender.feed(feed, via)));
+    },
+  }),
+
+  'pause-stream': callStep({
+    type: 'operation',
+    pick: (chance, mix) => ({ name: chance.pick(namesOf(mix)), forMs: chance.pick([100, 3000, 10_000]) }),
+    play: ({ name, forMs }, recorder, via) =>
+      inPause(recorder, via, { pipeline: name, only: undefined }, () => recorder.world.clock.sleep(forMs)),
+  }),
+
+  reprocess: callStep({
+    type: 'operation',
+    weight: 2,
+    pick: (chance) => ({ index: chance.below(2) }),
+    async play({ index }, recorder, via) {
+      const lasts = lastPipelinesOf(graphOf(recorder));
+      const last = lasts[index % lasts.length];
+      if (last !== undefined) await reprocess(recorder, via, last);
+    },
+  }),
+};

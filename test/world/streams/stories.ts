@@ -1,0 +1,73 @@
+/** Picks the stories with streams. They have no other work, so they are cheap. */
+
+import { Prng } from '../../simulation/prng.ts';
+import type { Mix, Step, Story } from '../contracts.ts';
+import { kindOf, kindsAt, pickByWeight } from '../story.ts';
+import { pickHeldGraph, pickOrderedGraph } from './pick-graph.ts';
+import { STREAM_STEPS } from './steps.ts';
+
+/** Those that concern any pipeline. */
+const SHARED_OPERATIONS = ['deploy', 'rename', 'retention', 'grow', 'move', 'backup', 'restore', 'continuous-backup'];
+
+export const STREAM_KINDS = [...Object.keys(STREAM_STEPS), ...SHARED_OPERATIONS, ...kindsAt('kafka', 'fault')];
+export const GRAPH_KINDS = ['feed', 'feed-backlog', 'kill'];
+
+function stepOf(chance: Prng, mix: Mix, kind: string, afterMs: number): Step {
+  return { kind, afterMs, args: kindOf(kind).pick(chance, mix) };
+}
+
+/** Operators with state, through a few of all faults and operations. Each of those meets a feed. */
+export function streamStoryOf(seed: number): Story {
+  const chance = new Prng(seed);
+  const site = seed % 4 === 0 ? 'kafka' : 'log';
+  const streams = { graph: pickOrderedGraph(chance) };
+  // Without a move, a story on the event log has no backend to lose.
+  const pickTrouble = (before: readonly string[]): string => {
+    const hasBackend = site === 'kafka' || before.includes('move');
+    const type = chance.pick(['operation', 'fault']);
+    const fitting = STREAM_KINDS.filter(
+      (name) =>
+        kindOf(name).type === type &&
+        (kindOf(name).sites?.includes(site) ?? true) &&
+        (hasBackend || !/outage|network/.test(name)),
+    );
+    return pickByWeight(chance, fitting, (name) => kindOf(name).weight);
+  };
+  const troubles: string[] = [];
+  for (let count = chance.between(3, 7); count > 0; count -= 1) troubles.push(pickTrouble(troubles));
+  const kinds = [...new Set(['feed', 'feed-backlog', ...troubles])];
+  const mix: Mix = { site, kinds, settings: chance.next(), streams };
+  const steps = [stepOf(chance, mix, 'feed', 0)];
+  for (const kind of troubles) {
+    const last = steps.at(-1);
+    const downMs = last?.kind === 'downtime' ? Number(last.args.downMs) : 0;
+    // The others follow the last trouble closely, and so overlap it.
+    if (chance.chance(0.75)) {
+      const work = chance.chance(0.2) ? 'feed-backlog' : 'feed';
+      steps.push(stepOf(chance, mix, work, downMs + chance.pick([50, 500, 2000, 6000])));
+    }
+    steps.push(stepOf(chance, mix, kind, chance.pick([0, chance.below(20), chance.below(400)])));
+  }
+  return { seed, mix, steps: [...steps, stepOf(chance, mix, 'feed', chance.pick([0, 1000]))] };
+}
+
+/** A random graph in front of a window: live, on a backlog and through kills, in any order, and then after a reprocess. */
+export function graphStoryOf(seed: number): Story {
+  const chance = new Prng(seed);
+  const streams = { graph: pickHeldGraph(chance), endsWithReprocess: true };
+  const mix: Mix = { site: seed % 10 === 0 ? 'kafka' : 'log', kinds: GRAPH_KINDS, settings: chance.next(), streams };
+  const lullMs = (): number => chance.pick([0, 300, 1500, 5000]);
+  const step = (kind: string, afterMs = lullMs()): Step => stepOf(chance, mix, kind, afterMs);
+  const kill = (): Step => {
+    const { args, ...rest } = step('kill', chance.pick([0, chance.below(100), chance.below(1000)]));
+    // After a minute without progress, a hold gives way.
+    return { ...rest, args: { ...args, downMs: chance.pick([10, 500, 5000]) } };
+  };
+  const phases = [
+    [step('feed'), step('feed')],
+    [step('feed-backlog')],
+    [step(chance.pick(['feed', 'feed-backlog'])), kill(), step('feed')],
+  ];
+  const order = phases.map((steps) => ({ steps, rank: chance.next() })).sort((a, b) => a.rank - b.rank);
+  return { seed, mix, steps: order.flatMap(({ steps }) => steps) };
+}
