@@ -4,8 +4,18 @@
 
 import type { CloudEvent } from '../events/envelope/envelope.ts';
 
+export interface MergedInput {
+  readonly topic: string;
+  /** Gives an event the time by which it is sorted. Absent: it has that already. */
+  readonly retime?: ((event: CloudEvent) => CloudEvent) | undefined;
+  /** @param storedMs  when it was first stored, if a reprocess merges it again */
+  readonly convert: (event: CloudEvent, storedMs?: number) => CloudEvent;
+  /** When the pipeline's last reprocess began. Absent before the first. */
+  readonly replaysUntilMs?: number;
+}
+
 export interface MergeRequest {
-  readonly inputs: readonly { readonly topic: string; readonly convert: (event: CloudEvent) => CloudEvent }[];
+  readonly inputs: readonly MergedInput[];
   readonly idleMs: number | null;
   readonly checkpoint: unknown;
   readonly signal: AbortSignal;

@@ -90,11 +90,18 @@ export class OperatorChain {
   /**
    * Runs each operator's `tick`, and returns the outputs.
    * @param runningMs  as in `TickScope`; default: the pipeline never paused
+   * @param only  the positions of those that tick; default: all
    * @throws OperatorError, with the state rolled back
    */
-  tick(state: PartitionState, nowMs: number, runningMs = Number.POSITIVE_INFINITY): readonly ChainOutput[] {
+  tick(
+    state: PartitionState,
+    nowMs: number,
+    runningMs = Number.POSITIVE_INFINITY,
+    only?: readonly number[],
+  ): readonly ChainOutput[] {
     return this.#whole(state, (outputs) => {
       for (const [at, link] of this.#links.entries()) {
+        if (only?.includes(at) === false) continue;
         const scope = { ...scopeOf(link, { state, at, nowMs }), runningMs };
         const due = attributed(link, () => link.operator.tick?.(scope) ?? []);
         this.#goOn(due, { event: null, at, state, nowMs, outputs });

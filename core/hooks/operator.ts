@@ -27,6 +27,8 @@ export interface Operator {
    * deletes a key's entries. If absent, it leaves the operator's state, and says so.
    */
   keyOfEntry?(name: string): string | null;
+  /** @internal How many of its windows or waiting events a watermark would end, up to `max`. It changes nothing. */
+  countDue?(state: StateStore, watermarkMs: number, max: number): number;
   /** Called before `runtime.erase` deletes an entry. Define it if you keep totals of your entries. */
   onErase?(name: string, state: StateStore): void;
 }

@@ -363,7 +363,12 @@ export interface ScanStart {
 
 /** A chunk of `Propagator.scanFrom`. */
 export interface ScannedEvents {
-  readonly events: readonly { readonly offset: number; readonly event: CloudEvent }[];
+  readonly events: readonly {
+    readonly offset: number;
+    readonly event: CloudEvent;
+    /** @internal The timestamp of its record. */
+    readonly timeMs?: number | undefined;
+  }[];
   /** The offset after the chunk, and the offset at which the scan ends. */
   readonly next: number;
   readonly end: number;

@@ -1,5 +1,7 @@
 /** The internal interface between a reprocess and a propagator. */
 
+import { carriedBy } from '../events/envelope/carried-record.ts';
+import type { CloudEvent } from '../events/envelope/envelope.ts';
 import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { TopicPlace } from './topic-access.ts';
 
@@ -11,11 +13,33 @@ export interface GroupMove {
   readonly fence: ZnodeOp;
 }
 
+export interface StoredEvent {
+  readonly partition: number;
+  readonly offset: number;
+  /** The timestamp of its record. */
+  readonly timeMs?: number | undefined;
+}
+
 export interface TopicRewind {
+  /** When the topic stored the event; null if that is unknown. @param isForeign  another program wrote it, and chose its timestamp */
+  storedMsOf(stored: StoredEvent, isForeign: boolean): number | null;
+  /** Whether the topic replaces each record's timestamp, as with `LogAppendTime`. */
+  stampsRecords(): Promise<boolean>;
   /** By partition. */
   offsetsAt(place: TopicPlace, signal: AbortSignal): Promise<readonly number[]>;
   /** Sets a group's offsets without joining it. Its members can no longer commit what they have read. */
   moveGroup(move: GroupMove, signal: AbortSignal): Promise<'committed' | 'conflict'>;
   /** The groups whose offsets the ensemble has. */
   groups(signal: AbortSignal): Promise<readonly string[]>;
+}
+
+/** Null if it is unknown. A `merge` stores its events again in each round, and notes the first time in them. */
+export function firstStoredMs(
+  stored: StoredEvent & { readonly event: CloudEvent },
+  rewind: TopicRewind | undefined,
+): number | null {
+  const { firststored, reprocessround } = stored.event;
+  const notedMs =
+    reprocessround !== undefined && typeof firststored === 'string' ? Date.parse(firststored) : Number.NaN;
+  return Number.isNaN(notedMs) ? (rewind?.storedMsOf(stored, carriedBy(stored.event) !== undefined) ?? null) : notedMs;
 }

@@ -7,7 +7,8 @@
  * Each partition keeps its order, and equal times go by the order of `inputs`. Each event comes once, also through crashes. For that, the
  * inputs and the pipeline's own topic must be on `log` or `kafka`, and `overflow` must be `wait`.
  *
- * An event that lacks the part `key` gets no key, and the log warns once. [The guide](joins-and-windows.md) has examples, and [the reference](reference/operators.md#what-merge-waits-for) says what `merge`
+ * `time` is a date or a Unix time, as in `map`, and the merge sorts by it. An event that lacks it keeps its own time, and one that lacks
+ * the part `key` gets no key. The log warns once of each. [The guide](joins-and-windows.md) has examples, and [the reference](reference/operators.md#what-merge-waits-for) says what `merge`
  * waits for.
  */
 
@@ -21,13 +22,15 @@ import {
   number,
   object,
   optional,
+  parseTime,
+  partOf,
   text,
   warnOnce,
 } from 'threadkeeper/plugin';
 
 const shape = {
-  /** The topics to follow, each as `{ "topic": … }`. Add `key` to name the part of an event that becomes its key. */
-  inputs: list(object({ topic: text(), key: optional(text()) })),
+  /** The topics to follow, each as `{ "topic": … }`. Add `key` or `time` to name the part of an event that becomes its key or its time. */
+  inputs: list(object({ topic: text(), key: optional(text()), time: optional(text()) })),
   /** How long a source that has just started or come back must be silent before the merge continues without it. By default, the longest `idleMs` of the operators that read the merged topic, or else 5000. */
   idleMs: optional(number({ min: 1, max: 1e12, whole: true })),
 };
@@ -42,7 +45,7 @@ export default defineGenerator({
   flow: ({ inputs }) => ({ merges: inputs }),
   generate({ inputs, idleMs }, { mergeTopics, checkpoint, signal, log }) {
     if (mergeTopics === undefined) throw new NonRetryableError('the merge generator runs only in a pipeline');
-    const converted = inputs.map(({ topic, key }) => {
+    const converted = inputs.map(({ topic, key, time }) => {
       const warn = warnOnce(log);
       const convert = (event: CloudEvent): CloudEvent => {
         if (key === null) return event;
@@ -53,8 +56,28 @@ export default defineGenerator({
         const { partitionkey: _, ...withoutKey } = event;
         return withoutKey;
       };
-      return { topic, convert };
+      return { topic, convert, retime: time === null ? undefined : retimer(topic, time, warnOnce(log)) };
     });
     return mergeTopics({ inputs: converted, idleMs, checkpoint, signal });
   },
 });
+
+function retimer(topic: string, part: string, warn: (text: string) => void): (event: CloudEvent) => CloudEvent {
+  return (event) => {
+    const time = timeIn(partOf(event, part));
+    if (time !== null) return Object.assign({}, event, { time });
+    warn(`merge: event ${event.id} of topic ${topic} has no time in ${part}. Such events keep their own time`);
+    return event;
+  };
+}
+
+function timeIn(value: unknown): string | null {
+  try {
+    if (value instanceof Date) return value.toISOString();
+    return typeof value === 'string' || typeof value === 'number'
+      ? new Date(parseTime(String(value))).toISOString()
+      : null;
+  } catch {
+    return null;
+  }
+}

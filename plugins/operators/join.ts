@@ -95,7 +95,7 @@ export default defineOperator({
   create(options, { log }) {
     const { left, right, by, withinMs, outOfOrderMs, unmatched, perKeyMax, idleMs, aheadMs, discarded, type } = options;
     const definition = new StateDefinition({ operator: 'join', options, effects: changeEffects, log });
-    const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log) });
+    const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log), holds: 'nothing' });
     const checkPartition = partitionCheck(log, by, 'they are not joined');
     const buffer = new JoinBuffer({ withinMs, perKeyMax });
     const sideOf = (event: CloudEvent): Side | null => (left(event) ? 'left' : right(event) ? 'right' : null);
@@ -108,6 +108,7 @@ export default defineOperator({
       );
     return {
       keyOfEntry,
+      countDue: (state, ms, max) => EXPIRIES.countDue(state, ms - withinMs - 1, max),
       apply(event, { state, partition, nowMs }) {
         const side = sideOf(event);
         if (side === null) return [output(event)];

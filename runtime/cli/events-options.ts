@@ -9,7 +9,7 @@ import { wallMs } from '../kit/clock.ts';
 import type { ReleaseMode } from '../pipelines/event-path/executor.ts';
 import { askingCommand, type RunCommand, withProcessOptions } from './base/client-port.ts';
 import { wholeNumber } from './base/start-options.ts';
-import { addFilter, FILTER_HELP, PLACE_HELP, parsePlace } from './events/arguments.ts';
+import { addFilter, FILTER_HELP, PLACE_HELP, parseEventTime, parsePlace } from './events/arguments.ts';
 
 const PARTITION_MAX = 65_535;
 const TAIL_MAX = 1_000_000_000;
@@ -37,6 +37,7 @@ export function declareEvents(program: Command, run: RunCommand): void {
   declareForget(events, run);
   declareErase(events, run);
   declareReprocess(events, run);
+  declareAdvance(events, run);
 }
 
 function declareReading(events: Command, run: RunCommand): void {
@@ -439,10 +440,21 @@ function declareReprocess(events: Command, run: RunCommand): void {
     .argument('<PIPELINE>', 'a pipeline on log or kafka')
     .option('--from <POSITION>', `${PLACE_HELP}; default: the first event`, (text) => parsePlace(text, wallMs()))
     .option('--downstream', 'also compute the later pipelines with state again')
+    .option('--count-late', 'close no window until all stored events are read, so that late and imported ones count')
     .option('--dry-run', 'only show what it would delete and repeat', false)
     .option('-y, --yes', 'do not ask for confirmation', false)
     .addHelpText(...examples('threadkeeper events reprocess totals', 'threadkeeper events reprocess totals --from 24h'))
     .action(run(async () => (await import('./events/reprocess.ts')).reprocessPipeline));
+}
+
+function declareAdvance(events: Command, run: RunCommand): void {
+  askingCommand(events, 'advance', 'say that no earlier event will come, and close the windows up to that time')
+    .argument('<PIPELINE>', 'a pipeline with a window or a join')
+    .requiredOption('--to <TIME>', 'a time such as 2026-05-01T00:00Z, or now', (text) => parseEventTime(text, wallMs()))
+    .option('--dry-run', 'only show what it would close', false)
+    .option('-y, --yes', 'do not ask for confirmation', false)
+    .addHelpText(...examples('threadkeeper events advance hourly --to 2026-05-01T00:00Z'))
+    .action(run(async () => (await import('./events/advance.ts')).advancePipeline));
 }
 
 function declareErase(events: Command, run: RunCommand): void {

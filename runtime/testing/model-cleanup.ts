@@ -54,6 +54,10 @@ export class PartitionCleanup {
     this.#stamps[offset] = stamp;
   }
 
+  timeMsAt(offset: number): number | undefined {
+    return this.#stamps[offset]?.timeMs;
+  }
+
   clean(highWater: () => number, settings: SegmentSettings, nowMs: number): void {
     if (nowMs === this.#cleanedMs) return;
     this.#cleanedMs = nowMs;

@@ -112,6 +112,9 @@ export class ModelTopic implements Propagator {
     watch: () => {},
   };
   readonly rewind: Propagator['rewind'] = {
+    storedMsOf: ({ partition, offset }, isForeign) =>
+      isForeign ? null : (this.#options.cleanup?.partitions[partition]?.timeMsAt(offset) ?? null),
+    stampsRecords: async () => false,
     offsetsAt: async (place) => this.disk.map((_, partition) => this.offsetAt(partition, place)),
     moveGroup: async ({ group, offsets }) => {
       for (const [partition, offset] of offsets.entries())

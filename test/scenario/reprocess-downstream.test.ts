@@ -3,12 +3,12 @@
 import { defineHandler } from 'threadkeeper/plugin';
 import { testTopology } from 'threadkeeper/testing';
 import { assert, suite } from '../support/suite.ts';
+import { crashAfter, type Topology } from '../support/time-topology.ts';
 
 const t = suite('scenario/reprocess-downstream');
 const READINGS = [1, 2, 3].map((data) => ({ type: 'reading', partitionkey: 'ada', data }));
 const ROUNDS_PATH = '/threadkeeper/reprocessed';
 
-type Topology = Awaited<ReturnType<typeof testTopology>>;
 let topology: Topology;
 let factor = 1;
 let callMs = 0;
@@ -150,7 +150,7 @@ t('a crash after any commit leaves all pipelines in the old round, or brings all
     await topology.publish('extras', { type: 'extra', partitionkey: 'ada', data: 100 });
     await topology.catchUp('total');
     factor = 10;
-    hasCrashed = await crashAfter(allowed, () => topology.reprocess('first', { downstream: true }));
+    hasCrashed = await crashAfter(topology, allowed, () => topology.reprocess('first', { downstream: true }));
     await open(pipelines, { znodes: topology.znodes, clock: topology.clock });
     await topology.advance(10_000);
     totals.push(await topology.stateOf('total', 'ada'));
@@ -159,22 +159,6 @@ t('a crash after any commit leaves all pipelines in the old round, or brings all
   assert.ok(totals.length > 10, `${totals.length} commits`);
   assert.equal(totals, [106, ...Array(totals.length - 1).fill(160)]);
 });
-
-/** Ends the topology once the ensemble has taken so many commits. @returns false if the work needs no more */
-async function crashAfter(commits: number, work: () => Promise<unknown>): Promise<boolean> {
-  let left = commits;
-  let closing: Promise<void> | undefined;
-  const stop = topology.znodes.interfere(() => {
-    if (left-- > 0) return 'none';
-    closing ??= topology.close();
-    return 'request lost';
-  });
-  await work().catch((error: unknown) => assert.ok(closing, String(error)));
-  const hasCrashed = closing !== undefined;
-  await (closing ?? topology.close());
-  stop();
-  return hasCrashed;
-}
 
 t('a reprocess from the end waits for the running calls of a paused feeder', async () => {
   await open([FIRST, total('scaled')]);

@@ -67,7 +67,7 @@ const PIPELINE_FOLDERS = grouped({
   'key-features':
     'cancels.ts key-entries.ts count-states.ts unhandled streams tasks decisions tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts failed-runs.ts keep-times.ts expiry run-engine.ts',
   running: 'sink requests.ts feeders lifecycle',
-  operations: 'reload reprocess maintenance keys',
+  operations: 'reload reprocess keys time maintenance',
 });
 /** `*` stands for the files that lie directly in the group's folder. */
 const APP_FOLDERS = grouped({

@@ -80,11 +80,14 @@ export class EventClock {
   /** Records an event's time. @returns the new watermark, or null if the event is too early and was ignored */
   observe(state: StateStore, timeMs: number, nowMs: number): number | null {
     const { aheadMs, outOfOrderMs, idleMs, onRestart } = this.#options;
+    const { storedMs, watchedMs } = limitsOf(state);
+    const thenMs = storedMs ?? nowMs;
+    this.#advance(state, nowMs);
     let seen = seenIn(state);
-    if (seen !== null && seen.newestMs <= nowMs + aheadMs) {
-      if (timeMs > Math.max(nowMs, seen.newestMs) + aheadMs) return null;
-    } else if (seen !== null && timeMs <= nowMs + aheadMs && timeMs < seen.newestMs - outOfOrderMs - aheadMs) {
-      const hours = Math.round((seen.newestMs - nowMs) / 3_600_000);
+    if (seen !== null && seen.newestMs <= thenMs + aheadMs) {
+      if (timeMs > Math.max(thenMs, seen.newestMs) + aheadMs) return null;
+    } else if (seen !== null && timeMs <= thenMs + aheadMs && timeMs < seen.newestMs - outOfOrderMs - aheadMs) {
+      const hours = Math.round((seen.newestMs - thenMs) / 3_600_000);
       onRestart(
         `event time was ${hours} h in the future, so a clock was wrong: it starts again with the present events`,
       );
@@ -95,16 +98,17 @@ export class EventClock {
     const freeMs = Math.max(floorMs, newestMs - outOfOrderMs);
     const finalMs = this.#released(state, seen, freeMs);
     const heldMs = finalMs < freeMs ? finalMs : null;
+    const atMs = storedMs === null || watchedMs === -Infinity ? nowMs : Math.max(watchedMs, seen?.atMs ?? watchedMs);
     // An unchanged table needs no commit.
-    if (newestMs !== seen?.newestMs || heldMs !== seen.heldMs || (idleMs !== null && nowMs !== seen.atMs))
-      store(state, { newestMs, atMs: nowMs, floorMs, heldMs });
+    if (newestMs !== seen?.newestMs || heldMs !== seen.heldMs || (idleMs !== null && atMs !== seen.atMs))
+      store(state, { newestMs, atMs, floorMs, heldMs });
     return this.#isPrompt(state) ? freeMs : finalMs;
   }
 
   /** Returns the watermark for a tick, advanced by idle time. The advance is temporary unless you call `keep`. */
   atTick(scope: { state: StateStore; nowMs: number; runningMs: number }): number {
     const { state, nowMs } = scope;
-    this.keep(state, limitsOf(state).advancedMs);
+    this.#advance(state, nowMs);
     const seen = seenIn(state);
     if (seen === null) return Number.NEGATIVE_INFINITY;
     const freeMs = this.#freeMs(seen);
@@ -146,9 +150,19 @@ export class EventClock {
   finalMs({ state, nowMs, runningMs = 0 }: { state: StateStore; nowMs: number; runningMs?: number }): number {
     const seen = seenIn(state);
     if (seen === null) return Number.NEGATIVE_INFINITY;
-    const { silentUntilMs, pendingMs } = this.#holdIn(state);
+    const { storedMs, isPinned } = limitsOf(state);
+    // A silence between two stored events is over, whatever is on its way now.
+    const { silentUntilMs, pendingMs } = storedMs === null || isPinned ? this.#holdIn(state) : NO_LIMITS;
     const idleMs = this.#idleMs(seen, { state, runningMs }, Math.min(nowMs, silentUntilMs));
     return Math.max(seen.heldMs ?? this.#freeMs(seen), Math.min(idleMs, pendingMs - this.#options.outOfOrderMs));
+  }
+
+  #advance(state: StateStore, nowMs: number): void {
+    const { advancedMs } = limitsOf(state);
+    if (advancedMs === -Infinity) return;
+    // A partition without events needs the floor too.
+    if (seenIn(state) === null) store(state, { newestMs: NEVER, atMs: nowMs, floorMs: advancedMs, heldMs: null });
+    else this.keep(state, advancedMs);
   }
 
   /** The watermark without a hold. */
@@ -159,9 +173,11 @@ export class EventClock {
   /** Where the silence up to `untilMs` leads. -Infinity if it is too short. */
   #idleMs(seen: WatermarkState, scope: { state: StateStore; runningMs: number }, untilMs: number): number {
     const { outOfOrderMs, idleMs } = this.#options;
-    const silentMs = untilMs - seen.atMs;
-    const isIdle = idleMs !== null && Math.min(silentMs, scope.runningMs, limitsOf(scope.state).suppliedMs) >= idleMs;
-    return isIdle ? seen.newestMs + silentMs - outOfOrderMs : Number.NEGATIVE_INFINITY;
+    if (idleMs === null) return Number.NEGATIVE_INFINITY;
+    const { suppliedMs, watchedMs } = limitsOf(scope.state);
+    const hasRun = Math.min(scope.runningMs, suppliedMs) >= idleMs;
+    const silentMs = (hasRun ? untilMs : Math.min(untilMs, watchedMs)) - seen.atMs;
+    return silentMs >= idleMs ? seen.newestMs + silentMs - outOfOrderMs : Number.NEGATIVE_INFINITY;
   }
 
   /** How far the hold lets the watermark follow `freeMs`. It never takes back what it has released. */

@@ -74,6 +74,11 @@ export class TimeIndex {
     }
   }
 
+  /** How many entries are due at that time, up to `max`. */
+  countDue(state: StateStore, untilMs: number, max: number): number {
+    return state.range(this.#prefix, this.#after(Math.min(untilMs, END_OF_TIME_MS)), max).length;
+  }
+
   /** Deletes and returns the oldest entries, up to and including `untilMs`. */
   takeDue(state: StateStore, untilMs: number, max = DUE_MAX): DueEntries {
     const lastMs = Math.min(Math.round(untilMs), END_OF_TIME_MS);

@@ -16,8 +16,12 @@ export interface TimeLimits {
   pendingMs: number;
   /** The watermarks of `window` and `join` stand still, whatever their option `hold` says. */
   isPinned: boolean;
-  /** No earlier event will come. The next tick moves every watermark here, past any hold. */
+  /** No earlier event will come. The next event or tick moves every watermark here, past any hold. */
   advancedMs: number;
+  /** In a reprocess: when the event at hand was first stored. It replaces the system clock. Null for any other event, and in a usual tick. */
+  storedMs: number | null;
+  /** In a reprocess: the stored times of the events show all silence up to this time, however briefly the pipeline has run. */
+  watchedMs: number;
 }
 
 export function noLimits(): TimeLimits {
@@ -28,6 +32,8 @@ export function noLimits(): TimeLimits {
     pendingMs: Infinity,
     isPinned: false,
     advancedMs: -Infinity,
+    storedMs: null,
+    watchedMs: -Infinity,
   };
 }
 

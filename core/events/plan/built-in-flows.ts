@@ -61,12 +61,23 @@ function replaying(options: Options): StepFlow {
   return options.loop ? keyed(options) : { ...keyed(options), repeats };
 }
 
-function discarding({ by, discarded, late }: Options): StepFlow {
+function discarding({ by, discarded, late, left, right, table }: Options): StepFlow {
+  const selectsTypes = [left, right, table].flatMap(typesIn);
   return {
     stateBy: textsIn(by),
     needsOrder: true,
+    ...(selectsTypes.length > 0 && { selectsTypes }),
     outputs: [...outputs(discarded, 'discarded', 'discarded'), ...outputs(late, 'late', 'discarded')],
   };
+}
+
+/** The types that a condition names, as regular expressions. */
+function typesIn(condition: unknown): readonly string[] {
+  const { all, any: some, not, part, is, isNot, in: among, matches } = propertiesOf(condition);
+  const inner = [all, some, not].flat().flatMap((one) => (one === undefined ? [] : typesIn(one)));
+  if (part !== 'type') return inner;
+  const names = [is, isNot, among].flatMap(textsIn).map((name) => `^${name.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')}$`);
+  return [...inner, ...names, ...textsIn(matches)];
 }
 
 function routing({ rules, otherwise }: Options): StepFlow {

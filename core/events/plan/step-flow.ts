@@ -25,10 +25,12 @@ export interface StepFlow {
   readonly rekeys?: boolean;
   /** @internal For operators: where the time of its output comes from. Default: from its input. */
   readonly timeFrom?: 'window-end' | 'part';
+  /** @internal For operators: regular expressions for the types by which it tells its inputs apart. */
+  readonly selectsTypes?: readonly string[];
   /** For generators: the part of an event that becomes its key, such as `data.user`. Null: its events have no key. */
   readonly keyedBy?: string | null;
-  /** @internal For `merge`: the topics that it reads, each with the part that becomes the key. */
-  readonly merges?: readonly { readonly topic: string; readonly key: string | null }[];
+  /** @internal For `merge`: the topics that it reads, each with the parts that become the key and the time. */
+  readonly merges?: readonly { readonly topic: string; readonly key: string | null; readonly time?: string | null }[];
   /** For generators: where it takes requests. `config lint` warns of a port that is used twice. */
   readonly listens?: { readonly host: string; readonly port: number; readonly path?: string };
   /** For generators that tick like `interval`, with these options. A start warns if the ticks cannot start its handler's runs. */

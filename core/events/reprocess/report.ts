@@ -12,6 +12,11 @@ export interface ReprocessOptions {
    * this. It refuses if another pipeline writes to a topic in between. Default false.
    */
   readonly downstream?: boolean | undefined;
+  /**
+   * Closes no window, and expires nothing in a join, until all stored events are read. So late, redriven and imported events count. It
+   * lasts through a crash, and `catchUp` waits for it. With `downstream`, it applies to the later pipelines too. Default false.
+   */
+  readonly countLate?: boolean | undefined;
   /** Only reports what would happen. Default false. */
   readonly dryRun?: boolean | undefined;
 }

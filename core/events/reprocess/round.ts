@@ -13,10 +13,14 @@ export const FIRST_ROUND = '';
 const DIGITS = 9;
 
 export function roundAfter(last: string, nowMs: number): string {
-  const lastMs = last === FIRST_ROUND ? 0 : Number.parseInt(last, 36);
+  const lastMs = last === FIRST_ROUND ? 0 : timeOfRound(last);
   return Math.max(lastMs + 1, Math.floor(nowMs))
     .toString(36)
     .padStart(DIGITS, '0');
+}
+
+export function timeOfRound(round: string): number {
+  return Number.parseInt(round, 36);
 }
 
 /** For an event that may keep its id. The later round of a pipeline before this one stays. */

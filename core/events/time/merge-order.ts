@@ -20,17 +20,19 @@ export interface StoredInput {
   readonly offset: number;
   readonly event: CloudEvent;
   readonly schemaFault?: string | undefined;
+  /** When it was first stored, if a reprocess merges it again. */
+  readonly storedMs?: number | undefined;
 }
 
 export type InputQueue = MergeQueue<StoredInput>;
 
-/** @param futureMs  later times may come from a wrong clock. Such an event must not hold up the present ones behind it */
-export function dueTimesOf(events: readonly StoredInput[], futureMs: number): readonly number[] {
+/** @param aheadMs  later times may come from a wrong clock. Such an event must not hold up the present ones behind it */
+export function dueTimesOf(events: readonly StoredInput[], nowMs: number, aheadMs = 0): readonly number[] {
   let followingMs = Infinity;
-  const backwards = events.toReversed().map(({ event }) => {
+  const backwards = events.toReversed().map(({ event, storedMs = nowMs }) => {
     const timeMs = eventTimeMs(event, Number.NaN);
     if (Number.isNaN(timeMs)) return -Infinity;
-    if (timeMs <= futureMs) followingMs = timeMs;
+    if (timeMs <= storedMs + aheadMs) followingMs = timeMs;
     return Math.min(timeMs, followingMs);
   });
   return backwards.reverse();

@@ -29,7 +29,7 @@ export const ADVICE = {
   failedRuns: `${LIST_FAILED} Fix the cause, and run \`threadkeeper events runs retry PIPELINE --phase failed\`.`,
   failedVersionedRuns: `${LIST_FAILED} Fix the cause, and start new runs with new keys. A failed run with a \`version\` is final.`,
   deadLetters:
-    'See why with `threadkeeper events dlq show PIPELINE`. Fix the cause and run `threadkeeper events dlq redrive PIPELINE`, or discard them.',
+    'See why with `threadkeeper events dlq show PIPELINE`. Fix the cause and run `threadkeeper events dlq redrive PIPELINE`, or discard them. A window that has closed discards a redriven event as late: count it with `threadkeeper events reprocess PIPELINE --count-late`.',
   skipped: 'The log has the errors. Fix the cause, and publish the skipped events again.',
 };
 

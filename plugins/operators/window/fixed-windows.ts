@@ -29,7 +29,7 @@ interface Entry extends FixedWindow {
   readonly others?: readonly FixedWindow[];
 }
 
-const OPEN = new TimeIndex({ prefix: `o${SEPARATOR}` });
+export const OPEN = new TimeIndex({ prefix: `o${SEPARATOR}` });
 const CLOSED = new TimeIndex({ prefix: `c${SEPARATOR}` });
 
 /** The group of a fixed window's entry; null for any other entry. */

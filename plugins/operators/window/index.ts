@@ -52,9 +52,9 @@ import {
 import { type ChangeEffects, StateDefinition } from '../../../core/hooks/state-definition.ts';
 import { type AggregateRules, aggregateField } from './aggregates.ts';
 import { CHANGE_ENTRY, type Change, changeIn, type Layout, nextChange } from './changes.ts';
-import { groupOfFixed } from './fixed-windows.ts';
+import { groupOfFixed, OPEN } from './fixed-windows.ts';
 import { endChange, windowsUnder } from './partition-windows.ts';
-import { groupOfSession } from './sessions.ts';
+import { ENDS, groupOfSession } from './sessions.ts';
 import type { WindowResult } from './windows.ts';
 
 const size = number({ min: 1, max: 1e12, whole: true });
@@ -126,7 +126,7 @@ export default defineOperator({
   changeEffects,
   create(options, { log, round }) {
     const { by, discarded, late, type, outOfOrderMs, lateMs, idleMs, aheadMs } = options;
-    const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log) });
+    const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log), holds: 'nothing' });
     const checkPartition = partitionCheck(log, by ?? 'key', 'each partition emits its own share of their window');
     const definition = new StateDefinition({ operator: 'window', options, effects: changeEffects, log });
     const layout = layoutOf(options);
@@ -172,6 +172,7 @@ export default defineOperator({
         if (hasMore) scope.tickAgain?.();
         return emitted(closed);
       },
+      countDue: (state, ms, max) => OPEN.countDue(state, ms, max) + ENDS.countDue(state, ms, max),
       keyOfEntry: (name) => groupOfFixed(name) ?? groupOfSession(name),
     };
   },

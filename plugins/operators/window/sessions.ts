@@ -26,7 +26,7 @@ interface Session extends StoredWindow {
 }
 
 const SESSION = `s${SEPARATOR}`;
-const ENDS = new TimeIndex({ prefix: `e${SEPARATOR}` });
+export const ENDS = new TimeIndex({ prefix: `e${SEPARATOR}` });
 /** Most keys have fewer open sessions, and so need one read. */
 const PAGE = 4;
 

@@ -107,6 +107,8 @@ class KafkaTopic implements Propagator {
     watch: (listener, signal) => void this.#watch(listener, signal).catch(() => {}),
   };
   readonly rewind: Propagator['rewind'] = {
+    storedMsOf: ({ timeMs = null }, isForeign) => (isForeign ? null : timeMs),
+    stampsRecords: async () => (await this.#cluster.configs())?.['message.timestamp.type'] === 'LogAppendTime',
     offsetsAt: async (place, signal) => {
       const all = [...(await this.#layout(signal)).partitions.keys()];
       const ask = () => offsetsAtPlace(this.#cluster, all, place);

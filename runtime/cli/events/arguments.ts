@@ -31,6 +31,15 @@ export function parsePlace(text: string, nowMs: number): StartPosition {
   throw new InvalidArgumentError(`expected ${PLACE_HELP}`);
 }
 
+/** @throws InvalidArgumentError */
+export function parseEventTime(text: string, nowMs: number): number {
+  try {
+    return Math.floor(text === 'now' ? nowMs : parseTime(text));
+  } catch (error) {
+    throw new InvalidArgumentError(messageOf(error));
+  }
+}
+
 function isLongUnixTime(text: string, nowMs: number): boolean {
   if (Number(text) < 1e11) return false;
   const timeMs = timeOf(text);

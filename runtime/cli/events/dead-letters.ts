@@ -52,7 +52,9 @@ export async function showLetters(pipeline: string, { clientPort, json, filter, 
 export async function redriveLetters(pipeline: string, flags: RedriveFlags): Promise<number> {
   const { filter, limit, dryRun, rate: perSecond, to } = flags;
   const params = { pipeline, filter, dryRun, perSecond, limit, to };
-  return await printAnswer(flags, { name: 'letters.redrive', params }, ({ examined, matched, redriven, unfit }) => {
+  return await printAnswer(flags, { name: 'letters.redrive', params }, (report) => {
+    const { examined, matched, redriven, unfit, warnings = [] } = report;
+    for (const text of warnings) console.error(`warning: ${text}`);
     if (matched === 0 && !dryRun)
       explainNoChange(examined === 0 ? `${pipeline} has no dead letters` : 'no dead letter matches the filter');
     const unfitText =

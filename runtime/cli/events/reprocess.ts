@@ -6,14 +6,14 @@ import { type AskFlags, ask, asking } from '../base/asking.ts';
 import { confirm } from '../base/confirm.ts';
 import { ExitCode } from '../base/exit-code.ts';
 
-interface ReprocessFlags extends AskFlags, Pick<ReprocessOptions, 'from' | 'downstream'> {
+interface ReprocessFlags extends AskFlags, Pick<ReprocessOptions, 'from' | 'downstream' | 'countLate'> {
   readonly dryRun: boolean;
   readonly yes: boolean;
 }
 
 export async function reprocessPipeline(pipeline: string, flags: ReprocessFlags): Promise<number> {
-  const { from, downstream, dryRun, yes, json } = flags;
-  const request = { pipeline, from, downstream };
+  const { from, downstream, countLate, dryRun, yes, json } = flags;
+  const request = { pipeline, from, downstream, countLate };
   return await asking(flags.clientPort, async (client) => {
     const preview = await ask(client, 'pipelines.reprocess', { ...request, dryRun: true });
     if (!json) console.log(describe(preview));

@@ -33,6 +33,8 @@ export interface NotingSubscription extends Subscription {
   mayHavePriority?(): boolean;
   /** From now on, exactly these partitions deliver nothing. */
   pausePartitions?(partitions: ReadonlySet<number>): void;
+  /** See `GroupMember`. */
+  stopAt?(ends: readonly number[] | null): void;
   readonly positions?: Positions;
 }
 

@@ -17,6 +17,7 @@ import type { GroupPosition } from '../../../core/events/groups/offset-tracker.t
 import { isLogClosed, isLogStale, type TopicMoves } from '../../../core/events/move/topic-moves.ts';
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { duplicateWarning } from '../../../core/events/topics/dedupe-window.ts';
+import { growthsPath, withGrowth } from '../../../core/events/topics/growths.ts';
 import { checkName, groupRootPath, partitionPath, TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import { encodeOwner, parseOwner, UNOWNED } from '../../../core/events/topics/partition-owner.ts';
 import type { NamedSettings, TopicSettings } from '../../../core/events/topics/topic-settings.ts';
@@ -32,6 +33,7 @@ import type { AppendingPropagator } from '../shared/batch-commits.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../shared/event-znodes.ts';
 import { publishInSlices } from '../shared/publish-refused-error.ts';
 import type { Seams } from '../shared/seams.ts';
+import { updateJson } from '../shared/znodes.ts';
 import { damageIn } from './admin/damage.ts';
 import {
   type GroupSummary,
@@ -234,7 +236,10 @@ export class EventLog implements EventLogAccess {
   }
 
   #rewindOf(topic: TopicLog): TopicRewind {
+    const stampsRecords = (): boolean => topic.settings.kafkaConfigs?.['message.timestamp.type'] === 'LogAppendTime';
     return {
+      storedMsOf: ({ timeMs = null }, isForeign) => (isForeign && !stampsRecords() ? null : timeMs),
+      stampsRecords: async () => stampsRecords(),
       offsetsAt: (place) => Promise.all(topic.partitions.map((partition) => offsetAtPlace(partition, place))),
       // Only this process runs the pipelines of its log, so the move needs no fence.
       moveGroup: async ({ group, offsets }) => {
@@ -592,6 +597,7 @@ export class EventLog implements EventLogAccess {
       if (groups.length > 0) await catchUp(open, groups, { clock, signal: this.#closing.signal });
       await this.#readEntries(entries);
       for (const [group, its] of entries) its.checkNone(group);
+      await this.#recordGrowth(open);
       await growTopic(this.znodes, { topic: name, settings, id, partitions });
       const grown = { settings: { ...settings, partitions }, id };
       open.addPartitions(await this.#partitionsOf(name, grown, () => open.settings, settings.partitions));
@@ -629,6 +635,14 @@ export class EventLog implements EventLogAccess {
     if (this.#uses.has(topic)) users.unshift('a pipeline');
     if (this.#intakes.has(topic)) users.unshift('events move');
     if (users.length > 0) throw new TopicInUseError(topic, `is in use by ${users.join(', ')}: stop them first`);
+  }
+
+  async #recordGrowth(topic: TopicLog): Promise<void> {
+    const { signal } = this.#closing;
+    const { topicId, ends: offsets } = await topicBounds(topic).extent(signal);
+    if (offsets.every((end) => end === 0)) return;
+    const place = { znodes: this.#options.znodes, path: growthsPath(topic.name), time: this.#options.seams, signal };
+    await updateJson(place, (json) => withGrowth(json, { topic: topic.name, topicId, offsets }));
   }
 
   #groupsOn(topic: string): readonly ConsumerGroup[] {

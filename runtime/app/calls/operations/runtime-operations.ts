@@ -14,6 +14,7 @@ import {
   type KeysToErase,
 } from '../../../../core/events/erase/erase-plan.ts';
 import { parseLabelFilter } from '../../../../core/events/labels/labels.ts';
+import { advanceMsOf } from '../../../../core/events/reprocess/advance.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import type { KeyTask } from '../../../../core/events/results/key-tasks.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
@@ -53,7 +54,14 @@ import type { FeedName, ItemOf, OperationName, ParamsOf, PerformArgs, ResultOf }
 export interface RuntimeOperations
   extends Omit<
     Operations,
-    `peek${string}` | 'states$' | 'reprocess' | 'pauseAbsent' | 'removeRuns' | 'raiseFormat' | `commandRun${string}`
+    | `peek${string}`
+    | 'states$'
+    | 'reprocess'
+    | 'advanceTime'
+    | 'pauseAbsent'
+    | 'removeRuns'
+    | 'raiseFormat'
+    | `commandRun${string}`
   > {}
 
 /** Only `runsOf` passes it. */
@@ -608,10 +616,32 @@ export abstract class Operations {
    * await meters.close();
    */
   async reprocess(pipeline: string, options: ReprocessOptions = {}): Promise<ReprocessReport> {
-    const { from, downstream, dryRun, ...others } = copyData(options, 'shared');
+    const { from, downstream, countLate, dryRun, ...others } = copyData(options, 'shared');
     // A misspelled `dryRun` would delete the state.
     if (typeof options !== 'object' || Object.keys(others).length > 0)
-      throw new TypeError(`expected the options from, downstream and dryRun, found ${JSON.stringify(options)}`);
-    return await this.perform('reprocess', { pipeline, from, dryRun, ...(downstream !== false && { downstream }) });
+      throw new TypeError(
+        `expected the options from, downstream, countLate and dryRun, found ${JSON.stringify(options)}`,
+      );
+    const wanted = { ...(downstream !== false && { downstream }), ...(countLate !== false && { countLate }) };
+    return await this.perform('reprocess', { pipeline, from, dryRun, ...wanted });
+  }
+
+  /**
+   * Says that no event before this time will come, as at the end of a file or of a test. Once the pipeline has handled what is stored, its
+   * watermarks move there, so windows close and joins expire. It resolves when those results are committed. Earlier events are late from
+   * then on, until you reprocess the pipeline. For several pipelines in a row, advance each in turn.
+   * @param time  a `Date`, an RFC 3339 string, or milliseconds since 1970
+   * @throws RangeError if the pipeline is paused, or none of its operators acts on time; TypeError for an invalid time
+   *
+   * @example
+   * const hourly = { use: 'window', options: { tumbling: { sizeMs: 3_600_000 } } };
+   * const meters = await testTopology({ pipelines: [{ name: 'hours', topic: 'readings', operators: [hourly], to: 'counts' }] });
+   * await meters.publish('readings', [{ type: 'reading', time: '2023-05-01T10:15:00Z' }]);
+   * await meters.advanceTime('hours', '2023-05-01T11:00:00Z');
+   * meters.events('counts').length; // → 1
+   * await meters.close();
+   */
+  async advanceTime(pipeline: string, time: Date | string | number): Promise<void> {
+    await this.perform('advanceTime', { pipeline, toMs: advanceMsOf(time) });
   }
 }

@@ -9,6 +9,7 @@
 import { ENDED_STATUSES } from '../../../../core/events/entries/run-kind.ts';
 import { PHASES } from '../../../../core/events/entries/run-listing.ts';
 import { parseLabelFilter } from '../../../../core/events/labels/labels.ts';
+import { ADVANCE_MS_MAX } from '../../../../core/events/reprocess/advance.ts';
 import { TIMEOUT_MAX_MS } from '../../../../core/events/results/reply.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
 import { PAGE_KEYS_MAX } from '../../../../core/events/state/state-pages.ts';
@@ -153,7 +154,20 @@ const operations = {
       inStop: 'repeats',
       followsPublishes: true,
       hasStored: () => false,
-      run: ({ pipeline }, host, signal) => catchUp(pipeline, host, signal),
+      async run({ pipeline }, host, signal) {
+        await host.pipelines.maintenance.time.untilCounted(pipeline, signal);
+        return await catchUp(pipeline, host, signal);
+      },
+    },
+  ),
+
+  advanceTime: change(
+    { pipeline, toMs: number({ min: -ADVANCE_MS_MAX, max: ADVANCE_MS_MAX, whole: true }), dryRun: maybe(flag(false)) },
+    {
+      inStop: 'repeats',
+      followsPublishes: true,
+      run: ({ pipeline, ...options }, { pipelines }, signal) =>
+        pipelines.maintenance.time.advance(pipeline, { ...options, signal }),
     },
   ),
 
@@ -317,7 +331,13 @@ const operations = {
 
   /** A repeat would emit all results once more, so that is left to the caller. */
   reprocess: change(
-    { pipeline, from: maybe(place), downstream: maybe(flag(false)), dryRun: maybe(flag(false)) },
+    {
+      pipeline,
+      from: maybe(place),
+      downstream: maybe(flag(false)),
+      countLate: maybe(flag(false)),
+      dryRun: maybe(flag(false)),
+    },
     {
       inStop: 'waits',
       followsPublishes: true,

@@ -22,7 +22,12 @@ import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts'
 import type { KeyStage } from '../../../pipelines/operations/keys/peeks.ts';
 import type { RemovalPage, RunOwners } from '../../../pipelines/operations/keys/removal.ts';
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
-import type { OtherProcesses, StopRequest } from '../../../pipelines/operations/reprocess/other-processes.ts';
+import type {
+  ClosingRequest,
+  DueRequest,
+  OtherProcesses,
+  StopRequest,
+} from '../../../pipelines/operations/reprocess/other-processes.ts';
 import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
 import type { FeederRequest } from '../../../pipelines/running/feeders/feeder-reports.ts';
 import type { DescribedFeeders } from '../../../pipelines/running/feeders/host.ts';
@@ -78,6 +83,8 @@ function responsesOf(
     /** A release has this call if it knows `downstream`, `countLate` and `advanceTime`. */
     knowsReplay: (_pipeline: string) => true,
     isAtRest: (pipeline: string) => host.pipelines.isAtRest(pipeline),
+    closeDue: (request: ClosingRequest) => host.pipelines.maintenance.time.closeOwn(request),
+    countDue: (request: DueRequest) => host.pipelines.maintenance.time.countOwnDue(request),
     readOffsets: (pipeline: string) => host.pipelines.keys.readOffsets(pipeline),
     awaitedRuns: (page: RemovalPage) => host.pipelines.keys.awaitedAmong(page),
     removeRuns: ({ cutoff, ...page }: RemovalPage & { readonly cutoff: RemovalCutoff }) =>
@@ -225,6 +232,18 @@ export class AllProcesses implements OtherProcesses {
     if (older !== undefined) throw tooOld(`process ${older.process.name}`, feature);
     const problems = problemsIn(replies);
     if (problems !== '') throw new Error(`${feature} needs all processes that run pipeline ${pipeline}: ${problems}`);
+  }
+
+  settledByOthers(pipeline: string): ReturnType<OtherProcesses['settledByOthers']> {
+    return this.gather('settledOffsets', pipeline);
+  }
+
+  closeInOthers(request: ClosingRequest): ReturnType<OtherProcesses['closeInOthers']> {
+    return this.gather('closeDue', request);
+  }
+
+  dueInOthers(request: DueRequest): ReturnType<OtherProcesses['dueInOthers']> {
+    return this.gather('countDue', request);
   }
 
   async areOthersAtRest(pipeline: string): Promise<boolean> {

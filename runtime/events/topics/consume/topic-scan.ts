@@ -79,7 +79,7 @@ function* piecesOf(
       events = [];
       bytes = 0;
     }
-    events.push({ offset: next.value.offset, event: next.value.event() });
+    events.push({ offset: next.value.offset, event: next.value.event(), timeMs: next.value.timeMs });
     bytes += decodedBytes(next.value);
   }
   yield { events, next: Math.min(batches.next, end), end };

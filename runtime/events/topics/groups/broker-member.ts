@@ -115,6 +115,13 @@ class Share {
 
   revoke(): void {}
 
+  /** Frees what is read and not pulled. It is read again. */
+  drop(): void {
+    while (this.#queue.size > 0) this.#queue.shift();
+    this.bytes = 0;
+    this.#readAt = this.tracker.position;
+  }
+
   #passEmpty(): void {
     if (this.#queue.size === 0) this.tracker.passTo(this.#readAt);
   }
@@ -274,6 +281,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
 
   wanted(): ReadonlyMap<number, number> {
     const wanted = new Map<number, number>();
+    for (const [partition, share] of this.cursors) if (this.isStopped(partition)) share.drop();
     const shares = [...this.cursors].filter(([one, { leaving }]) => leaving === null && !this.isPaused(one));
     this.#memory.bytes = shares.reduce((sum, [, { bytes }]) => sum + bytes, 0);
     if (this.#memory.room <= 0) return wanted;

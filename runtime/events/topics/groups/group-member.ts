@@ -63,6 +63,9 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   #granted = 0;
   #rotation = 0;
   #pending: Pull | null = null;
+  #stops: readonly number[] | null = null;
+  /** By partition: a gap in the offsets has let the cursor pass its stop with this event. */
+  readonly #beyondStop = new Map<number, PulledEvent>();
 
   constructor({ name, topic, topicId, commits, onProblem }: GroupMemberOptions) {
     this.#onProblem = onProblem;
@@ -96,6 +99,18 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     this.serve();
   }
 
+  /** Delivers only the events before these offsets, and none of further partitions. Null ends that. */
+  stopAt(ends: readonly number[] | null): void {
+    this.#stops = ends;
+    this.onResumed();
+  }
+
+  /** Such a partition must leave the room for fetched events to the others, which may have to reach their stops first. */
+  protected isStopped(partition: number): boolean {
+    if (this.#stops === null) return false;
+    return (this.#cursors.get(partition)?.tracker.position ?? 0) >= (this.#stops[partition] ?? 0);
+  }
+
   hold(partition: number, cursor: Held): void {
     this.revoke(partition);
     this.#cursors.set(partition, cursor);
@@ -107,6 +122,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   revoke(partition: number): void {
     this.#cursors.get(partition)?.revoke();
     this.#cursors.delete(partition);
+    this.#beyondStop.delete(partition);
     if (this.#grants.delete(partition)) for (const listener of this.#listeners) listener();
     this.#unsettled?.revoke(partition);
   }
@@ -125,7 +141,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   }
 
   protected isPaused(partition: number): boolean {
-    return this.#paused.has(partition);
+    return this.#paused.has(partition) || this.isStopped(partition);
   }
 
   protected onResumed(): void {
@@ -249,9 +265,10 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     const { topic } = this;
     const topicId = this.#topicId();
     const assignment = this.#grants.get(partition);
-    if (this.isPaused(partition)) return;
+    if (this.#paused.has(partition)) return;
     while (this.#hasRoom(taken)) {
-      const pulled = cursor.next();
+      const pulled =
+        this.#stops === null && this.#beyondStop.size === 0 ? cursor.next() : this.#nextBeforeStop(partition, cursor);
       if (pulled === null) return;
       const { offset, key, event, timeMs, bytes } = pulled;
       taken.deliveries.push({ topic, partition, offset, key, event, timeMs, assignment, topicId });
@@ -259,5 +276,19 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
       this.#unsettled?.add(partition, offset, bytes);
       if (bytes >= LARGE_RECORD_BYTES) noteLargeGarbage(bytes);
     }
+  }
+
+  #nextBeforeStop(partition: number, cursor: Held): PulledEvent | null {
+    const kept = this.#beyondStop.get(partition);
+    const pulled = kept ?? (this.isStopped(partition) ? null : cursor.next());
+    if (pulled === null) return null;
+    // The others can use its room.
+    if (kept === undefined && this.isStopped(partition)) queueMicrotask(() => this.onResumed());
+    if (this.#stops === null || pulled.offset < (this.#stops[partition] ?? 0)) {
+      this.#beyondStop.delete(partition);
+      return pulled;
+    }
+    this.#beyondStop.set(partition, pulled);
+    return null;
   }
 }

@@ -242,6 +242,7 @@ export class LogMember extends GroupMember<PartitionCursor> implements NotingSub
     if (this.#waiting !== null) clearImmediate(this.#waiting);
     this.#waiting = null;
     this.serve();
+    for (const [partition, cursor] of this.cursors) if (this.isStopped(partition)) cursor.drop();
     this.#fetch();
   }
 

@@ -75,6 +75,7 @@ export function completeSubscription(given: NotingSubscription) {
     seekOf: (partition: number) => given.seekOf?.(partition) ?? 0,
     keptBelowOf: (partition: number) => given.keptBelowOf?.(partition) ?? 0,
     seeksBackOf: (partition: number) => given.seeksBackOf?.(partition),
+    stopAt: (ends: readonly number[] | null) => given.stopAt?.(ends),
     mayHavePriority: () => given.mayHavePriority?.() ?? true,
     pausePartitions: (partitions: ReadonlySet<number>) => given.pausePartitions?.(partitions),
     isFull: () => given.isFull?.() === true,

@@ -67,6 +67,8 @@ export interface RedriveReport {
   readonly unfit: number;
   /** The first matching dead letters. */
   readonly letters: readonly DeadLetter[];
+  /** Present if a window or a join may discard the events as late. */
+  readonly warnings?: readonly string[];
 }
 
 /** Selections that only the runtime makes. */

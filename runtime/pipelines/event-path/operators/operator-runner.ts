@@ -19,6 +19,7 @@ import { addCounts } from '../../../../core/events/operators/discard-rate.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { setLimits } from '../../../../core/events/operators/time-limits.ts';
+import { fieldOf, flowOf } from '../../../../core/events/plan/config-shape.ts';
 import { inRound } from '../../../../core/events/reprocess/round.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import { asRequest, type Reply } from '../../../../core/events/results/reply.ts';
@@ -57,7 +58,9 @@ import type { Limiters } from '../limiters.ts';
 import { type BatchCounts, Discards, type DiscardsByPipeline } from './discards.ts';
 import { EntryErase } from './entry-erase.ts';
 import { HandlerStage, pastOperators, type StageResult } from './handler-stage.ts';
+import type { ReplayClock } from './replay-clock.ts';
 import { TickGate } from './tick-gate.ts';
+import { TimeOrders } from './time-orders.ts';
 
 /** The maximum outputs and changed keys per transaction, unless a topic takes fewer events at once. */
 const CHANGES_MAX = 2000;
@@ -77,6 +80,10 @@ interface OperatorRunnerOptions {
   /** How often `lookup` has found no row for the event that is being applied. */
   readonly misses: { count: number };
   readonly isSourceDown: () => Promise<boolean>;
+  readonly orders: TimeOrders;
+  readonly replayClock: ReplayClock | null;
+  /** The positions of the operators for which a reprocess repeats the ticks of the first pass. */
+  readonly idling: readonly number[];
   /** Handles what passes the last operator; null: it goes to the topic `to`. */
   readonly stage: HandlerStage | null;
   /** Null: output without a topic is an error, unless there is a handler. */
@@ -162,6 +169,11 @@ class OperatorRunner implements HandlerRunner {
     return this.#options.states;
   }
 
+  /** Null if no operator acts on time. */
+  get orders(): TimeOrders | null {
+    return this.tick === undefined ? null : this.#options.orders;
+  }
+
   get entryKeyFinders(): EntryKeyFinders {
     return this.#options.entryKeyFinders;
   }
@@ -215,6 +227,7 @@ class OperatorRunner implements HandlerRunner {
   async #run(batch: readonly PendingEvent[]): Promise<readonly Outcome[]> {
     const states = await this.#statesOf(batch.map(({ partition }) => partition));
     if (states === null) return [{ status: 'returned', events: batch }];
+    this.#prepareTime(states);
     const { done, left, failed, output } = await this.#applyAll(batch, states);
     for (const state of states.values()) if (!output.states.has(state.partition)) state.skip();
     const outcomes = [...failed, { status: 'returned', events: left } as const];
@@ -228,24 +241,37 @@ class OperatorRunner implements HandlerRunner {
    * time, they have not advanced beyond their last processed event.
    */
   async #tick(): Promise<DoneOutcome | null> {
-    const { chain, seams } = this.#options;
+    const { chain, seams, orders, replayClock } = this.#options;
     const states = await this.#statesOf([]);
     const output = emptyOutput();
     // The time first: a partition without a backlog has then processed all that came before it.
     const nowMs = seams.clock.now();
     const hasBacklog = await this.#gate.backlogs();
     const { runningMs, suppliedMs } = this.#gate;
-    for (const state of states?.values() ?? []) {
-      if (hasBacklog(state.partition)) continue;
-      setLimits(state, { suppliedMs });
-      const roomMax = sizeOf(output) === 0 ? Number.POSITIVE_INFINITY : this.#options.changesMax;
+    if (states === null) return null;
+    this.#prepareTime(states);
+    for (const state of states.values()) {
+      const isQuiet = !hasBacklog(state.partition);
+      if (!isQuiet && !orders.isClosing(state)) continue;
+      const isSilent = replayClock?.beforeTick(state, isQuiet) ?? isQuiet;
+      setLimits(state, { suppliedMs: isSilent ? suppliedMs : 0 });
+      const sizeBefore = sizeOf(output);
+      const roomMax = sizeBefore === 0 ? Number.POSITIVE_INFINITY : this.#options.changesMax;
       const outcome = this.#apply(() => chain.tick(state, nowMs, runningMs), { state, offset: -1, output, roomMax });
       // The next tick does the rest.
       if (outcome === 'no room') break;
+      if (outcome === 'applied') orders.onTicked(state, sizeOf(output) - sizeBefore);
       if (typeof outcome !== 'string') this.#reportTick(outcome.failure);
       if (!output.states.has(state.partition)) state.skip();
     }
-    return sizeOf(output) === 0 ? null : await this.#outcomeOf([], output);
+    if (sizeOf(output) > 0) return await this.#outcomeOf([], output);
+    orders.onCommitted();
+    return null;
+  }
+
+  #prepareTime(states: ReadonlyMap<number, PartitionState>): void {
+    this.#options.orders.prepare(states.values());
+    this.#options.replayClock?.prepare();
   }
 
   async erase(keys: KeyMatcher): Promise<DoneOutcome | null> {
@@ -326,11 +352,15 @@ class OperatorRunner implements HandlerRunner {
   }
 
   #outputsOf(delivery: Delivery, state: PartitionState): readonly ChainOutput[] {
-    const { chain, seams, stage, to, round, storedName: pipeline } = this.#options;
+    const { chain, seams, stage, to, round, storedName: pipeline, replayClock, idling } = this.#options;
     const { event } = delivery;
     const handled = stage === null ? null : pastOperators(event);
     if (handled !== null) return chain.bypass(handled);
-    return chain.apply(event, state, seams.clock.now()).map((output, index) => {
+    const nowMs = seams.clock.now();
+    const due =
+      replayClock?.beforeEvent(delivery, state) && idling.length > 0 ? chain.tick(state, nowMs, 0, idling) : null;
+    const outputs = chain.apply(event, state, nowMs);
+    return (due === null ? outputs : [...due, ...outputs]).map((output, index) => {
       const topic = output.topic ?? (stage === null ? to : null) ?? delivery.topic;
       const cause = (): string => deriveId(causeOf(delivery, null), index);
       const own = withOwnIdentity(output.event, topic, { pipeline, round, cause });
@@ -438,11 +468,13 @@ class OperatorRunner implements HandlerRunner {
       partitions,
       committed: () => {
         tables.committed();
+        this.#options.orders.onCommitted();
         this.#options.discards.add(counts, this.#options.seams);
       },
       aborted: (why: 'refused' | 'fenced') => {
         this.#rollbacks += 1;
         tables.aborted(why);
+        this.#options.orders.onAborted();
       },
     };
   }
@@ -458,6 +490,7 @@ class OperatorRunner implements HandlerRunner {
   }
 
   #reportTick({ message, stack }: Failure): void {
+    this.#options.orders.onTickFailed(message);
     const notice = { kind: 'timed action', text: 'a timed action of its operators failed' };
     logFailure(this.#options.seams.log, notice, { message, stack });
   }
@@ -507,6 +540,10 @@ interface OperatorParts {
   readonly intake: Pick<Intake, 'subscription' | 'store' | 'partitionOf'>;
   readonly context: StepContext;
   readonly isSourceDown: () => Promise<boolean>;
+  /** Whether a reprocess pins the watermarks. Default: never. */
+  readonly countsLate?: () => boolean;
+  /** Default: the pipeline was never reprocessed. */
+  readonly replayClock?: ReplayClock | null;
   /** State of the previous runner of the same operators: used if there is no change log. */
   readonly states?: OperatorStates | null;
 }
@@ -556,6 +593,11 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     discards,
     misses,
     isSourceDown: parts.isSourceDown,
+    orders: new TimeOrders({ links, countsLate: parts.countsLate ?? (() => false) }),
+    replayClock: parts.replayClock ?? null,
+    idling: checked.config.operators.flatMap((step, at) =>
+      flowOf(step).needsOrder && fieldOf(step.options, 'idleMs') != null ? at : [],
+    ),
     stage,
     to,
     changesMax: Math.min(CHANGES_MAX, topics.named(topic).batchMax),

@@ -36,6 +36,17 @@ export async function catchUp(
   const ends = propagator.hasWrittenEnds
     ? Object.fromEntries(await propagator.writtenEnds())
     : await ownOffsets(running, pipeline, 'end');
+  await untilHandled(running, pipeline, ends, { others, signal });
+  return ends;
+}
+
+/** @throws RangeError if the pipeline is paused before it gets there */
+export async function untilHandled(
+  running: RunningPipelines,
+  pipeline: string,
+  ends: Offsets,
+  { others, signal }: CatchUpOptions,
+): Promise<void> {
   for (let looks = 1; ; looks += 1) {
     const { halted, store } = intakeOf(running, pipeline);
     if (halted !== null) throw halted;
@@ -44,7 +55,7 @@ export async function catchUp(
     const isRead = Object.entries(ends).every(([partition, end]) =>
       settled.some((one) => (one[partition] ?? 0) >= end),
     );
-    if (isRead && !(await hasBacklog(intakeOf(running, pipeline), ends))) return ends;
+    if (isRead && !(await hasBacklog(intakeOf(running, pipeline), ends))) return;
     if (running.named(pipeline).status().state === 'paused')
       throw new RangeError(`pipeline ${pipeline} is paused, and has events left: resume it first`);
     signal?.throwIfAborted();

@@ -2,7 +2,9 @@
 
 import { isOperatorEntry, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { unfinishedText } from '../../../../core/events/scheduling/decision.ts';
+import { growthsPath, withGrowth } from '../../../../core/events/topics/growths.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
+import { updateJson } from '../../../events/shared/znodes.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
@@ -52,6 +54,7 @@ export async function growExternalTopic(
     const problem = await backlogProblem(() => readers(name), before, services);
     if (problem !== null) throw refusal(`pipeline ${name} ${problem}`);
   }
+  await recordGrowth(topic, services);
   await external.grow(partitions);
   services.seams.log.info(`topic ${topic} has grown from ${before} to ${partitions} partitions`);
 }
@@ -63,6 +66,16 @@ async function hasOperatorState({ store }: Intake, { topics, closing }: Pipeline
       live[data === undefined ? 'delete' : 'add'](partitionkey);
   }
   return live.size > 0;
+}
+
+async function recordGrowth(
+  topic: string,
+  { topics, znodes, seams, closing: signal }: PipelineServices,
+): Promise<void> {
+  const { topicId = '', ends: offsets = [] } = (await topics.named(topic).propagator.bounds?.extent(signal)) ?? {};
+  if (offsets.every((end) => end === 0)) return;
+  const place = { znodes, path: growthsPath(topic), time: seams, signal };
+  await updateJson(place, (json) => withGrowth(json, { topic, topicId, offsets }));
 }
 
 /** @returns null once each partition is read up to where it ended at first */

@@ -27,8 +27,10 @@ import type { Pipeline } from '../../running/lifecycle/pipeline.ts';
 import { roundsIn, type StoredRounds } from '../../running/lifecycle/rounds.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import type { ReloadOptions, ReloadOutcome } from '../reload/reload.ts';
+import { redriveWarnings } from '../reprocess/consequences.ts';
 import { NO_OTHERS, type OtherProcesses, type StopRequest } from '../reprocess/other-processes.ts';
 import type { Reprocessing } from '../reprocess/reprocessing.ts';
+import { TimeOperations } from '../time/time-operations.ts';
 import type { EraseRole, LocalTopics } from './erase.ts';
 
 const HOLD_POLL_MS = 20;
@@ -54,6 +56,7 @@ export interface HoldOptions {
 }
 
 export class Maintenance {
+  readonly time: TimeOperations;
   readonly #running: RunningPipelines;
   readonly #lifecycle: Lifecycle;
   readonly #options: MaintenanceOptions;
@@ -65,6 +68,7 @@ export class Maintenance {
     this.#running = running;
     this.#lifecycle = lifecycle;
     this.#options = options;
+    this.time = new TimeOperations(running, options.others ?? NO_OTHERS);
   }
 
   /** Lets events flow, and takes up what the last run has left: an unfinished erase or reprocess, and dead letters. */
@@ -95,6 +99,7 @@ export class Maintenance {
   /** A start or a reload may bring a pipeline whose reprocess is not complete. */
   #continueReprocess(): void {
     if (this.#running.all().some(({ reprocess }) => reprocess !== null)) this.#follow();
+    this.time.continue();
   }
 
   /** One that has failed gives up the lock between its attempts, so that a reload can repair its pipeline. */
@@ -114,7 +119,9 @@ export class Maintenance {
 
   async #loadReprocessing(): Promise<Reprocessing> {
     const { Reprocessing } = await import('../reprocess/reprocessing.ts');
-    this.#reprocessing ??= new Reprocessing(this.#running, this.#options.others ?? NO_OTHERS);
+    this.#reprocessing ??= new Reprocessing(this.#running, this.#options.others ?? NO_OTHERS, () =>
+      this.time.continue(),
+    );
     return this.#reprocessing;
   }
 
@@ -155,7 +162,11 @@ export class Maintenance {
     const { name } = this.#running.named(options.pipeline);
     await this.#recalling;
     if (options.dryRun !== true) this.#running.lock.checkNotHeld();
-    return await this.#running.lock.redrive(name, () => this.#redrive(options, selection));
+    const report = await this.#running.lock.redrive(name, () => this.#redrive(options, selection));
+    const isSentAgain = report.matched > report.unfit && options.discards !== true && options.to == null;
+    const warnings = isSentAgain ? redriveWarnings(this.#running, name) : [];
+    if (report.redriven > 0) for (const text of warnings) this.#running.services.seams.log.info(text);
+    return warnings.length === 0 ? report : { ...report, warnings };
   }
 
   /** @param replier  a stored name */

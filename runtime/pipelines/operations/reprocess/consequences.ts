@@ -104,6 +104,17 @@ export function* laterWarnings(
       yield `pipeline ${name} runs in another pool, so it is not computed again. If it has state, it may count the results twice`;
 }
 
+/** For a redrive: the windows and joins that its events reach may have closed by now. */
+export function redriveWarnings(running: RunningPipelines, name: string): readonly string[] {
+  const own = running.checked.pipelines.filter(({ config }) => config.name === name);
+  return [...new Set([...own, ...readersIn(running, downstreamOf(running, own))])]
+    .filter(({ config }) => running.byName.get(config.name)?.stages.sink?.orders)
+    .map(
+      ({ config }) =>
+        `pipeline ${config.name} discards a redriven event as late if its window has closed. To count it: threadkeeper events reprocess ${config.name} --count-late`,
+    );
+}
+
 /** For a seek that goes back. */
 export function seekWarnings(running: RunningPipelines, name: string): readonly string[] {
   const parts = partsOf(running, name);

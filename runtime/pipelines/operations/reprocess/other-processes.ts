@@ -1,10 +1,26 @@
-/** What a reprocess asks of the other processes that share its pipelines. They get these requests, so only add members. */
+/** What a reprocess or an advance asks of the other processes that share its pipelines. They get these requests, so only add members. */
+
+import type { DueCount } from '../../../../core/events/reprocess/advance.ts';
+import type { Closing } from '../../event-path/operators/time-orders.ts';
 
 export interface StopRequest {
   readonly pipeline: string;
   readonly storedName: string;
   /** With `FIRST_ROUND`, it only asks whether they can take part. */
   readonly round: string;
+}
+
+export interface ClosingRequest {
+  readonly pipeline: string;
+  /** A process in another round ignores the request. */
+  readonly round: string;
+  /** Null moves no watermark, and only ends the pin of `countLate`. */
+  readonly toMs: number | null;
+}
+
+export interface DueRequest {
+  readonly pipeline: string;
+  readonly toMs: number;
 }
 
 export interface OtherProcesses {
@@ -14,10 +30,17 @@ export interface OtherProcesses {
   requireOfOthers(pipeline: string, feature: string): Promise<void>;
   /** Whether none of those that respond has a running call of the paused pipeline. */
   areOthersAtRest(pipeline: string): Promise<boolean>;
+  /** Up to where each has settled its partitions. */
+  settledByOthers(pipeline: string): Promise<readonly Readonly<Record<string, number>>[]>;
+  closeInOthers(request: ClosingRequest): Promise<readonly Closing[]>;
+  dueInOthers(request: DueRequest): Promise<readonly (readonly DueCount[])[]>;
 }
 
 export const NO_OTHERS: OtherProcesses = {
   stopOthers: async () => '',
   requireOfOthers: async () => {},
   areOthersAtRest: async () => true,
+  settledByOthers: async () => [],
+  closeInOthers: async () => [],
+  dueInOthers: async () => [],
 };

@@ -17,6 +17,7 @@ import {
 } from './consequences.ts';
 import { laterPipelinesOf } from './downstream.ts';
 import { earlierOutputs } from './earlier-outputs.ts';
+import { growthsAfter } from './growths.ts';
 import type { OtherProcesses } from './other-processes.ts';
 import { untilFeedersRest } from './paused-feeders.ts';
 import { accessTo } from './reset.ts';
@@ -25,6 +26,8 @@ export interface ReprocessPlan {
   readonly parts: readonly CheckedPipeline[];
   readonly from: readonly InputPosition[];
   readonly skips: readonly string[];
+  /** Those of the pipeline's own topic. A merge reads in the order of time instead. */
+  readonly growths: readonly InputPosition[];
   readonly report: ReprocessReport;
 }
 
@@ -54,12 +57,15 @@ export async function planReprocess(
   const waits = options.from === 'end' && !options.dryRun;
   const unfinished = waits ? await untilFeedersRest(running, { topics, seen }, others) : [];
   const reads = await Promise.all(topics.map((topic) => readOf(running, topic, options.from)));
+  const own = merge === null ? reads[0]?.position : undefined;
+  const { growths = [], warnings = [] } = own === undefined ? {} : await growthsAfter(own, running.services);
   const downstream = downstreamOf(running, first, seen);
   const parts = [...first, ...later];
   return {
     parts,
     from: reads.map(({ position }) => position),
     skips,
+    growths,
     report: {
       pipeline,
       ...(options.downstream && { downstream: names }),
@@ -69,6 +75,7 @@ export async function planReprocess(
       warnings: [
         ...reads.flatMap(({ warnings }) => warnings),
         ...unfinished,
+        ...warnings,
         ...reprocessWarnings(running, { first, later }, downstream),
         ...(options.downstream ? laterWarnings(running, skips, downstream) : []),
       ],

@@ -30,10 +30,12 @@ const LOOK_MS = 200;
 export class Reprocessing {
   readonly #running: RunningPipelines;
   readonly #others: OtherProcesses;
+  readonly #onRestarted: () => void;
   /** By stored name, the last round for which this process has stopped the pipeline. */
   readonly #stoppedFor = new Map<string, string>();
 
-  constructor(running: RunningPipelines, others: OtherProcesses) {
+  constructor(running: RunningPipelines, others: OtherProcesses, onRestarted: () => void) {
+    this.#onRestarted = onRestarted;
     this.#running = running;
     this.#others = others;
   }
@@ -50,7 +52,7 @@ export class Reprocessing {
       for (const one of [name, ...(plan.report.downstream ?? [])]) await this.#checkProcesses(one, options);
       for (const one of plan.report.downstream ?? []) this.#checkNotBegun(one);
       if (dryRun) return plan.report;
-      await this.#decide(plan);
+      await this.#decide(plan, options);
       await inEmptyContext(() => this.#complete()).catch((cause: unknown) => {
         void this.follow();
         const what = `the reprocess of ${name} has begun, and continues by itself, also after a restart`;
@@ -88,14 +90,18 @@ export class Reprocessing {
     if (unfinished !== null) throw new Error(`pipeline ${name} is already being reprocessed: ${unfinished.step}`);
   }
 
-  async #checkProcesses(pipeline: string, { downstream }: ReprocessOptions): Promise<void> {
+  async #checkProcesses(pipeline: string, { downstream, countLate }: ReprocessOptions): Promise<void> {
     const { storedName } = this.#running.configOf(pipeline);
     if (downstream) await this.#others.requireOfOthers(pipeline, 'reprocess with downstream');
+    if (countLate) await this.#others.requireOfOthers(pipeline, 'reprocess with countLate');
     const obstacle = await this.#others.stopOthers({ pipeline, storedName, round: FIRST_ROUND });
     if (obstacle !== '') throw new Error(`a reprocess needs all processes that run pipeline ${pipeline}: ${obstacle}`);
   }
 
-  async #decide({ parts, from, skips, report }: ReprocessPlan): Promise<void> {
+  async #decide(
+    { parts, from, skips, growths, report }: ReprocessPlan,
+    { countLate }: ReprocessOptions,
+  ): Promise<void> {
     const { znodes, seams, closing, sharing } = this.#running.services;
     const pending = { by: sharing?.neighbours.ownId ?? '', from, ...(skips.length > 0 && { skips }) };
     await updateJson({ znodes, path: ROUNDS_PATH, time: seams, signal: closing }, (json) => {
@@ -104,7 +110,12 @@ export class Reprocessing {
         .sort()
         .at(-1);
       const round = roundAfter(last ?? FIRST_ROUND, seams.clock.now());
-      for (const { config } of parts) all.set(config.storedName, { round, pending });
+      const names = parts.map(({ config }) => config.storedName);
+      for (const [at, { config }] of parts.entries()) {
+        const hasGrown = growths.some(({ topic }) => topic === config.topic);
+        const steps = { ...(hasGrown && { growths }), ...(countLate && { countsLate: { after: names.slice(0, at) } }) };
+        all.set(config.storedName, { round, pending, ...steps });
+      }
       return Object.fromEntries(all);
     });
     for (const text of report.warnings) seams.log.info(`reprocess of ${report.pipeline}: ${text}`);
@@ -187,8 +198,9 @@ export class Reprocessing {
       for (const { config } of pending) {
         const { name, storedName } = config;
         const store = this.#running.named(name).intake?.store ?? null;
-        await new Reset(config, services).run(after.get(storedName)?.pending?.from ?? [], store);
-        after.set(storedName, { round: rounds.of(storedName) ?? FIRST_ROUND });
+        const { pending: { from = [] } = {}, ...done } = after.get(storedName) ?? { round: FIRST_ROUND };
+        await new Reset(config, services).run(from, store);
+        after.set(storedName, done);
       }
     } catch (error) {
       if (error instanceof FencedError) return error.message;
@@ -219,6 +231,7 @@ export class Reprocessing {
     services.draining.throwIfAborted();
     pipeline.reprocess = null;
     pipeline.start();
+    this.#onRestarted();
     services.seams.log.info(`${pipeline.name}: a reprocess has deleted its state, and it reads its events again`);
   }
 }

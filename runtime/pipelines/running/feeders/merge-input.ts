@@ -13,7 +13,8 @@ import {
 } from '../../../../core/events/time/merge-order.ts';
 import { MergeQueue } from '../../../../core/events/time/merge-queue.ts';
 import { DEFAULT_AHEAD_MS } from '../../../../core/hooks/keyed-operators.ts';
-import type { MergeRequest, TopicBounds } from '../../../../core/hooks/merge-access.ts';
+import type { MergedInput, TopicBounds } from '../../../../core/hooks/merge-access.ts';
+import { firstStoredMs } from '../../../../core/hooks/topic-rewind.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import type { Topics } from '../../base/topics/topics.ts';
@@ -37,14 +38,14 @@ export class MergeInput implements OrderedInput {
   readonly name: string;
   queues: InputQueue[];
   clearance: Clearance | null = null;
-  readonly #convert: (event: CloudEvent) => CloudEvent;
+  readonly #input: MergedInput;
   readonly #options: InputOptions;
   #topicId: string | undefined;
   #watched: Topic | null = null;
 
-  constructor({ topic, convert }: MergeRequest['inputs'][number], options: InputOptions) {
-    this.name = topic;
-    this.#convert = convert;
+  constructor(input: MergedInput, options: InputOptions) {
+    this.name = input.topic;
+    this.#input = input;
     this.#options = options;
     this.#topicId = options.stored?.topicId;
     this.queues = queuesAt(options.stored);
@@ -83,14 +84,31 @@ export class MergeInput implements OrderedInput {
     if (start > from)
       this.#warn(`retention removed offsets ${from} to ${start - 1} of partition ${partition} before they were merged`);
     const next = Math.max(from, start, piece.next);
-    const events = await decoded(topic, partition, piece.events);
-    queue.fill(events, dueTimesOf(events, seams.clock.now() + DEFAULT_AHEAD_MS), next);
+    const events = this.#retimed(
+      await decoded(topic, partition, this.#withStoredTimes(topic, partition, piece.events)),
+    );
+    queue.fill(events, dueTimesOf(events, seams.clock.now(), DEFAULT_AHEAD_MS), next);
     return next > from;
   }
 
   /** A record that fails its topic's schema becomes a dead letter. */
-  outputOf({ event, schemaFault }: StoredInput): CloudEvent | UndecodedEvent {
-    return schemaFault === undefined ? this.#convert(event) : new UndecodedEvent(event, schemaFault);
+  outputOf({ event, schemaFault, storedMs }: StoredInput): CloudEvent | UndecodedEvent {
+    return schemaFault === undefined ? this.#input.convert(event, storedMs) : new UndecodedEvent(event, schemaFault);
+  }
+
+  #withStoredTimes({ propagator }: Topic, partition: number, events: readonly StoredInput[]): readonly StoredInput[] {
+    const { replaysUntilMs } = this.#input;
+    if (replaysUntilMs === undefined) return events;
+    return events.map((one) => {
+      const storedMs = firstStoredMs({ ...one, partition }, propagator.rewind) ?? Infinity;
+      return storedMs <= replaysUntilMs ? { ...one, storedMs } : one;
+    });
+  }
+
+  #retimed(events: readonly StoredInput[]): readonly StoredInput[] {
+    const { retime } = this.#input;
+    if (retime === undefined) return events;
+    return events.map((one) => (one.schemaFault === undefined ? { ...one, event: retime(one.event) } : one));
   }
 
   async #switchTo(topicId: string): Promise<void> {

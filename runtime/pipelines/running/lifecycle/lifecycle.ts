@@ -52,7 +52,7 @@ export class Lifecycle {
     const pools = checked.pipelines.flatMap(({ handler }) => handler?.pool ?? []);
     const endUnusedPools = pools.some(({ threads }) => threads > 0) ? startPoolsEarly(pools) : null;
     try {
-      await Promise.all([services.pauses.load(), services.rounds.load()]);
+      await Promise.all([services.pauses.load(), services.rounds.load(), services.advances.load()]);
       await openTopics(checked, services);
       for (const topic of services.topics.all()) topic.setSchema(schemas.get(topic.name) ?? null);
       await openStateTopics(checked, services);

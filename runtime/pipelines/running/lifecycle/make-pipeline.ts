@@ -9,7 +9,6 @@ import { wordForTasks } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
-import { inRound } from '../../../../core/events/reprocess/round.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import { abandonAfterMs } from '../../../../core/events/scheduling/generator-rules.ts';
 import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
@@ -61,13 +60,16 @@ import { type TimelineClock, TimelineWriter } from '../../event-path/timeline-wr
 import type { RequestPeers } from '../../key-features/task-requests/request-peers.ts';
 import { isFair } from '../../key-features/tenants/fairness.ts';
 import type { Feeders } from '../feeders/feeders.ts';
+import { withOutputRules } from '../feeders/merge-outputs.ts';
 import type { Merges } from '../feeders/merges.ts';
 import { type Requests, replyTopicFor } from '../requests.ts';
 import { batchWarnings } from '../sink/batch-settings.ts';
 import type { BlockWatch } from '../sink/block-watch.ts';
 import { Sink } from '../sink/sink.ts';
+import type { Advances } from './advances.ts';
 import type { Pauses } from './pauses.ts';
 import { Pipeline, type SinkStage, type SourceStage } from './pipeline.ts';
+import { replayClockOf } from './round-time.ts';
 import type { Rounds } from './rounds.ts';
 import { inFlightMaxOf, SinkLimits } from './sink-limits.ts';
 
@@ -112,6 +114,9 @@ export interface PipelineServices {
   readonly keyStates: Map<string, KeyStates>;
   readonly pauses: Pauses;
   readonly rounds: Rounds;
+  readonly advances: Advances;
+  /** Those that run. A reload replaces the list. */
+  readonly pipelines: () => readonly CheckedPipeline[];
   /** Both are created at their first use. */
   readonly feeders: () => Feeders;
   readonly merges: () => Merges;
@@ -201,6 +206,8 @@ export function joinGroup(checked: CheckedPipeline, topic: Topic, shared: Pipeli
   const services = logsFor(name, shared);
   const { znodes, seams, watch, sharing, crashGuard } = services;
   const subscription = topic.propagator.subscribe(pipeline);
+  const stops = services.rounds.stopsOf(pipeline);
+  if (stops !== null) subscription.stopAt(stops);
   const onRedrives = (listener: () => void): (() => void) => {
     if (watch === null) return () => {};
     const watches = new HandlerWatches(watch, seams);
@@ -400,8 +407,11 @@ function generatorContextOf(
 ): StepContext {
   const { topics, requests, untilBackedUp, seams } = services;
   const batchSize = batchSizeFor(topic, config);
-  const mergeTopics = (request: MergeRequest) =>
-    services.merges().run(config, mergeInRound(request, services.rounds.of(config.storedName)), { seams, batchSize });
+  const mergeTopics = (request: MergeRequest) => {
+    const facts = { topic: topic.name, round: services.rounds.of(config.storedName), pipelines: services.pipelines };
+    void warnOfAppendTime(topic, seams);
+    return services.merges().run(config, withOutputRules(request, facts), { seams, batchSize });
+  };
   return {
     ...contextOf(config.storedName, topic.name, services),
     batchSize,
@@ -417,14 +427,13 @@ function generatorContextOf(
   };
 }
 
-/** After a reprocess, the events that it merges again must not count as duplicates, in its own topic or a later one. */
-function mergeInRound(request: MergeRequest, round: string | undefined): MergeRequest {
-  if (round === undefined) return request;
-  const inputs = request.inputs.map((input) => ({
-    ...input,
-    convert: (event: CloudEvent) => input.convert(inRound(event, round)),
-  }));
-  return { ...request, inputs };
+/** A plain record has no other time than its timestamp. */
+async function warnOfAppendTime({ name, propagator }: Topic, { log }: Seams): Promise<void> {
+  // A broker that does not respond shows in the merge itself.
+  if (await propagator.rewind?.stampsRecords().catch(() => false))
+    log.warn(
+      `merge: topic ${name} has LogAppendTime, so records from Kafka clients get the time of the merge instead of their own. Use CreateTime for it`,
+    );
 }
 
 /** A durable topic takes each batch with a sync or a transaction, which costs as much as a thousand events. */
@@ -455,7 +464,7 @@ async function makeSink(
     });
   }
   checkLimits(checked, intake, services);
-  const { runner, states: known } = await makeRunner(checked, { intake, states }, services);
+  const { runner, states: known, orders } = await makeRunner(checked, { intake, states }, services);
   const { threads = 0, memoryMiB = 0 } = checked.handler?.config ?? {};
   store.mirror.indexPhases(checked.handler?.view?.runs?.standingOf);
   const sink = new Sink({
@@ -498,7 +507,7 @@ async function makeSink(
     for (const text of batchWarnings({ handler: handling, inFlightMax: inFlightMaxOf(checked), intake, runner }))
       seams.log.warn(text);
   };
-  return { sink, limits, states: known, ready };
+  return { sink, limits, states: known, orders, ready };
 }
 
 /** @throws PluginError if its topic does not allow its limits */
@@ -602,7 +611,7 @@ async function makeRunner(
   checked: CheckedPipeline,
   { intake, states }: { readonly intake: Intake; readonly states: OperatorStates | null },
   services: PipelineServices,
-): Promise<{ readonly runner: HandlerRunner; readonly states: OperatorStates | null }> {
+): Promise<{ readonly runner: HandlerRunner } & Pick<SinkStage, 'states' | 'orders'>> {
   const { config, handler, operators } = checked;
   const round = services.rounds.of(config.storedName);
   const context = { ...contextOf(config.storedName, config.topic, services), ...(round && { round }) };
@@ -611,15 +620,21 @@ async function makeRunner(
       {
         checked,
         intake,
+        countsLate: () => services.rounds.countsLate(config.storedName),
+        replayClock: replayClockOf(config, services),
         context,
         states,
         isSourceDown: () => services.feeders().isSourceDown(config),
       },
       services,
     );
-    return { runner, states: runner.states };
+    return { runner, states: runner.states, orders: runner.orders };
   }
   if (handler === null) throw new Error(`pipeline ${config.name} has neither operators nor a handler`);
   const pipelineNames = [config.name, ...config.formerNames].concat(config.splitFrom ?? []);
-  return { runner: await handler.open({ ...context, pipelineNames, isShared: intake.store.isShared }), states: null };
+  return {
+    runner: await handler.open({ ...context, pipelineNames, isShared: intake.store.isShared }),
+    states: null,
+    orders: null,
+  };
 }

@@ -18,6 +18,7 @@ import type { OperatorStates } from '../../base/state/operator-states.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import type { DeadLetters } from '../../event-path/dead-letters/dead-letters.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
+import type { TimeOrders } from '../../event-path/operators/time-orders.ts';
 import type { GeneratorCondition } from '../../event-path/source/generator-health.ts';
 import type { GeneratorWait } from '../../event-path/source/generator-wait.ts';
 import type { Source } from '../../event-path/source/source.ts';
@@ -43,6 +44,8 @@ export interface SinkStage {
   readonly limits: SinkLimits;
   /** State of its operators; null without operators. */
   readonly states: OperatorStates | null;
+  /** Null unless one of its operators acts on time. */
+  readonly orders: TimeOrders | null;
   /** Resolves once the handler is loaded wherever it runs; rejects if it cannot be. */
   ready(): Promise<void>;
 }

@@ -6,7 +6,7 @@
 import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
-import { jsonIn, type Znodes } from '../../../events/shared/znodes.ts';
+import { jsonIn, updateJson, type Znodes } from '../../../events/shared/znodes.ts';
 import { untilAborted } from '../../../kit/race-abort.ts';
 import { retry } from '../../../kit/retry.ts';
 
@@ -24,6 +24,10 @@ export interface PendingReprocess {
 export interface StoredRound {
   readonly round: string;
   readonly pending?: PendingReprocess;
+  /** The growths of its topic that it has yet to pass, oldest first. */
+  readonly growths?: readonly InputPosition[];
+  /** Present until it has counted all that was stored. `after` has the stored names of the pipelines that must finish first. */
+  readonly countsLate?: { readonly after: readonly string[] };
 }
 
 /** By stored name. */
@@ -56,6 +60,25 @@ export class Rounds {
 
   pendingOf(storedName: string): PendingReprocess | undefined {
     return this.stored.get(storedName)?.pending;
+  }
+
+  countsLate(storedName: string): boolean {
+    return this.stored.get(storedName)?.countsLate !== undefined;
+  }
+
+  /** Up to where the pipeline may read its topic for now. */
+  stopsOf(storedName: string): readonly number[] | null {
+    return this.stored.get(storedName)?.growths?.[0]?.offsets ?? null;
+  }
+
+  /** Changes a pipeline's entry, unless another round has begun. Only `load` takes new rounds, because they stop their pipelines. */
+  async endStep(storedName: string, round: string, change: (stored: StoredRound) => StoredRound): Promise<void> {
+    const changed = (all: StoredRounds): StoredRounds => {
+      const stored = all.get(storedName);
+      return stored?.round === round ? new Map(all).set(storedName, change(stored)) : all;
+    };
+    await updateJson({ ...this.#options, path: ROUNDS_PATH }, (json) => Object.fromEntries(changed(roundsIn(json))));
+    this.stored = changed(this.stored);
   }
 
   isBehind(seen: StoredRounds): boolean {

@@ -32,6 +32,7 @@ import { type AskOthers, Feeders } from '../feeders/feeders.ts';
 import { Merges } from '../feeders/merges.ts';
 import { Requests, type RunningEvents } from '../requests.ts';
 import { BlockWatch } from '../sink/block-watch.ts';
+import { Advances } from './advances.ts';
 import { attributeHints } from './attribute-hints.ts';
 import { type CatalogAccess, NO_CATALOG } from './catalog-access.ts';
 import { hasCalls } from './end-pipelines.ts';
@@ -173,6 +174,8 @@ export class RunningPipelines {
       keyStates: new Map(),
       pauses: new Pauses({ znodes, time: seams, signal: this.closing.signal }),
       rounds: new Rounds({ znodes, time: seams, signal: this.closing.signal }),
+      pipelines: () => this.checked.pipelines,
+      advances: new Advances({ znodes, time: seams, signal: this.closing.signal }),
       timeline: { keepMs: () => this.config.timeline?.keepMs ?? 0, lastStamp: 0 },
       limiters,
       memory: new MemoryWatch(options.storeDirectory ?? null, this.closing.signal),

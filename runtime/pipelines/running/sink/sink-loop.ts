@@ -231,10 +231,19 @@ export class SinkLoop {
     const signal = this.#sink.closing;
     while (!signal.aborted) {
       await this.#parts.options.seams.clock.wait(TICK_MS, signal).catch(() => {}); // closed
-      // A tick whose dead letter has no topic would otherwise call the handler again each second.
-      if (this.#tick === 'waiting' && !this.#parts.waitingLetters?.hasBatches) this.#tick = 'due';
-      this.onChange();
+      this.tickSoon();
     }
+  }
+
+  /** For a runner that ticks. A paused sink ticks after its resume. */
+  tickSoon(): void {
+    // A tick whose dead letter has no topic would otherwise call the handler again each second.
+    if (this.#tick === 'waiting' && !this.#parts.waitingLetters?.hasBatches) this.#tick = 'due';
+    this.onChange();
+  }
+
+  get hasTick(): boolean {
+    return this.#tick !== 'waiting';
   }
 
   /** A tick runs alone: it builds on what is committed, and later batches build on it. */

@@ -117,6 +117,17 @@ export class Sink implements IntakeReader {
   }
 
   /** See `SinkLoop`. */
+  tickSoon(): void {
+    this.#loop.tickSoon();
+  }
+
+  /** Resolves once the ticks that are due or running are committed, or on closing. If there are none, it waits for the next. */
+  async untilTicked(): Promise<void> {
+    await this.#loop.until(() => this.#loop.hasTick);
+    await this.#loop.until(() => !this.#loop.hasTick);
+  }
+
+  /** See `SinkLoop`. */
   get isQuiet(): boolean {
     return this.#loop.isQuiet;
   }

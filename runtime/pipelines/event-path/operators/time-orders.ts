@@ -1,0 +1,113 @@
+/**
+ * Carries out what a user has ordered for the watermarks: a reprocess with `countLate` pins them, and `advanceTime` moves them.
+ *
+ * Both end by closing what is due, one operator after the other. If a later operator moved first, it would discard the results that an
+ * earlier one has yet to emit. A partition's *stage* is the number of operators that have finished and committed that.
+ */
+
+import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import { DUE_COUNT_MAX, type DueCount } from '../../../../core/events/reprocess/advance.ts';
+import type { ChainLink } from '../../../../core/hooks/operator-chain.ts';
+
+/** Operators take what is due in pieces. After a tick with this many outputs and changed keys, there may be more. */
+const PIECE_MIN = 100;
+
+export interface Closing {
+  /** The partitions in which nothing more is due. */
+  readonly closed: readonly number[];
+  /** The others whose state is loaded. */
+  readonly open: readonly number[];
+  /** Why a tick has failed since the last call; null if none has. */
+  readonly problem: string | null;
+}
+
+interface TimeOrdersOptions {
+  readonly links: readonly ChainLink[];
+  /** Whether a reprocess pins the watermarks. */
+  readonly countsLate: () => boolean;
+}
+
+export class TimeOrders {
+  /** The operators that have a `tick`. */
+  readonly #ticking: readonly (ChainLink & { readonly at: number })[];
+  readonly #countsLate: () => boolean;
+  /** Null until something is ordered. -Infinity only ends the pin. */
+  #toMs: number | null = null;
+  #stages = new WeakMap<PartitionState, number>();
+  /** Their stage ends with the commit of the running tick. */
+  #ending: PartitionState[] = [];
+  #known: readonly PartitionState[] = [];
+  #problem: string | null = null;
+
+  constructor({ links, countsLate }: TimeOrdersOptions) {
+    this.#ticking = links.flatMap((link, at) => (link.operator.tick === undefined ? [] : { ...link, at }));
+    this.#countsLate = countsLate;
+  }
+
+  /** What an advance to that time would close, in the partitions of the last batch or tick. */
+  countDue(toMs: number): readonly DueCount[] {
+    return this.#ticking.map(({ name, operator, at }) => {
+      const tables = this.#known.flatMap(({ tables }) => tables[at] ?? []);
+      const counts = tables.map((table) => operator.countDue?.(table, toMs, DUE_COUNT_MAX + 1) ?? 0);
+      const count = counts.reduce((sum, one) => sum + Math.min(one, DUE_COUNT_MAX), 0);
+      const hasMore = counts.some((one) => one > DUE_COUNT_MAX);
+      return { operator: name, count: operator.countDue === undefined || tables.length === 0 ? null : count, hasMore };
+    });
+  }
+
+  /** Lets the next ticks end the pin, and move the watermarks. Idempotent. @returns how far they have come */
+  closeUpTo(toMs: number): Closing {
+    if (this.#toMs === null || toMs > this.#toMs) {
+      this.#toMs = toMs;
+      this.#stages = new WeakMap();
+      this.#ending = [];
+    }
+    const problem = this.#problem;
+    this.#problem = null;
+    const where = (isClosing: boolean) =>
+      this.#known.flatMap((one) => (this.isClosing(one) === isClosing ? one.partition : []));
+    return { closed: where(false), open: where(true), problem };
+  }
+
+  /** Call it before each batch, and right before each tick. */
+  prepare(states: Iterable<PartitionState>): void {
+    const [toMs, countsLate] = [this.#toMs, this.#countsLate()];
+    this.#known = [...states];
+    for (const state of this.#known) {
+      for (const [stage, { at }] of this.#ticking.entries()) {
+        const limits = state.tables[at]?.limits;
+        if (limits === undefined) continue;
+        const isReached = toMs !== null && stage <= this.#stageOf(state);
+        limits.isPinned = countsLate && !isReached;
+        limits.advancedMs = isReached ? toMs : Number.NEGATIVE_INFINITY;
+      }
+    }
+  }
+
+  /** Such a partition ticks despite a backlog. */
+  isClosing(state: PartitionState): boolean {
+    return this.#toMs !== null && this.#stageOf(state) < this.#ticking.length;
+  }
+
+  /** @param size  the tick's outputs and changed keys in that partition */
+  onTicked(state: PartitionState, size: number): void {
+    if (this.isClosing(state) && size < PIECE_MIN) this.#ending.push(state);
+  }
+
+  onTickFailed(message: string): void {
+    if (this.#toMs !== null) this.#problem = message;
+  }
+
+  /** Also for a tick that has nothing to commit. */
+  onCommitted(): void {
+    for (const state of this.#ending.splice(0)) this.#stages.set(state, this.#stageOf(state) + 1);
+  }
+
+  onAborted(): void {
+    this.#ending = [];
+  }
+
+  #stageOf(state: PartitionState): number {
+    return this.#stages.get(state) ?? 0;
+  }
+}

@@ -1,0 +1,34 @@
+/** What the operators of a pipeline need to know about time after a reprocess. */
+
+import { upstreamOf } from '../../../../core/events/plan/upstream.ts';
+import { timeOfRound } from '../../../../core/events/reprocess/round.ts';
+import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
+import { ReplayClock } from '../../event-path/operators/replay-clock.ts';
+import type { PipelineServices } from './make-pipeline.ts';
+
+/** Null before the pipeline's first reprocess. */
+export function replayClockOf(config: PipelineConfig, services: PipelineServices): ReplayClock | null {
+  const { storedName, topic } = config;
+  const round = services.rounds.of(storedName);
+  if (round === undefined) return null;
+  const upstream = () => upstreamOf(services.feeders().all(), [topic]);
+  let merging: Promise<unknown> | undefined;
+  let isMerged = false;
+  return new ReplayClock({
+    roundMs: timeOfRound(round),
+    rewind: services.topics.named(topic).propagator.rewind,
+    isFedFromOutside: () =>
+      upstream().every(({ kind, pipeline }) => kind === 'merge' && pipeline.storedName === storedName),
+    isMerged() {
+      if (isMerged || upstream().length === 0) return true;
+      merging ??= services
+        .merges()
+        .untilMerged(config, { onWait: () => {}, signal: services.draining })
+        .then(
+          () => (isMerged = true),
+          () => (merging = undefined), // the next tick asks again
+        );
+      return false;
+    },
+  });
+}
