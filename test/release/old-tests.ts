@@ -110,7 +110,14 @@ export const TOO_SLOW = [
 ];
 
 /** Internal utilities that the tests use for themselves. They stay those of the release. */
-export const BORROWED = ['VIOLATIONS_FILE_VARIABLE', 'propertiesOf', 'seededChance', 'stripsTypes', 'untilAborted'];
+export const BORROWED = [
+  'VIOLATIONS_FILE_VARIABLE',
+  'propertiesOf',
+  'readVersion',
+  'seededChance',
+  'stripsTypes',
+  'untilAborted',
+];
 
 /** Helpers that save time by going around the public API, each with the public way to do the same. */
 export const SHORTCUTS = {
