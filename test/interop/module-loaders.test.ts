@@ -41,6 +41,22 @@ const FILES = {
     writeFileSync('exit', '');
     console.log(JSON.stringify({ host, newThread: await ask() }));
     await runtime.close();`,
+  'spelled.ts': `import { defineHandler } from 'threadkeeper/plugin';
+    import { a } from './a.js';
+    import { b } from './b';
+    export default defineHandler({ name: 'spelled', create: () => ({ handle: () => ({ reply: a + b }) }) });`,
+  'spelled-host.js': `import { writeFileSync } from 'node:fs';
+    import { start } from 'threadkeeper';
+    const edit = (name, n) => writeFileSync(name + '.ts', 'export const ' + name + ': string = "' + name + n + '";');
+    const pipelines = [0, 1].map((threads) => ({ name: 'p' + threads, topic: 't' + threads, handler: { use: './spelled.ts', threads } }));
+    edit('a', 1), edit('b', 1);
+    const runtime = await start({ config: { ensemble: { replicas: 1, inMemory: true, clientPort: 0 }, pipelines }, log() {} });
+    for (const name of ['a', 'b']) {
+      edit(name, 2);
+      await runtime.pipelines.reload({ wanted: runtime.pipelines.config });
+      for (const { topic } of pipelines) console.log(await runtime.request(topic, { type: 'x' }, { timeoutMs: 60_000 }));
+    }
+    await runtime.close();`,
 };
 
 async function run(command: string, ...args: readonly string[]): Promise<string> {
@@ -65,5 +81,10 @@ for (const loader of ['tsx', './opentelemetry.js']) {
     },
   );
 }
+
+t('under tsx, a reload follows ./a.js to a.ts, and ./b to b.ts', async () => {
+  const said = await run('package/bin/node', '--import', 'tsx', 'spelled-host.js');
+  assert.equal(said.split('\n'), ['a2b1', 'a2b1', 'a2b2', 'a2b2']);
+});
 
 t.run();

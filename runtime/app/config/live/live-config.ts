@@ -15,9 +15,9 @@
  * what you apply to another pool.
  */
 
-import { relative, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { type DeclaredSecrets, secretsIn } from '../../../../core/events/plan/declared-secrets.ts';
-import { codeOf, type Plan } from '../../../../core/events/plan/plan.ts';
+import type { Plan } from '../../../../core/events/plan/plan.ts';
 import { redact, shown } from '../../../../core/events/plan/redaction.ts';
 import { asError, ConfigError } from '../../../../core/kit/errors.ts';
 import { warnOfSecrets, withoutSecrets } from '../../../compat/app/old-history.ts';
@@ -27,6 +27,7 @@ import { wallMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { userName } from '../../../kit/user-name.ts';
 import type { Config } from '../../../pipelines/base/config/pipeline-config.ts';
+import { type KeptModule, restartFor } from '../../../pipelines/base/plugins/plugin-code.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
 import type { OwnZnodes } from '../access/own-znodes.ts';
 import { fileError, readConfigFile } from '../find.ts';
@@ -125,7 +126,7 @@ interface CandidateConfig {
   readonly config: Config;
   readonly sections: ConfigSections;
   readonly origin: string;
-  /** The edited imports of its file that were not read again. */
+  /** What needs a restart, because imports of its file were not read again. */
   readonly kept?: readonly string[];
 }
 
@@ -357,7 +358,7 @@ export class LiveConfig {
 
   async #compare({ config, origin, kept = [] }: CandidateConfig): Promise<Plan> {
     const plan = await this.#options.pipelines.plan(config, origin);
-    return { ...plan, restart: [...plan.restart, ...kept.map(codeOf)] };
+    return { ...plan, restart: [...new Set([...plan.restart, ...kept])] };
   }
 
   async #planOf(wanted: CandidateConfig): Promise<ConfigPlan> {
@@ -454,7 +455,7 @@ export class LiveConfig {
     if (kindOfFile(path) === 'zoo.cfg')
       throw fileError(path, { expected: 'an rc file: a zoo.cfg has no pipelines', found: 'a zoo.cfg' });
     const kept = new Set<string>();
-    const onKept = (edited: string): void => void kept.add(relative(loaded.directory, edited));
+    const onKept = (module: KeptModule): void => void kept.add(restartFor(module, loaded.directory));
     const found = await readConfigFile(path, { isAgain: true, lasting: pipelines.lastingPlugins, onKept, log });
     if (found === null) throw fileError(path, { expected: 'a property "threadkeeper" in it', found: 'nothing' });
     return { ...(await this.#complete(found.content ?? {}, path)), kept: [...kept] };

@@ -13,7 +13,7 @@ import { replicasIn } from '../../../ensemble/storage/data-directory.ts';
 import { createLog } from '../../../kit/logger.ts';
 import { reportingImport } from '../../../kit/plugin-phases.ts';
 import { hasHandlerFile, isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';
-import { importCode, readCode } from '../../../pipelines/base/plugins/plugin-code.ts';
+import { importCode, readCode, setRole } from '../../../pipelines/base/plugins/plugin-code.ts';
 import { type Adjust, inspectConfig, type LoadedConfig, type LoadOptions } from '../../config/load.ts';
 import { isOfApp, listedHandlers, listedPlugins, listFolderOf } from '../../data/directory/handler-list.ts';
 
@@ -58,6 +58,7 @@ export async function readHandler(
   if (isPlugin(given)) return { name: given.name, topic: given.readsTopic ?? given.name, use: given };
   const path = String(given);
   const url = path.startsWith('file:') ? path : pathToFileURL(resolve(directory, path)).href;
+  setRole(url, 'entry');
   try {
     const exported = await reportingImport(path, importCode(readCode(url)), (text) => log('warn', text));
     const plugin: unknown = typeof exported === 'function' ? exported(undefined) : exported;

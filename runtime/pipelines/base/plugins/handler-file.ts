@@ -8,7 +8,6 @@
  */
 
 import { existsSync, realpathSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { Plugin } from '../../../../core/hooks/define.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
@@ -16,7 +15,8 @@ import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { callSitesOf, evaluatingModule } from '../../../kit/call-sites.ts';
 import { importAll } from '../../../kit/default-export.ts';
 import { hasHandlerFile, isPlugin } from './is-plugin.ts';
-import { type PluginSource, readCode } from './plugin-code.ts';
+import { type PluginSource, readCode, setRole } from './plugin-code.ts';
+import { programFiles } from './source-files.ts';
 
 const OWN_FILE =
   'export it from a file of its own, which your program imports. If you bundle, make that file a separate entry point, and keep it out of the main bundle';
@@ -33,6 +33,7 @@ export function threadSourceOf(source: PluginSource): PluginSource {
   if (fault !== null)
     throw new PluginError(name, 'load', new Error(`its file ${path} ${fault}: ${OWN_FILE}. ${ON_MAIN_THREAD}`));
   const url = pathToFileURL(path).href;
+  setRole(url, 'inline');
   return { url, options, code: readCode(url), pluginName: name };
 }
 
@@ -41,20 +42,6 @@ export function faultIn(path: string): string | null {
   return programFiles().includes(realpathSync(path))
     ? 'is the program itself, which each thread would run again'
     : null;
-}
-
-/** The real paths of the program's entry points. PM2 runs your program from a script of its own. */
-export function programFiles(): readonly string[] {
-  return [process.argv[1], process.env.pm_exec_path].flatMap((one) => (one ? scriptOf(one) : []));
-}
-
-/** The file that Node.js runs for this argument, which may lack its extension, or be a folder. */
-function scriptOf(argument: string): readonly string[] {
-  try {
-    return [realpathSync(createRequire(import.meta.url).resolve(argument))];
-  } catch {
-    return []; // an argument of `node --eval`
-  }
 }
 
 /** On a worker thread. @throws Error unless the module exports one such definition; what the module throws */

@@ -61,8 +61,8 @@ export const resolve: Resolve = (specifier, context, next) => {
   const removed = removedFile(specifier, context.parentURL);
   if (removed !== null) return { url: removed, format: formatOf(removed), shortCircuit: true };
   const found = next(specifier, context);
-  if (context.parentURL?.includes(EDIT_QUERY) !== true) return found;
   takeAddresses();
+  if (!isFromEdited(context)) return found;
   return after(found, (resolved) => ({ ...resolved, url: current.get(resolved.url) ?? resolved.url }));
 };
 
@@ -74,6 +74,12 @@ export const load: Load = (url, context, next) => {
   if (!isThere(url)) return { format: formatOf(url), source, shortCircuit: true };
   return after(next(url, context), (loaded) => ({ ...loaded, source }));
 };
+
+/** A CommonJS module has its plain URL after an edit too. Its `require` is led by require-cache.ts. */
+function isFromEdited({ parentURL = '', conditions }: nodeModule.ResolveHookContext): boolean {
+  if (parentURL.includes(EDIT_QUERY)) return true;
+  return parentURL.endsWith('.cjs') && current.has(parentURL) && [...conditions].includes('import');
+}
 
 /** The URL of a file that has been deleted, but whose code is known. */
 function removedFile(specifier: string, parent: string | undefined): string | null {

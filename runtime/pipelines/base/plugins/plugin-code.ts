@@ -4,16 +4,37 @@
  * Node.js imports an address only once. So an edited file gets a new address, and so do the files that import it; all others
  * stay the same modules and keep their state. Replaced modules stay in memory until the process ends. Packages are not
  * tracked, nor are files that the code opens by itself.
+ *
+ * Some modules must not run twice. They keep their instance, and with it the old code of their imports, until a restart:
+ *
+ *     the module             keeps its instance if
+ *     a step's, by path      never, and neither does an rc file
+ *     is edited              its port is in use
+ *     a step's, inline       that, or its second evaluation throws
+ *     any other              that, or the main program imports it too, or its first evaluation has opened a socket
  */
 
-import { createHash } from 'node:crypto';
-import { readFileSync, realpathSync } from 'node:fs';
-import { createRequire } from 'node:module';
+import { relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
+import { codeOf } from '../../../../core/events/plan/plan.ts';
 import type { Plugin } from '../../../../core/hooks/define.ts';
-import { importDefault } from '../../../kit/default-export.ts';
+import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
+import { importAll, importDefault } from '../../../kit/default-export.ts';
 import { EDIT_QUERY, installHooks } from './module-hooks.ts';
+import { type SocketNotes, watchingSockets } from './module-sockets.ts';
+import { isRequiredEsm, provideToRequire, replaceRequired, requiredAt } from './require-cache.ts';
+import {
+  contentOf,
+  digestOf,
+  evaluatedBy,
+  loadedBy,
+  programFiles,
+  readFiles,
+  realUrl,
+  type SourceFile,
+  type SourceFiles,
+} from './source-files.ts';
 
 /** Where a plugin came from: everything needed to load it again on another thread. */
 export interface PluginSource {
@@ -40,14 +61,6 @@ export interface PluginCode {
   readonly fresh: readonly string[];
 }
 
-interface SourceFile {
-  /** Empty if the file is missing. */
-  readonly content: Uint8Array;
-  readonly digest: string;
-  /** URLs. */
-  readonly imports: readonly string[];
-}
-
 /** A file as it is on the disk. */
 export interface TrackedFile extends SourceFile {
   readonly url: string;
@@ -57,68 +70,103 @@ export interface TrackedFile extends SourceFile {
   readonly isOutdated: boolean;
 }
 
-interface ImportedFile {
+interface ImportedFile extends SocketNotes {
   /** The number of the edit that gave it its address, or 0. */
   readonly edit: number;
   readonly digest: string;
   readonly address: string;
   /** If the import failed, Node.js would repeat the failure at this address. */
-  readonly hasFailed: boolean;
+  hasFailed: boolean;
+  /** The digests of the files that were read with it, which include its imports. */
+  readonly seen: ReadonlyMap<string, string>;
+  /** The instance that it has replaced. */
+  readonly before?: ImportedFile | undefined;
+  /** Its entry in CommonJS's cache, once it has been replaced. */
+  readonly required?: NodeJS.Module | undefined;
+  /** Why it has kept this instance through an edit. */
+  readonly keptBecause?: string;
 }
 
-const RELATIVE_IMPORT = /\b(?:from|import|require)\s*\(?\s*(['"])(\.{1,2}\/[^'"\n]+)\1/g;
-const SCRIPT = /\.[cm]?[jt]s$/;
+/** A module that runs with old code until a restart. */
+export interface KeptModule {
+  readonly path: string;
+  readonly reason?: string;
+}
+
+/** `entry`: a step's file, or an rc file. `inline`: it defines a step that an rc file imports. */
+type ModuleRole = 'entry' | 'inline';
 
 /** The files imported in this process, by URL. */
 const imported = new Map<string, ImportedFile>();
+const roles = new Map<string, ModuleRole>();
 let edits = 0;
 let hook: MessagePort | null = null;
 /** Whether this is a handler thread that uses given code. */
 let usesGivenCode = false;
 
+/** A reload exists to evaluate such a module again, so it keeps its instance in fewer cases. */
+export function setRole(url: string, role: ModuleRole): void {
+  const real = realUrl(url);
+  if (roles.get(real) !== 'entry') roles.set(real, role);
+}
+
 /** @param url  of a file, which may be missing */
 export function readCode(url: string): PluginCode {
   const entry = realUrl(url);
   const files = readFiles(entry);
-  const fresh = [...files.keys()].filter((file) => !imported.has(file));
+  const unknown = addUnknown(files);
   const edited = editedAmong(files);
-  if (edited.size > 0) edits += 1;
-  for (const [file, { digest }] of files) {
-    if (edited.has(file))
-      imported.set(file, { digest, edit: edits, address: `${file}${EDIT_QUERY}${edits}`, hasFailed: false });
-    else if (!imported.has(file)) imported.set(file, { digest, edit: 0, address: file, hasFailed: false });
-  }
-  if (edited.size > 0) announce([...edited]);
+  if (edited.size > 0) renew(edited, files);
   const digests = [...files].map(([file, { digest }]) => `${digest} ${file}`).sort();
   return {
     address: addressOf(entry),
     digest: digestOf(digests.join('\n')),
     files: new Map([...files].map(([file, { content }]) => [file, content])),
-    fresh: [...new Set([...fresh, ...edited])],
+    fresh: [...new Set([...unknown, ...edited])].filter((file) => imported.get(file)?.keptBecause === undefined),
   };
 }
 
 /** Like `readCode`, but gives no file a new address. @returns the module's own file first */
 export function trackCode(entry: string): readonly TrackedFile[] {
   const files = readFiles(realUrl(entry));
-  for (const [url, { digest }] of files) {
-    if (!imported.has(url)) imported.set(url, { digest, edit: 0, address: url, hasFailed: false });
-  }
+  addUnknown(files);
   const edited = editedAmong(files);
   return Array.from(files, ([url, file]) => ({ ...file, url, address: addressOf(url), isOutdated: edited.has(url) }));
 }
 
 /** @returns the default export. Rejects as `import` does; after the next `readCode` it can be tried again. */
 export async function importCode({ address, fresh }: Pick<PluginCode, 'address' | 'fresh'>): Promise<unknown> {
+  const entry = realUrl(address.replace(/\?.*/, ''));
   try {
-    return await importDefault(address);
+    const exported = await watchingSockets(() => importEntry(entry, address, fresh), socketNotesOf);
+    const listenError = fresh.map(listenErrorOf).find((one) => one !== undefined);
+    if (listenError !== undefined) throw listenError;
+    return exported;
   } catch (error) {
-    for (const file of fresh) {
-      const known = imported.get(file);
-      if (known !== undefined) imported.set(file, { ...known, hasFailed: true });
+    if (await keepCulprit(error, entry, fresh)) {
+      const again = readCode(entry);
+      return await importCode({ address: again.address, fresh: [...fresh, ...again.fresh] });
     }
+    for (const known of fresh.map((file) => imported.get(file)))
+      if (known !== undefined && known.keptBecause === undefined) known.hasFailed = true;
     throw error;
   }
+}
+
+/** Those of these files that have kept their instance, although their code or that of an import differs on the disk. */
+export function keptAmong(urls: Iterable<string>): readonly KeptModule[] {
+  return [...urls].flatMap((url) => {
+    const { keptBecause: reason, seen } = imported.get(url) ?? {};
+    if (reason === undefined) return [];
+    const isStale = [...readFiles(url)].some(([file, { digest }]) => seen?.get(file) !== digest);
+    return isStale ? { path: fileURLToPath(url), reason } : [];
+  });
+}
+
+/** Its entry in a plan's `restart`. */
+export function restartFor({ path, reason }: KeptModule, directory: string): string {
+  const code = codeOf(relative(directory, path));
+  return reason === undefined ? code : `${code} (${reason})`;
 }
 
 /** On a handler thread, before it imports the module by its URL: makes it use this code if the files have changed. */
@@ -144,23 +192,8 @@ export function digestsFrom(url: string): readonly (readonly [path: string, dige
   return Array.from(readFiles(realUrl(url)), ([file, { digest }]) => [fileURLToPath(file), digest]);
 }
 
-function readFiles(entry: string): ReadonlyMap<string, SourceFile> {
-  const files = new Map<string, SourceFile>();
-  // Most files are imported by several others.
-  const real = new Map<string, string>();
-  const waiting = [entry];
-  for (let url = waiting.pop(); url !== undefined; url = waiting.pop()) {
-    if (files.has(url)) continue;
-    const content = contentOf(url);
-    const imports = SCRIPT.test(url) ? importsOf(url, content, real) : [];
-    files.set(url, { content: shared(content), digest: digestOf(content), imports });
-    waiting.push(...imports);
-  }
-  return files;
-}
-
 /** Files that need a new address: edited ones, and those that import one directly or indirectly. */
-function editedAmong(files: ReadonlyMap<string, SourceFile>): ReadonlySet<string> {
+function editedAmong(files: SourceFiles): ReadonlySet<string> {
   const edited = new Set<string>();
   const leadsToEdited = ({ imports }: SourceFile): boolean => imports.some((url) => edited.has(url));
   for (const [url, file] of files) {
@@ -177,18 +210,102 @@ function editedAmong(files: ReadonlyMap<string, SourceFile>): ReadonlySet<string
   return edited;
 }
 
-function announce(edited: readonly string[]): void {
+/** @returns the URLs of the files that were new to this process */
+function addUnknown(files: SourceFiles): readonly string[] {
+  const seen = digestsOf(files);
+  const unknown = [...files].filter(([url]) => !imported.has(url));
+  for (const [url, { digest }] of unknown) imported.set(url, { digest, edit: 0, address: url, hasFailed: false, seen });
+  return unknown.map(([url]) => url);
+}
+
+function digestsOf(files: SourceFiles): ReadonlyMap<string, string> {
+  return new Map(Array.from(files, ([url, { digest }]) => [url, digest]));
+}
+
+/** Gives the outdated files new addresses, unless they keep their instances. */
+function renew(outdated: ReadonlySet<string>, files: SourceFiles): void {
+  edits += 1;
+  const [seen, ofProgram] = [digestsOf(files), programModules()];
+  for (const [url, { digest }] of files) {
+    if (!outdated.has(url)) continue;
+    const before = workingInstanceOf(url);
+    const reason = before?.digest === digest && !roles.has(url) ? whyKept(before, ofProgram.has(url)) : null;
+    if (before !== undefined && reason !== null) use(url, { ...before, edit: edits, keptBecause: reason });
+    else use(url, { digest, edit: edits, address: `${url}${EDIT_QUERY}${edits}`, hasFailed: false, seen, before });
+  }
+}
+
+function workingInstanceOf(url: string): ImportedFile | undefined {
+  const known = imported.get(url);
+  return known?.hasFailed === false ? { ...known, required: requiredAt(url) } : known?.before;
+}
+
+function whyKept({ hasOpenedSocket }: ImportedFile, isOfProgram: boolean): string | null {
+  if (isOfProgram) return 'the main program imports it too';
+  return hasOpenedSocket === true ? 'it has opened a socket' : null;
+}
+
+/** What the program reaches only through a step or the rc file belongs to those. */
+function programModules(): ReadonlySet<string> {
+  const programs = programFiles().map((path) => pathToFileURL(path).href);
+  return new Set(programs.flatMap((program) => loadedBy(program, readFiles(program), (url) => roles.has(url))));
+}
+
+/** Leads later imports of the file to this instance. */
+function use(url: string, instance: ImportedFile): void {
   if (hook === null) {
     const { port1, port2 } = new MessageChannel();
     installHooks({ addresses: port2 });
     port1.unref();
     hook = port1;
   }
-  // Posted before the import that needs them, so that they are there in time.
-  hook.postMessage(edited.map((url) => [url, addressOf(url)]));
-  // CommonJS caches modules by path.
-  const { cache } = createRequire(import.meta.url);
-  for (const url of edited) delete cache[fileURLToPath(url)];
+  imported.set(url, instance);
+  // Posted before the import that needs it, so that it is there in time.
+  hook.postMessage([[url, instance.address]]);
+  replaceRequired(url, instance.required);
+}
+
+async function importEntry(entry: string, address: string, fresh: readonly string[]): Promise<unknown> {
+  const awaited = fresh.some(isRequiredEsm) ? loadedBy(entry, readFiles(entry), () => false) : [];
+  for (const url of awaited.filter(isRequiredEsm))
+    if (requiredAt(url) === undefined) provideToRequire(url, await importAll(addressOf(url)));
+  return await importDefault(address);
+}
+
+function socketNotesOf(url: string) {
+  const notes = imported.get(url);
+  return notes && { notes, isAgain: notes.before !== undefined };
+}
+
+function listenErrorOf(url: string): Error | undefined {
+  return imported.get(url)?.listenError;
+}
+
+/** Returns the module that has failed an import to its earlier instance. @returns false if the edit is at fault */
+async function keepCulprit(error: unknown, entry: string, fresh: readonly string[]): Promise<boolean> {
+  const isLinkError = error instanceof SyntaxError || hasCode(error, 'ERR_MODULE_NOT_FOUND');
+  if (isLinkError || fresh.every((url) => imported.get(url)?.before === undefined)) return false;
+  const url = fresh.find((one) => listenErrorOf(one) === error) ?? (await firstFailing(entry, fresh));
+  if (url === undefined || roles.get(url) === 'entry') return false;
+  const { before, digest } = imported.get(url) ?? {};
+  if (before === undefined || digest === undefined) return false;
+  if (before.digest !== digest && !hasCode(error, 'EADDRINUSE')) return false;
+  // Its importers have failed with it. The newer edit gives them new addresses.
+  edits += 1;
+  use(url, { ...before, digest, edit: edits, keptBecause: `a second evaluation has failed: ${messageOf(error)}` });
+  return true;
+}
+
+/** An error may have no stack, so we ask Node.js, which remembers how each import has ended. */
+async function firstFailing(entry: string, fresh: readonly string[]): Promise<string | undefined> {
+  for (const url of evaluatedBy(entry, readFiles(entry)).filter((one) => fresh.includes(one))) {
+    try {
+      await importAll(addressOf(url));
+    } catch {
+      return url;
+    }
+  }
+  return undefined;
 }
 
 function editOf(url: string): number {
@@ -197,55 +314,4 @@ function editOf(url: string): number {
 
 function addressOf(url: string): string {
   return imported.get(url)?.address ?? url;
-}
-
-/** @param real  `realUrl` of the targets that were met before; takes new ones */
-function importsOf(url: string, content: Uint8Array, real: Map<string, string>): readonly string[] {
-  const text = Buffer.from(content).toString();
-  return [...text.matchAll(RELATIVE_IMPORT)].flatMap(([, , specifier = '']) => {
-    const named = targetOf(specifier, url);
-    const target = real.get(named) ?? realUrl(named);
-    real.set(named, target);
-    return target.includes('/node_modules/') ? [] : target;
-  });
-}
-
-/** CommonJS allows imports without an extension. */
-function targetOf(specifier: string, from: string): string {
-  const target = new URL(specifier, from);
-  target.search = '';
-  target.hash = '';
-  if (SCRIPT.test(target.pathname)) return target.href;
-  try {
-    return pathToFileURL(createRequire(from).resolve(specifier)).href;
-  } catch {
-    return target.href;
-  }
-}
-
-/** As the loader of Node.js names the module. `realpathSync.native` would correct upper and lower case on macOS. */
-function realUrl(url: string): string {
-  try {
-    return pathToFileURL(realpathSync(fileURLToPath(url))).href;
-  } catch {
-    return url;
-  }
-}
-
-function contentOf(url: string): Uint8Array {
-  try {
-    return readFileSync(fileURLToPath(url));
-  } catch {
-    return new Uint8Array();
-  }
-}
-
-function shared(content: Uint8Array): Uint8Array {
-  const copy = new Uint8Array(new SharedArrayBuffer(content.length));
-  copy.set(content);
-  return copy;
-}
-
-function digestOf(content: Uint8Array | string): string {
-  return createHash('sha256').update(content).digest('base64');
 }

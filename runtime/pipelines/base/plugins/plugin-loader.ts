@@ -30,7 +30,7 @@ import { checkOptions, filledOptions, type OptionsLocation } from './check-optio
 import { importByName } from './handler-file.ts';
 import { isPlugin } from './is-plugin.ts';
 import { PluginApps } from './plugin-apps.ts';
-import { holdCode, importCode, type PluginSource, readCode } from './plugin-code.ts';
+import { holdCode, importCode, type PluginSource, readCode, setRole } from './plugin-code.ts';
 
 /** A loaded plugin. */
 export interface LoadedPlugin {
@@ -106,6 +106,7 @@ export class PluginLoader {
     }
     const place =
       typeof use === 'string' ? { url: this.#urlOf(use), options: undefined } : inlineSource(use, undefined);
+    if (place.url.startsWith('file:') && table.kind !== 'propagator') setRole(place.url, 'entry');
     const known = this.#nameOf(place, table.kind);
     const name = await this.#upToDate(known, use, place);
     this.#used.add(name);

@@ -16,6 +16,7 @@ import {
   checkPipelines,
 } from '../../base/config/check-pipelines.ts';
 import type { Config } from '../../base/config/pipeline-config.ts';
+import { keptAmong, restartFor } from '../../base/plugins/plugin-code.ts';
 import { type LoadedPlugin, mainThreadLoader, type PluginLoader } from '../../base/plugins/plugin-loader.ts';
 import { schemasOf } from '../../base/schemas/schemas.ts';
 
@@ -47,7 +48,9 @@ export async function planReload({ running, wanted, ...place }: PlanReloadOption
   const todo = plan({ ...both, changeable: changeableOf(checked), edited: restarted, partitionCountOf });
   const lasting = edited.filter((plugin) => loaded.isLasting(plugin));
   const stays = lasting.map((plugin) => codeOf(loader.plugins.get(plugin)?.specifier ?? plugin));
-  return { ...todo, restart: [...todo.restart, ...stays] };
+  const files = new Set([...loader.plugins.values()].flatMap(({ source }) => [...(source.code?.files.keys() ?? [])]));
+  const kept = keptAmong(files).map((module) => restartFor(module, directory));
+  return { ...todo, restart: [...todo.restart, ...stays, ...kept] };
 }
 
 type LoadedPlugins = ReadonlyMap<string, LoadedPlugin>;

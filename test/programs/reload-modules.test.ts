@@ -1,0 +1,149 @@
+/** Which modules a reload evaluates again, in a program of its own: Node.js keeps modules until the process ends. */
+
+import { execFile } from 'node:child_process';
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+
+const t = suite('programs/reload of modules');
+const temporary = makeTemporaryDirectory('reload-modules');
+t.after(() => temporary.remove());
+
+type Files = Readonly<Record<string, string>>;
+
+interface Deployed {
+  /** The handler's reply after the reload. */
+  readonly reply: unknown;
+  readonly restart?: readonly string[];
+  readonly error?: string;
+}
+
+const saying = (word: string): string => `export const word = '${word}';`;
+const passing = (more = ''): string => `import { word } from './word.mjs'; export { word }; ${more}`;
+const once = (name: string): string =>
+  `if (globalThis.${name}) throw '${name} is registered'; globalThis.${name} = true;`;
+const listening = (name: string): string =>
+  `import { createServer } from 'node:net'; createServer().listen('${name}.sock').unref();`;
+const rcWith = (handler: string, imports = ''): string => `${imports}
+  export default { ensemble: { replicas: 1, clientPort: null, inMemory: true },
+    pipelines: [{ name: 'p', topic: 't', handler: { use: ${handler}, threads: 0 } }] };`;
+const pluginReplying = (reply: string): string =>
+  `{ name: 'h', apply: ({ hooks }) => hooks.handler.for('h').tap(() => ({ create: () => ({ handle: () => ({ reply: ${reply} }) }) })) }`;
+
+/** Starts a program on `rc.mjs`, and applies each deploy. */
+async function deploy(files: Files, deploys: readonly Files[], imports = ''): Promise<readonly Deployed[]> {
+  const cwd = mkdtempSync(join(temporary.path, 'app-'));
+  const main = `${imports}
+    import { writeFileSync } from 'node:fs';
+    import { start } from '${import.meta.resolve('threadkeeper')}';
+    const [runtime, seen] = [await start({ file: 'rc.mjs', log() {} }), []];
+    for (const files of JSON.parse(process.argv[2])) {
+      for (const [name, text] of Object.entries(files)) writeFileSync(name, text);
+      const outcome = await runtime.liveConfig.apply().then(({ restart }) => ({ restart }), (error) => ({ error: error.message }));
+      seen.push({ reply: await runtime.request('t', { type: 'x' }), ...outcome });
+    }
+    console.log(JSON.stringify(seen));
+    await runtime.close();`;
+  const all = { 'word.mjs': saying('one'), ...files, 'main.mjs': main };
+  for (const [name, text] of Object.entries(all)) writeFileSync(join(cwd, name), text);
+  const { stdout } = await promisify(execFile)(process.execPath, ['main.mjs', JSON.stringify(deploys)], { cwd });
+  return JSON.parse(stdout);
+}
+
+const MODULES = {
+  'shared.mjs': passing(),
+  'server.mjs': passing(listening('metrics')),
+  'counter.mjs': passing(once('counter')),
+  'gauge.mjs': passing(once('gauge')),
+  'plain.mjs': passing(),
+};
+const IMPORTS = Object.keys(MODULES)
+  .map((file) => `import { word as ${file.slice(0, -4)} } from './${file}';`)
+  .join('\n');
+const WORDS = "[shared, server, counter, gauge, plain].join(' ')";
+const KEPT = [
+  'the code of counter.mjs (a second evaluation has failed: counter is registered)',
+  'the code of gauge.mjs (a second evaluation has failed: gauge is registered)',
+  'the code of server.mjs (it has opened a socket)',
+  'the code of shared.mjs (the main program imports it too)',
+];
+
+for (const [importer, files] of Object.entries({
+  'an rc file': { 'rc.mjs': rcWith(`() => ({ reply: ${WORDS} })`, IMPORTS) },
+  'a step': { 'rc.mjs': rcWith("'./h.mjs'"), 'h.mjs': `${IMPORTS} export default ${pluginReplying(WORDS)};` },
+})) {
+  t(`imports of ${importer} that must not run twice keep their instances, and all others get the edit`, async () => {
+    const edits = [saying('two'), saying('two'), 'export const word = ;', saying('three'), saying('one')];
+    const seen = await deploy(
+      { ...MODULES, ...files },
+      edits.map((text) => ({ 'word.mjs': text })),
+      "import './shared.mjs';\n// import './plain.mjs';",
+    );
+    assert.equal(
+      seen.map(({ reply, restart }) => [reply, restart?.toSorted()]),
+      [
+        ['one one one one two', KEPT],
+        ['one one one one two', KEPT],
+        ['one one one one two', undefined],
+        ['one one one one three', KEPT],
+        ['one one one one one', []],
+      ],
+    );
+  });
+}
+
+for (const [kind, files] of Object.entries({
+  'by path': { 'rc.mjs': rcWith("'./h.mjs'"), 'h.mjs': `export default ${pluginReplying('word')};` },
+  'as a plugin': {
+    'rc.mjs': rcWith('h', "import h from './h.mjs';"),
+    'h.mjs': `export default ${pluginReplying('word')};`,
+  },
+  'as a function': {
+    'rc.mjs': rcWith('h', "import h from './h.mjs';"),
+    'h.mjs': 'export default () => ({ reply: word });',
+  },
+})) {
+  t(`a step ${kind} gets the edit, with its imports, although the main program imports it too`, async () => {
+    const step = `import { word } from './plain.mjs'; ${files['h.mjs']}`;
+    const all = { ...files, 'h.mjs': step, 'plain.mjs': passing() };
+    const seen = await deploy(all, [{ 'word.mjs': saying('two') }], "import './h.mjs';");
+    assert.equal(seen, [{ reply: 'two', restart: [] }]);
+  });
+}
+
+t('an edit that throws fails the reload, and edited servers keep their ports', async () => {
+  const servers = (word: string) => ({
+    'a.mjs': listening('a') + saying(word),
+    'b.mjs': listening('b') + saying(word),
+  });
+  const imports = "import { word as a } from './a.mjs'; import { word as b } from './b.mjs'; import './word.mjs';";
+  const [thrown, moved] = await deploy({ ...servers('one'), 'rc.mjs': rcWith('() => ({ reply: a + b })', imports) }, [
+    { 'word.mjs': "throw new Error('a typo');" },
+    { 'word.mjs': '', ...servers('two') },
+  ]);
+  assert.match(thrown?.error ?? '', 'a typo');
+  assert.is(moved?.reply, 'oneone');
+  assert.match(moved?.restart?.toSorted().join() ?? '', /^the code of a\.mjs .*EADDRINUSE.*b\.mjs .*EADDRINUSE/);
+});
+
+t('CommonJS gets the edits of an ES module that it requires or imports', async () => {
+  const required = 'require_module' in process.features ? "require('./plain.mjs').word" : 'lazy';
+  const files = {
+    'plain.mjs': passing(),
+    'rc.mjs': rcWith("'./h.cjs'"),
+    'h.cjs': `async function handle() {
+        const lazy = (await import('./word.mjs')).word;
+        return { reply: ${required} + ' ' + lazy };
+      }
+      module.exports = { name: 'h', apply: ({ hooks }) => hooks.handler.for('h').tap(() => ({ create: () => ({ handle }) })) };`,
+  };
+  const seen = await deploy(files, [{}, { 'word.mjs': saying('two') }, { 'word.mjs': saying('three') }]);
+  assert.equal(
+    seen.map(({ reply }) => reply),
+    ['one one', 'two two', 'three three'],
+  );
+});
+
+t.run();
