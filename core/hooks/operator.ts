@@ -31,6 +31,22 @@ export interface Operator {
   countDue?(state: StateStore, watermarkMs: number, max: number): number;
   /** Called before `runtime.erase` deletes an entry. Define it if you keep totals of your entries. */
   onErase?(name: string, state: StateStore): void;
+  /**
+   * @internal Returns what it holds for a key, and changes nothing. It may stop after `max` items. If absent, the tools show the entries
+   * that `keyOfEntry` gives to the key.
+   */
+  inspect?(key: string, state: StateStore, max: number): readonly HeldItem[];
+}
+
+/** @internal Something that an operator holds for a key. */
+export interface HeldItem {
+  /** Such as `open window` or `row`. */
+  readonly kind: string;
+  readonly name?: string | undefined;
+  /** Its time, or its span, in RFC 3339 format. */
+  readonly start?: string | undefined;
+  readonly end?: string | undefined;
+  readonly value: unknown;
 }
 
 /**

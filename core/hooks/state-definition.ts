@@ -28,15 +28,14 @@ export function describeChange(effects: ChangeEffects, before: unknown, after: u
     .map((option) => ({ keys: differences(old[option], wanted[option], option), effect: effects[option] }))
     .filter(({ keys }) => keys.length > 0);
   if (changed.length === 0) return null;
-  const names = changed.flatMap(({ keys }) => keys).join(', ');
+  const what = `its options have changed (${changed.flatMap(({ keys }) => keys).join(', ')})`;
   const sentences = [...new Set(changed.flatMap(({ effect }) => effect ?? []))];
-  if (sentences.length === 0) return { text: `has a new ${names}. Its state continues as it is`, touchesState: false };
+  if (sentences.length === 0) return { text: `${what}. Its state continues as it is`, touchesState: false };
   const advice = 'To compute everything under the new options, run "threadkeeper events reprocess"';
-  return { text: [`has a new ${names}`, ...sentences, advice].join('. '), touchesState: true };
+  return { text: [what, ...sentences, advice].join('. '), touchesState: true };
 }
 
 interface StateDefinitionOptions<Options> {
-  readonly operator: string;
   readonly options: Options;
   readonly effects: ChangeEffects<Options>;
   readonly log: PluginLog;
@@ -78,10 +77,9 @@ export class StateDefinition<Options extends object> {
   }
 
   #report({ text, touchesState }: DefinitionChange): void {
-    const { operator, log } = this.#given;
     if (this.#logged.has(text)) return;
     this.#logged.add(text);
-    log[touchesState ? 'warn' : 'info'](`operator ${operator} ${text}`);
+    this.#given.log[touchesState ? 'warn' : 'info'](text);
   }
 }
 

@@ -24,6 +24,7 @@ import {
   warnOnce,
 } from 'threadkeeper/plugin';
 import { type DueEntries, TimeIndex } from '../../core/events/operators/time-index.ts';
+import type { HeldItem } from '../../core/hooks/operator.ts';
 import { type ChangeEffects, StateDefinition } from '../../core/hooks/state-definition.ts';
 
 const shape = {
@@ -56,7 +57,7 @@ export default defineOperator({
   changeEffects,
   create(options, { log }) {
     const { by, withinMs, keysMax } = options;
-    const definition = new StateDefinition({ operator: 'dedupe', options, effects: changeEffects, log });
+    const definition = new StateDefinition({ options, effects: changeEffects, log });
     const parts = by.length === 0 ? ['source', 'id'] : by;
     const clock = new EventClock({
       outOfOrderMs: withinMs,
@@ -72,6 +73,8 @@ export default defineOperator({
         const identity = name.startsWith(BY_EVENT) ? name.slice(BY_EVENT.length) : BY_TIME.restOf(name);
         return keyIndex < 0 || identity === null ? null : JSON.parse(identity)[keyIndex];
       },
+      // Entries sort by their first part. A key in another one has to be searched for.
+      ...(keyIndex <= 0 && { inspect }),
       onErase(name, state) {
         if (name.startsWith(BY_EVENT)) state.put(COUNT, countIn(state) - 1);
       },
@@ -106,6 +109,18 @@ export default defineOperator({
     };
   },
 });
+
+function inspect(key: string, state: StateStore, max: number): readonly HeldItem[] {
+  const spellings = String(Number(key)) === key ? [JSON.stringify(key), key] : [JSON.stringify(key)];
+  const heads = spellings.flatMap((first) => [`${BY_EVENT}[${first},`, `${BY_EVENT}[${first}]`]);
+  return heads
+    .flatMap((head) => state.range(head, `${head}\uffff`, max))
+    .map(([name, value]) => {
+      const seen = value as SeenTimes;
+      const start = new Date(typeof seen === 'number' ? seen : seen[1]).toISOString();
+      return { kind: 'seen event', start, value: JSON.parse(name.slice(BY_EVENT.length)) };
+    });
+}
 
 function remember(state: StateStore, identity: string, value: SeenTimes): void {
   state.put(BY_EVENT + identity, value);

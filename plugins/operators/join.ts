@@ -43,6 +43,7 @@ import {
   warnOnce,
 } from 'threadkeeper/plugin';
 import { TimeIndex } from '../../core/events/operators/time-index.ts';
+import type { HeldItem } from '../../core/hooks/operator.ts';
 import { type ChangeEffects, StateDefinition } from '../../core/hooks/state-definition.ts';
 
 const ms = { min: 0, max: 1e12, whole: true };
@@ -94,8 +95,8 @@ export default defineOperator({
   changeEffects,
   create(options, { log }) {
     const { left, right, by, withinMs, outOfOrderMs, unmatched, perKeyMax, idleMs, aheadMs, discarded, type } = options;
-    const definition = new StateDefinition({ operator: 'join', options, effects: changeEffects, log });
     const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log), holds: 'nothing' });
+    const definition = new StateDefinition({ options, effects: changeEffects, log });
     const checkPartition = partitionCheck(log, by, 'they are not joined');
     const buffer = new JoinBuffer({ withinMs, perKeyMax });
     const sideOf = (event: CloudEvent): Side | null => (left(event) ? 'left' : right(event) ? 'right' : null);
@@ -109,6 +110,7 @@ export default defineOperator({
     return {
       keyOfEntry,
       countDue: (state, ms, max) => EXPIRIES.countDue(state, ms - withinMs - 1, max),
+      inspect,
       apply(event, { state, partition, nowMs }) {
         const side = sideOf(event);
         if (side === null) return [output(event)];
@@ -246,6 +248,16 @@ function countIn(state: StateStore, from: string, below: string): number {
 
 function keyOfEntry(name: string): string | null {
   return (EXPIRIES.restOf(name) ?? name).split(SEPARATOR)[1] ?? null;
+}
+
+function inspect(key: string, state: StateStore, max: number): readonly HeldItem[] {
+  return (['left', 'right'] as const)
+    .flatMap((side) => state.range(keyPlace(side, key) + SEPARATOR, keyPlace(side, key) + AFTER, max))
+    .map(([, value]) => {
+      const { side, event, isMatched } = value as BufferedEvent;
+      const kind = `${side} event, ${isMatched ? 'matched' : 'waiting'}`;
+      return { kind, name: event.id, start: event.time, value: event.data ?? null };
+    });
 }
 
 function keyPlace(side: Side, key: string): string {

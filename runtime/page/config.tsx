@@ -150,7 +150,7 @@ function Entry({ number, before }: { readonly number: number; readonly before: n
 function Planned({ source, onApplied }: { readonly source: Source; readonly onApplied: () => void }): JSX.Element {
   const { answer, problem } = useAnswer<ConfigPlan>('config.plan', source);
   if (answer === null) return problem === null ? <p>Planning…</p> : <Problem text={problem} />;
-  const { steps, refusals, restart, number } = answer;
+  const { steps, refusals, restart, number, warnings = [] } = answer;
   const apply = async (): Promise<void> => {
     await ask<AppliedConfig>('config.apply', { ...source, expected: number, comment: 'from the page' });
     onApplied();
@@ -166,6 +166,11 @@ function Planned({ source, onApplied }: { readonly source: Source; readonly onAp
           <li key={JSON.stringify(step)}>{wordsFor(step)}</li>
         ))}
       </ul>
+      {warnings.map((text) => (
+        <p key={text} class="warning">
+          {text}
+        </p>
+      ))}
       {restart.length > 0 && <p class="warning">Needs a restart: {restart.join(', ')}</p>}
       {steps.length > 0 && refusals.length === 0 && (
         <Action kind="main" act={apply}>

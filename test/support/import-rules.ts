@@ -129,8 +129,10 @@ const RUNS = [
 
 /** What the operators with state share, and the plugin API does not offer. */
 const OF_OPERATORS = [
+  'core/events/operators/state-log.ts',
   'core/events/operators/time-index.ts',
   'core/events/plan/differences.ts',
+  'core/hooks/operator.ts',
   'core/hooks/state-definition.ts',
   'core/kit/assert.ts',
 ];

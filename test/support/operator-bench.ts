@@ -10,6 +10,9 @@ import { makeBench } from './plugin-bench.ts';
 
 export interface OperatorBench {
   readonly state: StateTable;
+  readonly operator: Operator;
+  /** All its options, with their defaults. */
+  readonly options: unknown;
   /** What the operator has logged. */
   readonly lines: readonly string[];
   partition: number;
@@ -22,8 +25,12 @@ export interface OperatorBench {
   tick(): OperatorOutput[];
 }
 
-/** @throws ConfigError for options that the operator refuses */
-export async function operatorBench(plugin: Plugin, options: unknown): Promise<OperatorBench> {
+/** @param state  that of an earlier bench, for a deploy @throws ConfigError for options that the operator refuses */
+export async function operatorBench(
+  plugin: Plugin,
+  options: unknown,
+  state = new StateTable(),
+): Promise<OperatorBench> {
   const bench = makeBench();
   const table = new HookTable((error) => bench.lines.push(error.message));
   plugin.apply({ hooks: table.tapsFor(plugin.name), thread: 'main', log: bench.context.log });
@@ -32,10 +39,11 @@ export async function operatorBench(plugin: Plugin, options: unknown): Promise<O
   if (recipe === null) throw new Error(`${plugin.name} makes no operator`);
   const checked = await checkOptions(recipe, options, { origin: 'test', key: 'options' });
   const operator: Operator = await recipe.create(checked, bench.context);
-  const state = new StateTable();
   let ids = 0;
   const made: OperatorBench = {
     state,
+    operator,
+    options: checked,
     lines: bench.lines,
     partition: 0,
     nowMs: Date.UTC(2024, 0, 2),

@@ -27,6 +27,16 @@ export function stateTopicOf(pipeline: string): string {
   return `${pipeline}.state`;
 }
 
+/** The names of operators in the change log: the second `window` is `window#2`. Adding or removing other operators does not change them. */
+export function loggedNames(operators: readonly { readonly name: string }[]): readonly string[] {
+  const counts = new Map<string, number>();
+  return operators.map(({ name }) => {
+    const count = (counts.get(name) ?? 0) + 1;
+    counts.set(name, count);
+    return count === 1 ? name : `${name}#${count}`;
+  });
+}
+
 export function stateEvent({ partition, operator, key, value }: LoggedChange, id?: string): EventInit {
   const partitionkey = JSON.stringify([partition, operator, key]);
   const event = id === undefined ? { type: TYPE, partitionkey } : { type: TYPE, partitionkey, id };

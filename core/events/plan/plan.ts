@@ -63,7 +63,10 @@ export interface Plan {
   readonly restart: readonly string[];
   /** Pipelines that do not change. */
   readonly untouched: readonly string[];
-  /** What it would repeat or leave behind. Absent if nothing; under `strict` these are refusals. */
+  /**
+   * What it would repeat or leave behind, which `strict` refuses, and what it would do to the open state of operators. Absent if
+   * nothing.
+   */
   readonly warnings?: readonly string[];
 }
 

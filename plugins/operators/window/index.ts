@@ -49,13 +49,14 @@ import {
   type ValuesOf,
   warnOnce,
 } from 'threadkeeper/plugin';
+import type { HeldItem } from '../../../core/hooks/operator.ts';
 import { type ChangeEffects, StateDefinition } from '../../../core/hooks/state-definition.ts';
 import { type AggregateRules, aggregateField } from './aggregates.ts';
 import { CHANGE_ENTRY, type Change, changeIn, type Layout, nextChange } from './changes.ts';
 import { groupOfFixed, OPEN } from './fixed-windows.ts';
 import { endChange, windowsUnder } from './partition-windows.ts';
 import { ENDS, groupOfSession } from './sessions.ts';
-import type { WindowResult } from './windows.ts';
+import type { HeldWindow, WindowResult } from './windows.ts';
 
 const size = number({ min: 1, max: 1e12, whole: true });
 
@@ -128,12 +129,12 @@ export default defineOperator({
     const { by, discarded, late, type, outOfOrderMs, lateMs, idleMs, aheadMs } = options;
     const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log), holds: 'nothing' });
     const checkPartition = partitionCheck(log, by ?? 'key', 'each partition emits its own share of their window');
-    const definition = new StateDefinition({ operator: 'window', options, effects: changeEffects, log });
+    const definition = new StateDefinition({ options, effects: changeEffects, log });
     const layout = layoutOf(options);
     const windowsIn = windowsUnder(layout);
     const emitted = (results: readonly WindowResult[]) =>
       results.map((result) => ({ event: eventOf(result, type, round), topic: null, isResult: true }));
-    /** The partition's change, if its state was written under these options. */
+    /** @param before  the options that the state was written under, if they were others */
     const changeAfter = (state: StateStore, before: WindowOptions | null): Change | null => {
       const progress = before === null ? null : clock.progress(state);
       if (before === null || progress === null) return changeIn(state);
@@ -174,6 +175,10 @@ export default defineOperator({
       },
       countDue: (state, ms, max) => OPEN.countDue(state, ms, max) + ENDS.countDue(state, ms, max),
       keyOfEntry: (name) => groupOfFixed(name) ?? groupOfSession(name),
+      inspect: (key, state, max) =>
+        windowsIn(changeAfter(state, definition.earlier(state)))
+          .heldBy(state, key, max)
+          .map(itemOf),
     };
   },
 });
@@ -205,6 +210,11 @@ function timeFormatter(): (ms: number) => string {
 }
 
 const [startText, endText] = [timeFormatter(), timeFormatter()];
+
+function itemOf({ startMs, endMs, results, isOpen, isPartial }: HeldWindow): HeldItem {
+  const kind = `${isOpen ? 'open' : 'closed'} window${isPartial ? ', partial' : ''}`;
+  return { kind, start: startText(startMs), end: endText(endMs), value: results };
+}
 
 /** A window that is emitted again has the same id after a crash, and a new one after a reprocess. */
 function eventOf(window: WindowResult, type: string, round: string | undefined) {

@@ -144,12 +144,20 @@ export class Maintenance {
 
   async plan(config: Config, origin = this.#running.origin): Promise<Plan> {
     const { planReload } = await import('../reload/plan-reload.ts');
+    const { stateWarnings } = await import('../reload/operator-changes.ts');
     const { seams, directory, znodes, topics } = this.#running.services;
     const place = { origin, directory, seams, znodes, partitionCountOf: topics.partitionCountOf };
     const wanted = await this.#running.catalog.withStoredNames(config, origin);
     const running = appliedConfig(this.#running.config, this.#running.checked);
-    const plan = await planReload({ running, wanted, loaded: this.#running.loader, ...place });
-    const { refusals, warnings } = await this.#running.catalog.check(wanted, 'reload');
+    const { warnings: ofState = [], ...plan } = await planReload({
+      running,
+      wanted,
+      loaded: this.#running.loader,
+      ...place,
+      stateWarnings: (next) => stateWarnings(this.#running.checked.pipelines, next, { topics }),
+    });
+    const { refusals, warnings: ofCatalog } = await this.#running.catalog.check(wanted, 'reload');
+    const warnings = [...ofCatalog, ...ofState];
     return { ...plan, refusals: [...plan.refusals, ...refusals], ...(warnings.length === 0 ? {} : { warnings }) };
   }
 

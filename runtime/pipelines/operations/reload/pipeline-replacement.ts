@@ -12,8 +12,7 @@
  */
 
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
-import { isSame } from '../../../../core/events/plan/differences.ts';
-import { type PipelineChange, type Stage, withoutCode } from '../../../../core/events/plan/plan.ts';
+import type { PipelineChange, Stage } from '../../../../core/events/plan/plan.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
@@ -30,6 +29,7 @@ import {
   type PipelineServices,
 } from '../../running/lifecycle/make-pipeline.ts';
 import type { Pipeline, Stages } from '../../running/lifecycle/pipeline.ts';
+import { isSameChain, lostState } from './operator-changes.ts';
 
 interface ReplacementOptions {
   readonly pipeline: Pipeline;
@@ -59,6 +59,7 @@ export class PipelineReplacement {
   #oldStates: OperatorStates | null = null;
   /** The generator was signalled to stop and is still running. */
   #isStillEnding = false;
+  #lostState: readonly string[] = [];
   #topic: Topic | null = null;
   #intake: Intake | null = null;
   #created: Stages = NOTHING;
@@ -120,8 +121,8 @@ export class PipelineReplacement {
     this.#intake = !wantsSink ? null : isFresh ? joinGroup(wanted, topic, services) : this.#oldIntake;
     if (isFresh && this.#oldIntake !== null) this.#intake?.store.mirror.openAfter(this.#oldIntake.store.mirror);
     this.successor.letters.redirect(lettersTopicOf(wanted, services));
-    const isSameChain = isSame(withoutCode(this.#old?.config.operators), withoutCode(wanted.config.operators));
-    const states = isSameChain && !this.#moves ? this.#oldStates : null;
+    const states = isSameChain(this.#old, wanted) && !this.#moves ? this.#oldStates : null;
+    this.#lostState = this.#old === null ? [] : lostState(this.#old, wanted, services);
     const { letters } = this.successor;
     this.#created = await makeStages(
       wanted,
@@ -132,8 +133,9 @@ export class PipelineReplacement {
   }
 
   /** Starts the new stages. */
-  startNew(): void {
+  startNew(services: PipelineServices): void {
     const { pipeline, successor } = this;
+    for (const text of this.#lostState) logsFor(successor.name, services).seams.log.warn(text);
     if (successor !== pipeline) {
       successor.letters.recall(pipeline.letters.list());
       successor.letters.open = pipeline.letters.open;

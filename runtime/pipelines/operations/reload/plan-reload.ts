@@ -30,6 +30,8 @@ interface PlanReloadOptions {
   /** The loader of the running pipelines. */
   readonly loaded: PluginLoader;
   readonly partitionCountOf: (topic: string) => number | null;
+  /** What the wanted pipelines would do to the state of the running ones. */
+  readonly stateWarnings: (wanted: readonly CheckedPipeline[]) => readonly string[];
 }
 
 /** @throws ConfigError, PluginError for everything that a start would refuse */
@@ -50,7 +52,7 @@ export async function planReload({ running, wanted, ...place }: PlanReloadOption
   const stays = lasting.map((plugin) => codeOf(loader.plugins.get(plugin)?.specifier ?? plugin));
   const files = new Set([...loader.plugins.values()].flatMap(({ source }) => [...(source.code?.files.keys() ?? [])]));
   const kept = keptAmong(files).map((module) => restartFor(module, directory));
-  return { ...todo, restart: [...todo.restart, ...stays, ...kept] };
+  return { ...todo, restart: [...todo.restart, ...stays, ...kept], warnings: place.stateWarnings(checked.pipelines) };
 }
 
 type LoadedPlugins = ReadonlyMap<string, LoadedPlugin>;

@@ -222,7 +222,7 @@ export class Reload {
     this.#running.config = this.#effectiveConfig();
     this.#running.checked = checked;
     services.limiters.configure(this.#running.config.limiters);
-    for (const replacement of replacements) replacement.startNew();
+    for (const replacement of replacements) replacement.startNew(services);
     // A replaced plugin still gets what was published in its time.
     for (const { feed } of services.topics.all()) feed.flush();
     // The new stages have their stores now, and have had no time for an event.
