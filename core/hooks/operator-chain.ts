@@ -7,6 +7,9 @@
  * their natural order. An event is applied atomically: a throw rolls back its changes in every operator's state. Each
  * output is a complete event, and inherits the trace of its input unless it has its own. One event or tick can have at
  * most `OUTPUTS_MAX` outputs.
+ *
+ * A result is the exception (E540). It comes from the state, so failing the event at hand would only leave it for the next one. If a later
+ * operator throws on it, only what that result has caused is undone.
  */
 
 import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
@@ -15,6 +18,7 @@ import { withTraceOf } from '../events/envelope/trace-context.ts';
 import type { PartitionState } from '../events/operators/partition-state.ts';
 import { NO_STATE } from '../events/operators/state-table.ts';
 import { copyOf } from '../events/operators/state-values.ts';
+import { InvariantViolation } from '../kit/assert.ts';
 import { messageOf } from '../kit/errors.ts';
 import type { Discard, Operator, OperatorOutput, OperatorScope } from './operator.ts';
 
@@ -37,12 +41,20 @@ export interface ChainOutput {
   /** Null if it passed the last operator, or was discarded without a topic. */
   readonly topic: string | null;
   readonly discard?: ChainDiscard;
+  /** Set if it is a result that a later operator has thrown on. It goes nowhere. */
+  readonly failure?: ResultFailure;
 }
 
 export interface ChainDiscard extends Discard {
   readonly operator: string;
   /** The operator's position in the chain. */
   readonly at: number;
+}
+
+export interface ResultFailure {
+  /** The position of the operator that has made it. */
+  readonly at: number;
+  readonly error: OperatorError;
 }
 
 /** An operator failed, or returned an invalid event. */
@@ -61,11 +73,18 @@ export class OperatorError extends Error {
 export class OperatorChain {
   /** How many events each operator has got in the last call. */
   readonly inputs: number[];
+  /** Whether an operator has asked for another tick in the last call. */
+  hasMoreDue = false;
+  readonly #setsAside: boolean;
   readonly #links: readonly ChainLink[];
   readonly #complete: (event: EventInit) => CloudEvent;
 
-  /** @param complete  fills in an output's missing attributes, and throws if it is not an event */
-  constructor(links: readonly ChainLink[], complete: (event: EventInit) => CloudEvent) {
+  /**
+   * @param complete  fills in an output's missing attributes, and throws if it is not an event
+   * @param setsAside  false: a bad result fails the whole event or tick
+   */
+  constructor(links: readonly ChainLink[], complete: (event: EventInit) => CloudEvent, setsAside = true) {
+    this.#setsAside = setsAside;
     this.#links = links;
     this.inputs = links.map(() => 0);
     this.#complete = complete;
@@ -76,9 +95,9 @@ export class OperatorChain {
     return this.#links.some(({ operator }) => operator.tick !== undefined);
   }
 
-  /** @throws OperatorError, with the state rolled back */
-  apply(event: CloudEvent, state: PartitionState, nowMs: number): readonly ChainOutput[] {
-    return this.#whole(state, (outputs) => this.#pass({ event, at: 0, state, nowMs, outputs }));
+  /** @param at  the position of its first operator @throws OperatorError, with the state rolled back */
+  apply(event: CloudEvent, state: PartitionState, nowMs: number, at = 0): readonly ChainOutput[] {
+    return this.#whole(state, (outputs) => this.#pass({ event, at, state, nowMs, outputs }));
   }
 
   /** For an event that has passed the operators before. */
@@ -102,7 +121,7 @@ export class OperatorChain {
     return this.#whole(state, (outputs) => {
       for (const [at, link] of this.#links.entries()) {
         if (only?.includes(at) === false) continue;
-        const scope = { ...scopeOf(link, { state, at, nowMs }), runningMs };
+        const scope = { ...scopeOf(link, { state, at, nowMs }), runningMs, tickAgain: this.#tickAgain };
         const due = attributed(link, () => link.operator.tick?.(scope) ?? []);
         this.#goOn(due, { event: null, at, state, nowMs, outputs });
       }
@@ -132,10 +151,15 @@ export class OperatorChain {
     return theirs.length;
   }
 
+  readonly #tickAgain = (): void => {
+    this.hasMoreDue = true;
+  };
+
   #whole(state: PartitionState, act: (outputs: ChainOutput[]) => void): readonly ChainOutput[] {
     const undo = state.savepoint();
     const outputs: ChainOutput[] = [];
     this.inputs.fill(0);
+    this.hasMoreDue = false;
     try {
       act(outputs);
       return outputs;
@@ -165,12 +189,31 @@ export class OperatorChain {
       const event = attributed(link, () =>
         this.#wholeEvent(link.changesValues ? withOwnData(output, step.event) : output, step.event),
       );
-      if (outputs.length >= OUTPUTS_MAX)
+      const isResult = output.isResult === true || step.event === null;
+      const standsAlone = isResult && this.#setsAside && at + 1 < this.#links.length;
+      // The results of one call are bounded, and the later operators check what they make of them.
+      const isBounded = standsAlone && output.isResult === true;
+      if (!isBounded && outputs.length >= OUTPUTS_MAX)
         throw new OperatorError(link, new RangeError(`more than ${OUTPUTS_MAX} events at once`));
       if (output.discard !== undefined)
         outputs.push(discarded(event, output.topic, output.discard, { operator: link.name, at }));
-      else if (output.topic === null) this.#pass({ event, at: at + 1, state, nowMs, outputs });
-      else outputs.push({ event, topic: output.topic });
+      else if (output.topic !== null) outputs.push({ event, topic: output.topic });
+      else if (standsAlone) this.#passResult(event, step);
+      else this.#pass({ event, at: at + 1, state, nowMs, outputs });
+    }
+  }
+
+  #passResult(event: CloudEvent, { at, state, nowMs, outputs }: Step): void {
+    const undo = state.savepoint();
+    const { length } = outputs;
+    try {
+      this.#pass({ event, at: at + 1, state, nowMs, outputs });
+    } catch (error) {
+      // An outage of a table is not the result's fault.
+      if (!(error instanceof OperatorError) || state.failure !== null) throw error;
+      undo();
+      outputs.length = length;
+      outputs.push({ event, topic: null, failure: { at, error } });
     }
   }
 
@@ -222,7 +265,9 @@ function attributed<Result>(link: ChainLink, call: () => Result): Result {
   try {
     return call();
   } catch (cause) {
-    throw cause instanceof OperatorError ? cause : new OperatorError(link, cause);
+    throw cause instanceof OperatorError || cause instanceof InvariantViolation
+      ? cause
+      : new OperatorError(link, cause);
   }
 }
 

@@ -217,10 +217,16 @@ function declareState(events: Command, run: RunCommand): void {
     (one: string, earlier: string[] = []) => [...earlier, one],
   ] as const;
   ofKeys('state', "list the committed state of a pipeline's keys, in key order")
+    .argument('[KEY]', 'show this key, with what operators hold for it, such as its open windows')
     .option(...prefix)
     .option(...where)
     .option('--after <K>', 'only keys after K, for the next page')
-    .addHelpText(...examples("threadkeeper events state customers --key ada --json | jq '.[0].state'"))
+    .addHelpText(
+      ...examples(
+        "threadkeeper events state customers --key ada --json | jq '.[0].state'",
+        'threadkeeper events state averages hall',
+      ),
+    )
     .action(run(async () => (await import('./events/state.ts')).printState));
   ofState('count-state', "count a pipeline's keys by the value of a label")
     .requiredOption('--by <LABEL>', 'the name of the label')

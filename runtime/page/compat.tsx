@@ -11,8 +11,8 @@ export const TO_CURRENT: Readonly<Record<string, (sent: never) => unknown>> = {
   'keys.show': (sent: KeyReport) => ({ ...sent, parts: sent.parts.map(currentPart) }),
 };
 
-function currentPart({ lines = [], letters, ...sent }: KeyPart): KeyPart {
-  return { ...sent, lines, letters: letters.map(withDetail) };
+function currentPart({ lines = [], held = { rows: [], notes: [] }, letters, ...sent }: KeyPart): KeyPart {
+  return { ...sent, lines, held, letters: letters.map(withDetail) };
 }
 
 export function withDetail(sent: ShownLetter): ShownLetter {

@@ -8,6 +8,7 @@ import type { KeyPart, KeyReport } from '#runtime/app/api/requests/key-requests.
 import type { ShownLetter } from '#runtime/app/api/requests/pipeline-requests.js';
 import { ask } from './api.js';
 import { Icon } from './icons.js';
+import { HeldByOperators } from './key-operators.js';
 import { Part } from './key-part.js';
 import { Erase } from './key-repairs.js';
 import { KeysOfTenant } from './key-search.js';
@@ -67,7 +68,9 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
   const past = chosen.answer.filter(({ cursor }) => cursor !== undefined);
   const last = newest.answer.findLast(({ cursor }) => cursor !== undefined);
   const seen = new Set(newest.answer.map((entry) => entry.pipeline));
-  const own = parts.filter((part) => seen.has(part.pipeline) || part.isStored || part.letters.length > 0);
+  const own = parts.filter(
+    (part) => seen.has(part.pipeline) || part.isStored || part.letters.length + part.held.rows.length > 0,
+  );
   const hasRun = own.some(({ run }) => run);
   const older = (): void => (limit < LIMIT_MAX ? setLimit(Math.min(LIMIT_MAX, 2 * limit)) : setBefore(past[0]?.cursor));
   return (
@@ -106,7 +109,12 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
             </p>
           </div>
         </section>
-        <CurrentState name={key} own={own} cards={cards} />
+        <CurrentState
+          name={key}
+          own={own}
+          holding={parts.filter(({ held }) => held.rows.length + held.notes.length > 0)}
+          cards={cards}
+        />
       </div>
     </div>
   );
@@ -115,10 +123,12 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
 interface CurrentStateProps {
   readonly name: string;
   readonly own: readonly KeyPart[];
+  /** Their operators hold something for the key, or may. */
+  readonly holding: readonly KeyPart[];
   readonly cards: readonly PipelineCard[];
 }
 
-function CurrentState({ name: key, own, cards }: CurrentStateProps): JSX.Element {
+function CurrentState({ name: key, own, holding, cards }: CurrentStateProps): JSX.Element {
   const streaming = streamingParts(own, cards);
   return (
     <section aria-label="State and timers">
@@ -129,7 +139,10 @@ function CurrentState({ name: key, own, cards }: CurrentStateProps): JSX.Element
         (part) =>
           part.hasState && <Part key={part.pipeline} name={key} part={part} hasStream={streaming.includes(part)} />,
       )}
-      {!own.some(({ hasState }) => hasState) && <p class="card empty">No state or timers.</p>}
+      {holding.map(({ pipeline, held }) => (
+        <HeldByOperators key={pipeline} pipeline={pipeline} held={held} />
+      ))}
+      {holding.length === 0 && !own.some(({ hasState }) => hasState) && <p class="card empty">No state or timers.</p>}
     </section>
   );
 }

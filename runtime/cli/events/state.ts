@@ -5,13 +5,15 @@ import type { EntryPage } from '../../../core/events/entries/stored-entries.ts';
 import type { LabelFilter } from '../../../core/events/labels/labels.ts';
 import type { KeyTask } from '../../../core/events/results/key-tasks.ts';
 import { type KeyEntry, PAGE_KEYS_MAX, type StatesOptions } from '../../../core/events/state/state-pages.ts';
+import type { HeldItem } from '../../../core/hooks/operator.ts';
 import { perform } from '../../app/calls/link/admin-calls.ts';
 import { rawIfKnown } from '../../compat/cli/older-process.ts';
 import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
+import type { HeldRow } from '../../pipelines/base/handler/handler-runner.ts';
 import type { TimerOfKey } from '../../pipelines/base/state/key-states.ts';
 import { listStates } from '../../pipelines/base/state/list-states.ts';
-import { type AskFlags, asking, askStream, UsageError } from '../base/asking.ts';
+import { type AskFlags, ask, asking, askStream, UsageError } from '../base/asking.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { formatTable, printable, printLine } from '../base/printing.ts';
 
@@ -73,7 +75,33 @@ async function exportEntries(
   } while (after !== null);
 }
 
-export async function printState(pipeline: string, flags: KeyFlags): Promise<number> {
+export async function printState(pipeline: string, key: string | undefined, flags: KeyFlags): Promise<number> {
+  return key === undefined ? await printStates(pipeline, flags) : await printKey(pipeline, key, flags);
+}
+
+/** What the operators hold for a key, and then the state of its handler. */
+async function printKey(pipeline: string, key: string, flags: KeyFlags): Promise<number> {
+  return await asking(flags.clientPort, async (client) => {
+    if ([flags.key, flags.prefix, flags.after, flags.where].some((flag) => flag !== undefined))
+      throw new UsageError('KEY selects one key: leave out --key, --prefix, --after and --where');
+    const { rows, notes, hasState } = await ask(client, 'keys.held', { pipeline, key, limit: flags.limit });
+    const all: (Partial<HeldRow> & HeldItem)[] = [...rows];
+    for await (const one of hasState ? statesOf(client, pipeline, { prefix: key, limit: 1 }) : [])
+      if (one.key === key && one.state !== undefined) all.push({ kind: 'state of the handler', value: one.state });
+    const cells = all.map(({ operator = '-', kind, name, start = '-', end = '-', value }) =>
+      [operator, name === undefined ? kind : `${kind} ${JSON.stringify(name)}`, start, end, JSON.stringify(value)].map(
+        printable,
+      ),
+    );
+    if (flags.json) console.log(JSON.stringify(all, null, 2));
+    else if (all.length > 0) console.log(formatTable(['operator', 'holds', 'start', 'end', 'value'], cells));
+    else console.log(printable(`pipeline ${pipeline} holds nothing for key ${JSON.stringify(key)}`));
+    for (const note of notes) console.error(printable(note));
+    return ExitCode.ok;
+  });
+}
+
+async function printStates(pipeline: string, flags: KeyFlags): Promise<number> {
   return await asking(flags.clientPort, async (client) => {
     const found: Omit<KeyEntry, 'timers'>[] = [];
     const { prefix, after, key: only } = flags;

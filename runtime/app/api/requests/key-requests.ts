@@ -2,6 +2,7 @@
 
 import { StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
 import { type Labels, PROBLEM_LABEL } from '../../../../core/events/labels/labels.ts';
+import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
 import { matches } from '../../../../core/events/results/redrive.ts';
 import type { KeyTimer } from '../../../../core/events/state/key-record.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
@@ -9,6 +10,7 @@ import { pluginMessageOf } from '../../../../core/kit/errors.ts';
 import { derived, flag, number, text } from '../../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../../ensemble/admin/admin-requests.ts';
 import { type RecentKeyLine, recentLinesOf } from '../../../kit/logger.ts';
+import type { HeldRequest, HeldState } from '../../../pipelines/base/handler/handler-runner.ts';
 import { TIMELINE_LIMIT_MAX } from '../../../pipelines/operations/keys/timelines.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { page } from '../../calls/operations/table.ts';
@@ -19,6 +21,9 @@ import type { ShownLetter } from './pipeline-requests.ts';
 const TIMERS_MAX = 100;
 const LETTERS_MAX = 20;
 const PREVIEW_CHARS = 200;
+/** The key's screen asks each second. */
+const HELD_ON_PAGE = { limit: 50, charsMax: 100_000, searchMax: 20_000 };
+const HELD_CHARS_MAX = 8_000_000;
 
 /** What one pipeline has of a key. */
 export interface KeyPart {
@@ -38,6 +43,8 @@ export interface KeyPart {
   readonly letters: readonly ShownLetter[];
   /** What its attempts have logged lately in this process. */
   readonly lines: readonly RecentKeyLine[];
+  /** What its operators hold. */
+  readonly held: HeldState;
 }
 
 export interface KeyReport {
@@ -84,6 +91,15 @@ export const KEY_REQUESTS = {
     const parts = await Promise.all(config.pipelines.map((one) => partOf(host, one, key)));
     return { keepMs: config.timeline?.keepMs ?? 0, parts };
   }),
+  'keys.held': answered(
+    'read',
+    { ...ofKey, limit: number({ min: 1, max: 100_000, whole: true, otherwise: 100 }) },
+    async ({ pipeline, ...request }, { host }) => {
+      const held = await heldIn(host, pipeline, { ...request, charsMax: HELD_CHARS_MAX, searchMax: null });
+      const { keyStates } = host.pipelines.services;
+      return { ...held, hasState: keyStates.has(pipeline) || keyStates.has(handlerPipelineOf(pipeline)) };
+    },
+  ),
   'keys.problems': answered('read', { pipeline: text(), ...page }, async ({ pipeline, ...range }, { host }) => {
     const request = { ...range, where: { [PROBLEM_LABEL]: true } as const, raw: true };
     const { entries, next } = await host.pipelines.keysOf(pipeline).entries(request);
@@ -107,6 +123,15 @@ export const KEY_REQUESTS = {
   ),
 } satisfies AdminRequestGroup<Runtime>;
 
+/** Only the owner of a partition has its operators' tables. */
+async function heldIn(host: Runtime, pipeline: string, request: HeldRequest): Promise<HeldState> {
+  const own = await host.pipelines.keys.held(pipeline, request);
+  const hasOperators = host.pipelines.config.pipelines.some((one) => one.name === pipeline && one.operators.length > 0);
+  const others = hasOperators ? await host.allProcesses?.held(pipeline, request) : undefined;
+  if (others === undefined) return own;
+  return { rows: [...own.rows, ...others.rows], notes: [...new Set([...own.notes, ...others.notes])] };
+}
+
 async function partOf(
   host: Runtime,
   { name: pipeline, topic }: Readonly<Record<'name' | 'topic', string>>,
@@ -129,6 +154,7 @@ async function partOf(
     hasTasks: stored?.hasTasks === true,
     state: stored?.raw ? await host.stateOf(pipeline, key) : stored?.state,
     run,
+    held: await heldIn(host, pipeline, { key, ...HELD_ON_PAGE }),
     labels: stored?.labels,
     lines: stored === undefined ? [] : recentLinesOf(pipeline, key),
     timers: stored?.timers.slice(0, TIMERS_MAX) ?? [],

@@ -18,6 +18,7 @@ import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
+import type { HeldRequest, HeldState } from '../../../pipelines/base/handler/handler-runner.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
 import type { KeyStage } from '../../../pipelines/operations/keys/peeks.ts';
 import type { RemovalPage, RunOwners } from '../../../pipelines/operations/keys/removal.ts';
@@ -47,6 +48,8 @@ const REPLY_WITHIN_MS = 3000;
 /** Keeps the metrics current while nobody asks for a status. */
 const MEASURE_EVERY_MS = 30_000;
 const PARKED_MAX = 50;
+/** A reply has to fit into a znode. */
+const HELD_CHARS_MAX = 200_000;
 
 type Of<Params> = Params & { readonly pipeline: string };
 type Responses = ReturnType<typeof responsesOf>;
@@ -76,6 +79,7 @@ function responsesOf(
         .map((one) => ({ ...one, letter: { ...one.letter, event: null } })),
     stages: ({ pipeline, key }: Of<{ readonly key: string | null }>) =>
       host.pipelines.keys.peeksOf(pipeline).ownStages(key),
+    held: ({ pipeline, ...request }: Of<HeldRequest>) => host.pipelines.keys.held(pipeline, request),
     settledOffsets: (pipeline: string) => host.pipelines.keys.settledOffsets(pipeline),
     feeders: (_: null) => host.pipelines.services.feeders().describe(),
     feederReport: (request: FeederRequest) => host.pipelines.services.feeders().report(request),
@@ -190,6 +194,16 @@ export class AllProcesses implements OtherProcesses {
   async stages(pipeline: string, key: string | null): Promise<readonly KeyStage[]> {
     const asking = this.ask(key === null ? 'others' : { ownerOf: key }, 'stages', { pipeline, key });
     return valuesIn(await asking.catch(() => [])).flat();
+  }
+
+  /** What the operators hold for a key in the other processes. */
+  async held(pipeline: string, request: HeldRequest): Promise<HeldState> {
+    const params = { pipeline, ...request, charsMax: Math.min(request.charsMax, HELD_CHARS_MAX) };
+    const replies = await this.ask('others', 'held', params).catch(() => null);
+    const problem = replies === null ? 'they cannot be reached' : problemsIn(replies);
+    const all = valuesIn(replies ?? []);
+    const missing = problem === '' ? [] : [`the partitions of other processes may be missing: ${problem}`];
+    return { rows: all.flatMap(({ rows }) => rows), notes: [...all.flatMap(({ notes }) => notes), ...missing] };
   }
 
   #ownerOf(pipeline: string, key: string): Promise<string | null> {

@@ -10,6 +10,7 @@ import type { FailureStreaks } from '../../../../core/events/scheduling/failure-
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
+import type { HeldItem } from '../../../../core/hooks/operator.ts';
 import type { OperatorStates } from '../state/operator-states.ts';
 import type { WatchedCall } from './call-watch.ts';
 import type { EventProgress } from './event-progress.ts';
@@ -56,6 +57,8 @@ export interface HandlerRunner {
   /** Like `tick`, but deletes some of the keys' entries. Null if it has no more. Only operators have it. */
   erase?(keys: KeyMatcher): Promise<DoneOutcome | null>;
   readonly entryKeyFinders?: EntryKeyFinders;
+  /** What it holds for a key in its own tables. Only operators have those. */
+  held?(request: HeldRequest): Promise<HeldState>;
   /** Ends running events. Idempotent. */
   close(): Promise<void>;
 }
@@ -74,6 +77,27 @@ export interface RunnerLimits {
 
 /** The `keyOfEntry` of each operator with state, by its name in the change log. Null if it has none. */
 export type EntryKeyFinders = ReadonlyMap<string, ((name: string) => string | null) | null>;
+
+export interface HeldRequest {
+  readonly key: string;
+  /** The maximum number of rows, and the length of their JSON. */
+  readonly limit: number;
+  readonly charsMax: number;
+  /** How many entries of users' operators to search. Null: all. */
+  readonly searchMax: number | null;
+}
+
+export interface HeldRow extends HeldItem {
+  /** Its name in the change log, such as `window#2`. */
+  readonly operator: string;
+  readonly partition: number;
+}
+
+export interface HeldState {
+  readonly rows: readonly HeldRow[];
+  /** Why the rows may be incomplete. */
+  readonly notes: readonly string[];
+}
 
 export interface RunnerLoad {
   /** How many events, or batches, can run at once, and how many do. */

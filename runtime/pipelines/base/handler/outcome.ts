@@ -35,6 +35,8 @@ export interface OperatorBatch {
   readonly skipped?: number;
   /** How many of the events were discarded by an operator, or given up by the handler after it. They do not count as handled. */
   readonly unhandled?: number;
+  /** For a tick: the next one should follow its commit at once. */
+  readonly hasMoreDue?: boolean;
 }
 
 /** Several events share a failure when their batch threw or their thread died. */

@@ -17,7 +17,8 @@ import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { addCounts } from '../../../../core/events/operators/discard-rate.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { loggedNames, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { DUE_MAX } from '../../../../core/events/operators/time-index.ts';
 import { setLimits } from '../../../../core/events/operators/time-limits.ts';
 import { fieldOf, flowOf } from '../../../../core/events/plan/config-shape.ts';
 import { inRound } from '../../../../core/events/reprocess/round.ts';
@@ -44,6 +45,8 @@ import { causeOf, deriveId, withOwnIdentity } from '../../base/handler/causes.ts
 import type {
   EntryKeyFinders,
   HandlerRunner,
+  HeldRequest,
+  HeldState,
   RunnerLimits,
   RunnerLoad,
   RunSource,
@@ -55,6 +58,7 @@ import { OperatorStates, type StagedTables } from '../../base/state/operator-sta
 import type { Topics } from '../../base/topics/topics.ts';
 import type { Intake } from '../intake/intake.ts';
 import type { Limiters } from '../limiters.ts';
+import { BadResults, type PlacedResult } from './bad-results.ts';
 import { type BatchCounts, Discards, type DiscardsByPipeline } from './discards.ts';
 import { EntryErase } from './entry-erase.ts';
 import { HandlerStage, pastOperators, type StageResult } from './handler-stage.ts';
@@ -72,7 +76,11 @@ interface OperatorRunnerOptions {
   readonly storedName: string;
   readonly round: string | undefined;
   readonly topic: string;
+  readonly links: readonly ChainLink[];
   readonly chain: OperatorChain;
+  readonly badResults: BadResults;
+  /** @returns whether the error was a broken invariant, and has halted the pipeline */
+  readonly haltIfBug: (error: unknown) => boolean;
   readonly entryKeyFinders: EntryKeyFinders;
   readonly subscription: CompleteSubscription;
   readonly states: OperatorStates;
@@ -109,6 +117,8 @@ interface BatchOutput {
   readonly passed: Delivery[];
   /** For requests that no operator output carries on. */
   readonly replies: Reply[];
+  readonly badResults: PlacedResult[];
+  hasMoreDue: boolean;
 }
 
 interface AppliedBatch {
@@ -176,6 +186,12 @@ class OperatorRunner implements HandlerRunner {
 
   get entryKeyFinders(): EntryKeyFinders {
     return this.#options.entryKeyFinders;
+  }
+
+  async held(request: HeldRequest): Promise<HeldState> {
+    const { links, states, seams } = this.#options;
+    const { heldFor } = await import('./held-state.ts');
+    return await heldFor(request, { links, names: loggedNames(links), states, clock: seams.clock });
   }
 
   async ready(): Promise<void> {
@@ -359,8 +375,10 @@ class OperatorRunner implements HandlerRunner {
     const nowMs = seams.clock.now();
     const due =
       replayClock?.beforeEvent(delivery, state) && idling.length > 0 ? chain.tick(state, nowMs, 0, idling) : null;
-    const outputs = chain.apply(event, state, nowMs);
+    const entry = this.#options.badResults.entryOf(event);
+    const outputs = chain.apply(entry.event, state, nowMs, entry.at);
     return (due === null ? outputs : [...due, ...outputs]).map((output, index) => {
+      if (output.failure !== undefined) return output;
       const topic = output.topic ?? (stage === null ? to : null) ?? delivery.topic;
       const cause = (): string => deriveId(causeOf(delivery, null), index);
       const own = withOwnIdentity(output.event, topic, { pipeline, round, cause });
@@ -379,6 +397,7 @@ class OperatorRunner implements HandlerRunner {
       // An operator may have caught it.
       if (state.failure !== null) throw state.failure;
       const size = sizeOf(output) + outputs.length + (output.states.has(state.partition) ? 0 : state.changedKeys);
+      output.hasMoreDue ||= size > roomMax || this.#options.chain.hasMoreDue;
       if (size > roomMax) {
         undo();
         return 'no room';
@@ -390,7 +409,7 @@ class OperatorRunner implements HandlerRunner {
       return 'applied';
     } catch (error) {
       undo();
-      return state.failure === null ? failedBy(error) : 'outage';
+      return state.failure !== null || this.#options.haltIfBug(error) ? 'outage' : failedBy(error);
     }
   }
 
@@ -399,7 +418,7 @@ class OperatorRunner implements HandlerRunner {
     const { states, emitted, passed, discards } = output;
     const first = passed.length;
     const { stage, to } = this.#options;
-    if (stage === null && to === null && outputs.some(({ topic, discard }) => topic === null && !discard)) {
+    if (stage === null && to === null && outputs.some(isPassed)) {
       throw new RangeError('the output of the last operator has no destination: set a topic (to), or add a handler');
     }
     states.set(state.partition, state);
@@ -408,7 +427,11 @@ class OperatorRunner implements HandlerRunner {
     // The first output that reaches the handler gets the reply.
     const request = replyId === undefined ? undefined : outputs.find(isPassed);
     for (const one of outputs) {
-      const { event, topic, discard } = one;
+      const { event, topic, discard, failure } = one;
+      if (failure !== undefined) {
+        output.badResults.push({ ...failure, event, partition: state.partition });
+        continue;
+      }
       const id = one === request ? replyId : undefined;
       if (discard !== undefined) discards.push(discard);
       if (discard !== undefined && topic === null) continue;
@@ -436,6 +459,7 @@ class OperatorRunner implements HandlerRunner {
     const handled = stage === null || passed.length === 0 ? nothing : await stage.run(passed);
     if (handled === null) return null;
     const { result, letters, skipped, givenUp } = handled;
+    const bad = this.#options.badResults.giveUp(output.badResults);
     for (const { partition, offset } of givenUp) if (offset >= 0) output.unhandled.add(`${partition}/${offset}`);
     const tables = this.states.stage([...states.values()], changes);
     const published = [...this.#inRound(emitted), ...(result.events ?? []), ...changes.events];
@@ -450,8 +474,10 @@ class OperatorRunner implements HandlerRunner {
           withoutRow: output.withoutRow,
         }),
         unhandled: output.unhandled.size,
-        letters,
-        skipped,
+        letters: [...bad.letters, ...letters],
+        skipped: bad.skipped + skipped,
+        // A user's operator cannot ask, so a large tick counts as asking.
+        hasMoreDue: output.hasMoreDue || published.length >= DUE_MAX,
       },
     };
   }
@@ -502,6 +528,8 @@ function emptyOutput(): BatchOutput {
     emitted: [],
     passed: [],
     replies: [],
+    badResults: [],
+    hasMoreDue: false,
     discards: [],
     inputs: [],
     withoutRow: 0,
@@ -509,8 +537,8 @@ function emptyOutput(): BatchOutput {
   };
 }
 
-function isPassed({ topic, discard }: ChainOutput): boolean {
-  return topic === null && discard === undefined;
+function isPassed({ topic, discard, failure }: ChainOutput): boolean {
+  return topic === null && discard === undefined && failure === undefined;
 }
 
 function filtered(id: string, outputs: readonly ChainOutput[]): Reply {
@@ -522,8 +550,8 @@ function filtered(id: string, outputs: readonly ChainOutput[]): Reply {
   return { id, error: { reason: 'filtered', message } };
 }
 
-function sizeOf({ states, emitted, passed, discards }: BatchOutput): number {
-  let size = emitted.length + passed.length + discards.length;
+function sizeOf({ states, emitted, passed, discards, badResults }: BatchOutput): number {
+  let size = emitted.length + passed.length + discards.length + badResults.length;
   for (const { changedKeys } of states.values()) size += changedKeys;
   return size;
 }
@@ -537,7 +565,7 @@ function failedBy(error: unknown) {
 
 interface OperatorParts {
   readonly checked: CheckedPipeline;
-  readonly intake: Pick<Intake, 'subscription' | 'store' | 'partitionOf'>;
+  readonly intake: Pick<Intake, 'subscription' | 'store' | 'partitionOf' | 'haltIfBug'>;
   readonly context: StepContext;
   readonly isSourceDown: () => Promise<boolean>;
   /** Whether a reprocess pins the watermarks. Default: never. */
@@ -581,12 +609,25 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
   const stage = await makeStage(parts, services, closing.signal);
   const discards = services.discards?.get(pipeline) ?? new Discards();
   services.discards?.set(pipeline, discards);
+  const badResults = new BadResults({
+    config: checked.config,
+    topic: topics.named(topic),
+    operators: loggedNames(links),
+    seams,
+  });
   return new OperatorRunner({
     pipeline,
     storedName,
     round: context.round,
     topic,
-    chain: new OperatorChain(links, (event) => topics.complete(event, `/pipelines/${storedName}`)),
+    links,
+    chain: new OperatorChain(
+      links,
+      (event) => topics.complete(event, `/pipelines/${storedName}`),
+      badResults.areGivenUp,
+    ),
+    badResults,
+    haltIfBug: (error) => intake.haltIfBug(error),
     entryKeyFinders: entryKeyFindersOf(links),
     subscription,
     states: makeStates(parts, links, services),
@@ -654,14 +695,4 @@ function entryKeyFindersOf(links: readonly ChainLink[]): EntryKeyFinders {
       isStateless === true ? [] : [[names[at] ?? '', operator.keyOfEntry?.bind(operator) ?? null] as const],
     ),
   );
-}
-
-/** The names of operators in the change log: the second `window` is `window#2`. Adding or removing other operators does not change them. */
-function loggedNames(links: readonly ChainLink[]): readonly string[] {
-  const counts = new Map<string, number>();
-  return links.map(({ name }) => {
-    const count = (counts.get(name) ?? 0) + 1;
-    counts.set(name, count);
-    return count === 1 ? name : `${name}#${count}`;
-  });
 }

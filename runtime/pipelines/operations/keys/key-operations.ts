@@ -21,6 +21,7 @@ import type { StreamEnd, StreamHold, StreamItem } from '../../../../core/events/
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { withCode } from '../../../../core/kit/errors.ts';
 import type { FeedOutlet } from '../../../kit/shared-feeds.ts';
+import type { HeldRequest, HeldState } from '../../base/handler/handler-runner.ts';
 import type { KeyStates } from '../../base/state/key-states.ts';
 import { type StatesSelection, statesFeed } from '../../base/state/states-feed.ts';
 import { countStates } from '../../key-features/count-states.ts';
@@ -52,7 +53,9 @@ export class KeyOperations {
     const { keyStates } = this.#running.services;
     const found = keyStates.get(name) ?? keyStates.get(handlerPipelineOf(name));
     if (found !== undefined) return found;
-    const message = `pipeline ${name} has no state: it needs a handler whose plugin declares state`;
+    const hasOperators = this.#running.configOf(pipeline).operators.length > 0;
+    const hint = hasOperators ? `. To see what its operators hold, run "threadkeeper events state ${name} KEY"` : '';
+    const message = `pipeline ${name} has no state: it needs a handler whose plugin declares state${hint}`;
     throw withCode('NO_RUNS', new RangeError(message));
   }
 
@@ -70,6 +73,12 @@ export class KeyOperations {
     const states = this.statesOf(pipeline);
     const startOf = (ref: string) => this.#handlingSink(pipeline)?.tasks?.attempts.startOf(ref);
     return await states.show(request.key, (records) => taskPageOf(records, request, startOf));
+  }
+
+  /** @internal What the pipeline's operators hold for a key, in the partitions of this process. */
+  async held(pipeline: string, request: HeldRequest): Promise<HeldState> {
+    const held = await this.#running.named(pipeline).stages.sink?.sink.keys.held(request);
+    return held ?? { rows: [], notes: [] };
   }
 
   /** @internal Undefined unless this process runs the pipeline's jobs or steps. */

@@ -17,8 +17,6 @@ import type { SinkParts, SinkState } from './sink-parts.ts';
 const ALARM_MAX_MS = 60_000;
 /** How often operators can act because time has passed. */
 const TICK_MS = 1000;
-/** After a tick that emits this many events, the next one follows immediately. */
-const TICK_EVENTS = 200;
 
 /** What the steps of one `onChange` tell later steps. */
 interface Pass {
@@ -254,8 +252,7 @@ export class SinkLoop {
       if (outcome === null || this.#sink.closing.aborted) this.#tick = 'waiting';
       else {
         this.#parts.executor.commitResult(outcome, (isCommitted) => {
-          // Much was due, so there may be more.
-          this.#tick = isCommitted && (outcome.result.events?.length ?? 0) >= TICK_EVENTS ? 'due' : 'waiting';
+          this.#tick = isCommitted && outcome.batch?.hasMoreDue === true ? 'due' : 'waiting';
         });
       }
       this.onChange();

@@ -1,0 +1,85 @@
+/**
+ * Results that a later operator has thrown on (E540). The operator that made one has moved on, so the result itself is given up.
+ *
+ * Its dead letter is marked with `resumeafter`, which names the pipeline and that operator. A redrive continues behind the operator, also
+ * if a deploy has added or removed others. Any other pipeline takes the event as an ordinary one.
+ */
+
+import type { DeadLetter } from '../../../../core/events/contracts.ts';
+import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { failureOf } from '../../../../core/events/results/failure.ts';
+import type { ResultFailure } from '../../../../core/hooks/operator-chain.ts';
+import { logFailure } from '../../../events/shared/pipeline-log.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
+import type { Topic } from '../../base/topics/topic.ts';
+import { letterOf } from '../dead-letters/dead-letters.ts';
+
+const MARK = 'resumeafter';
+
+export interface PlacedResult extends ResultFailure {
+  readonly event: CloudEvent;
+  readonly partition: number;
+}
+
+interface BadResultsOptions {
+  readonly config: Pick<PipelineConfig, 'name' | 'storedName' | 'handling'>;
+  readonly topic: Topic;
+  /** Their names in the change log. */
+  readonly operators: readonly string[];
+  readonly seams: Seams;
+}
+
+export class BadResults {
+  readonly #options: BadResultsOptions;
+  readonly #prefix: string;
+
+  constructor(options: BadResultsOptions) {
+    this.#options = options;
+    this.#prefix = `${options.config.storedName}/`;
+  }
+
+  /** With `park` and `stop`, nothing may pass a failure. The event that has caused the result then waits, until you release it. */
+  get areGivenUp(): boolean {
+    const { onPoison } = this.#options.config.handling;
+    return onPoison === 'dead-letter' || onPoison === 'skip';
+  }
+
+  giveUp(results: readonly PlacedResult[]): { readonly letters: readonly DeadLetter[]; readonly skipped: number } {
+    const { config, seams } = this.#options;
+    const letters = results.map((result) => this.#letterOf(result));
+    if (config.handling.onPoison !== 'skip') return { letters, skipped: 0 };
+    for (const { cause } of letters) logFailure(seams.log, { kind: 'skip', text: 'a result is skipped' }, cause);
+    return { letters: [], skipped: letters.length };
+  }
+
+  /** Where an event enters the chain, and the event without its mark. @throws RangeError if its operator is gone */
+  entryOf(event: CloudEvent): { readonly event: CloudEvent; readonly at: number } {
+    const mark = event[MARK];
+    if (typeof mark !== 'string' || !mark.startsWith(this.#prefix)) return { event, at: 0 };
+    const operator = mark.slice(this.#prefix.length);
+    const at = this.#options.operators.indexOf(operator);
+    if (at < 0)
+      throw new RangeError(
+        `it is a result of operator ${operator}, which the pipeline no longer has: redrive it to another topic, or discard it`,
+      );
+    const { [MARK]: _, ...unmarked } = event;
+    return { event: unmarked as CloudEvent, at: at + 1 };
+  }
+
+  #letterOf({ event, at, error, partition }: PlacedResult): DeadLetter {
+    const { config, topic, operators, seams } = this.#options;
+    const marked = { ...event, [MARK]: this.#prefix + operators[at] };
+    return letterOf(
+      { topic: topic.name, partition, offset: -1, key: keyOf(event), event: marked },
+      {
+        pipeline: config.name,
+        attempts: 1,
+        failure: failureOf(error.cause),
+        by: { plugin: error.plugin, hook: `operator ${error.operator}` },
+        partitions: topic.propagator.partitionCount() ?? undefined,
+        nowMs: seams.clock.now(),
+      },
+    );
+  }
+}

@@ -1,0 +1,100 @@
+/**
+ * What the operators of a pipeline hold for one key, in the partitions of this process. It changes nothing, and stops no batch, so it may
+ * show a change whose commit is still on its way.
+ *
+ * An operator may group by another part than the event's key, so each partition is asked. A built-in one reads only the key's entries. For
+ * a user's, the names are searched page by page.
+ */
+
+import type { StateTable } from '../../../../core/events/operators/state-table.ts';
+import type { HeldItem, Operator } from '../../../../core/hooks/operator.ts';
+import type { ChainLink } from '../../../../core/hooks/operator-chain.ts';
+import type { Clock } from '../../../../core/hooks/steps.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
+import type { HeldRequest, HeldRow, HeldState } from '../../base/handler/handler-runner.ts';
+import type { OperatorStates } from '../../base/state/operator-states.ts';
+
+const PAGE_NAMES = 1000;
+
+interface HeldParts {
+  readonly links: readonly ChainLink[];
+  /** Their names in the change log. */
+  readonly names: readonly string[];
+  readonly states: OperatorStates;
+  readonly clock: Clock;
+}
+
+export async function heldFor(request: HeldRequest, { links, names, states, clock }: HeldParts): Promise<HeldState> {
+  const search = new Search(request, clock);
+  for (const [at, { operator, isStateless }] of links.entries()) {
+    const name = names[at] ?? '';
+    if (isStateless === true) continue;
+    for (const { partition, tables } of states.ready().values()) {
+      const table = tables[at];
+      if (table !== undefined) await search.add({ operator: name, partition }, operator, table);
+    }
+  }
+  const { restoring } = states;
+  if (restoring !== null) search.notes.add(`some partitions are missing: ${restoring.detail}`);
+  return { rows: search.rows, notes: [...search.notes] };
+}
+
+type Place = Pick<HeldRow, 'operator' | 'partition'>;
+
+class Search {
+  readonly rows: HeldRow[] = [];
+  readonly notes = new Set<string>();
+  readonly #request: HeldRequest;
+  readonly #clock: Clock;
+  #searched = 0;
+  #chars = 0;
+  #isFull = false;
+
+  constructor(request: HeldRequest, clock: Clock) {
+    this.#request = request;
+    this.#clock = clock;
+  }
+
+  async add(place: Place, operator: Operator, table: StateTable): Promise<void> {
+    const { key, limit } = this.#request;
+    try {
+      if (operator.inspect !== undefined)
+        for (const item of operator.inspect(key, table, limit + 1)) this.#take(place, item);
+      else if (operator.keyOfEntry !== undefined) await this.#scan(place, operator, table);
+      else if (table.size > 0) this.notes.add(`operator ${place.operator} is not shown, because it has no keyOfEntry`);
+    } catch (error) {
+      this.notes.add(`operator ${place.operator} cannot be read: ${messageOf(error)}`);
+    }
+  }
+
+  async #scan(place: Place, operator: Operator, table: StateTable): Promise<void> {
+    const { key, searchMax } = this.#request;
+    for (let names = table.names('', PAGE_NAMES); names.length > 0 && !this.#isFull; ) {
+      if (searchMax !== null && this.#searched >= searchMax) {
+        const advice = '"threadkeeper events state" searches all';
+        return void this.notes.add(`only the first ${searchMax} entries were searched: ${advice}`);
+      }
+      for (const name of names)
+        if (operator.keyOfEntry?.(name) === key) this.#take(place, { kind: 'entry', name, value: table.peek(name) });
+      this.#searched += names.length;
+      if (isTurnOver(this.#clock)) await takeTurn(this.#clock);
+      names = table.names(`${names.at(-1)}\u0000`, PAGE_NAMES);
+    }
+  }
+
+  #take(place: Place, item: HeldItem): void {
+    const { limit, charsMax } = this.#request;
+    if (this.#isFull) return;
+    const json = JSON.stringify({ ...place, ...item });
+    this.#isFull = this.rows.length >= limit;
+    if (this.#isFull) this.notes.add(`there are more than ${limit}`);
+    else if (this.#chars + json.length > charsMax)
+      this.notes.add(`operator ${place.operator} holds more than fits here`);
+    else {
+      this.#chars += json.length;
+      // A copy, because a later event may change the value in place.
+      this.rows.push(JSON.parse(json));
+    }
+  }
+}
