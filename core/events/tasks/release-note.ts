@@ -13,8 +13,8 @@ import type { StoredTask } from './task-record.ts';
 /** In a load's id, this says that the load would also leave a note for jobs. So a missing note means that it has not ended in order. */
 export const NOTING_LOAD = '/n';
 
-export function loadIdOf(process: string, number: number): string {
-  return `${process}${NOTING_LOAD}${number}`;
+export function loadIdOf(processId: string, number: number): string {
+  return `${processId}${NOTING_LOAD}${number}`;
 }
 
 export function releaseNoteName(load: string): string {

@@ -13,6 +13,8 @@ const PARTITION_PATH = /^\/model\/topics\/([^/]+)\/(\d+)$/;
 const GENERATED_IDS = [
   // A workflow's token, which is random in spite of the seed.
   /(?<=\\")[0-9a-f]{12}[0-9a-z]{1,3}(?=\\")/g,
+  // The separator in the id of a load, which says whether that load leaves a note for jobs. Its process and number are compared.
+  /(?<=\\"load\\":\\"\w+)\/n?/g,
   // The id of a state topic's record. It counts the records of all keys, whose order no release promises.
   /(?<=^\{"specversion":"1.0","id":")[\w-]+(?=".*"type":"threadkeeper\.(key|note)")/,
 ];
