@@ -23,7 +23,7 @@ export function HeldByOperators({
       {operators.map((operator) => (
         <section key={operator} class="block" aria-label={operator}>
           <h4>{operator}</h4>
-          <ul class="list held">
+          <ul class="list holdings">
             {held.rows
               .filter((row) => row.operator === operator)
               .map((row) => (

@@ -2,6 +2,7 @@
 
 import { defineHandler, defineOperator } from '../../core/hooks/index.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { eventually } from '../support/eventually.ts';
 import { HELD_EVENTS, HOLDING_PIPELINES } from '../support/holding-pipelines.ts';
 import { second } from '../support/operator-bench.ts';
 import { start } from '../support/start-runtime.ts';
@@ -49,6 +50,8 @@ t.before(async () => {
   await first.pause('priced');
   await first.stop();
   runtime = await open();
+  for (const { name } of pipelines)
+    await eventually(async () => !(await state(name, 'ada')).stderr.includes('missing'));
 });
 
 t.after(async () => {

@@ -140,6 +140,24 @@ export class OperatorStates {
     this.#update(null);
   }
 
+  /**
+   * For a look from outside, at any time: the current states of this member's partitions. A paused pipeline may not have loaded them.
+   * @param until  ends the wait for those that are not ready
+   */
+  async toRead(
+    until: Promise<void>,
+  ): Promise<{ readonly states: readonly PartitionState[]; readonly missing: number }> {
+    const { subscription, isLoaded } = this.#options;
+    const absent = [...subscription.assignments().keys()].filter((one) => !this.#slots.has(one) && isLoaded(one));
+    if (absent.length > 0 && !this.isClosed) this.#load(absent.map((partition) => this.#addSlot(partition)));
+    await Promise.race([Promise.all([...this.#slots.values()].map(({ wait }) => wait)), until]);
+    const assignments = subscription.assignments();
+    const isCurrent = ({ partition }: PartitionState): boolean =>
+      !subscription.hasAssignments || this.#slots.get(partition)?.assignment === assignments.get(partition);
+    const states = [...this.ready().values()].filter(isCurrent);
+    return { states, missing: Math.max(0, assignments.size - states.length) };
+  }
+
   /** Follows the assignments, and repairs what has failed. @param needed  by a batch, also if they are not assigned */
   #update(needed: readonly number[] | null): void {
     const { subscription, isLoaded } = this.#options;

@@ -16,6 +16,8 @@ import type { HeldRequest, HeldRow, HeldState } from '../../base/handler/handler
 import type { OperatorStates } from '../../base/state/operator-states.ts';
 
 const PAGE_NAMES = 1000;
+/** How long it waits for a restore. Another process waits three seconds for the reply. */
+const LOAD_MS = 2000;
 
 interface HeldParts {
   readonly links: readonly ChainLink[];
@@ -27,16 +29,20 @@ interface HeldParts {
 
 export async function heldFor(request: HeldRequest, { links, names, states, clock }: HeldParts): Promise<HeldState> {
   const search = new Search(request, clock);
+  if (links.every(({ isStateless }) => isStateless === true)) return { rows: [], notes: [] };
+  const loaded = new AbortController();
+  const own = await states.toRead(clock.wait(LOAD_MS, loaded.signal).catch(() => {})); // loaded
+  loaded.abort();
   for (const [at, { operator, isStateless }] of links.entries()) {
     const name = names[at] ?? '';
     if (isStateless === true) continue;
-    for (const { partition, tables } of states.ready().values()) {
+    for (const { partition, tables } of own.states) {
       const table = tables[at];
       if (table !== undefined) await search.add({ operator: name, partition }, operator, table);
     }
   }
-  const { restoring } = states;
-  if (restoring !== null) search.notes.add(`some partitions are missing: ${restoring.detail}`);
+  const cause = states.restoring?.detail ?? 'they are not loaded yet';
+  if (own.missing > 0) search.notes.add(`${own.missing} of its partitions are missing: ${cause}`);
   return { rows: search.rows, notes: [...search.notes] };
 }
 
