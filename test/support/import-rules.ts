@@ -221,7 +221,12 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   },
   core('plugins/generators/topic-replay/', 'core/events/time/merge-queue.ts'),
   core('plugins/operators/', ...OF_OPERATORS),
-  { from: 'plugins/generators/outbox/', areas: ['plugins/handlers/sql/connection.ts'], packages: [], node: true },
+  {
+    from: 'plugins/generators/outbox/',
+    areas: ['plugins/handlers/sql/connection.ts', 'plugins/handlers/sql/faults.ts'],
+    packages: [],
+    node: true,
+  },
   { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
   { from: 'examples/next/', areas: [], packages: ['@/lib', 'zod'], node: true },
   { from: 'examples/shop/', areas: ['examples/shop/'], packages: 'dependencies', node: true },
