@@ -492,6 +492,8 @@ export interface TopicReading {
   readonly prefetchBytes: number;
   /** @internal The runtime adds it. */
   readonly purpose?: StepContext['purpose'];
+  /** @internal Whether it has the state of operators. The runtime adds it. */
+  readonly isChangeLog?: boolean | undefined;
   /** @internal For a new topic, from its handler's definition. The runtime adds it. */
   readonly defaults?: NamedSettings | undefined;
 }

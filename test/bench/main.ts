@@ -19,6 +19,7 @@ import { keysBench } from './keys-bench.ts';
 import { localReadsBench } from './local-reads.ts';
 import { longRequestsBench } from './long-requests.ts';
 import { memoryBench } from './memory-bench.ts';
+import { operatorStateBench } from './operator-state-bench.ts';
 import { HELP, parseOptions, UsageError } from './options.ts';
 import { processesBench } from './processes-bench.ts';
 import { profileBench } from './profile-bench.ts';
@@ -53,6 +54,7 @@ const BENCHES = {
   scale: scaleBench,
   chunks: chunksBench,
   streams: streamsBench,
+  'operator-state': operatorStateBench,
   subscribers: subscribersBench,
   entries: entriesBench,
   steps: stepsBench,

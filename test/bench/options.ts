@@ -75,6 +75,9 @@ export const HELP = `npm run bench -- <name> [options]
   streams     windows beside Kafka Streams (fetched by Maven; needs a JDK), Nexmark's queries, a trickle of events, and the delay of merge.
               --only tumbling, hopping, nexmark, trickle or delay, or several, separated by |. --only backlog: the memory of merge over
               ten million events. --repeats counts warm rounds, --sizes N sets their bids, and --baseline takes several, with commas
+  operator-state
+              the state of operators. --only takes parts, separated by |: reads (what a restart reads), restart and cost (with --baseline),
+              and lookup, window and dedupe, each with 5,000,000 keys in a heap of 256 MiB. Those three take long (--quick: 300,000 keys)
   chunks      200 streams of 50 chunks per second, from write to a reader (--quick: 10)
   subscribers the processor time of an event with 1 and with 200 subscribers of events
   timeline    requests with the timeline off and on; a key's last 100 entries among --keys entries, and among a tenth of them.

@@ -95,6 +95,8 @@ export interface SpaceRules {
   readonly segmentBytesMax: number | null;
   /** A pipeline's state is compacted by time too. */
   readonly isState: boolean;
+  /** The copies of operators' tables continue from its last records. See `segmentsBeforeTail`. Default false. */
+  readonly keepsTail?: boolean;
 }
 
 export const NO_SPACE_RULES: SpaceRules = Object.freeze({ level: 'ok', segmentBytesMax: null, isState: false });

@@ -207,7 +207,7 @@ export class EventLog implements EventLogAccess {
       release();
       throw error;
     });
-    this.upkeep.onUse(topic, reading.purpose);
+    this.upkeep.onUse(topic, reading);
     return {
       guarantee: topic.guarantee,
       diskGate: this.upkeep.disk ?? undefined,

@@ -83,6 +83,18 @@ export function compactionReach(
   return { count: segments.length, isOverdue };
 }
 
+/** Several times as long as a copy of operators' tables stays unsaved. */
+const TAIL_MS = 20_000;
+
+/**
+ * How many of the oldest segments end before the last seconds of writing. A copy that finds those compacted after a crash has to be
+ * rebuilt. The log's own times count, because the next start may come at any time.
+ */
+export function segmentsBeforeTail(segments: readonly { readonly maxTimeMs: number }[]): number {
+  const lastMs = segments.at(-1)?.maxTimeMs ?? 0;
+  return segments.findLastIndex(({ maxTimeMs }) => Math.abs(lastMs - maxTimeMs) > TAIL_MS) + 1;
+}
+
 /** Groups neighbouring segments that fit into one file, so that many small remains become few files. Each group has at least one. */
 export function groupSegments<Segment extends CompactableSegment>(
   segments: readonly Segment[],

@@ -13,6 +13,7 @@ import {
   compactionReach,
   countExpired,
   isWorthCompacting,
+  segmentsBeforeTail,
 } from '../../../../core/events/log/partition/compaction.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { CompactionPass } from './compaction-pass.ts';
@@ -80,12 +81,12 @@ export class Cleaner {
 
   /** @throws a system error, EpochFencedError; nothing was lost */
   clean(sealed: number, nowMs: number): CleanReport {
-    const { settings, segments } = this.#options;
+    const { settings } = this.#options;
     if (this.#erases.size > 0) return report([], 0, false);
     if (this.#pass === null) {
       const removed = this.#remove(Math.min(this.#countExpired(sealed, nowMs), REMOVED_MAX));
       if (removed.length > 0) return report(removed, 0, true);
-      this.#pass = settings.cleanup === 'delete' ? null : this.#compacting(segments.slice(0, sealed), nowMs);
+      this.#pass = settings.cleanup === 'delete' ? null : this.#compacting(this.#compactable(sealed), nowMs);
       if (this.#pass === null) return report([], 0, false);
     }
     const pass = this.#pass;
@@ -157,6 +158,15 @@ export class Cleaner {
     if (!isWritten) checkpoint();
     producers.transactions.forgetBelow(segments[0]?.baseOffset ?? 0);
     return removed;
+  }
+
+  /** The compaction by time, and one for a disk that is low, take the tail too. */
+  #compactable(sealed: number): readonly Segment[] {
+    const { segments, spaceRules } = this.#options;
+    const { keepsTail = false, level } = spaceRules();
+    if (!keepsTail || level !== 'ok' || this.#reclaim !== null) return segments.slice(0, sealed);
+    const written = segments.filter(({ baseOffset, endOffset }) => endOffset > baseOffset);
+    return segments.slice(0, Math.min(sealed, segmentsBeforeTail(written.map(({ facts }) => facts))));
   }
 
   #compacting(sealed: readonly Segment[], nowMs: number): CompactionPass | null {

@@ -4,7 +4,7 @@ import { isAtLeast, NO_SPACE_RULES, type SpaceRules } from '../../../../core/eve
 import { FIXES, fixOfTopic } from '../../../../core/events/disk/disk-text.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { isRunCancel } from '../../../../core/events/envelope/run-cancel.ts';
-import type { StepContext } from '../../../../core/hooks/steps.ts';
+import type { StepContext, TopicReading } from '../../../../core/hooks/steps.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { periodicChecks } from '../../../kit/periodic-checks.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
@@ -45,6 +45,7 @@ export type ReadersOf = (
 export class Upkeep {
   readonly disk: Disks | null;
   readonly #options: UpkeepOptions;
+  readonly #changeLogs = new WeakSet<TopicLog>();
   readonly #purposes = new WeakMap<TopicLog, StepContext['purpose']>();
   readonly #removals = new WeakMap<TopicLog, Removals>();
 
@@ -67,15 +68,16 @@ export class Upkeep {
   }
 
   /** A pipeline has opened the topic. */
-  onUse(topic: TopicLog, purpose: StepContext['purpose']): void {
+  onUse(topic: TopicLog, { purpose, isChangeLog }: Pick<TopicReading, 'purpose' | 'isChangeLog'>): void {
     this.#purposes.set(topic, purpose);
+    if (isChangeLog === true) this.#changeLogs.add(topic);
     sendRules(topic);
   }
 
   rulesOf(name: string): SpaceRules {
     const topic = this.#options.topics.get(name);
     const isState = topic !== undefined && this.#purposes.get(topic) === 'state';
-    return { ...NO_SPACE_RULES, ...this.disk?.rules, isState };
+    return { ...NO_SPACE_RULES, ...this.disk?.rules, isState, keepsTail: isState && this.#changeLogs.has(topic) };
   }
 
   /** Why the topic takes no publish now. State, dead letters, replies and cancels finish work, so they may use the reserve. */

@@ -88,6 +88,8 @@ export interface CheckedTopic {
   readonly use: string;
   readonly propagator: CheckedStep<Propagator>;
   readonly purpose: NonNullable<StepContext['purpose']>;
+  /** Whether it has the state of operators. */
+  readonly isChangeLog?: boolean;
   /** For a new topic in the event log, from the definitions of its handlers. */
   readonly defaults?: { readonly keepHandledMs: number } | undefined;
 }

@@ -52,7 +52,8 @@ export async function openTopics(
   await Promise.all(readers.map((reader) => checkGroup(reader, services)));
   for (const pipeline of checked.pipelines) warnOfLostLetters(pipeline, services);
   const stateful = checked.pipelines.filter((one) => needsChangeLog(one, services));
-  await openAll(stateful.map((one) => needed(one, stateTopicOf(one.config.storedName), 'state')));
+  const changeLogs = stateful.map((one) => needed(one, stateTopicOf(one.config.storedName), 'state'));
+  await openAll(changeLogs.map((one) => ({ ...one, isChangeLog: true })));
   return opened;
 }
 
@@ -156,13 +157,13 @@ async function openTopic(needed: CheckedTopic, services: PipelineServices, surve
 
 /** The context of a topic's propagator. */
 export function contextOfTopic(
-  { pipeline, name, purpose, defaults }: CheckedTopic,
+  { pipeline, name, purpose, defaults, isChangeLog }: CheckedTopic,
   services: PipelineServices,
 ): StepContext {
   const log = services.eventLog;
   // Here, so that it also holds for other plugins than `log` that use the event log.
   const eventLog: EventLogAccess | null = log && {
-    topic: (topic, settings, reading) => log.topic(topic, settings, { ...reading, purpose, defaults }),
+    topic: (topic, settings, reading) => log.topic(topic, settings, { ...reading, purpose, defaults, isChangeLog }),
     reader: (topic) => log.reader(topic),
   };
   return {
