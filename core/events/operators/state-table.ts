@@ -11,7 +11,7 @@
  */
 
 import { invariant } from '../../kit/assert.ts';
-import { messageOf } from '../../kit/errors.ts';
+import { asError } from '../../kit/errors.ts';
 import { SortedKeys } from '../state/sorted-keys.ts';
 import { bytesOf, copyOf, survivesJson } from './state-values.ts';
 import type { TableCopy } from './table-copy.ts';
@@ -149,6 +149,11 @@ export class StateTable implements StateStore {
   /** An estimate of the memory that it takes. */
   get bytes(): number {
     return this.#bytes + UNSAVED_BYTES * (this.#unsaved.size + 3 * (this.#entries.size - this.#sizeInMemory));
+  }
+
+  /** An estimate of what its entries on disk would take in memory. */
+  get bytesOnDisk(): number {
+    return this.#sizeOnDisk * (this.#bytes / Math.max(1, this.#sizeInMemory));
   }
 
   get size(): number {
@@ -434,7 +439,7 @@ export class StateTable implements StateStore {
     try {
       return use(copy);
     } catch (error) {
-      this.failure ??= error instanceof Error ? error : new Error(messageOf(error));
+      this.failure ??= asError(error);
       throw error;
     }
   }

@@ -50,7 +50,7 @@ export function survivesJson(value: unknown, depth = 0): boolean {
 }
 
 /**
- * A deep copy. Two references to one object stay that. An instance of a user's class is shared, because a copy would lack its private
+ * A deep copy. Two references to one object stay that. An instance of another class is shared, because a copy would lack its private
  * fields, and so is a frozen object.
  */
 export function copyOf<Value>(value: Value): Value {
@@ -86,8 +86,6 @@ function shallowCopyOf(value: object): object {
       return new Map(value as Map<unknown, unknown>);
     case Set.prototype:
       return new Set(value as Set<unknown>);
-    case Date.prototype:
-      return new Date(value as Date);
     default:
       return value;
   }

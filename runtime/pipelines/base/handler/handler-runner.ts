@@ -9,9 +9,9 @@ import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.
 import type { FailureStreaks } from '../../../../core/events/scheduling/failure-streaks.ts';
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import type { RestoreStatus } from '../../../../core/events/scheduling/stall.ts';
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import type { HeldItem } from '../../../../core/hooks/operator.ts';
-import type { OperatorStates } from '../state/operator-states.ts';
 import type { WatchedCall } from './call-watch.ts';
 import type { EventProgress } from './event-progress.ts';
 import type { MainServices } from './main-calls.ts';
@@ -35,7 +35,7 @@ export interface HandlerRunner {
   /** Serves the handler's calls to the main thread. Operators have none. */
   readonly main?: MainServices;
   /** Only operators have it. */
-  readonly states?: OperatorStates;
+  readonly states?: RunnerStates;
   /** Only if the handler declares tasks. */
   readonly tasks?: SentTasks | undefined;
   /** Resolves once the handler is loaded on all its threads. Rejects if loading fails. */
@@ -61,6 +61,14 @@ export interface HandlerRunner {
   held?(request: HeldRequest): Promise<HeldState>;
   /** Ends running events. Idempotent. */
   close(): Promise<void>;
+}
+
+/** What a sink needs of the state of its operators. `OperatorStates` explains each member. */
+export interface RunnerStates {
+  readonly restoring: RestoreStatus | null;
+  waitFor(partition: number): Promise<void> | null;
+  purge(): Promise<void>;
+  close(options: { readonly saves: boolean }): Promise<void>;
 }
 
 export interface CallWatcher {

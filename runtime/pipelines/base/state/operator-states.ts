@@ -18,11 +18,11 @@ import { pauseAfter } from '../../../kit/retry.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { reportToTests } from '../../../kit/test-checks.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
+import { PartitionCopy, type TablesOptions } from './partition-copy.ts';
 import type { PipelineStore } from './pipeline-store.ts';
-import { type BatchChanges, Checkpoints } from './tables/checkpoints.ts';
-import { PartitionCopy, type TablesOptions } from './tables/partition-copy.ts';
-import { describeRestores, openCopy, Restore, type RestoreOptions, restoreAll } from './tables/restore.ts';
-import { tableMemory } from './tables/table-memory.ts';
+import { type BatchChanges, Checkpoints } from './table-checkpoints.ts';
+import { tableMemory } from './table-memory.ts';
+import { describeRestores, openCopy, Restore, type RestoreOptions, restoreAll } from './table-restore.ts';
 
 /** Faults of a copy with less time between them count as one lasting problem. */
 const FAULTS_MS = 60_000;

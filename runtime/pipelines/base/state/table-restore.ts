@@ -5,8 +5,8 @@
  * other. A failed attempt is repeated for as long as the pipeline lives, because waiting is better than working with a part of the state.
  */
 
-import { type LoggedChange, readStateEvent } from '../../../../../core/events/operators/state-log.ts';
-import { StateFullError } from '../../../../../core/events/operators/state-table.ts';
+import { type LoggedChange, readStateEvent } from '../../../../core/events/operators/state-log.ts';
+import { StateFullError } from '../../../../core/events/operators/state-table.ts';
 import {
   anchorOf,
   findingsAfter,
@@ -17,14 +17,14 @@ import {
   startOffsetOf,
   type TopicFindings,
   type TopicRead,
-} from '../../../../../core/events/state/store-trust.ts';
-import { type OrderedStore, StoreDamageError, StoreReadError } from '../../../../../core/events/store/ordered-store.ts';
-import { messageOf } from '../../../../../core/kit/errors.ts';
-import type { ScannedChunk } from '../../../../events/shared/scanned-chunk.ts';
-import { pauseAfter } from '../../../../kit/retry.ts';
-import { isTurnOver, takeTurn } from '../../../../kit/take-turn.ts';
-import type { StateTopic } from '../state-topic.ts';
+} from '../../../../core/events/state/store-trust.ts';
+import { type OrderedStore, StoreDamageError, StoreReadError } from '../../../../core/events/store/ordered-store.ts';
+import { asError, messageOf } from '../../../../core/kit/errors.ts';
+import type { ScannedChunk } from '../../../events/shared/scanned-chunk.ts';
+import { pauseAfter } from '../../../kit/retry.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { canContinue, isFaultOfStore, PartitionCopy, type TablesOptions } from './partition-copy.ts';
+import type { StateTopic } from './state-topic.ts';
 import { tableMemory } from './table-memory.ts';
 
 const PROGRESS_MS = 5000;
@@ -102,7 +102,7 @@ export async function restoreAll(restores: readonly Restore[], options: RestoreO
 export async function openCopy(restore: Restore, options: RestoreOptions): Promise<OrderedStore | string | null> {
   const { directory, pipeline } = options;
   if (directory === null) return null;
-  const { openPartitionStore } = await import('../store-folders.ts');
+  const { openPartitionStore } = await import('./store-folders.ts');
   const place = { directory, pipeline, partition: restore.partition };
   let store: OrderedStore | null = null;
   try {
@@ -140,7 +140,7 @@ async function readLog(start: number, readings: readonly Reading[], options: Res
     }
     for (const reading of readings) reading.end(topic.hasOffsets);
   } catch (error) {
-    for (const reading of readings) reading.error ??= error instanceof Error ? error : new Error(messageOf(error));
+    for (const reading of readings) reading.error ??= asError(error);
   }
   if ((isRebuilt || loggedMs > startMs) && readings.some(({ error }) => error === null))
     seams.log.warn(`the state of its operators is restored, after ${Math.round(seams.clock.elapsedMs() - startMs)} ms`);
@@ -224,7 +224,7 @@ class Reading {
       this.error ??= this.copy.failure;
       if (this.error === null) step();
     } catch (error) {
-      this.error = error instanceof Error ? error : new Error(messageOf(error));
+      this.error = asError(error);
     }
   }
 }

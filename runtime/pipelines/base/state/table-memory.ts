@@ -5,15 +5,18 @@
  * give way. They grow until the heap is nearly full.
  */
 
-import type { PartitionState } from '../../../../../core/events/operators/partition-state.ts';
-import type { StateTable } from '../../../../../core/events/operators/state-table.ts';
-import { preciseMs } from '../../../../kit/clock.ts';
-import { collectGarbage } from '../../../../kit/large-garbage.ts';
-import { operatorCacheBytes } from '../../../../kit/test-checks.ts';
-import { memoryUse, threadBudget } from '../../../../kit/thread-memory.ts';
+import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import type { StateTable } from '../../../../core/events/operators/state-table.ts';
+import { preciseMs } from '../../../kit/clock.ts';
+import { collectGarbage } from '../../../kit/large-garbage.ts';
+import { operatorCacheBytes } from '../../../kit/test-checks.ts';
+import { memoryUse, threadBudget } from '../../../kit/thread-memory.ts';
 
-/** Of the thread's limit. Tables below `least` are not what fills the heap. */
-const SHARE = { most: 1 / 2, least: 1 / 8 };
+/**
+ * Of the thread's limit. If the state is larger than `most` anyway, the cache gets only `overflowing`: its entries then keep turning into
+ * garbage, and collections in a full heap cost more than reads. Tables below `least` are not what fills the heap.
+ */
+const SHARE = { most: 1 / 2, overflowing: 1 / 5, least: 1 / 8 };
 /** A cache that is too large shrinks to this part of its budget, so that many entries share a save. */
 const SHRINK_TO = 0.7;
 /** V8 ends a process whose collections keep leaving more than this. */
@@ -29,6 +32,13 @@ export interface CachedTables {
   canEvict(table: StateTable): boolean;
   /** Saves, and drops entries until this share of its bytes is left. Never rejects. */
   shrink(share: number): Promise<void>;
+}
+
+interface Sizes {
+  /** Of the tables that can give way, and of the others. */
+  readonly cachedBytes: number;
+  readonly fixedBytes: number;
+  readonly bytesOnDisk: number;
 }
 
 class TableMemory {
@@ -60,8 +70,9 @@ class TableMemory {
   /** Call it between batches. @returns what to wait for, if the cache has to shrink first. That never rejects */
   makeRoom(): Promise<void> | null {
     if (this.#shrinking !== null) return this.#shrinking;
-    const { cachedBytes, fixedBytes } = this.#count();
-    const budget = this.#bytesForTests ?? budgetFor(cachedBytes, fixedBytes);
+    const sizes = this.#count();
+    const { cachedBytes } = sizes;
+    const budget = this.#bytesForTests ?? budgetFor(sizes);
     if (cachedBytes <= budget) return null;
     this.#shrinking = this.#shrink((SHRINK_TO * budget) / cachedBytes).finally(() => (this.#shrinking = null));
     return this.#shrinking;
@@ -97,23 +108,25 @@ class TableMemory {
     return this.#collected.use > FULL_USE;
   }
 
-  #count(): { readonly cachedBytes: number; readonly fixedBytes: number } {
-    let [cachedBytes, fixedBytes] = [0, 0];
+  #count(): Sizes {
+    let [cachedBytes, fixedBytes, bytesOnDisk] = [0, 0, 0];
     for (const member of this.#members) {
       for (const table of member.state.tables) {
         if (member.canEvict(table)) cachedBytes += table.bytes;
         else fixedBytes += table.bytes;
+        bytesOnDisk += table.bytesOnDisk;
       }
     }
     this.#account.bytes = cachedBytes + fixedBytes;
-    return { cachedBytes, fixedBytes };
+    return { cachedBytes, fixedBytes, bytesOnDisk };
   }
 }
 
-function budgetFor(cachedBytes: number, fixedBytes: number): number {
+function budgetFor({ cachedBytes, fixedBytes, bytesOnDisk }: Sizes): number {
   const least = SHARE.least * threadBudget.limitBytes;
   if (cachedBytes <= least) return least;
-  const usual = SHARE.most * threadBudget.limitBytes - fixedBytes;
+  const most = SHARE.most * threadBudget.limitBytes - fixedBytes;
+  const usual = cachedBytes + bytesOnDisk > most ? Math.min(most, SHARE.overflowing * threadBudget.limitBytes) : most;
   return Math.max(least, threadBudget.isUseHigh ? Math.min(usual, cachedBytes - 1) : usual);
 }
 

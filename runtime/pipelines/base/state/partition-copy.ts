@@ -5,18 +5,18 @@
  * has later changes too is as good, if the log still has the last of them (`unreadId`).
  */
 
-import { PartitionState } from '../../../../../core/events/operators/partition-state.ts';
-import type { Room, StateTable } from '../../../../../core/events/operators/state-table.ts';
-import { TableCopy } from '../../../../../core/events/operators/table-copy.ts';
-import { NEW_STORE, type StorePosition } from '../../../../../core/events/state/store-trust.ts';
-import { type OrderedStore, StoreDamageError, StoreReadError } from '../../../../../core/events/store/ordered-store.ts';
-import { InvariantViolation } from '../../../../../core/kit/assert.ts';
-import { messageOf } from '../../../../../core/kit/errors.ts';
-import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
-import type { Seams } from '../../../../events/shared/seams.ts';
-import { isTurnOver, takeTurn } from '../../../../kit/take-turn.ts';
-import { reportToTests, runsExpensiveChecks } from '../../../../kit/test-checks.ts';
-import { threadBudget } from '../../../../kit/thread-memory.ts';
+import { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import type { Room, StateTable } from '../../../../core/events/operators/state-table.ts';
+import { TableCopy } from '../../../../core/events/operators/table-copy.ts';
+import { NEW_STORE, type StorePosition } from '../../../../core/events/state/store-trust.ts';
+import { type OrderedStore, StoreDamageError, StoreReadError } from '../../../../core/events/store/ordered-store.ts';
+import { InvariantViolation } from '../../../../core/kit/assert.ts';
+import { asError, messageOf } from '../../../../core/kit/errors.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
+import { reportToTests, runsExpensiveChecks } from '../../../kit/test-checks.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
 import { type CachedTables, tableMemory } from './table-memory.ts';
 
 const MIB = 1 << 20;
@@ -189,8 +189,8 @@ export class PartitionCopy implements CachedTables {
 
   #onFailure(error: unknown): void {
     if (error instanceof InvariantViolation) reportToTests(error);
-    if (error instanceof Error && isFaultOfStore(error)) {
-      this.#damage = error;
+    if (isFaultOfStore(error)) {
+      this.#damage = asError(error);
       return;
     }
     const text = `the copy of its operators' state cannot be saved, so that state stays in memory: ${messageOf(error)}`;

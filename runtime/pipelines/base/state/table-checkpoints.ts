@@ -7,16 +7,16 @@
  * partition with a change by another process keeps its old position.
  */
 
-import type { EmittedEvent } from '../../../../../core/events/contracts.ts';
-import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
-import type { PartitionState } from '../../../../../core/events/operators/partition-state.ts';
-import { readStateEvent, stateEvent } from '../../../../../core/events/operators/state-log.ts';
-import { anchorOf, type StorePosition, TAIL_OFFSETS } from '../../../../../core/events/state/store-trust.ts';
-import { SerialQueue } from '../../../../../core/kit/serial-queue.ts';
-import { type Seams, systemTimer } from '../../../../events/shared/seams.ts';
-import { raceAbort } from '../../../../kit/race-abort.ts';
-import type { PipelineStore } from '../pipeline-store.ts';
+import type { EmittedEvent } from '../../../../core/events/contracts.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import { readStateEvent, stateEvent } from '../../../../core/events/operators/state-log.ts';
+import { anchorOf, type StorePosition, TAIL_OFFSETS } from '../../../../core/events/state/store-trust.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
+import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
 import type { PartitionCopy } from './partition-copy.ts';
+import type { PipelineStore } from './pipeline-store.ts';
 
 /** After a kill, a start reads this much of the log again, and what was written during the last save. */
 const SAVE_MS = 4000;
