@@ -43,6 +43,10 @@ export interface Streams {
   readonly graph: Graph;
   /** Default true. */
   readonly holds?: boolean;
+  /** The operators' cache has room for only a few entries, so their tables are on disk. */
+  readonly hasTinyCache?: boolean;
+  /** How the last windows close, unless all have `idleMs`. Default `events`. */
+  readonly closesBy?: 'events' | 'advance';
   /** Once the results are right, it computes them again. */
   readonly endsWithReprocess?: boolean;
 }

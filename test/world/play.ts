@@ -132,7 +132,8 @@ class Play {
     const { computers = [], config = {} } = (await SITES[mix.site]?.prepare(base)) ?? {};
     const services: AppService[] = [];
     const site: Site = { services, release: { version: 1, names: {}, config } };
-    const parts = { clock, note, site, auditor: (): Auditor => auditor };
+    const env: Record<string, string> = mix.streams?.hasTinyCache ? { TK_TEST_OPERATOR_CACHE_BYTES: '600' } : {};
+    const parts = { clock, note, site, env, auditor: (): Auditor => auditor };
     services.push(...computers.map((one, index) => new AppService(`app-${index + 1}`, one, parts)));
     const auditor = createAuditor({ ...base, site });
     return { world: { ...base, site, auditor }, services };

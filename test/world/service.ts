@@ -21,6 +21,7 @@ const STOP_MS = 90_000;
 
 export interface ServiceParts extends Pick<World, 'clock' | 'note'> {
   readonly site: Site;
+  readonly env: Record<string, string>;
   readonly auditor: () => Auditor;
 }
 
@@ -101,8 +102,8 @@ export class AppService implements Service {
 
   #start(): void {
     if (this.#life !== null || this.#holds > 0) return;
-    const { clock, note } = this.#parts;
-    const thread: Thread = this.computer.spawn({ print: (text) => note(`${nameOf(thread)}: ${text.trimEnd()}`) });
+    const { clock, note, env } = this.#parts;
+    const thread: Thread = this.computer.spawn({ env, print: (text) => note(`${nameOf(thread)}: ${text.trimEnd()}`) });
     const life = new Life(thread, this.isWeb, this.#parts);
     this.#life = life;
     thread.onEnd(() => {

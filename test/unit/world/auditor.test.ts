@@ -143,7 +143,14 @@ class Script {
     const eventsOf = (text: string, more: (seq: number) => object) =>
       (text.match(/\S+/g) ?? []).map((word) => {
         const seq = Number.parseInt(word, 10);
-        return { type: 'order', key, timeMs: seq, data: { seq, n: 1, ...more(seq) }, round: word.slice(1) };
+        return {
+          type: 'order',
+          key,
+          timeMs: seq,
+          data: { seq, n: 1, ...more(seq) },
+          partition: 0,
+          round: word.slice(1),
+        };
       });
     const topics = { in: eventsOf(stored, () => ({})), out: eventsOf(results, (seq) => ({ total: seq, recent: seq })) };
     this.rest({ streams: { graph: TALLY, topics, dueBeforeMs: Infinity } });

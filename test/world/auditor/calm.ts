@@ -55,6 +55,8 @@ const REJECTIONS: readonly Rejection[] = [
       'erase',
       'look',
       'remove',
+      'reprocess',
+      'advance',
     ],
     says: /no process runs pipelines/,
   },
@@ -85,6 +87,11 @@ const REJECTIONS: readonly Rejection[] = [
   // These operations exclude each other.
   { of: ['redrive'], says: /an erase is in progress/, when: hasErased },
   { of: ['redrive', 'erase'], says: /has a redrive in progress/ },
+  {
+    of: ['reprocess'],
+    says: /is already being reprocessed/,
+    when: (history, call) => possible(history, 'reprocess').some((other) => other !== call && overlap(other, call)),
+  },
 ];
 
 /** Whether no fault, start, stop or move is near. */

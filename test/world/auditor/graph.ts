@@ -52,9 +52,20 @@ export interface StreamPipeline {
   readonly to: string;
 }
 
+/** A topic that the story publishes to. */
+export interface Source {
+  readonly topic: string;
+  /** Otherwise an event gets the time of its publish. */
+  readonly hasTime: boolean;
+  /** Some events are too old. One window reads the topic, so its order decides which of them are late. */
+  readonly hasStragglers?: boolean;
+}
+
+/** Keys that begin with this are erased, at any point of their way. Their results are not compared. */
+export const ERASED = 'erased-';
+
 export interface Graph {
-  /** The topics that the story publishes to. Without `hasTime`, an event gets the time of its publish. */
-  readonly sources: readonly { readonly topic: string; readonly hasTime: boolean }[];
+  readonly sources: readonly Source[];
   /** Each after those that feed it. */
   readonly pipelines: readonly StreamPipeline[];
   /** Of every topic. */
@@ -84,11 +95,17 @@ export interface StreamEvent {
   readonly data: Readonly<Record<string, unknown>>;
 }
 
+export interface StoredEvent extends StreamEvent {
+  readonly partition: number;
+  /** Empty before any reprocess. */
+  readonly round: string;
+}
+
 /** What the topics have once the pipelines have caught up. */
 export interface StreamSurvey {
   readonly graph: Graph;
-  /** The sources and the last topics, each in the order of its offsets. `round` is empty before any reprocess. */
-  readonly topics: Readonly<Record<string, readonly (StreamEvent & { readonly round: string })[]>>;
+  /** The sources and the last topics, each in the order of its offsets. */
+  readonly topics: Readonly<Record<string, readonly StoredEvent[]>>;
   /** All results before this time are due. */
   readonly dueBeforeMs: number;
 }

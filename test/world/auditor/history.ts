@@ -184,6 +184,8 @@ export interface Calls {
   feed: [{ readonly first: number; readonly last: number }, unknown];
   /** `key` is the topic that gets the last results. */
   reprocess: [Nothing, unknown];
+  /** `advanceTime` */
+  advance: [Nothing, unknown];
 }
 
 export interface Target {

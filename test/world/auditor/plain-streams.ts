@@ -1,10 +1,11 @@
-/** Computes a graph's results as a query would: from all events at once, with no partitions, watermarks or state. */
+/** Computes a graph's results as a query would: from all events at once, with no state. */
 
 import {
   type Graph,
   type KeyPart,
   type Relay,
   type Stage,
+  type StoredEvent,
   type StreamEvent,
   type StreamPipeline,
   TALLY_COUNT,
@@ -12,21 +13,31 @@ import {
   type WindowKind,
 } from './graph.ts';
 
-type Events = readonly StreamEvent[];
+/** An event counts in no window that ends by its `watermarkMs`. */
+type Events = readonly (StreamEvent & { readonly watermarkMs?: number })[];
 type Topics = Readonly<Record<string, Events>>;
 type Bounds = readonly [startMs: number, endMs: number];
 
 const HOUR_MS = 3_600_000;
 
 /** @returns the events of every topic */
-export function computePlainly(graph: Graph, stored: Topics): Topics {
-  const topics = Object.fromEntries(graph.sources.map(({ topic }) => [topic, stored[topic] ?? []]));
+export function computePlainly(graph: Graph, stored: Readonly<Record<string, readonly StoredEvent[]>>): Topics {
+  const topics: Record<string, Events> = {};
+  for (const { topic, hasStragglers } of graph.sources)
+    topics[topic] = hasStragglers ? withWatermarks(stored[topic] ?? [], graph.disorderMs) : (stored[topic] ?? []);
   for (const pipeline of graph.pipelines) {
     const input = inputOf(pipeline, topics).toSorted((a, b) => Number(a.data.seq ?? 0) - Number(b.data.seq ?? 0));
     const output = pipeline.relay ? relayed(input, pipeline.relay) : pipeline.stages.reduce(applyStage, input);
     topics[pipeline.to] = [...(topics[pipeline.to] ?? []), ...output];
   }
   return topics;
+}
+
+function withWatermarks(events: readonly StoredEvent[], disorderMs: number): Events {
+  return events.map((one, at) => {
+    const before = events.slice(0, at).filter(({ partition }) => partition === one.partition);
+    return { ...one, watermarkMs: Math.max(...before.map(({ timeMs }) => timeMs)) - disorderMs };
+  });
 }
 
 function inputOf({ name, merges }: StreamPipeline, topics: Topics): Events {
@@ -84,8 +95,11 @@ function sumOf(events: Events): number {
 function windowsOf(events: Events, kind: WindowKind): Events {
   const times = events.map(({ timeMs }) => timeMs).sort((a, b) => a - b);
   const key = events[0]?.key ?? '';
-  return [...new Map(boundsOf(times, kind))].map(([startMs, endMs]) => {
-    const inside = events.filter(({ timeMs }) => timeMs >= startMs && timeMs < endMs);
+  return [...new Map(boundsOf(times, kind))].flatMap(([startMs, endMs]) => {
+    const inside = events.filter(
+      ({ timeMs, watermarkMs = -Infinity }) => timeMs >= startMs && timeMs < endMs && watermarkMs < endMs,
+    );
+    if (inside.length === 0) return [];
     const numbers = numbersOf(inside);
     const [n, top] = numbers.length === 0 ? [null, null] : [sumOf(inside), Math.max(...numbers)];
     const [start, end] = [startMs, endMs].map((ms) => new Date(ms).toISOString());

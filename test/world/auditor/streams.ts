@@ -1,6 +1,6 @@
 /** What the manual promises of operators, `merge` and `reprocess`. No fault excuses anything here. */
 
-import { lastPipelinesOf, type StreamEvent, type StreamSurvey } from './graph.ts';
+import { ERASED, type Graph, lastPipelinesOf, type StoredEvent, type StreamEvent, type StreamSurvey } from './graph.ts';
 import { acknowledged, type History, type Rules, timeOf } from './history.ts';
 import { computePlainly } from './plain-streams.ts';
 
@@ -28,7 +28,18 @@ function listOf(texts: readonly string[]): string {
   return `${texts.length}, such as\n  ${texts.slice(0, DIFFERENCES_SHOWN).join('\n  ')}`;
 }
 
-function roundsIn(events: StreamSurvey['topics'][string]): string[] {
+function kept<Event extends StreamEvent>(events: readonly Event[] = []): Event[] {
+  return events.filter(({ key }) => !key.startsWith(ERASED));
+}
+
+/** The log names the first event of each cause that an operator discards. A pipeline's later names begin with its first one. */
+export function wrongDiscardsIn({ warnings }: History, { sources }: Graph): string[] {
+  const mayBeLate = (text: string): boolean =>
+    text.includes('(late)') && sources.some((one) => one.hasStragglers && text.startsWith(`[${one.topic}`));
+  return warnings.map(({ text }) => text).filter((text) => text.includes('discards events') && !mayBeLate(text));
+}
+
+function roundsIn(events: readonly StoredEvent[]): string[] {
   return [...new Set(events.map(({ round }) => round))].sort();
 }
 
@@ -36,7 +47,7 @@ function roundsIn(events: StreamSurvey['topics'][string]): string[] {
 export function compareResults({ graph, topics, dueBeforeMs }: StreamSurvey) {
   const computed = computePlainly(graph, topics);
   return lastPipelinesOf(graph).map(({ to: topic }) => {
-    const [all, stored] = [computed[topic] ?? [], topics[topic] ?? []];
+    const [all, stored] = [kept(computed[topic]), kept(topics[topic])];
     const rounds = roundsIn(stored).map((round) => stored.filter((one) => one.round === round));
     const due = all.filter(({ timeMs }) => timeMs < dueBeforeMs);
     return { topic, missing: without(due, rounds.at(-1) ?? []), wrong: rounds.flatMap((own) => without(own, all)) };
@@ -58,8 +69,9 @@ export const STREAM_RULES: Rules = {
   },
 
   *'no event of a stream is discarded, or becomes a dead letter'(history) {
-    if (surveysOf(history).length === 0) return;
-    for (const { text } of history.warnings) if (text.includes('discards events')) yield text;
+    const [survey] = surveysOf(history);
+    if (survey === undefined) return;
+    yield* wrongDiscardsIn(history, survey.graph);
     for (const { pipeline, cause } of history.surveys.flatMap(({ letters }) => letters)) yield `${pipeline}: ${cause}`;
   },
 
@@ -73,7 +85,7 @@ export const STREAM_RULES: Rules = {
   *'a reprocess gives all results again'(history) {
     for (const survey of surveysOf(history))
       for (const call of acknowledged(history, 'reprocess').filter(({ ended }) => ended < survey.began)) {
-        const stored = survey.topics[call.key] ?? [];
+        const stored = kept(survey.topics[call.key]);
         if (roundsIn(stored).join() === '' && stored.some(({ timeMs }) => timeMs < survey.dueBeforeMs))
           yield `${call.key} has no new results, though ${call.pipeline} was reprocessed ${timeOf(call)}`;
       }

@@ -8,7 +8,7 @@
  */
 
 import type { Prng } from '../../simulation/prng.ts';
-import type { Graph, KeyPart, MergeInput, Relay, Stage, StreamPipeline, WindowKind } from '../auditor/graph.ts';
+import type { Graph, KeyPart, MergeInput, Relay, Source, Stage, StreamPipeline, WindowKind } from '../auditor/graph.ts';
 
 /** An event's `n` is below this. */
 export const N_MAX = 100_000;
@@ -18,7 +18,7 @@ const SIZES_MS = [2000, 4000, 8000];
 /** Collects a graph from its end to its sources. A pipeline is added after those that feed it. */
 class Draft {
   readonly chance: Prng;
-  readonly sources: Graph['sources'][number][] = [];
+  readonly sources: Source[] = [];
   readonly pipelines: StreamPipeline[] = [];
   readonly partitions: Record<string, number> = {};
   readonly growable: string[] = [];
@@ -65,8 +65,7 @@ export function pickOrderedGraph(chance: Prng): Graph {
   const draft = new Draft(chance);
   for (let count = chance.pick([1, 1, 2]); count > 0; count -= 1) {
     const to = draft.topic('results');
-    if (chance.chance(0.2)) addWindowOverWindows(draft, to);
-    else addChain(draft, to);
+    chance.pick([addChain, addChain, addChain, addChain, addChain, addWindowOverWindows, addStragglers])(draft, to);
   }
   return draft.graph;
 }
@@ -96,6 +95,17 @@ function addChain(draft: Draft, to: string): void {
   const name = merges.length === 0 ? addSource(draft) : draft.topic('merged');
   draft.growable.push(name, ...merges.map(({ topic }) => topic));
   draft.pipelines.push({ name, merges, stages, to });
+}
+
+function addStragglers(draft: Draft, to: string): void {
+  const name = draft.topic('source');
+  const kind = draft.chance.pick<WindowKind>([
+    { tumbling: { sizeMs: 4000 } },
+    { hopping: { sizeMs: 4000, everyMs: 1500 } },
+  ]);
+  draft.sources.push({ topic: name, hasTime: true, hasStragglers: true });
+  draft.growable.push(name);
+  draft.pipelines.push({ name, merges: [], stages: [{ type: 'window', kind, idleMs: null }], to });
 }
 
 /** With one partition, the first window's results are in the order of their ends. */
@@ -161,8 +171,9 @@ function addInput(draft: Draft, stem: string, need: Need): Pick<StreamPipeline, 
   }
   const merges = Array.from({ length: pickCount(draft) }, (): MergeInput => {
     const topic = draft.topic('input');
-    addWriters(draft, topic, need);
-    return { topic, ...(chance.chance(0.5) && { key: keyFor(need) }) };
+    const takesTime = need.isRaw && need.hasTime && chance.chance(0.3);
+    addWriters(draft, topic, { ...need, hasTime: need.hasTime && !takesTime });
+    return { topic, ...(chance.chance(0.5) && { key: keyFor(need) }), ...(takesTime && { time: 'data.at' }) };
   });
   return { name, merges };
 }

@@ -4,7 +4,7 @@
  */
 
 import { Prng } from '../../simulation/prng.ts';
-import { type Graph, idleTimesOf, type Reading } from '../auditor/graph.ts';
+import { ERASED, type Graph, idleTimesOf, type Reading, type Source } from '../auditor/graph.ts';
 import type { Recorder } from '../work/recorder.ts';
 import { N_MAX } from './pick-graph.ts';
 
@@ -30,7 +30,7 @@ export type Feed = {
   readonly keys: readonly number[];
 };
 
-type Draft = Omit<Reading, 'seq' | 'at'> & { readonly type: string; readonly key: number; readonly afterMs: number };
+type Draft = Omit<Reading, 'seq' | 'at'> & { readonly type: string; readonly key: string; readonly afterMs: number };
 
 export class Sender {
   readonly #recorder: Recorder;
@@ -51,43 +51,60 @@ export class Sender {
     return done;
   }
 
-  async feed({ seed, publishes, eventsMax, everyMs, skipMs, keys }: Feed, via: number): Promise<void> {
+  /** @param onlyKey  is the key and the user of every event */
+  async feed(
+    { seed, publishes, eventsMax, everyMs, skipMs, keys }: Feed,
+    via: number,
+    onlyKey?: string,
+  ): Promise<void> {
     const chance = new Prng(seed);
     this.#aheadMs += skipMs;
     for (let count = 0; count < publishes; count += 1) {
+      const source = chance.pick(this.#graph.sources);
+      const behindMs = () => (source.hasStragglers && chance.chance(0.25) ? 500 * chance.below(30) : 0);
       const drafts = Array.from({ length: chance.between(1, eventsMax) }, () => ({
         type: chance.pick(['order', 'payment']),
-        key: chance.pick(keys),
-        user: `user-${chance.pick(keys)}`,
+        key: onlyKey ?? `key-${chance.pick(keys)}`,
+        user: onlyKey ?? `user-${chance.pick(keys)}`,
         n: chance.between(1, N_MAX - 1),
         tag: chance.below(4),
         // Round times meet the edges of windows.
-        afterMs: 500 * chance.between(0, this.#graph.disorderMs / 500),
+        afterMs: 500 * chance.between(0, this.#graph.disorderMs / 500) - behindMs(),
       }));
-      await this.#publish(via, chance.pick(this.#graph.sources), drafts);
+      await this.#publish(via, source, drafts);
       await this.#recorder.world.clock.sleep(everyMs);
     }
   }
 
   /**
-   * Moves event time on in every partition, once for each window in a row. Windows with `idleMs` have to close without that.
+   * Moves event time on in every partition, once for each window in a row.
    * @returns the time before which all results are due
    */
   async closeWindows(): Promise<number> {
-    const idleTimes = idleTimesOf(this.#graph);
-    if (!idleTimes.includes(null)) return Infinity;
-    const dueBeforeMs = this.#nowMs + CLOSING_MS / 2;
+    const [idleTimes, dueBeforeMs] = [idleTimesOf(this.#graph), this.endMs];
     for (let round = 0; round < Math.min(idleTimes.length, 4); round += 1) {
       this.#aheadMs += CLOSING_MS;
       const drafts = Array.from({ length: 2 * KEY_COUNT }, (_, at) => {
         const [key, type] = [at >> 1, at % 2 === 0 ? 'order' : 'payment'];
-        return { type, key, user: `user-${key}`, n: N_MAX, tag: N_MAX + 2 * round + (at % 2), afterMs: 0 };
+        return {
+          type,
+          key: `key-${key}`,
+          user: `user-${key}`,
+          n: N_MAX,
+          tag: N_MAX + 2 * round + (at % 2),
+          afterMs: 0,
+        };
       });
       // With one time for all sources, a join finds pairs however its sides are spread.
       const timeMs = this.#nextTime();
       for (const source of this.#graph.sources) await this.#send(0, source, drafts, timeMs);
     }
     return dueBeforeMs;
+  }
+
+  /** Every window of the events so far ends before this. */
+  get endMs(): number {
+    return Math.ceil(this.#nowMs) + CLOSING_MS / 2;
   }
 
   get #nowMs(): number {
@@ -100,18 +117,23 @@ export class Sender {
     return timeMs;
   }
 
-  async #publish(via: number, source: Graph['sources'][number], drafts: readonly Draft[]): Promise<void> {
+  async #publish(via: number, source: Source, drafts: readonly Draft[]): Promise<void> {
     await this.#recorder.untilReady(via);
     if ((await this.#send(via, source, drafts, this.#nextTime())) === 'unknown') await this.#outlastOutages();
   }
 
-  async #send(via: number, { topic, hasTime }: Graph['sources'][number], drafts: readonly Draft[], timeMs: number) {
-    const first = this.#seq + 1;
+  async #send(via: number, { topic, hasTime }: Source, drafts: readonly Draft[], timeMs: number) {
+    const [first, isErased] = [this.#seq + 1, drafts[0]?.key.startsWith(ERASED)];
     const events = drafts.map(({ type, key, afterMs, ...rest }) => {
       const data: Reading = { ...rest, seq: ++this.#seq, at: new Date(timeMs + afterMs).toISOString() };
-      return { type, partitionkey: `key-${key}`, data, ...(hasTime && { time: data.at }) };
+      return { type, partitionkey: key, data, ...(hasTime && { time: data.at }) };
     });
-    const request = { name: 'feed', pipeline: topic, key: topic, given: { first, last: this.#seq } } as const;
+    const request = {
+      name: 'feed',
+      pipeline: topic,
+      key: isErased ? '' : topic,
+      given: { first, last: this.#seq },
+    } as const;
     return (await this.#recorder.call(via, request, ({ app }) => app.publish(topic, events))).outcome;
   }
 

@@ -1,7 +1,7 @@
 /** The steps that only stories with streams have. */
 
 import type { Prng } from '../../simulation/prng.ts';
-import { type Graph, inputsOf, lastPipelinesOf, type StreamPipeline } from '../auditor/graph.ts';
+import { ERASED, type Graph, inputsOf, lastPipelinesOf, type StreamPipeline } from '../auditor/graph.ts';
 import type { Mix, StepKinds } from '../contracts.ts';
 import { EVERY_KEY, inPause } from '../work/commands.ts';
 import { callStep } from '../work/picks.ts';
@@ -55,6 +55,22 @@ export function reprocess(recorder: Recorder, via: number, last: StreamPipeline)
   });
 }
 
+/** Whether one key's events change the results of others: by making them late, or in a window over all keys. */
+function mixesKeys({ sources, pipelines }: Graph): boolean {
+  return (
+    sources.some(({ hasStragglers }) => hasStragglers) ||
+    pipelines.some(({ merges }) => merges.some(({ key }) => key === 'type'))
+  );
+}
+
+function erase(recorder: Recorder, via: number, key: string): Promise<void> {
+  const topics = lastPipelinesOf(graphOf(recorder)).map(({ to }) => to);
+  return recorder.insist(via, { name: 'erase', pipeline: null, key, given: {} }, async ({ app }, { thread }) => {
+    const { left } = await app.erase(key, { topics });
+    return { left, files: thread.computer.disk.find(key).filter((path) => path.startsWith('/world/app/')) };
+  });
+}
+
 export const STREAM_STEPS: StepKinds = {
   feed: callStep({
     type: 'work',
@@ -77,6 +93,19 @@ export const STREAM_STEPS: StepKinds = {
     pick: (chance, mix) => ({ name: chance.pick(namesOf(mix)), forMs: chance.pick([100, 3000, 10_000]) }),
     play: ({ name, forMs }, recorder, via) =>
       inPause(recorder, via, { pipeline: name, only: undefined }, () => recorder.world.clock.sleep(forMs)),
+  }),
+
+  /** Feeds a new key, and erases it again. */
+  'erase-key': callStep({
+    type: 'operation',
+    pick: (chance) => ({ ...pickFeed(chance), afterMs: chance.pick([0, 10, 2000]) }),
+    async play({ afterMs, ...feed }, recorder, via) {
+      if (mixesKeys(graphOf(recorder))) return;
+      const key = ERASED + recorder.newId();
+      await senderOf(recorder).inTurn(() => senderOf(recorder).feed(feed, via, key));
+      await recorder.world.clock.sleep(afterMs);
+      await erase(recorder, via, key);
+    },
   }),
 
   reprocess: callStep({

@@ -7,10 +7,24 @@ import { pickHeldGraph, pickOrderedGraph } from './pick-graph.ts';
 import { STREAM_STEPS } from './steps.ts';
 
 /** Those that concern any pipeline. */
-const SHARED_OPERATIONS = ['deploy', 'rename', 'retention', 'grow', 'move', 'backup', 'restore', 'continuous-backup'];
+const SHARED_OPERATIONS = [
+  'deploy',
+  'rename',
+  'retention',
+  'grow',
+  'move',
+  'backup',
+  'restore',
+  'continuous-backup',
+  'web-first',
+];
 
 export const STREAM_KINDS = [...Object.keys(STREAM_STEPS), ...SHARED_OPERATIONS, ...kindsAt('kafka', 'fault')];
 export const GRAPH_KINDS = ['feed', 'feed-backlog', 'kill'];
+
+function pickClosing(chance: Prng): 'events' | 'advance' {
+  return chance.pick(['events', 'events', 'advance'] as const);
+}
 
 function stepOf(chance: Prng, mix: Mix, kind: string, afterMs: number): Step {
   return { kind, afterMs, args: kindOf(kind).pick(chance, mix) };
@@ -20,7 +34,7 @@ function stepOf(chance: Prng, mix: Mix, kind: string, afterMs: number): Step {
 export function streamStoryOf(seed: number): Story {
   const chance = new Prng(seed);
   const site = seed % 4 === 0 ? 'kafka' : 'log';
-  const streams = { graph: pickOrderedGraph(chance) };
+  const streams = { graph: pickOrderedGraph(chance), closesBy: pickClosing(chance), hasTinyCache: seed % 7 !== 0 };
   // Without a move, a story on the event log has no backend to lose.
   const pickTrouble = (before: readonly string[]): string => {
     const hasBackend = site === 'kafka' || before.includes('move');
@@ -54,7 +68,12 @@ export function streamStoryOf(seed: number): Story {
 /** A random graph in front of a window: live, on a backlog and through kills, in any order, and then after a reprocess. */
 export function graphStoryOf(seed: number): Story {
   const chance = new Prng(seed);
-  const streams = { graph: pickHeldGraph(chance), endsWithReprocess: true };
+  const streams = {
+    graph: pickHeldGraph(chance),
+    closesBy: pickClosing(chance),
+    hasTinyCache: seed % 2 === 1,
+    endsWithReprocess: true,
+  };
   const mix: Mix = { site: seed % 10 === 0 ? 'kafka' : 'log', kinds: GRAPH_KINDS, settings: chance.next(), streams };
   const lullMs = (): number => chance.pick([0, 300, 1500, 5000]);
   const step = (kind: string, afterMs = lullMs()): Step => stepOf(chance, mix, kind, afterMs);

@@ -1,7 +1,8 @@
 /** The end of a story with streams: it closes the windows, lets the pipelines catch up, and reads the topics. */
 
-import { idleTimesOf, lastPipelinesOf, type StreamSurvey } from '../auditor/graph.ts';
-import { compareResults } from '../auditor/streams.ts';
+import { audit } from '../auditor/audit.ts';
+import { idleTimesOf, lastPipelinesOf, type StoredEvent, type StreamSurvey } from '../auditor/graph.ts';
+import { compareResults, wrongDiscardsIn } from '../auditor/streams.ts';
 import { isOnLog, Violation } from '../contracts.ts';
 import { backendOf } from '../sites/backends.ts';
 import { ask, resumeAll } from '../work/finish.ts';
@@ -13,45 +14,71 @@ import { reprocess } from './steps.ts';
 type Found = { readonly partition: number; readonly offset: number; readonly event: Record<string, unknown> };
 type SearchPage = { readonly events: readonly Found[]; readonly next: unknown };
 
+type Closing = { readonly advances: boolean; readonly dueBeforeMs: number };
+
 /** For `idleMs` to close each window in a row. It is less than a minute, after which even a stuck hold gives way. */
 const IDLE_PATIENCE_MS = 50_000;
-const POLL_MS = 2500;
+const POLL_MS = 4000;
 /** On Kafka, the readers of a topic see a commit a moment after its pipeline. */
 const VISIBLE_MS = 200;
 
 export async function finishStreams(recorder: Recorder): Promise<void> {
+  const [graph, sender] = [graphOf(recorder), senderOf(recorder)];
+  const { closesBy = 'events', endsWithReprocess } = recorder.world.mix.streams ?? {};
   await resumeAll(recorder);
-  const dueBeforeMs = await senderOf(recorder).closeWindows();
-  await survey(recorder, dueBeforeMs);
-  if (!recorder.world.mix.streams?.endsWithReprocess) return;
-  for (const pipeline of lastPipelinesOf(graphOf(recorder))) {
+  // If all windows have `idleMs`, they have to close by themselves.
+  const how = idleTimesOf(graph).includes(null) ? closesBy : 'idle';
+  const closing = {
+    advances: how === 'advance',
+    dueBeforeMs: how === 'events' ? await sender.closeWindows() : sender.endMs,
+  };
+  await survey(recorder, closing);
+  if (!endsWithReprocess || audit(recorder.history).length > 0) return;
+  for (const pipeline of lastPipelinesOf(graph)) {
     const { outcome, rejection } = await reprocess(recorder, 0, pipeline);
     if (outcome !== 'acknowledged') throw new Violation('once the faults end, calls succeed', `${rejection?.error}`);
   }
-  await survey(recorder, dueBeforeMs);
+  await survey(recorder, closing);
 }
 
-async function survey(recorder: Recorder, dueBeforeMs: number): Promise<void> {
-  const { clock } = recorder.world;
-  const graph = graphOf(recorder);
-  const began = recorder.stamp();
-  const earlier = recorder.surveys.at(-1)?.streams;
-  const look = async (): Promise<StreamSurvey> => {
-    for (const { name } of graph.pipelines) await ask(recorder, 0, ({ app, nameOf }) => app.catchUp(nameOf(name)));
-    await clock.sleep(VISIBLE_MS);
-    const topics: Record<string, StreamSurvey['topics'][string]> = {};
-    for (const topic of [...graph.sources.map((one) => one.topic), ...lastPipelinesOf(graph).map(({ to }) => to)])
-      topics[topic] = await readTopic(recorder, topic);
-    return { graph, topics, dueBeforeMs };
-  };
+async function catchUp(recorder: Recorder, { advances, dueBeforeMs }: Closing): Promise<void> {
+  for (const { name: pipeline, stages } of graphOf(recorder).pipelines) {
+    // It is refused until the session of a dead process has ended.
+    if (advances && stages.some((stage) => 'idleMs' in stage))
+      await recorder.insist(0, { name: 'advance', pipeline, key: '', given: {} }, ({ app, nameOf }) =>
+        app.advanceTime(nameOf(pipeline), dueBeforeMs),
+      );
+    await ask(recorder, 0, ({ app, nameOf }) => app.catchUp(nameOf(pipeline)));
+  }
+  await recorder.world.clock.sleep(VISIBLE_MS);
+}
+
+async function untilComplete(recorder: Recorder, closing: Closing): Promise<StreamSurvey> {
+  const [{ clock }, graph, earlier] = [recorder.world, graphOf(recorder), recorder.surveys.at(-1)?.streams];
   // Without `idleMs`, `catchUp` has to be enough.
-  const isOver = (streams: StreamSurvey): boolean =>
-    idleTimesOf(graph).every((idleMs) => idleMs === null) ||
-    compareResults(streams).some(({ wrong }) => wrong.length > 0) ||
-    compareResults(streams).every(({ topic, missing }) => missing.length === 0 && hasGrown(topic, streams, earlier));
-  let streams = await look();
-  for (const endMs = clock.nowMs + IDLE_PATIENCE_MS; !isOver(streams) && clock.nowMs < endMs; streams = await look())
-    await clock.sleep(POLL_MS);
+  const waits = !closing.advances && idleTimesOf(graph).some((idleMs) => idleMs !== null);
+  const sources = await readTopics(
+    recorder,
+    graph.sources.map(({ topic }) => topic),
+  );
+  await catchUp(recorder, closing);
+  for (const endMs = clock.nowMs + (waits ? IDLE_PATIENCE_MS : 0); ; await clock.sleep(POLL_MS)) {
+    const results = await readTopics(
+      recorder,
+      lastPipelinesOf(graph).map(({ to }) => to),
+    );
+    const streams = { graph, topics: { ...sources, ...results }, dueBeforeMs: closing.dueBeforeMs };
+    if (clock.nowMs >= endMs || wrongDiscardsIn(recorder.history, graph).length > 0) return streams;
+    const compared = compareResults(streams);
+    if (compared.some(({ wrong }) => wrong.length > 0)) return streams;
+    if (compared.every(({ topic, missing }) => missing.length === 0 && hasGrown(topic, streams, earlier)))
+      return streams;
+  }
+}
+
+async function survey(recorder: Recorder, closing: Closing): Promise<void> {
+  const began = recorder.stamp();
+  const streams = await untilComplete(recorder, closing);
   const letters = (await ask(recorder, 0, ({ app }) => app.deadLetters())).map(({ topic, event, cause }) => ({
     pipeline: topic,
     id: String(fieldsOf(event).id),
@@ -69,8 +96,14 @@ function hasGrown(topic: string, { topics }: StreamSurvey, earlier: StreamSurvey
   return before === 0 || (topics[topic]?.length ?? 0) > before;
 }
 
+async function readTopics(recorder: Recorder, names: readonly string[]): Promise<StreamSurvey['topics']> {
+  const topics: Record<string, StoredEvent[]> = {};
+  for (const name of names) topics[name] = await readTopic(recorder, name);
+  return topics;
+}
+
 /** As the web page does. Only the broker's own page can search a topic on Kafka. */
-async function readTopic(recorder: Recorder, topic: string): Promise<StreamSurvey['topics'][string]> {
+async function readTopic(recorder: Recorder, topic: string): Promise<StoredEvent[]> {
   const { world } = recorder;
   const search = async (params: object): Promise<unknown> =>
     isOnLog(world.site.release)
@@ -84,11 +117,12 @@ async function readTopic(recorder: Recorder, topic: string): Promise<StreamSurve
   }
   return found
     .sort((a, b) => a.partition - b.partition || a.offset - b.offset)
-    .map(({ event: { id, type, time, partitionkey, data, reprocessround } }) => ({
+    .map(({ partition, event: { id, type, time, partitionkey, data, reprocessround } }) => ({
       type: String(type),
       key: String(partitionkey),
       timeMs: Date.parse(String(time)),
       data: fieldsOf(data),
+      partition,
       round: String(reprocessround ?? /~p(\w+)$/.exec(String(id))?.[1] ?? ''),
     }));
 }
