@@ -69,7 +69,7 @@ t('release 0.1.0 continues with the state, open windows and offsets that a repro
   assert.is(await (await started('new', cwd)).countsAfter(3), '121');
 });
 
-t('a reprocess is refused while a process of release 0.1.0 shares the pipeline', async () => {
+async function besideProcessOf(root: string) {
   const site = await startTestEnsemble({ replicas: 1, kafka: true });
   cleanUps.push(() => site.close());
   const shared = {
@@ -80,9 +80,21 @@ t('a reprocess is refused while a process of release 0.1.0 shares the pipeline',
   // Two copies of the package in one process would give their runtimes the same id.
   const cwd = newFolder();
   writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify(shared));
-  const old = await startThreadkeeper([], { cwd, main: commandFile(ROOTS.old) });
+  const old = await startThreadkeeper([], { cwd, main: commandFile(root) });
   cleanUps.push(() => old.kill9());
-  const { runtime } = await started('new', newFolder(), shared);
+  return (await started('new', newFolder(), shared)).runtime;
+}
+
+t('countLate, downstream and an advance are refused while a process of release 0.1.1 shares the pipeline', async () => {
+  const runtime = await besideProcessOf(await builtRelease(RELEASES['0.1.1']));
+  await assert.rejects(runtime.reprocess('minutes', { countLate: true }), /does not know reprocess with countLate/);
+  await assert.rejects(runtime.reprocess('minutes', { downstream: true }), /does not know reprocess with downstream/);
+  await assert.rejects(runtime.advanceTime('minutes', 0), /does not know advanceTime/);
+  await runtime.reprocess('minutes');
+});
+
+t('a reprocess is refused while a process of release 0.1.0 shares the pipeline', async () => {
+  const runtime = await besideProcessOf(ROOTS.old);
   await assert.rejects(runtime.reprocess('minutes'), /needs all processes that run pipeline minutes/);
 });
 

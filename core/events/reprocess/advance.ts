@@ -1,5 +1,6 @@
 /** What a caller gives to `advanceTime`, and what the command shows before it asks. */
 
+import { propertiesOf } from '../../kit/properties.ts';
 import { parseTime } from '../../kit/written-time.ts';
 
 /** The end of the year 9999. Operators cannot sort later times. */
@@ -24,11 +25,15 @@ export interface AdvanceReport {
 
 /** @throws TypeError */
 export function advanceMsOf(time: unknown): number {
-  const ms = typeof time === 'string' ? parsed(time) : time instanceof Date ? time.getTime() : time;
+  const ms = typeof time === 'string' ? parsed(time) : isDate(time) ? time.getTime() : time;
   if (typeof ms === 'number' && Math.abs(ms) <= ADVANCE_MS_MAX) return Math.floor(ms);
   throw new TypeError(
-    `time: expected a Date, a time such as 2024-05-01T10:00:00Z or milliseconds since 1970, up to the year 9999, found ${String(time)}`,
+    `time: expected a date, a time such as 2024-05-01T10:00:00Z or milliseconds since 1970, up to the year 9999, found ${String(time)}`,
   );
+}
+
+function isDate(value: unknown): value is { getTime(): number } {
+  return typeof propertiesOf(value).getTime === 'function';
 }
 
 function parsed(text: string): number {

@@ -1,8 +1,8 @@
 /** `events grow` for a topic at an external broker. It refuses if a pipeline would lose state, or the order of a backlog. */
 
+import { growthsPath, withGrowth } from '../../../../core/events/groups/growths.ts';
 import { isOperatorEntry, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { unfinishedText } from '../../../../core/events/scheduling/decision.ts';
-import { growthsPath, withGrowth } from '../../../../core/events/topics/growths.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { updateJson } from '../../../events/shared/znodes.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';

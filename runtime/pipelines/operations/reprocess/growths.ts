@@ -2,8 +2,8 @@
 
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
+import { growthsIn, growthsPath } from '../../../../core/events/groups/growths.ts';
 import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
-import { growthsIn, growthsPath } from '../../../../core/events/topics/growths.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
 import { retry } from '../../../kit/retry.ts';
 import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
@@ -20,7 +20,7 @@ export async function growthsAfter(from: InputPosition, services: PipelineServic
   const growths = growthsIn(jsonIn(found?.data ?? null), from.topicId).filter(({ offsets }) =>
     offsets.some((end, partition) => end > (from.offsets[partition] ?? 0)),
   );
-  const warning = `topic ${from.topic} has keys outside their partitions, as after a growth with Kafka's tools or an earlier Threadkeeper. A key's newer events may be handled before its older ones`;
+  const warning = `topic ${from.topic} has keys outside their partitions, as after a growth that nobody has recorded. A key's newer events may be handled before its older ones`;
   return { growths, warnings: (await hasStrays([from, ...growths], services)) ? [warning] : [] };
 }
 

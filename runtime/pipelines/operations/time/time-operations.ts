@@ -87,13 +87,13 @@ export class TimeOperations {
   async #report(pipeline: string, toMs: number): Promise<AdvanceReport> {
     const request = { pipeline, toMs };
     const counts = [this.countOwnDue(request), ...(await this.#others.dueInOthers(request))];
-    const isAhead = toMs > this.#running.services.seams.clock.now();
+    const nowMs = this.#running.services.seams.clock.now();
     const warning =
       'that time is in the future, so live events are discarded as late until then. Only a reprocess takes that back';
     return {
       pipeline,
       closes: sumOfDue(counts.filter(({ length }) => length > 0)),
-      warnings: isAhead ? [warning] : [],
+      warnings: toMs > nowMs ? [warning] : [],
     };
   }
 

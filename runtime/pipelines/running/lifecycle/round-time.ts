@@ -3,11 +3,22 @@
 import { upstreamOf } from '../../../../core/events/plan/upstream.ts';
 import { timeOfRound } from '../../../../core/events/reprocess/round.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
+import type { Topics } from '../../base/topics/topics.ts';
 import { ReplayClock } from '../../event-path/operators/replay-clock.ts';
-import type { PipelineServices } from './make-pipeline.ts';
+import type { Feeders } from '../feeders/feeders.ts';
+import type { Merges } from '../feeders/merges.ts';
+import type { Rounds } from './rounds.ts';
+
+interface RoundServices {
+  readonly rounds: Rounds;
+  readonly topics: Topics;
+  readonly feeders: () => Feeders;
+  readonly merges: () => Merges;
+  readonly draining: AbortSignal;
+}
 
 /** Null before the pipeline's first reprocess. */
-export function replayClockOf(config: PipelineConfig, services: PipelineServices): ReplayClock | null {
+export function replayClockOf(config: PipelineConfig, services: RoundServices): ReplayClock | null {
   const { storedName, topic } = config;
   const round = services.rounds.of(storedName);
   if (round === undefined) return null;

@@ -3,7 +3,7 @@
  * partitions before it continues in any.
  */
 
-import { type InputPosition, mergePositionIn } from '../groups/merge-position.ts';
+import { type InputPosition, mergePositionIn } from './merge-position.ts';
 
 export function growthsPath(topic: string): string {
   return `/threadkeeper/growths/${topic}`;
