@@ -218,13 +218,19 @@ for (const site of ['log', 'kafka']) {
     const { command } = await startWorker(cwd);
     const app = await (site === 'kafka' ? start : joinRuntime)({ cwd, log, env: {} });
     ends.push(() => app.close());
+    // `catchUp` does not wait for the events that one process forwards to another.
+    const untilTotals = async (total: number): Promise<void> => {
+      const totals = () => Promise.all(KEYS.map((key) => app.stateOf('totals', key)));
+      await eventually(async () => (await totals()).every((one) => one === total || one === -1), PATIENCE);
+      assert.equal([...new Set(await totals())], [total]);
+    };
     for (const [step, partitions] of [3, 5, null].entries()) {
       const numbers = Array.from({ length: 100 }, (_, at) => step * 100 + at);
       await app.publish(
         'readings',
         numbers.flatMap((data) => KEYS.map((partitionkey) => ({ type: 'reading', partitionkey, data }))),
       );
-      await assertTotals(app, (step + 1) * 100);
+      await untilTotals((step + 1) * 100);
       if (partitions === null) break;
       assert.is((await command(`grow readings --partitions ${partitions}`)).exitCode, 0);
       await eventually(
@@ -232,8 +238,11 @@ for (const site of ['log', 'kafka']) {
         PATIENCE,
       );
     }
-    assert.not.match((await app.reprocess('totals')).warnings.join(), /outside their partitions/);
-    await assertTotals(app, 300);
+    const { warnings } = await app.reprocess('totals');
+    // On Kafka, a producer may learn of new partitions late.
+    if (site === 'log') assert.not.match(warnings.join(), /outside their partitions/);
+    await app.catchUp('totals');
+    await untilTotals(300);
   });
 }
 

@@ -76,8 +76,7 @@ t('plain records keep the type by which a join selects them, their time, and ids
     pairs().map(({ event }) => event.time),
     [pastAt(1), pastAt(1)],
   );
-  const selected = topology.events('all').filter(({ event }) => ['persons', 'auctions'].includes(event.type));
-  assert.is(new Set(selected.map(({ event }) => event.id)).size, 4);
+  assert.is(new Set(pairs().flatMap(({ event }) => event.id.split('+'))).size, 4);
 });
 
 t('a join behind a second merge gets those types too', async () => {

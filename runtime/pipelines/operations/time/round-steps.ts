@@ -8,9 +8,11 @@
  * them, and so none has to notice that another has died.
  */
 
+import { FORWARDED_MS_MAX } from '../../../../core/events/state/key-homes.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { PATIENCE } from '../../../../core/kit/retry.ts';
 import { retry } from '../../../kit/retry.ts';
+import type { Intake } from '../../event-path/intake/intake.ts';
 import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
 import type { StoredRound } from '../../running/lifecycle/rounds.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
@@ -86,8 +88,10 @@ export class RoundSteps {
     if (growth !== undefined) {
       const { topic } = this.#running.named(name);
       // After a move, its offsets mean nothing.
-      if ((await topic.propagator.bounds?.extent(signal))?.topicId === growth.topicId)
+      if ((await topic.propagator.bounds?.extent(signal))?.topicId === growth.topicId) {
         await untilHandled(this.#running, name, Object.fromEntries(growth.offsets.entries()), options);
+        while (await hasForwarded(this.#running.named(name).intake)) await seams.clock.wait(LOOK_MS, signal);
+      }
       await rounds.endStep(storedName, round, ({ growths = [], ...rest }) => {
         const left = growths.filter(({ offsets }) => offsets.length > growth.offsets.length);
         return left.length === 0 ? rest : { ...rest, growths: left };
@@ -114,4 +118,15 @@ export class RoundSteps {
   #nameOf(storedName: string): string | undefined {
     return this.#running.config.pipelines.find((one) => one.storedName === storedName)?.name;
   }
+}
+
+/** Beside other processes, an event's offset is settled once it waits at its key's home (E352). */
+async function hasForwarded(intake: Intake | null): Promise<boolean> {
+  if (intake?.store.isShared !== true) return false;
+  const { store } = intake;
+  await store.mirror.catchUp('takeover');
+  const firstIn = (partition: string) =>
+    store.mirror.read((all) => all.due('delayed', Number(partition), { limit: 1 }));
+  const firsts = await store.query(() => Object.keys(store.mirror.counts.partitions).flatMap(firstIn));
+  return firsts.some(({ dueMs }) => dueMs < FORWARDED_MS_MAX);
 }
