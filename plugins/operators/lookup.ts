@@ -38,6 +38,7 @@ import { DEFINITION_ENTRY } from '../../core/events/operators/state-log.ts';
 import { TimeIndex } from '../../core/events/operators/time-index.ts';
 import type { HeldItem } from '../../core/hooks/operator.ts';
 import { type ChangeEffects, StateDefinition } from '../../core/hooks/state-definition.ts';
+import { invariant } from '../../core/kit/assert.ts';
 
 const shape = {
   /** Selects the events that are rows. */
@@ -239,6 +240,7 @@ function replacedOf(key: string): string {
 }
 
 function keep(state: StateStore, key: string, { fromMs, untilMs, row }: ReplacedRow): void {
+  invariant(fromMs === null || fromMs < untilMs, 'E541: a row holds before it is replaced');
   state.put(replacedOf(key) + timeKey(untilMs), { fromMs, row });
   state.put(EXPIRIES.nameOf(untilMs, key), 0);
 }

@@ -6,6 +6,7 @@
  * may still be stored after its time, and no result may depend on that.
  */
 
+import { invariant } from '../../kit/assert.ts';
 import { timeKey, timeOfKey } from './event-clock.ts';
 import type { StateStore } from './state-table.ts';
 
@@ -84,8 +85,10 @@ export class TimeIndex {
     const lastMs = Math.min(Math.round(untilMs), END_OF_TIME_MS);
     const limit = Math.min(max, DUE_MAX);
     const entries = state.range(this.#prefix, this.#after(lastMs), limit).map(([name, value]) => {
+      const timeMs = this.#timeOf(name);
+      invariant(!(timeMs > lastMs), 'E35: no entry expires before its time');
       state.delete(name);
-      return { timeMs: this.#timeOf(name), rest: this.#restOf(name), value };
+      return { timeMs, rest: this.#restOf(name), value };
     });
     return { entries, reachedMs: entries.at(-1)?.timeMs ?? NOTHING_DUE.reachedMs, hasMore: entries.length === limit };
   }
