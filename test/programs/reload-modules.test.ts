@@ -113,6 +113,38 @@ for (const [kind, files] of Object.entries({
   });
 }
 
+t('a module keeps its instance if its server listens in a later callback, and its helper does not', async () => {
+  const files = {
+    'serve.mjs': `import { createServer } from 'node:net'; ${passing()}
+      export const serve = (name) => new Promise((done) => setTimeout(() => createServer().listen(name, done).unref(), 50));`,
+    'late.mjs': `import { serve } from './serve.mjs'; ${passing()} export const ready = Promise.resolve('late.sock').then(serve);`,
+    'rc.mjs': rcWith("'./h.mjs'"),
+    'h.mjs': `import { word as late, ready } from './late.mjs'; import { word as helper } from './serve.mjs';
+      export default ${pluginReplying("(await ready, late + ' ' + helper)").replace('handle: ', 'handle: async ')};`,
+  };
+  assert.equal(await deploy(files, [{}, { 'word.mjs': saying('two') }]), [
+    { reply: 'one one', restart: [] },
+    { reply: 'one two', restart: ['the code of late.mjs (it has opened a socket)'] },
+  ]);
+});
+
+for (const [how, loading] of Object.entries({
+  'by a subpath import': "import '#shared';",
+  'through a linked package':
+    "import { symlinkSync } from 'node:fs'; symlinkSync('..', 'node_modules/shop'); await import('shop/shared.mjs');",
+  'with a dynamic import': "await import('./shared.mjs');",
+})) {
+  t(`a module keeps its instance if the main program imports it ${how}`, async () => {
+    const files = {
+      'package.json': JSON.stringify({ imports: { '#shared': './shared.mjs' } }),
+      'shared.mjs': passing(),
+      'rc.mjs': rcWith('() => ({ reply: word })', "import { word } from './shared.mjs';"),
+    };
+    const imports = `import { mkdirSync } from 'node:fs'; mkdirSync('node_modules'); ${loading}`;
+    assert.equal(await deploy(files, [{ 'word.mjs': saying('two') }], imports), [{ reply: 'one', restart: [KEPT[3]] }]);
+  });
+}
+
 t('an edit that throws fails the reload, and edited servers keep their ports', async () => {
   const servers = (word: string) => ({
     'a.mjs': listening('a') + saying(word),

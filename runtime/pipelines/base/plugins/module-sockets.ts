@@ -1,6 +1,6 @@
 /**
  * Notes which modules open a socket while they are imported. Node.js reports each socket in the call that opens it, so the stack
- * shows the module. A socket that a callback opens later is not seen.
+ * shows the module. late-servers.ts finds a server that a callback opens later.
  */
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
@@ -8,6 +8,7 @@ import { EventEmitter } from 'node:events';
 import { pathToFileURL } from 'node:url';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { callSites, evaluatingModule } from '../../../kit/call-sites.ts';
+import { mayListen, watchingLateServers } from './late-servers.ts';
 
 const CHANNELS = ['tracing:net.server.listen:asyncStart', 'net.client.socket', 'udp.socket'];
 /** A `listen` that has thrown never reports, and a UDP socket may never be bound. */
@@ -20,15 +21,23 @@ export interface SocketNotes {
   listenError?: Error;
 }
 
-/** Settles like `load`. @param notesOf  gets a module's URL. `isAgain`: an earlier instance may have its port */
+/**
+ * Settles like `load`.
+ * @param notesOf  gets a module's URL. `isAgain`: an earlier instance may have its port
+ * @param texts  the code that `load` imports
+ */
 export async function watchingSockets<Result>(
   load: () => Promise<Result>,
   notesOf: (module: string) => { readonly notes: SocketNotes; readonly isAgain: boolean } | undefined,
+  texts: readonly string[],
 ): Promise<Result> {
   const listens: Promise<void>[] = [];
-  const onMessage = (message: unknown, channel: string | symbol): void => {
+  const evaluating = () => {
     const path = evaluatingModule(callSites());
-    const module = path === undefined ? undefined : notesOf(pathToFileURL(path.replace(/\?.*/, '')).href);
+    return path === undefined ? undefined : notesOf(pathToFileURL(path.replace(/\?.*/, '')).href);
+  };
+  const onMessage = (message: unknown, channel: string | symbol): void => {
+    const module = evaluating();
     if (module === undefined) return;
     module.notes.hasOpenedSocket = true;
     const { server, socket = server } = propertiesOf(message);
@@ -37,7 +46,8 @@ export async function watchingSockets<Result>(
   };
   for (const channel of CHANNELS) subscribe(channel, onMessage);
   try {
-    return await load();
+    if (!texts.some(mayListen)) return await load();
+    return await watchingLateServers(load, evaluating, ({ notes }) => (notes.hasOpenedSocket = true));
   } finally {
     for (const channel of CHANNELS) unsubscribe(channel, onMessage);
     await Promise.all(listens);

@@ -30,10 +30,12 @@ import {
   evaluatedBy,
   loadedBy,
   programFiles,
+  reachedBy,
   readFiles,
   realUrl,
   type SourceFile,
   type SourceFiles,
+  textOf,
 } from './source-files.ts';
 
 /** Where a plugin came from: everything needed to load it again on another thread. */
@@ -138,7 +140,8 @@ export function trackCode(entry: string): readonly TrackedFile[] {
 export async function importCode({ address, fresh }: Pick<PluginCode, 'address' | 'fresh'>): Promise<unknown> {
   const entry = realUrl(address.replace(/\?.*/, ''));
   try {
-    const exported = await watchingSockets(() => importEntry(entry, address, fresh), socketNotesOf);
+    const texts = Array.from(readFiles(entry).values(), ({ content }) => textOf(content));
+    const exported = await watchingSockets(() => importEntry(entry, address, fresh), socketNotesOf, texts);
     const listenError = fresh.map(listenErrorOf).find((one) => one !== undefined);
     if (listenError !== undefined) throw listenError;
     return exported;
@@ -248,7 +251,7 @@ function whyKept({ hasOpenedSocket }: ImportedFile, isOfProgram: boolean): strin
 /** What the program reaches only through a step or the rc file belongs to those. */
 function programModules(): ReadonlySet<string> {
   const programs = programFiles().map((path) => pathToFileURL(path).href);
-  return new Set(programs.flatMap((program) => loadedBy(program, readFiles(program), (url) => roles.has(url))));
+  return new Set(programs.flatMap((program) => reachedBy(program, (url) => roles.has(url))));
 }
 
 /** Leads later imports of the file to this instance. */

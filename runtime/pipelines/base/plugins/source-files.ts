@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { isAbsolute } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 
 export interface SourceFile {
@@ -17,6 +18,8 @@ export interface SourceFile {
 export type SourceFiles = ReadonlyMap<string, SourceFile>;
 
 const RELATIVE_IMPORT = /\b(?:from|import|require)\s*\(?\s*(['"])(\.{1,2}\/[^'"\n]+)\1/g;
+/** Subpath imports, aliases and packages. */
+const NAMED_IMPORT = /\b(?:from|import|require)\s*\(?\s*(['"])(?!\.|node:|threadkeeper['"/])([^'"\s]+)\1/g;
 /** Comments and imports of types. */
 const NEVER_RUN = /^\s*(?:\/\/.*|\/\*[\s\S]*?\*\/|(?:import|export)\s+type\s+(?:\{[^}]*\}|[\w$*\s]+?)\s*from.*)/gm;
 const DYNAMIC_IMPORT = /\bimport\s*\(/g;
@@ -40,6 +43,26 @@ export function readFiles(entry: string): SourceFiles {
 /** The files that a module may load, itself last. It leaves out those that `isSkipped` selects, and what only they import. */
 export function loadedBy(entry: string, files: SourceFiles, isSkipped: (url: string) => boolean): readonly string[] {
   return walk(entry, (url) => runImportsOf(url, files, (text) => text).filter((one) => !isSkipped(one)));
+}
+
+/** Like `loadedBy`, but it also follows names such as `#db`, and packages that are linked from a workspace. */
+export function reachedBy(entry: string, isSkipped: (url: string) => boolean): readonly string[] {
+  const real = new Map<string, string>();
+  return walk(entry, (url) => {
+    if (url !== entry && !SCRIPT.test(url)) return [];
+    const text = textOf(contentOf(url)).replace(NEVER_RUN, '');
+    const named = [...text.matchAll(NAMED_IMPORT)].flatMap(([, , name = '']) => fileNamed(name, url));
+    return [...importsIn(text, url, real), ...named].filter((one) => !isSkipped(one));
+  });
+}
+
+function fileNamed(name: string, from: string): readonly string[] {
+  try {
+    const path = createRequire(from).resolve(name);
+    return isAbsolute(path) ? [pathToFileURL(path).href].filter((url) => !url.includes('/node_modules/')) : [];
+  } catch {
+    return []; // It is missing, or only `import` can find it.
+  }
 }
 
 /** The scripts that run when a module is imported, in their order. */
