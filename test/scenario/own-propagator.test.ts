@@ -6,6 +6,7 @@ import { connectRuntime } from 'threadkeeper/client';
 import { defineHandler, definePropagator, type ExternalTopic, NonRetryableError } from 'threadkeeper/plugin';
 import { MapZnodes, testTopology } from 'threadkeeper/testing';
 import { propertiesOf } from '../../core/kit/properties.ts';
+import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
 import { SmallBroker } from '../support/small-broker.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -255,6 +256,68 @@ t('an erase leaves nothing of a key whose publish is being repeated', async () =
   await erasing;
   assert.is(await topology.stateOf('shop', 'ada'), undefined);
   await topology.close();
+});
+
+t('an erase ends the repeats of its key, and of no other', async () => {
+  let isDown = true;
+  const { topology, stored, sell } = await patientShop(() => isDown, { retry: { ...PATIENT, attempts: 1000 } });
+  await sell('ada', 'bob');
+  await topology.advance(3000);
+  await topology.erase(['ada']);
+  isDown = false;
+  await topology.advance(1000);
+  assert.equal([stored, await topology.stateOf('shop', 'ada')], [['bob 1'], undefined]);
+  await topology.close();
+});
+
+/** A runtime whose broker refuses the receipt `bad` for good, after the sales `bad` and `good` of one key. */
+async function shopWithBadReceipt(stopTimeoutMs: number) {
+  const [calls, stored]: [unknown[], unknown[]] = [[], []];
+  const broker = new SmallBroker().plugin('fails', {
+    async publish(events) {
+      if (events.some(({ data }) => data === 'bad')) throw new Error('it is too large');
+      stored.push(...events.map(({ data }) => data));
+    },
+  });
+  const use = ({ data }: { data?: unknown }) => {
+    calls.push(data);
+    return { events: [{ topic: 'out', event: { type: 'receipt', data } }] };
+  };
+  const handler = { use, retry: { ...PATIENT, attempts: 1000 }, stopTimeoutMs };
+  const pipelines = [{ name: 'shop', topic: 'sales', propagator: 'memory', handler }];
+  const config = { ensemble, topics: { out: { propagator: { use: broker } } }, pipelines };
+  const runtime = await start({ config, log() {} });
+  await runtime.publish(
+    'sales',
+    ['bad', 'good'].map((data) => ({ type: 'sale', partitionkey: 'ada', data })),
+  );
+  await eventually(() => calls.length > 0);
+  return { runtime, seen: () => ({ calls, stored, letters: runtime.pipelines.status().pipelines[0]?.deadLetters }) };
+}
+
+const GIVEN_UP = { calls: ['bad', 'good'], stored: ['good'], letters: 1 };
+
+t('a reload gives up a publish that keeps failing, instead of failing itself', async () => {
+  const { runtime, seen } = await shopWithBadReceipt(10_000);
+  try {
+    const { config } = runtime.pipelines;
+    const pipelines = config.pipelines.map((one) => ({ ...one, handling: { ...one.handling, timeoutMs: 9000 } }));
+    await runtime.pipelines.reload({ wanted: { ...config, pipelines } });
+    await eventually(() => seen().stored.length > 0);
+    assert.equal(seen(), GIVEN_UP);
+  } finally {
+    await runtime.close();
+  }
+});
+
+t('a stop gives up a publish that keeps failing, before a topic in memory loses the events behind it', async () => {
+  const { runtime, seen } = await shopWithBadReceipt(4000);
+  try {
+    assert.is(await runtime.pipelines.drain(), true);
+    assert.equal(seen(), GIVEN_UP);
+  } finally {
+    await runtime.close();
+  }
 });
 
 for (const seed of [1, 2, 3]) {

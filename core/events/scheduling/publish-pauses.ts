@@ -7,6 +7,9 @@ import { backoffMs, type RetryPolicy } from '../../kit/retry.ts';
 
 const FIRST_PAUSES_MS = [100, 200, 400, 800];
 
+/** Every event gets these, however urgent a reload is. */
+export const LEAST_REPEATS = FIRST_PAUSES_MS.length;
+
 /** Yields the pause before each further attempt. */
 export function* publishPausesMs(retry: RetryPolicy | undefined): Generator<number, void> {
   yield* FIRST_PAUSES_MS;

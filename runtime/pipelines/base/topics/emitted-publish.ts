@@ -5,15 +5,15 @@
  *     `publish` throws            then
  *     an `UnavailableError`       it is repeated without a limit
  *     a `NonRetryableError`       the event is given up
- *     anything else               it is repeated as publish-pauses.ts says, and then the event is given up
+ *     anything else               it is repeated as publish-pauses.ts and patience.ts say, and then the event is given up
  */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import { publishPausesMs } from '../../../../core/events/scheduling/publish-pauses.ts';
+import { LEAST_REPEATS, publishPausesMs } from '../../../../core/events/scheduling/publish-pauses.ts';
 import type { Clock, PluginLog } from '../../../../core/hooks/steps.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import type { RetryPolicy } from '../../../../core/kit/retry.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
+import type { ResultPatience } from './patience.ts';
 import type { Topic } from './topic.ts';
 
 export interface TopicEvent {
@@ -38,14 +38,14 @@ export function isWorthRepeating(error: unknown): boolean {
 export class PublishRepeats {
   readonly #clock: Clock;
   readonly #log: PluginLog | undefined;
-  readonly #retry: RetryPolicy | undefined;
+  readonly #patience: ResultPatience | undefined;
   /** Without this, a dead broker would hold a result for the pauses of all its events. */
   readonly #failing = new Set<Topic>();
 
-  constructor(clock: Clock, log: PluginLog | undefined, retry: RetryPolicy | undefined) {
+  constructor(clock: Clock, log: PluginLog | undefined, patience: ResultPatience | undefined) {
     this.#clock = clock;
     this.#log = log;
-    this.#retry = retry;
+    this.#patience = patience;
   }
 
   /** @throws the last error of `publish`, or the signal's reason */
@@ -60,12 +60,16 @@ export class PublishRepeats {
 
   /** Like `run`, if the first attempt has failed already. */
   async repeatAfter(first: unknown, topic: Topic, publish: () => Promise<void>, signal: AbortSignal): Promise<void> {
-    if (this.#failing.has(topic) || signal.aborted || !isWorthRepeating(first)) throw first;
+    const patience = this.#patience;
+    const isFailing = this.#failing.has(topic) || patience?.givenUp()?.has(topic.name) === true;
+    if (isFailing || signal.aborted || !isWorthRepeating(first)) throw first;
     this.#failing.add(topic);
     if (this.#log !== undefined) logRepeat(this.#log, topic, first);
-    let last = first;
-    for (const pauseMs of publishPausesMs(this.#retry)) {
-      await this.#clock.wait(pauseMs, signal);
+    let [last, repeats] = [first, 0];
+    for (const pauseMs of publishPausesMs(patience?.retry)) {
+      if (repeats++ < LEAST_REPEATS) await this.#clock.wait(pauseMs, signal);
+      else if (patience?.givenUp() === null) await patience.pause(pauseMs, signal);
+      else break;
       try {
         await publish();
         this.#failing.delete(topic);
@@ -75,6 +79,7 @@ export class PublishRepeats {
         last = error;
       }
     }
+    patience?.givenUp()?.add(topic.name);
     throw last;
   }
 }

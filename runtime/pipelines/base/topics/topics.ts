@@ -16,9 +16,9 @@ import type { Clock, PluginLog } from '../../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../../core/kit/counted-ids.ts';
 import { messageOf, unknownTopic } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
-import type { RetryPolicy } from '../../../../core/kit/retry.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import { type LostEvent, lostBy, PublishRepeats, type TopicEvent } from './emitted-publish.ts';
+import type { ResultPatience } from './patience.ts';
 import type { Topic } from './topic.ts';
 
 /** How long an emitted event waits for room in its topic. Without a limit, a cycle of full topics would never move again. */
@@ -203,16 +203,15 @@ export class Topics {
 
   /**
    * Publishes the events one at a time. Each waits up to `ROOM_TIMEOUT_MS` for space, and for as long as a durable topic is unavailable.
-   * @param retry  that of the handler which has emitted them
    * @returns the events that were not accepted, with the reason; once `signal` is aborted, only those known by then
    */
   async publishLater(
     events: readonly TopicEvent[],
     signal: AbortSignal,
-    retry?: RetryPolicy,
+    patience?: ResultPatience,
   ): Promise<readonly LostEvent[]> {
     const lost: LostEvent[] = [];
-    const repeats = new PublishRepeats(this.#clock, this.#log, retry);
+    const repeats = new PublishRepeats(this.#clock, this.#log, patience);
     // A signal costs more than publishing to memory, so the events share one until a publish times out.
     for (let at = 0; at < events.length && !signal.aborted; ) {
       await withAnySignal([signal], async (until, abort) => {

@@ -39,6 +39,7 @@ import type { TransactionWriter } from '../../base/effects/transaction-writer.ts
 import type { SinkContext } from '../../base/handler/sink-context.ts';
 import { whyNoStore } from '../../base/plugins/propagator-features.ts';
 import { type LostEvent, logRepeat, type TopicEvent } from '../../base/topics/emitted-publish.ts';
+import { Patience, type ResultPatience } from '../../base/topics/patience.ts';
 import { publishWithRetries, type Topic } from '../../base/topics/topic.ts';
 import { type DurableEvents, NO_EMISSION, type Topics } from '../../base/topics/topics.ts';
 import { type DeadLetters, NoLettersTopicError } from '../dead-letters/dead-letters.ts';
@@ -124,6 +125,7 @@ class SetAside extends Error {
 
 export class Committer implements Commits, HeldCommits {
   readonly index: IndexMoves;
+  readonly patience: Patience;
   /** Finished events whose offsets are still being committed, outside a transaction. */
   settling = 0;
   /** Counts the refused commits that wait for their next try. The committer can be idle meanwhile. */
@@ -157,6 +159,7 @@ export class Committer implements Commits, HeldCommits {
     this.#options = options;
     this.#parts = new CommitParts(options.parts);
     this.index = new IndexMoves(options);
+    this.patience = new Patience(options.retry, options.seams.clock);
   }
 
   get isIdle(): boolean {
@@ -289,6 +292,10 @@ export class Committer implements Commits, HeldCommits {
     return commit.events.flatMap(({ delivery }) => delivery.key ?? []);
   }
 
+  #patienceWith(commit: Commit): ResultPatience {
+    return this.patience.with(() => this.#keysOf(commit));
+  }
+
   /** Commits the group, or splits it to find the commit that is refused. It rejects only if an invariant is broken. */
   async #commit(taken: readonly Commit[]): Promise<void> {
     const { signal, intake } = this.#options;
@@ -416,7 +423,12 @@ export class Committer implements Commits, HeldCommits {
     { publishes: emitted }: Draft['emission'],
   ): Promise<void> {
     const { signal, letters } = this.#options;
-    this.#outbox ??= new Outbox({ ...this.#options, queue: this.#queue, holdKeys: (one) => this.#holdKeys(one) });
+    this.#outbox ??= new Outbox({
+      ...this.#options,
+      queue: this.#queue,
+      holdKeys: (one) => this.#holdKeys(one),
+      patienceWith: (one) => this.#patienceWith(one),
+    });
     const others = await this.#outbox.publish(
       group,
       earlier.filter((one) => emitted.includes(one)),
@@ -559,7 +571,7 @@ export class Committer implements Commits, HeldCommits {
       else
         this.#follow(
           queue,
-          () => this.#publish(own, lost),
+          () => this.#publish(commit, own, lost),
           () => this.#finish([commit], hasOffsets),
         );
     }
@@ -586,9 +598,9 @@ export class Committer implements Commits, HeldCommits {
     });
   }
 
-  async #publish(events: readonly TopicEvent[], lost: readonly DeadLetter[]): Promise<void> {
+  async #publish(commit: Commit, events: readonly TopicEvent[], lost: readonly DeadLetter[]): Promise<void> {
     const { topics, signal, letters } = this.#options;
-    const undeliverable = this.#lettersFor(await topics.publishLater(events, signal, this.#options.retry));
+    const undeliverable = this.#lettersFor(await topics.publishLater(events, signal, this.#patienceWith(commit)));
     if (lost.length + undeliverable.length > 0)
       await letters.write([...lost, ...undeliverable], signal).catch(() => {}); // The pipeline has closed.
   }

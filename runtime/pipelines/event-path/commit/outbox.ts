@@ -6,7 +6,6 @@
  * result, so a result that comes back publishes nothing twice.
  */
 
-import type { RetryPolicy } from '../../../../core/kit/retry.ts';
 import type { SinkContext } from '../../base/handler/sink-context.ts';
 import {
   isWorthRepeating,
@@ -16,6 +15,7 @@ import {
   PublishRepeats,
   type TopicEvent,
 } from '../../base/topics/emitted-publish.ts';
+import type { ResultPatience } from '../../base/topics/patience.ts';
 import { publishWithRetries, refusedIn, type Topic } from '../../base/topics/topic.ts';
 import type { DurableEvents, Topics } from '../../base/topics/topics.ts';
 import { type Commit, isDiscarded } from './commit.ts';
@@ -24,7 +24,7 @@ import type { CommitQueue } from './commit-queue.ts';
 interface OutboxOptions extends SinkContext {
   readonly topics: Topics;
   readonly queue: CommitQueue;
-  readonly retry: RetryPolicy;
+  readonly patienceWith: (commit: Commit) => ResultPatience;
   /** Keeps the commit's keys from starting more events, until you call the returned function. */
   readonly holdKeys: (commit: Commit) => () => void;
 }
@@ -165,8 +165,8 @@ export class Outbox {
 
   /** Publishes or gives up all that is left of a result. Never rejects. */
   async #repeat(failed: Outgoing, first: unknown, repeat: Repeat): Promise<void> {
-    const { seams, signal, retry } = this.#options;
-    const repeats = new PublishRepeats(seams.clock, seams.log, retry);
+    const { seams, signal, patienceWith } = this.#options;
+    const repeats = new PublishRepeats(seams.clock, seams.log, patienceWith(failed.result.commit));
     for (const one of new Set([failed, ...failed.result.left])) {
       const publish = (): Promise<void> =>
         this.#publishAlone(one).catch((error: unknown) => {

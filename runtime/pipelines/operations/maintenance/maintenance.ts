@@ -316,9 +316,11 @@ export class Maintenance {
       if (slow !== undefined)
         throw new Error(`the generator of ${slow.name} has not ended: restart, and repeat the move`);
     });
-    const finishing = this.#running
-      .all()
-      .map((one) => one.untilStill(within(this.#running.configOf(one.name).handling.stopTimeoutMs)));
+    const finishing = this.#running.all().map((one) => {
+      const late = within(this.#running.configOf(one.name).handling.stopTimeoutMs);
+      const liftLimit = one.stages.sink?.sink.parts.committer.patience.limit({ late });
+      return one.untilStill(late).finally(liftLimit);
+    });
     await raceAbort(Promise.all(finishing), signal);
     while (this.#running.publishing > 0 || this.#running.lock.hasRedrives)
       await this.#running.services.seams.clock.wait(HOLD_POLL_MS, signal);

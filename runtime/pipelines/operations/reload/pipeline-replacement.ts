@@ -90,10 +90,16 @@ export class PipelineReplacement {
 
   /** Stops the old operators and handler. @throws Error naming what did not finish in time */
   async stopSink(late: AbortSignal, tasksLate: AbortSignal): Promise<void> {
+    if (!this.#stages.includes('sink')) return;
+    const liftLimit = this.pipeline.stages.sink?.sink.parts.committer.patience.limit({ late: tasksLate });
+    await this.#removeSink(late, tasksLate).finally(liftLimit);
+  }
+
+  async #removeSink(late: AbortSignal, tasksLate: AbortSignal): Promise<void> {
     const { pipeline } = this;
     const { name } = pipeline;
     const { sink } = pipeline.stages;
-    if (!this.#stages.includes('sink') || sink === null) return;
+    if (sink === null) return;
     if (this.#losesEvents && !(await pipeline.untilTopicIsEmpty(late))) {
       throw new Error(
         `pipeline ${name}: its topic did not become empty in time, and would lose its events; pause the pipeline first to discard them`,

@@ -24,6 +24,9 @@ import { openStateTopics, openTopics } from './open-topics.ts';
 import type { PauseOptions } from './pauses.ts';
 import type { RunningPipelines } from './running-pipelines.ts';
 
+/** A stop saves this much of its time for the first repeats of a failed `publish`, and for the dead letters after them. */
+const GIVE_UP_MS = 2500;
+
 /** How long the drain of one pipeline takes at most. */
 export const DRAIN_TIMEOUT_MS = 10_000;
 /** All pauses share one znode, and a caller can make up the names of missing pipelines. */
@@ -157,6 +160,11 @@ export class Lifecycle {
       const pipeline = this.#running.byName.get(config.name);
       return pipeline === undefined ? [] : { pipeline, boundMs: withinMs ?? config.handling.stopTimeoutMs };
     });
+    // A durable topic keeps a result's event for the next start. One in memory would lose it, and all that wait behind it.
+    for (const { pipeline, boundMs } of ending.filter(({ pipeline }) => !pipeline.keepsBacklog)) {
+      const late = sharedSignal(AbortSignal.timeout(Math.max(0, Math.ceil(boundMs - GIVE_UP_MS))));
+      pipeline.stages.sink?.sink.parts.committer.patience.limit({ late });
+    }
     const isInTime = await endPipelines(ending, {
       backlog,
       requestsTo: (pipeline) => requests.countFor(pipeline),

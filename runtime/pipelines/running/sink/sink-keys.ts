@@ -134,6 +134,7 @@ export class SinkKeys {
     const { runner } = this.#parts.options;
     this.#loop.isErasingEntries = runner.erase !== undefined;
     tasks?.onErasing(keys);
+    const liftLimit = committer.patience.limit({ late: AbortSignal.abort(), keys });
     try {
       if (this.#loop.isErasingEntries) await this.#loop.until(() => !this.#loop.isHandling);
       await eraseInSink(keys, {
@@ -152,6 +153,7 @@ export class SinkKeys {
       this.#sink.report.eraseMessages();
     } finally {
       this.#loop.isErasingEntries = false;
+      liftLimit();
       disk.room.forget();
       tasks?.onErasing(null);
       this.#loop.onChange();
