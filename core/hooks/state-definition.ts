@@ -43,43 +43,50 @@ interface StateDefinitionOptions<Options> {
 
 export class StateDefinition<Options extends object> {
   readonly #given: StateDefinitionOptions<Options>;
-  readonly #current: StoredOptions;
-  /** Stored values that equal the current options. Each partition has its own. */
-  readonly #equal = new WeakSet<object>();
+  /** As JSON. An object would cost each event a comparison, because a table may hand out copies. */
+  readonly #text: string;
   readonly #logged = new Set<string>();
 
   constructor(given: StateDefinitionOptions<Options>) {
     this.#given = given;
-    this.#current = asStored(given.options);
-    this.#equal.add(this.#current);
+    this.#text = JSON.stringify(given.options);
   }
 
-  /** Call it before you change the state. @returns the options that the state had, as JSON, if they were others */
+  /** Call it before you change the state. @returns the options that the state had, as JSON values, if they were others */
   record(state: StateStore): Options | null {
     const stored = state.get(DEFINITION_ENTRY);
-    if (this.#equal.has(stored as object)) return null;
-    if (isPlain(stored) && differences(stored, this.#current).length === 0) {
-      this.#equal.add(stored);
-      return null;
-    }
-    state.put(DEFINITION_ENTRY, this.#current);
-    const change = describeChange(this.#given.effects, stored, this.#current);
-    if (change === null) return null;
-    this.#report(change);
-    return { ...this.#current, ...asStored(stored) } as Options;
+    if (stored === this.#text) return null;
+    state.put(DEFINITION_ENTRY, this.#text);
+    const earlier = this.#differing(stored);
+    if (earlier !== null) this.#report(earlier.change);
+    return earlier?.options ?? null;
   }
 
   /** As `record`, but it changes nothing. */
   earlier(state: StateStore): Options | null {
-    const stored = state.get(DEFINITION_ENTRY);
-    const change = describeChange(this.#given.effects, stored, this.#current);
-    return change === null ? null : ({ ...this.#current, ...asStored(stored) } as Options);
+    return this.#differing(state.get(DEFINITION_ENTRY))?.options ?? null;
+  }
+
+  #differing(stored: unknown): { readonly options: Options; readonly change: DefinitionChange } | null {
+    const { effects, options } = this.#given;
+    const before = typeof stored === 'string' ? parsed(stored) : {};
+    const change = describeChange(effects, before, options);
+    return change === null ? null : { options: { ...asStored(options), ...before } as Options, change };
   }
 
   #report({ text, touchesState }: DefinitionChange): void {
     if (this.#logged.has(text)) return;
     this.#logged.add(text);
     this.#given.log[touchesState ? 'warn' : 'info'](text);
+  }
+}
+
+/** A row of `lookup` can take the entry's place, because its key comes from outside. */
+function parsed(text: string): StoredOptions {
+  try {
+    return asStored(JSON.parse(text));
+  } catch {
+    return {};
   }
 }
 

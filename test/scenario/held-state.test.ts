@@ -1,5 +1,8 @@
 /** `threadkeeper events state PIPELINE KEY` shows what operators hold for a key. */
 
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { startTestEnsemble } from 'threadkeeper/testing';
 import { defineHandler, defineOperator } from '../../core/hooks/index.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
@@ -91,6 +94,43 @@ t('it prints a table, and says what it leaves out', async () => {
 t("a handler's state is shown too, and an operator without keyOfEntry is named", async () => {
   assert.equal(await held('both'), [['state of the handler', 5]]);
   assert.match((await state('both', 'ada')).stderr, /operator closed is not shown, because it has no keyOfEntry/);
+});
+
+t('each process shows the keys of the partitions that the other one runs', async () => {
+  const site = await startTestEnsemble({ replicas: 1, kafka: true });
+  const config = {
+    ensemble: { connect: site.connectString },
+    propagator: { use: 'kafka', options: { brokers: site.kafka.brokers, partitions: 4 } },
+    pipelines: HOLDING_PIPELINES.slice(0, 1),
+  };
+  const both: Runtime[] = [];
+  try {
+    for (const name of ['a', 'b']) {
+      const cwd = join(directory.path, name);
+      mkdirSync(cwd);
+      both.push(await start({ config, cwd, env: {}, log() {} }));
+    }
+    const keys = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
+    await both[0]?.publish(
+      'sales',
+      keys.map((partitionkey) => ({ type: 'sale', partitionkey, data: { amount: 1 } })),
+    );
+    await eventually(
+      async () => {
+        const request = { limit: 9, charsMax: 9999, searchMax: null };
+        const counts = both.map(async (one) => {
+          const own = await Promise.all(keys.map((key) => one.pipelines.keys.held('totals', { ...request, key })));
+          const others = await Promise.all(keys.map((key) => one.allProcesses?.held('totals', { ...request, key })));
+          return [own, others].map((all) => all.flatMap((held) => held?.rows ?? []).length);
+        });
+        return (await Promise.all(counts)).every(([own = 0, others = 0]) => own > 0 && own + others === keys.length);
+      },
+      { everyMs: 500 },
+    );
+  } finally {
+    for (const one of both) await one.close();
+    await site.close();
+  }
 });
 
 t.run();

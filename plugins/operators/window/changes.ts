@@ -48,8 +48,18 @@ export interface StoredWindow {
 
 export const CHANGE_ENTRY = '!change';
 
+/** Each partition has its own change. */
+const PARSED_MAX = 1024;
+const parsed = new Map<string, Change>();
+
+/** It is stored as JSON, so that each event gets the same object, also from a table that hands out copies. */
 export function changeIn(state: StateStore): Change | null {
-  return (state.get(CHANGE_ENTRY) ?? null) as Change | null;
+  const text = state.get(CHANGE_ENTRY);
+  if (typeof text !== 'string') return null;
+  if (parsed.size >= PARSED_MAX) parsed.clear();
+  const change: Change = parsed.get(text) ?? JSON.parse(text);
+  parsed.set(text, change);
+  return change;
 }
 
 interface ChangeFacts {

@@ -143,7 +143,7 @@ export default defineOperator({
     const recordOptions = (state: StateStore): Change | null => {
       const before = definition.record(state);
       const change = changeAfter(state, before);
-      if (before !== null && change !== null) state.put(CHANGE_ENTRY, change);
+      if (before !== null && change !== null) state.put(CHANGE_ENTRY, JSON.stringify(change));
       return change;
     };
     return {
