@@ -80,6 +80,8 @@ export interface EmittedEvent {
    * in `handleBatch`, whose batches differ when they run again.
    */
   readonly idFrom?: string | undefined;
+  /** @internal For the output of operators, whose batches have events of several partitions. */
+  readonly inputPartition?: number;
 }
 
 /** A handler's result. It is applied atomically and only once, even if a response from the ensemble is lost. */

@@ -8,6 +8,7 @@
 
 import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
 import type { StateStore } from '../events/operators/state-table.ts';
+import type { TimedOperator } from '../events/operators/timed-operator.ts';
 
 /** Turns each event into zero or more outputs, and can keep state. */
 export interface Operator {
@@ -29,6 +30,8 @@ export interface Operator {
   keyOfEntry?(name: string): string | null;
   /** @internal How many of its windows or waiting events a watermark would end, up to `max`. It changes nothing. */
   countDue?(state: StateStore, watermarkMs: number, max: number): number;
+  /** @internal For `window` and `join`. */
+  readonly timed?: TimedOperator;
   /** Called before `runtime.erase` deletes an entry. Define it if you keep totals of your entries. */
   onErase?(name: string, state: StateStore): void;
   /**

@@ -31,6 +31,7 @@ import {
   type EventInit,
   eventTimeMs,
   fields,
+  flag,
   keyAt,
   number,
   oneOf,
@@ -61,7 +62,7 @@ const shape = {
   outOfOrderMs: number({ ...ms, otherwise: 0 }),
   /** The side whose unmatched events are emitted, as in an outer join. */
   unmatched: oneOf(['none', 'left', 'right', 'both'], 'none'),
-  /** Maximum number of waiting events per key and side. Any further event fails. */
+  /** Maximum number of events per key and side that wait close together in time. Any further event fails. */
   perKeyMax: number({ min: 1, max: 100_000, whole: true, otherwise: 1000 }),
   /** After this long without events, event time follows the system clock. */
   idleMs: optional(number({ ...ms, min: 1 })),
@@ -69,6 +70,8 @@ const shape = {
   aheadMs: number({ ...ms, max: 1e15, otherwise: DEFAULT_AHEAD_MS }),
   /** Topic for discarded events. By default, they are only counted. */
   discarded: optional(text()),
+  /** Whether events wait for partners that are on their way through your app's pipelines. */
+  hold: flag(true),
   /** Type of the pairs. */
   type: text('join'),
 };
@@ -84,6 +87,7 @@ const changeEffects: ChangeEffects<ValuesOf<typeof shape>> = {
   unmatched: 'It applies to the waiting events too',
   perKeyMax: null,
   idleMs: null,
+  hold: null,
   aheadMs: null,
   discarded: null,
   type: null,
@@ -95,10 +99,11 @@ export default defineOperator({
   changeEffects,
   create(options, { log }) {
     const { left, right, by, withinMs, outOfOrderMs, unmatched, perKeyMax, idleMs, aheadMs, discarded, type } = options;
-    const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log), holds: 'nothing' });
     const definition = new StateDefinition({ options, effects: changeEffects, log });
+    const holds = options.hold ? 'watermark' : 'nothing';
+    const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log), holds });
     const checkPartition = partitionCheck(log, by, 'they are not joined');
-    const buffer = new JoinBuffer({ withinMs, perKeyMax });
+    const buffer = new JoinBuffer({ withinMs, outOfOrderMs, perKeyMax });
     const sideOf = (event: CloudEvent): Side | null => (left(event) ? 'left' : right(event) ? 'right' : null);
     const paired = (side: Side, event: CloudEvent, other: CloudEvent | null) =>
       output(side === 'left' ? pair(event, other, type) : pair(other, event, type));
@@ -109,6 +114,16 @@ export default defineOperator({
       );
     return {
       keyOfEntry,
+      timed: {
+        holds,
+        outlook(state) {
+          const reading = clock.progress(state);
+          if (reading === null) return null;
+          const dueMs = EXPIRIES.firstMs(state) + withinMs + 1;
+          const timeMs = unmatched === 'none' ? Infinity : buffer.firstAloneMs(state, goesAlone);
+          return { ...reading, dueMs, heldDueMs: dueMs, pending: { timeMs, fromMs: timeMs }, spanMs: withinMs };
+        },
+      },
       countDue: (state, ms, max) => EXPIRIES.countDue(state, ms - withinMs - 1, max),
       inspect,
       apply(event, { state, partition, nowMs }) {
@@ -184,6 +199,8 @@ interface Expired {
 const SEPARATOR = '\u0000';
 const AFTER = '\u0001';
 const EXPIRIES = new TimeIndex({ prefix: `x${SEPARATOR}` });
+/** Each batch looks at so many of the oldest events at most. */
+const PEEK_MAX = 32;
 const LETTER: Readonly<Record<Side, string>> = { left: 'l', right: 'r' };
 const OTHER: Readonly<Record<Side, Side>> = { left: 'right', right: 'left' };
 
@@ -191,13 +208,16 @@ const OTHER: Readonly<Record<Side, Side>> = { left: 'right', right: 'left' };
  * The events of both sides that wait for a partner, by key and time.
  *
  * State: `l|r <key> <time> <id>` holds an event and whether it had a partner; `x <time> …` lists them by time, to find expired ones.
- * Bounds: `perKeyMax` events of one key and side; another one fails.
+ * Bounds: `perKeyMax` events of one key and side that are near each other in time; another one fails.
  */
 class JoinBuffer {
   readonly #withinMs: number;
+  /** Without a hold, the events that wait are no further from a new one. With one, far more may wait. */
+  readonly #nearMs: number;
   readonly #perKeyMax: number;
 
-  constructor({ withinMs, perKeyMax }: { readonly withinMs: number; readonly perKeyMax: number }) {
+  constructor({ withinMs, outOfOrderMs, perKeyMax }: Record<'withinMs' | 'outOfOrderMs' | 'perKeyMax', number>) {
+    this.#nearMs = withinMs + outOfOrderMs;
     this.#withinMs = withinMs;
     this.#perKeyMax = perKeyMax;
   }
@@ -211,7 +231,8 @@ class JoinBuffer {
     // Older events may still be stored because much was due at once. The result must not depend on that.
     const oldestMs = watermarkMs - this.#withinMs;
     const own = keyPlace(side, key);
-    const waiting = countIn(state, own + SEPARATOR + timeKey(oldestMs), own + AFTER);
+    const [nearFromMs, nearToMs] = [Math.max(oldestMs, timeMs - this.#nearMs), timeMs + this.#nearMs];
+    const waiting = countIn(state, own + SEPARATOR + timeKey(nearFromMs), own + SEPARATOR + timeKey(nearToMs) + AFTER);
     if (timeMs >= oldestMs && waiting >= this.#perKeyMax) {
       throw new RangeError(`${this.#perKeyMax} events of ${JSON.stringify(key)} already wait on the ${side}`);
     }
@@ -228,6 +249,16 @@ class JoinBuffer {
     state.put(place, { side, event, isMatched: partners.length > 0 });
     state.put(EXPIRIES.nameOf(timeMs, place), place);
     return partners;
+  }
+
+  /** No event that may be emitted without a partner is earlier. */
+  firstAloneMs(state: StateStore, goesAlone: (side: Side) => boolean): number {
+    const oldest = EXPIRIES.peek(state, PEEK_MAX);
+    const first = oldest.find(({ rest: place }) => {
+      const waiting = state.get(place) as BufferedEvent | undefined;
+      return waiting?.isMatched === false && goesAlone(waiting.side);
+    });
+    return (first ?? oldest[PEEK_MAX - 1])?.timeMs ?? Infinity;
   }
 
   /** Removes events that can no longer find a partner. */

@@ -62,6 +62,7 @@ export type {
   ConsumeWork,
 } from '../events/topics/consume/consumer-options.ts';
 export type {
+  HeldTime,
   LimiterStatus,
   MemoryStatus,
   ParkedEvent,

@@ -131,6 +131,7 @@ const RUNS = [
 const OF_OPERATORS = [
   'core/events/operators/state-log.ts',
   'core/events/operators/time-index.ts',
+  'core/events/operators/timed-operator.ts',
   'core/events/plan/differences.ts',
   'core/hooks/operator.ts',
   'core/hooks/state-definition.ts',

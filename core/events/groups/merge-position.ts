@@ -20,6 +20,10 @@ export function seenTopicsOf(storedName: string, seen: readonly SeenOutput[]): r
   return seen.flatMap(([pipeline, topic]) => (pipeline === storedName ? topic : []));
 }
 
+export function seenOutputsIn(value: unknown): readonly SeenOutput[] {
+  return Array.isArray(value) && value.every(Array.isArray) ? (value as unknown as SeenOutput[]) : [];
+}
+
 export interface MergePosition {
   readonly merged: readonly InputPosition[];
   /** After a restart, the merge has to wait for these handlers before they have emitted again. */

@@ -16,6 +16,7 @@
 import type { CloudEvent } from '../envelope/envelope.ts';
 import type { StateStore } from './state-table.ts';
 import { noLimits, type TimeLimits } from './time-limits.ts';
+import type { ClockReading, Holds } from './timed-operator.ts';
 
 /** How far events may be out of order, and when a partition counts as idle. */
 export interface EventClockRules {
@@ -58,14 +59,10 @@ interface EventClockOptions extends EventClockRules {
   /** Called with a log message when event time restarts. */
   readonly onRestart: (text: string) => void;
   /**
-   * @internal What waits for events that are on their way through the app's pipelines: the `watermark`, only `finalMs`, or `nothing`.
-   * If absent, the clock cannot be pinned either.
+   * @internal If absent, nothing holds the clock, and it cannot be pinned.
    */
   readonly holds?: Holds;
 }
-
-/** @internal */
-export type Holds = 'watermark' | 'final' | 'nothing';
 
 const NO_LIMITS: Readonly<TimeLimits> = noLimits();
 
@@ -120,9 +117,14 @@ export class EventClock {
     return this.#isPrompt(state) ? Math.max(freeMs, this.#idleMs(seen, scope, nowMs)) : this.finalMs(scope);
   }
 
-  /** @internal The newest event time, and how far idle time has moved the watermark. Null before the first event. */
-  progress(state: StateStore): { readonly newestMs: number; readonly floorMs: number } | null {
-    return seenIn(state);
+  /** @internal Null before the first event. */
+  progress(state: StateStore): (ClockReading & { readonly floorMs: number }) | null {
+    const seen = seenIn(state);
+    if (seen === null) return null;
+    const { outOfOrderMs, idleMs } = this.#options;
+    const { newestMs, atMs, floorMs, heldMs } = seen;
+    const freeMs = this.#freeMs(seen);
+    return { outOfOrderMs, idleMs, newestMs, atMs, floorMs, freeMs, finalMs: heldMs ?? freeMs };
   }
 
   /**

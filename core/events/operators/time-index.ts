@@ -57,6 +57,12 @@ export class TimeIndex {
     return name.startsWith(this.#prefix) ? this.#restOf(name) : null;
   }
 
+  /** The oldest entries. It changes nothing. */
+  peek(state: StateStore, max: number): readonly TimedEntry[] {
+    const entries = state.range(this.#prefix, this.#end, max);
+    return entries.map(([name, value]) => ({ timeMs: this.#timeOf(name), rest: this.#restOf(name), value }));
+  }
+
   /** The time of the oldest entry; Infinity if there is none. */
   firstMs(state: StateStore): number {
     const name = state.range(this.#prefix, this.#end, 1)[0]?.[0];

@@ -9,16 +9,17 @@ import type { StepFlow, StepOutput } from './step-flow.ts';
 type Options = Readonly<Record<string, unknown>>;
 
 export const BUILT_IN_FLOWS = new Map<string, (options: Options) => StepFlow>([
-  ['dedupe', ({ by }) => ({ stateBy: textsIn(by) })],
-  ['filter', ({ otherwise }) => ({ outputs: outputs(otherwise, 'otherwise', 'filtered') })],
+  ['dedupe', ({ by }) => ({ stateBy: textsIn(by), keepsTime: true })],
+  ['filter', ({ otherwise }) => ({ outputs: outputs(otherwise, 'otherwise', 'filtered'), keepsTime: true })],
   ['forward', ({ topic }) => ({ outputs: outputs(topic, 'topic', 'all') })],
-  ['join', discarding],
+  ['join', timed],
   ['lookup', (options) => ({ ...discarding(options), passesAll: true })],
   ['map', mapping],
   ['route', routing],
-  ['split', () => ({ reshapes: true })],
+  ['sample', () => ({ keepsTime: true })],
+  ['split', () => ({ reshapes: true, keepsTime: true })],
   ['tee', copying],
-  ['window', (options) => ({ ...discarding(options), timeFrom: 'window-end' })],
+  ['window', (options) => ({ ...timed(options), timeFrom: 'window-end' })],
 
   ['cron', scheduled],
   ['file-tail', keyed],
@@ -31,7 +32,12 @@ export const BUILT_IN_FLOWS = new Map<string, (options: Options) => StepFlow>([
 ]);
 
 function mapping({ key, time }: Options): StepFlow {
-  return { passesAll: true, reshapes: true, rekeys: key != null, ...(time != null && { timeFrom: 'part' }) };
+  return {
+    passesAll: true,
+    reshapes: true,
+    rekeys: key != null,
+    ...(time == null ? { keepsTime: true } : { timeFrom: 'part' }),
+  };
 }
 
 function keyed({ key }: Options): StepFlow {
@@ -67,6 +73,7 @@ function discarding({ by, discarded, late, left, right, table }: Options): StepF
     stateBy: textsIn(by),
     needsOrder: true,
     ...(selectsTypes.length > 0 && { selectsTypes }),
+    keepsTime: true,
     outputs: [...outputs(discarded, 'discarded', 'discarded'), ...outputs(late, 'late', 'discarded')],
   };
 }
@@ -80,13 +87,23 @@ function typesIn(condition: unknown): readonly string[] {
   return [...inner, ...names, ...textsIn(matches)];
 }
 
+function timed(options: Options): StepFlow {
+  const { hold, late, idleMs } = options;
+  const isHeld = hold == null ? late == null : String(hold) === 'true';
+  return { ...discarding(options), isHeld, idleMs: idleMs == null ? null : Number(idleMs) };
+}
+
 function routing({ rules, otherwise }: Options): StepFlow {
   const ofRules = [rules].flat().flatMap((rule, index) => outputs(propertiesOf(rule).to, `rules[${index}].to`, 'some'));
-  return { outputs: [...ofRules, ...outputs(otherwise, 'otherwise', 'some')] };
+  return { outputs: [...ofRules, ...outputs(otherwise, 'otherwise', 'some')], keepsTime: true };
 }
 
 function copying({ to, where, pass }: Options): StepFlow {
-  return { outputs: outputs(to, 'to', where === undefined ? 'all' : 'some'), passesAll: pass !== false };
+  return {
+    outputs: outputs(to, 'to', where === undefined ? 'all' : 'some'),
+    passesAll: pass !== false,
+    keepsTime: true,
+  };
 }
 
 function outputs(topics: unknown, option: string, gets: StepOutput['gets']): readonly StepOutput[] {

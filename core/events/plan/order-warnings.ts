@@ -1,4 +1,4 @@
-/** Warns where `window`, `join` or `lookup` get events in an order that depends on speed, or with the times of other windows' ends. */
+/** Warns where an operator that nothing holds gets events in an order that depends on speed, or a window gets the times of other windows' ends. */
 
 import { flowOf, type PipelineShape, type StepShape } from './config-shape.ts';
 import { type Feeder, feedersOf, upstreamOf } from './upstream.ts';
@@ -20,8 +20,8 @@ export function orderWarnings(pipelines: readonly PipelineShape[]): readonly Ord
   for (const [index, { topic, operators }] of pipelines.entries()) {
     for (const [at, operator] of operators.entries()) {
       const key = `pipelines[${index}].operators[${at}]`;
-      const { needsOrder, timeFrom } = flowOf(operator);
-      const cause = needsOrder ? disorderOf(feeders, topic) : null;
+      const { needsOrder, isHeld, timeFrom } = flowOf(operator);
+      const cause = needsOrder && !(isHeld && isDurable(pipelines, feeders, topic)) ? disorderOf(feeders, topic) : null;
       if (cause !== null) {
         const message = `${cause}, so on a backlog ${operator.use} may get events out of order: use the generator merge for that`;
         warnings.push({ code: 'unordered-input', key, message });
@@ -31,6 +31,12 @@ export function orderWarnings(pipelines: readonly PipelineShape[]): readonly Ord
     }
   }
   return warnings;
+}
+
+/** The hold works only if the topic and all topics before it are on `log` or `kafka`. */
+function isDurable(pipelines: readonly PipelineShape[], feeders: Feeders, topic: string): boolean {
+  const topics = [topic, ...upstreamOf(feeders, [topic]).flatMap(({ reads }) => reads)];
+  return pipelines.every((one) => !topics.includes(one.topic) || ['log', 'kafka'].includes(one.propagator.use));
 }
 
 /** It also looks before a merge, which does not sort within a partition. */

@@ -21,6 +21,14 @@ export interface StepFlow {
   readonly reshapes?: boolean;
   /** @internal For operators: its result depends on the order of the events' times. */
   readonly needsOrder?: boolean;
+  /** @internal For operators: its time waits for the events that are on their way through the app's pipelines. */
+  readonly isHeld?: boolean;
+  /** @internal For operators: no output is earlier than the event that causes it, unless that was stored. Default: it may be. */
+  readonly keepsTime?: boolean;
+  /** For operators: after how long a silence it acts, or null if it never does. `merge` and sources that are down go by it. Default: its option `idleMs`. */
+  readonly idleMs?: number | null;
+  /** For handlers that only write rows to a database: whether they skip an event whose id they have seen. `reprocess` and `seek` warn by it. */
+  readonly skipsRepeats?: boolean;
   /** @internal For operators: its output has another key than its input. */
   readonly rekeys?: boolean;
   /** @internal For operators: where the time of its output comes from. Default: from its input. */

@@ -74,3 +74,30 @@ export function notFedBy<Pipeline>(all: readonly Feeder<Pipeline>[], topic: stri
   }
   return all.filter(({ reads }) => !reads.some((one) => reached.has(one)));
 }
+
+/** The feeders that can hold the time of a topic's readers, in the order of `upstreamOf`. */
+export function holdersOf<Pipeline>(
+  all: readonly Feeder<Pipeline>[],
+  topic: string,
+  isDurable: (topic: string) => boolean,
+): readonly Feeder<Pipeline>[] {
+  const candidates = notFedBy(all, topic).filter(({ kind, reads }) => kind !== 'source' && reads.every(isDurable));
+  return isDurable(topic) ? upstreamOf(candidates, [topic]) : [];
+}
+
+/**
+ * Whether a topic gets its events in an order that does not depend on speed: it has at most one writer, which keeps the order, and so
+ * have the topics before it. An event that is late there was late when it entered the app.
+ * @param hasOthers  whether a topic has writers beside these feeders
+ */
+export function isOrdered<Pipeline>(
+  feeders: readonly Feeder<Pipeline>[],
+  topic: string,
+  rules: { keepsOrder(feeder: Feeder<Pipeline>): boolean; hasOthers(topic: string): boolean },
+): boolean {
+  const [writer, second] = feeders.filter(({ writes }) => writes.includes(topic));
+  if (writer === undefined) return true;
+  if (second !== undefined || rules.hasOthers(topic) || !rules.keepsOrder(writer)) return false;
+  const before = feeders.filter((one) => one !== writer);
+  return writer.reads.every((input) => isOrdered(before, input, rules));
+}

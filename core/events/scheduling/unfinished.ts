@@ -99,6 +99,25 @@ export class UnfinishedEvents {
     return this.#queues.all().reduce((sum, queue) => sum + queue.events().filter(counts).length, 0);
   }
 
+  /** The lowest offset of the partition's events in memory, without those that are parked or wait for a stored retry. Visits every queue. */
+  firstOffsetIn(partition: number): number {
+    let first = Infinity;
+    const take = (event: PendingEvent): boolean => {
+      if (event.partition !== partition || !event.kind.isPublished || event.delivery.offset < 0) return false;
+      first = Math.min(first, event.delivery.offset);
+      return true;
+    };
+    for (let queue = this.#queues.newest; queue !== null; queue = queue.older) {
+      if (queue.isBlocked) continue;
+      const unstored = queue.lastStored === null ? queue.first : queue.lastStored.next;
+      // Stored events have to be parsed, and the first one is the oldest.
+      let stored = queue.first?.status === 'retrying' ? unstored : queue.first;
+      while (stored !== null && stored !== unstored && !take(stored)) stored = stored.next;
+      for (let at = unstored; at !== null; at = at.next) take(at);
+    }
+    return first;
+  }
+
   /** Whether a request waits for its start. Visits every queue. */
   hasQueuedRequest(): boolean {
     const matches = (event: PendingEvent): boolean => event.status === 'queued' && event.delivery.replyId !== undefined;

@@ -114,6 +114,7 @@ const options = fields({
 export default defineHandler({
   name: 'sql',
   options,
+  flow: ({ handled }) => ({ skipsRepeats: handled !== null }),
   async create({ driver, connection: settings, statement, params, handled: table }, context) {
     const open = await loadDriver(driver, context.directory);
     const handled = table === null ? null : new HandledTable(table, context);

@@ -30,7 +30,7 @@ interface Entry extends FixedWindow {
 }
 
 export const OPEN = new TimeIndex({ prefix: `o${SEPARATOR}` });
-const CLOSED = new TimeIndex({ prefix: `c${SEPARATOR}` });
+export const CLOSED = new TimeIndex({ prefix: `c${SEPARATOR}` });
 
 /** The group of a fixed window's entry; null for any other entry. */
 export function groupOfFixed(name: string): string | null {
@@ -53,12 +53,12 @@ export class FixedWindows implements Windows {
     this.#rules = rules;
   }
 
-  add(state: StateStore, timed: TimedEvent, watermarkMs: number): Added {
+  add(state: StateStore, timed: TimedEvent, watermarkMs: number, finalMs: number): Added {
     const { grid, lateMs } = this.#rules;
     const amended: WindowResult[] = [];
     let isLate = true;
     for (const endMs of grid?.endsAround(timed.timeMs) ?? []) {
-      if (endMs + lateMs <= watermarkMs) continue;
+      if (endMs + lateMs <= finalMs) continue;
       isLate = false;
       const open = this.#names.of(endMs, timed.key);
       // A window that is due but not closed yet has not been emitted, so there is nothing to amend.
@@ -71,7 +71,7 @@ export class FixedWindows implements Windows {
     return { isLate, amended };
   }
 
-  close(state: StateStore, watermarkMs: number): Closing {
+  close(state: StateStore, watermarkMs: number, finalMs: number): Closing {
     const { lateMs, reader } = this.#rules;
     // Usually no window is due. Checking the first one saves building a name for the watermark.
     const due = OPEN.firstMs(state) > Math.round(watermarkMs) ? NOTHING_DUE : OPEN.takeDue(state, watermarkMs);
@@ -81,7 +81,7 @@ export class FixedWindows implements Windows {
       for (const window of windowsIn(value as Entry)) closed.push(this.#resultOf(key, endMs, window));
     }
     if (lateMs === 0 && reader.change === null) return { closed, reachedMs: due.reachedMs, hasMore: due.hasMore };
-    const over = CLOSED.takeDue(state, watermarkMs - lateMs);
+    const over = CLOSED.takeDue(state, finalMs - lateMs);
     const reachedMs = Math.max(due.reachedMs, over.reachedMs + lateMs);
     return { closed, reachedMs, hasMore: due.hasMore || over.hasMore };
   }

@@ -37,6 +37,7 @@ import {
   EventClock,
   eventTimeMs,
   fields,
+  flag,
   number,
   object,
   optional,
@@ -54,6 +55,7 @@ import { type ChangeEffects, StateDefinition } from '../../../core/hooks/state-d
 import { type AggregateRules, aggregateField } from './aggregates.ts';
 import { CHANGE_ENTRY, type Change, changeIn, type Layout, nextChange } from './changes.ts';
 import { groupOfFixed, OPEN } from './fixed-windows.ts';
+import { holdsOf, timedWindows } from './outlook.ts';
 import { endChange, windowsUnder } from './partition-windows.ts';
 import { ENDS, groupOfSession } from './sessions.ts';
 import type { HeldWindow, WindowResult } from './windows.ts';
@@ -93,6 +95,8 @@ const shape = {
   late: optional(text()),
   /** After this long without events, event time follows the system clock. */
   idleMs: optional(number({ min: 1, max: 1e12, whole: true })),
+  /** Whether windows stay open for events that are on their way through your app's pipelines. By default they do, unless you set `late` or `lateMs`. */
+  hold: optional(flag()),
   /** Event type. */
   type: text('window'),
 };
@@ -118,6 +122,7 @@ const changeEffects: ChangeEffects<WindowOptions> = {
   discarded: null,
   late: null,
   idleMs: null,
+  hold: null,
   type: null,
 };
 
@@ -127,7 +132,8 @@ export default defineOperator({
   changeEffects,
   create(options, { log, round }) {
     const { by, discarded, late, type, outOfOrderMs, lateMs, idleMs, aheadMs } = options;
-    const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log), holds: 'nothing' });
+    const holds = holdsOf(options);
+    const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log), holds });
     const checkPartition = partitionCheck(log, by ?? 'key', 'each partition emits its own share of their window');
     const definition = new StateDefinition({ options, effects: changeEffects, log });
     const layout = layoutOf(options);
@@ -154,13 +160,14 @@ export default defineOperator({
         // An event never moves the watermark past its own windows.
         const watermarkMs = clock.observe(state, timeMs, nowMs);
         if (watermarkMs === null) return [discardTooEarly(event, discarded)];
+        const finalMs = holds === 'final' ? clock.finalMs({ state, nowMs }) : watermarkMs;
         const key = groupOf(event, by);
         checkPartition(key, partition);
         // Closing first makes room in a full state. But an event behind the watermark may belong to a window that is due.
-        const closedFirst = timeMs >= watermarkMs ? windows.close(state, watermarkMs) : null;
-        const { isLate, amended } = windows.add(state, { event, key, timeMs }, watermarkMs);
-        const closing = closedFirst ?? windows.close(state, watermarkMs);
-        if (change !== null) endChange(state, change, closing, watermarkMs - lateMs);
+        const closedFirst = timeMs >= watermarkMs ? windows.close(state, watermarkMs, finalMs) : null;
+        const { isLate, amended } = windows.add(state, { event, key, timeMs }, watermarkMs, finalMs);
+        const closing = closedFirst ?? windows.close(state, watermarkMs, finalMs);
+        if (change !== null) endChange(state, change, closing, finalMs - lateMs);
         const outputs = emitted(amended.length === 0 ? closing.closed : [...amended, ...closing.closed]);
         return isLate ? [...outputs, discardLate(event, watermarkMs, late ?? discarded)] : outputs;
       },
@@ -168,11 +175,14 @@ export default defineOperator({
         const { state } = scope;
         // A partition without events stores nothing.
         const windows = windowsIn(clock.progress(state) === null ? null : recordOptions(state));
-        const { closed, reachedMs, hasMore } = windows.close(state, clock.atTick(scope));
-        clock.keep(state, reachedMs);
+        const watermarkMs = clock.atTick(scope);
+        const finalMs = holds === 'final' ? clock.finalMs(scope) : watermarkMs;
+        const { closed, reachedMs, hasMore } = windows.close(state, watermarkMs, finalMs);
+        clock.keepBoth(state, reachedMs, Math.min(reachedMs, finalMs));
         if (hasMore) scope.tickAgain?.();
         return emitted(closed);
       },
+      timed: timedWindows(clock, layout, holds),
       countDue: (state, ms, max) => OPEN.countDue(state, ms, max) + ENDS.countDue(state, ms, max),
       keyOfEntry: (name) => groupOfFixed(name) ?? groupOfSession(name),
       inspect: (key, state, max) =>

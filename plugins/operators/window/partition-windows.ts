@@ -47,12 +47,15 @@ class BothKinds implements Windows {
     this.#former = former;
   }
 
-  add(state: StateStore, event: TimedEvent, watermarkMs: number): Added {
-    return this.#current.add(state, event, watermarkMs);
+  add(state: StateStore, event: TimedEvent, watermarkMs: number, finalMs: number): Added {
+    return this.#current.add(state, event, watermarkMs, finalMs);
   }
 
-  close(state: StateStore, watermarkMs: number): Closing {
-    const [former, current] = [this.#former.close(state, watermarkMs), this.#current.close(state, watermarkMs)];
+  close(state: StateStore, watermarkMs: number, finalMs: number): Closing {
+    const [former, current] = [
+      this.#former.close(state, watermarkMs, finalMs),
+      this.#current.close(state, watermarkMs, finalMs),
+    ];
     return {
       closed: [...former.closed, ...current.closed].sort((a, b) => a.endMs - b.endMs),
       reachedMs: Math.max(former.reachedMs, current.reachedMs),

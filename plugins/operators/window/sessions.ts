@@ -5,7 +5,7 @@
  * at it again. That end is only a hint, because the gap may have changed since: the session and the current gap decide.
  */
 
-import { type StateStore, timeKey } from 'threadkeeper/plugin';
+import { type StateStore, timeKey, timeOfKey } from 'threadkeeper/plugin';
 import { TimeIndex } from '../../../core/events/operators/time-index.ts';
 import { invariant } from '../../../core/kit/assert.ts';
 import { accumulate, mergeAccumulators, resultsOf } from './aggregates.ts';
@@ -34,6 +34,12 @@ const PAGE = 4;
 export function groupOfSession(name: string): string | null {
   const rest = name.startsWith(SESSION) ? name.slice(SESSION.length) : ENDS.restOf(name);
   return rest === null ? null : rest.slice(0, rest.lastIndexOf(SEPARATOR));
+}
+
+/** The start of the session that ends first; Infinity if none is open. */
+export function firstSessionStart(state: StateStore): number {
+  const rest = ENDS.peek(state, 1)[0]?.rest;
+  return rest === undefined ? Number.POSITIVE_INFINITY : timeOfKey(rest.slice(rest.lastIndexOf(SEPARATOR) + 1));
 }
 
 export class SessionWindows implements Windows {

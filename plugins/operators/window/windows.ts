@@ -46,13 +46,16 @@ export interface HeldWindow extends WindowResult {
 }
 
 export interface Windows {
-  /** @param watermarkMs  windows that end at this time or earlier are closed */
-  add(state: StateStore, event: TimedEvent, watermarkMs: number): Added;
+  /**
+   * @param watermarkMs  windows that end at this time or earlier are closed
+   * @param finalMs  `lateMs` counts up to this time, which a hold may keep behind the watermark
+   */
+  add(state: StateStore, event: TimedEvent, watermarkMs: number, finalMs: number): Added;
   /**
    * Closes windows that end at the watermark or earlier, ordered by their ends, and forgets those that can no longer be amended. It does
    * one step of a `TimeIndex`. No late events are added to the windows that it leaves for later.
    */
-  close(state: StateStore, watermarkMs: number): Closing;
+  close(state: StateStore, watermarkMs: number, finalMs: number): Closing;
   /** Up to `max` windows of a group. It changes nothing. */
   heldBy(state: StateStore, key: string, max: number): readonly HeldWindow[];
 }

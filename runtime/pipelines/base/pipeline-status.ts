@@ -112,7 +112,7 @@ export interface HealthSigns {
   readonly letterError?: string;
   /** Dead letters have no topic. `keys` counts the parked keys that wait for it, and leaves out batches of operators. */
   readonly waitingLetters?: { readonly keys: number; readonly cause: string };
-  /** Why its merge or its `idleMs` has waited for long. */
+  /** Why its merge, its time or its `idleMs` has waited for long. */
   readonly inputWait?: string;
   /** Which operator discards many events, and what to do. */
   readonly discarding?: string;
@@ -205,6 +205,8 @@ export interface PipelineStatus extends SinkStatus {
   readonly discarded?: Readonly<Record<string, number>>;
   /** Events for which `lookup` found no row. They also count as handled. Absent instead of 0. */
   readonly withoutRow?: number;
+  /** The partitions of this process in which `window` or `join` keep a result back, because earlier events may still come. Absent if there are none. */
+  readonly held?: readonly HeldTime[];
   /** Poison events dropped without a dead letter. */
   readonly skipped: number;
   /** Events that expired before they started. */
@@ -255,4 +257,15 @@ export interface ParkedEvent extends ParkedKey {
 /** The stall of a pipeline whose generator has failed. */
 export function generatorStall(problem: string | null): Stall {
   return { cause: 'source-failed', detail: `its generator has failed: ${problem}` };
+}
+
+/** What holds the event time of a partition. */
+export interface HeldTime {
+  readonly partition: number;
+  /** How far its watermark has come, in milliseconds since 1970. Null if it has not begun to move. */
+  readonly watermarkMs: number | null;
+  /** The pipeline that may still bring earlier events. */
+  readonly pipeline: string;
+  /** The same as a sentence, such as `pipeline convert is paused, and has events left`. */
+  readonly cause: string;
 }

@@ -11,7 +11,9 @@ import type { HandlingLimits } from '../../../../core/events/scheduling/handling
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { RestoreStatus } from '../../../../core/events/scheduling/stall.ts';
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
+import type { StoredTimes } from '../../../../core/events/time/held-partition.ts';
 import type { HeldItem } from '../../../../core/hooks/operator.ts';
+import type { HeldTime } from '../pipeline-status.ts';
 import type { WatchedCall } from './call-watch.ts';
 import type { EventProgress } from './event-progress.ts';
 import type { MainServices } from './main-calls.ts';
@@ -53,7 +55,9 @@ export interface HandlerRunner {
   /** Aborts the signals of the running events that match. What their calls return then is discarded. */
   abort(matches: (event: PendingEvent) => boolean, reason: string): void;
   /** Runs time-based work, and returns null if nothing was due. Called regularly, while nothing else is uncommitted. */
-  tick?: (() => Promise<DoneOutcome | null>) | undefined;
+  tick?: ((kind?: TickKind) => Promise<DoneOutcome | null>) | undefined;
+  /** Only a pipeline with `window` or `join` has them. */
+  readonly clocks?: HoldView | null;
   /** Like `tick`, but deletes some of the keys' entries. Null if it has no more. Only operators have it. */
   erase?(keys: KeyMatcher): Promise<DoneOutcome | null>;
   readonly entryKeyFinders?: EntryKeyFinders;
@@ -69,6 +73,19 @@ export interface RunnerStates {
   waitFor(partition: number): Promise<void> | null;
   purge(): Promise<void>;
   close(options: { readonly saves: boolean }): Promise<void>;
+}
+
+/** A tick is for `all` operators, or only for what the hold has `released`. */
+export type TickKind = 'all' | 'released';
+
+/** See `HeldClocks`. */
+export interface HoldView {
+  readonly firstPosition: number;
+  readonly keepsTime: boolean;
+  onDue: () => void;
+  storedTimesIn(partition: number): StoredTimes;
+  heldTimes(): readonly HeldTime[];
+  untilReleased(): Promise<void>;
 }
 
 export interface CallWatcher {

@@ -36,6 +36,8 @@ export class Topic {
   readonly listeners = new Set<(events: readonly CloudEvent[]) => void>();
   /** Gets the events that were dropped as duplicates. Set by the first request. */
   onDuplicates: OnDuplicates | undefined;
+  /** Whether a program has published to it through this process, and not only pipelines. */
+  hasPublishers = false;
   #schema: TopicSchema | null = null;
   /** What `faultsOf` has encoded, by the event that was given. */
   readonly #encoded = new WeakMap<CloudEvent, CloudEvent>();

@@ -51,6 +51,8 @@ interface TopicsOptions {
 export class Topics {
   /** Where events for this name go. It differs if the topic was renamed with its pipeline. */
   readonly currentName: (name: string) => string;
+  /** It changes whenever `emittedTo` gains a topic. */
+  outputsSeen = 0;
   readonly #isForRun: IsForRun | undefined;
   readonly #ids: CountedIds;
   readonly #clock: Clock;
@@ -187,6 +189,8 @@ export class Topics {
       const refusal = await refusalOf(topic, events);
       if (refusal !== null) return refusal;
       if (!later.some((one) => one.topic === topic)) publishes.push({ topic, events });
+      if (this.#emittedTo.get(pipeline)?.has(topic.name)) continue;
+      this.outputsSeen += 1;
       this.#emittedTo.set(pipeline, (this.#emittedTo.get(pipeline) ?? new Set<string>()).add(topic.name));
     }
     return { publishes, later };

@@ -18,9 +18,10 @@ import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.
 import { addCounts } from '../../../../core/events/operators/discard-rate.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { loggedNames, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { StateFullError } from '../../../../core/events/operators/state-table.ts';
 import { DUE_MAX } from '../../../../core/events/operators/time-index.ts';
 import { setLimits } from '../../../../core/events/operators/time-limits.ts';
-import { fieldOf, flowOf } from '../../../../core/events/plan/config-shape.ts';
+import { flowOf } from '../../../../core/events/plan/config-shape.ts';
 import { inRound } from '../../../../core/events/reprocess/round.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import { asRequest, type Reply } from '../../../../core/events/results/reply.ts';
@@ -50,6 +51,7 @@ import type {
   RunnerLimits,
   RunnerLoad,
   RunSource,
+  TickKind,
 } from '../../base/handler/handler-runner.ts';
 import type { DoneOutcome, Outcome } from '../../base/handler/outcome.ts';
 import { builtInUrl } from '../../base/plugins/built-in.ts';
@@ -62,6 +64,7 @@ import { BadResults, type PlacedResult } from './bad-results.ts';
 import { type BatchCounts, Discards, type DiscardsByPipeline } from './discards.ts';
 import { EntryErase } from './entry-erase.ts';
 import { HandlerStage, pastOperators, type StageResult } from './handler-stage.ts';
+import { HeldClocks, type Hold } from './held-clocks.ts';
 import type { ReplayClock } from './replay-clock.ts';
 import { TickGate } from './tick-gate.ts';
 import { TimeOrders } from './time-orders.ts';
@@ -88,6 +91,8 @@ interface OperatorRunnerOptions {
   /** How often `lookup` has found no row for the event that is being applied. */
   readonly misses: { count: number };
   readonly isSourceDown: () => Promise<boolean>;
+  /** Null without `window` and `join`. */
+  readonly clocks: HeldClocks | null;
   readonly orders: TimeOrders;
   readonly replayClock: ReplayClock | null;
   /** The positions of the operators for which a reprocess repeats the ticks of the first pass. */
@@ -140,6 +145,8 @@ interface ApplyOptions {
   readonly roomMax: number;
 }
 
+type Applied = 'applied' | 'no room' | 'outage' | ReturnType<typeof failedBy>;
+
 class OperatorRunner implements HandlerRunner {
   readonly unit = 'batch';
   readonly order = 'partition';
@@ -147,7 +154,8 @@ class OperatorRunner implements HandlerRunner {
   readonly limits = NO_LIMITS;
   readonly #options: OperatorRunnerOptions;
   /** Only operators that act on time need the pause that a tick takes. */
-  readonly tick: (() => Promise<DoneOutcome | null>) | undefined;
+  readonly tick: HandlerRunner['tick'];
+  readonly clocks: HeldClocks | null;
   readonly #gate: TickGate;
   #onOutcomes: (outcomes: readonly Outcome[]) => void = () => {};
   #batch: readonly PendingEvent[] = [];
@@ -159,7 +167,10 @@ class OperatorRunner implements HandlerRunner {
   constructor(options: OperatorRunnerOptions) {
     this.#options = options;
     this.#gate = new TickGate(options.subscription, options.seams.clock, options.isSourceDown);
-    this.tick = options.chain.ticks ? () => this.#gate.during(() => this.#tick()) : undefined;
+    const { clocks } = options;
+    const tick = (kind: TickKind = 'all') => this.#gate.during(() => (kind === 'all' ? this.#tick() : this.#release()));
+    this.clocks = clocks;
+    this.tick = !options.chain.ticks ? undefined : (kind) => clocks?.duringTick(() => tick(kind)) ?? tick(kind);
   }
 
   get load(): RunnerLoad {
@@ -243,7 +254,9 @@ class OperatorRunner implements HandlerRunner {
   async #run(batch: readonly PendingEvent[]): Promise<readonly Outcome[]> {
     const states = await this.#statesOf(batch.map(({ partition }) => partition));
     if (states === null) return [{ status: 'returned', events: batch }];
+    if (this.clocks !== null) await this.clocks.load(states, 'batch');
     this.#prepareTime(states);
+    this.clocks?.beforeBatch(batch);
     const { done, left, failed, output } = await this.#applyAll(batch, states);
     for (const state of states.values()) if (!output.states.has(state.partition)) state.skip();
     const outcomes = [...failed, { status: 'returned', events: left } as const];
@@ -265,24 +278,51 @@ class OperatorRunner implements HandlerRunner {
     const hasBacklog = await this.#gate.backlogs();
     const { runningMs, suppliedMs } = this.#gate;
     if (states === null) return null;
+    if (this.clocks !== null) await this.clocks.load(states, 'tick');
     this.#prepareTime(states);
     for (const state of states.values()) {
       const isQuiet = !hasBacklog(state.partition);
       if (!isQuiet && !orders.isClosing(state)) continue;
       const isSilent = replayClock?.beforeTick(state, isQuiet) ?? isQuiet;
       setLimits(state, { suppliedMs: isSilent ? suppliedMs : 0 });
+      const retry = this.clocks?.beforeTick(state);
       const sizeBefore = sizeOf(output);
       const roomMax = sizeBefore === 0 ? Number.POSITIVE_INFINITY : this.#options.changesMax;
       const outcome = this.#apply(() => chain.tick(state, nowMs, runningMs), { state, offset: -1, output, roomMax });
       // The next tick does the rest.
-      if (outcome === 'no room') break;
+      if (outcome === 'no room') {
+        retry?.();
+        break;
+      }
       if (outcome === 'applied') orders.onTicked(state, sizeOf(output) - sizeBefore);
       if (typeof outcome !== 'string') this.#reportTick(outcome.failure);
       if (!output.states.has(state.partition)) state.skip();
     }
-    if (sizeOf(output) > 0) return await this.#outcomeOf([], output);
-    orders.onCommitted();
-    return null;
+    const outcome = sizeOf(output) > 0 ? await this.#outcomeOf([], output) : null;
+    if (sizeOf(output) === 0) orders.onCommitted();
+    this.clocks?.afterTick(nowMs, Math.min(runningMs, suppliedMs));
+    return outcome;
+  }
+
+  /** Emits what the hold has released. Other operators get no such tick, because they count on one each second. */
+  async #release(): Promise<DoneOutcome | null> {
+    const { chain, seams, clocks, changesMax } = this.#options;
+    const states = await this.#statesOf([]);
+    if (states === null || clocks === null) return null;
+    await clocks.load(states, 'tick');
+    this.#prepareTime(states);
+    const output = emptyOutput();
+    for (const state of [...states.values()].filter((one) => clocks.isDue(one))) {
+      const roomMax = sizeOf(output) === 0 ? Number.POSITIVE_INFINITY : changesMax;
+      const tick = () => chain.tick(state, seams.clock.now(), this.#gate.runningMs, clocks.released);
+      this.#options.replayClock?.beforeTick(state, true);
+      const retry = clocks.beforeTick(state);
+      const outcome = this.#apply(tick, { state, offset: -1, output, roomMax });
+      if (outcome === 'no room') retry();
+      if (typeof outcome !== 'string') this.#reportTick(outcome.failure);
+      if (!output.states.has(state.partition)) state.skip();
+    }
+    return sizeOf(output) === 0 ? null : await this.#outcomeOf([], output);
   }
 
   #prepareTime(states: ReadonlyMap<number, PartitionState>): void {
@@ -373,6 +413,7 @@ class OperatorRunner implements HandlerRunner {
     const handled = stage === null ? null : pastOperators(event);
     if (handled !== null) return chain.bypass(handled);
     const nowMs = seams.clock.now();
+    this.clocks?.beforeEvent(state);
     const due =
       replayClock?.beforeEvent(delivery, state) && idling.length > 0 ? chain.tick(state, nowMs, 0, idling) : null;
     const entry = this.#options.badResults.entryOf(event);
@@ -387,7 +428,7 @@ class OperatorRunner implements HandlerRunner {
   }
 
   /** Applies one event or tick, completely or not at all. */
-  #apply(act: () => readonly ChainOutput[], options: ApplyOptions) {
+  #apply(act: () => readonly ChainOutput[], options: ApplyOptions): Applied {
     const { state, replyId, output, roomMax } = options;
     const undo = state.savepoint();
     const changedBefore = state.changedKeys;
@@ -409,6 +450,8 @@ class OperatorRunner implements HandlerRunner {
       return 'applied';
     } catch (error) {
       undo();
+      const isFull = error instanceof OperatorError && error.cause instanceof StateFullError;
+      if (isFull && this.clocks?.giveWay(state)) return this.#apply(act, options);
       return state.failure !== null || this.#options.haltIfBug(error) ? 'outage' : failedBy(error);
     }
   }
@@ -439,6 +482,7 @@ class OperatorRunner implements HandlerRunner {
       if (target !== null)
         emitted.push({
           topic: target,
+          inputPartition: state.partition,
           event: id === undefined ? event : asRequest(event, replyTopicOf(this.#options.storedName), id),
         });
       else {
@@ -461,6 +505,7 @@ class OperatorRunner implements HandlerRunner {
     const { result, letters, skipped, givenUp } = handled;
     const bad = this.#options.badResults.giveUp(output.badResults);
     for (const { partition, offset } of givenUp) if (offset >= 0) output.unhandled.add(`${partition}/${offset}`);
+    const held = this.clocks?.stage([...states.values()], events);
     const tables = this.states.stage([...states.values()], changes);
     const published = [...this.#inRound(emitted), ...(result.events ?? []), ...changes.events];
     return {
@@ -468,7 +513,7 @@ class OperatorRunner implements HandlerRunner {
       events,
       result: { ...result, events: published, replies: [...output.replies, ...(result.replies ?? [])] },
       batch: {
-        staged: this.#staged([...states.keys()], tables, {
+        staged: this.#staged([...states.keys()], tables, held, {
           inputs: output.inputs,
           discards: output.discards,
           withoutRow: output.withoutRow,
@@ -489,17 +534,24 @@ class OperatorRunner implements HandlerRunner {
     return emitted.map((one) => ({ ...one, event: inRound(one.event, round) }));
   }
 
-  #staged(partitions: readonly number[], tables: StagedTables, counts: BatchCounts) {
+  #staged(
+    partitions: readonly number[],
+    tables: StagedTables,
+    held: ReturnType<HeldClocks['stage']> | undefined,
+    counts: BatchCounts,
+  ) {
     return {
       partitions,
       committed: () => {
         tables.committed();
+        held?.committed();
         this.#options.orders.onCommitted();
         this.#options.discards.add(counts, this.#options.seams);
       },
       aborted: (why: 'refused' | 'fenced') => {
         this.#rollbacks += 1;
         tables.aborted(why);
+        held?.aborted();
         this.#options.orders.onAborted();
       },
     };
@@ -568,6 +620,8 @@ interface OperatorParts {
   readonly intake: Pick<Intake, 'subscription' | 'store' | 'partitionOf' | 'haltIfBug'>;
   readonly context: StepContext;
   readonly isSourceDown: () => Promise<boolean>;
+  /** Default: nothing holds the time. */
+  readonly holdOf?: (clocks: HeldClocks, signal: AbortSignal) => Hold;
   /** Whether a reprocess pins the watermarks. Default: never. */
   readonly countsLate?: () => boolean;
   /** Default: the pipeline was never reprocessed. */
@@ -634,10 +688,11 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     discards,
     misses,
     isSourceDown: parts.isSourceDown,
+    clocks: clocksOf(parts, links, closing.signal),
     orders: new TimeOrders({ links, countsLate: parts.countsLate ?? (() => false) }),
     replayClock: parts.replayClock ?? null,
     idling: checked.config.operators.flatMap((step, at) =>
-      flowOf(step).needsOrder && fieldOf(step.options, 'idleMs') != null ? at : [],
+      links[at]?.operator.timed && flowOf(step).idleMs != null ? at : [],
     ),
     stage,
     to,
@@ -646,6 +701,13 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     seams,
     closing,
   });
+}
+
+function clocksOf({ checked, holdOf }: OperatorParts, links: readonly ChainLink[], signal: AbortSignal) {
+  const timed = links.flatMap(({ operator: { timed } }, at) => (timed === undefined ? [] : { at, timed }));
+  if (holdOf === undefined || timed.length === 0) return null;
+  const retimes = checked.config.operators.slice(0, timed[0]?.at).some((step) => flowOf(step).timeFrom === 'part');
+  return new HeldClocks(timed, retimes, (clocks) => holdOf(clocks, signal));
 }
 
 function makeStates(

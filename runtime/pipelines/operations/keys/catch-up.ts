@@ -1,11 +1,15 @@
 /** Waits until a pipeline has handled the events that its topic has now, except delayed ones and those that it has set aside. */
 
 import { backoffMs } from '../../../../core/kit/retry.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
+import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import { hasBacklog } from '../../key-features/unhandled/stored-backlog.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 
 const LOOKS = { delayMs: 5, maxDelayMs: 250 };
+/** Another process waits a little longer for a reply, and then asks again. */
+const RELEASE_MS = 2000;
 
 /** An offset for each partition. */
 export type Offsets = Readonly<Record<string, number>>;
@@ -37,6 +41,8 @@ export async function catchUp(
     ? Object.fromEntries(await propagator.writtenEnds())
     : await ownOffsets(running, pipeline, 'end');
   await untilHandled(running, pipeline, ends, { others, signal });
+  const released = untilReleased(running, pipeline);
+  await (signal === undefined ? released : raceAbort(released, signal));
   return ends;
 }
 
@@ -61,6 +67,20 @@ export async function untilHandled(
     signal?.throwIfAborted();
     await running.services.seams.clock.wait(backoffMs(LOOKS, looks), running.ended.signal);
   }
+}
+
+/** For the `catchUp` of another process. They count only once the windows have closed that nothing holds. */
+export async function settledOffsets(running: RunningPipelines, pipeline: string): Promise<Offsets> {
+  const offsets = await ownOffsets(running, pipeline, 'unsettled');
+  if (running.named(pipeline).stages.sink?.sink.clocks == null) return offsets;
+  return await withAnySignal([running.ended.signal], async (signal, end) => {
+    const late = running.services.seams.clock.wait(RELEASE_MS, signal).then(() => ({}));
+    return await Promise.race([untilReleased(running, pipeline).then(() => offsets), late]).finally(() => end(null));
+  });
+}
+
+async function untilReleased(running: RunningPipelines, pipeline: string): Promise<void> {
+  await running.named(pipeline).stages.sink?.sink.clocks?.untilReleased();
 }
 
 async function untilMerged(running: RunningPipelines, pipeline: string, signal?: AbortSignal): Promise<void> {

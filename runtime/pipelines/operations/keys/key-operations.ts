@@ -28,7 +28,7 @@ import { countStates } from '../../key-features/count-states.ts';
 import { followStream, type Whole } from '../../key-features/streams/follow-stream.ts';
 import { logsFor, writerOf } from '../../running/lifecycle/make-pipeline.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
-import { type CatchUpOptions, catchUp, type Offsets, ownOffsets } from './catch-up.ts';
+import { type CatchUpOptions, catchUp, type Offsets, ownOffsets, settledOffsets } from './catch-up.ts';
 import { commandRuns } from './command-runs.ts';
 import { ownerOfKey, ownersUnlessOwn } from './key-owners.ts';
 import { type OtherStages, Peeks } from './peeks.ts';
@@ -130,7 +130,7 @@ export class KeyOperations {
 
   /** Up to where this process has settled its partitions. */
   async settledOffsets(pipeline: string): Promise<Offsets> {
-    return await ownOffsets(this.#running, pipeline, 'unsettled');
+    return await settledOffsets(this.#running, pipeline);
   }
 
   /** How far this process has read its partitions. */

@@ -2,7 +2,7 @@
 
 import type { SeenOutput } from '../../../../core/events/groups/merge-position.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
-import { fieldOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
@@ -67,11 +67,11 @@ export function* reprocessWarnings(
     if (reader.handler?.view?.runs !== undefined) yield `the results may start runs of ${name} again`;
     else if (keepsState(reader))
       yield `pipeline ${name} keeps its state, so it may count the results twice, or discard them as late. To compute it again too, add --downstream. To only empty it: threadkeeper events reprocess ${name} --from end`;
-    else if (hasHandledTable && reader.handler !== null && !isSql(reader))
+    else if (hasHandledTable && reader.handler !== null && !writesRows(reader))
       yield `if pipeline ${name} emits with idFrom, its ids repeat, and sql with handled skips the corrections. To give it new ids first, let it catch up and run: threadkeeper events reprocess ${name} --from end`;
   }
-  for (const { config } of [...parts, ...readers].filter(isSql))
-    yield `sql in ${config.name} runs its statement again for each new result, so that has to be an upsert. Other rows stay`;
+  for (const part of [...parts, ...readers].filter(writesRows))
+    yield `${handlerIn(part)} runs its statement again for each new result, so that has to be an upsert. Other rows stay`;
   if (parts.some(({ config }) => running.named(config.name).topic.propagator.external !== undefined))
     yield 'Kafka keeps the events of erased keys, so erase those again. Groups of other programs get the results too, and are not listed';
 }
@@ -79,7 +79,7 @@ export function* reprocessWarnings(
 function* ownWarnings(running: RunningPipelines, part: CheckedPipeline, handler: string): Generator<string> {
   const { name, topic } = part.config;
   const { state, letters } = running.named(name);
-  if (part.handler !== null && !isSql(part)) {
+  if (part.handler !== null && !writesRows(part)) {
     yield `${handler} repeats its external calls, and may emit to topics that are not listed`;
     yield `an id that ${handler} sets stays the same, so dedupeMs or a reader may drop that event as a duplicate`;
   }
@@ -132,14 +132,14 @@ function* whatStays(running: RunningPipelines, parts: Parts): Generator<string> 
     if (part.handler?.hasState) yield `pipeline ${name} keeps its state and timers, so the repeated events count twice`;
     if (operators !== '')
       yield `pipeline ${name} keeps the state and any watermark of ${operators}, so the repeated events count twice, or are discarded as late`;
-    if (skipsHandled(part)) yield `sql in ${name} skips the events that its handled table lists`;
+    if (skipsHandled(part)) yield `${handlerIn(part)} skips the events that its handled table lists`;
   }
   const known = readersIn(running, downstreamOf(running, parts));
   // A handler need not declare its topics, and this process may not have seen it emit yet.
-  const mayEmitAnywhere = parts.some((part) => part.handler !== null && !isSql(part));
+  const mayEmitAnywhere = parts.some((part) => part.handler !== null && !writesRows(part));
   const others = mayEmitAnywhere ? running.checked.pipelines.filter((one) => !parts.includes(one)) : known;
-  for (const { config } of others.filter(skipsHandled))
-    yield `sql in ${config.name} skips any event that a handler emits to it again, because its handled table lists that`;
+  for (const other of others.filter(skipsHandled))
+    yield `${handlerIn(other)} skips any event that a handler emits to it again, because its handled table lists that`;
 }
 
 function readersIn({ checked }: RunningPipelines, downstream: Downstream): Parts {
@@ -147,10 +147,15 @@ function readersIn({ checked }: RunningPipelines, downstream: Downstream): Parts
   return checked.pipelines.filter(({ config }) => names.includes(config.storedName));
 }
 
-function isSql({ handler }: CheckedPipeline): boolean {
-  return handler?.name === 'sql';
+/** Such a handler declares whether it skips repeated events, and emits nothing. */
+function writesRows({ config }: CheckedPipeline): boolean {
+  return flowOf(config.handler).skipsRepeats !== undefined;
 }
 
-function skipsHandled(pipeline: CheckedPipeline): boolean {
-  return isSql(pipeline) && fieldOf(pipeline.config.handler?.options, 'handled') != null;
+function skipsHandled({ config }: CheckedPipeline): boolean {
+  return flowOf(config.handler).skipsRepeats === true;
+}
+
+function handlerIn({ handler, config }: CheckedPipeline): string {
+  return `${handler?.name} in ${config.name}`;
 }

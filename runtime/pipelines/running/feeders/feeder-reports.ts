@@ -3,12 +3,16 @@
  */
 
 import { flowOf, type PipelineShape } from '../../../../core/events/plan/config-shape.ts';
+import type { Timing } from '../../../../core/events/time/emitted-times.ts';
+import type { SourceReport } from '../../../../core/events/time/feeder-verdict.ts';
 import type { TopicExtent } from '../../../../core/hooks/merge-access.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
-import { takeTurn } from '../../../kit/take-turn.ts';
-import type { Intake } from '../../event-path/intake/intake.ts';
-import { hasBacklog } from '../../key-features/unhandled/stored-backlog.ts';
+import type { Sink } from '../sink/sink.ts';
+import { finishedIn } from './finished.ts';
 import type { HostedPipeline } from './host.ts';
+
+/** JSON has no Infinity, so a report has this in its place. */
+export const ENDLESS = Number.MAX_SAFE_INTEGER;
 
 export interface FeederRequest {
   readonly pipeline: string;
@@ -16,6 +20,8 @@ export interface FeederRequest {
   readonly ends: readonly number[];
   /** Asks where these topics end. Another pool does not have them open. */
   readonly topics?: readonly string[];
+  /** Asks for the lanes to these topics. */
+  readonly outputs?: readonly string[];
 }
 
 export interface FeederReport {
@@ -24,16 +30,26 @@ export interface FeederReport {
   /** Null if the generator does not run in this process. */
   readonly source: SourceReport | null;
   readonly extents: Extents;
+  /** A process may not know the request for them. */
+  readonly lanes?: readonly LaneReport[];
+  /** Its reader is paused, and commits nothing more. */
+  readonly isPaused?: boolean;
 }
 
 export type Extents = readonly (TopicExtent & { readonly topic: string })[];
 
-export interface SourceReport {
-  /** Why it stores nothing now, although it will bring the missed events later. Otherwise null. */
-  readonly down: string | null;
-  /** See `SourceProgress`. */
-  readonly silentMs: number | null;
-  readonly reachedMs: number | null;
+/** See `Lane`. */
+export interface LaneReport {
+  readonly partition: number;
+  readonly output: string;
+  readonly finished: number;
+  readonly horizonMs: number;
+  readonly lastMs: number;
+  readonly emitted: number;
+  readonly emissions: number;
+  /** Null if no event has shown it yet. */
+  readonly timing: Timing | null;
+  readonly pending: readonly [timeMs: number, fromMs: number] | null;
 }
 
 /** Ticks are made in the present, so nothing waits for their generators. */
@@ -56,37 +72,47 @@ export function sourceReportOf({ name, state, stages }: HostedPipeline, clock: C
   return { down: `the generator of ${name} is ${condition}`, silentMs: 0, reachedMs };
 }
 
-export async function passedPartitions(
+/** @returns the offset of the first unfinished event, for each partition that this process reads */
+export async function finishedPartitions(
   { intake, reprocess }: HostedPipeline,
-  ends: readonly number[],
   clock: Clock,
-): Promise<readonly number[]> {
-  if (intake === null || reprocess !== null || intake.loadingSinceMs !== null) return [];
-  const own = [...ends.entries()].filter(
-    ([partition]) => !intake.subscription.hasAssignments || intake.subscription.assignments().has(partition),
-  );
+): Promise<ReadonlyMap<number, number>> {
+  if (intake === null || reprocess !== null || intake.loadingSinceMs !== null) return new Map();
+  const { subscription, scheduler } = intake;
+  const own = subscription.hasAssignments ? [...subscription.assignments().keys()] : intake.partitions;
+  const finishedOf = async (partition: number) => {
+    const isStopped = scheduler.parked.stoppedPartitions.includes(partition);
+    return [partition, isStopped ? ENDLESS : await finishedIn(intake, partition, clock)] as const;
+  };
   // A partition may move meanwhile, and its next owner then reports it.
-  const answers = await Promise.all(
-    own.map(([partition, end]) => hasPassed(intake, partition, end, clock).catch(() => false)),
-  );
-  return own.flatMap(([partition], at) => (answers[at] ? partition : []));
+  const found = await Promise.allSettled(own.map(finishedOf));
+  return new Map(found.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])));
 }
 
-/** Parked and delayed events may wait for ever, and don't count. */
-async function hasPassed(intake: Intake, partition: number, end: number, clock: Clock): Promise<boolean> {
-  const { scheduler, subscription } = intake;
-  if (scheduler.parked.stoppedPartitions.includes(partition)) return true;
-  const { unsettled, next } = await subscription.offsetsOf(partition);
-  if (next < end || (unsettled < end && scheduler.totals.creditsAside === 0)) return false;
-  // A topic in memory calls an event settled once it is pulled.
-  if (unsettled < end || !subscription.isTransactional) {
-    // What was just pulled is not in the scheduler yet.
-    await takeTurn(clock);
-    if (
-      intake.arriving > 0 ||
-      scheduler.unfinished.countCredits((one) => one.partition === partition && one.offset < end) > 0
-    )
-      return false;
-  }
-  return !(await hasBacklog(intake, { [partition]: end }));
+export function laneReportOf(
+  sink: Sink,
+  config: PipelineShape,
+  { partition, output, finished }: Pick<LaneReport, 'partition' | 'output' | 'finished'>,
+): LaneReport {
+  const times = sink.parts.emissions.to(output);
+  const { horizonMs, lastMs, emitted } = times.of(partition, finished);
+  const lane = { partition, output, finished, lastMs: bounded(lastMs), emitted, emissions: times.count };
+  const { clocks } = sink;
+  const keepsTime = config.handler === null && config.operators.every((step) => flowOf(step).keepsTime);
+  if (clocks === null)
+    return { ...lane, horizonMs: bounded(horizonMs), timing: keepsTime ? 'kept' : times.timing, pending: null };
+  const { horizon, pending } = clocks.storedTimesIn(partition);
+  const afterClock = config.operators.slice(clocks.firstPosition);
+  // A later step may take the start of a window as its time.
+  const own = config.handler === null && afterClock.every((step) => flowOf(step).keepsTime) ? 'timeMs' : 'fromMs';
+  return {
+    ...lane,
+    horizonMs: bounded(horizon[own]),
+    timing: times.timing === 'stamped' ? 'stamped' : clocks.keepsTime ? 'kept' : 'changed',
+    pending: [bounded(pending[own]), bounded(pending.fromMs)],
+  };
+}
+
+function bounded(ms: number): number {
+  return Math.max(-ENDLESS, Math.min(ENDLESS, ms));
 }

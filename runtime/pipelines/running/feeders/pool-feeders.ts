@@ -17,6 +17,8 @@ export class PoolFeeders {
   readonly access: PoolFeederAccess;
   /** Live pipelines that no process has described yet. They may feed any topic. */
   unknown: readonly string[] = [];
+  /** It changes with each new answer. */
+  version = 0;
   readonly #clock: Clock;
   #described: readonly string[] = [];
   #live: readonly PoolFeeder[] = [];
@@ -29,9 +31,17 @@ export class PoolFeeders {
     this.#clock = clock;
   }
 
+  get isOutdated(): boolean {
+    return this.#clock.elapsedMs() >= this.#freshUntilMs;
+  }
+
+  get isAsking(): boolean {
+    return this.#asking !== null;
+  }
+
   /** @param own  the names of this process's pipelines */
   async refresh(own: readonly string[]): Promise<void> {
-    if (this.#clock.elapsedMs() < this.#freshUntilMs) return;
+    if (!this.isOutdated) return;
     this.#asking ??= this.#ask(own).finally(() => (this.#asking = null));
     await this.#asking;
   }
@@ -58,6 +68,7 @@ export class PoolFeeders {
     this.#described = [...kept, ...live.described];
     this.unknown = live.silent.filter((name) => !kept.includes(name));
     this.#entries = entries;
+    this.version += 1;
     this.#freshUntilMs = this.#clock.elapsedMs() + KEEP_MS;
   }
 }

@@ -81,8 +81,13 @@ async function drainAll(all: readonly Ending[], stopped: Promise<unknown>, optio
   const startedMs = monotonicMs();
   while (options.isPublishing() && monotonicMs() - startedMs < PUBLISH_MS) await pause(POLL_MS);
   // A handler may have sent events to a pipeline that was already idle.
-  for (const againMs = monotonicMs(); published !== countPublished() && ends.some(({ isInTime }) => isInTime); ) {
-    published = countPublished();
+  // And a window may have waited for a pipeline that has become idle since, without sending anything.
+  const isHeld = (): boolean => all.some(({ pipeline }) => pipeline.stages.sink?.sink.clocks?.heldTimes().length);
+  let wasQuiet = false;
+  for (const againMs = monotonicMs(); ends.some(({ isInTime }) => isInTime); ) {
+    const isQuiet = published === countPublished();
+    if (isQuiet && (wasQuiet || !isHeld())) break;
+    [wasQuiet, published] = [isQuiet, countPublished()];
     const spentMs = monotonicMs() - againMs;
     await drain(spentMs);
     if (ends.every(({ boundMs }) => spentMs >= boundMs)) break;

@@ -60,6 +60,7 @@ import { type TimelineClock, TimelineWriter } from '../../event-path/timeline-wr
 import type { RequestPeers } from '../../key-features/task-requests/request-peers.ts';
 import { isFair } from '../../key-features/tenants/fairness.ts';
 import type { Feeders } from '../feeders/feeders.ts';
+import { PipelineHold } from '../feeders/hold.ts';
 import { withOutputRules } from '../feeders/merge-outputs.ts';
 import type { Merges } from '../feeders/merges.ts';
 import { type Requests, replyTopicFor } from '../requests.ts';
@@ -625,6 +626,10 @@ async function makeRunner(
         context,
         states,
         isSourceDown: () => services.feeders().isSourceDown(config),
+        holdOf: (clocks, signal) => {
+          const feeders = services.feeders();
+          return new PipelineHold({ host: feeders.host, feeders, config, clocks, signal });
+        },
       },
       services,
     );

@@ -497,7 +497,8 @@ export class Pipeline {
     const sink = this.#sink?.report.status() ?? NO_SINK;
     const failed = generatorStall(condition.generatorProblem);
     const problem = this.#source === null || this.#state !== 'running' ? null : this.topic.writeProblem;
-    const held =
+    const held = this.#sink?.clocks?.heldTimes() ?? [];
+    const unwritten =
       problem === null ? null : ({ cause: 'commit-waits', detail: `its topic cannot be written: ${problem}` } as const);
     const letter = this.letters.list().at(-1);
     return {
@@ -517,9 +518,10 @@ export class Pipeline {
         this.#sink === null ? this.#lastWork : sink.work,
         { failed: this.countsLetters ? this.letters.open : 0 },
       ]),
-      stall: this.#reprocessStall() ?? sink.stall ?? (condition.generator === 'failed' ? failed : held),
+      stall: this.#reprocessStall() ?? sink.stall ?? (condition.generator === 'failed' ? failed : unwritten),
       ...this.#counts(),
       ...this.#partitionCounts(),
+      ...(held.length > 0 && { held }),
     };
   }
 

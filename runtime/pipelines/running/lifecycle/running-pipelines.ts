@@ -212,7 +212,7 @@ export class RunningPipelines {
   }
 
   longWaitOf(pipeline: Pipeline): string | null {
-    return this.#feeders?.longWaitOf(pipeline) ?? null;
+    return this.#feeders?.waits.longWaitOf(pipeline) ?? null;
   }
 
   /** The services for stages that replace others, with a `run` that no stage has used. */
@@ -283,6 +283,7 @@ export class RunningPipelines {
     // A full topic in memory makes no room during a hold, and does not move.
     const counted = topic.canPrepare ? 1 : 0;
     this.publishing += counted;
+    topic.hasPublishers = true;
     try {
       const joined = this.#joined.add(topic, events);
       if (joined !== null) return await joined;

@@ -7,6 +7,7 @@ import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts'
 import { invariant } from '../../../../core/kit/assert.ts';
 import { instantOf } from '../../../events/shared/seams.ts';
 import { Recounts } from '../../../kit/test-checks.ts';
+import type { TickKind } from '../../base/handler/handler-runner.ts';
 import type { Outcome } from '../../base/handler/outcome.ts';
 import type { IntakeReader } from '../../event-path/intake/intake.ts';
 import { taskCountsOf, UNDECLARED } from '../../key-features/tasks/task-status.ts';
@@ -51,6 +52,9 @@ export class SinkLoop {
   #loads = 0;
   /** What the time-based work of operators is doing. */
   #tick: 'waiting' | 'due' | 'running' = 'waiting';
+  /** What the tick that is due or running is for. */
+  #tickKind: TickKind = 'all';
+  #hasReleased = false;
   /** These functions are called once, at the next change. */
   #waiting: (() => void)[] = [];
 
@@ -152,6 +156,7 @@ export class SinkLoop {
     const isOpen = !this.#sink.isPaused && !entries.isFull && !this.isErasingEntries;
     pass.waitsForDisk = allowed !== 'everything';
     pass.mayStart = isOpen && !pass.waitsForDisk;
+    if (pass.mayStart) this.#takeRelease();
     if (isOpen && allowed !== 'nothing' && this.#tick === 'waiting') executor.start(now);
     if (pass.mayStart && this.#tick === 'due') this.#tickWhenQuiet();
     executor.settleExpired();
@@ -237,7 +242,21 @@ export class SinkLoop {
   tickSoon(): void {
     // A tick whose dead letter has no topic would otherwise call the handler again each second.
     if (this.#tick === 'waiting' && !this.#parts.waitingLetters?.hasBatches) this.#tick = 'due';
+    if (this.#tick === 'due') this.#tickKind = 'all';
     this.onChange();
+  }
+
+  /** The hold has released a result. */
+  readonly onReleased = (): void => {
+    this.#hasReleased = true;
+    this.onChange();
+  };
+
+  #takeRelease(): void {
+    if (!this.#hasReleased || this.#tick !== 'waiting' || this.#parts.waitingLetters?.hasBatches) return;
+    this.#hasReleased = false;
+    this.#tick = 'due';
+    this.#tickKind = 'released';
   }
 
   get hasTick(): boolean {
@@ -248,7 +267,7 @@ export class SinkLoop {
   #tickWhenQuiet(): void {
     if (this.#scheduler.totals.out > 0) return;
     this.#tick = 'running';
-    void this.#parts.options.runner.tick?.().then((outcome) => {
+    void this.#parts.options.runner.tick?.(this.#tickKind).then((outcome) => {
       if (outcome === null || this.#sink.closing.aborted) this.#tick = 'waiting';
       else {
         this.#parts.executor.commitResult(outcome, (isCommitted) => {

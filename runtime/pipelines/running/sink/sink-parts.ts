@@ -12,6 +12,7 @@ import type { SinkContext } from '../../base/handler/sink-context.ts';
 import { StartGate, type StartGateOptions } from '../../base/memory/start-gate.ts';
 import type { Topics } from '../../base/topics/topics.ts';
 import { Committer, type Replies } from '../../event-path/commit/committer.ts';
+import { Emissions } from '../../event-path/commit/emissions.ts';
 import { keyRecords } from '../../event-path/commit/key-records.ts';
 import type { DeadLetters } from '../../event-path/dead-letters/dead-letters.ts';
 import { WaitingLetters } from '../../event-path/dead-letters/waiting-letters.ts';
@@ -95,6 +96,7 @@ export class SinkParts {
   readonly executor: Executor;
   readonly committer: Committer;
   readonly duplicates: Duplicates;
+  readonly emissions: Emissions;
   readonly cancels: Cancels;
   readonly entries: KeyEntries;
   readonly gate: StartGate;
@@ -114,6 +116,7 @@ export class SinkParts {
     this.intake = intake;
     this.limiterOf = limiterOf;
     this.duplicates = new Duplicates((name) => intake.store.noteOf(name), options.replies.dedupeMs);
+    this.emissions = new Emissions(seams.clock, options.topics.currentName);
     this.gate = new StartGate({ ...options, signal });
     this.entries = new KeyEntries(intake.store, signal);
     this.bars = new TaskBars({ intake, stopsTasks: sent && view?.stopsTasks?.bind(view), seams, signal, onChange });
@@ -158,6 +161,7 @@ export class SinkParts {
       this.duplicates,
       this.replies,
       timeline,
+      this.emissions,
     ];
     const { otherPools } = this.options.peers;
     return new Committer({

@@ -15,6 +15,7 @@ import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts'
 import { instantOf } from '../../../events/shared/seams.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { HandlingConfig } from '../../base/config/pipeline-config.ts';
+import type { HoldView } from '../../base/handler/handler-runner.ts';
 import type { SinkCounts } from '../../base/pipeline-status.ts';
 import type { Intake, IntakeReader } from '../../event-path/intake/intake.ts';
 import { taskCountsOf } from '../../key-features/tasks/task-status.ts';
@@ -79,6 +80,11 @@ export class Sink implements IntakeReader {
 
   get limits(): HandlingConfig['limits'] {
     return this.#options.handler.limits;
+  }
+
+  /** Null without `window` and `join`. */
+  get clocks(): HoldView | null {
+    return this.#options.runner.clocks ?? null;
   }
 
   get settling(): number {
@@ -182,6 +188,11 @@ export class Sink implements IntakeReader {
     // A pause may have come during the reload that has created this sink.
     this.tasks?.followPause();
     if (runner.tick !== undefined) void this.#loop.keepTicking();
+    if (this.clocks !== null) {
+      this.clocks.onDue = this.#loop.onReleased;
+      // It loads the state, whose windows may hold later pipelines.
+      this.#loop.onReleased();
+    }
     this.onChange();
   }
 
@@ -251,8 +262,10 @@ export class Sink implements IntakeReader {
       const isAtRest = !isBusy() && intake.isStarted && intake.isAtRest;
       // A durable propagator may have events that it has not fetched or handed out yet. Its lag includes them.
       const lag = isAtRest ? ((await this.lag()) ?? 0) : Infinity;
-      if (lag <= this.#scheduler.totals.creditsAside + this.#storedDue && !isBusy())
+      if (lag <= this.#scheduler.totals.creditsAside + this.#storedDue && !isBusy()) {
+        if (this.clocks !== null) await this.clocks.untilReleased();
         return await this.parts.committer.saveOffsets();
+      }
       if (isBusy() || (this.isPaused && !isAtRest)) await this.#loop.nextChange();
       else if (isAtRest) await seams.clock.wait(LAG_MS, signal).catch(() => {}); // closed
     }

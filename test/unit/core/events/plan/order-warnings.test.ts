@@ -29,8 +29,20 @@ const MERGED = {
 
 const CASES: readonly (readonly [string, readonly PipelineShape[], readonly string[]])[] = [
   [
-    'two topics meet in a join',
-    [from('a', 'c', COPY), from('b', 'c', COPY), from('c', 'out', step('join'))],
+    'two topics meet in a join that is not held',
+    [from('a', 'c', COPY), from('b', 'c', COPY), from('c', 'out', step('join', { hold: false }))],
+    ['unordered-input'],
+  ],
+  [
+    'two topics meet in a join, and one is on memory',
+    [from('a', 'c', COPY), { ...from('b', 'c', COPY), propagator: step('memory') }, from('c', 'out', step('join'))],
+    ['unordered-input'],
+  ],
+  ['two topics meet in a join', [from('a', 'c', COPY), from('b', 'c', COPY), from('c', 'out', step('join'))], []],
+  ['map changes the key for a window', [from('a', 'b', step('map', { key: 'id' })), from('b', 'out', WINDOW)], []],
+  [
+    'map changes the key for a window with a late topic',
+    [from('a', 'b', step('map', { key: 'id' })), from('b', 'out', step('window', { late: 'late' }))],
     ['unordered-input'],
   ],
   [

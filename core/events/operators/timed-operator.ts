@@ -1,0 +1,47 @@
+/** What the engine learns of `window` and `join`, to hold their time and that of later pipelines. */
+
+import type { StateStore } from './state-table.ts';
+
+/** What waits for events that are on their way through the app's pipelines: the `watermark`, only the end of revisions, or `nothing`. */
+export type Holds = 'watermark' | 'final' | 'nothing';
+
+/** The earliest event that an operator may still emit from its state. */
+export interface Pending {
+  readonly timeMs: number;
+  /** The earliest time in its data, such as the start of a window. */
+  readonly fromMs: number;
+}
+
+export const NOT_PENDING: Pending = { timeMs: Infinity, fromMs: Infinity };
+
+export function earlier(one: Pending, other: Pending): Pending {
+  return { timeMs: Math.min(one.timeMs, other.timeMs), fromMs: Math.min(one.fromMs, other.fromMs) };
+}
+
+/** An operator's `EventClock` in one partition. */
+export interface ClockReading {
+  readonly outOfOrderMs: number;
+  readonly idleMs: number | null;
+  readonly newestMs: number;
+  /** When the last event came, by the system clock. */
+  readonly atMs: number;
+  /** The watermark without a hold, and as far as the hold has released it. */
+  readonly freeMs: number;
+  readonly finalMs: number;
+}
+
+export interface Outlook extends ClockReading {
+  /** The watermark at which the next entry is emitted or dropped. Infinity if there is none. */
+  readonly dueMs: number;
+  /** The same for the work that the hold delays. */
+  readonly heldDueMs: number;
+  readonly pending: Pending;
+  /** How far the start of a result can lie before its time. */
+  readonly spanMs: number;
+}
+
+export interface TimedOperator {
+  readonly holds: Holds;
+  /** Null before the partition's first event. It changes nothing. */
+  outlook(state: StateStore): Outlook | null;
+}

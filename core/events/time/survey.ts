@@ -1,0 +1,257 @@
+/**
+ * Decides how far the time of a topic's reader may go, from repeated looks at the topic's feeders.
+ *
+ * A look first takes every feeder's progress, and then notes where all topics end. It gives two results, which apply once the reader
+ * has passed those ends:
+ *
+ * | result | means | comes |
+ * |---|---|---|
+ * | a clearance | whatever was in the app when it began has arrived | once each feeder has handled what it had when those before it were done |
+ * | a horizon | no event on its way is older than this time | with every look, unless a step takes the time from the data |
+ *
+ * A clearance is always right, but on a backlog it comes only at the end. Horizons let results come meanwhile.
+ */
+
+import { earlier, NOT_PENDING, type Pending } from '../operators/timed-operator.ts';
+import type { PartitionTimes, Timing } from './emitted-times.ts';
+import { type Condition, judgeFeeder, type Verdict } from './feeder-verdict.ts';
+import { Marks } from './marks.ts';
+
+/** The way from one partition of a feeder's input to one of its outputs. */
+export interface Lane extends PartitionTimes {
+  readonly id: string;
+  readonly pipeline: string;
+  readonly input: string;
+  readonly partition: number;
+  readonly output: string;
+  readonly condition: Condition;
+  /** All events before this offset are finished. */
+  readonly finished: number;
+  /** It changes whenever the lane gets on. */
+  readonly progress: number;
+  /** It changes whenever the feeder emits, from any partition. */
+  readonly emissions: number;
+  readonly timing: Timing;
+  /** Null unless it has a clock of its own. Its horizon then holds in whatever order its input comes. */
+  readonly pending: Pending | null;
+}
+
+export interface Look {
+  /** Each comes after those that feed it. */
+  readonly lanes: readonly Lane[];
+  readonly ends: ReadonlyMap<string, readonly number[]>;
+  readonly reader: ReaderFacts;
+  /** Where the topic ended at the reader's start, for the feeders that were paused then. */
+  readonly startEnds: ReadonlyMap<string, readonly number[]>;
+  readonly elapsedMs: number;
+  /** See `HoldFacts`. */
+  readonly isAtRest: boolean;
+}
+
+export interface ReaderFacts {
+  readonly topic: string;
+  /** Whether its clock goes by the times that the events have in the topic. */
+  readonly keepsTime: boolean;
+  readonly watermarkMs: number;
+  /** Whether its events would close a window if nothing held it. */
+  readonly isOvertaken: boolean;
+  /** By partition: the offset after the last event that it has got. */
+  readonly read: ReadonlyMap<number, number>;
+}
+
+export interface Holder {
+  readonly pipeline: string;
+  readonly cause: string;
+}
+
+export interface SurveyResult {
+  /** -Infinity if there is none. */
+  readonly horizonMs: number;
+  /** What the clearance still waits for. Null if it is complete, and the next look begins a new one. */
+  readonly waitsFor: Holder | null;
+  /** A complete clearance does not lead beyond this time. */
+  readonly pendingMs: number;
+  readonly pendingIn: string | null;
+  /** The pipelines that the hold has given way to in this look. */
+  readonly givenUp: readonly string[];
+}
+
+/** What is on its way to a topic. */
+interface Flow {
+  /** The earliest time that may still come. Infinity if nothing is on its way. */
+  readonly lowMs: number;
+  readonly newestMs: number;
+  readonly waitsFor: Holder | null;
+  readonly pending: Pending;
+  readonly pendingIn: string | null;
+}
+
+const NO_FLOW: Flow = { lowMs: Infinity, newestMs: -Infinity, waitsFor: null, pending: NOT_PENDING, pendingIn: null };
+
+/** What earlier looks have seen of a lane. */
+interface Memory {
+  /** The horizons of its input. */
+  readonly marks: Marks<number>;
+  lane: Lane;
+  /** Null while it has nothing left. */
+  movedMs: number | null;
+  isBehind: boolean;
+  isGivenUp: boolean;
+  /** Where the reader's topic ended when all of the feeder's events had arrived. */
+  restEnds: readonly number[] | null;
+  /** For the clearance: the offset that it has to reach, and then what it had stored at that moment. */
+  wanted: number | null;
+  passed: Pending | null;
+}
+
+export class Survey {
+  #memories = new Map<string, Memory>();
+
+  /** The offset that the clearance waits for in a lane. */
+  wantedOf(id: string): number | null {
+    return this.#memories.get(id)?.wanted ?? null;
+  }
+
+  take(look: Look): SurveyResult {
+    const { topic, keepsTime } = look.reader;
+    const retimed = retimedTopics(look);
+    const flows = new Map<string, Flow>();
+    const givenUp = new Set<string>();
+    const memories = look.lanes.map((lane) => this.#remember(lane, look));
+    this.#memories = new Map(memories.map((memory) => [memory.lane.id, memory]));
+    for (const memory of memories) {
+      const { input, output, pipeline } = memory.lane;
+      const before = flows.get(input);
+      const verdict = judge(memory, look, retimed);
+      const isGivenUp = verdict.type === 'ignored' && verdict.excuse === 'stuck';
+      if (isGivenUp && !memory.isGivenUp) givenUp.add(pipeline);
+      memory.isGivenUp ||= isGivenUp;
+      flows.set(output, joined(flows.get(output) ?? NO_FLOW, flowOf(memory, { look, before, verdict })));
+    }
+    const flow = flows.get(topic) ?? NO_FLOW;
+    if (flow.waitsFor === null) for (const memory of memories) memory.wanted = memory.passed = null;
+    return {
+      horizonMs: keepsTime ? horizonOf(flow) : -Infinity,
+      waitsFor: flow.waitsFor,
+      pendingMs: keepsTime ? flow.pending.timeMs : flow.pending.fromMs,
+      pendingIn: flow.pendingIn,
+      givenUp: [...givenUp],
+    };
+  }
+
+  #remember(lane: Lane, look: Look): Memory {
+    const memory = this.#memories.get(lane.id) ?? newMemory(lane, look);
+    const last = memory.lane;
+    memory.lane = lane;
+    const isStopped = lane.condition === 'paused' || lane.condition === 'drained';
+    if (isDone(lane, look) || isStopped || lane.progress !== last.progress) {
+      memory.movedMs = null;
+      memory.isGivenUp = false;
+    }
+    if (!isDone(lane, look) && !isStopped) memory.movedMs ??= look.elapsedMs;
+    // Only a new event tells. An old one is behind whenever a partition has been quiet.
+    if (last.emitted >= 0 && lane.emitted > last.emitted) memory.isBehind = lane.lastMs < look.reader.watermarkMs;
+    if (isDone(lane, look)) memory.isBehind = false;
+    if (!isStopped || lane.emissions !== last.emissions) memory.restEnds = null;
+    if (memory.restEnds === null && hasArrived(lane, look)) memory.restEnds = look.ends.get(look.reader.topic) ?? null;
+    return memory;
+  }
+}
+
+function newMemory(lane: Lane, { reader, startEnds }: Look): Memory {
+  const restEnds = lane.output === reader.topic ? (startEnds.get(lane.pipeline) ?? null) : null;
+  const clearance = { wanted: null, passed: null };
+  return { marks: new Marks(), lane, movedMs: null, isBehind: false, isGivenUp: false, restEnds, ...clearance };
+}
+
+function endOf({ input, partition }: Lane, { ends }: Look): number {
+  return ends.get(input)?.[partition] ?? 0;
+}
+
+function isDone(lane: Lane, look: Look): boolean {
+  return lane.finished >= endOf(lane, look);
+}
+
+/** Whether all that the lane has emitted has reached the reader's topic. */
+function hasArrived({ output }: Lane, look: Look): boolean {
+  if (output === look.reader.topic) return true;
+  const reached = new Set([output]);
+  for (const lane of look.lanes) {
+    if (!reached.has(lane.input)) continue;
+    if (!isDone(lane, look)) return false;
+    reached.add(lane.output);
+  }
+  return true;
+}
+
+/** The topics whose times are not those that the next clock gets. */
+function retimedTopics({ lanes, reader }: Look): ReadonlySet<string> {
+  const retimed = new Set(reader.keepsTime ? [] : [reader.topic]);
+  for (const { input, output, timing, pending } of lanes.toReversed())
+    if (timing !== 'kept' || (retimed.has(output) && pending === null)) retimed.add(input);
+  return retimed;
+}
+
+interface Step {
+  readonly look: Look;
+  /** Undefined if the lane's input has only outside events. */
+  readonly before: Flow | undefined;
+}
+
+function judge(memory: Memory, look: Look, retimed: ReadonlySet<string>): Verdict {
+  const { lane, restEnds, movedMs } = memory;
+  const { read, isOvertaken } = look.reader;
+  const isRetimed = retimed.has(lane.output);
+  const hold = {
+    isStamped: lane.timing === 'stamped' && !isRetimed,
+    isBehind: memory.isBehind && !isRetimed,
+    isBypassed: restEnds !== null && [...read].some(([partition, next]) => next > (restEnds[partition] ?? 0)),
+    stuckMs: look.elapsedMs - (movedMs ?? look.elapsedMs),
+    isOvertaken: isOvertaken || memory.isGivenUp,
+    isAtRest: look.isAtRest,
+  };
+  return judgeFeeder({ pipeline: lane.pipeline, condition: lane.condition, hasLeft: !isDone(lane, look), hold });
+}
+
+function flowOf(memory: Memory, { look, before, verdict }: Step & { readonly verdict: Verdict }): Flow {
+  const { lane } = memory;
+  const { pipeline, horizonMs: newestMs } = lane;
+  if (verdict.type === 'ignored') return { ...NO_FLOW, newestMs };
+  const lowMs = lowOf(memory, { look, before });
+  const { waitsFor, pending, pendingIn } = before ?? NO_FLOW;
+  memory.wanted = waitsFor === null ? Math.min(memory.wanted ?? Infinity, endOf(lane, look)) : null;
+  // What it releases from now on may come after the ends that the next feeder has to reach.
+  if (memory.wanted === null) memory.passed = null;
+  else if (lane.finished >= memory.wanted) memory.passed ??= lane.pending ?? NOT_PENDING;
+  const own = memory.passed === null && verdict.type === 'waits' ? { pipeline, cause: verdict.cause } : null;
+  const handedOn = lane.timing === 'kept' ? pending : { timeMs: pending.fromMs, fromMs: pending.fromMs };
+  return joined(
+    { lowMs, newestMs, waitsFor, pending: handedOn, pendingIn },
+    { ...NO_FLOW, waitsFor: own, pending: memory.passed ?? NOT_PENDING, pendingIn: pipeline },
+  );
+}
+
+/** The earliest time that the lane may still emit from what is in the app now. */
+function lowOf({ lane, marks }: Memory, { look, before }: Step): number {
+  const comingMs = before?.lowMs ?? Infinity;
+  if (before !== undefined) marks.add(endOf(lane, look), horizonOf(before));
+  const allowedMs = marks.at(lane.finished) ?? -Infinity;
+  if (isDone(lane, look) && comingMs === Infinity) return lane.pending?.timeMs ?? Infinity;
+  if (before === undefined || lane.pending !== null) return lane.horizonMs;
+  return lane.timing === 'kept' ? allowedMs : -Infinity;
+}
+
+/** If nothing is on its way, later events have yet to enter the app, and so are no older than those that have. */
+function horizonOf({ lowMs, newestMs }: Flow): number {
+  return Math.min(lowMs, newestMs);
+}
+
+function joined(one: Flow, other: Flow): Flow {
+  return {
+    lowMs: Math.min(one.lowMs, other.lowMs),
+    newestMs: Math.max(one.newestMs, other.newestMs),
+    waitsFor: one.waitsFor ?? other.waitsFor,
+    pending: earlier(one.pending, other.pending),
+    pendingIn: other.pending.fromMs < one.pending.fromMs ? other.pendingIn : one.pendingIn,
+  };
+}

@@ -1,0 +1,296 @@
+/**
+ * Applies the hold to the `window` and `join` operators of a pipeline. running/feeders/hold.ts looks at the feeders, and adds the marks.
+ *
+ * Limits change only between batches, by the first offset of the next one. So a batch that is undone in part runs again under the
+ * same limits (E600).
+ */
+
+import { type SeenOutput, seenOutputsIn } from '../../../../core/events/groups/merge-position.ts';
+import { eventTimeMs } from '../../../../core/events/operators/event-clock.ts';
+import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import type { TimedOperator } from '../../../../core/events/operators/timed-operator.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import {
+  FREE,
+  HeldPartition,
+  type Outlooks,
+  type StoredTimes,
+  UNKNOWN_TIMES,
+} from '../../../../core/events/time/held-partition.ts';
+import type { HeldTime } from '../../base/pipeline-status.ts';
+
+/** The feeders that no configuration shows. After a restart, the hold has to wait for them before they have emitted again. */
+const SEEN_ENTRY = '!feeders';
+
+/** How pipelines feed the topic. If they keep the order, only silence has to wait for them. */
+export type Feeding = 'none' | 'in order' | 'in any order';
+
+export interface Hold {
+  /** It may have to ask other pools first. */
+  feeding(before: 'batch' | 'tick'): Promise<Feeding>;
+  /** The clocks have got events, or are new. */
+  onNews(): void;
+  /** The hold has given way, because the partition's state is full. */
+  onFull(partition: number): void;
+  /** A batch or a tick is over. */
+  onProgress(): void;
+  /** @param silentUntilMs  set if `idleMs` would close something at this time */
+  onTick(silentUntilMs: number | null): void;
+  /** Resolves once nothing is left open that the feeders allow to close now. */
+  untilReleased(): Promise<void>;
+  heldTimes(): readonly HeldTime[];
+}
+
+interface TimedLink {
+  /** Its position in the chain. */
+  readonly at: number;
+  readonly timed: TimedOperator;
+}
+
+interface Loaded {
+  readonly state: PartitionState;
+  readonly held: HeldPartition;
+  /** A tick has not changed what is due, so it has failed. The next regular tick tries again. */
+  isTried: boolean;
+  /** A limit of its state would fail an event. */
+  hasGivenWay: boolean;
+}
+
+export class HeldClocks {
+  /** Asks for a tick of the held operators. */
+  onDue: () => void = () => {};
+  seen: readonly SeenOutput[] = [];
+  /** Batches and ticks that wait for their commit. */
+  uncommitted = 0;
+  readonly hold: Hold;
+  /** The positions of the operators that emit when the hold releases them. */
+  readonly released: readonly number[];
+  readonly #links: readonly TimedLink[];
+  readonly #loaded = new Map<number, Loaded>();
+  #isActive = false;
+  /** Those that run, or wait for their commit. */
+  #ticks = 0;
+  /** Null until an event has shown it. */
+  #keepsTime: boolean | null;
+
+  /** @param retimes  whether an operator before the first clock declares that it takes the time from the data */
+  constructor(links: readonly TimedLink[], retimes: boolean, holdOf: (clocks: HeldClocks) => Hold) {
+    this.#links = links;
+    this.released = links.flatMap(({ at, timed }) => (timed.holds === 'watermark' ? at : []));
+    this.#keepsTime = links[0]?.at === 0 ? true : retimes ? false : null;
+    this.hold = holdOf(this);
+  }
+
+  /** How many clocks each partition has. */
+  get count(): number {
+    return this.#links.length;
+  }
+
+  get firstPosition(): number {
+    return this.#links[0]?.at ?? 0;
+  }
+
+  get canHold(): boolean {
+    return this.#links.some(({ timed }) => timed.holds !== 'nothing');
+  }
+
+  /** Whether the first clock goes by the times that the events have in the topic. */
+  get keepsTime(): boolean {
+    return this.#keepsTime === true;
+  }
+
+  /** Empty while nothing feeds the topic. */
+  get partitions(): ReadonlyMap<number, HeldPartition> {
+    return new Map(this.#isActive ? Array.from(this.#loaded, ([partition, { held }]) => [partition, held]) : []);
+  }
+
+  /** Whether a result is due in a partition that has no batch under way, which would emit it. */
+  get needsTick(): boolean {
+    return [...this.#loaded.values()].some(({ state, held }) => held.passed >= held.read && this.isDue(state));
+  }
+
+  get isReleasing(): boolean {
+    return this.#ticks > 0 || [...this.#loaded.values()].some(({ state }) => this.isDue(state));
+  }
+
+  isDue({ partition }: PartitionState): boolean {
+    const loaded = this.#loaded.get(partition);
+    return this.#isActive && loaded !== undefined && !loaded.isTried && loaded.held.isDue;
+  }
+
+  heldTimes(): readonly HeldTime[] {
+    return this.hold.heldTimes();
+  }
+
+  untilReleased(): Promise<void> {
+    return this.hold.untilReleased();
+  }
+
+  has(partition: number): boolean {
+    return this.#loaded.has(partition);
+  }
+
+  storedTimesIn(partition: number): StoredTimes {
+    const loaded = this.#loaded.get(partition);
+    if (loaded === undefined) {
+      // A tick loads it.
+      this.onDue();
+      return UNKNOWN_TIMES;
+    }
+    const ordered = loaded.state.tables.map(({ limits }) => (limits.isPinned ? Infinity : limits.advancedMs));
+    return loaded.held.storedTimes(Math.max(...ordered));
+  }
+
+  /** Call it with all loaded states, before each batch and tick. */
+  async load(states: ReadonlyMap<number, PartitionState>, before: 'batch' | 'tick'): Promise<void> {
+    for (const partition of this.#loaded.keys()) if (!states.has(partition)) this.#loaded.delete(partition);
+    const added = [...states.values()].filter((state) => this.#loaded.get(state.partition)?.state !== state);
+    for (const state of added) unlessFailed(state, () => this.#add(state));
+    const wasActive = this.#isActive;
+    const feeding = this.canHold ? await this.hold.feeding(before) : 'none';
+    this.#isActive = feeding !== 'none';
+    for (const { held } of this.#loaded.values()) held.isInOrder = feeding === 'in order';
+    if (this.#isActive && (added.length > 0 || !wasActive)) this.hold.onNews();
+  }
+
+  beforeBatch(batch: readonly PendingEvent[]): void {
+    const first = new Map<number, number>();
+    for (const { delivery } of this.#isActive ? batch : []) {
+      const held = this.#loaded.get(delivery.partition)?.held;
+      if (held === undefined) continue;
+      if (!first.has(delivery.partition)) first.set(delivery.partition, delivery.offset);
+      held.read = Math.max(held.read, delivery.offset + 1);
+    }
+    for (const [partition, offset] of first) this.#loaded.get(partition)?.held.pass(offset);
+    for (const loaded of this.#loaded.values()) this.#setLimits(loaded);
+  }
+
+  /** It is part of the event's changes. */
+  beforeEvent(state: PartitionState): void {
+    const table = this.seen.length === 0 ? undefined : state.tables[this.firstPosition];
+    if (table !== undefined && seenOutputsIn(table.get(SEEN_ENTRY)).length < this.seen.length)
+      table.put(SEEN_ENTRY, this.seen);
+  }
+
+  async duringTick<Result>(tick: () => Promise<Result>): Promise<Result> {
+    this.#ticks += 1;
+    try {
+      return await tick();
+    } finally {
+      this.#ticks -= 1;
+      this.hold.onProgress();
+    }
+  }
+
+  /** @returns what to call if the tick is put off */
+  beforeTick({ partition }: PartitionState): () => void {
+    const loaded = this.#loaded.get(partition);
+    if (loaded === undefined) return () => {};
+    this.#setLimits(loaded);
+    loaded.held.onTicked();
+    loaded.isTried = loaded.held.isDue;
+    return () => {
+      loaded.isTried = false;
+    };
+  }
+
+  /** For regular ticks. @param runningMs  how much of a silence counts at most */
+  afterTick(nowMs: number, runningMs: number): void {
+    if (!this.#isActive) return;
+    const isIdle = [...this.#loaded.values()].some(({ held, state }) => {
+      // After a reprocess, the silence of the first pass counts too.
+      const isWatched = state.tables.some(({ limits }) => limits.watchedMs > -Infinity);
+      return held.isIdle(nowMs, isWatched ? Infinity : runningMs);
+    });
+    this.hold.onTick(isIdle ? nowMs : null);
+  }
+
+  /** Frees the partition's clocks until its next batch. @returns false if that cannot make room in its state */
+  giveWay({ partition }: PartitionState): boolean {
+    const loaded = this.#loaded.get(partition);
+    if (!this.#isActive || loaded === undefined || loaded.hasGivenWay) return false;
+    for (const { at } of this.#links) Object.assign(loaded.state.tables[at]?.limits ?? {}, FREE);
+    loaded.hasGivenWay = true;
+    this.hold.onFull(partition);
+    return true;
+  }
+
+  /** Call it before the states are sealed. @param events  those that have changed them */
+  stage(
+    states: readonly PartitionState[],
+    events: readonly PendingEvent[],
+  ): Record<'committed' | 'aborted', () => void> {
+    const changed = states.flatMap(({ partition }) => this.#loaded.get(partition) ?? []);
+    for (const loaded of changed) {
+      const outlooks = unlessFailed(loaded.state, () => this.#outlooksOf(loaded.state)) ?? loaded.held.outlooks;
+      this.#observeTime(loaded.held.outlooks, outlooks, events);
+      loaded.held.onSealed(outlooks);
+      loaded.isTried = false;
+    }
+    this.uncommitted += 1;
+    const ticks = events.length === 0 ? 1 : 0;
+    this.#ticks += ticks;
+    if (this.#isActive) this.hold.onNews();
+    const end = (): void => {
+      this.uncommitted -= 1;
+      this.#ticks -= ticks;
+      this.hold.onProgress();
+    };
+    return {
+      committed: () => {
+        for (const { held } of changed) held.onCommitted();
+        end();
+      },
+      aborted: () => {
+        for (const { held } of this.#loaded.values()) held.onReturned();
+        for (const { held } of changed) held.onAborted();
+        end();
+      },
+    };
+  }
+
+  #add(state: PartitionState): void {
+    const held = new HeldPartition(
+      this.#links.map(({ timed }) => timed.holds),
+      this.#outlooksOf(state),
+    );
+    this.#loaded.set(state.partition, { state, held, isTried: false, hasGivenWay: false });
+    this.remember(seenOutputsIn(state.tables[this.firstPosition]?.get(SEEN_ENTRY)));
+  }
+
+  /** @returns those that are new */
+  remember(outputs: readonly SeenOutput[]): readonly SeenOutput[] {
+    const added = outputs.filter((one) => !this.seen.some((known) => known.join() === one.join()));
+    if (added.length > 0) this.seen = [...this.seen, ...added];
+    return added;
+  }
+
+  #outlooksOf({ tables }: PartitionState): Outlooks {
+    return this.#links.map(({ at, timed }) => (tables[at] === undefined ? null : timed.outlook(tables[at])));
+  }
+
+  #setLimits(loaded: Loaded): void {
+    const limits = this.#isActive ? loaded.held.limits() : [];
+    for (const [index, { at }] of this.#links.entries())
+      Object.assign(loaded.state.tables[at]?.limits ?? {}, limits[index] ?? FREE);
+    loaded.hasGivenWay = false;
+  }
+
+  /** A user's operator may change the time without declaring it. */
+  #observeTime([before]: Outlooks, [after]: Outlooks, events: readonly PendingEvent[]): void {
+    if (this.#keepsTime === false || this.#links[0]?.at === 0 || after == null) return;
+    if (after.newestMs !== before?.newestMs)
+      this.#keepsTime =
+        events.findLastIndex(({ delivery }) => eventTimeMs(delivery.event, Number.NaN) === after.newestMs) >= 0;
+  }
+}
+
+/** An error of the copy on disk is an outage, which the runner deals with. */
+function unlessFailed<Result>(state: PartitionState, read: () => Result): Result | null {
+  try {
+    return read();
+  } catch (error) {
+    if (state.failure === null) throw error;
+    return null;
+  }
+}

@@ -1,0 +1,139 @@
+/** Knows which feeders can hold the time of a pipeline, and gathers the facts of a look at them. */
+
+import { type SeenOutput, seenTopicsOf } from '../../../../core/events/groups/merge-position.ts';
+import { flowOf, inputsOf } from '../../../../core/events/plan/config-shape.ts';
+import { holdersOf, isOrdered, type PoolFeeder, upstreamOf } from '../../../../core/events/plan/upstream.ts';
+import type { Look, Survey } from '../../../../core/events/time/survey.ts';
+import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
+import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
+import type { Feeding, HeldClocks } from '../../event-path/operators/held-clocks.ts';
+import type { Feeders } from './feeders.ts';
+import type { FeedersHost } from './host.ts';
+import { laneIdOf, Probe } from './probe.ts';
+
+/** How long a batch waits for news of other pools, once it knows some. */
+const POOLS_WAIT_MS = 250;
+/** Stands for a program that publishes. No pipeline has this name. */
+const PUBLISHER = '';
+
+export interface HeldFeedersOptions {
+  readonly host: FeedersHost;
+  readonly feeders: Feeders;
+  readonly config: PipelineConfig;
+  readonly clocks: Pick<HeldClocks, 'seen' | 'remember'>;
+  readonly signal: AbortSignal;
+}
+
+export class HeldFeeders {
+  readonly probe: Probe;
+  readonly #options: HeldFeedersOptions;
+  #list: readonly PoolFeeder[] = [];
+  /** What the list was made from. Every batch asks for it. */
+  #inputs: readonly unknown[] = [];
+  #ends: Look['ends'] = new Map();
+  #startEnds: Look['startEnds'] | null = null;
+
+  constructor(options: HeldFeedersOptions) {
+    this.#options = options;
+    this.probe = new Probe(options.host, options.feeders, options.signal);
+  }
+
+  /** Asking other pools takes writes, so a tick does that only the first time. */
+  async feeding(before: 'batch' | 'tick'): Promise<Feeding> {
+    const { host, feeders, signal } = this.#options;
+    const { pools } = feeders;
+    // Without an answer, what is known stays.
+    const ask = () => feeders.askPools().catch(() => {});
+    if (pools?.version === 0) await ask();
+    else if (before === 'batch' && pools?.isOutdated && !pools.isAsking)
+      await Promise.race([ask(), host.services.seams.clock.wait(POOLS_WAIT_MS, signal).catch(() => {})]); // closed
+    this.#startEnds ??= await this.#readStartEnds();
+    if (this.#current().length === 0) return 'none';
+    return this.#isOrdered() ? 'in order' : 'in any order';
+  }
+
+  #isOrdered(): boolean {
+    const { host, feeders, config, clocks } = this.#options;
+    const { topics } = host.services;
+    const keepsOrder = ({ kind, pipeline }: PoolFeeder): boolean => {
+      const own = feeders.configOf(pipeline);
+      if (kind === 'merge' || own === undefined) return kind === 'merge';
+      const hasClock = own.operators.some((step) => flowOf(step).isHeld !== undefined);
+      return own.handler === null && !hasClock && topics.partitionCountOf(own.topic) === 1;
+    };
+    const hasOthers = (topic: string): boolean => {
+      if (topics.get(topic)?.hasPublishers) clocks.remember([[PUBLISHER, topic]]);
+      const generates = ({ config: one }: CheckedPipeline) =>
+        one.topic === topic && one.generator !== null && inputsOf(one).length === 0;
+      return seenTopicsOf(PUBLISHER, clocks.seen).includes(topic) || host.checked.pipelines.some(generates);
+    };
+    return isOrdered(this.#list, config.topic, { keepsOrder, hasOthers });
+  }
+
+  /** The first look may come after the first event of another writer, and would take that for the paused feeder's own. */
+  async #readStartEnds(): Promise<Look['startEnds']> {
+    const { host, feeders, config, signal } = this.#options;
+    const paused = [...host.byName.values()].filter(({ state }) => state === 'paused');
+    const [extent] = paused.length === 0 ? [] : await feeders.extentsOf([config.topic], signal).catch(() => []);
+    return new Map(extent === undefined ? [] : paused.map(({ name }) => [name, extent.ends]));
+  }
+
+  /** All progress is taken before any end. Otherwise an event could enter after an end, and be older than a horizon (E601). */
+  async look(survey: Survey): Promise<Pick<Look, 'lanes' | 'ends' | 'startEnds'>> {
+    const { config, signal } = this.#options;
+    const { probe } = this;
+    const feeders = this.#current();
+    const topics = new Set([config.topic, ...feeders.flatMap(({ reads }) => reads)]);
+    const progress = await Promise.all(
+      feeders.map((feeder) => {
+        const { topic } = feeder.pipeline;
+        const outputs = [...new Set(feeder.writes)].filter((one) => topics.has(one));
+        const wanted = (end: number, partition: number): number =>
+          survey.wantedOf(laneIdOf(feeder, topic, partition, outputs[0] ?? '')) ?? end;
+        return probe.progressOf(feeder, { outputs, ends: this.#ends.get(topic)?.map(wanted) ?? [] });
+      }),
+    );
+    const [own, ...inputs] = await Promise.all([
+      this.#options.feeders.extentsOf([config.topic], signal),
+      ...feeders.map(async (feeder) => (await probe.extentsOf(feeder)) ?? (await probe.guessedExtents(feeder))),
+    ]);
+    this.#ends = new Map([...inputs.flat(), ...own].map(({ topic, ends }) => [topic, ends]));
+    const byFeeder = new Map(feeders.map((feeder, at) => [feeder, progress[at]?.(inputs[at] ?? []) ?? []]));
+    const lanes = [...byFeeder].flatMap(([{ kind, reads }, own]) => {
+      // A merge is not stuck while it waits for feeders that move.
+      const before = kind === 'merge' ? upstreamOf(feeders, reads).flatMap((one) => byFeeder.get(one) ?? []) : [];
+      const moved = before.reduce((sum, lane) => sum + lane.progress, 0);
+      return own.map((lane) => ({ ...lane, progress: lane.progress + moved }));
+    });
+    return { lanes, ends: this.#ends, startEnds: this.#startEnds ?? new Map() };
+  }
+
+  /** Each comes after those that feed it. */
+  #current(): readonly PoolFeeder[] {
+    const { host, feeders, config, clocks } = this.#options;
+    const { topics } = host.services;
+    const inputs = [host.checked, topics.outputsSeen, feeders.pools?.version, clocks.seen];
+    if (inputs.every((one, at) => one === this.#inputs[at])) return this.#list;
+    // Other pools have only durable topics in common with this one.
+    const isDurable = (topic: string): boolean =>
+      topics.get(topic)?.propagator.bounds !== undefined || !topics.get(topic);
+    this.#inputs = inputs;
+    this.#list = holdersOf(feeders.all(clocks.seen), config.topic, isDurable);
+    this.#remember(feeders.undeclaredOutputs(this.#list, [config.topic]));
+    return this.#list;
+  }
+
+  #remember(outputs: readonly SeenOutput[]): void {
+    const { host, feeders, config, clocks } = this.#options;
+    for (const [storedName, topic] of clocks.remember(outputs)) {
+      const feeder = feeders.configOf({ storedName });
+      // In one process, we see the first event before the operators get it.
+      if (feeder === undefined || feeders.askOthers === null) continue;
+      host.byName
+        .get(config.name)
+        ?.warn(
+          `its time waits for ${feeder.name} only from now on, because its flow does not declare that it emits to ${topic}`,
+        );
+    }
+  }
+}

@@ -1,0 +1,291 @@
+/**
+ * The hold of one pipeline: looks at the feeders of its topic, and gives the results to its clocks as marks.
+ *
+ * It looks only after new events, or while a result waits. So it costs nothing while no event flows.
+ */
+
+import type { HeldPartition } from '../../../../core/events/time/held-partition.ts';
+import { LookPace } from '../../../../core/events/time/look-pace.ts';
+import { type ReaderFacts, Survey, type SurveyResult } from '../../../../core/events/time/survey.ts';
+import type { Clock } from '../../../../core/hooks/steps.ts';
+import { backoffMs } from '../../../../core/kit/retry.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
+import type { HeldTime } from '../../base/pipeline-status.ts';
+import type { Feeding, HeldClocks, Hold } from '../../event-path/operators/held-clocks.ts';
+import { finishedIn } from './finished.ts';
+import { HeldFeeders, type HeldFeedersOptions } from './held-feeders.ts';
+import type { HostedPipeline } from './host.ts';
+import { Wakeups } from './wakeups.ts';
+
+/** Nothing announces that the reader has passed the marker of a transaction. */
+const POLLS = { delayMs: 2, maxDelayMs: 500 };
+
+/** What was noted when a clearance began. */
+interface Opening {
+  readonly newest: ReadonlyMap<HeldPartition, readonly number[]>;
+  readonly silentUntilMs: number;
+  readonly news: number;
+}
+
+/** Counts the reasons for a look. The other members are earlier values of `count`. */
+interface News {
+  count: number;
+  /** When the last look began. */
+  seen: number;
+  /** When the last complete clearance began. */
+  cleared: number;
+  /** Up to here, looks have released all that they can. */
+  answered: number;
+  /** What `untilReleased` waits for. */
+  awaited: number;
+}
+
+interface HoldOptions extends HeldFeedersOptions {
+  readonly clocks: HeldClocks;
+}
+
+export class PipelineHold implements Hold {
+  readonly #options: HoldOptions;
+  readonly #clock: Clock;
+  readonly #feeders: HeldFeeders;
+  readonly #survey = new Survey();
+  readonly #pace = new LookPace();
+  readonly #wakeups: Wakeups;
+  /** For the callers of `untilReleased`. */
+  readonly #steps: Wakeups;
+  readonly #news: News = { count: 0, seen: 0, cleared: 0, answered: 0, awaited: 0 };
+  #isRunning = false;
+  /** Null unless `idleMs` would close something. */
+  #silentUntilMs: number | null = null;
+  #opening: Opening | null = null;
+  #last: (SurveyResult & { readonly ends: readonly number[] }) | null = null;
+
+  constructor(options: HoldOptions) {
+    this.#options = options;
+    this.#clock = options.host.services.seams.clock;
+    this.#feeders = new HeldFeeders(options);
+    this.#wakeups = new Wakeups(this.#clock);
+    this.#steps = new Wakeups(this.#clock);
+  }
+
+  feeding(before: 'batch' | 'tick'): Promise<Feeding> {
+    return this.#feeders.feeding(before);
+  }
+
+  readonly onNews = (): void => {
+    this.#news.count += 1;
+    if (!this.#isRunning) void this.#run();
+    this.#wakeups.wake();
+  };
+
+  onProgress(): void {
+    this.#wakeups.wake();
+  }
+
+  onFull(partition: number): void {
+    const cause = this.#last?.waitsFor?.cause ?? 'earlier events may still come';
+    this.#pipeline?.warn(
+      `the state of partition ${partition} is full, so its time no longer waits, although ${cause}. Events may be late`,
+    );
+  }
+
+  onTick(silentUntilMs: number | null): void {
+    this.#silentUntilMs = silentUntilMs;
+    if (this.#isWaiting) this.onNews();
+    this.#noteWait();
+  }
+
+  async untilReleased(): Promise<void> {
+    const { clocks } = this.#options;
+    if (clocks.canHold && (await this.feeding('tick')) !== 'none') await this.#untilLoaded();
+    // What one clock releases needs a clearance of its own for the next.
+    for (let round = 0; round < clocks.count && clocks.partitions.size > 0; round += 1) {
+      this.onNews();
+      const { count } = this.#news;
+      this.#news.awaited = count;
+      await this.#until(() => this.#news.answered >= count);
+      const ends = this.#last?.ends ?? [];
+      const lags = ([partition, held]: readonly [number, HeldPartition]): boolean =>
+        held.isOvertaken && held.hasMarks && held.passed < (ends[partition] ?? 0);
+      await this.#until(() => ![...clocks.partitions].some(lags) && !clocks.isReleasing);
+    }
+  }
+
+  heldTimes(): readonly HeldTime[] {
+    const { waitsFor = null, pendingIn = null } = this.#last ?? {};
+    const pipeline = waitsFor?.pipeline ?? pendingIn;
+    if (pipeline === null) return [];
+    const cause = waitsFor?.cause ?? `pipeline ${pipeline} has an earlier result to emit`;
+    return [...this.#options.clocks.partitions].flatMap(([partition, held]) => {
+      const isIdle = this.#silentUntilMs !== null && held.isIdle(this.#silentUntilMs, Infinity);
+      const watermarkMs = held.watermarkOf(0);
+      if (!held.isOvertaken && !isIdle) return [];
+      return { partition, watermarkMs: watermarkMs === -Infinity ? null : watermarkMs, pipeline, cause };
+    });
+  }
+
+  get #pipeline(): HostedPipeline | undefined {
+    return this.#options.host.byName.get(this.#options.config.name);
+  }
+
+  get #partitions(): readonly HeldPartition[] {
+    return [...this.#options.clocks.partitions.values()];
+  }
+
+  /** Whether the hold keeps a result back. */
+  get #isWaiting(): boolean {
+    return this.#silentUntilMs !== null || this.#partitions.some(({ isOvertaken }) => isOvertaken);
+  }
+
+  /** It may release nothing then, however long you wait. */
+  get #isStopped(): boolean {
+    const { stages, intake } = this.#pipeline ?? {};
+    const isParked = (intake?.scheduler.parked.stoppedPartitions.length ?? 0) > 0;
+    return stages?.sink?.sink.isPaused !== false || isParked || this.#options.signal.aborted;
+  }
+
+  /** After a start, a stored window may be due before any event or tick has needed the state. */
+  async #untilLoaded(): Promise<void> {
+    const { clocks, signal } = this.#options;
+    const isLoaded = (): boolean => this.#pipeline?.intake?.partitions.every((one) => clocks.has(one)) !== false;
+    for (let polls = 1; !isLoaded() && !this.#isStopped; polls += 1) {
+      clocks.onDue();
+      await this.#clock.wait(backoffMs(POLLS, polls), signal).catch(() => {}); // closed
+    }
+  }
+
+  async #until(holds: () => boolean): Promise<void> {
+    for (let polls = 1; !holds() && !this.#isStopped && this.#partitions.length > 0; polls += 1)
+      await this.#steps.after(this.#steps.count, backoffMs(POLLS, polls), this.#options.signal).catch(() => {}); // closed
+  }
+
+  async #run(): Promise<void> {
+    const { host, config, signal } = this.#options;
+    const topic = host.services.topics.get(config.topic);
+    this.#isRunning = true;
+    // A reader that lags needs marks from all along its backlog.
+    topic?.listeners.add(this.onNews);
+    for (let polls = 1; !signal.aborted; polls += 1) {
+      const { count } = this.#wakeups;
+      const isLook = this.#untilLookMs() <= 0;
+      await raceAbort(this.#step(isLook), signal).catch(() => {}); // closed
+      this.#steps.wake();
+      if (isLook) polls = 1;
+      const isPassing = this.#isWaiting && !this.#isStopped && this.#partitions.some(({ hasMarks }) => hasMarks);
+      const pollMs = isPassing && !this.#clock.isVirtual ? backoffMs(POLLS, polls) : Infinity;
+      const sleepMs = Math.min(this.#untilLookMs(), pollMs);
+      if (sleepMs > 0) await this.#wakeups.after(count, sleepMs, signal).catch(() => {}); // closed
+    }
+    topic?.listeners.delete(this.onNews);
+  }
+
+  #untilLookMs(): number {
+    const { count, seen, cleared, answered, awaited } = this.#news;
+    const isOpen = this.#opening !== null;
+    const hasNews = count > (isOpen ? seen : cleared);
+    if (this.#partitions.length === 0) return Infinity;
+    const isUrgent = this.#isWaiting || answered < awaited;
+    // Events in order need no marks, so those are not worth asking other processes.
+    if (!isUrgent && this.#options.feeders.askOthers !== null && this.#partitions[0]?.isInOrder) return Infinity;
+    // In a test, nothing changes without an event or a tick.
+    if (this.#clock.isVirtual) return hasNews ? 0 : Infinity;
+    const isStuck = !this.#isStopped && this.#partitions.some((held) => held.isOvertaken && !held.hasMarks);
+    const needs = { hasNews, isUrgent, isUnfinished: isOpen || isStuck };
+    return this.#pace.nextMs(needs) - this.#clock.elapsedMs();
+  }
+
+  async #step(isLook: boolean): Promise<void> {
+    const { clocks } = this.#options;
+    // A test's clock ends this wait once all else is idle.
+    if (isLook && this.#clock.isVirtual) await this.#clock.wait(0, this.#options.signal);
+    if (isLook) await this.#look();
+    // While batches come, their offsets tell.
+    if (isLook || clocks.uncommitted === 0) await this.#passMarks();
+    if (clocks.needsTick) clocks.onDue();
+  }
+
+  async #passMarks(): Promise<void> {
+    const intake = this.#pipeline?.intake;
+    if (!intake || intake.loadingSinceMs !== null) return;
+    const stopped = intake.scheduler.parked.stoppedPartitions;
+    const marked = [...this.#options.clocks.partitions].filter(
+      ([one, held]) => (held.hasMarks || held.isDue) && !stopped.includes(one),
+    );
+    // A partition may move meanwhile.
+    await Promise.allSettled(marked.map(async ([one, held]) => held.pass(await finishedIn(intake, one, this.#clock))));
+  }
+
+  async #look(): Promise<void> {
+    const [startMs, { asked }] = [this.#clock.elapsedMs(), this.#feeders.probe];
+    this.#news.seen = this.#news.count;
+    const opening = this.#opening ?? this.#open();
+    this.#opening = opening;
+    let progress = '';
+    try {
+      const { lanes, ends, startEnds } = await this.#feeders.look(this.#survey);
+      const [elapsedMs, isAtRest] = [this.#clock.elapsedMs(), this.#clock.isVirtual === true];
+      const result = this.#survey.take({ lanes, ends, startEnds, reader: this.#readerFacts(), elapsedMs, isAtRest });
+      this.#mark(opening, { ...result, ends: ends.get(this.#options.config.topic) ?? [] });
+      progress = lanes.map((lane) => lane.progress).join();
+    } catch (error) {
+      this.#options.signal.throwIfAborted();
+      this.#pipeline?.warn(`its time is held, because it cannot look at the pipelines that feed it: ${String(error)}`);
+    }
+    this.#news.answered = Math.max(this.#news.answered, this.#opening === null ? opening.news : this.#news.seen);
+    this.#pace.onLooked({
+      startMs,
+      endMs: this.#clock.elapsedMs(),
+      hasAsked: this.#feeders.probe.asked > asked,
+      progress,
+    });
+  }
+
+  #open(): Opening {
+    const newestIn = ({ outlooks }: HeldPartition) => outlooks.map((one) => one?.newestMs ?? -Infinity);
+    const newest = new Map(this.#partitions.map((held) => [held, newestIn(held)]));
+    return { newest, silentUntilMs: this.#silentUntilMs ?? -Infinity, news: this.#news.count };
+  }
+
+  #mark({ newest, silentUntilMs, news }: Opening, result: SurveyResult & { readonly ends: readonly number[] }): void {
+    const { clocks, feeders, config } = this.#options;
+    const { horizonMs, waitsFor, pendingMs, ends } = result;
+    for (const [partition, held] of clocks.partitions) {
+      const own = waitsFor === null ? newest.get(held) : undefined;
+      held.addMark(
+        ends[partition] ?? 0,
+        horizonMs,
+        own === undefined ? null : { newest: own, silentUntilMs, pendingMs },
+      );
+    }
+    if (waitsFor === null) [this.#opening, this.#news.cleared] = [null, news];
+    // While results keep coming, a long backlog is no finding.
+    if (horizonMs !== this.#last?.horizonMs) feeders.waits.note(config.name, 'hold', null);
+    this.#last = result;
+    this.#noteWait();
+    for (const name of result.givenUp)
+      this.#pipeline?.warn(
+        `its time no longer waits for pipeline ${name}, which has been stuck for a minute while later events came. The events that ${name} has left may be late`,
+      );
+  }
+
+  #readerFacts(): ReaderFacts {
+    const { clocks, config } = this.#options;
+    // Idle time may have moved a watermark beyond the events that still come.
+    const watermarks = this.#partitions.flatMap(({ outlooks: [first] }) =>
+      first == null ? [] : Math.min(first.finalMs, first.newestMs - first.outOfOrderMs),
+    );
+    return {
+      topic: config.topic,
+      keepsTime: clocks.keepsTime,
+      watermarkMs: Math.max(...watermarks),
+      isOvertaken: this.#partitions.some(({ isOvertaken }) => isOvertaken),
+      read: new Map(Array.from(clocks.partitions, ([partition, { read }]) => [partition, read])),
+    };
+  }
+
+  /** A wait for a feeder's stored results is no finding. */
+  #noteWait(): void {
+    const cause = this.#isWaiting ? (this.#last?.waitsFor?.cause ?? null) : null;
+    this.#options.feeders.waits.note(this.#options.config.name, 'hold', cause);
+  }
+}
