@@ -239,7 +239,11 @@ function discarded(
 ): ChainOutput {
   // Plugins in JavaScript may return anything.
   const [cause, detail] = [String(discard.cause), String(discard.detail)];
-  return { event: { ...event, discardcause: cause }, topic, discard: { ...by, cause, detail } };
+  return {
+    event: { ...event, discardcause: cause },
+    topic,
+    discard: { ...by, cause, detail, ...(discard.isExpected && { isExpected: true }) },
+  };
 }
 
 interface Step {

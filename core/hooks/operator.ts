@@ -77,6 +77,8 @@ export interface Discard {
   readonly cause: string;
   /** For the log: which event, why, and what to change. */
   readonly detail: string;
+  /** @internal The user has planned for such events, so they don't count toward the finding `discards`. */
+  readonly isExpected?: boolean;
 }
 
 /** What an operator gets when time passes. */

@@ -314,6 +314,20 @@ t('without merge, late events are a finding while they are more than a hundredth
   assert.is(await findings(topology, 'w'), '');
 });
 
+t('events for a late topic are no finding, but those for a discarded topic are', async () => {
+  const windowWith = (name: string, topics: object) => ({
+    ...WINDOW,
+    name,
+    operators: [{ use: 'window', options: { tumbling: { sizeMs: 10_000 }, ...topics } }],
+  });
+  const topology = await open([windowWith('late', { late: 'b' }), windowWith('discarded', { discarded: 'b' })]);
+  await topology.publish('a', [at(100), at(1)]);
+  assert.equal([await findings(topology, 'late'), (await topology.statusOf('late')).discarded], ['', { late: 1 }]);
+  assert.match(await findings(topology, 'discarded'), 'discarded 1 of 2 recent events (late)');
+  await topology.publish('a', at(1e10));
+  assert.match(await findings(topology, 'late'), 'discarded 1 of 3 recent events (too-early)');
+});
+
 t("an operator's share of discards counts only the events that reach it", async () => {
   const topology = await open([{ ...WINDOW, operators: [...FEEDER.operators, ...WINDOW.operators] }]);
   await topology.publish('a', [...Array.from({ length: 200 }, () => at(100, 'noise')), at(100), at(1)]);

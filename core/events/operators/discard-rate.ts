@@ -13,6 +13,7 @@ interface Discard {
   readonly operator: string;
   readonly at: number;
   readonly cause: string;
+  readonly isExpected?: boolean;
 }
 
 interface Period {
@@ -39,7 +40,7 @@ export class DiscardRate {
       this.#periods = [...this.#recent(elapsedMs), period];
     }
     addCounts(period.inputs, inputs);
-    for (const { operator, at, cause } of discards)
+    for (const { operator, at, cause } of discards.filter(({ isExpected }) => !isExpected))
       period.discards.set(at, { operator, at, cause, count: (period.discards.get(at)?.count ?? 0) + 1 });
   }
 

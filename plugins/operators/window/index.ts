@@ -39,6 +39,7 @@ import {
   fields,
   flag,
   number,
+  type OperatorOutput,
   object,
   optional,
   partitionCheck,
@@ -169,7 +170,7 @@ export default defineOperator({
         const closing = closedFirst ?? windows.close(state, watermarkMs, finalMs);
         if (change !== null) endChange(state, change, closing, finalMs - lateMs);
         const outputs = emitted(amended.length === 0 ? closing.closed : [...amended, ...closing.closed]);
-        return isLate ? [...outputs, discardLate(event, watermarkMs, late ?? discarded)] : outputs;
+        return isLate ? [...outputs, lateOutput(event, watermarkMs, { late, discarded })] : outputs;
       },
       tick(scope) {
         const { state } = scope;
@@ -202,6 +203,16 @@ function faultOf({ tumbling, hopping, days, session, lateMs }: WindowOptions): s
 
 function layoutOf(options: WindowOptions): Layout {
   return { ...options, aggregates: options.aggregates ?? COUNT_ONLY };
+}
+
+/** With a topic of their own, late events are part of the design, however many there are. */
+function lateOutput(
+  event: CloudEvent,
+  watermarkMs: number,
+  { late, discarded }: Pick<WindowOptions, 'late' | 'discarded'>,
+): OperatorOutput {
+  const { discard, ...output } = discardLate(event, watermarkMs, late ?? discarded);
+  return { ...output, ...(discard && { discard: { ...discard, isExpected: late !== null } }) };
 }
 
 function groupOf(event: CloudEvent, by: string | null): string {
