@@ -271,7 +271,7 @@ t('an erase ends the repeats of its key, and of no other', async () => {
 });
 
 /** A runtime whose broker refuses the receipt `bad` for good, after the sales `bad` and `good` of one key. */
-async function shopWithBadReceipt(stopTimeoutMs: number) {
+async function shopWithBadReceipt(stopTimeoutMs: number, propagator = 'memory') {
   const [calls, stored]: [unknown[], unknown[]] = [[], []];
   const broker = new SmallBroker().plugin('fails', {
     async publish(events) {
@@ -284,7 +284,7 @@ async function shopWithBadReceipt(stopTimeoutMs: number) {
     return { events: [{ topic: 'out', event: { type: 'receipt', data } }] };
   };
   const handler = { use, retry: { ...PATIENT, attempts: 1000 }, stopTimeoutMs };
-  const pipelines = [{ name: 'shop', topic: 'sales', propagator: 'memory', handler }];
+  const pipelines = [{ name: 'shop', topic: 'sales', propagator, handler }];
   const config = { ensemble, topics: { out: { propagator: { use: broker } } }, pipelines };
   const runtime = await start({ config, log() {} });
   await runtime.publish(
@@ -315,6 +315,17 @@ t('a stop gives up a publish that keeps failing, before a topic in memory loses 
   try {
     assert.is(await runtime.pipelines.drain(), true);
     assert.equal(seen(), GIVEN_UP);
+  } finally {
+    await runtime.close();
+  }
+});
+
+t('a stop is clean although a publish keeps failing, and leaves the events in their durable topic', async () => {
+  const { runtime, seen } = await shopWithBadReceipt(4000, 'log');
+  try {
+    assert.is(await runtime.pipelines.stop(), true);
+    const { stored, letters } = seen();
+    assert.equal([stored, letters, runtime.pipelines.status().pipelines[0]?.handled], [[], 0, 0]);
   } finally {
     await runtime.close();
   }

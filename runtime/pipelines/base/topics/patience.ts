@@ -1,6 +1,7 @@
 /**
- * For how long a pipeline repeats a failed `publish`: as its `retry` says, which may be hours. A reload, a move or an erase cannot end
- * before the result is committed, so each of them ends the repeats early. The event then becomes a dead letter.
+ * For how long a pipeline repeats a failed `publish`: as its `retry` says, which may be hours. A stop, a reload, a move or an erase
+ * has to wait for the result, so each of them ends the repeats early. The event then becomes a dead letter, unless a stop can leave its
+ * input for the next start.
  */
 
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
@@ -13,6 +14,8 @@ export interface PatienceLimit {
   readonly late: AbortSignal;
   /** Default: all. */
   readonly keys?: KeyMatcher;
+  /** Whether a result that is not committed can be discarded, because its event would wait for the next start. */
+  readonly mayLeave?: () => boolean;
 }
 
 /** The patience with one result. */
@@ -20,6 +23,8 @@ export interface ResultPatience {
   readonly retry: RetryPolicy;
   /** The names of the topics that have cost an event since the patience ended. Null while it lasts. */
   readonly givenUp: () => Set<string> | null;
+  /** See `PatienceLimit`. False while the patience lasts. */
+  readonly mayLeave: () => boolean;
   /** Ends early if the patience does. @throws the signal's reason */
   readonly pause: (ms: number, signal: AbortSignal) => Promise<void>;
 }
@@ -67,6 +72,7 @@ export class Patience {
         );
       }
     };
-    return { retry: this.#retry, givenUp, pause };
+    const mayLeave = (): boolean => [...this.#limits.keys()].some((limit) => limit.mayLeave?.());
+    return { retry: this.#retry, givenUp, mayLeave, pause };
   }
 }

@@ -61,7 +61,7 @@ import { CommitQueue } from './commit-queue.ts';
 import { type DiskRoom, NoRoomError } from './disk-room.ts';
 import { Draft } from './draft.ts';
 import { type IndexIntake, IndexMoves } from './index-moves.ts';
-import { Outbox } from './outbox.ts';
+import { LeftError, Outbox } from './outbox.ts';
 
 /** A transaction changes at most this many znodes, unless a single commit has more. All effects on one znode become one write. */
 const GROUP_ZNODES_MAX = 500;
@@ -337,6 +337,11 @@ export class Committer implements Commits, HeldCommits {
 
   #refuse(commit: Commit, error: unknown): void {
     const { seams, signal, letters, listener } = this.#options;
+    if (error instanceof LeftError) {
+      const text = 'a result is discarded, because its publish still fails: its event runs again after the next start';
+      logFailure(seams.log, { kind: text, text }, { message: error.message });
+      return listener().onDiscarded(this.#undo(commit));
+    }
     // A dead letter cannot wait here: an erase waits for the commits of its keys' events.
     if (error instanceof NoRoomError && commit.type !== 'records') {
       logFailure(

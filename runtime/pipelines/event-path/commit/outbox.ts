@@ -39,6 +39,7 @@ interface OutgoingResult {
   readonly left: Set<Outgoing>;
   /** The events that were given up, and have no dead letter yet. */
   readonly lost: LostEvent[];
+  isLeft?: true;
 }
 
 interface Repeat {
@@ -46,6 +47,9 @@ interface Repeat {
   readonly sinceMs: number;
   problem: string;
 }
+
+/** Refuses a result whose event a stop leaves for the next start. */
+export class LeftError extends Error {}
 
 export class Outbox {
   /** The topic that the current group waits for. */
@@ -65,10 +69,11 @@ export class Outbox {
 
   /**
    * @param emitted  the group's events for such topics
-   * @returns the commits that can go on. The queue has the others. Rejects only with the signal's reason
+   * @returns the commits that can go on. The queue has the others. Rejects only with the signal's reason, or a `LeftError`
    */
   async publish(group: readonly Commit[], emitted: readonly DurableEvents[]): Promise<readonly Commit[]> {
     this.#addResults(group, emitted);
+    if (group.some((commit) => this.#results.get(commit)?.isLeft)) throw new LeftError('the pipeline is stopping');
     const going = { all: group, commits: new Set(group) };
     try {
       for (const { topic } of emitted) {
@@ -166,8 +171,10 @@ export class Outbox {
   /** Publishes or gives up all that is left of a result. Never rejects. */
   async #repeat(failed: Outgoing, first: unknown, repeat: Repeat): Promise<void> {
     const { seams, signal, patienceWith } = this.#options;
-    const repeats = new PublishRepeats(seams.clock, seams.log, patienceWith(failed.result.commit));
-    for (const one of new Set([failed, ...failed.result.left])) {
+    const { result } = failed;
+    const patience = patienceWith(result.commit);
+    const repeats = new PublishRepeats(seams.clock, seams.log, patience);
+    for (const one of new Set([failed, ...result.left])) {
       const publish = (): Promise<void> =>
         this.#publishAlone(one).catch((error: unknown) => {
           repeat.problem = problemOf(one, error);
@@ -177,8 +184,11 @@ export class Outbox {
         one === failed
           ? repeats.repeatAfter(first, one.topic, publish, signal)
           : repeats.run(one.topic, publish, signal);
-      await publishing.catch((error: unknown) => giveUp(one, error));
-      if (signal.aborted) return;
+      await publishing.catch((error: unknown) => {
+        if (patience.mayLeave() && isWorthRepeating(error) && result.commit.type !== 'records') result.isLeft = true;
+        else giveUp(one, error);
+      });
+      if (signal.aborted || result.isLeft) return;
     }
   }
 }

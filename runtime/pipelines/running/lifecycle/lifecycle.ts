@@ -160,10 +160,10 @@ export class Lifecycle {
       const pipeline = this.#running.byName.get(config.name);
       return pipeline === undefined ? [] : { pipeline, boundMs: withinMs ?? config.handling.stopTimeoutMs };
     });
-    // A durable topic keeps a result's event for the next start. One in memory would lose it, and all that wait behind it.
-    for (const { pipeline, boundMs } of ending.filter(({ pipeline }) => !pipeline.keepsBacklog)) {
+    for (const { pipeline, boundMs } of ending) {
+      const sink = pipeline.stages.sink?.sink;
       const late = sharedSignal(AbortSignal.timeout(Math.max(0, Math.ceil(boundMs - GIVE_UP_MS))));
-      pipeline.stages.sink?.sink.parts.committer.patience.limit({ late });
+      sink?.parts.committer.patience.limit({ late, mayLeave: () => pipeline.keepsBacklog && sink.isPaused });
     }
     const isInTime = await endPipelines(ending, {
       backlog,
