@@ -4,6 +4,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { joinRuntime } from 'threadkeeper';
 import { startTestEnsemble } from 'threadkeeper/testing';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { builtRelease, commandFile, entryFile, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
@@ -91,6 +92,22 @@ t('countLate, downstream and an advance are refused while a process of release 0
   await assert.rejects(runtime.reprocess('minutes', { downstream: true }), /does not know reprocess with downstream/);
   await assert.rejects(runtime.advanceTime('minutes', 0), /does not know advanceTime/);
   await runtime.reprocess('minutes');
+});
+
+t('an owner of release 0.1.1 makes its guest say the same', async () => {
+  const cwd = newFolder();
+  const pipelines = [
+    { name: 'minutes', topic: 'readings', operators: [{ use: 'window', options: MINUTE }], to: 'counts' },
+  ];
+  const config = { ensemble: { replicas: 1, clientPort: 0 }, propagator: 'log', pipelines };
+  writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify(config));
+  const old = await startThreadkeeper([], { cwd, main: commandFile(await builtRelease(RELEASES['0.1.1'])) });
+  cleanUps.push(() => old.kill9());
+  const guest = await joinRuntime({ cwd, env: {}, log() {} });
+  cleanUps.push(() => guest.close());
+  await assert.rejects(guest.reprocess('minutes', { countLate: true }), /does not know reprocess with countLate/);
+  await assert.rejects(guest.advanceTime('minutes', 0), /does not know advanceTime/);
+  await guest.reprocess('minutes', { countLate: false, downstream: false });
 });
 
 t('a reprocess is refused while a process of release 0.1.0 shares the pipeline', async () => {

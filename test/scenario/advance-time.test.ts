@@ -1,9 +1,9 @@
 /** E533: `advanceTime`, on a virtual clock. */
 
-import { defineOperator, EventClock, eventTimeMs } from 'threadkeeper/plugin';
+import { defineHandler, defineOperator, EventClock, eventTimeMs } from 'threadkeeper/plugin';
 import { testTopology } from 'threadkeeper/testing';
 import { assert, suite } from '../support/suite.ts';
-import { countsIn, MINUTE_MS, pastAt, reading, type Topology, windowOf } from '../support/time-topology.ts';
+import { countsIn, crashAfter, MINUTE_MS, pastAt, reading, type Topology, windowOf } from '../support/time-topology.ts';
 
 const t = suite('scenario/advance-time');
 const SUM = { by: 'type', aggregates: { count: { by: 'sum', of: 'data.count' } } };
@@ -43,6 +43,77 @@ t('a window after a window gets all its results first', async () => {
   );
   await topology.advanceTime('counts', pastAt(60));
   assert.equal(countsIn(topology, 'out'), ['window@0=700']);
+});
+
+t('a window after a join waits for the events that the join still holds', async () => {
+  const sides = { left: { part: 'type', is: 'reading' }, right: { part: 'type', is: 'payment' } };
+  await open([
+    counting(
+      { use: 'join', options: { ...sides, withinMs: 10 * MINUTE_MS, unmatched: 'left' } },
+      windowOf(10, { by: 'type' }),
+    ),
+  ]);
+  await topology.publish('readings', [reading('a', 1), reading('b', 8)]);
+  await topology.advanceTime('counts', pastAt(15));
+  assert.equal(countsIn(topology, 'out'), []);
+  await topology.advanceTime('counts', pastAt(30));
+  assert.equal(countsIn(topology, 'out'), ['join@0=2']);
+});
+
+const TWO_STEPS = [
+  counting(windowOf(1, { outOfOrderMs: 60 * MINUTE_MS })),
+  { name: 'totals', topic: 'out', operators: [windowOf(10, SUM)], to: 'sums' },
+];
+const topics = { out: { partitions: 1 } };
+
+t('no result is late in a later pipeline, and a start completes it after a crash at any commit', async () => {
+  const outcomes: string[] = [];
+  for (let allowed = 1, hasCrashed = true; hasCrashed; allowed += 1) {
+    await open(TWO_STEPS, { partitions: 2, topics } as never);
+    await topology.publish(
+      'readings',
+      keys(900, (at) => at % 30),
+    );
+    hasCrashed = await crashAfter(topology, allowed, () => topology.advanceTime('counts', pastAt(60)));
+    const reader = { name: 'reader', topic: 'sums', operators: [{ use: 'map' }], to: 'all' };
+    await open([...TWO_STEPS, reader], {
+      partitions: 2,
+      topics,
+      znodes: topology.znodes,
+      clock: topology.clock,
+    } as never);
+    await topology.advance(5000);
+    await topology.advanceTime('totals', pastAt(60));
+    outcomes.push(countsIn(topology, 'all').join(' '));
+    await topology.close();
+  }
+  assert.ok(outcomes.length > 3, `${outcomes.length} commits`);
+  // A window's result has the time of its end.
+  assert.equal([...new Set(outcomes)], ['window@0=270 window@10=300 window@20=300 window@30=30']);
+});
+
+t('it waits for the events that a feeder has yet to pass on, unless that is paused', async () => {
+  const slow = defineHandler({
+    name: 'slow',
+    create: (_, { clock }) => ({
+      async handle({ time }, { signal }) {
+        await clock.wait(1000, signal);
+        return { events: [{ topic: 'readings', event: { type: 'reading', partitionkey: 'a', time: String(time) } }] };
+      },
+    }),
+  });
+  await open([{ name: 'slow', topic: 'raw', handler: { use: slow } }, counting(windowOf(10))]);
+  await topology.publish('raw', [reading('a', 1), reading('a', 2), reading('a', 3)]);
+  await topology.advance(1000);
+  await topology.advanceTime('counts', pastAt(10));
+  assert.equal(countsIn(topology, 'out'), ['a@0=3']);
+  await topology.pause('slow');
+  await topology.publish('raw', reading('a', 11));
+  await topology.advanceTime('counts', pastAt(20));
+  assert.match(
+    topology.lines.join('\n'),
+    /pipeline slow is paused, so the events that it has yet to pass on may be late/,
+  );
 });
 
 t("it moves the EventClock of a user's operator, and reports a tick that fails", async () => {

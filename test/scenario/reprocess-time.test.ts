@@ -117,6 +117,40 @@ t('catchUp refuses while a pause keeps the late events from being counted, and t
   assert.equal(countsIn(topology, 'out'), ['a@0=1']);
 });
 
+t('with countLate, a join takes more events of a key than perKeyMax, and status says what holds it', async () => {
+  const sides = { left: { part: 'type', is: 'order' }, right: { part: 'type', is: 'payment' } };
+  const join = { use: 'join', options: { ...sides, withinMs: MINUTE_MS, perKeyMax: 5 } };
+  const slow = defineHandler({
+    name: 'slow',
+    create: (_, { clock }) => ({ handle: (_event, { signal }) => clock.wait(5000, signal) }),
+    flow: () => ({ outputs: [{ topic: 'readings', option: 'to', gets: 'some' }] }),
+  });
+  await open([counting([join]), { name: 'slow', topic: 'raw', handler: { use: slow } }]);
+  const minutes = Array.from({ length: 50 }, (_, at) => at * 10);
+  await topology.publish(
+    'readings',
+    ['order', 'payment'].flatMap((type) => minutes.map((minute) => reading('a', minute, type))),
+  );
+  await topology.publish('raw', reading('a', 0));
+  topology.forget();
+  await topology.reprocess('counts', { countLate: true });
+  assert.match((await topology.statusOf('counts')).held?.[0]?.cause ?? '', /a reprocess counts late events/);
+  await topology.catchUp('counts');
+  assert.equal([topology.events('out').length, (await topology.statusOf('counts')).held], [50, undefined]);
+});
+
+t('a second reprocess replaces one that has not counted its events yet', async () => {
+  await open([counting([windowOf(10)])]);
+  await topology.publish('readings', minutesOf('a', 1, 15, 2));
+  await topology.pause('counts');
+  await topology.reprocess('counts', { countLate: true });
+  await topology.reprocess('counts');
+  topology.forget();
+  await topology.resume('counts');
+  await topology.catchUp('counts');
+  assert.equal(countsIn(topology, 'out'), ['a@0=1']);
+});
+
 t('a redrive says that a closed window discards its event, and that advice counts it', async () => {
   let isFixed = false;
   const relay = defineHandler({

@@ -37,6 +37,7 @@ import type {
 } from '../../../../core/events/streams/stream-reader.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import type { EventInitOf, ReplyOf, TopicRef } from '../../../../core/hooks/topic-definition.ts';
+import { explainLackedAdvance, explainLackedOption } from '../../../compat/app/older-replay.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { filter, takeWhile } from '../../../kit/rxjs.ts';
@@ -623,7 +624,7 @@ export abstract class Operations {
         `expected the options from, downstream, countLate and dryRun, found ${JSON.stringify(options)}`,
       );
     const wanted = { ...(downstream !== false && { downstream }), ...(countLate !== false && { countLate }) };
-    return await this.perform('reprocess', { pipeline, from, dryRun, ...wanted });
+    return await this.perform('reprocess', { pipeline, from, dryRun, ...wanted }).catch(explainLackedOption);
   }
 
   /**
@@ -642,6 +643,6 @@ export abstract class Operations {
    * await meters.close();
    */
   async advanceTime(pipeline: string, time: Date | string | number): Promise<void> {
-    await this.perform('advanceTime', { pipeline, toMs: advanceMsOf(time) });
+    await this.perform('advanceTime', { pipeline, toMs: advanceMsOf(time) }).catch(explainLackedAdvance);
   }
 }

@@ -294,7 +294,7 @@ class OperatorRunner implements HandlerRunner {
         retry?.();
         break;
       }
-      if (outcome === 'applied') orders.onTicked(state, sizeOf(output) - sizeBefore);
+      if (outcome === 'applied' && !chain.hasMoreDue && sizeOf(output) - sizeBefore < DUE_MAX) orders.onTicked(state);
       if (typeof outcome !== 'string') this.#reportTick(outcome.failure);
       if (!output.states.has(state.partition)) state.skip();
     }

@@ -6,11 +6,10 @@
  */
 
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import { NOT_PENDING } from '../../../../core/events/operators/timed-operator.ts';
 import { DUE_COUNT_MAX, type DueCount } from '../../../../core/events/reprocess/advance.ts';
 import type { ChainLink } from '../../../../core/hooks/operator-chain.ts';
-
-/** Operators take what is due in pieces. After a tick with this many outputs and changed keys, there may be more. */
-const PIECE_MIN = 100;
+import type { HeldTime } from '../../base/pipeline-status.ts';
 
 export interface Closing {
   /** The partitions in which nothing more is due. */
@@ -79,9 +78,28 @@ export class TimeOrders {
         if (limits === undefined) continue;
         const isReached = toMs !== null && stage <= this.#stageOf(state);
         limits.isPinned = countsLate && !isReached;
-        limits.advancedMs = isReached ? toMs : Number.NEGATIVE_INFINITY;
+        if (!isReached) limits.advancedMs = Number.NEGATIVE_INFINITY;
+        else if (stage === this.#stageOf(state)) limits.advancedMs = Math.min(toMs, this.#pendingBefore(state, at));
       }
     }
+  }
+
+  /** For `status`. Null unless the watermarks are pinned. */
+  heldTimes(pipeline: string): readonly HeldTime[] | null {
+    if (this.#toMs !== null || !this.#countsLate()) return null;
+    const cause = 'a reprocess counts late events, and has not read all stored ones yet';
+    return this.#known.map(({ partition }) => ({ partition, watermarkMs: null, pipeline, cause }));
+  }
+
+  /** The earliest time that the operators before this position may still emit. A join keeps events that are older than its watermark. */
+  #pendingBefore({ tables }: PartitionState, position: number): number {
+    const times = this.#ticking.map(({ operator, at }) => {
+      const table = at < position ? tables[at] : undefined;
+      const { timeMs, fromMs } = (table && operator.timed?.outlook(table)?.pending) ?? NOT_PENDING;
+      // An operator in between may take the time from the data.
+      return at === position - 1 ? timeMs : fromMs;
+    });
+    return Math.min(...times);
   }
 
   /** Such a partition ticks despite a backlog. */
@@ -89,9 +107,9 @@ export class TimeOrders {
     return this.#toMs !== null && this.#stageOf(state) < this.#ticking.length;
   }
 
-  /** @param size  the tick's outputs and changed keys in that partition */
-  onTicked(state: PartitionState, size: number): void {
-    if (this.isClosing(state) && size < PIECE_MIN) this.#ending.push(state);
+  /** After a tick that has left nothing due in the partition. */
+  onTicked(state: PartitionState): void {
+    if (this.isClosing(state)) this.#ending.push(state);
   }
 
   onTickFailed(message: string): void {

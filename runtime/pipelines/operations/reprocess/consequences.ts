@@ -104,11 +104,22 @@ export function* laterWarnings(
       yield `pipeline ${name} runs in another pool, so it is not computed again. If it has state, it may count the results twice`;
 }
 
+export function countLateWarning(running: RunningPipelines, parts: Parts): string {
+  const names = parts.flatMap(({ config: { name } }) => (actsOnTime(running, name) ? name : []));
+  return names.length === 0
+    ? 'it has no window or join, so counting late events changes nothing. For those of a later pipeline, add --downstream'
+    : `the windows of ${names.join(', ')} stay open until all stored events are read, including those of live traffic`;
+}
+
+function actsOnTime({ byName }: RunningPipelines, name: string): boolean {
+  return byName.get(name)?.stages.sink?.orders != null;
+}
+
 /** For a redrive: the windows and joins that its events reach may have closed by now. */
 export function redriveWarnings(running: RunningPipelines, name: string): readonly string[] {
   const own = running.checked.pipelines.filter(({ config }) => config.name === name);
   return [...new Set([...own, ...readersIn(running, downstreamOf(running, own))])]
-    .filter(({ config }) => running.byName.get(config.name)?.stages.sink?.orders)
+    .filter(({ config }) => actsOnTime(running, config.name))
     .map(
       ({ config }) =>
         `pipeline ${config.name} discards a redriven event as late if its window has closed. To count it: threadkeeper events reprocess ${config.name} --count-late`,

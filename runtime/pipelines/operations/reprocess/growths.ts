@@ -21,7 +21,12 @@ export async function growthsAfter(from: InputPosition, services: PipelineServic
     offsets.some((end, partition) => end > (from.offsets[partition] ?? 0)),
   );
   const warning = `topic ${from.topic} has keys outside their partitions, as after a growth that nobody has recorded. A key's newer events may be handled before its older ones`;
-  return { growths, warnings: (await hasStrays([from, ...growths], services)) ? [warning] : [] };
+  const order = `topic ${from.topic} has grown, so all events from before that are handled first, and later ones wait for them`;
+  const warnings = [
+    growths.length > 0 ? order : [],
+    (await hasStrays([from, ...growths], services)) ? warning : [],
+  ].flat();
+  return { growths, warnings };
 }
 
 /** Looks at the first events of partition 0 in each span. They are the oldest, and every growth moves some of their keys. */

@@ -8,6 +8,7 @@ import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import {
+  countLateWarning,
   type Downstream,
   downstreamOf,
   laterWarnings,
@@ -76,6 +77,7 @@ export async function planReprocess(
         ...reads.flatMap(({ warnings }) => warnings),
         ...unfinished,
         ...warnings,
+        ...(options.countLate ? [countLateWarning(running, parts)] : []),
         ...reprocessWarnings(running, { first, later }, downstream),
         ...(options.downstream ? laterWarnings(running, skips, downstream) : []),
       ],

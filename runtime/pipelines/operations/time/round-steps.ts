@@ -8,17 +8,20 @@
  * them, and so none has to notice that another has died.
  */
 
+import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
 import { FORWARDED_MS_MAX } from '../../../../core/events/state/key-homes.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { PATIENCE } from '../../../../core/kit/retry.ts';
 import { retry } from '../../../kit/retry.ts';
+import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
 import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
 import type { StoredRound } from '../../running/lifecycle/rounds.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
-import { catchUp, untilHandled } from '../keys/catch-up.ts';
+import { untilHandled } from '../keys/catch-up.ts';
 import type { OtherProcesses } from '../reprocess/other-processes.ts';
 import { pausedError, untilClosed } from './closing.ts';
+import { untilAllIsHandled } from './stored-events.ts';
 
 const LOOK_MS = 100;
 const RETRIES = { ...PATIENCE, delayMs: 100, maxDelayMs: 1000 };
@@ -42,6 +45,8 @@ export class RoundSteps {
   readonly #others: OtherProcesses;
   /** By stored name: those whose steps are being taken. */
   readonly #busy = new Set<string>();
+  /** By stored name: the last step that has begun. */
+  readonly #steps = new Map<string, { readonly round: string; readonly end: (reason: unknown) => void }>();
 
   constructor(running: RunningPipelines, others: OtherProcesses) {
     this.#running = running;
@@ -51,6 +56,9 @@ export class RoundSteps {
   /** Takes the open steps of all pipelines, until the process stops. Idempotent. */
   start(): void {
     for (const { storedName } of this.#running.config.pipelines) {
+      const step = this.#steps.get(storedName);
+      // It could wait for ever for events that the new round does not read yet.
+      if (step?.round !== this.#running.services.rounds.of(storedName)) step?.end(new Error('a new round has begun'));
       if (this.#busy.has(storedName) || this.#openRoundOf(storedName) === null) continue;
       this.#busy.add(storedName);
       void this.#takeAll(storedName).finally(() => this.#busy.delete(storedName));
@@ -74,38 +82,61 @@ export class RoundSteps {
 
   async #takeAll(storedName: string): Promise<void> {
     const { services } = this.#running;
-    while (!services.draining.aborted && this.#openRoundOf(storedName) !== null)
+    while (!services.draining.aborted && this.#openRoundOf(storedName) !== null) {
       await untilDone(services, `${this.#nameOf(storedName)}: its reprocess waits`, () => this.#takeNext(storedName));
+      this.#applyStops(storedName);
+    }
   }
 
   async #takeNext(storedName: string): Promise<void> {
-    const { rounds, seams, draining: signal } = this.#running.services;
+    const { rounds, seams, draining } = this.#running.services;
     const [name, open] = [this.#nameOf(storedName), this.#openRoundOf(storedName)];
     if (name === undefined || open === null) return;
-    if (this.#running.named(name).reprocess !== null) return await seams.clock.wait(LOOK_MS, signal);
     const { round, growths: [growth] = [], countsLate } = open;
-    const options = { others: () => this.#others.settledByOthers(name), signal };
-    if (growth !== undefined) {
-      const { topic } = this.#running.named(name);
-      // After a move, its offsets mean nothing.
-      if ((await topic.propagator.bounds?.extent(signal))?.topicId === growth.topicId) {
-        await untilHandled(this.#running, name, Object.fromEntries(growth.offsets.entries()), options);
-        while (await hasForwarded(this.#running.named(name).intake)) await seams.clock.wait(LOOK_MS, signal);
-      }
-      await rounds.endStep(storedName, round, ({ growths = [], ...rest }) => {
-        const left = growths.filter(({ offsets }) => offsets.length > growth.offsets.length);
-        return left.length === 0 ? rest : { ...rest, growths: left };
+    const isNext = !countsLate?.after.some((one) => this.#nameOf(one) !== undefined && rounds.countsLate(one));
+    if (this.#running.named(name).reprocess !== null || (growth === undefined && !isNext))
+      return await seams.clock.wait(LOOK_MS, draining);
+    this.#applyStops(storedName);
+    await withAnySignal([draining], async (signal, end) => {
+      this.#steps.set(storedName, { round, end });
+      await (growth === undefined
+        ? this.#countLate(name, round, signal)
+        : this.#passGrowth(name, round, growth, signal)
+      ).catch((error: unknown) => {
+        if (rounds.of(storedName) === round) throw error;
       });
-      this.#running.named(name).intake?.subscription.stopAt(rounds.stopsOf(storedName));
-    } else if (countsLate?.after.some((one) => this.#nameOf(one) !== undefined && rounds.countsLate(one))) {
-      await seams.clock.wait(LOOK_MS, signal);
-    } else {
-      const { intake } = this.#running.named(name);
-      if (intake !== null || this.#running.mergeOf(name) !== null) await catchUp(this.#running, name, options);
-      await untilClosed(this.#running, { pipeline: name, round, toMs: null }, { others: this.#others, signal });
-      await rounds.endStep(storedName, round, ({ countsLate: _, ...rest }) => rest);
-      seams.log.info(`${name}: it has counted all stored events, and its windows close again`);
+    });
+  }
+
+  async #passGrowth(name: string, round: string, growth: InputPosition, signal: AbortSignal): Promise<void> {
+    const { rounds, seams } = this.#running.services;
+    const { storedName } = this.#running.configOf(name);
+    const others = () => this.#others.settledByOthers(name);
+    // After a move, its offsets mean nothing.
+    if ((await this.#running.named(name).topic.propagator.bounds?.extent(signal))?.topicId === growth.topicId) {
+      await untilHandled(this.#running, name, Object.fromEntries(growth.offsets.entries()), { others, signal });
+      while (await hasForwarded(this.#running.named(name).intake)) await seams.clock.wait(LOOK_MS, signal);
     }
+    await rounds.endStep(storedName, round, ({ growths = [], ...rest }) => {
+      const left = growths.filter(({ offsets }) => offsets.length > growth.offsets.length);
+      return left.length === 0 ? rest : { ...rest, growths: left };
+    });
+  }
+
+  async #countLate(name: string, round: string, signal: AbortSignal): Promise<void> {
+    const { rounds, seams } = this.#running.services;
+    const { storedName } = this.#running.configOf(name);
+    const options = { others: this.#others, signal };
+    await untilAllIsHandled(this.#running, name, options);
+    await untilClosed(this.#running, { pipeline: name, round, toMs: null }, options);
+    await rounds.endStep(storedName, round, ({ countsLate: _, ...rest }) => rest);
+    seams.log.info(`${name}: its reprocess has counted all stored events`);
+  }
+
+  /** The round may also have changed by a read of its znode, after another process has ended a step. */
+  #applyStops(storedName: string): void {
+    const { intake } = this.#running.byName.get(this.#nameOf(storedName) ?? '') ?? {};
+    intake?.subscription.stopAt(this.#running.services.rounds.stopsOf(storedName));
   }
 
   #openRoundOf(storedName: string): StoredRound | null {

@@ -6,10 +6,10 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import type { Closing } from '../../event-path/operators/time-orders.ts';
 import type { Advance } from '../../running/lifecycle/advances.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
-import { catchUp } from '../keys/catch-up.ts';
 import type { ClosingRequest, DueRequest, OtherProcesses } from '../reprocess/other-processes.ts';
 import { closeOwn, pausedError, untilClosed } from './closing.ts';
 import { RoundSteps, untilDone } from './round-steps.ts';
+import { feedersOf, untilAllIsHandled } from './stored-events.ts';
 
 export interface AdvanceOptions {
   readonly toMs: number;
@@ -59,10 +59,10 @@ export class TimeOperations {
     lock.checkNotHeld();
     this.#checkCanAdvance(pipeline);
     await this.#others.requireOfOthers(pipeline, 'advanceTime');
-    if (dryRun) return await this.#report(pipeline, toMs);
+    if (dryRun) return await this.#report(pipeline, toMs, (await feedersOf(this.#running, pipeline)).warnings);
     await this.untilCounted(pipeline, signal);
     const advance = { toMs, round: this.#roundOf(storedName) };
-    await catchUp(this.#running, pipeline, { others: () => this.#others.settledByOthers(pipeline), signal });
+    await untilAllIsHandled(this.#running, pipeline, { others: this.#others, signal });
     this.#checkCanAdvance(pipeline);
     const report = await this.#report(pipeline, toMs);
     // State in memory does not outlive a crash, so there would be nothing to complete.
@@ -84,7 +84,7 @@ export class TimeOperations {
     if (state === 'paused') throw pausedError(pipeline);
   }
 
-  async #report(pipeline: string, toMs: number): Promise<AdvanceReport> {
+  async #report(pipeline: string, toMs: number, warnings: readonly string[] = []): Promise<AdvanceReport> {
     const request = { pipeline, toMs };
     const counts = [this.countOwnDue(request), ...(await this.#others.dueInOthers(request))];
     const nowMs = this.#running.services.seams.clock.now();
@@ -93,7 +93,7 @@ export class TimeOperations {
     return {
       pipeline,
       closes: sumOfDue(counts.filter(({ length }) => length > 0)),
-      warnings: toMs > nowMs ? [warning] : [],
+      warnings: toMs > nowMs ? [warning, ...warnings] : warnings,
     };
   }
 

@@ -497,7 +497,7 @@ export class Pipeline {
     const sink = this.#sink?.report.status() ?? NO_SINK;
     const failed = generatorStall(condition.generatorProblem);
     const problem = this.#source === null || this.#state !== 'running' ? null : this.topic.writeProblem;
-    const held = this.#sink?.clocks?.heldTimes() ?? [];
+    const held = this.#stages.sink?.orders?.heldTimes(this.name) ?? this.#sink?.clocks?.heldTimes() ?? [];
     const unwritten =
       problem === null ? null : ({ cause: 'commit-waits', detail: `its topic cannot be written: ${problem}` } as const);
     const letter = this.letters.list().at(-1);
