@@ -27,15 +27,11 @@ export class History {
     return text === undefined ? readDurations(this.#root) : parseDurations(text);
   }
 
-  /** The test files that differ from `commit`, the latest change first. Undefined if this copy lacks that commit. */
+  /** The test files that differ from `commit`. Undefined if this copy lacks that commit. */
   testsChangedSince(commit: string): string[] | undefined {
     const flags = ['--name-only', '--no-renames', '--relative=test/'];
     const differing = this.#git('diff', ...flags, `${commit}^{commit}`, '--')?.split('\n');
-    if (differing === undefined) return undefined;
-    const uncommitted = this.#git('diff', ...flags, 'HEAD', '--');
-    const committed = this.#git('log', ...flags, '--format=', `${commit}..HEAD`, '--');
-    const inOrder = new Set([...`${uncommitted}\n${committed}`.split('\n'), ...differing]);
-    return [...inOrder].filter((name) => name.endsWith('.test.ts') && differing.includes(name));
+    return differing?.filter((name) => name.endsWith('.test.ts'));
   }
 
   #git(...args: readonly string[]): string | undefined {

@@ -48,9 +48,10 @@ function printPlan(): void {
   printGroup('their turn', chosenFor('its turn'), { withNames: !values.all });
   printGroup('left out', leftOut);
   printGroup('left out, because this copy lacks the earlier releases', impossible);
-  const missed = leftOut.filter((name) => changed?.includes(name) || !durations.files.has(name));
-  printGroup(`WARNING: changed, but left out to stay within ${MINUTES.most} minutes`, missed);
-  if (missed.length > 0) console.log('Run those by name. If they are from an earlier landing, record this run.');
+  if (!values.all && seconds > 60 * MINUTES.most)
+    console.log(
+      `WARNING: the changed files take this run beyond ${MINUTES.most} minutes. Record it, so that they count once.`,
+    );
   console.log(`tools to fetch: ${tools.join(', ') || 'only the usual ones'}`);
   console.log(`estimate for the whole run on two cores: ${(seconds / 60).toFixed(1)} minutes`);
 }

@@ -25,7 +25,7 @@ export const MINUTES = {
   usual: 20,
   /** Changed files come on top. From here on, they take the place of those whose turn it is. */
   withChanged: 22,
-  /** Changed files that would go beyond this are left out too. */
+  /** Only changed files can take a run beyond this. The plan then warns. */
   most: 25,
 };
 
@@ -38,7 +38,7 @@ export interface Situation {
   /** The files that this copy can run. */
   readonly names: readonly string[];
   readonly durations: Durations;
-  /** The files that were added or edited since the last recorded run, the latest change first. */
+  /** The files that were added or edited since the last recorded run. */
   readonly changed: readonly string[];
   readonly all?: boolean;
 }
@@ -75,7 +75,7 @@ export function selectTests(situation: Situation): Selection {
   take('npm test', quick);
   take('always', always);
   const secondsBefore = seconds;
-  take('changed', changed, 60 * MINUTES.most);
+  take('changed', changed);
   const untilSeconds = Math.min(60 * MINUTES.usual + seconds - secondsBefore, 60 * MINUTES.withChanged);
   take('its turn', inTurn(names, durations, changed), untilSeconds);
   return { chosen, leftOut: names.filter((name) => !chosen.has(name)), seconds };

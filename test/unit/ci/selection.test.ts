@@ -53,11 +53,10 @@ t('many changed files take the place of those whose turn it is', () => {
   assert.is(minutesOf(selection), MINUTES.withChanged);
 });
 
-t('if everything has changed, it keeps to its limit, and takes the latest changes', () => {
+t('if everything has changed, all of it runs, and no other file has its turn', () => {
   const selection = selectTests({ ...situation, changed: slow });
-  const taken = chosenFor('changed', selection);
-  assert.is(minutesOf(selection), MINUTES.most);
-  assert.equal(taken, slow.slice(0, taken.length));
+  assert.equal(chosenFor('changed', selection), slow);
+  assert.equal(chosenFor('its turn', selection), []);
   assert.is(chosenFor('always', selection).length, always.length);
 });
 
