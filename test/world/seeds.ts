@@ -6,16 +6,18 @@ import { assert } from '../support/suite.ts';
 
 const RUNNER = fileURLToPath(new URL('./run.js', import.meta.url));
 
-/**
- * @param args  those of run.ts
- * @returns what it has printed
- */
-export async function expectToPass(...args: readonly string[]): Promise<string> {
-  const { error, output } = await new Promise<{ error: Error | null; output: string }>((resolve) => {
+/** @param args  those of run.ts */
+export function runSeeds(...args: readonly string[]): Promise<{ hasPassed: boolean; output: string }> {
+  return new Promise((resolve) => {
     execFile(process.execPath, [RUNNER, '--shrink=0', ...args], (error, stdout, stderr) =>
-      resolve({ error, output: `${stdout}${stderr}` }),
+      resolve({ hasPassed: error === null, output: `${stdout}${stderr}` }),
     );
   });
-  if (error !== null) assert.unreachable(output);
+}
+
+/** @returns what it has printed */
+export async function expectToPass(...args: readonly string[]): Promise<string> {
+  const { hasPassed, output } = await runSeeds(...args);
+  if (!hasPassed) assert.unreachable(output);
   return output;
 }

@@ -14,7 +14,9 @@ export const LOG_SITE: SiteKind = {
     host.disk.capacityBytes = chance.pick([2 ** 28, 2 ** 36]);
     const hasGuest = chance.chance(mix.kinds.includes('web-first') ? 0.5 : 0.15);
     // In a backup, replicas block until all have arrived, which simulated threads cannot.
-    const replicas = chance.chance(0.2) && !mix.kinds.some((kind) => kind in BACKUPS) ? 3 : 1;
+    const mayReplicate = !mix.kinds.some((kind) => kind in BACKUPS);
+    // Each replica loads the product anew, and stories with streams have to be cheap.
+    const replicas = chance.chance(mix.streams ? 0.05 : 0.2) && mayReplicate ? 3 : 1;
     note(`the site has ${JSON.stringify({ capacityBytes: host.disk.capacityBytes, hasGuest, replicas })}`);
     return { computers: hasGuest ? [host, host] : [host], config: replicas === 1 ? {} : { ensemble: { replicas } } };
   },
