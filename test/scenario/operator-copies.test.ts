@@ -166,6 +166,16 @@ t('a reprocess empties the copy', async () => {
   await countTo(await restart(), 2);
 });
 
+t('a forgotten pipeline leaves no copy', async () => {
+  await countTo(await restart(), 1);
+  assert.ok(readdirSync(stores()).includes('count@01'));
+  await (await restart({ pipelines: [] })).forget('count');
+  assert.equal(
+    readdirSync(stores()).filter((name) => name.startsWith('count')),
+    [],
+  );
+});
+
 t('an erased key is in no file, and the others keep their state', async () => {
   await countTo(await restart(), 1);
   const app = await restart();
@@ -271,6 +281,22 @@ t(
     assert.ok(existsSync(join(blocker, 'stores/count@00')), readdirSync(join(blocker, 'stores')).join());
   },
 );
+
+t('a table with values that JSON would change stays in memory', async () => {
+  const sets = defineOperator({
+    name: 'sets',
+    create: () => ({
+      apply({ id, partitionkey = '' }, { state }) {
+        const ids = unchecked<Set<string>>(state.get(partitionkey) ?? new Set()).add(id);
+        state.put(partitionkey, ids);
+        return [{ event: { type: 'count', partitionkey, data: { count: ids.size } }, topic: null }];
+      },
+    }),
+  });
+  const app = await restart({}, { operators: [{ use: sets }] });
+  for (const count of [1, 2, 3]) await countTo(app, count);
+  assert.match(logged(), 'JSON cannot hold this Set');
+});
 
 for (const padding of [0, 10_000]) {
   t(`a full batch counts no event twice, with a value of ${padding} characters that is changed in place`, async () => {

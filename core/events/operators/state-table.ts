@@ -78,6 +78,7 @@ const ENTRY_BYTES = 136;
 const UNSAVED_BYTES = 64;
 /** A larger value is measured and copied once in a batch, and not for each event. */
 const LARGE_BYTES = 4096;
+const RANGE_COPIES_BYTES = 2 << 20;
 /** `save` and `evict` pause after so many entries. */
 const PIECE_ENTRIES = 64;
 
@@ -118,7 +119,7 @@ export class StateTable implements StateStore {
   failure: Error | null = null;
   /** It has had a value that JSON would change, so no entry leaves memory. */
   isPinned = false;
-  /** Counts the large values that an operator has got without a copy. Only an undo of the whole batch restores those. */
+  /** Counts the values that an operator has got without a copy. Only an undo of the whole batch restores those. */
   sharedValues = 0;
   readonly #options: TableOptions;
   readonly #entries = new Map<string, Entry>();
@@ -130,6 +131,8 @@ export class StateTable implements StateStore {
   #bytes = 0;
   /** The most that it has had in this batch. It may always grow back to that, so a full table can replace what expires. */
   #peakBytes = 0;
+  /** What ranges have copied in this batch. */
+  #rangeBytes = 0;
   /** The keys that this batch has changed, even if they have their old value again. */
   readonly #changed = new Map<string, Entry>();
   #journal: Undo[] = [];
@@ -184,7 +187,12 @@ export class StateTable implements StateStore {
 
   range(from: string, below: string, max = Infinity): readonly (readonly [string, unknown])[] {
     if (this.#sizeOnDisk > 0) this.#load(from, below, max);
-    return this.#keys.between(from, below, max).map((key) => [key, this.get(key)] as const);
+    return this.#keys.between(from, below, max).map((key) => {
+      const entry = this.#entries.get(key) as Entry;
+      entry.isUsed = true;
+      if (this.#options.guardsValues === true) this.#guardInRange(key, entry);
+      return [key, entry.value] as const;
+    });
   }
 
   countRange(from: string, below: string): number {
@@ -249,6 +257,7 @@ export class StateTable implements StateStore {
   /** Returns to the savepoint. Savepoints are valid until the batch ends, or until an earlier savepoint is undone. */
   undoTo({ length }: Savepoint): void {
     while (this.#journal.length > length) this.#undo(this.#journal.pop() as Undo);
+    if (length === 0) this.#rangeBytes = 0;
   }
 
   /** Ends a batch: its changes wait for their commit, and the next batch builds on them. */
@@ -287,6 +296,7 @@ export class StateTable implements StateStore {
     this.#step += 1;
     this.#firstStep = this.#step;
     this.#peakBytes = this.#bytes;
+    this.#rangeBytes = 0;
   }
 
   #change(key: string, entry: Entry, value: unknown, bytes: number): void {
@@ -307,6 +317,16 @@ export class StateTable implements StateStore {
     else {
       this.#remember(key, entry, false);
       entry.value = copyOf(entry.value);
+    }
+  }
+
+  /** A range may have the whole table, at each event. So its values are copied once in a batch, and only so many. */
+  #guardInRange(key: string, entry: Entry): void {
+    if (typeof entry.value !== 'object' || entry.step === this.#step) return;
+    if (entry.step >= this.#firstStep) this.sharedValues += 1;
+    else if (this.#rangeBytes < RANGE_COPIES_BYTES) {
+      this.#rangeBytes += entry.bytes;
+      this.#guard(key, entry);
     }
   }
 

@@ -328,7 +328,7 @@ export const FINDING_KINDS = {
   'partitions-wait': {
     level: 'warn',
     label: 'Waiting for partitions',
-    means: 'A process is loading its keys, or waits for work that has to end first.',
+    means: 'A process is loading its keys or the state of its operators, or waits for work that has to end first.',
     advice: 'Wait. If it lasts, look for a call that ignores its `signal`.',
   },
   'no-read-ahead': {

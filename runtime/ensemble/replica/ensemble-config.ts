@@ -163,7 +163,7 @@ export const FILE_SETTINGS = {
   dataDir: zoo('dataDir', pathOf('directory', './data'), { isTogether: true }),
   /** Directory for transaction logs, if not `dataDir`. */
   dataLogDir: zoo('dataLogDir', optional(pathOf('directory')), { isTogether: true }),
-  /** Directory for the stores of keys, which can be rebuilt from their topics. `null`: `stores` in `dataDir`. */
+  /** Directory for the stores of keys and of operators, which can be rebuilt from their topics. `null`: `stores` in `dataDir`. */
   storeDir: optional(pathOf('directory')),
   /** Keep copying the data to a bucket or a folder, and restore it when `dataDir` is empty. `null`: off. Ignored with `inMemory`. */
   backup: optional<BackupSettings>(object(BACKUP_SETTINGS)),

@@ -122,10 +122,7 @@ export class OperatorStates {
   ready(): ReadonlyMap<number, PartitionState> {
     const states = new Map<number, PartitionState>();
     for (const { partition, copy, wait } of this.#slots.values()) {
-      if (copy === null || wait !== null) continue;
-      // State in memory outlives its runner in a reload.
-      tableMemory.join(copy);
-      states.set(partition, copy.state);
+      if (copy !== null && wait === null) states.set(partition, copy.state);
     }
     return states;
   }
@@ -347,13 +344,23 @@ export class OperatorStates {
   }
 
   /**
-   * Saves and closes the copies. State without a change log stays, for the next runner. Never rejects. Idempotent.
+   * Saves and closes the copies. State without a change log stays. Never rejects. Idempotent.
    * @param saves  false if the tables cannot be trusted
    */
   close({ saves }: { readonly saves: boolean }): Promise<void> {
-    if (this.#checkpoints === null) for (const copy of this.#copies) tableMemory.leave(copy);
-    else this.#closed ??= this.#close(this.#checkpoints, saves);
+    if (this.#checkpoints !== null) this.#closed ??= this.#close(this.#checkpoints, saves);
     return this.#closed ?? Promise.resolve();
+  }
+
+  /** Its runner has ended. In a reload, the next one may `takeOver` the state that has no change log. */
+  async release(): Promise<void> {
+    await this.close({ saves: true });
+    for (const copy of this.#copies) tableMemory.leave(copy);
+  }
+
+  takeOver(): this {
+    for (const copy of this.#copies) tableMemory.join(copy);
+    return this;
   }
 
   async #close(checkpoints: Checkpoints, saves: boolean): Promise<void> {

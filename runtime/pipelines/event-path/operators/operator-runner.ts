@@ -351,7 +351,7 @@ class OperatorRunner implements HandlerRunner {
   /** Idempotent. */
   async close(): Promise<void> {
     this.#options.closing.abort(new Error('the pipeline was closed'));
-    await Promise.all([this.#options.stage?.close(), this.states.close({ saves: true })]);
+    await Promise.all([this.#options.stage?.close(), this.states.release()]);
   }
 
   /** Yields within the batch (E374). Ending the batch instead would write the same entries of the state many times. */
@@ -718,7 +718,7 @@ function makeStates(
   const { subscription } = intake;
   const hasChangeLog =
     subscription.isTransactional && topics.get(stateTopicOf(checked.config.storedName)) !== undefined;
-  if (!hasChangeLog && states) return states;
+  if (!hasChangeLog && states) return states.takeOver();
   const operators = loggedNames(links);
   return new OperatorStates({
     operators,
