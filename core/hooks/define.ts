@@ -7,6 +7,7 @@
  */
 
 import type { Subscribable } from 'rxjs';
+import type { PipelineOutline } from '../events/plan/outline.ts';
 import type { StepFlow } from '../events/plan/step-flow.ts';
 import { nearestName } from '../kit/nearest-name.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
@@ -61,6 +62,8 @@ export interface Plugin {
   readonly startOn?: string;
   /** The `file` of its handler's definition, from which worker threads import the plugin. */
   readonly handlerFile?: string;
+  /** @internal Set by `definePipeline`. */
+  readonly outline?: PipelineOutline;
   /** @internal The user's functions in its handler's definition. Two processes compare their text. */
   readonly functions?: readonly unknown[];
   /** Taps hooks, and subscribes to `app`. Called once on each thread that loads the plugin. Don't start other work here: use `hooks.start`. */

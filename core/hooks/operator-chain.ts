@@ -52,8 +52,8 @@ export interface ChainDiscard extends Discard {
 }
 
 export interface ResultFailure {
-  /** The position of the operator that has made it. */
-  readonly at: number;
+  /** The position of the operator that has made it. Null: that has thrown itself, and marked where the result continues. */
+  readonly at: number | null;
   readonly error: OperatorError;
 }
 
@@ -121,7 +121,7 @@ export class OperatorChain {
     return this.#whole(state, (outputs) => {
       for (const [at, link] of this.#links.entries()) {
         if (only?.includes(at) === false) continue;
-        const scope = { ...scopeOf(link, { state, at, nowMs }), runningMs, tickAgain: this.#tickAgain };
+        const scope = { ...this.#scopeOf(link, { state, at, nowMs }), runningMs };
         const due = attributed(link, () => link.operator.tick?.(scope) ?? []);
         this.#goOn(due, { event: null, at, state, nowMs, outputs });
       }
@@ -175,7 +175,7 @@ export class OperatorChain {
     if (link === undefined) return void outputs.push({ event, topic: null });
     this.inputs[at] = (this.inputs[at] ?? 0) + 1;
     this.#goOn(
-      attributed(link, () => link.operator.apply(event, scopeOf(link, step))),
+      attributed(link, () => link.operator.apply(event, this.#scopeOf(link, step))),
       step,
     );
   }
@@ -189,6 +189,12 @@ export class OperatorChain {
       const event = attributed(link, () =>
         this.#wholeEvent(link.changesValues ? withOwnData(output, step.event) : output, step.event),
       );
+      if (output.failure !== undefined) {
+        const error = new OperatorError(link, output.failure.error);
+        if (!this.#setsAside) throw error;
+        outputs.push({ event, topic: null, failure: { at: null, error } });
+        continue;
+      }
       const isResult = output.isResult === true || step.event === null;
       const standsAlone = isResult && this.#setsAside && at + 1 < this.#links.length;
       // The results of one call are bounded, and the later operators check what they make of them.
@@ -216,6 +222,16 @@ export class OperatorChain {
       outputs.push({ event, topic: null, failure: { at, error } });
     }
   }
+
+#scopeOf(
+  { isStateless }: ChainLink,
+  { state, at, nowMs }: Pick<Step, 'state' | 'at' | 'nowMs'>,
+): OperatorScope {
+  const { tables, partition } = state;
+  const own = isStateless === true ? NO_STATE : tables[at];
+  if (own === undefined) throw new RangeError(`partition ${partition} has no state for operator ${at + 1}`);
+  return { state: own, partition, nowMs, tickAgain: this.#tickAgain };
+}
 
   #wholeEvent({ event }: OperatorOutput, cause: CloudEvent | null): CloudEvent {
     return this.#complete(cause === null ? event : withTraceOf(cause, event));
@@ -253,16 +269,6 @@ interface Step {
   readonly state: PartitionState;
   readonly nowMs: number;
   readonly outputs: ChainOutput[];
-}
-
-function scopeOf(
-  { isStateless }: ChainLink,
-  { state, at, nowMs }: Pick<Step, 'state' | 'at' | 'nowMs'>,
-): OperatorScope {
-  const { tables, partition } = state;
-  const own = isStateless === true ? NO_STATE : tables[at];
-  if (own === undefined) throw new RangeError(`partition ${partition} has no state for operator ${at + 1}`);
-  return { state: own, partition, nowMs };
 }
 
 function attributed<Result>(link: ChainLink, call: () => Result): Result {

@@ -69,6 +69,8 @@ export interface OperatorOutput {
    * this output fails. All outputs of a tick count as results.
    */
   readonly isResult?: boolean;
+  /** @internal The operator has failed on this result of its own, and undone that. It becomes a dead letter, whose redrive the operator gets. */
+  readonly failure?: { readonly error: unknown };
 }
 
 /** Why an operator has dropped an event. */
@@ -88,8 +90,6 @@ export interface TickScope extends OperatorScope {
    * been delayed on their way to the topic.
    */
   readonly runningMs: number;
-  /** @internal Asks for the next tick right after this one is committed, because more is due. */
-  tickAgain?(): void;
 }
 
 /** What an operator gets with each event: its partition, its state and the time. */
@@ -99,4 +99,6 @@ export interface OperatorScope {
   readonly partition: number;
   /** Processing time, in milliseconds since 1970. For event time, use the event's `time`. */
   readonly nowMs: number;
+  /** @internal Asks for a tick right after this call is committed, because more is due. */
+  tickAgain?(): void;
 }

@@ -764,6 +764,10 @@ export interface StepRecipe<Step> extends KeyDeclarations {
    * false.
    */
   readonly stateless?: boolean;
+  /** @internal For operators: its name in the change log and in messages, if that is not the one that it is tapped under. */
+  readonly storedName?: string;
+  /** @internal For operators: it never changes a stored or emitted value in place, so nothing has to be copied for it. */
+  readonly keepsValues?: boolean;
   /** @internal For operators: see `ChangeEffects`. */
   readonly changeEffects?: Readonly<Record<string, string | null>> | undefined;
   /** For propagators: see `PropagatorDefinition.inMemory`. */

@@ -44,7 +44,8 @@ import { withoutSettings } from '../app/config/environment.ts';
 import { loadConfig } from '../app/config/load.ts';
 import { findingsOf } from '../app/services/health/findings.ts';
 import { jsonWarnings, storesJson } from '../app/services/taps/json-warnings.ts';
-import { readHandler, withHandlers } from '../app/start/define-app/app-config.ts';
+import { withDefinitions } from '../app/config/definitions.ts';
+import { definitionsAmong, readHandler, withHandlers } from '../app/start/define-app/app-config.ts';
 import type { Seams } from '../events/shared/seams.ts';
 import { parentsOf } from '../events/shared/znodes.ts';
 import { consume } from '../events/topics/consume/consume.ts';
@@ -625,18 +626,18 @@ async function readConfig(
   log: PluginLog,
 ): Promise<{ readonly config: Config; readonly directory: string }> {
   const cwd = directory.startsWith('file:') ? fileURLToPath(directory) : directory;
-  const inline = {
+  const listed = await Promise.all((handlers ?? []).map((one) => readHandler(one, cwd)));
+  const content = {
     plugins,
     propagator,
     topics,
-    pipelines: handlers
-      ? withHandlers(pipelines, await Promise.all(handlers.map((one) => readHandler(one, cwd))))
-      : pipelines,
+    pipelines: handlers ? withHandlers(pipelines, listed) : pipelines,
     schemas,
     limiters,
     timeline,
     znodes: znodes instanceof MapZnodes ? {} : znodes,
   };
+  const inline = withDefinitions(content, definitionsAmong(listed));
   const loaded = await loadConfig({ inline, env: withoutSettings({ ...process.env, ...env }), cwd });
   return { config: await withStandIns(loaded.config, log), directory: loaded.directory };
 }

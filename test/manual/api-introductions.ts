@@ -32,6 +32,12 @@ const MAIN_NAMES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     StepOptions: "set a step's retries, timeout and undo",
     WorkflowRun: "read a run's status and result",
   },
+  'threadkeeper/streams': {
+    definePipeline: 'write a pipeline as a chain of functions',
+    From: 'read a topic, and say how its time passes',
+    Stream: 'filter, map, join and write values',
+    WindowedStream: 'aggregate the values of a window',
+  },
   'threadkeeper/testing': {
     testTopology: 'run handlers and workflows on a virtual clock',
     TestTopology: 'publish events, advance time and inject failures',

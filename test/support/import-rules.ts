@@ -22,6 +22,7 @@ const DOORS = [
   'threadkeeper',
   'threadkeeper/client',
   'threadkeeper/plugin',
+  'threadkeeper/streams',
   'threadkeeper/testing',
   'threadkeeper/workflow',
 ];
@@ -138,6 +139,14 @@ const OF_OPERATORS = [
   'core/kit/assert.ts',
 ];
 
+/** A definition is one operator that runs others, so it needs more of the engine than they do. */
+const OF_STREAMS = [
+  'core/events/envelope/json-change.ts',
+  'core/events/operators/',
+  'core/events/plan/outline.ts',
+  'core/hooks/topic-definition.ts',
+];
+
 export const IMPORT_RULES: readonly ImportRule[] = [
   core('core/kit/'),
   ensemble('jute'),
@@ -222,6 +231,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   },
   core('plugins/generators/topic-replay/', 'core/events/time/merge-queue.ts'),
   core('plugins/operators/', ...OF_OPERATORS),
+  core('plugins/streams/', 'plugins/operators/', ...OF_OPERATORS, ...OF_STREAMS),
   {
     from: 'plugins/generators/outbox/',
     areas: ['plugins/handlers/sql/connection.ts', 'plugins/handlers/sql/faults.ts'],

@@ -34,6 +34,10 @@ export interface StateStore {
   range(from: string, below: string, max?: number): readonly (readonly [key: string, value: unknown])[];
   /** @internal The length of that range, without reading it. */
   countRange?(from: string, below: string): number;
+  /** @internal For an operator that undoes a part of its own call. */
+  savepoint?(): Savepoint;
+  /** @internal */
+  undoTo?(savepoint: Savepoint): void;
   /** @internal What the engine tells `EventClock`. */
   readonly limits?: Readonly<TimeLimits>;
 }

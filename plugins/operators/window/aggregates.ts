@@ -32,13 +32,15 @@ export const aggregateField = checked(object(shape), ({ by, of, take }) => {
   if (take !== null && by !== 'min' && by !== 'max') return `no "take" for ${by}: only min and max have it`;
   return by === 'count' || of !== null ? null : `"of", the part of the event for ${by}`;
 });
-type AggregateRule = ValuesOf<typeof shape>;
+/** Under this key, a rule brings its own aggregate, as `reduce` of a definition does. A symbol is neither stored nor compared. */
+export const OWN_AGGREGATE = Symbol('own aggregate');
+type AggregateRule = ValuesOf<typeof shape> & { readonly [OWN_AGGREGATE]?: Aggregate };
 export type AggregateRules = Readonly<Record<string, AggregateRule>>;
 
 /** The state of one window, by the name of the aggregate; null for one without values. */
 export type Accumulator = Readonly<Record<string, unknown>>;
 
-interface Aggregate {
+export interface Aggregate {
   /** @param before  null at first */
   add(before: unknown, value: unknown, timeMs: number): unknown;
   merge(a: unknown, b: unknown): unknown;
@@ -120,7 +122,8 @@ function collecting(max: number): Aggregate {
   return { add: (before, value) => merge(before, [value]), merge, result: (state) => state ?? [] };
 }
 
-function aggregateOf({ by, max, take }: AggregateRule): Aggregate {
+function aggregateOf({ by, max, take, [OWN_AGGREGATE]: own }: AggregateRule): Aggregate {
+  if (own !== undefined) return own;
   if (take !== null) return by === 'min' ? TAKE_MIN : TAKE_MAX;
   switch (by) {
     case 'count':

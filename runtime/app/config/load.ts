@@ -19,6 +19,7 @@ import { checkDataPath, type DataPath } from './build-output.ts';
 import { ensembleProblems } from './check-ensemble.ts';
 import { completeEnsemble, type EnsembleValues, type Layers } from './complete-ensemble.ts';
 import { CONFIGURATION, LIVE_SECTIONS, type Sections } from './configuration.ts';
+import { withListedDefinitions } from './definitions.ts';
 import { CONFIG_FILE_VARIABLE, commentWarnings, readEnvironment, variableOf } from './environment.ts';
 import { type ConfigFile, fileError, findConfigFile, ignoredConfigFiles, readConfigFile } from './find.ts';
 import { kindOfFile } from './kind-of-file.ts';
@@ -188,7 +189,8 @@ async function readSource(options: LoadOptions, problems: ConfigProblem[]): Prom
   const isSearched = inline === undefined && named.length === 0;
   const ignored = isSearched ? await ignoredConfigFiles(cwd, file?.path ?? null) : [];
   const fileOrigin = inline === undefined ? (file?.path ?? 'default') : (options.origin ?? 'the program');
-  const found = inline ?? file?.content ?? {};
+  const directory = file === null ? (options.directory ?? cwd) : directoryOf(file.path);
+  const found = await withListedDefinitions(inline ?? file?.content ?? {}, { origin: fileOrigin, directory, problems });
   const written = options.adjust?.(found) ?? found;
   const { content, placeholders, problems: unfilled, warnings } = fillVariables(written, env);
   const wrong: ConfigProblem[] = [];
@@ -206,7 +208,7 @@ async function readSource(options: LoadOptions, problems: ConfigProblem[]): Prom
     origins: {},
     warnings: [...ignored, ...warnings],
     file: file?.path ?? null,
-    directory: file === null ? (options.directory ?? cwd) : directoryOf(file.path),
+    directory,
   };
 }
 

@@ -3,6 +3,7 @@
  * where operations run: in this process, in another one, or on a test's clock.
  */
 
+import { type PipelineRef, pipelineName } from '../../../../core/hooks/pipeline-ref.ts';
 import type { Observable } from 'rxjs';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { EntriesOptions, Entry } from '../../../../core/events/entries/entries.ts';
@@ -206,9 +207,9 @@ export abstract class Operations {
    * await counting.stateOf('visits', 'ada'); // → 1
    * await counting.close();
    */
-  async stateOf<State = unknown>(pipeline: string, key: string): Promise<State | undefined> {
+  async stateOf<State = unknown>(pipeline: PipelineRef<State>, key: string): Promise<State | undefined> {
     // `State` is not checked: it is the caller's claim about the JSON that the handler returned.
-    return (await this.perform('stateOf', { pipeline, key })) as State | undefined;
+    return (await this.perform('stateOf', { pipeline: pipelineName(pipeline), key })) as State | undefined;
   }
 
   /**
@@ -224,8 +225,8 @@ export abstract class Operations {
    * await new Promise((resolve) => idle.stateOf$('visits', 'ada').subscribe(resolve)); // → 7
    * await idle.close();
    */
-  stateOf$<State = unknown>(pipeline: string, key: string): Observable<State | undefined> {
-    return this.observe('stateChanges', { pipeline, key }) as Observable<State | undefined>;
+  stateOf$<State = unknown>(pipeline: PipelineRef<State>, key: string): Observable<State | undefined> {
+    return this.observe('stateChanges', { pipeline: pipelineName(pipeline), key }) as Observable<State | undefined>;
   }
 
   /**
@@ -244,11 +245,11 @@ export abstract class Operations {
    * seen; // → [{ key: 'ada', state: 7 }]
    * await idle.close();
    */
-  states$<State = unknown>(pipeline: string, options: StateUpdatesOptions = {}): Observable<StateUpdate<State>> {
+  states$<State = unknown>(pipeline: PipelineRef<State>, options: StateUpdatesOptions = {}): Observable<StateUpdate<State>> {
     const { prefix = '', where = {}, onCaughtUp } = options;
     checkString(prefix, 'prefix');
     // Checked here, because JSON would drop an undefined label, and select too many keys.
-    const feed = this.observe('stateUpdates', { pipeline, prefix, where: { ...parseLabelFilter(where) } });
+    const feed = this.observe('stateUpdates', { pipeline: pipelineName(pipeline), prefix, where: { ...parseLabelFilter(where) } });
     return stateUpdatesOf(feed, onCaughtUp) as Observable<StateUpdate<State>>;
   }
 
@@ -432,8 +433,8 @@ export abstract class Operations {
    * keys; // → ['ada']
    * await idle.close();
    */
-  states<State = unknown>(pipeline: string, options: StatesOptions = {}): AsyncIterable<KeyEntry<State>> {
-    return listStates((request) => this.perform('states', { pipeline, ...request }), copyData(options, 'shared'));
+  states<State = unknown>(pipeline: PipelineRef<State>, options: StatesOptions = {}): AsyncIterable<KeyEntry<State>> {
+    return listStates((request) => this.perform('states', { pipeline: pipelineName(pipeline), ...request }), copyData(options, 'shared'));
   }
 
   /**

@@ -3,6 +3,7 @@
  * connection and is the same however that runtime was started. app-gate.ts decides when they pass.
  */
 
+import { type PipelineRef, pipelineName } from '../../../../core/hooks/pipeline-ref.ts';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import { copyGiven } from '../../../../core/events/envelope/data-copy.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
@@ -162,8 +163,8 @@ class AppOfPlugin extends CoordinatedOperations {
   }
 
   /** Like `App.states$`. */
-  override states$<State = unknown>(pipeline: string, options?: StateUpdatesOptions): Observable<StateUpdate<State>> {
-    return this.#gate.guarded(`pipeline ${pipeline}`, super.states$<State>(pipeline, options));
+  override states$<State = unknown>(pipeline: PipelineRef<State>, options?: StateUpdatesOptions): Observable<StateUpdate<State>> {
+    return this.#gate.guarded(`pipeline ${pipelineName(pipeline)}`, super.states$<State>(pipeline, options));
   }
 
   /** Like `App.leader`. */

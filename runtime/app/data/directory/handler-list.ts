@@ -6,7 +6,8 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { DeclaredSecrets } from '../../../../core/events/plan/declared-secrets.ts';
-import { type Field, list, object, optional, text } from '../../../../core/kit/fields.ts';
+import type { PipelineOutline } from '../../../../core/events/plan/outline.ts';
+import { type Field, flag, list, object, optional, record, text } from '../../../../core/kit/fields.ts';
 import { pluginsIfListed } from '../../../compat/app/old-files.ts';
 import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
 import { isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';
@@ -14,9 +15,13 @@ import { JOIN_FOLDER } from './join-folder.ts';
 
 const LIST_FILE = join(JOIN_FOLDER, 'handlers.json');
 const PLUGINS_FILE = join(JOIN_FOLDER, 'plugins.json');
+const OUTLINES_FILE = join(JOIN_FOLDER, 'definitions.json');
 const SECRETS_FILE = join(JOIN_FOLDER, 'secret-options.json');
 const SECRETS = list(object({ use: text(), paths: list(list(text())) }));
 const LIST = list(object({ name: text(), topic: text(), file: optional(text()), handlerFile: optional(text()) }));
+const OUTLINES = record(
+  object({ inputs: list(text()), outputs: list(text()), isMerged: flag(), keeps: flag(), steps: list(text()) }),
+);
 
 /** With `connect`, only `storeDir` needs to be writable. */
 export function listFolderOf({ connect, storeDir, dataDir }: EnsembleConfig): string {
@@ -26,7 +31,7 @@ export function listFolderOf({ connect, storeDir, dataDir }: EnsembleConfig): st
 /** Not synced: the next start writes it again. @throws the system's error */
 export function listHandlers(
   ensemble: EnsembleConfig,
-  handlers: readonly { name: string; topic: string; use: unknown }[],
+  handlers: readonly { name: string; topic: string; use: unknown; outline?: PipelineOutline | undefined }[],
   plugins: readonly string[],
 ): void {
   const listed = handlers.map(({ name, topic, use }) => ({
@@ -38,6 +43,9 @@ export function listHandlers(
   const folder = listFolderOf(ensemble);
   if (ensemble.connect !== null) mkdirSync(join(folder, JOIN_FOLDER), { recursive: true, mode: 0o700 });
   writeFileSync(join(folder, PLUGINS_FILE), JSON.stringify(plugins));
+  const outlines = handlers.flatMap(({ name, outline }) => (outline === undefined ? [] : [[name, outline]]));
+  if (outlines.length === 0) rmSync(join(folder, OUTLINES_FILE), { force: true });
+  else writeFileSync(join(folder, OUTLINES_FILE), JSON.stringify(Object.fromEntries(outlines)));
   writeFileSync(join(folder, LIST_FILE), JSON.stringify(listed));
 }
 
@@ -52,7 +60,9 @@ export function unlistHandlers(dataDir: string): void {
 }
 
 export function listedHandlers(dataDir: string) {
-  return readList(join(dataDir, LIST_FILE), LIST);
+  const path = join(dataDir, OUTLINES_FILE);
+  const outlines = new Map(Object.entries((existsSync(path) ? readJson(path, OUTLINES) : undefined) ?? {}));
+  return readList(join(dataDir, LIST_FILE), LIST).map((one) => ({ ...one, outline: outlines.get(one.name) ?? null }));
 }
 
 /** The names of the plugins that the app has passed as objects. */
@@ -80,8 +90,12 @@ export function listedSecrets(ensemble: EnsembleConfig): DeclaredSecrets {
 }
 
 function readList<Item>(path: string, field: Field<readonly Item[]>): readonly Item[] {
+  return readJson(path, field) ?? [];
+}
+
+function readJson<Value>(path: string, field: Field<Value>): Value | undefined {
   try {
-    return field.read(JSON.parse(readFileSync(path, 'utf8')), [], []) ?? [];
+    return field.read(JSON.parse(readFileSync(path, 'utf8')), [], []);
   } catch (cause) {
     throw new Error(`cannot read ${path}: start the app, which writes it again`, { cause });
   }

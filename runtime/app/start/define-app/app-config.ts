@@ -7,6 +7,7 @@ import { pathToFileURL } from 'node:url';
 import { isRecord } from '../../../../core/events/envelope/envelope.ts';
 import type { Plugin } from '../../../../core/hooks/define.ts';
 import type { StepKind } from '../../../../core/hooks/plugin-hooks.ts';
+import type { PipelineOutline } from '../../../../core/events/plan/outline.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { replicasIn } from '../../../ensemble/storage/data-directory.ts';
@@ -14,6 +15,7 @@ import { createLog } from '../../../kit/logger.ts';
 import { reportingImport } from '../../../kit/plugin-phases.ts';
 import { hasHandlerFile, isPlugin } from '../../../pipelines/base/plugins/is-plugin.ts';
 import { importCode, readCode, setRole } from '../../../pipelines/base/plugins/plugin-code.ts';
+import { type Definition, withDefinitions } from '../../config/definitions.ts';
 import { type Adjust, inspectConfig, type LoadedConfig, type LoadOptions } from '../../config/load.ts';
 import { isOfApp, listedHandlers, listedPlugins, listFolderOf } from '../../data/directory/handler-list.ts';
 
@@ -25,11 +27,14 @@ const HEARTBEAT = { heartbeatMs: 1000, heartbeatTimeoutMs: 10_000 };
  * not be reported as a mistake.
  */
 const UNKNOWN_FILE = 'file:///';
+const ALL_KINDS = ['generator', 'operator', 'handler'] as const;
 
 export interface AppHandler {
   readonly name: string;
   readonly topic: string;
   readonly use: string | Plugin;
+  /** Set if it is from `definePipeline`. */
+  readonly outline?: PipelineOutline | undefined;
 }
 
 /** What a program adds to its configuration. */
@@ -55,7 +60,8 @@ export async function readHandler(
   directory: string,
   log = createLog('runtime'),
 ): Promise<AppHandler> {
-  if (isPlugin(given)) return { name: given.name, topic: given.readsTopic ?? given.name, use: given };
+  if (isPlugin(given))
+    return { name: given.name, topic: given.readsTopic ?? given.name, use: given, outline: given.outline };
   const path = String(given);
   const url = path.startsWith('file:') ? path : pathToFileURL(resolve(directory, path)).href;
   setRole(url, 'entry');
@@ -81,14 +87,14 @@ export function adjustFor({ handlers, plugins }: AppParts, plain: LoadedConfig):
     // A process without handlers may share its rc file with the worker.
     const isProducer = handlers.length === 0 && pipelines.every(isOnlyOptions);
     const own = pipelines.filter((entry) => !isOfOtherPool(entry, handlers, plain));
-    const all = isProducer ? [] : withHandlers(own, handlers).map(withIdleThreads);
-    return {
+    const adjusted = {
       ...others,
       propagator,
       ensemble: { ...ensemble, ...missingIn(ensemble, defaults) },
-      pipelines: all,
+      pipelines: isProducer ? [] : withHandlers(own, handlers).map(withIdleThreads),
       ...(plugins.length > 0 && { plugins: withPlugins(others.plugins ?? [], plugins) }),
     };
+    return withDefinitions(adjusted, definitionsAmong(handlers), plain.file ?? undefined);
   };
 }
 
@@ -130,10 +136,15 @@ function ensembleDefaults({ config: { ensemble }, origins }: LoadedConfig): obje
   };
 }
 
+export function definitionsAmong(handlers: readonly AppHandler[]): readonly Definition[] {
+  return handlers.flatMap(({ name, use, outline }) => (outline === undefined ? [] : { name, use, outline }));
+}
+
 /** An entry with a handler's name gives that pipeline its options. Entries keep their index, which error messages name. */
 export function withHandlers(entries: readonly unknown[], handlers: readonly AppHandler[]): readonly unknown[] {
   const all = [...entries];
-  for (const { name, topic: own, use } of handlers) {
+  for (const { name, topic: own, use, outline } of handlers) {
+    if (outline !== undefined) continue;
     const at = entries.findIndex((entry, index) => propertiesOf(entry).name === name && all[index] === entry);
     const { topic = own, handler, ...others } = propertiesOf(entries[at]);
     const settings = isRecord(handler) && !isPlugin(handler) ? handler : {};
@@ -179,13 +190,14 @@ export async function commandOptions(file: LoadOptions['file']): Promise<Command
   const { loaded } = await inspectConfig({ ...options, adjust: (found) => (content = found) });
   const folder = listFolderOf(loaded.config.ensemble);
   if (isOfApp(folder)) {
-    const handlers = listedHandlers(folder).map(({ name, topic, file, handlerFile }) => ({
+    const handlers = listedHandlers(folder).map(({ name, topic, file, handlerFile, outline }) => ({
       name,
       topic,
-      use: file ?? standIn(name, handlerFile),
+      use: file ?? standIn(name, handlerFile, outline === null ? ['handler'] : ALL_KINDS),
+      outline: outline ?? undefined,
     }));
     const plugins = listedPlugins(folder).map(
-      (name) => [standIn(name, null, ['generator', 'operator', 'handler'])] as const,
+      (name) => [standIn(name, null, ALL_KINDS)] as const,
     );
     const standIns = [...handlers.map(({ use }) => use), ...plugins.flat()].filter(isPlugin).map(({ name }) => name);
     return { ...options, standIns, adjust: adjustFor({ handlers, plugins }, loaded) };
@@ -202,7 +214,12 @@ function handlersNamedIn(content: unknown): readonly AppHandler[] {
   const { pipelines } = propertiesOf(content);
   const open = (Array.isArray(pipelines) ? pipelines.map(propertiesOf) : []).filter(isOnlyOptions);
   if (open.every(({ topic }) => topic !== undefined)) return [];
-  return open.flatMap(({ name, handler }) => {
+  return open.flatMap(({ name, handler, handling }): AppHandler | [] => {
+    // Only a definition's entry has `handling` and no operators.
+    if (typeof name === 'string' && handling !== undefined) {
+      const outline = { inputs: [name], outputs: [], isMerged: false, keeps: false, steps: [] };
+      return { name, topic: name, use: standIn(name, null, ALL_KINDS), outline };
+    }
     const file = propertiesOf(handler).threads === undefined ? null : UNKNOWN_FILE;
     return typeof name === 'string' ? { name, topic: name, use: standIn(name, file) } : [];
   });

@@ -403,7 +403,8 @@ async function checkStep<Step>(
   const place = { origin, key: `${key}.options`, fill: assemble.config[FILL_SECRETS], log: assemble.seams.log };
   const valid = await gather(problems, async () => {
     const givenOptions = filledOptions(config.options, secrets, place);
-    const step = { name, plugin, recipe, givenOptions, options: await checkOptions(recipe, givenOptions, place) };
+    const options = await checkOptions(recipe, givenOptions, place);
+    const step = { name: recipe.storedName ?? name, plugin, recipe, givenOptions, options };
     return { ...step, flow: declaredFlow(step) };
   });
   return valid ?? { name, plugin, recipe, options: undefined };

@@ -69,7 +69,7 @@ export class BadResults {
 
   #letterOf({ event, at, error, partition }: PlacedResult): DeadLetter {
     const { config, topic, operators, seams } = this.#options;
-    const marked = { ...event, [MARK]: this.#prefix + operators[at] };
+    const marked = at === null ? event : { ...event, [MARK]: this.#prefix + operators[at] };
     return letterOf(
       { topic: topic.name, partition, offset: -1, key: keyOf(event), event: marked },
       {

@@ -1,0 +1,42 @@
+/**
+ * What the configuration knows of a pipeline from `definePipeline`.
+ *
+ *     inputs ─▶ merge ─▶ <name>.merged ─▶ its steps, as one operator ─▶ <name>.handler ─▶ the handler of `keep`
+ *               └─ only if `isMerged` ─┘                                └──────────── only if it `keeps` ───────┘
+ */
+
+import { fields, list, text } from '../../kit/fields.ts';
+import { propertiesOf } from '../../kit/properties.ts';
+
+/** It is JSON, so that a command can use it without the app's code. */
+export interface PipelineOutline {
+  /** The topics that it reads, and those that it writes. */
+  readonly inputs: readonly string[];
+  readonly outputs: readonly string[];
+  readonly isMerged: boolean;
+  readonly keeps: boolean;
+  /** A line for each step. */
+  readonly steps: readonly string[];
+}
+
+/** The operator's name in the change log, which a rename of the definition must not change. */
+export const STEPS_OPERATOR = 'steps';
+
+/** The operator's options. They show its steps in every tool, and mark an entry that was made from a definition. */
+export const STEPS_OPTIONS = fields({ pipelineSteps: list(text()) });
+
+export function mergedTopicOf(pipeline: string): string {
+  return `${pipeline}.merged`;
+}
+
+/** The lines of its steps, for an entry of `pipelines` that was made from a definition. Otherwise null. */
+export function definedSteps(pipeline: unknown): readonly string[] | null {
+  const { operators } = propertiesOf(pipeline);
+  const { pipelineSteps } = propertiesOf(propertiesOf(Array.isArray(operators) ? operators[0] : null).options);
+  return Array.isArray(pipelineSteps) ? pipelineSteps : null;
+}
+
+/** Whether the pipeline is from a definition, and reads its own merged topic. */
+export function isMergedDefinition(pipeline: { readonly name: string; readonly topic: string }): boolean {
+  return pipeline.topic === mergedTopicOf(pipeline.name) && definedSteps(pipeline) !== null;
+}

@@ -1,0 +1,135 @@
+/** Runs a definition's function, and notes each step that it asks for. */
+
+import { messageOf, type TopicRef } from 'threadkeeper/plugin';
+import { topicName } from '../../core/hooks/topic-definition.ts';
+import type { StepPlan } from './step.ts';
+import { from } from './steps/from.ts';
+import { combineLatest, keep, scan } from './steps/latest.ts';
+import { lookup } from './steps/lookup.ts';
+import { dedupe, join } from './steps/matching.ts';
+import { processStep } from './steps/process.ts';
+import { filter, flatMap, keyBy, map, merge, to } from './steps/stateless.ts';
+import { aggregate, reduce } from './steps/window.ts';
+import type { From, Stream } from './types.ts';
+
+export type Kind = Exclude<keyof Stream<unknown>, '~types'> | 'from';
+
+export interface Call {
+  readonly kind: Kind;
+  readonly plan: StepPlan;
+  /** The positions of the steps before it. */
+  readonly inputs: readonly number[];
+  /** Its arguments, without streams. */
+  readonly args: readonly unknown[];
+}
+
+/** @returns the steps, each after its inputs @throws TypeError */
+export function callsOf(build: (from: From) => unknown): readonly Call[] {
+  const builder = new Builder();
+  const read = (topic: TopicRef, options?: object) =>
+    builder.add({ kind: 'from', inputs: [], args: [topicName(topic)] }, () => from(topic, options));
+  // The public types are checked by the compiler, and the same rules by the plans.
+  const result = build(read as unknown as From);
+  builder.isOpen = false;
+  if (result instanceof Promise) throw new TypeError('its function has returned a promise. It has to be synchronous');
+  return builder.calls;
+}
+
+class Builder {
+  readonly calls: Call[] = [];
+  readonly #positions = new Map<unknown, number>();
+  isOpen = true;
+
+  add(call: Omit<Call, 'plan' | 'inputs'> & { readonly inputs: readonly unknown[] }, plan: () => StepPlan): Chain {
+    try {
+      if (!this.isOpen) throw new TypeError('its definition is complete: add steps only inside definePipeline');
+      this.calls.push({ ...call, inputs: call.inputs.map((input) => this.#positionOf(input)), plan: plan() });
+    } catch (cause) {
+      throw new TypeError(`${call.kind}: ${messageOf(cause)}`, { cause });
+    }
+    const chain = new Chain(this);
+    this.#positions.set(chain, this.calls.length - 1);
+    return chain;
+  }
+
+  #positionOf(stream: unknown): number {
+    const position = this.#positions.get(stream);
+    if (position !== undefined) return position;
+    throw new TypeError('expected a stream of this definition. To use a topic, pass from(topic)');
+  }
+}
+
+/** A `Stream` at run time. */
+class Chain implements Record<Exclude<Kind, 'from'>, unknown> {
+  readonly #builder: Builder;
+
+  constructor(builder: Builder) {
+    this.#builder = builder;
+  }
+
+  filter(accepts: unknown): Chain {
+    return this.#next('filter', [accepts], () => filter(accepts));
+  }
+
+  map(change: unknown): Chain {
+    return this.#next('map', [change], () => map(change));
+  }
+
+  flatMap(expand: unknown): Chain {
+    return this.#next('flatMap', [expand], () => flatMap(expand));
+  }
+
+  keyBy(key: unknown): Chain {
+    return this.#next('keyBy', [key], () => keyBy(key));
+  }
+
+  scan(add: unknown, seed: unknown, options?: unknown): Chain {
+    return this.#next('scan', [add, seed], () => scan(add, seed, options));
+  }
+
+  dedupe(options?: object): Chain {
+    return this.#next('dedupe', [options], () => dedupe(options));
+  }
+
+  merge(...others: unknown[]): Chain {
+    return this.#next('merge', [], merge, others);
+  }
+
+  window(kind: unknown, options?: unknown) {
+    return {
+      aggregate: (rules: unknown) => this.#next('window', [kind, rules], () => aggregate(kind, options, rules)),
+      reduce: (...args: unknown[]) => this.#next('window', [kind, args], () => reduce(kind, options, args)),
+    };
+  }
+
+  join(other: unknown, options: unknown): Chain {
+    return this.#next('join', [options], () => join(options), [other]);
+  }
+
+  lookup(table: unknown, options?: unknown): Chain {
+    return this.#next('lookup', [], () => lookup(options), [table]);
+  }
+
+  combineLatest(other: unknown, options?: unknown): Chain {
+    return this.#next('combineLatest', [], () => combineLatest(options), [other]);
+  }
+
+  process(processor: { handle?: unknown; onTimer?: unknown }): Chain {
+    return this.#next('process', [processor?.handle, processor?.onTimer], () => processStep(processor));
+  }
+
+  to(topic: TopicRef, options?: unknown): Chain {
+    const earlier = () => this.#builder.calls.filter(({ kind, plan }) => kind === 'to' && plan.topic === topicName(topic));
+    this.#next('to', [], () => to(topic, options, earlier().length));
+    return this;
+  }
+
+  keep(options?: unknown): Chain {
+    this.#next('keep', [], () => keep(options));
+    return this;
+  }
+
+  #next(kind: Kind, args: readonly unknown[], plan: () => StepPlan, others: readonly unknown[] = []): Chain {
+    return this.#builder.add({ kind, args, inputs: [this, ...others] }, plan);
+  }
+}

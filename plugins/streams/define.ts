@@ -1,0 +1,77 @@
+/** `definePipeline`: turns a function that chains steps into a plugin, with an outline from which the configuration makes its pipeline. */
+
+import { messageOf, type StepFlow } from 'threadkeeper/plugin';
+import { STEPS_OPTIONS, STEPS_OPERATOR } from '../../core/events/plan/outline.ts';
+import { KEEP_RECIPE, mergeRecipe } from './around.ts';
+import { callsOf } from './builder.ts';
+import { describeSteps, type Graph, graphOf } from './graph.ts';
+import { operatorOf } from './operator.ts';
+import type { From, KeptIn, Other, PipelineDefinition } from './types.ts';
+
+// biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement returns void, not undefined
+type Built = Other | readonly Other[] | void;
+type OrUnknown<Kept> = [Kept] extends [never] ? unknown : Kept;
+
+/**
+ * Defines a pipeline as a chain of steps. `build` is called once, and every step that it adds runs. Return the stream that has `keep`,
+ * or a list with it, to type `stateOf` and `states$`.
+ * @throws TypeError for steps that cannot work
+ *
+ * @example
+ * import { definePipeline } from 'threadkeeper/streams';
+ * const visits = definePipeline('visits', (from) => from('pages').scan((count) => count + 1, 0).keep());
+ * const counting = await testTopology({ handlers: [visits] });
+ * await counting.publish('pages', [{ type: 'view', partitionkey: 'ada' }]);
+ * await counting.stateOf(visits, 'ada'); // → 1
+ * await counting.close();
+ */
+export function definePipeline<Streams extends Built>(
+  name: string,
+  build: (from: From) => Streams,
+): PipelineDefinition<OrUnknown<KeptIn<Streams>>> {
+  if (typeof name !== 'string' || !/^\w[\w.-]*$/.test(name) || typeof build !== 'function')
+    throw new TypeError('definePipeline: expected a name of letters, digits and . _ -, and a function');
+  const graph = checkedGraph(name, build);
+  const { inputs, isMerged, keeps, nodes } = graph;
+  const flow = flowOf(graph);
+  const outputs = [...new Set(flow.outputs?.flatMap(({ topic }) => topic ?? []))];
+  return {
+    name,
+    outline: { inputs, outputs, isMerged, keeps, steps: describeSteps(graph) },
+    functions: nodes.map(({ checksums }) => checksums[1]),
+    apply({ hooks }) {
+      hooks.operator.for(name).tap(() => ({
+        options: STEPS_OPTIONS,
+        storedName: STEPS_OPERATOR,
+        keepsValues: true,
+        stateless: graph.clock === null,
+        flow: () => flow,
+        create: (_, context) => operatorOf(graph, context),
+      }));
+      if (isMerged) hooks.generator.for(name).tap(() => mergeRecipe(graph));
+      if (keeps) hooks.handler.for(name).tap(() => KEEP_RECIPE);
+    },
+  };
+}
+
+function checkedGraph(name: string, build: (from: From) => unknown): Graph {
+  try {
+    return graphOf(callsOf(build));
+  } catch (cause) {
+    throw new TypeError(`pipeline ${name}: ${messageOf(cause)}`, { cause });
+  }
+}
+
+function flowOf({ nodes, sources, clock, discarded, isMerged }: Graph): StepFlow {
+  const written = nodes.flatMap(({ kind, name, plan }) =>
+    kind === 'to' ? { topic: plan.topic ?? null, option: name, gets: 'some' as const } : [],
+  );
+  const retimes = !isMerged && sources.some(({ plan }) => plan.hasOwnTime);
+  return {
+    outputs: [...written, { topic: discarded, option: 'discarded', gets: 'discarded' }],
+    reshapes: true,
+    rekeys: nodes.some(({ kind }) => kind === 'keyBy'),
+    ...(retimes ? { timeFrom: 'part' } : { keepsTime: true }),
+    ...(clock !== null && { needsOrder: true, isHeld: true, idleMs: clock.idleMs }),
+  };
+}

@@ -1,0 +1,141 @@
+/** What follows from a definition's steps as a whole: their names, the rules of its clock, and whether its inputs have to be merged. */
+
+import { ringHash } from 'threadkeeper/plugin';
+import type { Call, Kind } from './builder.ts';
+import type { StepIdentity } from './step-state.ts';
+import type { SourcePlan } from './steps/from.ts';
+
+export interface Node extends Call, StepIdentity {
+  readonly kind: Kind;
+  readonly at: number;
+  readonly consumers: readonly { readonly at: number; readonly side: number }[];
+}
+
+export interface Source {
+  readonly at: number;
+  readonly plan: SourcePlan;
+  /** Its values are only rows of a `lookup`. They move no clock, and are never too early. */
+  readonly isTable: boolean;
+}
+
+export interface Graph {
+  /** Each after its inputs. */
+  readonly nodes: readonly Node[];
+  /** Tables first, so that a row goes before a value of the same time. */
+  readonly sources: readonly Source[];
+  /** The topics of the sources, each once. */
+  readonly inputs: readonly string[];
+  readonly isMerged: boolean;
+  readonly keeps: boolean;
+  /** Null if no step depends on time. */
+  readonly clock: { readonly outOfOrderMs: number; readonly idleMs: number | null; readonly aheadMs: number } | null;
+  readonly discarded: string | null;
+}
+
+const AHEAD_MS = 60_000;
+const ENDS: readonly Kind[] = ['to', 'keep'];
+/** These emit nothing unless the time moves. */
+const TIMED: readonly Kind[] = ['window', 'join', 'process', 'lookup'];
+
+/** @throws TypeError */
+export function graphOf(calls: readonly Call[]): Graph {
+  const nodes = nodesOf(calls);
+  check(nodes);
+  const sources = nodes
+    .filter(({ kind }) => kind === 'from')
+    .map(({ at, plan }) => ({ at, plan: plan as SourcePlan, isTable: isTable(nodes, at) }))
+    .sort((a, b) => Number(b.isTable) - Number(a.isTable));
+  const inputs = [...new Set(sources.map(({ plan }) => plan.topic))];
+  const stateful = nodes.filter(({ plan }) => plan.hasState);
+  const rekeys = stateful.some((node) => before(nodes, node).some(({ kind }) => kind === 'keyBy'));
+  const keeps = nodes.some(({ kind }) => kind === 'keep');
+  const options = sources.map(({ plan }) => plan.options);
+  const largest = (name: 'outOfOrderMs' | 'idleMs' | 'aheadMs'): number | null => {
+    const given = options.flatMap((one) => one[name] ?? []);
+    return given.length === 0 ? null : Math.max(...given);
+  };
+  const clock = {
+    outOfOrderMs: largest('outOfOrderMs') ?? 0,
+    idleMs: largest('idleMs'),
+    aheadMs: largest('aheadMs') ?? AHEAD_MS,
+  };
+  const [discarded = null, second] = new Set(options.flatMap((one) => one.discarded ?? []));
+  if (second !== undefined) throw new TypeError(`it has one topic for discarded values, not ${discarded} and ${second}`);
+  const isMerged = inputs.length > 1 || rekeys;
+  return { nodes, sources, inputs, isMerged, keeps, clock: keeps || stateful.length > 0 ? clock : null, discarded };
+}
+
+function nodesOf(calls: readonly Call[]): readonly Node[] {
+  const given = calls.flatMap(({ plan }) => plan.name ?? []);
+  const twice = given.find((name, at) => given.indexOf(name) < at);
+  if (twice !== undefined) throw new TypeError(`two steps have the name ${twice}`);
+  const invalid = given.find((name) => !/^[\w.-]+$/.test(name));
+  if (invalid !== undefined) throw new TypeError(`expected a step's name of letters, digits and . _ -, found ${invalid}`);
+  const taken = new Set(given);
+  const nodes: Node[] = [];
+  for (const [at, call] of calls.entries()) {
+    const name = call.plan.name ?? freeName(call.kind, taken);
+    const own = ringHash(JSON.stringify([call.kind, call.args], (_, value) => textOf(value)));
+    const lineage = ringHash([own, ...call.inputs.map((input) => nodes[input]?.checksums[1])].join());
+    const consumers = calls.flatMap(({ inputs }, next) =>
+      inputs.flatMap((input, side) => (input === at ? { at: next, side } : [])),
+    );
+    taken.add(name);
+    nodes.push({ ...call, at, name, isNamed: call.plan.name != null, checksums: [own, lineage], consumers });
+  }
+  return nodes;
+}
+
+function textOf(value: unknown): unknown {
+  return typeof value === 'function' ? String(value) : value;
+}
+
+function freeName(kind: Kind, taken: ReadonlySet<string>): string {
+  let name: string = kind;
+  for (let count = 2; taken.has(name); count += 1) name = `${kind}-${count}`;
+  return name;
+}
+
+function check(nodes: readonly Node[]): void {
+  if (nodes.length === 0) throw new TypeError('it has no steps: begin with from(topic)');
+  const open = nodes.find(({ kind, consumers }) => consumers.length === 0 && !ENDS.includes(kind));
+  if (open !== undefined) throw new TypeError(`the values of step ${open.name} go nowhere: end it with to(topic) or keep()`);
+  if (nodes.filter(({ kind }) => kind === 'keep').length > 1)
+    throw new TypeError('it may have only one keep. Write the other values to a topic, and keep them in a second definition');
+  for (const window of nodes.filter(({ kind }) => kind === 'window')) {
+    const repeating = before(nodes, window).find(({ plan }) => plan.repeatsResults);
+    if (repeating === undefined) continue;
+    const problem = `step ${window.name} would count the early or amended results of step ${repeating.name} several times`;
+    throw new TypeError(`${problem}. Give it the values themselves, or a window without early and lateMs`);
+  }
+}
+
+/** All steps whose values reach this one. */
+function before(nodes: readonly Node[], { inputs }: Node): readonly Node[] {
+  const found = new Set(inputs);
+  for (const at of found) for (const input of nodes[at]?.inputs ?? []) found.add(input);
+  return nodes.filter(({ at }) => found.has(at));
+}
+
+function isTable(nodes: readonly Node[], source: number): boolean {
+  const reached = new Set([source]);
+  let feedsRows = false;
+  for (const position of reached) {
+    for (const { at, side } of nodes[position]?.consumers ?? []) {
+      const kind = nodes[at]?.kind ?? 'to';
+      if (kind === 'lookup' && side === 1) feedsRows = true;
+      else if (TIMED.includes(kind)) return false;
+      else reached.add(at);
+    }
+  }
+  return feedsRows;
+}
+
+/** A line for each step, for the tools. It names a step's inputs, unless that is only the step above. */
+export function describeSteps({ nodes }: Graph): readonly string[] {
+  return nodes.map(({ at, kind, name, isNamed, plan, inputs }) => {
+    const what = plan.topic === undefined ? (isNamed ? `${kind} ${name}` : name) : `${name} ${plan.topic}`;
+    const isNext = inputs.length === 0 || (inputs.length === 1 && inputs[0] === at - 1);
+    return isNext ? what : `${what} (after ${inputs.map((input) => nodes[input]?.name).join(', ')})`;
+  });
+}

@@ -1,0 +1,14 @@
+/** The entry point `threadkeeper/streams`: pipelines as chains of typed functions. */
+
+export { definePipeline } from './define.ts';
+export type {
+  AggregateRule,
+  From,
+  PipelineDefinition,
+  ProcessResult,
+  Stream,
+  ValueContext,
+  WindowedStream,
+  WindowKind,
+  WindowResult,
+} from './types.ts';

@@ -1,0 +1,173 @@
+/** All steps of a definition as one operator, with one clock and one table. */
+
+import {
+  type CloudEvent,
+  discardTooEarly,
+  EventClock,
+  type Operator,
+  type OperatorOutput,
+  type OperatorScope,
+  type PluginLog,
+  type StateStore,
+  type StepContext,
+  type TickScope,
+  warnOnce,
+} from 'threadkeeper/plugin';
+import { earlier, NOT_PENDING, type Outlook } from '../../core/events/operators/timed-operator.ts';
+import type { HeldItem } from '../../core/hooks/operator.ts';
+import type { Graph, Source } from './graph.ts';
+import { dueMsOf, inStep, Pass, type RunningStep, timesOf } from './pass.ts';
+import { type StepState, timeOf } from './step.ts';
+import { placeOfEntry, StepStates } from './step-state.ts';
+import { INPUT_MARK, RESUME_MARK, unmarked } from './steps/from.ts';
+import { keyInTable } from './steps/key-table.ts';
+import { keyOfLookupEntry } from './steps/lookup.ts';
+import { DEDUPE, JOIN, KEY_LEAD } from './steps/matching.ts';
+import { keyOfProcessEntry } from './steps/process.ts';
+import { WINDOW } from './steps/window.ts';
+
+/** By the kind of step: the key that one of its entries belongs to. */
+const KEY_FINDERS: Readonly<Record<string, (name: string, context: StepContext) => string | null>> = {
+  scan: keyInTable,
+  combineLatest: keyInTable,
+  keep: keyInTable,
+  process: keyOfProcessEntry,
+  lookup: keyOfLookupEntry,
+  window: (name, context) => WINDOW.keyOfEntry(name, context),
+  join: (name, context) => JOIN.keyOfEntry(name, context),
+  dedupe: (name, context) => DEDUPE.keyOfEntry(name, context)?.slice(KEY_LEAD.length) ?? null,
+};
+
+export function operatorOf(graph: Graph, context: StepContext): Operator {
+  const steps = new Steps(graph, context);
+  const apply: Operator['apply'] = (event, scope) => steps.apply(event, scope);
+  if (graph.clock === null) return { apply };
+  return {
+    apply,
+    tick: (scope) => steps.tick(scope),
+    timed: { holds: 'watermark', outlook: (table) => steps.outlook(table) },
+    countDue: (table, watermarkMs, max) => steps.countDue(table, watermarkMs, max),
+    inspect: (key, table, max) => steps.inspect(key, table, max),
+    keyOfEntry(entry) {
+      const place = placeOfEntry(entry);
+      return (place && KEY_FINDERS[place.kind]?.(place.name, context)) ?? null;
+    },
+  };
+}
+
+class Steps {
+  readonly #graph: Graph;
+  readonly #pipeline: string;
+  readonly #steps: readonly RunningStep[];
+  readonly #states: StepStates;
+  readonly #clock: EventClock | null;
+
+  constructor(graph: Graph, context: StepContext) {
+    const { nodes, discarded, isMerged, clock } = graph;
+    const stateful = nodes.filter(({ plan }) => plan.hasState);
+    const identities = stateful.map(({ kind, name, isNamed, checksums }) => ({ kind, name, isNamed, checksums }));
+    this.#graph = graph;
+    this.#pipeline = context.pipeline;
+    this.#steps = nodes.map((node) => ({
+      node,
+      step: node.plan.create({ context: { ...context, log: logOf(node.name, context.log) }, discarded }),
+      stateAt: stateful.indexOf(node),
+    }));
+    this.#states = new StepStates({ isMerged, steps: identities }, context.log);
+    this.#clock = clock && new EventClock({ ...clock, onRestart: warnOnce(context.log), holds: 'watermark' });
+  }
+
+  apply(event: CloudEvent, scope: OperatorScope): readonly OperatorOutput[] {
+    const pass = this.#begin(scope);
+    const mark = event[RESUME_MARK];
+    if (typeof mark === 'string') this.#resume(mark, event, pass);
+    else for (const source of this.#sourcesOf(event)) this.#read(source, event, scope, pass);
+    if (this.#clock !== null && pass.advance(this.#watermarkMs(scope.state)).hasMore) scope.tickAgain?.();
+    return pass.outputs;
+  }
+
+  tick(scope: TickScope): readonly OperatorOutput[] {
+    const clock = this.#clock as EventClock;
+    const watermarkMs = clock.atTick(scope);
+    // A partition without events stores nothing.
+    if (clock.progress(scope.state) === null) return [];
+    const pass = this.#begin(scope);
+    const { reachedMs, hasMore } = pass.advance(watermarkMs);
+    clock.keep(scope.state, reachedMs);
+    if (hasMore) scope.tickAgain?.();
+    return pass.outputs;
+  }
+
+  outlook(table: StateStore): Outlook | null {
+    const reading = this.#clock?.progress(table) ?? null;
+    if (reading === null) return null;
+    const times = timesOf(this.#steps, this.#states.read(table).states);
+    const outlooks = times.outlooks.filter((one) => one !== null);
+    const dueMs = Math.min(...this.#steps.map((_, at) => dueMsOf(times, at)));
+    const pending = outlooks.map((one) => one.pending).reduce(earlier, NOT_PENDING);
+    const spanMs = outlooks.reduce((sum, one) => sum + one.spanMs, 0);
+    return { ...reading, dueMs, heldDueMs: dueMs, pending, spanMs };
+  }
+
+  countDue(table: StateStore, watermarkMs: number, max: number): number {
+    const counts = this.#withStates(table).map(([{ step }, state]) => step.countDue?.(state, watermarkMs, max) ?? 0);
+    return counts.reduce((sum, count) => sum + count, 0);
+  }
+
+  inspect(key: string, table: StateStore, max: number): readonly HeldItem[] {
+    return this.#withStates(table).flatMap(([{ node, step }, state]) =>
+      (step.inspect?.(key, state, max) ?? []).map((item) => ({ ...item, kind: `${node.name}: ${item.kind}` })),
+    );
+  }
+
+  #withStates(table: StateStore): readonly (readonly [RunningStep, StepState])[] {
+    const { states } = this.#states.read(table);
+    return this.#steps.flatMap((running) => (running.stateAt < 0 ? [] : [[running, states[running.stateAt] as StepState]]));
+  }
+
+  #begin(scope: OperatorScope): Pass {
+    const parts = { pipeline: this.#pipeline, steps: this.#steps, scope };
+    if (this.#clock === null) return new Pass({ ...parts, states: [], watermarkMs: -Infinity });
+    const { states, problem } = this.#states.read(scope.state);
+    if (problem !== null) throw new Error(problem);
+    this.#states.record(scope.state);
+    return new Pass({ ...parts, states, watermarkMs: this.#watermarkMs(scope.state) });
+  }
+
+  #watermarkMs(table: StateStore): number {
+    return this.#clock?.progress(table)?.finalMs ?? -Infinity;
+  }
+
+  #sourcesOf(event: CloudEvent): readonly Source[] {
+    const { sources, isMerged } = this.#graph;
+    if (!isMerged) return sources;
+    const topic = event[INPUT_MARK];
+    const own = sources.filter(({ plan }) => plan.topic === topic);
+    if (own.length > 0) return own;
+    if (topic === undefined) throw new RangeError("it is not from one of the definition's topics: publish to those");
+    throw new RangeError(`it is from topic ${topic}, which the definition no longer reads`);
+  }
+
+  #read({ at, plan, isTable }: Source, stored: CloudEvent, { state, nowMs }: OperatorScope, pass: Pass): void {
+    const event = inStep(`from ${plan.topic}`, () => plan.read(stored, nowMs));
+    if (isTable || this.#clock?.observe(state, timeOf(event), nowMs) !== null) pass.push(at, event);
+    else pass.outputs.push(discardTooEarly({ ...event, data: stored.data }, this.#graph.discarded));
+  }
+
+  /** Another pipeline's redrive may arrive in the same topic, and is not meant for this one. */
+  #resume(mark: string, event: CloudEvent, pass: Pass): void {
+    const [pipeline, name] = mark.split('/');
+    if (pipeline !== this.#pipeline) return;
+    const running = this.#steps.find(({ node }) => node.name === name);
+    if (running === undefined)
+      throw new RangeError(`it is a result of step ${name}, which the definition no longer has: discard it`);
+    pass.release(running, { ...unmarked(event), data: structuredClone(event.data) });
+  }
+}
+
+function logOf(step: string, log: PluginLog): PluginLog {
+  return {
+    info: (text) => log.info(`step ${step}: ${text}`),
+    warn: (text, stack) => log.warn(`step ${step}: ${text}`, stack),
+  };
+}

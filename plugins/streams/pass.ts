@@ -1,0 +1,168 @@
+/**
+ * One event or tick on its way through the steps of a partition.
+ *
+ * Values go depth first. The time follows them: each step has the lower of the definition's time and the earliest time that a step before
+ * it may still emit. What is due goes in pieces, from the last step to the first, so no step gets more while it has a backlog of its own.
+ * Bound: a pass takes about `DUE_MAX` results from the state, and leaves the rest to the next one.
+ */
+
+import { type CloudEvent, messageOf, type OperatorOutput, type OperatorScope } from 'threadkeeper/plugin';
+import { StateFullError } from '../../core/events/operators/state-table.ts';
+import { copyOf } from '../../core/events/operators/state-values.ts';
+import { DUE_MAX } from '../../core/events/operators/time-index.ts';
+import { InvariantViolation } from '../../core/kit/assert.ts';
+import type { Node } from './graph.ts';
+import type { Output, Step, StepOutlook, StepScope, StepState } from './step.ts';
+import { RESUME_MARK } from './steps/from.ts';
+
+/** The most that fits into a transaction. From the lower number on, a pass takes no more results. */
+const OUTPUTS_MAX = 4000;
+const OUTPUTS_ENOUGH = 1000;
+
+export interface RunningStep {
+  readonly node: Node;
+  readonly step: Step;
+  /** Its position among the steps with state; -1 if it has none. */
+  readonly stateAt: number;
+}
+
+export interface Times {
+  /** By step: the earliest time that the steps before it may still emit. */
+  readonly limits: readonly number[];
+  readonly outlooks: readonly (StepOutlook | null)[];
+}
+
+export function timesOf(steps: readonly RunningStep[], states: readonly StepState[]): Times {
+  const [limits, outlooks]: [number[], (StepOutlook | null)[]] = [[], []];
+  for (const { node, step, stateAt } of steps) {
+    let limitMs = Infinity;
+    for (const at of node.inputs) limitMs = Math.min(limitMs, limits[at] ?? limitMs, outlooks[at]?.pending.timeMs ?? limitMs);
+    limits.push(limitMs);
+    outlooks.push(step.outlook?.(states[stateAt] as StepState) ?? null);
+  }
+  return { limits, outlooks };
+}
+
+/** When a step has work that no step before it holds up. */
+export function dueMsOf({ limits, outlooks }: Times, at: number): number {
+  const dueMs = outlooks[at]?.dueMs ?? Infinity;
+  return dueMs <= (limits[at] ?? Infinity) ? dueMs : Infinity;
+}
+
+/** Errors of the engine stay as they are, because it acts on their class. */
+export function inStep<Result>(name: string, call: () => Result): Result {
+  try {
+    return call();
+  } catch (cause) {
+    if (cause instanceof StateFullError || cause instanceof InvariantViolation) throw cause;
+    const error = new Error(`step ${name}: ${messageOf(cause)}`, { cause });
+    const { stack } = Object(cause);
+    throw Object.assign(error, typeof stack === 'string' ? { stack } : {});
+  }
+}
+
+interface PassParts {
+  readonly pipeline: string;
+  readonly steps: readonly RunningStep[];
+  readonly states: readonly StepState[];
+  readonly scope: OperatorScope;
+  /** The definition's time before this pass. */
+  readonly watermarkMs: number;
+}
+
+export class Pass {
+  readonly outputs: OperatorOutput[] = [];
+  readonly #parts: PassParts;
+  #watermarkMs: number;
+  /** Null until a step with state needs them. No step may change its state before that. */
+  #limits: readonly number[] | null = null;
+
+  constructor(parts: PassParts) {
+    this.#parts = parts;
+    this.#watermarkMs = parts.watermarkMs;
+  }
+
+  /** Gives a value to a step, and what that returns to the later ones. */
+  push(at: number, event: CloudEvent, side = 0): void {
+    const running = this.#parts.steps[at] as RunningStep;
+    const scope = this.#scopeOf(running);
+    this.#route(
+      running,
+      inStep(running.node.name, () => running.step.apply(event, scope, side)),
+    );
+  }
+
+  /** Continues with a result of this step. */
+  release(running: RunningStep, result: CloudEvent): void {
+    const { node, step } = running;
+    const scope = this.#scopeOf(running);
+    this.#route(running, inStep(node.name, () => step.release?.(result, scope)) ?? [{ event: result, topic: null }]);
+  }
+
+  /** Does what is due at this time. @returns the latest time for which it has done something, and whether more is due */
+  advance(watermarkMs: number): { readonly reachedMs: number; readonly hasMore: boolean } {
+    const { steps, states } = this.#parts;
+    let reachedMs = -Infinity;
+    for (let taken = 0; ; ) {
+      const times = timesOf(steps, states);
+      const running = steps.findLast((_, at) => dueMsOf(times, at) <= watermarkMs);
+      if (running === undefined) return { reachedMs, hasMore: false };
+      if (taken >= DUE_MAX || this.outputs.length >= OUTPUTS_ENOUGH) return { reachedMs, hasMore: true };
+      const dueMs = dueMsOf(times, running.node.at);
+      reachedMs = Math.max(reachedMs, dueMs);
+      // Idle time counts only as far as it has closed something, so that it makes no other value late.
+      this.#watermarkMs = Math.max(this.#watermarkMs, dueMs);
+      this.#limits = times.limits;
+      const scope = { ...this.#scopeOf(running), watermarkMs: dueMs };
+      const due = inStep(running.node.name, () => running.step.takeDue?.(scope) ?? []);
+      this.#route(running, due);
+      taken += Math.max(1, due.length);
+    }
+  }
+
+  #scopeOf({ node, stateAt }: RunningStep): StepScope {
+    const { steps, states, scope } = this.#parts;
+    const state = states[stateAt];
+    if (state === undefined) return scope as StepScope;
+    this.#limits ??= timesOf(steps, states).limits;
+    const watermarkMs = Math.min(this.#watermarkMs, this.#limits[node.at] ?? Infinity);
+    return { state, partition: scope.partition, nowMs: scope.nowMs, watermarkMs };
+  }
+
+  #route(running: RunningStep, outputs: readonly Output[]): void {
+    for (const { event, topic, discard, isResult, isKept } of outputs) {
+      if (discard !== undefined)
+        this.#emit({ event, topic, discard: { ...discard, detail: `step ${running.node.name}: ${discard.detail}` } });
+      else if (topic !== null || isKept) this.#emit({ event, topic });
+      else if (isResult) this.#attempt(running, event);
+      else this.#forward(running.node, event);
+    }
+  }
+
+  /** A function may change its value in place, so each branch gets its own. */
+  #forward({ consumers }: Node, event: CloudEvent): void {
+    for (const [index, { at, side }] of consumers.entries())
+      this.push(at, index === consumers.length - 1 ? event : { ...event, data: copyOf(event.data) }, side);
+  }
+
+  /** A result comes from the state, so failing the event at hand would only leave it for the next one. It fails by itself. */
+  #attempt(running: RunningStep, result: CloudEvent): void {
+    const { scope, pipeline } = this.#parts;
+    const savepoint = scope.state.savepoint?.();
+    const { length } = this.outputs;
+    try {
+      this.release(running, { ...result, data: copyOf(result.data) });
+    } catch (error) {
+      if (savepoint === undefined || error instanceof InvariantViolation) throw error;
+      scope.state.undoTo?.(savepoint);
+      this.outputs.length = length;
+      const event = { ...result, [RESUME_MARK]: `${pipeline}/${running.node.name}` };
+      this.outputs.push({ event, topic: null, failure: { error } });
+    }
+  }
+
+  #emit(output: OperatorOutput): void {
+    if (this.outputs.length >= OUTPUTS_MAX) throw new RangeError(`more than ${OUTPUTS_MAX} events at once`);
+    this.outputs.push(output);
+  }
+}

@@ -1,0 +1,155 @@
+/**
+ * Gives each step its part of the pipeline's table, and keeps those parts apart across deploys.
+ *
+ * A step's entries begin with `<kind>:<name>:<generation>\0`. One more entry lists the steps that the partition has had. A step without a
+ * `name` is known only by its position among those of its kind. If a deploy makes that unclear, nothing is guessed: the pipeline is held.
+ */
+
+import type { PluginLog, StateStore } from 'threadkeeper/plugin';
+import { DEFINITION_ENTRY } from '../../core/events/operators/state-log.ts';
+import { noLimits } from '../../core/events/operators/time-limits.ts';
+import { isSame } from '../../core/events/plan/differences.ts';
+import type { StepState } from './step.ts';
+
+export interface StepIdentity {
+  readonly kind: string;
+  readonly name: string;
+  /** Whether the user has given the name. */
+  readonly isNamed: boolean;
+  /** Checksums of its own code, and of that with all code before it. They only show that a step has moved. */
+  readonly checksums: readonly number[];
+}
+
+interface StoredStep extends StepIdentity {
+  readonly generation: number;
+  /** Its entries stay until a reprocess, so that you can take the deploy back. */
+  readonly isRemoved: boolean;
+}
+
+export interface Layout<Step extends StepIdentity = StoredStep> {
+  readonly isMerged: boolean;
+  /** Those with state. */
+  readonly steps: readonly Step[];
+}
+
+const REPROCESS = 'To compute everything again instead, run "threadkeeper events reprocess"';
+
+/** Null if each step's state is clear. */
+export function whyUnclear(stored: Layout, wanted: Layout<StepIdentity>): string | null {
+  if (stored.isMerged !== wanted.isMerged) {
+    const [before, after] = stored.isMerged ? ['merged', 'separate'] : ['separate', 'merged'];
+    return `its state is from ${before} partitions, and its new steps need ${after} ones. Take the deploy back. ${REPROCESS}`;
+  }
+  for (const kind of new Set(wanted.steps.map((step) => step.kind))) {
+    const before = stored.steps.filter((step) => step.kind === kind && !step.isRemoved);
+    if (isClear(before, wanted.steps.filter((step) => step.kind === kind))) continue;
+    const names = before.map(({ name }) => `{ name: '${name}' }`).join(', ');
+    const advice = `Give the ${kind} steps that it had before these names, in their old order: ${names}. Give new ones other names`;
+    return `its ${kind} steps have changed, and it is unclear whose state is whose. ${advice}. ${REPROCESS}`;
+  }
+  return null;
+}
+
+/** For the steps of one kind. */
+function isClear(before: readonly StepIdentity[], after: readonly StepIdentity[]): boolean {
+  const twinIn = (steps: readonly StepIdentity[], { name }: StepIdentity) => steps.find((one) => one.name === name);
+  const hasLostUnnamed = before.some((step) => !step.isNamed && twinIn(after, step) === undefined);
+  const added = after.filter((step) => twinIn(before, step) === undefined);
+  const continued = after.filter((step) => !step.isNamed && twinIn(before, step) !== undefined);
+  if (hasLostUnnamed && added.length + continued.length > 0) return false;
+  if (continued.length > 0 && added.some(({ isNamed }) => !isNamed)) return false;
+  return continued.every((step) =>
+    step.checksums.every(
+      (sum, at) => twinIn(before, step)?.checksums[at] === sum || !before.some((one) => one.checksums[at] === sum),
+    ),
+  );
+}
+
+/** A step that comes back continues with its state, unless it has no name and other code. */
+function nextLayout(stored: Layout | undefined, { isMerged, steps }: Layout<StepIdentity>): Layout {
+  const isTwin = (one: StepIdentity, other: StepIdentity) => one.kind === other.kind && one.name === other.name;
+  const current = steps.map((step) => {
+    const before = stored?.steps.find((one) => isTwin(one, step));
+    const isOther = before?.isRemoved === true && !step.isNamed && before.checksums[0] !== step.checksums[0];
+    return { ...step, generation: (before?.generation ?? 0) + (isOther ? 1 : 0), isRemoved: false };
+  });
+  const removed = (stored?.steps ?? []).filter((one) => !steps.some((step) => isTwin(one, step)));
+  return { isMerged, steps: [...current, ...removed.map((step) => ({ ...step, isRemoved: true }))] };
+}
+
+interface Opened {
+  /** The table's entry that this is for. */
+  stored: Layout | undefined;
+  readonly layout: Layout;
+  isRecorded: boolean;
+  readonly problem: string | null;
+  /** In the order of the wanted steps. */
+  readonly states: readonly StepState[];
+}
+
+export class StepStates {
+  readonly #wanted: Layout<StepIdentity>;
+  readonly #log: PluginLog;
+  readonly #opened = new WeakMap<StateStore, Opened>();
+  readonly #logged = new Set<string>();
+
+  constructor(wanted: Layout<StepIdentity>, log: PluginLog) {
+    this.#wanted = wanted;
+    this.#log = log;
+  }
+
+  /** It changes nothing. */
+  read(table: StateStore): Pick<Opened, 'states' | 'problem'> {
+    return this.#open(table);
+  }
+
+  /** Call it before you change a table that has no problem. */
+  record(table: StateStore): void {
+    const opened = this.#open(table);
+    if (opened.isRecorded) return;
+    for (const step of opened.stored?.steps ?? []) {
+      const isKept = this.#wanted.steps.some(({ kind, name }) => kind === step.kind && name === step.name);
+      if (!step.isRemoved && !isKept) this.#reportRemoved(step);
+    }
+    table.put(DEFINITION_ENTRY, opened.layout);
+    Object.assign(opened, { stored: opened.layout, isRecorded: true });
+  }
+
+  #open(table: StateStore): Opened {
+    const stored = table.get(DEFINITION_ENTRY) as Layout | undefined;
+    const known = this.#opened.get(table);
+    if (known !== undefined && known.stored === stored) return known;
+    const layout = nextLayout(stored, this.#wanted);
+    const states = layout.steps.map(({ kind, name, generation }) => partOfState(table, `${kind}:${name}:${generation}\0`));
+    const problem = stored === undefined ? null : whyUnclear(stored, this.#wanted);
+    const opened = { stored, layout, isRecorded: isSame(stored, layout), problem, states };
+    this.#opened.set(table, opened);
+    return opened;
+  }
+
+  #reportRemoved({ name }: StepIdentity): void {
+    if (this.#logged.has(name)) return;
+    this.#logged.add(name);
+    this.#log.warn(`step ${name} is removed, and emits nothing that it still holds. A reprocess deletes its state`);
+  }
+}
+
+/** Null for an entry that belongs to no step. */
+export function placeOfEntry(entry: string): { readonly kind: string; readonly name: string } | null {
+  const end = entry.indexOf('\0');
+  return end < 0 ? null : { kind: entry.slice(0, entry.indexOf(':')), name: entry.slice(end + 1) };
+}
+
+/** The entries after a prefix. The clock of an operator in there is pinned. */
+export function partOfState(table: StateStore, prefix: string): StepState {
+  return {
+    limits: { ...noLimits(), isPinned: true },
+    get: (name) => table.get(prefix + name),
+    put: (name, value) => table.put(prefix + name, value),
+    delete: (name) => table.delete(prefix + name),
+    range: (from, below, max) =>
+      table.range(prefix + from, prefix + below, max).map(([name, value]) => [name.slice(prefix.length), value]),
+    countRange: (from, below) =>
+      table.countRange?.(prefix + from, prefix + below) ?? table.range(prefix + from, prefix + below).length,
+  };
+}

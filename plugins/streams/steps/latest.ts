@@ -1,0 +1,96 @@
+/** The steps that hold one value for each key: `scan`, `combineLatest` and `keep`. */
+
+import { discardWithoutKey, fields, partitionCheck } from 'threadkeeper/plugin';
+import { copyOf } from '../../../core/events/operators/state-values.ts';
+import {
+  contextOf,
+  isoOf,
+  keyIn,
+  NAME_OPTION,
+  type Output,
+  ownEvent,
+  passed,
+  type StepPlan,
+  storable,
+  timeOf,
+  userFunction,
+  validated,
+  withValue,
+} from '../step.ts';
+import type { ValueContext } from '../types.ts';
+import { KeyTable, TTL_OPTION } from './key-table.ts';
+import { fromSide } from './stateless.ts';
+
+const OPTIONS = fields({ ...NAME_OPTION, ...TTL_OPTION });
+
+export function scan(givenAdd: unknown, givenSeed: unknown, options: unknown): StepPlan {
+  const add = userFunction<(total: unknown, value: unknown, context: ValueContext) => unknown>(givenAdd, 'add');
+  const seed = storable(givenSeed, 'the seed');
+  const { name, ttlMs } = validated(OPTIONS, options);
+  const totals = new KeyTable(ttlMs);
+  return {
+    name,
+    hasState: true,
+    create({ context: { log } }) {
+      const checkPartition = partitionCheck(log, 'key', 'each partition has its own total');
+      return {
+        ...totals.members('total'),
+        apply(event, { state, partition }) {
+          const context = contextOf(event);
+          checkPartition(context.key, partition);
+          const before = totals.get(state, context.key, context.time);
+          const total = add(copyOf(before === undefined ? seed : before), event.data, context);
+          totals.put(state, context.key, storable(total, 'the total'), context.time);
+          return passed(withValue(event, total));
+        },
+      };
+    },
+  };
+}
+
+type Side = { readonly value: unknown; readonly timeMs: number } | null;
+
+export function combineLatest(options: unknown): StepPlan {
+  const { name, ttlMs } = validated(OPTIONS, options);
+  const pairs = new KeyTable(ttlMs);
+  return {
+    name,
+    hasState: true,
+    create: ({ discarded }) => ({
+      ...pairs.members('latest values'),
+      apply(event, { state }, side) {
+        const [key, timeMs] = [keyIn(event), timeOf(event)];
+        if (key === '') return [{ ...discardWithoutKey(event, 'key', discarded), event }];
+        const before = (pairs.get(state, key, timeMs) ?? [null, null]) as readonly Side[];
+        if (timeMs < (before[side]?.timeMs ?? timeMs)) return [];
+        const after = before.with(side, { value: storable(event.data, 'the value'), timeMs });
+        const [left = null, right = null] = after.map((one) => copyOf(one?.value));
+        if (left === null && right === null) pairs.delete(state, key);
+        else pairs.put(state, key, after, timeMs);
+        return passed(withValue(fromSide(event, side), { left, right }));
+      },
+    }),
+  };
+}
+
+/** The values are in the state of a handler (around.ts). With a `ttlMs`, the step notes their times, and sends `null` for an expired one. */
+export function keep(options: unknown): StepPlan {
+  const { ttlMs } = validated(fields(TTL_OPTION), options);
+  const times = new KeyTable(ttlMs);
+  return {
+    hasState: ttlMs !== null,
+    create: ({ context, discarded }) => ({
+      ...(ttlMs !== null && times.members('time of the kept value')),
+      apply(event, { state }) {
+        if (keyIn(event) === '') return [{ ...discardWithoutKey(event, 'key', discarded), event }];
+        if (ttlMs !== null) times.put(state, keyIn(event), null, timeOf(event));
+        return [{ event: withValue(event, storable(event.data, 'the value')), topic: null, isKept: true }];
+      },
+      takeDue: (scope) =>
+        times.expire(scope).map(({ key, atMs }): Output => {
+          const expiry = { type: 'expiry', id: `${key}@${atMs}`, time: isoOf(atMs), data: null };
+          return { event: ownEvent(context, key, expiry), topic: null, isKept: true };
+        }),
+    }),
+  };
+}

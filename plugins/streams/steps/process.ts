@@ -1,0 +1,163 @@
+/**
+ * The step `process`: a user's functions with state and timers, for each key in the order of time. A timer goes before a value of its time.
+ *
+ * State: `s <key>` holds a key's state, `n <key and name>` a timer, and `t <time> <key and name>` orders the timers.
+ */
+
+import {
+  type CloudEvent,
+  fields,
+  partitionCheck,
+  type StandardSchema,
+  type StateStore,
+  type StepContext,
+  type Timer,
+} from 'threadkeeper/plugin';
+import { copyOf } from '../../../core/events/operators/state-values.ts';
+import { TimeIndex } from '../../../core/events/operators/time-index.ts';
+import type { HeldItem } from '../../../core/hooks/operator.ts';
+import { isSchema } from '../../../core/hooks/topic-definition.ts';
+import {
+  contextOf,
+  isoOf,
+  NAME_OPTION,
+  type Output,
+  ownEvent,
+  type StepPlan,
+  type StepScope,
+  storable,
+  userFunction,
+  validated,
+} from '../step.ts';
+import type { ProcessResult, ValueContext } from '../types.ts';
+import { timeMsOf } from './from.ts';
+import { numbered } from './stateless.ts';
+import { addWaiting, keyOfWaiting, takeWaiting, WAITING, waitingOf } from './waiting.ts';
+
+const STATE = 's';
+const TIMER = 'n';
+const TIMERS = new TimeIndex({ prefix: 't' });
+/** The attribute that makes an event a timer, and has its name. As an event, it can become a dead letter. */
+const TIMER_MARK = 'streamtimer';
+
+type Result = ProcessResult<unknown, unknown>;
+type Call = (given: unknown, context: ValueContext & { readonly state: unknown }) => Result | undefined;
+type StoredTimer = Pick<Timer, 'atMs' | 'data'>;
+
+export function keyOfProcessEntry(name: string): string | null {
+  if (name.startsWith(STATE)) return name.slice(STATE.length);
+  const id = name.startsWith(TIMER) ? name.slice(TIMER.length) : TIMERS.restOf(name);
+  return id === null ? keyOfWaiting(name) : JSON.parse(id)[0];
+}
+
+export function processStep(given: { state?: unknown; handle?: unknown; onTimer?: unknown } = {}): StepPlan {
+  const { state = true, handle, onTimer, ...options } = given;
+  if (state !== true && !isSchema(state)) throw new TypeError('expected a Standard Schema or true as state');
+  const calls: Calls = {
+    schema: state === true ? null : (state as StandardSchema),
+    handle: userFunction<Call>(handle, 'handle'),
+    onTimer: onTimer === undefined ? null : userFunction<Call>(onTimer, 'onTimer'),
+  };
+  return {
+    ...validated(fields(NAME_OPTION), options),
+    hasState: true,
+    create({ context }) {
+      const checkPartition = partitionCheck(context.log, 'key', 'each partition has its own state for it');
+      return {
+        apply(event, { state, partition }) {
+          checkPartition(contextOf(event).key, partition);
+          addWaiting(state, event);
+          return [];
+        },
+        outlook(state) {
+          const dueMs = Math.min(WAITING.firstMs(state), TIMERS.firstMs(state));
+          return { dueMs, pending: { timeMs: dueMs, fromMs: dueMs }, spanMs: 0 };
+        },
+        takeDue: (scope) => takeTimer(scope, context) ?? takeWaiting(scope.state, scope.watermarkMs),
+        release: (event, { state }) => run(calls, event, state),
+        countDue: (state, ms, max) => WAITING.countDue(state, ms, max) + TIMERS.countDue(state, ms, max),
+        inspect,
+      };
+    },
+  };
+}
+
+interface Calls {
+  readonly schema: StandardSchema | null;
+  readonly handle: Call;
+  readonly onTimer: Call | null;
+}
+
+function takeTimer({ state, watermarkMs }: StepScope, context: StepContext): readonly Output[] | null {
+  const [due] = TIMERS.takeDue(state, watermarkMs, 1).entries;
+  if (due === undefined) return null;
+  const [key, name]: [string, string] = JSON.parse(due.rest);
+  const { data = null } = (state.get(TIMER + due.rest) ?? {}) as Partial<StoredTimer>;
+  state.delete(TIMER + due.rest);
+  const time = isoOf(due.timeMs);
+  const timer = { type: 'timer', id: `${key}@${time}/${name}`, time, data: copyOf(data), [TIMER_MARK]: name };
+  return [{ event: ownEvent(context, key, timer), topic: null, isResult: true }];
+}
+
+function run(calls: Calls, marked: CloudEvent, table: StateStore): readonly Output[] {
+  const { [TIMER_MARK]: name, ...attributes } = marked;
+  const event = attributes as CloudEvent;
+  const context = contextOf(event);
+  const { key, time } = context;
+  const stored = copyOf(table.get(STATE + key));
+  const state = stored === undefined || calls.schema === null ? stored : validated(calls.schema, stored, 'state');
+  const isTimer = typeof name === 'string';
+  if (isTimer && calls.onTimer === null) throw new TypeError(`timer ${name} is due, and there is no onTimer`);
+  const timer = { name, key, atMs: time, data: event.data ?? undefined };
+  const returned = isTimer ? calls.onTimer?.(timer, { ...context, state }) : calls.handle(event.data, { ...context, state });
+  const result = checkedResult(returned);
+  if (result.state === null) table.delete(STATE + key);
+  else if (result.state !== undefined) {
+    if (calls.schema !== null) validated(calls.schema, result.state, 'state');
+    table.put(STATE + key, storable(result.state, 'state'));
+  }
+  for (const [own, setting] of Object.entries(result.timers ?? {})) {
+    if (setting === undefined) continue;
+    if (setting !== null && calls.onTimer === null) throw new TypeError(`it sets timer ${own}, and has no onTimer`);
+    const next = setting === null ? null : timerOf(own, setting, time);
+    // The time would never move on.
+    if (isTimer && own === name && next?.atMs === time) throw new RangeError(`timer ${own} sets itself to no later time`);
+    setTimer(table, JSON.stringify([key, own]), next);
+  }
+  return numbered(event, result.emit ?? [], 'emit');
+}
+
+function checkedResult(returned: unknown): Result {
+  if (returned === undefined || returned === null) return {};
+  const other = typeof returned === 'object' ? Object.keys(returned).find((name) => !RESULT_FIELDS.includes(name)) : '';
+  if (other === undefined) return returned;
+  throw new TypeError(`expected { state, timers, emit } as its result, found ${other || typeof returned}`);
+}
+
+const RESULT_FIELDS = ['state', 'timers', 'emit'];
+
+/** A time that has passed counts as the present one. */
+function timerOf(name: string, setting: NonNullable<NonNullable<Result['timers']>[string]>, nowMs: number): StoredTimer {
+  const { at, afterMs, data } = setting as { at?: unknown; afterMs?: unknown; data?: unknown };
+  if ((at === undefined) === (typeof afterMs !== 'number')) throw new TypeError(`timer ${name} needs afterMs or at`);
+  const atMs = Math.max(nowMs, timeMsOf(at ?? nowMs + Number(afterMs)));
+  return { atMs, data: storable(data ?? null, `the data of timer ${name}`) };
+}
+
+function setTimer(state: StateStore, id: string, timer: StoredTimer | null): void {
+  const before = state.get(TIMER + id) as StoredTimer | undefined;
+  if (before !== undefined) state.delete(TIMERS.nameOf(before.atMs, id));
+  if (timer === null) return state.delete(TIMER + id);
+  state.put(TIMER + id, timer);
+  state.put(TIMERS.nameOf(timer.atMs, id), 0);
+}
+
+function inspect(key: string, state: StateStore, max: number): readonly HeldItem[] {
+  const value = state.get(STATE + key);
+  const prefix = `${TIMER}[${JSON.stringify(key)},`;
+  const timers = state.range(prefix, `${prefix}\uffff`, max).map(([id, stored]) => {
+    const { atMs, data } = stored as StoredTimer;
+    return { kind: 'timer', name: JSON.parse(id.slice(TIMER.length))[1], start: isoOf(atMs), value: data };
+  });
+  return [...(value === undefined ? [] : [{ kind: 'state', value }]), ...timers, ...waitingOf(key, state)];
+}

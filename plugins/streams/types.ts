@@ -1,0 +1,271 @@
+/** The public types of `threadkeeper/streams`. */
+
+import type {
+  CloudEvent,
+  DataOf,
+  EventInitOf,
+  Plugin,
+  StandardSchema,
+  Timer,
+  TimerSetting,
+  TopicRef,
+} from 'threadkeeper/plugin';
+
+/** What a step's function gets after the value. */
+export interface ValueContext {
+  /** The value's key. It is empty if there is none. */
+  readonly key: string;
+  /** The value's time, in milliseconds since 1970. */
+  readonly time: number;
+  /** The event that carries the value, for its id, type and other attributes. */
+  readonly event: CloudEvent;
+}
+
+type Of<Value, Result> = (value: Value, context: ValueContext) => Result;
+type Add<Total, Value> = (total: Total, value: Value, context: ValueContext) => Total;
+
+/** A promise is no such string, so the compiler's error has this text. */
+type Sync<Result> = Result extends PromiseLike<unknown> ? 'no promise: do asynchronous work in a handler' : unknown;
+
+type Accepts<Topic, Value> = [Value] extends [EventInitOf<Topic>['data']]
+  ? unknown
+  : { readonly 'the values do not match this topic': { expected: EventInitOf<Topic>['data']; found: Value } };
+
+/** Editors then show one object, and not how it was put together. */
+type Flat<Fields> = { [Name in keyof Fields]: Fields[Name] } & {};
+
+interface Named {
+  /** Identifies the step's state across deploys. Default: its kind, such as `scan`, and `scan-2` for the second. */
+  readonly name?: string | undefined;
+}
+
+interface Expiring extends Named {
+  /** Forgets a key that has had no new value for this long, in event time. Default: never. */
+  readonly ttlMs?: number | undefined;
+}
+
+export interface FromOptions<Value> {
+  /** Returns a value's time: a `Date`, a date as a string, or milliseconds since 1970. Default: the event's `time`. */
+  readonly time?: Of<Value, Date | string | number> | undefined;
+  /** How far a value may be behind the newest one and still be on time. Default 0. */
+  readonly outOfOrderMs?: number | undefined;
+  /** After this long without events, event time follows the system clock. Default: it stands still. */
+  readonly idleMs?: number | undefined;
+  /** How far a value may be ahead of the system clock. Default: a minute. */
+  readonly aheadMs?: number | undefined;
+  /** The topic for values that are late, too early or without a key. Default: they are only counted. */
+  readonly discarded?: string | undefined;
+}
+
+/** Reads a topic. A topic from `defineTopic` types and validates the values. The options of time hold for the whole definition. */
+export type From = <Topic extends TopicRef>(
+  topic: Topic,
+  options?: FromOptions<DataOf<Topic>>,
+) => Stream<DataOf<Topic>>;
+
+interface Calendar<Value> {
+  /** A time zone such as `Europe/Berlin`, or a function that returns one. Default: UTC. */
+  readonly timezone?: string | Of<Value, string> | undefined;
+  /** How many days or months a window has. Default 1. */
+  readonly count?: number | undefined;
+}
+
+/** How `window` divides time. The kinds are those of the operator `window`. */
+export type WindowKind<Value> =
+  | { readonly tumbling: { readonly sizeMs: number } }
+  | { readonly hopping: { readonly sizeMs: number; readonly everyMs: number } }
+  | { readonly days: Calendar<Value> }
+  | { readonly months: Calendar<Value> }
+  | { readonly session: { readonly gapMs: number } };
+
+export interface WindowOptions extends Named {
+  /** Also emits the result so far after each value, with `final: false`. Default false. */
+  readonly early?: boolean | undefined;
+  /** How long late values can still amend a closed window. Default 0. */
+  readonly lateMs?: number | undefined;
+}
+
+/** The fields that every result of a window has. */
+export interface WindowResult {
+  key: string;
+  /** In RFC 3339 format. */
+  start: string;
+  /** The first instant after the window, in RFC 3339 format. */
+  end: string;
+  /** False for an early result. */
+  final: boolean;
+  /** 1, 2 … if late values have amended the window. */
+  revision?: number;
+}
+
+type Numeric<Value> = Of<Value, number | null | undefined>;
+
+/** One field of a window's result. A value for which `of` returns `undefined` is left out, and for numbers also `null`. */
+export type AggregateRule<Value> =
+  | { readonly by: 'count'; readonly of?: Of<Value, unknown> }
+  | { readonly by: 'sum' | 'mean'; readonly of: Numeric<Value> }
+  | { readonly by: 'min' | 'max'; readonly of: Numeric<Value>; readonly take?: Of<Value, unknown> }
+  | { readonly by: 'percentile'; readonly of: Numeric<Value>; readonly p: number }
+  | { readonly by: 'distinct' | 'first' | 'last'; readonly of: Of<Value, unknown> }
+  | { readonly by: 'collect'; readonly of: Of<Value, unknown>; readonly max?: number };
+
+type Returns<Rule, Name extends string> = Rule extends { readonly [_ in Name]: (...args: never) => infer Result }
+  ? Result
+  : never;
+/** Null if the function may return nothing. */
+type NullFor<Result> = Result extends null | undefined ? null : never;
+type Present<Result> = Exclude<Result, undefined> | NullFor<Result>;
+
+type Aggregated<Rule, Part = Returns<Rule, 'of'>> = Rule extends { readonly by: 'count' | 'sum' | 'distinct' }
+  ? number
+  : Rule extends { readonly by: 'collect' }
+    ? Exclude<Part, undefined>[]
+    : Rule extends { readonly by: 'first' | 'last' }
+      ? Present<Part>
+      : (Rule extends { readonly take: object } ? Present<Returns<Rule, 'take'>> : number) | NullFor<Part>;
+
+/** A stream that is divided into windows. Say what each window computes. */
+export interface WindowedStream<Value, Kept = never> {
+  /** Computes one field of the result for each rule. */
+  aggregate<Rules extends Readonly<Record<string, AggregateRule<Value>>>>(
+    rules: Rules & { readonly [_ in keyof WindowResult]?: never },
+  ): Stream<Flat<WindowResult & { -readonly [Name in keyof Rules]: Aggregated<Rules[Name]> }>, Kept>;
+  /**
+   * Folds a window's values into the result's `value`, in the order of their arrival.
+   * @param merge  joins the totals of two sessions. Only sessions need it
+   */
+  reduce<Total>(
+    add: Add<Total, Value>,
+    seed: Total,
+    merge?: (earlier: Total, later: Total) => Total,
+  ): Stream<Flat<WindowResult & { value: Total }>, Kept>;
+}
+
+/** What `handle` and `onTimer` of `process` may return. */
+export interface ProcessResult<State, Emitted> {
+  /** The key's new state, as JSON. Omit it to keep the state, or return `null` to delete it. */
+  readonly state?: State | null | undefined;
+  /** The key's timers by name, in event time. A setting replaces the timer of that name, and `null` cancels it. */
+  readonly timers?: Readonly<Record<string, TimerSetting | null | undefined>> | undefined;
+  /** The values for the next step. */
+  readonly emit?: readonly Emitted[] | undefined;
+}
+
+// biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement returns void, not undefined
+type Processed<State, Emitted> = ProcessResult<State, Emitted> | undefined | void;
+
+interface ProcessContext<State> extends ValueContext {
+  /** A copy of the key's state. Undefined if it has none. */
+  readonly state: State | undefined;
+}
+
+export interface Processor<Value, State, OfValue, OfTimer> extends Named {
+  /** A Standard Schema that types and validates each key's state. Default, and with `true`: any JSON. */
+  readonly state?: StandardSchema<unknown, State> | true | undefined;
+  handle(value: Value, context: ProcessContext<State>): Processed<NoInfer<State>, OfValue>;
+  onTimer?(timer: Timer, context: ProcessContext<State>): Processed<NoInfer<State>, OfTimer>;
+}
+
+type Unmatched = 'none' | 'left' | 'right' | 'both';
+
+export interface JoinOptions<Alone extends Unmatched = Unmatched> extends Named {
+  /** The longest time between two values of a pair. */
+  readonly withinMs: number;
+  /** The side whose values are also emitted if they find no partner, with `null` for that. Default `none`. */
+  readonly unmatched?: Alone | undefined;
+}
+
+export interface DedupeOptions<Value> extends Named {
+  /** Returns what makes two values of a key duplicates. Default: the `source` and `id` of their events. */
+  readonly by?: Of<Value, unknown> | undefined;
+  /** How long a value is remembered, in event time. Default: an hour. */
+  readonly withinMs?: number | undefined;
+}
+
+export interface LookupOptions extends Expiring {
+  /** How long a replaced row is kept for late values, in event time. Default: a day. */
+  readonly historyMs?: number | undefined;
+}
+
+type ValueIn<Streams> = Streams extends { readonly '~types'?: { readonly value: infer Value } } ? Value : never;
+export type KeptIn<Streams> = Streams extends readonly (infer One)[]
+  ? KeptIn<One>
+  : Streams extends { readonly '~types'?: { readonly kept: infer Kept } }
+    ? Kept
+    : never;
+
+/** Any stream. Unlike `Stream`, it makes the compiler compare only these two types. */
+export interface Other<Value = unknown, Kept = unknown> {
+  readonly '~types'?: { readonly value: Value; readonly kept: Kept };
+  readonly keyBy: object;
+}
+
+/**
+ * Values with keys and times. Each step returns a new stream, and you can use a stream several times to branch.
+ * `Kept` is the type of what an earlier `keep` holds.
+ */
+export interface Stream<Value, Kept = never> {
+  /** Only for the compiler. */
+  readonly '~types'?: { readonly value: Value; readonly kept: Kept };
+  /** Passes on the values that a type guard accepts. */
+  filter<Narrow extends Value>(accepts: (value: Value, context: ValueContext) => value is Narrow): Stream<Narrow, Kept>;
+  /** Passes on the values for which the function returns true. */
+  filter(accepts: Of<Value, boolean>): Stream<Value, Kept>;
+  /** Replaces each value. */
+  map<Next>(change: Of<Value, Next & Sync<Next>>): Stream<Next, Kept>;
+  /** Replaces each value by any number of values. */
+  flatMap<Next>(expand: Of<Value, Iterable<Next> & object>): Stream<Next, Kept>;
+  /** Gives each value a new key. */
+  keyBy(key: Of<Value, string | number>): Stream<Value, Kept>;
+  /** Keeps a running total for each key, and emits it after each value. */
+  scan<Total>(add: Add<Total, Value>, seed: Total, options?: Expiring): Stream<Total, Kept>;
+  /** Drops the duplicates among a key's values. */
+  dedupe(options?: DedupeOptions<Value>): Stream<Value, Kept>;
+  /** Passes on the values of this stream and of the others. */
+  merge<Others extends readonly Other[]>(
+    ...others: Others
+  ): Stream<Value | ValueIn<Others[number]>, Kept | KeptIn<Others[number]>>;
+  /** Groups each key's values into windows of event time. Continue with `aggregate` or `reduce`. */
+  window(kind: WindowKind<Value>, options?: WindowOptions): WindowedStream<Value, Kept>;
+  /** Pairs the values of two streams that have the same key and are close in time. */
+  join<Right, Also = never, Alone extends Unmatched = 'none'>(
+    other: Other<Right, Also>,
+    options: JoinOptions<Alone>,
+  ): Stream<
+    {
+      left: Value | (Alone extends 'right' | 'both' ? null : never);
+      right: Right | (Alone extends 'left' | 'both' ? null : never);
+    },
+    Kept | Also
+  >;
+  /** Pairs each value with the row that its key had at its time, or with `null`. The table's values are the rows, and `null` deletes one. */
+  lookup<Row, Also = never>(
+    table: Other<Row, Also>,
+    options?: LookupOptions,
+  ): Stream<{ left: Value; right: NonNullable<Row> | null }, Kept | Also>;
+  /** Emits a key's latest values of both streams after each change. A side is `null` before its first value, and `null` deletes it. */
+  combineLatest<Right, Also = never>(
+    other: Other<Right, Also>,
+    options?: Expiring,
+  ): Stream<{ left: NonNullable<Value> | null; right: NonNullable<Right> | null }, Kept | Also>;
+  /** Calls your functions with a key's state, for its values and timers in the order of their times. */
+  process<State = unknown, OfValue = never, OfTimer = OfValue>(
+    processor: Processor<Value, State, OfValue, OfTimer>,
+  ): Stream<OfValue | OfTimer, Kept>;
+  /**
+   * Writes the values to a topic, and returns this stream.
+   * @param options  `type` is the type of the events. Default: that of the input, or `window` or `join` after such a step
+   */
+  to<Topic extends TopicRef>(
+    topic: Topic & Accepts<Topic, Value>,
+    options?: { readonly type?: string | undefined },
+  ): Stream<Value, Kept>;
+  /** Keeps each key's value with the latest time, for `stateOf`, `states`, `stateOf$` and `states$`. `null` deletes it. Returns this stream. */
+  keep(options?: Pick<Expiring, 'ttlMs'>): Stream<Value, NonNullable<Value>>;
+}
+
+/** What `definePipeline` returns. Pass it to `defineApp` in `handlers`, and to `stateOf` or `states$` to read what it keeps. */
+export interface PipelineDefinition<Kept = unknown> extends Plugin {
+  /** Only for the compiler. */
+  readonly '~kept'?: Kept;
+}
