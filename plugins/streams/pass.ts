@@ -36,7 +36,11 @@ export function timesOf(steps: readonly RunningStep[], states: readonly StepStat
   const [limits, outlooks]: [number[], (StepOutlook | null)[]] = [[], []];
   for (const { node, step, stateAt } of steps) {
     let limitMs = Infinity;
-    for (const at of node.inputs) limitMs = Math.min(limitMs, limits[at] ?? limitMs, outlooks[at]?.pending.timeMs ?? limitMs);
+    for (const [side, at] of node.inputs.entries()) {
+      const pendingMs = Math.min(limits[at] ?? Infinity, outlooks[at]?.pending.timeMs ?? Infinity);
+      // A value also waits for the rows of its own time.
+      limitMs = Math.min(limitMs, node.kind === 'lookup' && side === 1 ? pendingMs - 1 : pendingMs);
+    }
     limits.push(limitMs);
     outlooks.push(step.outlook?.(states[stateAt] as StepState) ?? null);
   }
