@@ -223,15 +223,12 @@ export class OperatorChain {
     }
   }
 
-#scopeOf(
-  { isStateless }: ChainLink,
-  { state, at, nowMs }: Pick<Step, 'state' | 'at' | 'nowMs'>,
-): OperatorScope {
-  const { tables, partition } = state;
-  const own = isStateless === true ? NO_STATE : tables[at];
-  if (own === undefined) throw new RangeError(`partition ${partition} has no state for operator ${at + 1}`);
-  return { state: own, partition, nowMs, tickAgain: this.#tickAgain };
-}
+  #scopeOf({ isStateless }: ChainLink, { state, at, nowMs }: Pick<Step, 'state' | 'at' | 'nowMs'>): OperatorScope {
+    const { tables, partition } = state;
+    const own = isStateless === true ? NO_STATE : tables[at];
+    if (own === undefined) throw new RangeError(`partition ${partition} has no state for operator ${at + 1}`);
+    return { state: own, partition, nowMs, tickAgain: this.#tickAgain };
+  }
 
   #wholeEvent({ event }: OperatorOutput, cause: CloudEvent | null): CloudEvent {
     return this.#complete(cause === null ? event : withTraceOf(cause, event));

@@ -1,12 +1,6 @@
 /** What a definition may have around its operator: a merge of its inputs before it, and the handler of `keep` after it. */
 
-import {
-  type CloudEvent,
-  type Generator,
-  type Handler,
-  NonRetryableError,
-  type StepRecipe,
-} from 'threadkeeper/plugin';
+import { type CloudEvent, type Generator, type Handler, NonRetryableError, type StepRecipe } from 'threadkeeper/plugin';
 import type { Graph, Source } from './graph.ts';
 import { timeOf } from './step.ts';
 import { INPUT_MARK, TIME_MARK, withoutRecord } from './steps/from.ts';
@@ -16,13 +10,17 @@ export function mergeRecipe({ inputs, sources, clock }: Graph): StepRecipe<Gener
   return {
     instances: 'one',
     restart: true,
-    flow: () => ({ merges: firsts.map(({ plan }) => ({ topic: plan.topic, key: null, time: plan.hasOwnTime ? 'time' : null })) }),
+    flow: () => ({
+      merges: firsts.map(({ plan }) => ({ topic: plan.topic, key: null, time: plan.hasOwnTime ? 'time' : null })),
+    }),
     create(_, { mergeTopics, checkpoint, signal, clock: system }) {
       if (mergeTopics === undefined) throw new NonRetryableError('a definition runs only in a pipeline');
       const merged = firsts.map(({ plan }) => ({
         topic: plan.topic,
         convert: (event: CloudEvent) => ({ ...withoutRecord(event), [INPUT_MARK]: plan.topic }),
-        retime: plan.hasOwnTime ? (event: CloudEvent) => retimed(event, () => plan.read(event, system.now())) : undefined,
+        retime: plan.hasOwnTime
+          ? (event: CloudEvent) => retimed(event, () => plan.read(event, system.now()))
+          : undefined,
       }));
       return mergeTopics({ inputs: merged, idleMs: clock?.idleMs ?? null, checkpoint, signal });
     },

@@ -119,7 +119,8 @@ class Chain implements Record<Exclude<Kind, 'from'>, unknown> {
   }
 
   to(topic: TopicRef, options?: unknown): Chain {
-    const earlier = () => this.#builder.calls.filter(({ kind, plan }) => kind === 'to' && plan.topic === topicName(topic));
+    const earlier = () =>
+      this.#builder.calls.filter(({ kind, plan }) => kind === 'to' && plan.topic === topicName(topic));
     this.#next('to', [], () => to(topic, options, earlier().length));
     return this;
   }

@@ -1,7 +1,7 @@
 /** `definePipeline`: turns a function that chains steps into a plugin, with an outline from which the configuration makes its pipeline. */
 
 import { messageOf, type StepFlow } from 'threadkeeper/plugin';
-import { STEPS_OPTIONS, STEPS_OPERATOR } from '../../core/events/plan/outline.ts';
+import { STEPS_OPERATOR, STEPS_OPTIONS } from '../../core/events/plan/outline.ts';
 import { KEEP_RECIPE, mergeRecipe } from './around.ts';
 import { callsOf } from './builder.ts';
 import { describeSteps, type Graph, graphOf } from './graph.ts';

@@ -60,7 +60,8 @@ export function graphOf(calls: readonly Call[]): Graph {
     aheadMs: largest('aheadMs') ?? AHEAD_MS,
   };
   const [discarded = null, second] = new Set(options.flatMap((one) => one.discarded ?? []));
-  if (second !== undefined) throw new TypeError(`it has one topic for discarded values, not ${discarded} and ${second}`);
+  if (second !== undefined)
+    throw new TypeError(`it has one topic for discarded values, not ${discarded} and ${second}`);
   const isMerged = inputs.length > 1 || rekeys;
   return { nodes, sources, inputs, isMerged, keeps, clock: keeps || stateful.length > 0 ? clock : null, discarded };
 }
@@ -70,7 +71,8 @@ function nodesOf(calls: readonly Call[]): readonly Node[] {
   const twice = given.find((name, at) => given.indexOf(name) < at);
   if (twice !== undefined) throw new TypeError(`two steps have the name ${twice}`);
   const invalid = given.find((name) => !/^[\w.-]+$/.test(name));
-  if (invalid !== undefined) throw new TypeError(`expected a step's name of letters, digits and . _ -, found ${invalid}`);
+  if (invalid !== undefined)
+    throw new TypeError(`expected a step's name of letters, digits and . _ -, found ${invalid}`);
   const taken = new Set(given);
   const nodes: Node[] = [];
   for (const [at, call] of calls.entries()) {
@@ -99,9 +101,12 @@ function freeName(kind: Kind, taken: ReadonlySet<string>): string {
 function check(nodes: readonly Node[]): void {
   if (nodes.length === 0) throw new TypeError('it has no steps: begin with from(topic)');
   const open = nodes.find(({ kind, consumers }) => consumers.length === 0 && !ENDS.includes(kind));
-  if (open !== undefined) throw new TypeError(`the values of step ${open.name} go nowhere: end it with to(topic) or keep()`);
+  if (open !== undefined)
+    throw new TypeError(`the values of step ${open.name} go nowhere: end it with to(topic) or keep()`);
   if (nodes.filter(({ kind }) => kind === 'keep').length > 1)
-    throw new TypeError('it may have only one keep. Write the other values to a topic, and keep them in a second definition');
+    throw new TypeError(
+      'it may have only one keep. Write the other values to a topic, and keep them in a second definition',
+    );
   for (const window of nodes.filter(({ kind }) => kind === 'window')) {
     const repeating = before(nodes, window).find(({ plan }) => plan.repeatsResults);
     if (repeating === undefined) continue;

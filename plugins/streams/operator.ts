@@ -122,7 +122,9 @@ class Steps {
 
   #withStates(table: StateStore): readonly (readonly [RunningStep, StepState])[] {
     const { states } = this.#states.read(table);
-    return this.#steps.flatMap((running) => (running.stateAt < 0 ? [] : [[running, states[running.stateAt] as StepState]]));
+    return this.#steps.flatMap((running) =>
+      running.stateAt < 0 ? [] : [[running, states[running.stateAt] as StepState]],
+    );
   }
 
   #begin(scope: OperatorScope): Pass {

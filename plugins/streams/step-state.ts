@@ -42,7 +42,13 @@ export function whyUnclear(stored: Layout, wanted: Layout<StepIdentity>): string
   }
   for (const kind of new Set(wanted.steps.map((step) => step.kind))) {
     const before = stored.steps.filter((step) => step.kind === kind && !step.isRemoved);
-    if (isClear(before, wanted.steps.filter((step) => step.kind === kind))) continue;
+    if (
+      isClear(
+        before,
+        wanted.steps.filter((step) => step.kind === kind),
+      )
+    )
+      continue;
     const names = before.map(({ name }) => `{ name: '${name}' }`).join(', ');
     const advice = `Give the ${kind} steps that it had before these names, in their old order: ${names}. Give new ones other names`;
     return `its ${kind} steps have changed, and it is unclear whose state is whose. ${advice}. ${REPROCESS}`;
@@ -120,7 +126,9 @@ export class StepStates {
     const known = this.#opened.get(table);
     if (known !== undefined && known.stored === stored) return known;
     const layout = nextLayout(stored, this.#wanted);
-    const states = layout.steps.map(({ kind, name, generation }) => partOfState(table, `${kind}:${name}:${generation}\0`));
+    const states = layout.steps.map(({ kind, name, generation }) =>
+      partOfState(table, `${kind}:${name}:${generation}\0`),
+    );
     const problem = stored === undefined ? null : whyUnclear(stored, this.#wanted);
     const opened = { stored, layout, isRecorded: isSame(stored, layout), problem, states };
     this.#opened.set(table, opened);

@@ -134,7 +134,10 @@ export function synchronous<Result>(result: Result | PromiseLike<Result>, who = 
 }
 
 /** Checks a function of a definition. @returns one that also refuses a promise @throws TypeError */
-export function userFunction<Call extends (...args: never) => unknown = UserFunction>(given: unknown, what: string): Call {
+export function userFunction<Call extends (...args: never) => unknown = UserFunction>(
+  given: unknown,
+  what: string,
+): Call {
   if (typeof given !== 'function') throw new TypeError(`expected a function as ${what}, found ${typeof given}`);
   if (given.constructor.name.startsWith('Async')) throw new TypeError(`${what} is an async function. ${SYNCHRONOUS}`);
   return ((...args: unknown[]) => synchronous(given(...args))) as unknown as Call;

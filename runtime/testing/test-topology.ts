@@ -40,11 +40,11 @@ import {
   type ResultOf,
 } from '../app/calls/operations/table.ts';
 import { ZnodeHost } from '../app/calls/operations/znode-host.ts';
+import { withDefinitions } from '../app/config/definitions.ts';
 import { withoutSettings } from '../app/config/environment.ts';
 import { loadConfig } from '../app/config/load.ts';
 import { findingsOf } from '../app/services/health/findings.ts';
 import { jsonWarnings, storesJson } from '../app/services/taps/json-warnings.ts';
-import { withDefinitions } from '../app/config/definitions.ts';
 import { definitionsAmong, readHandler, withHandlers } from '../app/start/define-app/app-config.ts';
 import type { Seams } from '../events/shared/seams.ts';
 import { parentsOf } from '../events/shared/znodes.ts';

@@ -7,6 +7,7 @@
 
 import { deadLetterTopicOf } from '../topics/names.ts';
 import { handlerPipelineOf } from './config-shape.ts';
+import { mergedTopicOf } from './outline.ts';
 
 export interface TopicPlace {
   readonly topic: string;
@@ -60,6 +61,8 @@ export interface WantedPipeline extends Place {
   readonly key: string;
   readonly formerly: string | null;
   readonly splitFrom: string | null;
+  /** Its topic is the merged one of a definition, and so keeps the stored name. */
+  readonly isMerged?: boolean | undefined;
   readonly isReader: boolean;
   /** Of its topic, if that has to be created. Null: the broker decides. */
   readonly partitions: number | null;
@@ -115,7 +118,8 @@ export function changeCatalog(
     if (problem !== null) problems.push(problem);
     storedNames.set(name, storedName);
     const before = byName.get(storedName) ?? null;
-    const here = parent === undefined ? pipeline : { ...pipeline, topic: storedName };
+    const input = pipeline.isMerged === true ? { ...pipeline, topic: mergedTopicOf(storedName) } : pipeline;
+    const here = parent === undefined ? input : { ...pipeline, topic: storedName };
     if (problem === null) changes.set(storedName, { before, after: entryOf(here, storedName, before), wanted: here });
     const letters = deadLetterTopicOf(name);
     if (storedName !== name && wanted.some(({ topic }) => topic === letters) && pipeline.letters === null) {

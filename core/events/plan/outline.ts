@@ -37,6 +37,6 @@ export function definedSteps(pipeline: unknown): readonly string[] | null {
 }
 
 /** Whether the pipeline is from a definition, and reads its own merged topic. */
-export function isMergedDefinition(pipeline: { readonly name: string; readonly topic: string }): boolean {
-  return pipeline.topic === mergedTopicOf(pipeline.name) && definedSteps(pipeline) !== null;
+export function isMergedDefinition(pipeline: { readonly name?: string; readonly topic?: string }): boolean {
+  return pipeline.topic === mergedTopicOf(pipeline.name ?? '') && definedSteps(pipeline) !== null;
 }

@@ -5,7 +5,14 @@
  * State: the operator's entries after `r`, the waiting values, and with a `ttlMs`, `x <time> <key>` for each row.
  */
 
-import { type CloudEvent, discardWithoutKey, fields, number, type Operator, type StepContext } from 'threadkeeper/plugin';
+import {
+  type CloudEvent,
+  discardWithoutKey,
+  fields,
+  number,
+  type Operator,
+  type StepContext,
+} from 'threadkeeper/plugin';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { TimeIndex } from '../../../core/events/operators/time-index.ts';
 import lookupOperator from '../../operators/lookup.ts';

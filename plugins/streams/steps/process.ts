@@ -109,7 +109,9 @@ function run(calls: Calls, marked: CloudEvent, table: StateStore): readonly Outp
   const isTimer = typeof name === 'string';
   if (isTimer && calls.onTimer === null) throw new TypeError(`timer ${name} is due, and there is no onTimer`);
   const timer = { name, key, atMs: time, data: event.data ?? undefined };
-  const returned = isTimer ? calls.onTimer?.(timer, { ...context, state }) : calls.handle(event.data, { ...context, state });
+  const returned = isTimer
+    ? calls.onTimer?.(timer, { ...context, state })
+    : calls.handle(event.data, { ...context, state });
   const result = checkedResult(returned);
   if (result.state === null) table.delete(STATE + key);
   else if (result.state !== undefined) {
@@ -121,7 +123,8 @@ function run(calls: Calls, marked: CloudEvent, table: StateStore): readonly Outp
     if (setting !== null && calls.onTimer === null) throw new TypeError(`it sets timer ${own}, and has no onTimer`);
     const next = setting === null ? null : timerOf(own, setting, time);
     // The time would never move on.
-    if (isTimer && own === name && next?.atMs === time) throw new RangeError(`timer ${own} sets itself to no later time`);
+    if (isTimer && own === name && next?.atMs === time)
+      throw new RangeError(`timer ${own} sets itself to no later time`);
     setTimer(table, JSON.stringify([key, own]), next);
   }
   return numbered(event, result.emit ?? [], 'emit');
@@ -137,7 +140,11 @@ function checkedResult(returned: unknown): Result {
 const RESULT_FIELDS = ['state', 'timers', 'emit'];
 
 /** A time that has passed counts as the present one. */
-function timerOf(name: string, setting: NonNullable<NonNullable<Result['timers']>[string]>, nowMs: number): StoredTimer {
+function timerOf(
+  name: string,
+  setting: NonNullable<NonNullable<Result['timers']>[string]>,
+  nowMs: number,
+): StoredTimer {
   const { at, afterMs, data } = setting as { at?: unknown; afterMs?: unknown; data?: unknown };
   if ((at === undefined) === (typeof afterMs !== 'number')) throw new TypeError(`timer ${name} needs afterMs or at`);
   const atMs = Math.max(nowMs, timeMsOf(at ?? nowMs + Number(afterMs)));

@@ -53,7 +53,9 @@ function entryOf({ name, use, outline }: Definition, { handling, ...settings }: 
     topic: isMerged ? mergedTopicOf(name) : inputs[0],
     ...(isMerged && { generator: { use } }),
     operators: [{ use, options: { pipelineSteps: steps } }],
-    ...(keeps ? { handler: { ...propertiesOf(handling), use, order: 'key', threads: 0 } } : handling && { handling }),
+    ...(keeps
+      ? { handler: { ...propertiesOf(handling), use, order: 'key', threads: 0 } }
+      : handling !== undefined && { handling }),
   };
 }
 
@@ -77,7 +79,10 @@ interface Place {
 }
 
 /** For the definitions that `pipelines` lists, by their path or as objects. It imports their modules. */
-export async function withListedDefinitions(content: unknown, { origin, directory, problems }: Place): Promise<unknown> {
+export async function withListedDefinitions(
+  content: unknown,
+  { origin, directory, problems }: Place,
+): Promise<unknown> {
   const { pipelines } = propertiesOf(content);
   if (!Array.isArray(pipelines) || pipelines.every((entry) => useIn(entry) === null)) return content;
   const definitions: Definition[] = [];
@@ -90,7 +95,8 @@ export async function withListedDefinitions(content: unknown, { origin, director
       problems.push({ origin, key: `pipelines[${at}]`, expected, found: `${use} (${messageOf(error)})` });
     }
   }
-  const hasSettings = (name: string) => pipelines.some((entry) => !isListed(entry) && propertiesOf(entry).name === name);
+  const hasSettings = (name: string) =>
+    pipelines.some((entry) => !isListed(entry) && propertiesOf(entry).name === name);
   const names = new Map(definitions.map(({ use, name }) => [use, name]));
   // Each takes its place in the list, unless an entry has its settings.
   const entries = pipelines.flatMap((entry) => {
@@ -102,7 +108,9 @@ export async function withListedDefinitions(content: unknown, { origin, director
 }
 
 function isListed(entry: unknown): entry is string | Plugin {
-  return typeof entry === 'string' ? /^(\.{0,2}[/\\]|file:|\w:[/\\])/.test(entry) : isPlugin(entry) && 'outline' in entry;
+  return typeof entry === 'string'
+    ? /^(\.{0,2}[/\\]|file:|\w:[/\\])/.test(entry)
+    : isPlugin(entry) && 'outline' in entry;
 }
 
 /** Null for an ordinary entry, and for one of an app's `handlers`. */

@@ -8,6 +8,7 @@
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { flowOf, handlerPipelineOf, topicsOf } from '../../../core/events/plan/config-shape.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
+import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
 import { NO_LIMITS } from '../../../core/events/scheduling/handling-limits.ts';
 import { EVENT_RETRY_SETTINGS } from '../../../core/events/scheduling/poison.ts';
 import { replyTopicOf } from '../../../core/events/topics/names.ts';
@@ -46,7 +47,10 @@ export function completePipelines(
   const found: Problem[] = [];
   const known = new Map<string, TopicConfig>();
   const topicOf = (name: string): TopicConfig => {
-    const topic = known.get(name) ?? completeTopic(name, sections, found);
+    const given = known.get(name) ?? completeTopic(name, sections, found);
+    const isMerged =
+      !known.has(name) && sections.pipelines?.some((one) => one.topic === name && isMergedDefinition(one));
+    const topic = isMerged ? { ...given, propagator: keepingAll(given.propagator) } : given;
     known.set(name, topic);
     return topic;
   };

@@ -16,9 +16,16 @@ const topicsOf = ({ inputs }: Case, partitions: number) => inputs.map((topic) =>
 
 function assertExpected({ expected, definition }: Case, found: readonly unknown[]): void {
   const sorted = found.map(String).sort();
-  const [missing, extra] = [expected.filter((one) => !sorted.includes(one)), sorted.filter((one) => !expected.includes(one))];
+  const [missing, extra] = [
+    expected.filter((one) => !sorted.includes(one)),
+    sorted.filter((one) => !expected.includes(one)),
+  ];
   const steps = definition.outline?.steps.join('\n');
-  assert.equal({ missing, extra, count: sorted.length }, { missing: [], extra: [], count: expected.length }, `${definition.name}\n${steps}`);
+  assert.equal(
+    { missing, extra, count: sorted.length },
+    { missing: [], extra: [], count: expected.length },
+    `${definition.name}\n${steps}`,
+  );
 }
 
 for (const partitions of [1, 4]) {
@@ -26,9 +33,8 @@ for (const partitions of [1, 4]) {
     for (const seed of seedsToPlay(12)) {
       const one = randomCase(seed, `seed-${seed}`);
       const topics = Object.fromEntries(topicsOf(one, partitions));
-      const topology = await testTopology({ handlers: [one.definition], topics });
+      const topology = await testTopology({ handlers: [one.definition], topics, startMs: END_MS });
       try {
-        await topology.advance(END_MS);
         for (const { topic, events } of one.batches) await topology.publish(topic, events);
         await topology.advanceTime(one.definition.name, END_MS);
         assert.equal(topology.deadLetters(), []);
@@ -46,7 +52,9 @@ for (const partitions of [1, 4]) {
 t('in a real app, with 1 and with 4 partitions', async () => {
   const directory = makeTemporaryDirectory('streams');
   const seeds = seedsToPlay(4).slice(0, 12);
-  const cases = [1, 4].flatMap((count) => seeds.map((seed) => ({ ...randomCase(seed, `seed-${seed}-in-${count}`), count })));
+  const cases = [1, 4].flatMap((count) =>
+    seeds.map((seed) => ({ ...randomCase(seed, `seed-${seed}-in-${count}`), count })),
+  );
   const topics = Object.fromEntries(cases.flatMap((one) => topicsOf(one, one.count)));
   const handlers = cases.map(({ definition }) => definition);
   const app = defineApp({ handlers, cwd: directory.path, config: { topics }, log() {} });

@@ -245,7 +245,9 @@ export function randomCase(seed: number, name: string) {
         .map((value, { key, time }) => `${at} ${key} ${time} ${value}`)
         .to(output);
   });
-  const expected = chains.flatMap(({ rows }, at) => rows.map(({ key, time, value }) => `${at} ${key} ${time} ${value}`));
+  const expected = chains.flatMap(({ rows }, at) =>
+    rows.map(({ key, time, value }) => `${at} ${key} ${time} ${value}`),
+  );
   const delays = new Map(KEYS.map((key) => [key, random.below(1000)]));
   const eventsIn = (second: number, { rows }: Chain): readonly EventInit[] =>
     rows

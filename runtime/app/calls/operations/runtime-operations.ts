@@ -3,7 +3,6 @@
  * where operations run: in this process, in another one, or on a test's clock.
  */
 
-import { type PipelineRef, pipelineName } from '../../../../core/hooks/pipeline-ref.ts';
 import type { Observable } from 'rxjs';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { EntriesOptions, Entry } from '../../../../core/events/entries/entries.ts';
@@ -37,6 +36,7 @@ import type {
   WholeStreamOptions,
 } from '../../../../core/events/streams/stream-reader.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
+import { type PipelineRef, pipelineName } from '../../../../core/hooks/pipeline-ref.ts';
 import type { EventInitOf, ReplyOf, TopicRef } from '../../../../core/hooks/topic-definition.ts';
 import { explainLackedAdvance, explainLackedOption } from '../../../compat/app/older-replay.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
@@ -245,11 +245,18 @@ export abstract class Operations {
    * seen; // → [{ key: 'ada', state: 7 }]
    * await idle.close();
    */
-  states$<State = unknown>(pipeline: PipelineRef<State>, options: StateUpdatesOptions = {}): Observable<StateUpdate<State>> {
+  states$<State = unknown>(
+    pipeline: PipelineRef<State>,
+    options: StateUpdatesOptions = {},
+  ): Observable<StateUpdate<State>> {
     const { prefix = '', where = {}, onCaughtUp } = options;
     checkString(prefix, 'prefix');
     // Checked here, because JSON would drop an undefined label, and select too many keys.
-    const feed = this.observe('stateUpdates', { pipeline: pipelineName(pipeline), prefix, where: { ...parseLabelFilter(where) } });
+    const feed = this.observe('stateUpdates', {
+      pipeline: pipelineName(pipeline),
+      prefix,
+      where: { ...parseLabelFilter(where) },
+    });
     return stateUpdatesOf(feed, onCaughtUp) as Observable<StateUpdate<State>>;
   }
 
@@ -434,7 +441,10 @@ export abstract class Operations {
    * await idle.close();
    */
   states<State = unknown>(pipeline: PipelineRef<State>, options: StatesOptions = {}): AsyncIterable<KeyEntry<State>> {
-    return listStates((request) => this.perform('states', { pipeline: pipelineName(pipeline), ...request }), copyData(options, 'shared'));
+    return listStates(
+      (request) => this.perform('states', { pipeline: pipelineName(pipeline), ...request }),
+      copyData(options, 'shared'),
+    );
   }
 
   /**

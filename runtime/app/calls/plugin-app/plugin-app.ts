@@ -3,11 +3,11 @@
  * connection and is the same however that runtime was started. app-gate.ts decides when they pass.
  */
 
-import { type PipelineRef, pipelineName } from '../../../../core/hooks/pipeline-ref.ts';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import { copyGiven } from '../../../../core/events/envelope/data-copy.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import type { StateUpdate, StateUpdatesOptions } from '../../../../core/events/state/state-updates.ts';
+import { type PipelineRef, pipelineName } from '../../../../core/hooks/pipeline-ref.ts';
 import {
   type EventInitOf,
   type EventOf,
@@ -163,7 +163,10 @@ class AppOfPlugin extends CoordinatedOperations {
   }
 
   /** Like `App.states$`. */
-  override states$<State = unknown>(pipeline: PipelineRef<State>, options?: StateUpdatesOptions): Observable<StateUpdate<State>> {
+  override states$<State = unknown>(
+    pipeline: PipelineRef<State>,
+    options?: StateUpdatesOptions,
+  ): Observable<StateUpdate<State>> {
     return this.#gate.guarded(`pipeline ${pipelineName(pipeline)}`, super.states$<State>(pipeline, options));
   }
 

@@ -5,9 +5,9 @@
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { isRecord } from '../../../../core/events/envelope/envelope.ts';
+import type { PipelineOutline } from '../../../../core/events/plan/outline.ts';
 import type { Plugin } from '../../../../core/hooks/define.ts';
 import type { StepKind } from '../../../../core/hooks/plugin-hooks.ts';
-import type { PipelineOutline } from '../../../../core/events/plan/outline.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { replicasIn } from '../../../ensemble/storage/data-directory.ts';
@@ -196,9 +196,7 @@ export async function commandOptions(file: LoadOptions['file']): Promise<Command
       use: file ?? standIn(name, handlerFile, outline === null ? ['handler'] : ALL_KINDS),
       outline: outline ?? undefined,
     }));
-    const plugins = listedPlugins(folder).map(
-      (name) => [standIn(name, null, ALL_KINDS)] as const,
-    );
+    const plugins = listedPlugins(folder).map((name) => [standIn(name, null, ALL_KINDS)] as const);
     const standIns = [...handlers.map(({ use }) => use), ...plugins.flat()].filter(isPlugin).map(({ name }) => name);
     return { ...options, standIns, adjust: adjustFor({ handlers, plugins }, loaded) };
   }

@@ -9,6 +9,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { pipelineName } from '../../../../core/hooks/pipeline-ref.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { AdminClient, NotRunningError } from '../../../ensemble/admin/admin-client.ts';
 import type { ProcessName } from '../../../ensemble/admin/admin-protocol.ts';
@@ -111,7 +112,8 @@ function overCommands(client: AdminClient, log: Log): Connection {
   const seams = { ...pipelineSeams(log), startTimer: systemTimer };
   const znodes = new AppZnodes({ perform: call, observe: () => new Observable(), isHost: () => false, seams });
   return {
-    states: (pipeline, options = {}) => listStates((page) => call('states', { pipeline, ...page }), options),
+    states: (pipeline, options = {}) =>
+      listStates((page) => call('states', { pipeline: pipelineName(pipeline), ...page }), options),
     entries: (pipeline, key, options = {}) =>
       listPages((page) => call('entries', { pipeline, key, ...page }), options) as AsyncIterable<never>,
     peekAbsent: (request) => call('peekAbsent', request),

@@ -4,6 +4,7 @@
  */
 
 import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
+import { isMergedDefinition, mergedTopicOf } from '../../../../core/events/plan/outline.ts';
 import {
   CONCURRENCY_MAX,
   type HandlingLimits,
@@ -274,19 +275,25 @@ export interface PipelineConfig extends Pick<ValuesOf<typeof PIPELINE_SETTINGS>,
   readonly handling: HandlingConfig;
 }
 
-/** Gives the pipelines their stored names. The topic between operators and their handler has one too. @param names  by name */
-export function withStoredNames<Flow extends Pick<Config, 'pipelines'>>(
+/** Gives the pipelines their stored names. The topic between operators and their handler has one too, and so has a definition's merged one. @param names  by name */
+export function withStoredNames<Flow extends Pick<Config, 'pipelines'> & Partial<Pick<Config, 'topics'>>>(
   config: Flow,
   names: ReadonlyMap<string, Pick<PipelineConfig, 'storedName' | 'formerNames'>>,
 ): Flow {
   const feeding = new Set(config.pipelines.map(({ splitFrom }) => splitFrom));
   const pipelines = config.pipelines.map((pipeline) => {
     const { storedName, formerNames } = names.get(pipeline.name) ?? pipeline;
-    const topic = typeof pipeline.splitFrom === 'string' ? storedName : pipeline.topic;
+    const input = isMergedDefinition(pipeline) ? mergedTopicOf(storedName) : pipeline.topic;
+    const topic = typeof pipeline.splitFrom === 'string' ? storedName : input;
     const to = feeding.has(pipeline.name) ? handlerPipelineOf(storedName) : pipeline.to;
     return Object.freeze({ ...pipeline, storedName, formerNames, topic, to });
   });
-  return Object.freeze({ ...config, pipelines: Object.freeze(pipelines) });
+  const renamed = new Map(
+    config.pipelines.flatMap((one, at) => (isMergedDefinition(one) ? [[one.topic, pipelines[at]?.topic]] : [])),
+  );
+  const topics = Object.entries(config.topics ?? {}).map(([name, topic]) => [renamed.get(name) ?? name, topic]);
+  const own = renamed.size === 0 ? {} : { topics: Object.fromEntries(topics) };
+  return Object.freeze({ ...config, ...own, pipelines: Object.freeze(pipelines) });
 }
 
 /** For items of a list: an invalid one keeps its place, so that problems of later ones name the right index. */

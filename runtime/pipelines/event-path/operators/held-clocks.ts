@@ -73,11 +73,11 @@ export class HeldClocks {
   /** Null until an event has shown it. */
   #keepsTime: boolean | null;
 
-  /** @param retimes  whether an operator before the first clock declares that it takes the time from the data */
+  /** @param retimes  whether the first clock's operator, or one before it, declares that it takes the time from the data */
   constructor(links: readonly TimedLink[], retimes: boolean, holdOf: (clocks: HeldClocks) => Hold) {
     this.#links = links;
     this.released = links.flatMap(({ at, timed }) => (timed.holds === 'watermark' ? at : []));
-    this.#keepsTime = links[0]?.at === 0 ? true : retimes ? false : null;
+    this.#keepsTime = retimes ? false : links[0]?.at === 0 ? true : null;
     this.hold = holdOf(this);
   }
 

@@ -658,7 +658,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     const { name, plugin, recipe } = step;
     const operator = await makeStep(step, 'operator', { ...context, onMissingRow });
     const isStateless = recipe.stateless === true;
-    links.push({ name, plugin, operator, isStateless, changesValues: !isStateless && !isBuiltIn(step) });
+    links.push({ name, plugin, operator, isStateless, changesValues: !isStateless && !keepsValues(step) });
   }
   const stage = await makeStage(parts, services, closing.signal);
   const discards = services.discards?.get(pipeline) ?? new Discards();
@@ -706,7 +706,9 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
 function clocksOf({ checked, holdOf }: OperatorParts, links: readonly ChainLink[], signal: AbortSignal) {
   const timed = links.flatMap(({ operator: { timed } }, at) => (timed === undefined ? [] : { at, timed }));
   if (holdOf === undefined || timed.length === 0) return null;
-  const retimes = checked.config.operators.slice(0, timed[0]?.at).some((step) => flowOf(step).timeFrom === 'part');
+  const retimes = checked.config.operators
+    .slice(0, (timed[0]?.at ?? 0) + 1)
+    .some((step) => flowOf(step).timeFrom === 'part');
   return new HeldClocks(timed, retimes, (clocks) => holdOf(clocks, signal));
 }
 
@@ -724,7 +726,7 @@ function makeStates(
     operators,
     stateful: operators.filter((_, at) => links[at]?.isStateless !== true),
     // A later operator may change what an earlier one has stored and emitted, such as the row of a `lookup`.
-    guardsValues: !links.every(isBuiltIn),
+    guardsValues: !checked.operators.every(keepsValues),
     subscription,
     isLoaded: (partition) => intake.partitionOf(partition) !== null,
     store: hasChangeLog ? intake.store : null,
@@ -733,8 +735,8 @@ function makeStates(
 }
 
 /** These never change a value in place. */
-function isBuiltIn({ name, plugin }: Pick<ChainLink, 'name' | 'plugin'>): boolean {
-  return name === plugin && builtInUrl('operator', name) !== null;
+function keepsValues({ name, plugin, recipe }: CheckedPipeline['operators'][number]): boolean {
+  return recipe.keepsValues === true || (name === plugin && builtInUrl('operator', name) !== null);
 }
 
 async function makeStage(
