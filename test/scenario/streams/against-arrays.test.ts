@@ -1,7 +1,7 @@
 /** Random definitions give what a plain computation over arrays gives. `SEEDS=200` plays more. */
 
 import { defineApp } from '../../../runtime/app/index.ts';
-import { testTopology } from '../../../runtime/app/testing.ts';
+import { testTopology, VirtualClock } from '../../../runtime/app/testing.ts';
 import { eventually } from '../../support/eventually.ts';
 import { seedsToPlay } from '../../support/seeds.ts';
 import { assert, suite } from '../../support/suite.ts';
@@ -33,7 +33,7 @@ for (const partitions of [1, 4]) {
     for (const seed of seedsToPlay(12)) {
       const one = randomCase(seed, `seed-${seed}`);
       const topics = Object.fromEntries(topicsOf(one, partitions));
-      const topology = await testTopology({ handlers: [one.definition], topics, startMs: END_MS });
+      const topology = await testTopology({ handlers: [one.definition], topics, clock: new VirtualClock(END_MS) });
       try {
         for (const { topic, events } of one.batches) await topology.publish(topic, events);
         await topology.advanceTime(one.definition.name, END_MS);
