@@ -44,10 +44,12 @@ import { AppGate } from './app-gate.ts';
 type TopicCall = 'publish' | 'request' | 'events' | 'consume' | 'consumer';
 /** Beside `close`, these are only for `runsOf`. */
 type HiddenCall = 'close' | `peek${string}` | 'pauseAbsent' | 'removeRuns' | 'raiseFormat' | `commandRun${string}`;
+/** Every app has these, but a user's fake need not. */
+type OptionalCall = 'advanceTime';
 
 // `core` cannot import these types, so it declares the interface without members.
 declare module '../../../../core/hooks/define.ts' {
-  interface PluginApp extends Omit<AppOfPlugin, HiddenCall> {}
+  interface PluginApp extends Omit<AppOfPlugin, HiddenCall | OptionalCall>, Partial<Pick<AppOfPlugin, OptionalCall>> {}
 }
 
 /** What a runtime or a test topology gives to the apps of its plugins. */
