@@ -55,6 +55,9 @@ const ROWS: readonly Row[] = [
   ofWindow('tumbling', 'partial', { sizeMs: 20_000 }),
   ['window', 'hopping', 'partial', hop(30_000), hop(20_000)],
   ['window', 'days', 'partial', { days: {} }, { days: { timezone: 'Asia/Tokyo' } }],
+  ['window', 'days', 'partial', { days: {} }, { days: { timezone: { part: 'data.zone' } } }],
+  ['window', 'months', 'partial', MINUTE, { months: {} }],
+  ['window', 'months', 'partial', { months: { timezone: { part: 'data.zone' } } }, MINUTE],
   ['window', 'session', 'partial', gap(30), gap(60)],
   ['window', 'session', 'partial', gap(60), gap(5)],
   ['window', 'session', 'partial', MINUTE, gap(30)],
@@ -63,6 +66,11 @@ const ROWS: readonly Row[] = [
   ofWindow('aggregates', 'partial', valueBy('sum').aggregates, { ...MINUTE, ...valueBy('mean') }),
   ofWindow('aggregates', 'partial', valueBy('mean').aggregates, gap(30)),
   ofWindow('aggregates', 'partial', valueBy('sum', 'data.tax').aggregates),
+  ofWindow('aggregates', 'partial', valueBy('distinct').aggregates),
+  ofWindow('aggregates', 'partial', valueBy('sum').aggregates, { ...gap(30), ...valueBy('distinct') }),
+  ofWindow('aggregates', 'partial', { ids: IDS, value: { by: 'percentile', of: 'data.amount', p: 100 } }),
+  ofWindow('early', 'exact', true),
+  ofWindow('early', 'exact', false, { ...gap(30), early: true }),
   ofWindow('outOfOrderMs', 'partial', 60_000),
   ofWindow('lateMs', 'partial', 60_000),
   ofWindow('aheadMs', 'exact', 1000),
@@ -96,7 +104,7 @@ const ROWS: readonly Row[] = [
 
 function sales(type: string, rows: readonly (readonly [seconds: number, amount: number])[]) {
   return rows.map(([seconds, amount]) => {
-    const data = { amount, tax: 1, shop: 'north', customer: 'ada' };
+    const data = { amount, tax: 1, shop: 'north', customer: 'ada', zone: 'Asia/Tokyo' };
     return { type, id: `at-${seconds}`, partitionkey: 'ada', time: second(seconds), data } satisfies Sale & {
       type: string;
     };
@@ -116,6 +124,8 @@ const AFTER = sales('new', [
   [700, 6],
   [200_000, 7],
   [900_000, 8],
+  [3_000_000, 9],
+  [6_000_000, 10],
 ]);
 
 const nameOf = (row: Row): string => `${row[0]}-${ROWS.indexOf(row)}`;
@@ -191,7 +201,8 @@ function check(results: readonly CloudEvent[], lines: readonly string[]): void {
   for (const row of ROWS) {
     const [operator, option, effect] = row;
     const own = results.filter(({ type }) => type === nameOf(row));
-    if (operator === 'window') checkWindows(row, own);
+    const finals = own.filter(({ data }) => propertiesOf(data).final !== false);
+    if (operator === 'window') checkWindows(row, finals);
     else assert.is(FOUND[operator]?.(own), effect === 'kept', nameOf(row));
     const said = lines.filter((line) => new RegExp(`${nameOf(row)}\\W.*its options have changed`).test(line));
     assert.is(said.length, 1, `${nameOf(row)}: ${said.length} lines`);

@@ -14,6 +14,8 @@ export interface Sale {
 export interface WindowOptions {
   readonly tumbling?: { readonly sizeMs: number };
   readonly hopping?: { readonly sizeMs: number; readonly everyMs: number };
+  /** In UTC. */
+  readonly months?: object;
   readonly session?: { readonly gapMs: number };
   /** A field of the data. */
   readonly by?: string;
@@ -35,6 +37,9 @@ const VALUES: Readonly<Record<string, (numbers: readonly number[]) => number>> =
   sum,
   mean: (numbers) => sum(numbers) / numbers.length,
   max: (numbers) => Math.max(...numbers),
+  distinct: (numbers) => new Set(numbers).size,
+  // For p = 100.
+  percentile: (numbers) => Math.max(...numbers),
 };
 
 /** What is false in a result; null if nothing is. Even a partial one has only events of its span, and a number or null. */
@@ -56,11 +61,12 @@ export function faultOf(event: EventInit, options: WindowOptions, sales: readonl
 }
 
 function fitsKind(
-  { tumbling, hopping, session }: WindowOptions,
+  { tumbling, hopping, months, session }: WindowOptions,
   span: readonly [number, number],
   own: readonly Sale[],
 ) {
   const [startMs, endMs] = span;
+  if (months !== undefined) return span.every((ms) => new Date(ms).toISOString().endsWith('-01T00:00:00.000Z'));
   if (session === undefined) return endMs - startMs === ((tumbling ?? hopping)?.sizeMs ?? 86_400_000);
   const times = own.map(({ time }) => Date.parse(time)).sort((a, b) => a - b);
   const hasGap = times.some((timeMs, at) => timeMs - (times[at - 1] ?? timeMs) >= session.gapMs);

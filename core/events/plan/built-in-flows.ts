@@ -19,7 +19,7 @@ export const BUILT_IN_FLOWS = new Map<string, (options: Options) => StepFlow>([
   ['sample', () => ({ keepsTime: true })],
   ['split', () => ({ reshapes: true, keepsTime: true })],
   ['tee', copying],
-  ['window', (options) => ({ ...timed(options), timeFrom: 'window-end' })],
+  ['window', (options) => ({ ...timed(options), timeFrom: 'window-end', isEarly: String(options.early) === 'true' })],
 
   ['cron', scheduled],
   ['file-tail', keyed],

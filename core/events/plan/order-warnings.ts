@@ -1,10 +1,11 @@
-/** Warns where an operator that nothing holds gets events in an order that depends on speed, or a window gets the times of other windows' ends. */
+/** Warns where an operator that nothing holds gets events in an order that depends on speed, or a window gets the times of other windows' ends or their early results. */
 
 import { flowOf, type PipelineShape, type StepShape } from './config-shape.ts';
+import type { StepFlow } from './step-flow.ts';
 import { type Feeder, feedersOf, upstreamOf } from './upstream.ts';
 
 export interface OrderWarning {
-  readonly code: 'unordered-input' | 'window-time';
+  readonly code: 'unordered-input' | 'window-time' | 'early-input';
   readonly key: string;
   readonly message: string;
 }
@@ -13,6 +14,16 @@ type Feeders = readonly Feeder<PipelineShape>[];
 
 const WINDOW_TIME =
   'it gets the results of another window, whose times are their ends, so each may count in the next window: add { "use": "map", "options": { "time": "data.start" } } after the first window';
+
+const EARLY_INPUT =
+  'it gets the early results of another window, and so counts the same events many times: add { "use": "filter", "options": { "where": { "part": "data.final", "is": true } } } after the first window';
+
+/** Whether a step's output has some quality. Undefined: that depends on its input. */
+type Quality = (flow: StepFlow) => boolean | undefined;
+
+const hasWindowEnds: Quality = ({ timeFrom }) => (timeFrom === undefined ? undefined : timeFrom === 'window-end');
+/** A step that drops events may drop the early ones. */
+const hasEarlyResults: Quality = ({ isEarly, passesAll }) => (passesAll ? undefined : isEarly === true);
 
 export function orderWarnings(pipelines: readonly PipelineShape[]): readonly OrderWarning[] {
   const feeders = feedersOf(pipelines);
@@ -26,8 +37,10 @@ export function orderWarnings(pipelines: readonly PipelineShape[]): readonly Ord
         const message = `${cause}, so on a backlog ${operator.use} may get events out of order: use the generator merge for that`;
         warnings.push({ code: 'unordered-input', key, message });
       }
-      if (timeFrom === 'window-end' && hasWindowEnds(feeders, [topic], operators.slice(0, at)))
-        warnings.push({ code: 'window-time', key, message: WINDOW_TIME });
+      const gets = (quality: Quality) => comesOut(quality, feeders, [topic], operators.slice(0, at));
+      if (timeFrom !== 'window-end') continue;
+      if (gets(hasWindowEnds)) warnings.push({ code: 'window-time', key, message: WINDOW_TIME });
+      if (gets(hasEarlyResults)) warnings.push({ code: 'early-input', key, message: EARLY_INPUT });
     }
   }
   return warnings;
@@ -54,16 +67,21 @@ function disorderOf(feeders: Feeders, topic: string): string | null {
   return null;
 }
 
-/** Whether events of these topics may have a window's end as their time, after these operators. */
-function hasWindowEnds(feeders: Feeders, topics: readonly string[], operators: readonly StepShape[]): boolean {
-  const last = operators.map((step) => flowOf(step).timeFrom).findLast((from) => from !== undefined);
-  if (last !== undefined) return last === 'window-end';
+/** Whether events of these topics may have a quality, after these operators. */
+function comesOut(
+  quality: Quality,
+  feeders: Feeders,
+  topics: readonly string[],
+  operators: readonly StepShape[],
+): boolean {
+  const last = operators.map((step) => quality(flowOf(step))).findLast((has) => has !== undefined);
+  if (last !== undefined) return last;
   // Other outputs than `to` leave before the last operator.
   const writers = feeders.filter(({ kind, pipeline }) =>
     topics.includes((kind === 'reader' ? pipeline.to : pipeline.topic) ?? ''),
   );
   const others = feeders.filter((one) => !writers.includes(one));
   return writers.some(({ kind, reads, pipeline }) =>
-    hasWindowEnds(others, reads, kind === 'reader' ? pipeline.operators : []),
+    comesOut(quality, others, reads, kind === 'reader' ? pipeline.operators : []),
   );
 }

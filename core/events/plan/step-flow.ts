@@ -33,6 +33,8 @@ export interface StepFlow {
   readonly rekeys?: boolean;
   /** @internal For operators: where the time of its output comes from. Default: from its input. */
   readonly timeFrom?: 'window-end' | 'part';
+  /** @internal For `window`: it also emits its results so far. */
+  readonly isEarly?: boolean;
   /** @internal For operators: regular expressions for the types by which it tells its inputs apart. */
   readonly selectsTypes?: readonly string[];
   /** For generators: the part of an event that becomes its key, such as `data.user`. Null: its events have no key. */

@@ -4,7 +4,7 @@
  * `{ "by": "count" }` counts events. `sum`, `min`, `max`, `mean`, `first` and `last` need a part (`{ "by": "sum", "of": "data.amount" }`);
  * `first` and `last` go by event time. `collect` lists the first `max` values (default 100) as they arrive. An event without the part
  * only counts for `count`. As in SQL, aggregates of numbers leave out missing values (null, an empty cell, `NA`), and so does a `count`
- * with a part. Any other value that is not a number fails the event.
+ * with a part. Any other value that is not a number fails the event. `distinct` and `percentile` also store pieces beside the window.
  */
 
 import {
@@ -20,15 +20,22 @@ import {
   text,
   type ValuesOf,
 } from 'threadkeeper/plugin';
+import { DISTINCT, distinctPiece } from './distinct.ts';
+import { percentile } from './percentile.ts';
+import type { Pieces } from './pieces.ts';
+import type { TimedEvent } from './windows.ts';
 
 const shape = {
-  by: oneOf(['count', 'sum', 'min', 'max', 'mean', 'first', 'last', 'collect']),
+  by: oneOf(['count', 'sum', 'min', 'max', 'mean', 'first', 'last', 'collect', 'distinct', 'percentile']),
   of: optional(text()),
   take: optional(text()),
   max: number({ min: 1, max: 10_000, whole: true, otherwise: 100 }),
+  p: optional(number({ min: 0, max: 100 })),
 };
 
-export const aggregateField = checked(object(shape), ({ by, of, take }) => {
+export const aggregateField = checked(object(shape), ({ by, of, take, p }) => {
+  if (p === null && by === 'percentile') return '"p", the percentile from 0 to 100';
+  if (p !== null && by !== 'percentile') return `no "p" for ${by}: only percentile has it`;
   if (take !== null && by !== 'min' && by !== 'max') return `no "take" for ${by}: only min and max have it`;
   return by === 'count' || of !== null ? null : `"of", the part of the event for ${by}`;
 });
@@ -42,9 +49,9 @@ export type Accumulator = Readonly<Record<string, unknown>>;
 
 export interface Aggregate {
   /** @param before  null at first */
-  add(before: unknown, value: unknown, timeMs: number): unknown;
-  merge(a: unknown, b: unknown): unknown;
-  result(state: unknown): unknown;
+  add(before: unknown, value: unknown, timeMs: number, pieces: Pieces): unknown;
+  merge(a: unknown, b: unknown, pieces: Pieces): unknown;
+  result(state: unknown, pieces: Pieces): unknown;
 }
 
 type Timed = readonly [timeMs: number, value: unknown];
@@ -88,12 +95,15 @@ function taking(isBetter: (candidate: number, held: number) => boolean): Aggrega
 const TAKE_MIN = taking((candidate, held) => candidate < held);
 const TAKE_MAX = taking((candidate, held) => candidate > held);
 
-const AGGREGATES: Readonly<Record<Exclude<AggregateRule['by'], 'count' | 'collect' | 'mean'>, Aggregate>> = {
+const AGGREGATES: Readonly<
+  Record<Exclude<AggregateRule['by'], 'count' | 'collect' | 'mean' | 'percentile'>, Aggregate>
+> = {
   sum: folding((a, b) => a + b),
   min: folding(Math.min),
   max: folding(Math.max),
   first: choosing((candidate, held) => candidate < held),
   last: choosing((candidate, held) => candidate >= held),
+  distinct: DISTINCT,
 };
 
 const COUNT: Aggregate = {
@@ -104,7 +114,7 @@ const COUNT: Aggregate = {
 
 /** State: sum and count. */
 const MEAN: Aggregate = {
-  add: (before, value) => MEAN.merge(before, [value, 1]),
+  add: (before, value, _timeMs, pieces) => MEAN.merge(before, [value, 1], pieces),
   merge(a, b) {
     if (a === null || b === null) return a ?? b;
     const [[sumA, countA], [sumB, countB]] = [a as readonly [number, number], b as readonly [number, number]];
@@ -122,7 +132,7 @@ function collecting(max: number): Aggregate {
   return { add: (before, value) => merge(before, [value]), merge, result: (state) => state ?? [] };
 }
 
-function aggregateOf({ by, max, take, [OWN_AGGREGATE]: own }: AggregateRule): Aggregate {
+function aggregateOf({ by, max, p, take, [OWN_AGGREGATE]: own }: AggregateRule): Aggregate {
   if (own !== undefined) return own;
   if (take !== null) return by === 'min' ? TAKE_MIN : TAKE_MAX;
   switch (by) {
@@ -132,26 +142,32 @@ function aggregateOf({ by, max, take, [OWN_AGGREGATE]: own }: AggregateRule): Ag
       return MEAN;
     case 'collect':
       return collecting(max);
+    case 'percentile':
+      return percentile(p ?? 0);
     default:
       return AGGREGATES[by];
   }
 }
 
-const NEED_NUMBERS = new Set<AggregateRule['by']>(['sum', 'min', 'max', 'mean']);
+const NEED_NUMBERS = new Set<AggregateRule['by']>(['sum', 'min', 'max', 'mean', 'percentile']);
+
+export function hasPieces(rules: AggregateRules): boolean {
+  return Object.values(rules).some(({ by }) => by === 'distinct' || by === 'percentile');
+}
 
 /** @param before  null for a new window */
 export function accumulate(
   rules: AggregateRules,
   before: Accumulator | null,
-  event: CloudEvent,
-  timeMs: number,
+  { event, timeMs }: TimedEvent,
+  pieces: Pieces,
 ): Accumulator {
   const after: Record<string, unknown> = {};
   for (const name of Object.keys(rules)) {
     const rule = rules[name] as AggregateRule;
     const state = stateFor(rule, before?.[name]);
     const value = valueFor(rule, event, timeMs);
-    after[name] = value === undefined ? state : aggregateOf(rule).add(state, value, timeMs);
+    after[name] = value === undefined ? state : aggregateOf(rule).add(state, value, timeMs, pieces);
   }
   return after;
 }
@@ -171,19 +187,24 @@ function valueFor({ by, of, take }: AggregateRule, event: CloudEvent, timeMs: nu
   }
   if (NEED_NUMBERS.has(by)) return numberAt(event, of) ?? undefined;
   const value = partOf(event, of);
+  if (by === 'distinct') return distinctPiece(value);
   return by === 'count' && isMissing(value) ? undefined : value;
 }
 
-export function mergeAccumulators(rules: AggregateRules, a: Accumulator, b: Accumulator): Accumulator {
+export function mergeAccumulators(rules: AggregateRules, a: Accumulator, b: Accumulator, pieces: Pieces): Accumulator {
   const merged = Object.entries(rules).map(([name, rule]) => [
     name,
-    aggregateOf(rule).merge(stateFor(rule, a[name]), stateFor(rule, b[name])),
+    aggregateOf(rule).merge(stateFor(rule, a[name]), stateFor(rule, b[name]), pieces),
   ]);
   return Object.fromEntries(merged);
 }
 
-export function resultsOf(rules: AggregateRules, state: Accumulator): Readonly<Record<string, unknown>> {
+export function resultsOf(
+  rules: AggregateRules,
+  state: Accumulator,
+  pieces: Pieces,
+): Readonly<Record<string, unknown>> {
   return Object.fromEntries(
-    Object.entries(rules).map(([name, rule]) => [name, aggregateOf(rule).result(stateFor(rule, state[name]))]),
+    Object.entries(rules).map(([name, rule]) => [name, aggregateOf(rule).result(stateFor(rule, state[name]), pieces)]),
   );
 }

@@ -3,13 +3,14 @@
  *
  * No entry is rewritten at the change, because a table may have millions. One entry notes the change instead, until event time has passed
  * all windows that it may have touched. Meanwhile each window that is written gets a label, which says how to read it. A window without a
- * label is from before the change. Without a change, nothing of this is stored.
+ * label is from before the change. Without a change, only a window whose time zone comes from its events has one, for its start.
  */
 
 import type { StateStore } from 'threadkeeper/plugin';
 import { isSame } from '../../../core/events/plan/differences.ts';
-import type { Accumulator, AggregateRules } from './aggregates.ts';
-import { type Grid, type GridOptions, gridOf, longestMs } from './grids.ts';
+import { type Accumulator, type AggregateRules, hasPieces } from './aggregates.ts';
+import { type Grid, type GridOptions, gridOf, hasZonePart, longestMs } from './grids.ts';
+import { release } from './pieces.ts';
 
 /** The options that give the state its meaning. */
 export interface Layout extends GridOptions {
@@ -18,6 +19,7 @@ export interface Layout extends GridOptions {
   readonly aggregates: AggregateRules;
   readonly outOfOrderMs: number;
   readonly lateMs: number;
+  readonly early: boolean;
 }
 
 /** One change, or several that overlap. A bound is null if it marks nothing. */
@@ -44,6 +46,8 @@ export interface Label {
 export interface StoredWindow {
   readonly sum: Accumulator;
   readonly label?: Label;
+  /** How many early results it has had. */
+  readonly early?: number;
 }
 
 export const CHANGE_ENTRY = '!change';
@@ -72,7 +76,7 @@ interface ChangeFacts {
   readonly floorMs: number;
 }
 
-const RESHAPING = ['tumbling', 'hopping', 'days', 'session', 'by', 'aggregates'] as const;
+const RESHAPING = ['tumbling', 'hopping', 'days', 'months', 'session', 'by', 'aggregates'] as const;
 
 /** @returns `open` if the new options touch no window */
 export function nextChange({ open, before, after, newestMs, floorMs }: ChangeFacts): Change | null {
@@ -92,8 +96,9 @@ export function nextChange({ open, before, after, newestMs, floorMs }: ChangeFac
   };
 }
 
-function layoutOf({ tumbling, hopping, days, session, by, aggregates, outOfOrderMs, lateMs }: Layout): Layout {
-  return { tumbling, hopping, days, session, by, aggregates, outOfOrderMs, lateMs };
+function layoutOf(options: Layout): Layout {
+  const { tumbling, hopping, days, months, session, by, aggregates, outOfOrderMs, lateMs, early } = options;
+  return { tumbling, hopping, days, months, session, by, aggregates, outOfOrderMs, lateMs, early };
 }
 
 function spanOf(layout: Layout): number {
@@ -108,6 +113,11 @@ function latest(a: number | null, b: number | null): number | null {
 export class Reader {
   readonly aggregates: AggregateRules;
   readonly change: Change | null;
+  readonly isEarly: boolean;
+  /** Whether each window that is written gets a label. */
+  readonly labelsAll: boolean;
+  /** Whether windows may have pieces, under these options or earlier ones. */
+  readonly hasPieces: boolean;
   readonly #kinds: Label['kinds'];
   readonly #unlabelledKinds: Label['kinds'];
   readonly #unlabelledGrid: Grid | null;
@@ -115,6 +125,9 @@ export class Reader {
   constructor(layout: Layout, change: Change | null) {
     this.aggregates = layout.aggregates;
     this.change = change;
+    this.isEarly = layout.early;
+    this.labelsAll = change !== null || hasZonePart(layout);
+    this.hasPieces = change !== null || hasPieces(layout.aggregates);
     this.#kinds = kindsOf(layout);
     this.#unlabelledKinds = change === null ? this.#kinds : kindsOf(change.unlabelled);
     this.#unlabelledGrid = gridOf(change?.unlabelled ?? layout) ?? gridOf(layout);
@@ -125,6 +138,24 @@ export class Reader {
     const kinds = label?.kinds ?? this.#unlabelledKinds;
     if (kinds === this.#kinds) return sum;
     return Object.fromEntries(Object.entries(sum).filter(([name]) => kinds[name] === this.#kinds[name]));
+  }
+
+  /** Like `sumOf`, for a window that is written again. It releases the pieces of the aggregates that it leaves out. */
+  takeSum(state: StateStore, window: StoredWindow): Accumulator {
+    const sum = this.sumOf(window);
+    if (sum === window.sum) return sum;
+    const dropped = Object.keys(window.sum).filter((name) => !Object.hasOwn(sum, name));
+    release(
+      state,
+      dropped.map((name) => window.sum[name]),
+    );
+    return sum;
+  }
+
+  /** Counts an event's early result. The count outlasts the option, so that no id comes twice. @param before  the count so far */
+  numbered<Stored extends StoredWindow>(window: Stored, before = 0): Stored {
+    const early = before + Number(this.isEarly);
+    return early === 0 ? window : { ...window, early };
   }
 
   /** For fixed windows. One that no recorded options explain has no length. */
@@ -142,7 +173,7 @@ export class Reader {
 
   /** A session may outlast the change, and stays partial. */
   labelled<Stored extends StoredWindow>(window: Stored, startMs: number, isPartial: boolean): Stored {
-    if (this.change === null && !isPartial) return window;
+    if (!this.labelsAll && !isPartial) return window;
     return { ...window, label: { kinds: this.#kinds, startMs, isPartial } };
   }
 }

@@ -1,6 +1,7 @@
 /** Where fixed windows begin and end: at multiples of a length, or at midnight in a time zone. */
 
-import { localTimeIn } from 'threadkeeper/plugin';
+import { type CloudEvent, localTimeIn } from 'threadkeeper/plugin';
+import { byZoneAt, type Zone } from './zones.ts';
 
 export interface Grid {
   /** The ends of all windows that contain a time, ascending. */
@@ -12,18 +13,41 @@ export interface Grid {
 export interface GridOptions {
   readonly tumbling: { readonly sizeMs: number } | null;
   readonly hopping: { readonly sizeMs: number; readonly everyMs: number } | null;
-  readonly days: { readonly count: number; readonly timezone: string } | null;
+  readonly days: CalendarOptions | null;
+  readonly months: CalendarOptions | null;
 }
 
-export function gridOf({ tumbling, hopping, days }: GridOptions): Grid | null {
+interface CalendarOptions {
+  readonly count: number;
+  readonly timezone: Zone;
+}
+
+/** The grid of all events. Null for sessions, and if each event brings its time zone. */
+export function gridOf(options: GridOptions): Grid | null {
+  const { tumbling, hopping } = options;
   if (tumbling !== null) return evenGrid({ sizeMs: tumbling.sizeMs, everyMs: tumbling.sizeMs });
   if (hopping !== null) return evenGrid(hopping);
-  return days === null ? null : new DayGrid(days);
+  const calendar = calendarOf(options);
+  return typeof calendar?.timezone === 'string' ? new CalendarGrid(calendar.periods, calendar.timezone) : null;
+}
+
+/** Returns a function that gives an event's grid, and throws if the event lacks its time zone. Null for sessions. */
+export function gridsOf(options: GridOptions): ((event: CloudEvent) => Grid) | null {
+  const [grid, calendar] = [gridOf(options), calendarOf(options)];
+  if (grid !== null) return () => grid;
+  if (typeof calendar?.timezone !== 'object') return null;
+  return byZoneAt(calendar.timezone.part, (zone) => new CalendarGrid(calendar.periods, zone));
+}
+
+/** If so, a window's end does not tell its start. */
+export function hasZonePart({ days, months }: GridOptions): boolean {
+  return typeof (days ?? months)?.timezone === 'object';
 }
 
 /** No window is longer. A change of the clocks can add to a day. */
-export function longestMs({ tumbling, hopping, days }: GridOptions): number {
-  return days === null ? ((tumbling ?? hopping)?.sizeMs ?? 0) : (days.count + 1) * DAY_MS;
+export function longestMs({ tumbling, hopping, days, months }: GridOptions): number {
+  if (days !== null) return (days.count + 1) * DAY_MS;
+  return (tumbling ?? hopping)?.sizeMs ?? (months ? (31 * months.count + 1) * DAY_MS : 0);
 }
 
 /** Windows of `sizeMs` that begin at each multiple of `everyMs` since 1970. */
@@ -45,31 +69,64 @@ const FIRST_MONDAY = 4;
 /** How many starts of days are cached. Finding one takes about thirty lookups of the zone's offset. */
 const CACHE_MAX = 1024;
 
-/** Windows of calendar days. Where clocks change, a day has 23 or 25 hours, and may begin at one o'clock. */
-class DayGrid implements Grid {
-  readonly #count: number;
+/** Divides a calendar into numbered periods. A day is counted in days since 1970. */
+interface Periods {
+  periodOf(day: number): number;
+  firstDayOf(period: number): number;
+}
+
+function calendarOf({ days, months }: GridOptions): { readonly periods: Periods; readonly timezone: Zone } | null {
+  if (days !== null) return { periods: periodsOfDays(days.count), timezone: days.timezone };
+  return months ? { periods: periodsOfMonths(months.count), timezone: months.timezone } : null;
+}
+
+function periodsOfDays(count: number): Periods {
+  return {
+    periodOf: (day) => Math.floor((day - FIRST_MONDAY) / count),
+    firstDayOf: (period) => period * count + FIRST_MONDAY,
+  };
+}
+
+/** They count from January 1970, so quarters and years begin in January. */
+function periodsOfMonths(count: number): Periods {
+  return {
+    periodOf(day) {
+      const date = new Date(day * DAY_MS);
+      return Math.floor(((date.getUTCFullYear() - 1970) * 12 + date.getUTCMonth()) / count);
+    },
+    firstDayOf: (period) => Date.UTC(1970, period * count) / DAY_MS,
+  };
+}
+
+/** Windows of calendar days or months. Where clocks change, a day has 23 or 25 hours, and may begin at one o'clock. */
+class CalendarGrid implements Grid {
+  readonly #periods: Periods;
   readonly #localTime: (timeMs: number) => number;
   readonly #starts = new Map<number, number>();
 
-  constructor({ count, timezone }: { readonly count: number; readonly timezone: string }) {
-    this.#count = count;
-    this.#localTime = localTimeIn(timezone);
+  /** @throws RangeError for an unknown zone */
+  constructor(periods: Periods, zone: string) {
+    this.#periods = periods;
+    this.#localTime = localTimeIn(zone);
   }
 
   endsAround(timeMs: number): readonly number[] {
-    return [this.#startOfDay(this.#firstDayAround(timeMs) + this.#count)];
+    return [this.#startOfPeriod(this.#periodAround(timeMs) + 1)];
   }
 
   startOf(endMs: number): number {
-    return this.#startOfDay(this.#firstDayAround(endMs - 1));
+    return this.#startOfPeriod(this.#periodAround(endMs - 1));
   }
 
-  /** The first day of the window that contains a time, in days since 1970. */
-  #firstDayAround(timeMs: number): number {
+  #periodAround(timeMs: number): number {
     // No zone is a whole day ahead of UTC.
-    let day = Math.floor(timeMs / DAY_MS) + 1;
-    while (this.#startOfDay(day) > timeMs) day -= 1;
-    return Math.floor((day - FIRST_MONDAY) / this.#count) * this.#count + FIRST_MONDAY;
+    let period = this.#periods.periodOf(Math.floor(timeMs / DAY_MS) + 1);
+    while (this.#startOfPeriod(period) > timeMs) period -= 1;
+    return period;
+  }
+
+  #startOfPeriod(period: number): number {
+    return this.#startOfDay(this.#periods.firstDayOf(period));
   }
 
   /** The first moment at which the zone's calendar shows this day or a later one, by bisection. */

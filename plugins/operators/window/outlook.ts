@@ -4,7 +4,7 @@ import type { EventClock } from 'threadkeeper/plugin';
 import type { Holds, TimedOperator } from '../../../core/events/operators/timed-operator.ts';
 import type { Layout } from './changes.ts';
 import { CLOSED, OPEN } from './fixed-windows.ts';
-import { gridOf, longestMs } from './grids.ts';
+import { gridOf, hasZonePart, longestMs } from './grids.ts';
 import { ENDS, firstSessionStart } from './sessions.ts';
 
 /** A `late` topic or `lateMs` says that you want results promptly, and deal with late events. */
@@ -17,13 +17,15 @@ export function holdsOf({ hold, late, lateMs }: { hold: boolean | null; late: st
 export function timedWindows(clock: EventClock, layout: Layout, holds: Holds): TimedOperator {
   const grid = gridOf(layout);
   const spanMs = layout.session?.gapMs ?? longestMs(layout);
+  // In another time zone, a window that ends later may begin earlier.
+  const startBy = (endMs: number): number => (hasZonePart(layout) ? endMs - spanMs : (grid?.startOf(endMs) ?? endMs));
   return {
     holds,
     outlook(state) {
       const reading = clock.progress(state);
       if (reading === null) return null;
       const dueMs = Math.min(OPEN.firstMs(state), ENDS.firstMs(state));
-      const fromMs = dueMs === Infinity ? dueMs : Math.min(grid?.startOf(dueMs) ?? dueMs, firstSessionStart(state));
+      const fromMs = dueMs === Infinity ? dueMs : Math.min(startBy(dueMs), firstSessionStart(state));
       const heldDueMs = holds === 'final' ? Math.min(dueMs, CLOSED.firstMs(state)) + layout.lateMs : dueMs;
       return { ...reading, dueMs, heldDueMs, pending: { timeMs: dueMs, fromMs }, spanMs };
     },

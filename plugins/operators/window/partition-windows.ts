@@ -3,25 +3,26 @@
 import type { StateStore } from 'threadkeeper/plugin';
 import { CHANGE_ENTRY, type Change, type Layout, Reader } from './changes.ts';
 import { FixedWindows } from './fixed-windows.ts';
-import { gridOf } from './grids.ts';
+import { gridsOf } from './grids.ts';
 import { SessionWindows } from './sessions.ts';
 import type { Added, Closing, HeldWindow, TimedEvent, Windows } from './windows.ts';
 
 /** Creates the `Windows` for a partition's change, and keeps them while partitions use them. */
 export function windowsUnder(layout: Layout): (change: Change | null) => Windows {
-  const steady = windowsOf(layout, null);
+  const gridOf = gridsOf(layout);
+  const steady = windowsOf(layout, gridOf, null);
   const byChange = new WeakMap<Change, Windows>();
   return (change) => {
     if (change === null) return steady;
-    const windows = byChange.get(change) ?? windowsOf(layout, change);
+    const windows = byChange.get(change) ?? windowsOf(layout, gridOf, change);
     byChange.set(change, windows);
     return windows;
   };
 }
 
-function windowsOf(layout: Layout, change: Change | null): Windows {
+function windowsOf(layout: Layout, gridOf: ReturnType<typeof gridsOf>, change: Change | null): Windows {
   const reader = new Reader(layout, change);
-  const fixed = new FixedWindows({ grid: gridOf(layout), lateMs: layout.lateMs, reader });
+  const fixed = new FixedWindows({ gridOf, lateMs: layout.lateMs, reader });
   const gapMs = layout.session?.gapMs ?? change?.gapMs ?? null;
   if (gapMs === null) return fixed;
   const sessions = new SessionWindows(gapMs, reader);

@@ -10,6 +10,7 @@ import { TimeIndex } from '../../../core/events/operators/time-index.ts';
 import { invariant } from '../../../core/kit/assert.ts';
 import { accumulate, mergeAccumulators, resultsOf } from './aggregates.ts';
 import type { Reader, StoredWindow } from './changes.ts';
+import { Pieces, release } from './pieces.ts';
 import {
   type Added,
   type Closing,
@@ -36,6 +37,11 @@ export function groupOfSession(name: string): string | null {
   return rest === null ? null : rest.slice(0, rest.lastIndexOf(SEPARATOR));
 }
 
+/** Call it before an entry is erased. */
+export function releaseSession(state: StateStore, name: string): void {
+  if (name.startsWith(SESSION)) release(state, Object.values((state.get(name) as Session | undefined)?.sum ?? {}));
+}
+
 /** The start of the session that ends first; Infinity if none is open. */
 export function firstSessionStart(state: StateStore): number {
   const rest = ENDS.peek(state, 1)[0]?.rest;
@@ -51,21 +57,24 @@ export class SessionWindows implements Windows {
     this.#reader = reader;
   }
 
-  add(state: StateStore, { event, key, timeMs }: TimedEvent, watermarkMs: number): Added {
+  add(state: StateStore, timed: TimedEvent, watermarkMs: number): Added {
+    const { key, timeMs } = timed;
     const around = this.#around(state, key, timeMs);
     const touched = around.filter(({ lastMs }) => lastMs + this.#gapMs > watermarkMs);
     // On its own it would be a session that is already over.
-    if (touched.length === 0 && timeMs + this.#gapMs <= watermarkMs) return { isLate: true, amended: [] };
-    const sum = accumulate(this.#reader.aggregates, null, event, timeMs);
+    if (touched.length === 0 && timeMs + this.#gapMs <= watermarkMs) return { isLate: true, amended: [], early: [] };
+    const sum = accumulate(this.#reader.aggregates, null, timed, new Pieces(state, key));
     // These are only still here because much was due at once. The result must not depend on that.
     const amended = around.filter((session) => !touched.includes(session)).map((over) => this.#end(state, key, over));
     for (const session of touched) this.#remove(state, key, session);
-    const own: Session = { startMs: timeMs, lastMs: timeMs, sum };
-    const joined = touched.reduce((whole, session) => this.#merge(session, whole), own);
+    const own = this.#reader.numbered<Session>({ startMs: timeMs, lastMs: timeMs, sum });
+    const joined = touched.reduce((whole, session) => this.#merge(state, key, session, whole), own);
     const isPartial = this.#isPartial(joined) || touched.some((session) => this.#isPartial(session));
-    state.put(SESSION + idOf(key, joined.startMs), this.#reader.labelled(joined, joined.startMs, isPartial));
+    const stored = this.#reader.labelled(joined, joined.startMs, isPartial);
+    state.put(SESSION + idOf(key, joined.startMs), stored);
     state.put(this.#endName(key, joined), key);
-    return { isLate: false, amended };
+    const early = this.#reader.isEarly ? [{ ...this.#resultOf(state, key, stored), early: stored.early }] : [];
+    return { isLate: false, amended, early };
   }
 
   close(state: StateStore, watermarkMs: number): Closing {
@@ -87,7 +96,7 @@ export class SessionWindows implements Windows {
 
   heldBy(state: StateStore, key: string, max: number): readonly HeldWindow[] {
     const sessions = startingIn(state, key, [Number.NEGATIVE_INFINITY, LAST_START_MS], max);
-    return sessions.map((session) => ({ ...this.#resultOf(key, session), isOpen: true }));
+    return sessions.map((session) => ({ ...this.#resultOf(state, key, session), isOpen: true }));
   }
 
   /** The key's sessions that this time belongs to, by their start. Its cost does not grow with the key's other sessions. */
@@ -103,23 +112,27 @@ export class SessionWindows implements Windows {
   }
 
   /** @param whole  is already under the current options */
-  #merge(stored: Session, whole: Session): Session {
+  #merge(state: StateStore, key: string, stored: Session, whole: Session): Session {
+    const reader = this.#reader;
+    const early = (stored.early ?? 0) + (whole.early ?? 0);
     return {
       startMs: Math.min(stored.startMs, whole.startMs),
       lastMs: Math.max(stored.lastMs, whole.lastMs),
-      sum: mergeAccumulators(this.#reader.aggregates, this.#reader.sumOf(stored), whole.sum),
+      sum: mergeAccumulators(reader.aggregates, reader.takeSum(state, stored), whole.sum, new Pieces(state, key)),
+      ...(early > 0 && { early }),
     };
   }
 
   #end(state: StateStore, key: string, session: Session): WindowResult {
     this.#remove(state, key, session);
-    return this.#resultOf(key, session);
+    release(state, Object.values(session.sum));
+    return this.#resultOf(state, key, session);
   }
 
-  #resultOf(key: string, session: Session): WindowResult {
+  #resultOf(state: StateStore, key: string, session: Session): WindowResult {
     const { startMs, lastMs } = session;
     invariant(startMs <= lastMs, 'E37 a session starts with its first event');
-    const results = resultsOf(this.#reader.aggregates, this.#reader.sumOf(session));
+    const results = resultsOf(this.#reader.aggregates, this.#reader.sumOf(session), new Pieces(state, key));
     return { key, startMs, endMs: lastMs + this.#gapMs, revision: 0, results, isPartial: this.#isPartial(session) };
   }
 

@@ -22,6 +22,8 @@ export interface WindowResult {
   readonly results: Readonly<Record<string, unknown>>;
   /** A change of the options may have touched it. */
   readonly isPartial: boolean;
+  /** For an early result: its number in its window, from 1. */
+  readonly early?: number | undefined;
 }
 
 export interface Added {
@@ -29,6 +31,8 @@ export interface Added {
   readonly isLate: boolean;
   /** Windows to emit now: closed ones that it has amended, and overdue sessions that it must not join. */
   readonly amended: readonly WindowResult[];
+  /** With the option `early`: the open windows that it has changed. */
+  readonly early: readonly WindowResult[];
 }
 
 export interface Closing {

@@ -92,6 +92,8 @@ class RoughRun {
 /** What a model expects. */
 class Expected {
   readonly lines: string[] = [];
+  /** The same for a window's early results. */
+  readonly early: string[] = [];
   readonly discarded: Record<string, number> = {};
 
   discard(cause: string): void {
@@ -106,16 +108,30 @@ function newestOf(rows: readonly Row[]): number {
 function windowLine(startMs: number, endMs: number, rows: readonly Row[]): string {
   const values = rows.flatMap(({ value }) => (typeof value === 'number' ? value : []));
   const sum = values.length === 0 ? null : values.reduce((a, b) => a + b);
-  return JSON.stringify([rows[0]?.key ?? '', startMs, endMs, rows.length, sum]);
+  const median = values.toSorted((a, b) => a - b)[Math.ceil(values.length / 2) - 1] ?? null;
+  const distinct = new Set(rows.map(({ value }) => value).filter(Boolean)).size;
+  return JSON.stringify([rows[0]?.key ?? '', startMs, endMs, rows.length, sum, median, distinct, rows.length]);
 }
+
+function resultLine({ data }: CloudEvent): string {
+  const { key, start, end, count, sum, median, distinct, ids } = propertiesOf(data);
+  return JSON.stringify([key, Date.parse(String(start)), Date.parse(String(end)), count, sum, median, distinct, ids]);
+}
+
+const isEarly = ({ data }: CloudEvent): boolean => propertiesOf(data).final === false;
 
 /** The last revision of each window. */
 function windowLines(events: readonly CloudEvent[]): readonly string[] {
   assert.is(new Set(events.map(({ id }) => id)).size, events.length, 'no window twice');
-  const last = new Map(events.map(({ id, data }) => [id.split('~')[0], propertiesOf(data)]));
-  return [...last.values()].map(({ key, start, end, count, sum }) =>
-    JSON.stringify([key, Date.parse(String(start)), Date.parse(String(end)), count, sum]),
-  );
+  const last = new Map(events.filter((event) => !isEarly(event)).map((event) => [event.id.split('~')[0], event]));
+  return [...last.values()].map(resultLine);
+}
+
+function checkEarly(events: readonly CloudEvent[], { early }: Expected): void {
+  const lines = events.filter((event) => isEarly(event) && event.partitionkey !== 'last').map(resultLine);
+  // The handler keeps only the order of each key.
+  const byKey = (a: string, b: string): number => JSON.parse(a)[0].localeCompare(JSON.parse(b)[0]);
+  assert.equal(lines.toSorted(byKey), early.toSorted(byKey));
 }
 
 function fixedModel(rows: readonly Row[], { sizeMs = 0, everyMs = 0, outOfOrderMs = 0, lateMs = 0 }): Expected {
@@ -128,8 +144,12 @@ function fixedModel(rows: readonly Row[], { sizeMs = 0, everyMs = 0, outOfOrderM
     if (row.ms === FUTURE_MS) expected.discard('too-early');
     else if (open.length === 0) expected.discard('late');
     else
-      for (const name of open.map((endMs) => `${endMs} ${row.key ?? ''}`))
-        windows.set(name, [...(windows.get(name) ?? []), row]);
+      for (const endMs of open) {
+        const name = `${endMs} ${row.key ?? ''}`;
+        const members = [...(windows.get(name) ?? []), row];
+        windows.set(name, members);
+        if (endMs > watermarkMs && row.id !== 'last') expected.early.push(windowLine(endMs - sizeMs, endMs, members));
+      }
   }
   for (const [name, members] of windows) {
     const endMs = Number.parseInt(name, 10);
@@ -141,6 +161,7 @@ function fixedModel(rows: readonly Row[], { sizeMs = 0, everyMs = 0, outOfOrderM
 function sessionModel(rows: readonly Row[], { gapMs = 0, outOfOrderMs = 0 }): Expected {
   const expected = new Expected();
   const startOf = (session: readonly Row[]) => Math.min(...session.map(({ ms }) => ms));
+  const lineOf = (session: readonly Row[]) => windowLine(startOf(session), newestOf(session) + gapMs, session);
   let sessions: (readonly Row[])[] = [];
   for (const [index, row] of rows.slice(0, -1).entries()) {
     const watermarkMs = newestOf(rows.slice(0, index)) - outOfOrderMs;
@@ -151,9 +172,13 @@ function sessionModel(rows: readonly Row[], { gapMs = 0, outOfOrderMs = 0 }): Ex
     );
     if (row.ms === FUTURE_MS) expected.discard('too-early');
     else if (touched.length === 0 && row.ms + gapMs <= watermarkMs) expected.discard('late');
-    else sessions = [...sessions.filter((session) => !touched.includes(session)), [...touched.flat(), row]];
+    else {
+      const joined = [...touched.flat(), row];
+      sessions = [...sessions.filter((session) => !touched.includes(session)), joined];
+      expected.early.push(lineOf(joined));
+    }
   }
-  expected.lines.push(...sessions.map((session) => windowLine(startOf(session), newestOf(session) + gapMs, session)));
+  expected.lines.push(...sessions.map(lineOf));
   return expected;
 }
 
@@ -211,7 +236,16 @@ function property(name: string, check: (draw: Draw, same: Same) => Promise<void>
 
 type Same = (lines: readonly string[], run: RoughRun, expected: Expected) => void;
 
-const WINDOW = { by: 'data.key', aggregates: { count: { by: 'count' }, sum: { by: 'sum', of: 'data.value' } } };
+const WINDOW = {
+  by: 'data.key',
+  aggregates: {
+    count: { by: 'count' },
+    sum: { by: 'sum', of: 'data.value' },
+    median: { by: 'percentile', of: 'data.value', p: 50 },
+    distinct: { by: 'distinct', of: 'data.value' },
+    ids: { by: 'distinct', of: 'id' },
+  },
+};
 const SIDES = { left: { part: 'type', is: 'l' }, right: { part: 'type', is: 'r' }, by: 'data.key' };
 const ids = (events: readonly CloudEvent[]) => events.map(({ id }) => id);
 
@@ -227,6 +261,30 @@ property('sessions', async (draw, same) => {
   const run = new RoughRun(draw, { use: 'window', options: { ...WINDOW, session, outOfOrderMs } });
   const rows = rowsOf(draw);
   same(windowLines(await run.play(rows)), run, sessionModel(rows, { ...session, outOfOrderMs }));
+});
+
+/** Mostly one key, so that windows have more values than their entries hold. */
+function crowdedRows(draw: Draw): readonly Row[] {
+  return rowsOf(draw).map((row) => (row.key === 'last' || draw() < 0.1 ? row : { ...row, key: 'a' }));
+}
+
+property('early results of crowded hopping windows', async (draw, same) => {
+  const hopping = { sizeMs: 12_000, everyMs: pick(draw, [4000, 12_000]) };
+  const rules = { outOfOrderMs: pick(draw, [0, 700]), lateMs: pick(draw, [0, 1500]) };
+  const run = new RoughRun(draw, { use: 'window', options: { ...WINDOW, hopping, ...rules, early: true } });
+  const rows = crowdedRows(draw);
+  const [events, expected] = [await run.play(rows), fixedModel(rows, { ...hopping, ...rules })];
+  same(windowLines(events), run, expected);
+  checkEarly(events, expected);
+});
+
+property('early results of crowded sessions', async (draw, same) => {
+  const [session, outOfOrderMs] = [{ gapMs: pick(draw, [900, 1500]) }, pick(draw, [0, 7000])];
+  const run = new RoughRun(draw, { use: 'window', options: { ...WINDOW, session, outOfOrderMs, early: true } });
+  const rows = crowdedRows(draw);
+  const [events, expected] = [await run.play(rows), sessionModel(rows, { ...session, outOfOrderMs })];
+  same(windowLines(events), run, expected);
+  checkEarly(events, expected);
 });
 
 property('joins', async (draw, same) => {

@@ -6,6 +6,7 @@ const t = suite('events/plan/order-warnings');
 
 const step = (use: string, options = {}): StepShape => ({ use, options });
 const [WINDOW, COPY, RETIME] = [step('window'), step('map'), step('map', { time: 'data.start' })];
+const EARLY = step('window', { early: true });
 const REST = {
   generator: null,
   propagator: step('log'),
@@ -59,6 +60,8 @@ const CASES: readonly (readonly [string, readonly PipelineShape[], readonly stri
   ['a window follows a window', [from('a', 'out', WINDOW, WINDOW)], ['window-time']],
   ['a window feeds a window through merge', [from('a', 'b', WINDOW), MERGED], ['window-time']],
   ['map sets the time between two windows', [from('a', 'b', WINDOW, RETIME), MERGED], []],
+  ['a window gets early results', [from('a', 'b', EARLY, RETIME), MERGED], ['early-input']],
+  ['a filter follows early results', [from('a', 'b', EARLY, step('filter'), RETIME), MERGED], []],
   ['a cycle feeds a window', [from('a', 'b', COPY), from('b', 'a', COPY), MERGED], []],
 ];
 

@@ -1,7 +1,9 @@
+import { NO_STATE } from '../../../../../core/events/operators/state-table.ts';
 import type { OperatorOutput } from '../../../../../core/hooks/operator.ts';
 import { propertiesOf } from '../../../../../core/kit/properties.ts';
-import { accumulate, resultsOf } from '../../../../../plugins/operators/window/aggregates.ts';
+import { type Accumulator, accumulate, resultsOf } from '../../../../../plugins/operators/window/aggregates.ts';
 import window from '../../../../../plugins/operators/window/index.ts';
+import { Pieces } from '../../../../../plugins/operators/window/pieces.ts';
 import { operatorBench, second } from '../../../../support/operator-bench.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
@@ -173,11 +175,13 @@ windows('take gives a part of the extreme event, whatever the order of arrival',
 });
 
 windows('an open window keeps its extreme value if a deploy adds or removes take', () => {
-  const rules = (take: string | null) => ({ top: { by: 'max', of: 'data', take, max: 1 } }) as const;
+  const rules = (take: string | null) => ({ top: { by: 'max', of: 'data', take, max: 1, p: null } }) as const;
   const event = (data: number) => ({ specversion: '1.0', source: '/', type: 't', id: `e${data}`, data }) as const;
+  const pieces = new Pieces(NO_STATE, '');
+  const add = (take: string | null, sum: Accumulator | null, value: number, timeMs: number) =>
+    accumulate(rules(take), sum, { event: event(value), key: '', timeMs }, pieces);
   const result = (before: string | null, after: string | null, value: number) =>
-    resultsOf(rules(after), accumulate(rules(after), accumulate(rules(before), null, event(5), 0), event(value), 1))
-      .top;
+    resultsOf(rules(after), add(after, add(before, null, 5, 0), value, 1), pieces).top;
   assert.equal([result('id', null, 3), result(null, 'id', 3), result(null, 'id', 7)], [5, null, 'e7']);
 });
 

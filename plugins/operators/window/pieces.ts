@@ -1,0 +1,127 @@
+/**
+ * What an aggregate stores beside its window, one entry for each piece, so that an event writes only what it changes (E542).
+ *
+ * State: `a <set> <piece> <key>` holds a piece, and the window names its sets. `g <set>` lists the sets of a window that is gone, until
+ * `sweep` has deleted their pieces. A window has one set, except for a while after two large sessions have merged.
+ * Bound: one call moves or deletes a fixed number of pieces, because it has to fit into one transaction.
+ */
+
+import type { StateStore } from 'threadkeeper/plugin';
+import { DUE_MAX } from '../../../core/events/operators/time-index.ts';
+import { SEPARATOR } from './windows.ts';
+
+/** New pieces go to the first one. */
+export type Sets = readonly [first: number, ...others: number[]];
+
+/** Sorts before the windows. So an erase deletes a window after its pieces, and `release` gets those that were added meanwhile. */
+const PIECE = `a${SEPARATOR}`;
+const RELEASED = `g${SEPARATOR}`;
+const LAST_SET = '!set';
+const MOVE_MAX = DUE_MAX / 2;
+
+/** The pieces of one group. A piece's name must not contain `SEPARATOR`. */
+export class Pieces {
+  readonly #state: StateStore;
+  readonly #key: string;
+
+  constructor(state: StateStore, key: string) {
+    this.#state = state;
+    this.#key = key;
+  }
+
+  /** A number is never used again, because the pieces of a released set may still be stored. */
+  newSet(): number {
+    const set = Number(this.#state.get(LAST_SET) ?? 0) + 1;
+    this.#state.put(LAST_SET, set);
+    return set;
+  }
+
+  get(set: number, piece: string): unknown {
+    return this.#state.get(this.#nameOf(set, piece));
+  }
+
+  put(set: number, piece: string, value: unknown): void {
+    this.#state.put(this.#nameOf(set, piece), value);
+  }
+
+  *namesIn(set: number): Iterable<string> {
+    let page = pageOf(this.#state, set, DUE_MAX);
+    for (let last = page.at(-1); last !== undefined; last = page.at(-1)) {
+      for (const [name] of page) yield pieceOf(name);
+      page = pageOf(this.#state, set, DUE_MAX, last[0] + SEPARATOR);
+    }
+  }
+
+  /**
+   * Moves some pieces of the last set to the first one.
+   * @param combine  for a piece that both have
+   * @returns the sets that are left
+   */
+  compact(sets: Sets, combine: (a: unknown, b: unknown) => unknown): Sets {
+    const [first, ...others] = sets;
+    const last = others.pop();
+    if (last === undefined) return sets;
+    const page = pageOf(this.#state, last, MOVE_MAX);
+    for (const [name, value] of page) {
+      const known = this.get(first, pieceOf(name));
+      this.#state.delete(name);
+      this.put(first, pieceOf(name), known === undefined ? value : combine(known, value));
+    }
+    return page.length < MOVE_MAX ? [first, ...others] : sets;
+  }
+
+  #nameOf(set: number, piece: string): string {
+    return prefixOf(set) + piece + SEPARATOR + this.#key;
+  }
+}
+
+/** The group of a piece's entry; null for any other entry. */
+export function groupOfPiece(name: string): string | null {
+  return name.startsWith(PIECE) ? name.split(SEPARATOR).slice(3).join(SEPARATOR) : null;
+}
+
+/** Leaves the pieces of these states of aggregates to `sweep`. It needs no options, which may have changed. */
+export function release(state: StateStore, states: readonly unknown[]): void {
+  if (!states.some(hasSets)) return;
+  const sets = states.filter(hasSets).flatMap((one) => one.sets);
+  state.put(RELEASED + sets[0], sets);
+}
+
+export function hasSets(stored: unknown): stored is { readonly sets: Sets } {
+  return typeof stored === 'object' && stored !== null && 'sets' in stored;
+}
+
+/** Deletes about `max` entries of released sets. @returns whether more may be left */
+export function sweep(state: StateStore, max: number): boolean {
+  for (let left = max; left > 0; ) {
+    const [first] = state.range(RELEASED, after(RELEASED), 1);
+    if (first === undefined) return false;
+    for (const set of first[1] as Sets) {
+      for (const [name] of pageOf(state, set, left)) {
+        state.delete(name);
+        left -= 1;
+      }
+      if (left === 0) return true;
+    }
+    state.delete(first[0]);
+    left -= 1;
+  }
+  return true;
+}
+
+function pageOf(state: StateStore, set: number, max: number, from = prefixOf(set)) {
+  return state.range(from, after(prefixOf(set)), max);
+}
+
+function prefixOf(set: number): string {
+  return PIECE + set + SEPARATOR;
+}
+
+/** Sorts after all names with a prefix that ends in `SEPARATOR`. */
+function after(prefix: string): string {
+  return `${prefix.slice(0, -1)}\u0001`;
+}
+
+function pieceOf(name: string): string {
+  return name.split(SEPARATOR, 3)[2] ?? '';
+}

@@ -1,0 +1,51 @@
+/** An aggregate that has to remember its values. A few stay in the window's entry, and more are stored as pieces. */
+
+import type { Aggregate } from './aggregates.ts';
+import { hasSets, type Pieces, type Sets } from './pieces.ts';
+
+const LISTED_MAX = 16;
+
+export interface Spilled {
+  readonly sets: Sets;
+  readonly count: number;
+}
+
+export interface SpillRules<Value, State extends Spilled> {
+  /** Whether a value counts once, however often it comes. */
+  readonly isUnique: boolean;
+  /** The state without values. @param first  the value that is added next */
+  begin(sets: Sets, first: Value): State;
+  add(state: State, value: Value, pieces: Pieces): State;
+  /** Returns all but the sets. */
+  merge(larger: State, smaller: State, pieces: Pieces): State;
+  /** Joins the values that one piece has in two sets. */
+  combine(a: unknown, b: unknown): unknown;
+  resultOfList(values: readonly Value[]): unknown;
+  result(state: State, pieces: Pieces): unknown;
+}
+
+export function spilling<Value, State extends Spilled>(rules: SpillRules<Value, State>): Aggregate {
+  const isSpilled = (stored: unknown): stored is State => hasSets(stored);
+  // State without a record of its options may be that of another aggregate. This one then begins empty.
+  const listOf = (stored: unknown) => (stored as { readonly listed?: readonly Value[] } | null)?.listed ?? [];
+  const compacted = (state: State, pieces: Pieces): State =>
+    state.sets.length === 1 ? state : { ...state, sets: pieces.compact(state.sets, rules.combine) };
+  const addAll = (stored: unknown, values: readonly Value[], pieces: Pieces): unknown => {
+    const add = (state: State, value: Value): State => rules.add(state, value, pieces);
+    if (isSpilled(stored)) return compacted(values.reduce(add, stored), pieces);
+    const all = [...listOf(stored), ...values];
+    const listed = rules.isUnique ? [...new Set(all)] : all;
+    if (listed.length <= LISTED_MAX) return { listed };
+    return listed.reduce(add, rules.begin([pieces.newSet()], listed[0] as Value));
+  };
+  return {
+    add: (before, value, _timeMs, pieces) => addAll(before, [value as Value], pieces),
+    merge(a, b, pieces) {
+      if (!isSpilled(b)) return addAll(a, listOf(b), pieces);
+      if (!isSpilled(a)) return addAll(b, listOf(a), pieces);
+      const [larger, smaller] = a.count >= b.count ? [a, b] : [b, a];
+      return compacted({ ...rules.merge(larger, smaller, pieces), sets: [...larger.sets, ...smaller.sets] }, pieces);
+    },
+    result: (stored, pieces) => (isSpilled(stored) ? rules.result(stored, pieces) : rules.resultOfList(listOf(stored))),
+  };
+}
