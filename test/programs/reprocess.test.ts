@@ -239,6 +239,7 @@ for (const site of ['log', 'kafka']) {
       );
     }
     const { warnings } = await app.reprocess('totals');
+    assert.match(warnings.join(), /topic readings has grown/);
     // On Kafka, a producer may learn of new partitions late.
     if (site === 'log') assert.not.match(warnings.join(), /outside their partitions/);
     await app.catchUp('totals');

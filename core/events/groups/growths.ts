@@ -5,17 +5,24 @@
 
 import { type InputPosition, mergePositionIn } from './merge-position.ts';
 
+const GROWTHS_MAX = 32;
+
 export function growthsPath(topic: string): string {
   return `/threadkeeper/growths/${topic}`;
 }
 
 /** Oldest first. A topic that was deleted or moved has left some with another id. */
 export function growthsIn(json: unknown, topicId: string): readonly InputPosition[] {
-  return mergePositionIn({ merged: json, seen: [] }).merged.filter((one) => one.topicId === topicId);
+  return allIn(json).filter((one) => one.topicId === topicId);
 }
 
-/** A growth that has failed may have left its offsets too. */
+/** It replaces what a failed growth has left. Other ids stay, because an app and the event log that is its broker may share the ensemble. */
 export function withGrowth(json: unknown, growth: InputPosition): readonly InputPosition[] {
-  const earlier = growthsIn(json, growth.topicId).filter(({ offsets }) => offsets.length < growth.offsets.length);
-  return [...earlier, growth];
+  const { topicId, offsets } = growth;
+  const kept = allIn(json).filter((one) => one.topicId !== topicId || one.offsets.length < offsets.length);
+  return [...kept, growth].slice(-GROWTHS_MAX);
+}
+
+function allIn(json: unknown): readonly InputPosition[] {
+  return mergePositionIn({ merged: json, seen: [] }).merged;
 }
