@@ -10,8 +10,8 @@
 import type { Aggregate } from './aggregates.ts';
 import { type Spilled, spilling } from './spilling.ts';
 
-/** How many values are below each branch. Branches sort as their values do. */
-type Counts = Readonly<Record<number, number>>;
+/** Each branch, ascending as its values do, followed by how many values are below it. It is flat, because each event copies it. */
+type Counts = readonly number[];
 
 interface Histogram extends Spilled {
   readonly root: Counts;
@@ -30,14 +30,14 @@ export function percentile(p: number): Aggregate {
   const rankIn = (count: number): number => Math.max(1, Math.ceil(((p * count) / 100) * (1 - 1e-15)));
   return spilling<number, Histogram>({
     isUnique: false,
-    begin: (sets, first) => ({ sets, count: 0, root: {}, min: first, max: first }),
+    begin: (sets, first) => ({ sets, count: 0, root: [], min: first, max: first }),
     add(state, value, pieces) {
       const [[set], [power, digit, digits]] = [state.sets, pathOf(value)];
       const count = (piece: string, branch: number): void =>
-        pieces.put(set, piece, sumOf(pieces.get(set, piece), { [branch]: 1 }));
+        pieces.put(set, piece, sumOf(pieces.get(set, piece), [branch, 1]));
       count(`${power}`, digit);
       count(`${power} ${digit}`, digits);
-      return merged(state, { count: 1, root: { [power]: 1 }, min: value, max: value });
+      return merged(state, { count: 1, root: [power, 1], min: value, max: value });
     },
     merge: merged,
     combine: sumOf,
@@ -46,7 +46,7 @@ export function percentile(p: number): Aggregate {
       const rank = rankIn(count);
       if (rank === 1 || rank === count) return rank === 1 ? min : max;
       const nodeAt = (piece: string): Counts =>
-        sets.map((set) => (pieces.get(set, piece) ?? {}) as Counts).reduce(sumOf);
+        sets.map((set) => (pieces.get(set, piece) ?? []) as Counts).reduce(sumOf);
       const [power, rankInPower] = branchOf(root, rank);
       const [digit, rankInDigit] = branchOf(nodeAt(`${power}`), rankInPower);
       const [digits] = branchOf(nodeAt(`${power} ${digit}`), rankInDigit);
@@ -62,17 +62,21 @@ function merged(a: Histogram, b: Omit<Histogram, 'sets'>): Histogram {
 
 /** Either may be undefined. */
 function sumOf(a: unknown, b: unknown): Counts {
-  const sum: Record<string, number> = { ...(a as Counts | undefined) };
-  for (const [branch, count] of Object.entries((b ?? {}) as Counts)) sum[branch] = (sum[branch] ?? 0) + count;
+  const [sum, added] = [((a ?? []) as Counts).slice(), (b ?? []) as Counts];
+  for (let from = 0, at = 0; from < added.length; from += 2) {
+    const [branch = 0, count = 0] = [added[from], added[from + 1]];
+    while ((sum[at] ?? Infinity) < branch) at += 2;
+    if (sum[at] === branch) sum[at + 1] = (sum[at + 1] ?? 0) + count;
+    else sum.splice(at, 0, branch, count);
+  }
   return sum;
 }
 
 /** The branch that has the value of a rank, and its rank there. While an erase runs, a node may be missing. */
 function branchOf(counts: Counts, rank: number): readonly [branch: number, rank: number] {
-  const branches = Object.keys(counts).map(Number);
   let left = rank;
-  for (const branch of branches.sort((a, b) => a - b)) {
-    const count = counts[branch] ?? 0;
+  for (let at = 0; at < counts.length; at += 2) {
+    const [branch = 0, count = 0] = [counts[at], counts[at + 1]];
     if (left <= count) return [branch, left];
     left -= count;
   }
@@ -80,9 +84,11 @@ function branchOf(counts: Counts, rank: number): readonly [branch: number, rank:
 }
 
 function pathOf(value: number): Path {
+  // JSON would not keep the sign of -0.
+  const signed = (part: number): number => Math.sign(value) * part || 0;
   // Such as 1.23e+4.
-  const [text, sign] = [Math.abs(value).toExponential(2), Math.sign(value)];
-  return [sign * (Number(text.slice(5)) + POWER_SHIFT), sign * Number(text[0]), sign * Number(text.slice(2, 4))];
+  const text = Math.abs(value).toExponential(2);
+  return [signed(Number(text.slice(5)) + POWER_SHIFT), signed(Number(text[0])), signed(Number(text.slice(2, 4)))];
 }
 
 function valueAt([power, digit, digits]: Path): number {

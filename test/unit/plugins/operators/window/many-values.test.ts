@@ -112,7 +112,10 @@ for (const [name, kind] of Object.entries({ tumbling: MINUTE, session: SESSION }
       const events = (length: number) => Array.from({ length }, () => at(0, 100 + draw() * 200));
       bench.feed(...events(1000));
       const before = costOf(bench, table, events(100));
-      bench.feed(...events(19_000));
+      for (let batch = 0; batch < 19; batch += 1) {
+        bench.feed(...events(1000));
+        table.commit();
+      }
       const after = costOf(bench, table, events(100));
       assert.equal([after.reads, after.writes], [before.reads, before.writes]);
       // Only the counts have more digits.
