@@ -84,8 +84,9 @@ async function countReads(): Promise<void> {
       for await (const chunk of scan.apply(this, args) as AsyncIterable<ScannedChunk>) {
         for (const { event } of chunk.events) {
           reads.bytes += JSON.stringify(event).length;
-          reads.firstMs = Math.min(reads.firstMs, Date.parse(event.time ?? ''));
-          reads.lastMs = Math.max(reads.lastMs, Date.parse(event.time ?? ''));
+          if (event.time === undefined) continue;
+          reads.firstMs = Math.min(reads.firstMs, Date.parse(event.time));
+          reads.lastMs = Math.max(reads.lastMs, Date.parse(event.time));
         }
         yield chunk;
       }
