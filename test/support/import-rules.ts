@@ -230,6 +230,8 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     node: true,
   },
   core('plugins/generators/topic-replay/', 'core/events/time/merge-queue.ts'),
+  // It hashes long values, which is as pure as the rest.
+  { ...core('plugins/operators/window/distinct.ts', 'plugins/operators/window/', 'core/kit/json-text.ts'), node: true },
   core('plugins/operators/', ...OF_OPERATORS),
   core('plugins/streams/', 'plugins/operators/', ...OF_OPERATORS, ...OF_STREAMS),
   {

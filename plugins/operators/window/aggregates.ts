@@ -23,6 +23,7 @@ import {
 import { DISTINCT, distinctPiece } from './distinct.ts';
 import { percentile } from './percentile.ts';
 import type { Pieces } from './pieces.ts';
+import type { Aggregate } from './spilling.ts';
 import type { TimedEvent } from './windows.ts';
 
 const shape = {
@@ -39,6 +40,8 @@ export const aggregateField = checked(object(shape), ({ by, of, take, p }) => {
   if (take !== null && by !== 'min' && by !== 'max') return `no "take" for ${by}: only min and max have it`;
   return by === 'count' || of !== null ? null : `"of", the part of the event for ${by}`;
 });
+export type { Aggregate };
+
 /** Under this key, a rule brings its own aggregate, as `reduce` of a definition does. A symbol is neither stored nor compared. */
 export const OWN_AGGREGATE = Symbol('own aggregate');
 type AggregateRule = ValuesOf<typeof shape> & { readonly [OWN_AGGREGATE]?: Aggregate };
@@ -46,13 +49,6 @@ export type AggregateRules = Readonly<Record<string, AggregateRule>>;
 
 /** The state of one window, by the name of the aggregate; null for one without values. */
 export type Accumulator = Readonly<Record<string, unknown>>;
-
-export interface Aggregate {
-  /** @param before  null at first */
-  add(before: unknown, value: unknown, timeMs: number, pieces: Pieces): unknown;
-  merge(a: unknown, b: unknown, pieces: Pieces): unknown;
-  result(state: unknown, pieces: Pieces): unknown;
-}
 
 type Timed = readonly [timeMs: number, value: unknown];
 

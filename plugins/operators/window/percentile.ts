@@ -7,8 +7,7 @@
  * The libraries (DDSketch, HdrHistogram, t-digest) keep one object for all counts, which each commit would have to write whole.
  */
 
-import type { Aggregate } from './aggregates.ts';
-import { type Spilled, spilling } from './spilling.ts';
+import { type Aggregate, type Spilled, spilling } from './spilling.ts';
 
 /** Each branch, ascending as its values do, followed by how many values are below it. It is flat, because each event copies it. */
 type Counts = readonly number[];

@@ -1,7 +1,13 @@
-/** An aggregate that has to remember its values. A few stay in the window's entry, and more are stored as pieces. */
+/** What an aggregate is, and how one remembers its values: a few stay in the window's entry, and more are stored as pieces. */
 
-import type { Aggregate } from './aggregates.ts';
 import { hasSets, type Pieces, type Sets } from './pieces.ts';
+
+export interface Aggregate {
+  /** @param before  null at first */
+  add(before: unknown, value: unknown, timeMs: number, pieces: Pieces): unknown;
+  merge(a: unknown, b: unknown, pieces: Pieces): unknown;
+  result(state: unknown, pieces: Pieces): unknown;
+}
 
 const LISTED_MAX = 16;
 
