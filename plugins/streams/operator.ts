@@ -14,6 +14,7 @@ import {
   warnOnce,
 } from 'threadkeeper/plugin';
 import { earlier, NOT_PENDING, type Outlook } from '../../core/events/operators/timed-operator.ts';
+import { UnclearStateError } from '../../core/events/operators/unclear-state.ts';
 import type { HeldItem } from '../../core/hooks/operator.ts';
 import type { Graph, Source } from './graph.ts';
 import { dueMsOf, inStep, Pass, type RunningStep, timesOf } from './pass.ts';
@@ -88,11 +89,9 @@ class Steps {
 
   tick(scope: TickScope): readonly OperatorOutput[] {
     const clock = this.#clock as EventClock;
-    const watermarkMs = clock.atTick(scope);
-    // A partition without events stores nothing.
-    if (clock.progress(scope.state) === null) return [];
+    // A partition without events notes its steps too. After a deploy that merges the partitions, only the first is read.
     const pass = this.#begin(scope);
-    const { reachedMs, hasMore } = pass.advance(watermarkMs);
+    const { reachedMs, hasMore } = pass.advance(clock.atTick(scope));
     clock.keep(scope.state, reachedMs);
     if (hasMore) scope.tickAgain?.();
     return pass.outputs;
@@ -131,7 +130,7 @@ class Steps {
     const parts = { pipeline: this.#pipeline, steps: this.#steps, scope };
     if (this.#clock === null) return new Pass({ ...parts, states: [], watermarkMs: -Infinity });
     const { states, problem } = this.#states.read(scope.state);
-    if (problem !== null) throw new Error(problem);
+    if (problem !== null) throw new UnclearStateError(problem);
     this.#states.record(scope.state);
     return new Pass({ ...parts, states, watermarkMs: this.#watermarkMs(scope.state) });
   }

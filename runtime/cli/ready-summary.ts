@@ -1,6 +1,7 @@
 /** The summary that `start` prints at a terminal once everything runs: addresses, directories, pipelines, and commands to try. */
 
 import { flowOf } from '../../core/events/plan/config-shape.ts';
+import { definedSteps } from '../../core/events/plan/outline.ts';
 import type { RunningPorts } from '../app/assembly/parts/part.ts';
 import type { ReadyReport } from '../app/start/start-runtime.ts';
 import type { Config, PipelineConfig, StepConfig } from '../pipelines/base/config/pipeline-config.ts';
@@ -74,9 +75,12 @@ function replicaRows(
 
 /** `earthquakes: replay → znode-aggregate`, with the address of a generator that receives HTTP requests. */
 function stepsOf({ name, topic, generator, operators, handler, to }: PipelineConfig): string {
+  const defined = definedSteps({ operators });
+  if (defined !== null && (generator === null || generator.use === operators[0]?.use))
+    return `${name}: ${defined.join(' → ')}`;
   const steps = [
     generator === null ? `topic ${topic}` : `${generator.use}${addressOf(generator)}`,
-    ...operators.map(({ use }) => use),
+    ...(defined ?? operators.map(({ use }) => use)),
     ...(handler === null ? [] : [handler.use]),
     ...(to === null ? [] : [`topic ${to}`]),
   ];

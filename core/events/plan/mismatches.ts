@@ -14,6 +14,7 @@ import { readStoreEvent } from '../state/record-format.ts';
 import { isTaskNote } from '../tasks/task-record.ts';
 import { deadLetterTopicOf } from '../topics/names.ts';
 import type { CatalogChange, CatalogEntry, EarlierPlace, Leftovers, NameProblem } from './catalog.ts';
+import { mergedTopicOf } from './outline.ts';
 
 /** Events and dead letters are counted up to this number. */
 export const COUNTED_MAX = 10_000;
@@ -154,6 +155,12 @@ function splitState({ before, after, wanted }: CatalogChange): readonly Mismatch
   if (old?.left == null || before?.topic === topic) return [];
   const { keys, operatorKeys = 0, timers, waiting, partitions } = old.left;
   const found = { code: 'state-by-partition', pipeline: name, key: `${wanted.key}.topic` } as const;
+  if (wanted.isMerged === true && old.topic !== mergedTopicOf(after.storedName)) {
+    // A definition with state is held instead.
+    const problem = `pipeline ${name} now merges its inputs, and would read topic ${old.topic} again from its oldest event`;
+    const fix = 'Take the deploy back, or accept the repeated results: deploy once with "strict": false';
+    return old.left.hasRead && operatorKeys === 0 ? [{ ...found, problem, fix }] : [];
+  }
   if (keys + timers + waiting === 0 || partitions === null || partitions === wanted.partitions) return [];
   if (place.propagator === 'log' && operatorKeys === 0) return [];
   const risk =
@@ -161,7 +168,9 @@ function splitState({ before, after, wanted }: CatalogChange): readonly Mismatch
       ? 'its operators would not find their state'
       : 'several processes could run a key twice at once, or miss its timers';
   const problem = `pipeline ${name} has ${listOf({ keys, timers, waiting })} from the ${partitions} partitions of topic ${old.topic}. In topic ${topic}, ${risk}`;
-  return [{ ...found, problem, fix: `Use a topic with "partitions": ${partitions}` }];
+  const wasMerged = old.topic === mergedTopicOf(after.storedName);
+  const again = `Take the deploy back, or deploy once with "strict": false, and run "threadkeeper events reprocess ${name}"`;
+  return [{ ...found, problem, fix: wasMerged ? again : `Use a topic with "partitions": ${partitions}` }];
 }
 
 function leftBehind({ after, wanted }: CatalogChange): readonly Mismatch[] {
@@ -169,6 +178,8 @@ function leftBehind({ after, wanted }: CatalogChange): readonly Mismatch[] {
   const forget = `run "threadkeeper events forget ${name}"`;
   return inUseRemoved(after).earlier.flatMap(({ topic, propagator, left }): Mismatch[] => {
     const found = { code: 'left-behind', pipeline: name, key: wanted?.key ?? 'pipelines' } as const;
+    // Its merge reads that topic now.
+    if (wanted?.isMerged === true && wanted.propagator === propagator) return [];
     const isMoved = wanted?.isReader === true && wanted.propagator !== propagator;
     const subject =
       wanted === null

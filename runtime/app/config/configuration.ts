@@ -73,8 +73,8 @@ export const SECTIONS = {
   propagator: derived(step(STEP_SETTINGS)),
   /** Topics by name, with options that mean the same for `log` and `kafka`. A pipeline's topic needs no entry. */
   topics: record(written(TOPIC_SETTINGS), plainName()),
-  /** What produces and handles events. */
-  pipelines: list(inPlace(written(PIPELINE_SETTINGS), {})),
+  /** What produces and handles events. An item can also be the path of a module that exports [a definition](streams.md). */
+  pipelines: list(orPath(inPlace(written(PIPELINE_SETTINGS), {}))),
   /** The schema of each topic's event data, by topic name. */
   schemas: record(written(TOPIC_SCHEMA_SETTINGS), plainName()),
   /** Limits that handlers, tasks and workflow steps share, by name. They count in each process. */
@@ -185,6 +185,10 @@ export interface AppConfiguration
   extends Omit<Configuration, 'pipelines'>,
     Key<Sectioned, 'pipelines', readonly AppPipeline[]> {}
 
+interface WithDefinitions
+  extends Omit<Configuration, 'pipelines'>,
+    Key<Sectioned, 'pipelines', readonly (AppPipeline | PluginUse)[]> {}
+
 interface AppPipeline
   extends Omit<PipelineSettings, 'topic' | 'handler'>,
     Key<Pipeline, 'topic', string>,
@@ -197,6 +201,13 @@ interface AppPipeline
 export function defineConfig(config: Configuration): Configuration;
 /** The same for the configuration of an app. */
 export function defineConfig(config: AppConfiguration): AppConfiguration;
-export function defineConfig(config: AppConfiguration): AppConfiguration {
+/** The same for one whose `pipelines` lists definitions from `definePipeline`, or the paths of their modules. */
+export function defineConfig<Given extends WithDefinitions>(config: Given): Given;
+export function defineConfig(config: WithDefinitions): WithDefinitions {
   return config;
+}
+
+/** Only for editors: a path has become an entry before the configuration is read (definitions.ts). */
+function orPath<Value>(entry: Field<Value>): Field<Value> {
+  return { ...entry, schema: (annotate) => ({ anyOf: [entry.schema?.(annotate) ?? {}, { type: 'string' }] }) };
 }

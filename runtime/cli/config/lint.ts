@@ -6,6 +6,7 @@
  */
 
 import { judge, type Mismatch, textOfMismatch } from '../../../core/events/plan/mismatches.ts';
+import { definedSteps } from '../../../core/events/plan/outline.ts';
 import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
 import { exposuresOf } from '../../app/config/access/exposure.ts';
 import { clientOptionsOf } from '../../app/config/client-options.ts';
@@ -35,17 +36,39 @@ interface LintFlags extends ProcessFlags {
   readonly json: boolean;
 }
 
+interface Linted {
+  readonly file: string | null;
+  readonly findings: readonly Finding[];
+  readonly note?: string | null;
+  /** Of each pipeline from `definePipeline`. */
+  readonly steps?: readonly (readonly [pipeline: string, steps: readonly string[]])[];
+}
+
 /** @param files  empty: search for the configuration, as `start` does */
 export async function lintConfig(files: readonly string[], flags: LintFlags): Promise<ExitCode> {
   const { json } = flags;
-  const { file, findings, note } = await lint(files, flags);
+  const { file, findings, note, steps = [] } = await lint(files, flags);
   const errors = findings.filter(({ level }) => level === 'error');
   const warnings = findings.filter(({ level }) => level === 'warning');
-  if (json) console.log(JSON.stringify({ file, errors, warnings, ...(note && { note }) }, null, 2));
+  if (json)
+    console.log(
+      JSON.stringify(
+        {
+          file,
+          errors,
+          warnings,
+          ...(note && { note }),
+          ...(steps.length > 0 && { steps: Object.fromEntries(steps) }),
+        },
+        null,
+        2,
+      ),
+    );
   else
     console.log(
       [...errors, ...warnings]
         .map(format)
+        .concat(steps.map(([name, own]) => `steps    ${name}: ${own.join(' → ')}`))
         .concat(note ? `note     ${note}` : [])
         .concat(summary(file, errors.length, warnings.length))
         .join('\n'),
@@ -54,10 +77,7 @@ export async function lintConfig(files: readonly string[], flags: LintFlags): Pr
   return errors.every(({ code }) => code === 'plugin') ? ExitCode.pluginFailed : ExitCode.usage;
 }
 
-async function lint(
-  files: readonly string[],
-  flags: ProcessFlags,
-): Promise<{ readonly file: string | null; readonly findings: readonly Finding[]; readonly note?: string | null }> {
+async function lint(files: readonly string[], flags: ProcessFlags): Promise<Linted> {
   let inspected: Awaited<ReturnType<typeof inspectConfig>>;
   let options: CommandOptions;
   try {
@@ -99,6 +119,10 @@ async function lint(
     file,
     findings: [...security, ...pipelines, ...stored, ...exposures, ...fileWarnings, ...hints],
     note: defaultMemoryNote(config),
+    steps: config.pipelines.flatMap((one) => {
+      const steps = definedSteps(one) ?? [];
+      return steps.length === 0 ? [] : [[one.name, steps] as const];
+    }),
   };
 }
 

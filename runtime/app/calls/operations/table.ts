@@ -9,6 +9,7 @@
 import { ENDED_STATUSES } from '../../../../core/events/entries/run-kind.ts';
 import { PHASES } from '../../../../core/events/entries/run-listing.ts';
 import { parseLabelFilter } from '../../../../core/events/labels/labels.ts';
+import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import { ADVANCE_MS_MAX } from '../../../../core/events/reprocess/advance.ts';
 import { TIMEOUT_MAX_MS } from '../../../../core/events/results/reply.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
@@ -156,7 +157,9 @@ const operations = {
       hasStored: () => false,
       async run({ pipeline }, host, signal) {
         await host.pipelines.maintenance.time.untilCounted(pipeline, signal);
-        return await catchUp(pipeline, host, signal);
+        const ends = await catchUp(pipeline, host, signal);
+        await untilKept(pipeline, host, signal);
+        return ends;
       },
     },
   ),
@@ -166,8 +169,11 @@ const operations = {
     {
       inStop: 'repeats',
       followsPublishes: true,
-      run: ({ pipeline, ...options }, { pipelines }, signal) =>
-        pipelines.maintenance.time.advance(pipeline, { ...options, signal }),
+      async run({ pipeline, ...options }, host, signal) {
+        const report = await host.pipelines.maintenance.time.advance(pipeline, { ...options, signal });
+        if (options.dryRun !== true) await untilKept(pipeline, host, signal);
+        return report;
+      },
     },
   ),
 
@@ -475,6 +481,14 @@ export function removeRuns(
 function catchUp(pipeline: string, { pipelines, allProcesses }: OperationHost, signal?: AbortSignal): Promise<Offsets> {
   const others = async () => (await allProcesses?.gather('settledOffsets', pipeline)) ?? [];
   return pipelines.keys.catchUp(pipeline, { others, signal });
+}
+
+/** A definition has one name, which includes the handler of its `keep`. */
+async function untilKept(name: string, host: OperationHost, signal?: AbortSignal): Promise<void> {
+  const { pipelines } = host.pipelines.config;
+  const keeper = pipelines.find(({ splitFrom }) => splitFrom === name);
+  if (keeper !== undefined && definedSteps(pipelines.find((one) => one.name === name)) !== null)
+    await catchUp(keeper.name, host, signal);
 }
 
 export type OperationName = keyof typeof operations;

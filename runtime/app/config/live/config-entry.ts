@@ -6,6 +6,7 @@
 
 import { createHash } from 'node:crypto';
 import { type DeclaredSecrets, secretsIn } from '../../../../core/events/plan/declared-secrets.ts';
+import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import { fillIn, HIDDEN, type Path, redact, textOf } from '../../../../core/events/plan/redaction.ts';
 import { canonicalJson } from '../../../../core/kit/json-text.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
@@ -44,10 +45,11 @@ export function isDeploy({ comment }: EntryHead): boolean {
   return comment === DEPLOY_COMMENTS.start || comment === DEPLOY_COMMENTS.reload;
 }
 
-/** The pipelines whose handlers an app has passed: as objects, or as files, which it turns into URLs. */
+/** The pipelines whose handlers or definitions an app has passed: as objects, or as files, which it turns into URLs. */
 export function handlersIn({ config }: Pick<ConfigEntry, 'config'>): readonly string[] {
   return Object.entries(propertiesOf(propertiesOf(config).pipelines)).flatMap(([name, pipeline]) => {
-    const { use } = propertiesOf(propertiesOf(pipeline).handler);
+    const { handler, operators } = propertiesOf(pipeline);
+    const { use } = propertiesOf(definedSteps(pipeline) === null ? handler : [operators].flat()[0]);
     const isPassed = typeof use === 'string' ? use === HIDDEN || use.startsWith('file:') : use !== undefined;
     return isPassed ? name : [];
   });

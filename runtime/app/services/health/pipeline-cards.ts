@@ -2,6 +2,7 @@
 
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { inputsOf, outputsOf, sideOutputsOf } from '../../../../core/events/plan/config-shape.ts';
+import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import type { Finding } from '../../../../core/kit/findings/finding.ts';
 import type { FindingCode } from '../../../../core/kit/findings/kinds.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
@@ -133,12 +134,14 @@ function cardOf({ pipelines }: PipelinesHost, { flow, config, recent, lag }: Car
   };
 }
 
-export function outlineOf({ name, topic, generator, operators, handler, to }: PipelineConfig): PipelineOutline {
+export function outlineOf(pipeline: PipelineConfig): PipelineOutline {
+  const { name, topic, generator, operators, handler, to } = pipeline;
+  const steps = definedSteps(pipeline);
   return {
     name,
     topic,
-    generator: generator?.use ?? null,
-    operators: operators.map(({ use }) => use),
+    generator: steps !== null && generator?.use === operators[0]?.use ? 'merge' : (generator?.use ?? null),
+    operators: steps ?? operators.map(({ use }) => use),
     handler: handler?.use ?? null,
     to,
   };

@@ -71,6 +71,8 @@ export interface HandlerRunner {
 export interface RunnerStates {
   readonly restoring: RestoreStatus | null;
   waitFor(partition: number): Promise<void> | null;
+  /** Why all events wait for a deploy or a reprocess; otherwise null. */
+  readonly heldBecause: string | null;
   purge(): Promise<void>;
   close(options: { readonly saves: boolean }): Promise<void>;
 }

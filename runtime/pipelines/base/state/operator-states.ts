@@ -69,6 +69,8 @@ export class OperatorStates {
   /** Resolves once the copies of dropped slots are closed. */
   #dropped: Promise<void> = Promise.resolve();
   readonly #stopListening: () => void;
+  /** Why no partition may continue, until these states are closed. */
+  #held: { readonly problem: string; readonly wait: Promise<void> } | null = null;
   #hasWarned = false;
   #closed: Promise<void> | null = null;
 
@@ -129,7 +131,23 @@ export class OperatorStates {
 
   /** @returns what the events of this partition have to wait for. It never rejects */
   waitFor(partition: number): Promise<void> | null {
+    if (this.#held !== null) return this.#held.wait;
     return this.#waitsInBatch ? null : (this.#slots.get(partition)?.wait ?? null);
+  }
+
+  /** Stops the events of all partitions, because an operator cannot read its state. An erase still works. */
+  hold(problem: string): void {
+    if (this.#held !== null) return;
+    const { signal } = this.#closing;
+    const wait = new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
+    this.#held = { problem, wait };
+    this.#options.seams.log.warn(`the pipeline is held: ${problem}`);
+    this.#pauseUnready();
+  }
+
+  /** Null unless `hold` was called. */
+  get heldBecause(): string | null {
+    return this.#held?.problem ?? null;
   }
 
   /** Begins to load the partitions that have arrived. Call it only between batches. */
@@ -201,7 +219,7 @@ export class OperatorStates {
     const unready = [...subscription.assignments()].filter(([partition, assignment]) => {
       const slot = this.#slots.get(partition);
       // A slot that has moved is replaced at the next `#update`, which an event brings about.
-      return slot === undefined || (slot.assignment === assignment && slot.wait !== null);
+      return this.#held !== null || slot === undefined || (slot.assignment === assignment && slot.wait !== null);
     });
     subscription.pausePartitions(new Set(unready.map(([partition]) => partition)));
   }
@@ -324,7 +342,8 @@ export class OperatorStates {
   get restoring(): RestoreStatus | null {
     const slots = [...this.#slots.values()];
     const restores = slots.flatMap(({ restore }) => restore ?? []);
-    const problem = slots.map(({ restore, outage }) => restore?.problem ?? outage?.problem).find(Boolean) ?? null;
+    const problem =
+      this.heldBecause ?? slots.map(({ restore, outage }) => restore?.problem ?? outage?.problem).find(Boolean) ?? null;
     if (this.#restoring === null || (restores.length === 0 && problem === null)) return null;
     const nowMs = this.#options.seams.clock.elapsedMs();
     return {

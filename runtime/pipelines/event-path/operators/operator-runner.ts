@@ -21,6 +21,7 @@ import { loggedNames, stateTopicOf } from '../../../../core/events/operators/sta
 import { StateFullError } from '../../../../core/events/operators/state-table.ts';
 import { DUE_MAX } from '../../../../core/events/operators/time-index.ts';
 import { setLimits } from '../../../../core/events/operators/time-limits.ts';
+import { UnclearStateError } from '../../../../core/events/operators/unclear-state.ts';
 import { flowOf } from '../../../../core/events/plan/config-shape.ts';
 import { inRound } from '../../../../core/events/reprocess/round.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
@@ -430,6 +431,7 @@ class OperatorRunner implements HandlerRunner {
   /** Applies one event or tick, completely or not at all. */
   #apply(act: () => readonly ChainOutput[], options: ApplyOptions): Applied {
     const { state, replyId, output, roomMax } = options;
+    if (this.states.heldBecause !== null) return 'outage';
     const undo = state.savepoint();
     const changedBefore = state.changedKeys;
     this.#options.misses.count = 0;
@@ -452,6 +454,10 @@ class OperatorRunner implements HandlerRunner {
       undo();
       const isFull = error instanceof OperatorError && error.cause instanceof StateFullError;
       if (isFull && this.clocks?.giveWay(state)) return this.#apply(act, options);
+      if (error instanceof OperatorError && error.cause instanceof UnclearStateError) {
+        this.states.hold(error.message);
+        return 'outage';
+      }
       return state.failure !== null || this.#options.haltIfBug(error) ? 'outage' : failedBy(error);
     }
   }

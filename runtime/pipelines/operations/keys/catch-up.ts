@@ -62,6 +62,8 @@ export async function untilHandled(
       settled.some((one) => (one[partition] ?? 0) >= end),
     );
     if (isRead && !(await hasBacklog(intakeOf(running, pipeline), ends))) return;
+    const held = running.named(pipeline).stages.sink?.sink.heldBecause;
+    if (held != null) throw new RangeError(`pipeline ${pipeline} is held: ${held}`);
     if (running.named(pipeline).status().state === 'paused')
       throw new RangeError(`pipeline ${pipeline} is paused, and has events left: resume it first`);
     signal?.throwIfAborted();

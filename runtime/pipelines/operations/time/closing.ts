@@ -34,6 +34,8 @@ export async function untilClosed(
       throw new RangeError(`pipeline ${name} was reprocessed meanwhile`);
     if (intake === null || stages.sink?.orders === null) return;
     if (intake.halted !== null) throw intake.halted;
+    const held = stages.sink?.sink.heldBecause;
+    if (held != null) throw new RangeError(`pipeline ${name} is held: ${held}`);
     const own = closeOwn(running, request);
     const all = [own, ...(await others.closeInOthers(request))];
     const problem = all.find((one) => one.problem !== null)?.problem;

@@ -87,6 +87,11 @@ export class Sink implements IntakeReader {
     return this.#options.runner.clocks ?? null;
   }
 
+  /** Why its operators wait for a deploy or a reprocess; otherwise null. */
+  get heldBecause(): string | null {
+    return this.#options.runner.states?.heldBecause ?? null;
+  }
+
   get settling(): number {
     return this.parts.committer.settling;
   }

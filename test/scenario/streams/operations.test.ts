@@ -1,0 +1,229 @@
+/** A definition in a real app is a pipeline like any other, under its one name. */
+
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { definePipeline, type PipelineDefinition, type Stream } from '../../../plugins/streams/index.ts';
+import { type App, type AppConfiguration, defineApp } from '../../../runtime/app/index.ts';
+import { eventually } from '../../support/eventually.ts';
+import { findFreePorts } from '../../support/free-ports.ts';
+import { start } from '../../support/start-runtime.ts';
+import { assert, suite } from '../../support/suite.ts';
+import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
+import { add, at, numbers, SUM, TEN_SECONDS, timeAt } from './support.ts';
+
+const t = suite('scenario/streams/operations', { timeoutMs: 180_000 });
+const directory = makeTemporaryDirectory('streams');
+const apps: App[] = [];
+const lines: string[] = [];
+let folders = 0;
+let cwd: string;
+
+function newFolder(): void {
+  cwd = join(directory.path, String(++folders));
+  mkdirSync(cwd);
+}
+
+async function open(handlers: readonly PipelineDefinition[], config?: AppConfiguration): Promise<App> {
+  const app = defineApp({ handlers, cwd, ...(config && { config }), log: (_, text) => void lines.push(text) });
+  apps.push(app);
+  await app.start();
+  return app;
+}
+
+async function stopAll(): Promise<void> {
+  await Promise.all(apps.splice(0).map((app) => app.stop()));
+}
+
+async function deploy(definition: PipelineDefinition, config: AppConfiguration = {}): Promise<App> {
+  await stopAll();
+  return await open([definition], { topics: { numbers: { partitions: 4 } }, ...config });
+}
+
+async function stateAfter(app: App, name: string, key: string, ...values: readonly number[]): Promise<unknown> {
+  if (values.length > 0)
+    await app.publish(
+      numbers,
+      values.map((value) => at(value, key, value)),
+    );
+  await app.catchUp(name);
+  return await app.stateOf(name, key);
+}
+
+const define = (chain: (values: Stream<number>) => Stream<unknown>, name = 'totals') =>
+  definePipeline(name, (from) => chain(from(numbers)).keep());
+const merged = (values: Stream<number>) => values.keyBy((_, { key }) => key).scan(add, 0);
+
+t.before.each(newFolder);
+t.after.each(async () => {
+  await stopAll();
+  lines.length = 0;
+});
+t.after(() => directory.remove());
+
+t('it pauses, keeps its state through a rename, and is computed again by a reprocess', async () => {
+  let app = await deploy(define(merged));
+  assert.is(await stateAfter(app, 'totals', 'a', 1, 2), 3);
+  await app.pause('totals');
+  await assert.rejects(stateAfter(app, 'totals', 'a', 3), /paused/);
+  assert.is(await app.stateOf('totals', 'a'), 3);
+  await app.resume('totals');
+  assert.is(await stateAfter(app, 'totals', 'a'), 6);
+
+  app = await deploy(define(merged, 'sums'), { pipelines: [{ name: 'sums', formerly: 'totals' }] });
+  assert.is(await stateAfter(app, 'sums', 'a', 4), 10);
+  app = await deploy(define((values) => merged(values.map((value) => 2 * value)), 'sums'));
+  assert.is(await stateAfter(app, 'sums', 'a', 5), 20);
+  await app.reprocess('sums', { from: 'start' });
+  assert.is(await stateAfter(app, 'sums', 'a'), 30);
+});
+
+t('a deploy that makes state unclear holds the pipeline, until the steps have names or a reprocess', async () => {
+  let app = await deploy(define((values) => values.scan(add, 0)));
+  assert.is(await stateAfter(app, 'totals', 'a', 1, 2), 3);
+  app = await deploy(
+    define((values) =>
+      values
+        .dedupe()
+        .scan((most, value) => Math.max(most, value), 0)
+        .scan(add, 0),
+    ),
+  );
+  await assert.rejects(stateAfter(app, 'totals', 'a', 3), /held: its scan steps .* \{ name: 'scan' \}.* reprocess/);
+  assert.match(JSON.stringify(await app.statusOf('totals')), 'unclear whose state is whose');
+  assert.equal(await app.deadLetters(), []);
+  app = await deploy(
+    define((values) => values.scan((most, value) => Math.max(most, value), 0).scan(add, 0, { name: 'scan' })),
+  );
+  assert.is(await stateAfter(app, 'totals', 'a'), 6);
+
+  app = await deploy(define((values) => values.keyBy(() => 'all').scan(add, 0, { name: 'scan' })));
+  await assert.rejects(app.catchUp('totals'), /held: its state is from separate partitions/);
+  await app.reprocess('totals', { from: 'start' });
+  assert.equal([await stateAfter(app, 'totals', 'all'), await app.stateOf('totals', 'a')], [6, undefined]);
+});
+
+t('an erase takes a key out of every step, and the page shows the steps and what they hold', async () => {
+  const all = definePipeline('all', (from) => {
+    const values = from(numbers).dedupe();
+    values.window(TEN_SECONDS).aggregate(SUM).to('out');
+    values.join(values, { withinMs: 5000 }).to('out');
+    values.lookup(values, { ttlMs: 60_000 }).to('out');
+    values.combineLatest(values).to('out');
+    values.process({ handle: () => ({ state: 1, timers: { a: { afterMs: 9000 } } }), onTimer() {} }).to('out');
+    return values.scan(add, 0, { name: 'total', ttlMs: 60_000 }).keep({ ttlMs: 60_000 });
+  });
+  const app = await deploy(all, { topics: { numbers: { partitions: 1 } } });
+  const page = app.page({ base: '/', authorize: () => true });
+  const ask = async (name: string, params: object): Promise<string> => {
+    const headers = { origin: 'http://app', 'content-type': 'application/json' };
+    const request = new Request(`http://app/api/${name}`, { method: 'POST', headers, body: JSON.stringify(params) });
+    return await (await page(request)).text();
+  };
+  const heldFor = async (key: string) => [
+    ...new Set((await ask('keys.held', { pipeline: 'all', key })).match(/(?<="kind":")[\w-]+(?=: )/g)),
+  ];
+  await app.publish(numbers, [at(1, 'ada', 1), at(1, 'bob', 2)]);
+  await app.catchUp('all');
+  assert.match(
+    await ask('dashboard', {}),
+    '"operators":["from numbers","dedupe","window","to out","join (after dedupe, dedupe)"',
+  );
+  const steps = ['window', 'join', 'lookup', 'combineLatest', 'process', 'total', 'keep'];
+  assert.equal(await heldFor('ada'), steps);
+  await app.erase('ada');
+  assert.equal([await heldFor('ada'), await heldFor('bob'), await app.stateOf(all, 'ada')], [[], steps, undefined]);
+  const changes = JSON.stringify(await eventsIn(app, 'all.state'));
+  assert.equal([changes.includes('ada'), changes.includes('bob')], [false, true]);
+});
+
+/** The entries that are set. */
+async function eventsIn(app: App, topic: string): Promise<readonly unknown[]> {
+  const consumer = await app.consumer(topic, { group: 'reader' });
+  const latest = new Map<unknown, unknown>();
+  await consumer.seek('start');
+  while (consumer.lag > 0) {
+    const pulled = (await consumer.pull(1000)) ?? [];
+    for (const { event } of pulled) latest.set(event.partitionkey, event.data);
+    await consumer.settle(pulled);
+  }
+  await consumer.close();
+  return [...latest].filter(([, data]) => data !== undefined);
+}
+
+t(
+  'from the rc file, it takes the settings of its entry, and a reload runs its edited steps with their state',
+  async () => {
+    const write = (steps: string): void =>
+      writeFileSync(
+        join(cwd, 'totals.mjs'),
+        `import { definePipeline } from '${import.meta.resolve('threadkeeper/streams')}';
+      export default definePipeline('totals', (from) => from('numbers')${steps}.scan((a, b) => a + b, 0).keep());`,
+      );
+    const pipelines = ['./totals.mjs', { name: 'totals', handling: { onPoison: 'skip' } }];
+    const ensemble = { replicas: 1, clientPort: null };
+    writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify({ ensemble, propagator: 'log', pipelines }));
+    write('');
+    const runtime = await start({ cwd, log: (_, text) => void lines.push(text) });
+    try {
+      await runtime.publish(numbers, at(0, 'a', 1));
+      await runtime.catchUp('totals');
+      write(".map((value) => value === 2 ? value.no.field : 10 * value).to('tens')");
+      await runtime.reload();
+      await runtime.publish(numbers, [at(1, 'a', 2), at(2, 'a', 3)]);
+      await runtime.catchUp('totals');
+      assert.equal([await runtime.stateOf('totals', 'a'), await runtime.deadLetters()], [31, []]);
+      assert.match(lines.join('\n'), /skip.*step map: /);
+    } finally {
+      await runtime.close();
+    }
+  },
+);
+
+t('on Kafka, two processes share a definition, and another pool reads what it writes', async () => {
+  const [kafkaPort = 0] = await findFreePorts(1);
+  const server = await start({
+    config: { ensemble: { inMemory: true, clientPort: 0, replicas: 1, kafkaPort } },
+    log() {},
+  });
+  const config = {
+    ensemble: { connect: server.connectString },
+    propagator: { use: 'kafka', options: { brokers: `127.0.0.1:${kafkaPort}`, partitions: 2 } },
+    pipelines: [{ name: 'sums', handling: { batchMax: 50 } }],
+  };
+  const sums = definePipeline('sums', (from) =>
+    from(numbers, { outOfOrderMs: 60_000 })
+      .keyBy((value) => value % 2)
+      .window(TEN_SECONDS)
+      .aggregate(SUM)
+      .map(({ sum }) => sum)
+      .to('sums'),
+  );
+  const totals = definePipeline('totals', (from) =>
+    from('sums')
+      .scan((total, sum) => total + Number(sum), 0)
+      .keep(),
+  );
+  try {
+    const processes: App[] = [];
+    for (const definition of [sums, sums, totals]) {
+      newFolder();
+      processes.push(await open([definition], config));
+    }
+    const [first, second, other] = processes as [App, App, App];
+    await first.publish(
+      numbers,
+      Array.from({ length: 30 }, (_, value) => at(value, `k${value}`, value)),
+    );
+    await second.advanceTime('sums', timeAt(30));
+    await eventually(
+      async () => (await other.stateOf(totals, '0')) === 210 && (await other.stateOf(totals, '1')) === 225,
+      { withinMs: 60_000 },
+    );
+    assert.not.match(lines.join('\n'), /cannot run|is missing/);
+  } finally {
+    await stopAll();
+    await server.close();
+  }
+});
+
+t.run();
