@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { assertStreamErrors, STREAM_PROGRAMS } from '../../support/stream-types.ts';
 import { assert, suite } from '../../support/suite.ts';
 
 const root = fileURLToPath(new URL('../../../..', import.meta.url));
@@ -89,6 +90,10 @@ types('correct use of typed topics and workflows compiles, and each mistake does
     Array.from(printed.matchAll(/^(\S+)\.mts\(\d+,\d+\): error TS(?!1\d{3}:)\d+/gm), ([, name]) => name),
   );
   assert.equal([...refused].sort(), Object.keys({ ...MISTAKES, ...WORKFLOW_MISTAKES }).sort(), printed);
+});
+
+types('each step of a definition infers its values, and each mistake gets one error', () => {
+  assertStreamErrors(compile(STREAM_PROGRAMS));
 });
 
 types('the fakes of runtimes and contexts that compiled with an earlier release still compile', () => {

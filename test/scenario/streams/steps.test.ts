@@ -165,7 +165,7 @@ t('idleMs closes a window over windows, and late and early values go to the topi
       .window(TEN_SECONDS)
       .aggregate(SUM)
       .window({ tumbling: { sizeMs: 20_000 } })
-      .reduce((sums, { sum }) => [...sums, sum], [] as number[])
+      .reduce((sums, { sum }) => sums.concat(sum), [] as number[])
       .map(({ value }, { time }) => [time - START_MS, value])
       .to('out'),
   );
@@ -227,7 +227,7 @@ const loosely = (build: (stream: Loose) => unknown) =>
 
 const BAD_VALUES: readonly (readonly [RegExp, (stream: Loose) => Loose])[] = [
   [/^step map: .* promise.* handler/, (s) => s.map(() => Promise.reject(new Error('unheard')))],
-  [/^step map: .* undefined/, (s) => s.map(() => {})],
+  [/^step map: .* undefined/, (s) => s.map(() => undefined)],
   [/^step keyBy: .* found undefined/, (s) => s.keyBy(() => {})],
   [/^step scan: the total: JSON cannot hold this Set/, (s) => s.scan(() => new Set(), 0)],
   [/^step scan: the total\.at: this Date would not come back/, (s) => s.scan(() => ({ at: new Date(0) }), 0)],

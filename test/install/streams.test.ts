@@ -1,0 +1,60 @@
+// timeout: 600s
+/** Definitions in a project that has installed the package: their types on the oldest TypeScript, and `threadkeeper start`. */
+
+import { spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { eventually } from '../support/eventually.ts';
+import { makeShop } from '../support/installed-shop.ts';
+import { assertStreamErrors, STREAM_PROGRAMS } from '../support/stream-types.ts';
+import { assert, suite } from '../support/suite.ts';
+import { startThreadkeeper } from '../support/threadkeeper-process.ts';
+
+const t = suite('install/streams', { timeoutMs: 300_000 });
+
+const { project, add, install, remove } = makeShop('jobs');
+t.before(install);
+t.after(remove);
+
+t('each step infers its values on TypeScript 5.4, and each mistake gets one error', async () => {
+  await add('oldest-typescript@npm:typescript@5.4.5');
+  const files = Object.entries(STREAM_PROGRAMS).map(([name, source]) => {
+    writeFileSync(join(project, `${name}.mts`), source);
+    return `${name}.mts`;
+  });
+  const flags = '--strict --noEmit --skipLibCheck --module nodenext --target es2022 --pretty false'.split(' ');
+  const args = ['node_modules/oldest-typescript/bin/tsc', ...flags, ...files];
+  assertStreamErrors(spawnSync(process.execPath, args, { cwd: project, encoding: 'utf8' }).stdout);
+});
+
+t('definitions run from the rc file, as TypeScript and as plain JavaScript', async () => {
+  const files = {
+    'typed.ts': `import { definePipeline } from 'threadkeeper/streams';
+      export default definePipeline('typed', (from) =>
+        from('ticks').keyBy((): string => 'all').scan((count: number) => count + 1, 0).keep().to('counts'));`,
+    'plain.js': `import { definePipeline } from 'threadkeeper/streams';
+      export default definePipeline('plain', (from) => from('counts').map((count) => \`tick number \${count}\`).to('lines'));`,
+    '.threadkeeperrc.json': JSON.stringify({
+      ensemble: { replicas: 1, clientPort: null },
+      propagator: 'log',
+      pipelines: [
+        { name: 'clock', topic: 'ticks', generator: { use: 'interval', options: { everyMs: 100 } } },
+        './typed.ts',
+        './plain.js',
+        { name: 'print', topic: 'lines', handler: 'log' },
+      ],
+    }),
+  };
+  for (const [name, content] of Object.entries(files)) writeFileSync(join(project, name), content);
+  const main = join(project, 'node_modules/threadkeeper/dist/runtime/app/cli/main.js');
+  const running = await startThreadkeeper([], { cwd: project, main, nodeArgs: ['--import', 'tsx'] });
+  try {
+    await eventually(() => (running.stdout + running.stderr).includes('tick number 3'));
+    assert.match(running.stdout, 'typed: from ticks → keyBy → scan → keep → to counts (after scan)');
+    assert.is(await running.signal('SIGTERM'), 0, running.stderr);
+  } finally {
+    await running.kill9();
+  }
+});
+
+t.run();

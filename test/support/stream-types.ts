@@ -1,0 +1,112 @@
+/** A user's program that checks the types of each step of a definition, and the mistakes that must not compile. */
+
+import { assert } from './suite.ts';
+
+const START = `import { defineApp, defineConfig } from 'threadkeeper';
+import type { TopicDefinition } from 'threadkeeper/plugin';
+import { definePipeline, type From, type Stream } from 'threadkeeper/streams';
+type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
+declare function has<Wanted>(): <Value, Kept>(stream: Stream<Value, Kept>, isSame: Same<Value, Wanted>) => void;
+declare function same<A, B>(isSame: Same<A, B>): void;
+interface Call { user: string; units: number; at: string; tip?: number; kind: 'read' | 'write' }
+declare const callTopic: TopicDefinition<Call>, priceTopic: TopicDefinition<number | null>, billTopic: TopicDefinition<{ units: number }>;
+declare const from: From, counter: TopicDefinition<{ count: number }>['schema'];
+const calls = from(callTopic, { time: (call) => call.at }), prices = from(priceTopic);
+const hours = calls.window({ tumbling: { sizeMs: 1 } });
+const usage = definePipeline('usage', (from) => from(callTopic).scan((sum, call) => sum + call.units, 0).keep().map(String).to('log'));
+const app = defineApp({ handlers: [usage] });
+`;
+
+const CORRECT = `
+has<Call>()(calls, true);
+has<unknown>()(from('untyped'), true);
+has<Call>()(calls.filter((call, { key, time, event }) => call.units > time && key !== event.id), true);
+has<number>()(prices.filter((price): price is number => price !== null), true);
+has<{ who: string }>()(calls.map((call) => ({ who: call.user })), true);
+has<string>()(calls.flatMap((call) => call.user.split(' ')), true);
+has<Call>()(calls.keyBy((call) => call.units).dedupe({ by: (call) => call.at }), true);
+has<number>()(calls.scan((sum, call) => sum + call.units, 0, { ttlMs: 1 }), true);
+has<Call | number | null | string>()(calls.merge(prices, calls.map(String)), true);
+type Bounds = { key: string; start: string; end: string; final: boolean; revision?: number };
+has<Bounds>()(hours.aggregate({}), true);
+has<{ count: number; sum: number; tips: number; mean: number; tip: number | null; top: string; last: Call['kind']; all: string[]; users: number; p: number }>()(
+  calls.window({ months: { timezone: (call) => call.user } }, { early: true }).aggregate({
+    count: { by: 'count' },
+    sum: { by: 'sum', of: (call) => call.units },
+    tips: { by: 'sum', of: (call) => call.tip },
+    mean: { by: 'mean', of: (call) => call.units },
+    tip: { by: 'max', of: (call) => call.tip },
+    top: { by: 'max', of: (call) => call.units, take: (call) => call.user },
+    last: { by: 'last', of: (call) => call.kind },
+    all: { by: 'collect', of: (call) => call.user, max: 3 },
+    users: { by: 'distinct', of: (call) => call.user },
+    p: { by: 'percentile', of: (call) => call.units, p: 95 },
+  }).map(({ key, start, end, final, revision, ...own }) => own), true);
+has<string[]>()(hours.reduce((users, call) => [...users, call.user], [] as string[]).map(({ value }) => value), true);
+has<{ left: Call; right: string }>()(calls.join(calls.map(String), { withinMs: 1 }), true);
+has<{ left: Call; right: Call | null }>()(calls.join(calls, { withinMs: 1, unmatched: 'left' }), true);
+has<{ left: Call; right: number | null }>()(calls.lookup(prices), true);
+has<{ left: Call | null; right: number | null }>()(calls.combineLatest(prices), true);
+has<number | string>()(calls.process({
+  state: counter,
+  handle: (call, { state = { count: 0 } }) => ({ state: { count: state.count + 1 }, timers: { a: { afterMs: 1 } }, emit: [call.units] }),
+  onTimer: (timer, { state }) => (state === undefined ? undefined : { state: null, emit: [timer.name] }),
+}), true);
+has<string>()(calls.process<number, string>({ handle: (_, { state = 0 }) => ({ state: state + 1 }), onTimer: () => ({ emit: ['a'] }) }), true);
+has<Call>()(calls.to(billTopic).to('any', { type: 'call' }).keep(), true);
+const kept = await app.stateOf(usage, 'a');
+same<typeof kept, number | undefined>(true);
+app.states$(usage).subscribe(({ state }) => same<typeof state, number | undefined>(true));
+app.stateOf$(usage, 'a').subscribe((state) => same<typeof state, number | undefined>(true));
+for await (const { state } of app.states(usage)) state?.toFixed();
+const listed = await app.stateOf(definePipeline('a', () => [calls.to('a'), calls.lookup(prices.keep()).to('b')]), 'a');
+same<typeof listed, number | undefined>(true);
+const unreturned = await app.stateOf(definePipeline('a', () => { calls.keep(); }), 'a');
+same<typeof unreturned, unknown>(true);
+defineConfig({ pipelines: [usage, './other.ts', { name: 'usage', handling: { onPoison: 'skip' } }] });
+`;
+
+const MISTAKES = [
+  'from(callTopic, { time: (call) => call.when });',
+  'from(callTopic, { time: (call) => call.units > 0 });',
+  'from(callTopic, { outOfOrder: 1 });',
+  'calls.filter((call) => call.unit > 0);',
+  'calls.filter(async (call) => call.units > 0);',
+  'calls.map((call) => call.name);',
+  'calls.map(async (call) => call.user);',
+  'calls.flatMap((call) => call.user);',
+  'calls.keyBy((call) => call.tip);',
+  'calls.scan((sum, call) => sum + call.user, 0);',
+  'calls.dedupe({ by: (call) => call.id });',
+  'calls.merge(priceTopic);',
+  'calls.window({ tumbling: { size: 1 } });',
+  'hours.to(billTopic);',
+  "hours.aggregate({ sum: { by: 'sum', of: (call) => call.unit } });",
+  "hours.aggregate({ sum: { by: 'sum', of: (call) => call.user } });",
+  "hours.aggregate({ sum: { by: 'sum' } });",
+  "hours.aggregate({ p: { by: 'percentile', of: (call) => call.units } });",
+  "hours.aggregate({ end: { by: 'count' } });",
+  "hours.aggregate({ tip: { by: 'max', of: (call) => call.tip } }).map(({ tip }) => tip.toFixed());",
+  'hours.reduce((sum, call) => call.user, 0);',
+  'calls.join(calls, {});',
+  "calls.join(calls, { withinMs: 1, unmatched: 'left' }).map(({ right }) => right.user);",
+  'calls.lookup(prices).map(({ right }) => right.toFixed());',
+  'calls.combineLatest(prices).map(({ left }) => left.user);',
+  "calls.process({ state: counter, handle: () => ({ state: { count: 'one' } }) });",
+  'calls.process({ handle: async () => ({ emit: [1] }) });',
+  'calls.map((call) => ({ units: call.user })).to(billTopic);',
+  "calls.keep({ name: 'a' });",
+  'app.states$(usage).subscribe(({ state }) => state?.units);',
+];
+
+export const STREAM_PROGRAMS = { correct: START + CORRECT, mistaken: START + MISTAKES.join('\n') };
+
+/** Each mistake gets one error, on its own line, and nothing else gets one. @param printed  by `tsc --pretty false` */
+export function assertStreamErrors(printed: string): void {
+  const firstLine = START.split('\n').length;
+  const found = Array.from(printed.matchAll(/^(\S+)\.mts\((\d+),\d+\): error/gm), ([, file, line]) =>
+    file === 'mistaken' ? MISTAKES[Number(line) - firstLine] : `${file}:${line}`,
+  );
+  assert.equal(found, MISTAKES, printed);
+  assert.match(printed, /^\S+ error TS2551: Property 'unit' does not exist on type 'Call'\. Did you mean 'units'\?$/m);
+}
