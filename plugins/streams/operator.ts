@@ -19,7 +19,7 @@ import type { HeldItem } from '../../core/hooks/operator.ts';
 import type { Graph, Source } from './graph.ts';
 import { dueMsOf, inStep, Pass, type RunningStep, timesOf } from './pass.ts';
 import { type StepState, timeOf } from './step.ts';
-import { placeOfEntry, StepStates } from './step-state.ts';
+import { partOfState, placeOfEntry, StepStates } from './step-state.ts';
 import { INPUT_MARK, RESUME_MARK, unmarked } from './steps/from.ts';
 import { keyInTable } from './steps/key-table.ts';
 import { keyOfLookupEntry } from './steps/lookup.ts';
@@ -27,22 +27,28 @@ import { DEDUPE, JOIN, KEY_LEAD } from './steps/matching.ts';
 import { keyOfProcessEntry } from './steps/process.ts';
 import { WINDOW } from './steps/window.ts';
 
-/** By the kind of step: the key that one of its entries belongs to. */
-const KEY_FINDERS: Readonly<Record<string, (name: string, context: StepContext) => string | null>> = {
-  scan: keyInTable,
-  combineLatest: keyInTable,
-  keep: keyInTable,
-  process: keyOfProcessEntry,
-  lookup: keyOfLookupEntry,
-  window: (name, context) => WINDOW.keyOfEntry(name, context),
-  join: (name, context) => JOIN.keyOfEntry(name, context),
-  dedupe: (name, context) => DEDUPE.keyOfEntry(name, context)?.slice(KEY_LEAD.length) ?? null,
-};
+type Eraser = Pick<Operator, 'keyOfEntry' | 'onErase'>;
+
+/** By the kind of step. */
+function erasersOf(context: StepContext): Readonly<Record<string, Eraser>> {
+  const ofTable = { keyOfEntry: keyInTable };
+  return {
+    scan: ofTable,
+    combineLatest: ofTable,
+    keep: ofTable,
+    process: { keyOfEntry: keyOfProcessEntry },
+    lookup: { keyOfEntry: (name) => keyOfLookupEntry(name, context) },
+    window: WINDOW.eraser(context),
+    join: JOIN.eraser(context),
+    dedupe: { keyOfEntry: (name) => DEDUPE.eraser(context).keyOfEntry?.(name)?.slice(KEY_LEAD.length) ?? null },
+  };
+}
 
 export function operatorOf(graph: Graph, context: StepContext): Operator {
   const steps = new Steps(graph, context);
   const apply: Operator['apply'] = (event, scope) => steps.apply(event, scope);
   if (graph.clock === null) return { apply };
+  const erasers = erasersOf(context);
   return {
     apply,
     tick: (scope) => steps.tick(scope),
@@ -51,7 +57,11 @@ export function operatorOf(graph: Graph, context: StepContext): Operator {
     inspect: (key, table, max) => steps.inspect(key, table, max),
     keyOfEntry(entry) {
       const place = placeOfEntry(entry);
-      return (place && KEY_FINDERS[place.kind]?.(place.name, context)) ?? null;
+      return (place && erasers[place.kind]?.keyOfEntry?.(place.name)) ?? null;
+    },
+    onErase(entry, table) {
+      const place = placeOfEntry(entry);
+      if (place !== null) erasers[place.kind]?.onErase?.(place.name, partOfState(table, place.prefix));
     },
   };
 }
@@ -94,6 +104,7 @@ class Steps {
     const { reachedMs, hasMore } = pass.advance(clock.atTick(scope));
     clock.keep(scope.state, reachedMs);
     if (hasMore) scope.tickAgain?.();
+    else pass.tidy();
     return pass.outputs;
   }
 

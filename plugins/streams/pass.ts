@@ -117,11 +117,22 @@ export class Pass {
       // Idle time counts only as far as it has closed something, so that it makes no other value late.
       this.#watermarkMs = Math.max(this.#watermarkMs, dueMs);
       this.#limits = times.limits;
-      const scope = { ...this.#scopeOf(running), watermarkMs: dueMs };
-      const due = inStep(running.node.name, () => running.step.takeDue?.(scope) ?? []);
-      this.#route(running, due);
-      taken += Math.max(1, due.length);
+      taken += Math.max(1, this.#takeDue(running, { ...this.#scopeOf(running), watermarkMs: dueMs }));
     }
+  }
+
+  /** For a tick after which nothing is due. */
+  tidy(): void {
+    this.#limits = null;
+    for (const running of this.#parts.steps.filter(({ step }) => step.tidies))
+      this.#takeDue(running, { ...this.#parts.scope, ...this.#scopeOf(running) });
+  }
+
+  /** @returns how many outputs the step had */
+  #takeDue(running: RunningStep, scope: StepScope): number {
+    const due = inStep(running.node.name, () => running.step.takeDue?.(scope) ?? []);
+    this.#route(running, due);
+    return due.length;
   }
 
   #scopeOf({ node, stateAt }: RunningStep): StepScope {

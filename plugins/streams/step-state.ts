@@ -143,9 +143,10 @@ export class StepStates {
 }
 
 /** Null for an entry that belongs to no step. */
-export function placeOfEntry(entry: string): { readonly kind: string; readonly name: string } | null {
+export function placeOfEntry(entry: string): Readonly<Record<'kind' | 'prefix' | 'name', string>> | null {
   const end = entry.indexOf('\0');
-  return end < 0 ? null : { kind: entry.slice(0, entry.indexOf(':')), name: entry.slice(end + 1) };
+  if (end < 0) return null;
+  return { kind: entry.slice(0, entry.indexOf(':')), prefix: entry.slice(0, end + 1), name: entry.slice(end + 1) };
 }
 
 /** The entries after a prefix. The clock of an operator in there is pinned. */

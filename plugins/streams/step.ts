@@ -47,6 +47,8 @@ export interface Step {
   outlook?(state: StepState): StepOutlook | null;
   /** Takes some of what is due at the scope's time. Each output with `isResult` succeeds or fails by itself. */
   takeDue?(scope: StepScope): readonly Output[];
+  /** Its `takeDue` also deletes what it no longer needs, so each tick calls that. */
+  readonly tidies?: boolean;
   /** Turns such a result into outputs, also after a redrive. Default: it is the output. */
   release?(result: CloudEvent, scope: StepScope): readonly Output[];
   countDue?(state: StepState, watermarkMs: number, max: number): number;

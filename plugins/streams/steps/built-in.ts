@@ -10,7 +10,7 @@ import { type Step, type StepScope, validated } from '../step.ts';
 export class BuiltIn {
   readonly #plugin: Plugin;
   readonly #sample: object;
-  #keyFinder: Operator | null = null;
+  #eraser: Operator | null = null;
 
   /** @param sample  any valid options */
   constructor(plugin: Plugin, sample: object) {
@@ -29,10 +29,10 @@ export class BuiltIn {
     return this.#recipe().create(checked, context) as Operator;
   }
 
-  /** It needs no step, because an erase also covers the state of those that a deploy has removed. */
-  keyOfEntry(name: string, context: StepContext): string | null {
-    this.#keyFinder ??= this.create(this.check(this.#sample), context);
-    return this.#keyFinder.keyOfEntry?.(name) ?? null;
+  /** One that only serves an erase. It needs no step, because an erase also covers those that a deploy has removed. */
+  eraser(context: StepContext): Operator {
+    this.#eraser ??= this.create(this.check(this.#sample), context);
+    return this.#eraser;
   }
 
   #recipe(): StepRecipe<Operator> {

@@ -47,7 +47,7 @@ interface Row {
 }
 
 export function keyOfLookupEntry(name: string, context: StepContext): string | null {
-  if (name.startsWith(ROWS)) return LOOKUP.keyOfEntry(name.slice(ROWS.length), context);
+  if (name.startsWith(ROWS)) return LOOKUP.eraser(context).keyOfEntry?.(name.slice(ROWS.length)) ?? null;
   return EXPIRIES.restOf(name) ?? keyOfWaiting(name);
 }
 

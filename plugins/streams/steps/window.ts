@@ -129,6 +129,7 @@ function windowPlan({ kind, options, parts, aggregates, sums, own }: WindowParts
           Array.from(operator.apply(parts.filled(event), advanced(scope)), (output) =>
             output.discard === undefined ? outputOf(output) : { ...output, event },
           ),
+        tidies: true,
         takeDue: (scope) => Array.from(operator.tick?.(advanced(scope)) ?? [], outputOf),
         outlook(state) {
           const outlook = readers.outlook(state);

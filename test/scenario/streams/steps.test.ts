@@ -13,7 +13,8 @@ async function run(...handlers: readonly PipelineDefinition[]): Promise<void> {
 }
 
 const valuesIn = (topic: string): readonly unknown[] => topology.events(topic).map(({ event }) => event.data);
-const failures = (): readonly string[] => topology.deadLetters().map(({ cause }) => cause.message);
+const failures = (): readonly string[] =>
+  topology.deadLetters().map(({ cause }) => cause.message.replace(/^.*?: /, ''));
 const prices = topicOf<number | null>('prices');
 
 t.after.each(() => topology?.close());
