@@ -1,6 +1,6 @@
 /** A definition in a real app is a pipeline like any other, under its one name. */
 
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { definePipeline, type PipelineDefinition, type Stream } from '../../../plugins/streams/index.ts';
 import { type App, type AppConfiguration, defineApp } from '../../../runtime/app/index.ts';
@@ -11,7 +11,7 @@ import { assert, suite } from '../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
 import { add, at, numbers, SUM, TEN_SECONDS, timeAt } from './support.ts';
 
-const t = suite('scenario/streams/operations', { timeoutMs: 180_000 });
+const t = suite('scenario/streams/operations', { timeoutMs: 120_000 });
 const directory = makeTemporaryDirectory('streams');
 const apps: App[] = [];
 const lines: string[] = [];
@@ -105,7 +105,10 @@ t('a deploy that makes state unclear holds the pipeline, until the steps have na
 t('an erase takes a key out of every step, and the page shows the steps and what they hold', async () => {
   const all = definePipeline('all', (from) => {
     const values = from(numbers).dedupe();
-    values.window(TEN_SECONDS).aggregate(SUM).to('out');
+    values
+      .window(TEN_SECONDS)
+      .aggregate({ ...SUM, all: { by: 'distinct', of: (_, { key }) => key } })
+      .to('out');
     values.join(values, { withinMs: 5000 }).to('out');
     values.lookup(values, { ttlMs: 60_000 }).to('out');
     values.combineLatest(values).to('out');
@@ -122,32 +125,26 @@ t('an erase takes a key out of every step, and the page shows the steps and what
   const heldFor = async (key: string) => [
     ...new Set((await ask('keys.held', { pipeline: 'all', key })).match(/(?<="kind":")[\w-]+(?=: )/g)),
   ];
-  await app.publish(numbers, [at(1, 'ada', 1), at(1, 'bob', 2)]);
+  await app.publish(numbers, [at(1, 'lovelace', 1), at(1, 'babbage', 2)]);
   await app.catchUp('all');
   assert.match(
     await ask('dashboard', {}),
     '"operators":["from numbers","dedupe","window","to out","join (after dedupe, dedupe)"',
   );
   const steps = ['window', 'join', 'lookup', 'combineLatest', 'process', 'total', 'keep'];
-  assert.equal(await heldFor('ada'), steps);
-  await app.erase('ada');
-  assert.equal([await heldFor('ada'), await heldFor('bob'), await app.stateOf(all, 'ada')], [[], steps, undefined]);
-  const changes = JSON.stringify(await eventsIn(app, 'all.state'));
-  assert.equal([changes.includes('ada'), changes.includes('bob')], [false, true]);
+  assert.equal(await heldFor('lovelace'), steps);
+  await app.erase('lovelace');
+  assert.equal(
+    [await heldFor('lovelace'), await heldFor('babbage'), await app.stateOf(all, 'lovelace')],
+    [[], steps, undefined],
+  );
+  await app.stop();
+  assert.equal([isOnDisk('lovelace'), isOnDisk('babbage')], [false, true]);
 });
 
-/** The entries that are set. */
-async function eventsIn(app: App, topic: string): Promise<readonly unknown[]> {
-  const consumer = await app.consumer(topic, { group: 'reader' });
-  const latest = new Map<unknown, unknown>();
-  await consumer.seek('start');
-  while (consumer.lag > 0) {
-    const pulled = (await consumer.pull(1000)) ?? [];
-    for (const { event } of pulled) latest.set(event.partitionkey, event.data);
-    await consumer.settle(pulled);
-  }
-  await consumer.close();
-  return [...latest].filter(([, data]) => data !== undefined);
+function isOnDisk(text: string): boolean {
+  const files = readdirSync(cwd, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
+  return files.some(({ parentPath, name }) => readFileSync(join(parentPath, name)).includes(text));
 }
 
 t(
@@ -168,7 +165,9 @@ t(
       await runtime.publish(numbers, at(0, 'a', 1));
       await runtime.catchUp('totals');
       write(".map((value) => value === 2 ? value.no.field : 10 * value).to('tens')");
-      await runtime.reload();
+      await runtime.liveConfig.apply();
+      // A stored configuration has the steps of its time, and gets those of the code.
+      await runtime.liveConfig.rollback(1);
       await runtime.publish(numbers, [at(1, 'a', 2), at(2, 'a', 3)]);
       await runtime.catchUp('totals');
       assert.equal([await runtime.stateOf('totals', 'a'), await runtime.deadLetters()], [31, []]);
