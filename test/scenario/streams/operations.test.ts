@@ -104,7 +104,9 @@ t('a deploy that makes state unclear holds the pipeline, until the steps have na
 
 t('an erase takes a key out of every step, and the page shows the steps and what they hold', async () => {
   const all = definePipeline('all', (from) => {
-    const values = from(numbers).dedupe();
+    const values = from(numbers)
+      .keyBy((_, { key }) => key)
+      .dedupe();
     values
       .window(TEN_SECONDS)
       .aggregate({ ...SUM, all: { by: 'distinct', of: (_, { key }) => key } })
@@ -129,11 +131,11 @@ t('an erase takes a key out of every step, and the page shows the steps and what
   await app.catchUp('all');
   assert.match(
     await ask('dashboard', {}),
-    '"operators":["from numbers","dedupe","window","to out","join (after dedupe, dedupe)"',
+    '"operators":["from numbers","keyBy","dedupe","window","to out","join (after dedupe, dedupe)"',
   );
   const steps = ['window', 'join', 'lookup', 'combineLatest', 'process', 'total', 'keep'];
   assert.equal(await heldFor('lovelace'), steps);
-  await app.erase('lovelace');
+  await app.erase('lovelace', { topics: ['out'] });
   assert.equal(
     [await heldFor('lovelace'), await heldFor('babbage'), await app.stateOf(all, 'lovelace')],
     [[], steps, undefined],
@@ -171,7 +173,7 @@ t(
       await runtime.publish(numbers, [at(1, 'a', 2), at(2, 'a', 3)]);
       await runtime.catchUp('totals');
       assert.equal([await runtime.stateOf('totals', 'a'), await runtime.deadLetters()], [31, []]);
-      assert.match(lines.join('\n'), /skip.*step map: /);
+      assert.is((await runtime.statusOf('totals')).skipped, 1);
     } finally {
       await runtime.close();
     }
