@@ -6,7 +6,7 @@
  * Bound: a pass takes about `DUE_MAX` results from the state, and leaves the rest to the next one.
  */
 
-import { type CloudEvent, messageOf, type OperatorOutput, type OperatorScope } from 'threadkeeper/plugin';
+import { type CloudEvent, isError, messageOf, type OperatorOutput, type OperatorScope } from 'threadkeeper/plugin';
 import { StateFullError } from '../../core/events/operators/state-table.ts';
 import { copyOf } from '../../core/events/operators/state-values.ts';
 import { DUE_MAX } from '../../core/events/operators/time-index.ts';
@@ -60,8 +60,7 @@ export function inStep<Result>(name: string, call: () => Result): Result {
   } catch (cause) {
     if (cause instanceof StateFullError || cause instanceof InvariantViolation) throw cause;
     const error = new Error(`step ${name}: ${messageOf(cause)}`, { cause });
-    const { stack } = Object(cause);
-    throw Object.assign(error, typeof stack === 'string' ? { stack } : {});
+    throw Object.assign(error, isError(cause) && { stack: cause.stack });
   }
 }
 
