@@ -9,6 +9,7 @@ import { eraseBench } from './erase-bench.ts';
 import { eventsBench } from './events-bench.ts';
 import { handlersBench } from './handlers-bench.ts';
 import { hashingBench } from './hashing-bench.ts';
+import { holdBench } from './hold-bench.ts';
 import { hostBench } from './host-bench.ts';
 import { jobCostBench } from './job-cost-bench.ts';
 import { jobsBench } from './jobs-bench.ts';
@@ -54,6 +55,7 @@ const BENCHES = {
   scale: scaleBench,
   chunks: chunksBench,
   streams: streamsBench,
+  hold: holdBench,
   'operator-state': operatorStateBench,
   subscribers: subscribersBench,
   entries: entriesBench,

@@ -75,6 +75,7 @@ export const HELP = `npm run bench -- <name> [options]
   streams     windows beside Kafka Streams (fetched by Maven; needs a JDK), Nexmark's queries, a trickle of events, and the delay of merge.
               --only tumbling, hopping, nexmark, trickle or delay, or several, separated by |. --only backlog: the memory of merge over
               ten million events. --repeats counts warm rounds, --sizes N sets their bids, and --baseline takes several, with commas
+  hold        the windows that a backlog keeps open, and the time that the hold adds to a live result (--only backlog|live|pools)
   operator-state
               the state of operators. --only takes parts, separated by |: reads (what a restart reads), restart and cost (with --baseline),
               and lookup, window and dedupe, each with 5,000,000 keys in a heap of 256 MiB. Those three take long (--quick: 300,000 keys)

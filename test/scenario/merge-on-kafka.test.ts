@@ -1,7 +1,7 @@
 /** A `merge` whose topics move to Kafka, and one whose feeders run in another pool. A second ensemble of ours is Kafka. */
 
 import { join } from 'node:path';
-import { defineGenerator } from '../../core/hooks/define.ts';
+import { defineGenerator, defineOperator } from '../../core/hooks/define.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { AllProcesses } from '../../runtime/app/services/processes/all-processes.ts';
 import { untilAborted } from '../../runtime/kit/race-abort.ts';
@@ -170,6 +170,51 @@ t('a merge waits for a pool that misses the first question about its feeders, an
     isDown = false;
     await eventually(async () => (await mergedIn(site.server)).length === 2);
     assert.equal(await mergedIn(site.server), [1, 2]);
+  } finally {
+    AllProcesses.prototype.respond = respond;
+  }
+});
+
+t('the hold waits for a feeder of another pool, and asks it nothing while no event flows', async () => {
+  const { respond } = AllProcesses.prototype;
+  let [questions, ticks] = [0, 0];
+  AllProcesses.prototype.respond = function (name, params, signal) {
+    if (name.startsWith('feeder')) questions += 1;
+    return respond.call(this, name, params, signal);
+  };
+  try {
+    const tick = () => {
+      ticks += 1;
+      return [];
+    };
+    const own = defineOperator({
+      name: 'ticking',
+      create: () => ({ apply: (event) => [{ event, topic: null }], tick }),
+    });
+    const window = { use: 'window', options: { tumbling: { sizeMs: 10_000 } } };
+    const feeding = await startPool('feeding', FEEDER, { ...FEEDER, name: 'other', topic: 'b' });
+    const counting = await startPool('counting', {
+      name: 'w',
+      topic: 'a',
+      operators: [window, { use: own }],
+      to: 'out',
+    });
+    await counting.publish(
+      'raw',
+      Array.from({ length: 2000 }, () => at(1)),
+    );
+    await counting.publish('b', at(15));
+    for (const name of ['feeder', 'other']) await feeding.catchUp(name);
+    await counting.catchUp('w');
+    assert.equal(
+      (await mergedIn(site.server)).map((data) => (data as { count: number }).count),
+      [2000],
+    );
+    const untilTicks = (count: number, from = ticks) => eventually(() => ticks >= from + count);
+    await untilTicks(2);
+    const asked = questions;
+    await untilTicks(3);
+    assert.equal([asked > 0, questions], [true, asked]);
   } finally {
     AllProcesses.prototype.respond = respond;
   }
