@@ -353,6 +353,22 @@ t('a feeder that emits rarely, a loop and a topic on memory delay nothing', asyn
   );
 });
 
+t('in one process, the hold writes nothing to the ensemble', async () => {
+  const commitsWith = async (hold: boolean): Promise<number> => {
+    const topology = await open([copying(), counting({ hold })], { topics: { raw: FOUR, a: {} } });
+    let commits = 0;
+    topology.znodes.interfere(() => {
+      commits += 1;
+      return 'none';
+    });
+    for (const second of [1, 2, 3]) await topology.publish('raw', at(second));
+    await topology.advance(10_000);
+    return commits;
+  };
+  const free = await commitsWith(false);
+  assert.equal([free > 0, await commitsWith(true)], [true, free]);
+});
+
 t('in a test, a handler that waits for the clock holds nothing', async () => {
   const clock = new VirtualClock();
   const topology = await open(

@@ -359,7 +359,7 @@ export const FINDING_KINDS = {
     level: 'warn',
     label: 'Waiting for input',
     means:
-      'A `merge`, or an operator with `idleMs`, has waited for a minute for a pipeline or a source that may still bring earlier events.',
+      'A `merge`, a `window`, a `join` or an operator with `idleMs` has waited for a minute for a pipeline or a source that may still bring earlier events.',
     advice: 'Resume or repair the pipeline that it names. To continue without a source, drain its pipeline.',
   },
   'generator-degraded': {
