@@ -82,10 +82,8 @@ async function openWindows(dataDir: string, windows: number): Promise<readonly R
   const app = await startApp(dataDir, [CONVERT, { ...WINDOWS[0], operators: [before, windowOf(true), after] }]);
   const count = windows * WINDOW_EVENTS;
   await app.pause('convert');
-  await app.publish(
-    'raw',
-    Array.from({ length: count + 1 }, (_, n) => at(n, n % 2 === 0 ? 'busy' : `quiet-${n % 40}`)),
-  );
+  const backlog = Array.from({ length: count + 1 }, (_, n) => at(n, n % 2 === 0 ? 'busy' : `quiet-${n % 40}`));
+  while (backlog.length > 0) await app.publish('raw', backlog.splice(0, 10_000));
   await app.resume('convert');
   for (const name of ['convert', 'held']) await app.catchUp(name);
   await app.stop();

@@ -62,8 +62,6 @@ async function startThree() {
 
 t('every bid of a backlog is counted, also when a process is killed', async () => {
   const { own, others } = await startThree();
-  const counts: number[] = [];
-  own.events('counts').subscribe(({ data }) => counts.push((data as { count: number }).count));
   for (const round of [0, 1]) {
     await own.pause('rekey');
     await own.publish('bids', bids(round * WINDOWS, WINDOWS * WINDOW_SECONDS));
@@ -74,7 +72,10 @@ t('every bid of a backlog is counted, also when a process is killed', async () =
     for (const { name } of PIPELINES) await own.catchUp(name);
   }
   await own.publish('bids', bids(2 * WINDOWS, BIDDERS));
-  await eventually(() => counts.length >= 2 * WINDOWS * BIDDERS || own.pipelines.statusOf('count').discarded, PATIENCE);
+  for (const { name } of PIPELINES) await own.catchUp(name);
+  const counts: number[] = [];
+  for await (const events of own.pipelines.services.topics.named('counts').propagator.scan(AbortSignal.timeout(60_000)))
+    counts.push(...events.map(({ data }) => (data as { count: number }).count));
   assert.equal(counts, Array(2 * WINDOWS * BIDDERS).fill(WINDOW_SECONDS / BIDDERS));
 });
 

@@ -55,7 +55,7 @@ const SITUATIONS: Readonly<Record<string, Situation>> = {
   'on memory': { propagator: 'memory', live: withSlowCalls },
 };
 
-/** @returns when each window was first emitted */
+/** @returns when each window of the present was first emitted */
 async function play(root: string, situation: Situation): Promise<readonly number[]> {
   const { testTopology, VirtualClock }: typeof Testing = await import(pathToFileURL(entryFile(root, './testing')).href);
   const { emits = (event) => event, more = [], propagator = 'log', before, live } = situation;
@@ -77,9 +77,8 @@ async function play(root: string, situation: Situation): Promise<readonly number
     await topology.advance(1000);
   }
   await topology.close();
-  return topology
-    .events('counts')
-    .flatMap(({ event, atMs }) => (Object.hasOwn(event.data as object, 'revision') ? [] : atMs));
+  const isFirst = ({ time = '', data }: CloudEvent) => time >= '2024' && !Object.hasOwn(data as object, 'revision');
+  return topology.events('counts').flatMap(({ event, atMs }) => (isFirst(event) ? atMs : []));
 }
 
 for (const [name, situation] of Object.entries(SITUATIONS)) {

@@ -1,6 +1,7 @@
 /** The hold: `window` and `join` wait for events that are on their way through the app's pipelines, and for nothing else. */
 
 import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
+import { StateFullError } from '../../core/events/operators/state-table.ts';
 import { defineOperator } from '../../core/hooks/define.ts';
 import { partitionOfKey } from '../../core/hooks/index.ts';
 import { findingsOfPipeline } from '../../runtime/app/services/health/pipeline-findings.ts';
@@ -256,6 +257,27 @@ t('it gives way to a call that is stuck for a minute while later events came, an
   await topology.advance(500);
   assert.is(countsIn(topology), '0:1 10:1');
   assert.is(topology.lines.filter((line) => line.includes('no longer waits for pipeline convert')).length, 1);
+});
+
+t('it gives way before a full state fails an event, and says so', async () => {
+  const clock = realClock();
+  let isFull = false;
+  const apply = (event: CloudEvent) => {
+    const wasFull = isFull;
+    isFull = false;
+    if (wasFull) throw new StateFullError();
+    return [{ event, topic: null }];
+  };
+  const use = defineOperator({ name: 'filling', create: () => ({ apply }) });
+  const convert = converting(clock, ({ partitionkey }) => (partitionkey === 'slow' ? 5000 : 1));
+  const topology = await open([convert, counting({}, { use })], { clock });
+  await topology.publish('raw', [at(1, 'slow'), at(2), at(15)]);
+  await topology.advance(100);
+  isFull = true;
+  await topology.publish('raw', at(16));
+  await topology.advance(100);
+  assert.equal([countsIn(topology), topology.deadLetters()], ['0:1', []]);
+  assert.match(topology.lines.join(), 'partition 0 is full, so its time no longer waits');
 });
 
 t('with lateMs, a window emits at once, and stays open to revisions for what is on its way', async () => {

@@ -184,7 +184,7 @@ export class PipelineHold implements Hold {
     const isOpen = this.#opening !== null;
     const hasNews = count > (isOpen ? seen : cleared);
     if (this.#partitions.length === 0) return Infinity;
-    const isUrgent = this.#isWaiting || answered < awaited;
+    const isUrgent = (this.#isWaiting && !this.#isStopped) || answered < awaited;
     // Events in order need no marks, so those are not worth asking other processes.
     if (!isUrgent && this.#options.feeders.askOthers !== null && this.#partitions[0]?.isInOrder) return Infinity;
     // In a test, nothing changes without an event or a tick.
