@@ -92,9 +92,12 @@ export class Probe {
     const isPaused = reports.length > 0 && reports.every((report) => report.isPaused === true);
     const running = this.#feeders.configOf(feeder.pipeline) === undefined ? 'other pool' : 'running';
     const condition = isAbsent ? 'no process' : isPaused ? 'paused' : running;
+    const answers = [{ ends, reports }];
+    if (reports.some(({ lanes }) => lanes === undefined)) answers.unshift(await this.#askForPresentEnds(feeder));
     const finishedOf = (partition: number): number => {
       if (reports.length === 0) return isAbsent ? 0 : ENDLESS;
-      return reports.some(({ passed }) => passed.includes(partition)) ? (ends[partition] ?? 0) : 0;
+      const found = answers.find((one) => one.reports.some(({ passed }) => passed.includes(partition)));
+      return found?.ends[partition] ?? 0;
     };
     return (extents) =>
       outputs.flatMap((output) => {
@@ -108,6 +111,12 @@ export class Probe {
           return { ...place, ...times, finished, progress: finished, condition, timing, emissions };
         });
       });
+  }
+
+  /** For a process that reports no lanes. */
+  async #askForPresentEnds(feeder: PoolFeeder) {
+    const ends = (await this.extentsOf(feeder))?.[0]?.ends ?? [];
+    return { ends, reports: await this.#askOthers({ pipeline: feeder.pipeline.name, ends }) };
   }
 
   /** A merge takes the earliest event that it has, so none that it has left is older than its last one. */
