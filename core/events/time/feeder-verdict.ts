@@ -16,7 +16,7 @@ export type Verdict =
 
 export const PASSED: Verdict = { type: 'passed', beforeMs: Infinity };
 
-export type Condition = 'running' | 'paused' | 'drained' | 'other pool' | 'no process';
+export type Condition = 'running' | 'paused' | 'drained' | 'other pool' | 'no process' | 'silent';
 
 /** Of a reader or a merge. */
 export interface FeederFacts {
@@ -62,6 +62,7 @@ const CAUSES: Readonly<Record<Condition, (pipeline: string) => string>> = {
   paused: (name) => `pipeline ${name} is paused, and has events left`,
   drained: (name) => `pipeline ${name} is drained, and has events left`,
   'other pool': (name) => `pipeline ${name} of another pool has events left`,
+  silent: (name) => `pipeline ${name} of another pool may feed it, and does not respond`,
   'no process': (name) =>
     `pipeline ${name} has events left, and no process: start its pool, or run events forget ${name}`,
 };

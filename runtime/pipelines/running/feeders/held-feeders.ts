@@ -3,7 +3,7 @@
 import { type SeenOutput, seenTopicsOf } from '../../../../core/events/groups/merge-position.ts';
 import { flowOf, inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { holdersOf, isOrdered, type PoolFeeder, upstreamOf } from '../../../../core/events/plan/upstream.ts';
-import type { Look, Survey } from '../../../../core/events/time/survey.ts';
+import type { Lane, Look, Survey } from '../../../../core/events/time/survey.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { Feeding, HeldClocks } from '../../event-path/operators/held-clocks.ts';
@@ -48,8 +48,16 @@ export class HeldFeeders {
     else if (before === 'batch' && pools?.isOutdated && !pools.isAsking)
       await Promise.race([ask(), host.services.seams.clock.wait(POOLS_WAIT_MS, signal).catch(() => {})]); // closed
     this.#startEnds ??= await this.#readStartEnds();
-    if (this.#current().length === 0) return 'none';
+    const known = this.#current();
+    if (this.#unknown.length > 0) return 'in any order';
+    if (known.length === 0) return 'none';
     return this.#isOrdered() ? 'in order' : 'in any order';
+  }
+
+  /** Live pipelines of pools that have not described themselves. They may feed any durable topic. */
+  get #unknown(): readonly string[] {
+    const { host, feeders, config } = this.#options;
+    return host.services.topics.get(config.topic)?.propagator.bounds ? (feeders.pools?.unknown ?? []) : [];
   }
 
   #isOrdered(): boolean {
@@ -82,6 +90,8 @@ export class HeldFeeders {
   async look(survey: Survey): Promise<Pick<Look, 'lanes' | 'ends' | 'startEnds'>> {
     const { config, signal } = this.#options;
     const { probe } = this;
+    if (this.#unknown.length > 0) await this.#options.feeders.askPools();
+    const unknown = this.#unknown.map((pipeline) => silentLane(pipeline, config.topic));
     const feeders = this.#current();
     const topics = new Set([config.topic, ...feeders.flatMap(({ reads }) => reads)]);
     const progress = await Promise.all(
@@ -97,7 +107,7 @@ export class HeldFeeders {
       this.#options.feeders.extentsOf([config.topic], signal),
       ...feeders.map(async (feeder) => (await probe.extentsOf(feeder)) ?? (await probe.guessedExtents(feeder))),
     ]);
-    this.#ends = new Map([...inputs.flat(), ...own].map(({ topic, ends }) => [topic, ends]));
+    this.#ends = new Map([...inputs.flat(), ...own, SILENT_INPUT].map(({ topic, ends }) => [topic, ends]));
     const byFeeder = new Map(feeders.map((feeder, at) => [feeder, progress[at]?.(inputs[at] ?? []) ?? []]));
     const lanes = [...byFeeder].flatMap(([{ kind, reads }, own]) => {
       // A merge is not stuck while it waits for feeders that move.
@@ -105,7 +115,7 @@ export class HeldFeeders {
       const moved = before.reduce((sum, lane) => sum + lane.progress, 0);
       return own.map((lane) => ({ ...lane, progress: lane.progress + moved }));
     });
-    return { lanes, ends: this.#ends, startEnds: this.#startEnds ?? new Map() };
+    return { lanes: [...lanes, ...unknown], ends: this.#ends, startEnds: this.#startEnds ?? new Map() };
   }
 
   /** Each comes after those that feed it. */
@@ -136,4 +146,14 @@ export class HeldFeeders {
         );
     }
   }
+}
+
+/** No topic has this name. */
+const SILENT_INPUT = { topic: '', ends: [1] };
+
+/** It counts as a feeder with one event left, so the hold gives way to it as to any other. */
+function silentLane(pipeline: string, output: string): Lane {
+  const place = { id: `silent ${pipeline}`, pipeline, input: SILENT_INPUT.topic, partition: 0, output };
+  const times = { horizonMs: -Infinity, lastMs: Infinity, emitted: -1, emissions: 0, pending: null };
+  return { ...place, ...times, condition: 'silent', finished: 0, progress: 0, timing: 'changed' };
 }

@@ -128,8 +128,7 @@ export class Merges {
   async #judgePools(): Promise<Verdict> {
     await this.#feeders.askPools();
     const name = this.#feeders.pools?.unknown[0];
-    if (name === undefined) return PASSED;
-    return { type: 'waits', cause: `pipeline ${name} of another pool may feed it, and does not respond` };
+    return name === undefined ? PASSED : judgeFeeder({ pipeline: name, condition: 'silent', hasLeft: true });
   }
 
   async #exists({ kind, pipeline }: PoolFeeder): Promise<boolean> {

@@ -12,6 +12,8 @@ import type { PoolFeederAccess } from './host.ts';
 
 /** Asking takes writes, and the answer changes only with a deploy, or with a handler's first event for a topic. */
 const KEEP_MS = 5000;
+/** While a pool has not described itself, its readers wait. */
+const UNKNOWN_KEEP_MS = 1000;
 
 export class PoolFeeders {
   readonly access: PoolFeederAccess;
@@ -69,6 +71,6 @@ export class PoolFeeders {
     this.unknown = live.silent.filter((name) => !kept.includes(name));
     this.#entries = entries;
     this.version += 1;
-    this.#freshUntilMs = this.#clock.elapsedMs() + KEEP_MS;
+    this.#freshUntilMs = this.#clock.elapsedMs() + (this.unknown.length > 0 ? UNKNOWN_KEEP_MS : KEEP_MS);
   }
 }
