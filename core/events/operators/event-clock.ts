@@ -109,11 +109,9 @@ export class EventClock {
     const seen = seenIn(state);
     if (seen === null) return Number.NEGATIVE_INFINITY;
     const freeMs = this.#freeMs(seen);
-    const finalMs = this.#released(state, seen, freeMs);
-    const heldMs = finalMs < freeMs ? finalMs : null;
     // The clock was set back. Idle time counts from here, or the last windows would stay open until the clock has caught up.
     const atMs = this.#options.idleMs === null ? seen.atMs : Math.min(nowMs, seen.atMs);
-    if (atMs !== seen.atMs || heldMs !== seen.heldMs) store(state, { ...seen, atMs, heldMs });
+    if (atMs !== seen.atMs) store(state, { ...seen, atMs });
     return this.#isPrompt(state) ? Math.max(freeMs, this.#idleMs(seen, scope, nowMs)) : this.finalMs(scope);
   }
 
@@ -156,7 +154,7 @@ export class EventClock {
     // A silence between two stored events is over, whatever is on its way now.
     const { silentUntilMs, pendingMs } = storedMs === null || isPinned ? this.#holdIn(state) : NO_LIMITS;
     const idleMs = this.#idleMs(seen, { state, runningMs }, Math.min(nowMs, silentUntilMs));
-    return Math.max(seen.heldMs ?? this.#freeMs(seen), Math.min(idleMs, pendingMs - this.#options.outOfOrderMs));
+    return Math.max(this.#released(state, seen, this.#freeMs(seen)), Math.min(idleMs, pendingMs - this.#options.outOfOrderMs));
   }
 
   #advance(state: StateStore, nowMs: number): void {

@@ -29,7 +29,7 @@ export interface PartitionTimes {
   readonly horizonMs: number;
   /** The newest time since the call before that found any. Infinity before the first event. */
   readonly lastMs: number;
-  /** How many events it has emitted. -1 if that is unknown. */
+  /** It grows with each event that it emits. -1 if that is unknown. */
   readonly emitted: number;
 }
 

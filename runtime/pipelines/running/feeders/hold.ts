@@ -271,9 +271,10 @@ export class PipelineHold implements Hold {
   #readerFacts(): ReaderFacts {
     const { clocks, config } = this.#options;
     // Idle time may have moved a watermark beyond the events that still come.
-    const watermarks = this.#partitions.flatMap(({ outlooks: [first] }) =>
-      first == null ? [] : Math.min(first.finalMs, first.newestMs - first.outOfOrderMs),
-    );
+    const watermarks = this.#partitions.flatMap((held) => {
+      const [first] = held.outlooks;
+      return first == null ? [] : Math.min(held.watermarkOf(0), first.newestMs - first.outOfOrderMs);
+    });
     return {
       topic: config.topic,
       keepsTime: clocks.keepsTime,

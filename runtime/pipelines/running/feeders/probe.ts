@@ -132,7 +132,8 @@ export class Probe {
     const times = {
       horizonMs,
       lastMs: report?.reachedMs ?? Infinity,
-      emitted: emissions,
+      // Its offsets also move without events, which would make its last one look new.
+      emitted: report?.reachedMs ?? -1,
       emissions,
       progress: emissions,
     };
