@@ -110,7 +110,6 @@ const CALENDARS: Readonly<Record<string, string>> = {
   'runtime/app/data/continuous-backup/credentials.ts': 'the expiry of a token that another machine has issued',
   'runtime/pipelines/base/state/pipeline-store.ts': 'the expiry of notes that an earlier process has stored',
   'plugins/job/attempt.ts': 'the end of a wait that a job asks for is stored',
-  'runtime/pipelines/running/feeders/merge-input.ts': 'compares the times of events with the calendar',
   'runtime/pipelines/running/feeders/probe.ts': 'compares the times of events with the calendar',
   'plugins/generators/cron.ts': 'waits for times of the calendar, and knows when the clock is set',
   'plugins/generators/interval.ts': 'the timestamp of a tick that is a little late',

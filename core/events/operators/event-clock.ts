@@ -154,7 +154,10 @@ export class EventClock {
     // A silence between two stored events is over, whatever is on its way now.
     const { silentUntilMs, pendingMs } = storedMs === null || isPinned ? this.#holdIn(state) : NO_LIMITS;
     const idleMs = this.#idleMs(seen, { state, runningMs }, Math.min(nowMs, silentUntilMs));
-    return Math.max(this.#released(state, seen, this.#freeMs(seen)), Math.min(idleMs, pendingMs - this.#options.outOfOrderMs));
+    return Math.max(
+      this.#released(state, seen, this.#freeMs(seen)),
+      Math.min(idleMs, pendingMs - this.#options.outOfOrderMs),
+    );
   }
 
   #advance(state: StateStore, nowMs: number): void {
