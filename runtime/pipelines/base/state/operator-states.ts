@@ -332,7 +332,10 @@ export class OperatorStates {
       aborted: (why) => {
         for (const state of states) state.rollback();
         // Another member may have changed these states, even if the partitions are back here by now.
-        if (why === 'fenced') for (const slot of slots) slot.isFenced = true;
+        for (const slot of why === 'fenced' ? slots : []) {
+          slot.isFenced = true;
+          if (slot.copy !== null) slot.copy.mayLackCommit = true;
+        }
         onSettled?.(null);
       },
     };

@@ -53,6 +53,8 @@ export class PartitionCopy implements CachedTables {
   reached: StorePosition | null;
   /** Why the copy cannot be opened or written now. */
   problem: string | null;
+  /** A commit was fenced, but an earlier attempt of it may be in the log. So the position must not move. */
+  mayLackCommit = false;
   /** The store has failed in a save, and has to be opened again. */
   #damage: Error | null = null;
   /** Whether the store has changes that are not in its file. */

@@ -142,7 +142,7 @@ export class Checkpoints {
     await this.untilSettled(signal);
     for (const copy of copies()) {
       const { reached, state } = copy;
-      if (reached === null || !before.includes(copy) || end.next < reached.next) continue;
+      if (reached === null || copy.mayLackCommit || !before.includes(copy) || end.next < reached.next) continue;
       if ((this.#foreignOffsets.get(state.partition) ?? -1) >= reached.next) continue;
       const unreadId = this.#numberOf(reached.unreadId ?? '') > read ? reached.unreadId : null;
       copy.moveTo({ ...reached, anchor: end.anchor ?? reached.anchor, next: end.next, atMs, unreadId });

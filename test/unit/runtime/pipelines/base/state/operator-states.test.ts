@@ -223,6 +223,22 @@ class Play {
     this.#log = this.#log.filter((one) => last.get(one.event.partitionkey) === one && one.event.data !== undefined);
   }
 
+  /** A member whose response was lost may be fenced before it learns that its commit is stored. */
+  async fenceStoredCommit(): Promise<void> {
+    await this.#batch();
+    this.#commit();
+    await this.#batch();
+    for (const { tables, events } of this.#staged.splice(0)) {
+      this.#append(events);
+      tables.aborted('fenced');
+    }
+    await this.#states.close({ saves: true });
+    this.#states = this.#start();
+    for (const { partition, tables } of (await this.#states.of([])).values())
+      for (const [at, table] of tables.entries())
+        assert.equal(table.range('', END), entriesOf(this.#model, nameOf(partition, OPERATORS[at] ?? '', ''), '', END));
+  }
+
   close(): Promise<void> {
     return this.#states.close({ saves: false });
   }
@@ -249,6 +265,17 @@ t('tables with a tiny cache equal plain maps, through undos, ranges, kills and d
     for (const one of play.seen) seen.add(one);
   }
   if (process.env.SEED === undefined) assert.ok(seen.has('the topic') && seen.has('record'), [...seen].join());
+});
+
+t('a copy does not skip a commit that was stored, although its member was fenced', async () => {
+  const directory = makeTemporaryDirectory('operator-states');
+  const play = new Play(1, directory.path);
+  try {
+    for (let round = 0; round < 3; round += 1) await play.fenceStoredCommit();
+  } finally {
+    await play.close();
+    directory.remove();
+  }
 });
 
 t.run();
