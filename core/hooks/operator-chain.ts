@@ -187,7 +187,7 @@ export class OperatorChain {
     if (link === undefined || (Array.isArray(made) && made.length === 0)) return;
     for (const output of attributedEach(link, made)) {
       const event = attributed(link, () =>
-        this.#wholeEvent(link.changesValues ? withOwnData(output, step.event) : output, step.event),
+        this.#wholeEvent(link.changesValues ? withOwnData(output) : output, step.event),
       );
       if (output.failure !== undefined) {
         const error = new OperatorError(link, output.failure.error);
@@ -235,12 +235,12 @@ export class OperatorChain {
   }
 }
 
-/** An output keeps the value that it has now. Data that is only passed on needs no copy: the table guards it, if it has it. */
-function withOwnData(output: OperatorOutput, cause: CloudEvent | null): OperatorOutput {
+/** An output keeps the value that it has now, although a table may have its data too. */
+function withOwnData(output: OperatorOutput): OperatorOutput {
   const { event } = output;
   // Reading `data` through a getter would parse it.
   const data: unknown = event == null ? undefined : Object.getOwnPropertyDescriptor(event, 'data')?.value;
-  if (typeof data !== 'object' || data === null || event === cause || data === cause?.data) return output;
+  if (typeof data !== 'object' || data === null) return output;
   return { ...output, event: { ...event, data: copyOf(data) } };
 }
 

@@ -50,6 +50,21 @@ export class PartitionState {
     };
   }
 
+  /** See `StateTable.isExact`. */
+  exactly<Result>(act: () => Result): Result {
+    for (const table of this.tables) table.isExact = true;
+    try {
+      return act();
+    } finally {
+      for (const table of this.tables) table.isExact = false;
+    }
+  }
+
+  /** See `StateTable.endEvent`. */
+  endEvent(): void {
+    for (const table of this.tables) table.endEvent();
+  }
+
   /** Changes since the last commit. */
   changes(): readonly LoggedChange[] {
     const { partition } = this;

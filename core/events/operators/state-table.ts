@@ -16,6 +16,7 @@ import { SortedKeys } from '../state/sorted-keys.ts';
 import { bytesOf, copyOf, survivesJson } from './state-values.ts';
 import type { TableCopy } from './table-copy.ts';
 import { noLimits, type TimeLimits } from './time-limits.ts';
+import { ValueSnapshot } from './value-snapshot.ts';
 
 export interface StateStore {
   /** Returns the value, or undefined. Don't mutate it. */
@@ -71,7 +72,7 @@ export type Room = 'free' | 'full' | 'outage';
 export interface TableOptions {
   /** Asked before the table grows by so many bytes. Default: there is always room. */
   readonly room?: ((table: StateTable, bytes: number) => Room) | undefined;
-  /** Set it if an operator may change a value in place. It then gets copies, so that an undo has the old value. */
+  /** Set it if an operator may change a value in place. The journal then has a snapshot of each value that it reads. */
   readonly guardsValues?: boolean | undefined;
   readonly copy?: TableCopy | undefined;
 }
@@ -80,9 +81,11 @@ export interface TableOptions {
 const ENTRY_BYTES = 136;
 /** The same for a change that waits for a save, or for the key that it deletes. */
 const UNSAVED_BYTES = 64;
-/** A larger value is measured and copied once in a batch, and not for each event. */
+/** A larger value is measured once in a batch, and not for each event. */
 const LARGE_BYTES = 4096;
-const RANGE_COPIES_BYTES = 2 << 20;
+/** The same for its snapshot. */
+const LARGE_ITEMS = 512;
+const RANGE_SNAPSHOTS_BYTES = 2 << 20;
 /** `save` and `evict` pause after so many entries. */
 const PIECE_ENTRIES = 64;
 
@@ -92,6 +95,8 @@ interface Entry {
   bytes: number;
   /** The step in which a journal has last recorded it. */
   step: number;
+  /** The step in which an operator has last got it. */
+  readStep: number;
   /** Whether the copy has the key. */
   isStored: boolean;
   /** Since `evict` last came by. */
@@ -106,9 +111,15 @@ interface Undo extends Readonly<Pick<Entry, 'value' | 'bytes' | 'step'>> {
   readonly isFirst: boolean;
 }
 
+/** What a value contained when an operator got it. */
+interface Read {
+  readonly entry: Entry;
+  readonly snapshot: ValueSnapshot;
+}
+
 interface SealedBatch {
   readonly firstStep: number;
-  readonly journal: readonly Undo[];
+  readonly journal: readonly (Undo | Read)[];
   readonly changes: readonly StateChange[];
 }
 
@@ -123,8 +134,10 @@ export class StateTable implements StateStore {
   failure: Error | null = null;
   /** It has had a value that JSON would change, so no entry leaves memory. */
   isPinned = false;
-  /** Counts the values that an operator has got without a copy. Only an undo of the whole batch restores those. */
+  /** Counts the values that an operator has got without a new snapshot. Only an undo of the whole batch restores those. */
   sharedValues = 0;
+  /** Set it if each savepoint has to restore those too, whatever that costs. */
+  isExact = false;
   readonly #options: TableOptions;
   readonly #entries = new Map<string, Entry>();
   /** Of the entries that have a value. */
@@ -135,11 +148,15 @@ export class StateTable implements StateStore {
   #bytes = 0;
   /** The most that it has had in this batch. It may always grow back to that, so a full table can replace what expires. */
   #peakBytes = 0;
-  /** What ranges have copied in this batch. */
+  /** Of the values that ranges have taken a snapshot of in this batch. */
   #rangeBytes = 0;
   /** The keys that this batch has changed, even if they have their old value again. */
   readonly #changed = new Map<string, Entry>();
-  #journal: Undo[] = [];
+  #journal: (Undo | Read)[] = [];
+  /** How much of it belongs to events that have ended. */
+  #endedLength = 0;
+  /** The snapshots that serve the whole batch. */
+  readonly #guarded = new Map<Entry, ValueSnapshot>();
   /** The batches that wait for their commit, oldest first. */
   #sealed: SealedBatch[] = [];
   /** The committed values that the copy lacks. */
@@ -155,12 +172,18 @@ export class StateTable implements StateStore {
 
   /** An estimate of the memory that it takes. */
   get bytes(): number {
-    return this.#bytes + UNSAVED_BYTES * (this.#unsaved.size + 3 * (this.#entries.size - this.#sizeInMemory));
+    const copiesBytes = this.#options.guardsValues === true ? this.#unsaved.size * this.#meanBytes : 0;
+    const changes = this.#unsaved.size + 3 * (this.#entries.size - this.#sizeInMemory);
+    return this.#bytes + copiesBytes + UNSAVED_BYTES * changes;
   }
 
   /** An estimate of what its entries on disk would take in memory. */
   get bytesOnDisk(): number {
-    return this.#sizeOnDisk * (this.#bytes / Math.max(1, this.#sizeInMemory));
+    return this.#sizeOnDisk * this.#meanBytes;
+  }
+
+  get #meanBytes(): number {
+    return this.#bytes / Math.max(1, this.#sizeInMemory);
   }
 
   get size(): number {
@@ -171,7 +194,7 @@ export class StateTable implements StateStore {
     const entry = this.#find(key);
     if (entry === undefined) return undefined;
     entry.isUsed = true;
-    if (this.#options.guardsValues === true) this.#guard(key, entry);
+    if (this.#options.guardsValues === true) this.#guard(key, entry, 'get');
     return entry.value;
   }
 
@@ -194,7 +217,7 @@ export class StateTable implements StateStore {
     return this.#keys.between(from, below, max).map((key) => {
       const entry = this.#entries.get(key) as Entry;
       entry.isUsed = true;
-      if (this.#options.guardsValues === true) this.#guardInRange(key, entry);
+      if (this.#options.guardsValues === true) this.#guard(key, entry, 'range');
       return [key, entry.value] as const;
     });
   }
@@ -245,10 +268,14 @@ export class StateTable implements StateStore {
     return this.#changed.size;
   }
 
-  /** The changes of this batch, in the order in which the keys were first changed. */
+  /** The changes of this batch, in the order in which the keys were first changed. No later batch alters their values. */
   changes(): readonly StateChange[] {
+    return this.#changes(this.#options.guardsValues === true);
+  }
+
+  #changes(copies: boolean): readonly StateChange[] {
     const changes: StateChange[] = [];
-    for (const [key, { value }] of this.#changed) changes.push({ key, value });
+    for (const [key, { value }] of this.#changed) changes.push({ key, value: copies ? copyOf(value) : value });
     return changes;
   }
 
@@ -260,15 +287,29 @@ export class StateTable implements StateStore {
 
   /** Returns to the savepoint. Savepoints are valid until the batch ends, or until an earlier savepoint is undone. */
   undoTo({ length }: Savepoint): void {
-    while (this.#journal.length > length) this.#undo(this.#journal.pop() as Undo);
-    if (length === 0) this.#rangeBytes = 0;
+    while (this.#journal.length > length) {
+      const last = this.#journal.pop() as Undo | Read;
+      if ('snapshot' in last) last.snapshot.restore();
+      else this.#undo(last);
+    }
+    this.#guardAnew(Math.min(this.#endedLength, length));
+  }
+
+  /** Forgets the snapshots of the values that an event has only read. Its savepoints end here. */
+  endEvent(): void {
+    if (this.#options.guardsValues !== true) return;
+    for (const one of this.#journal.splice(this.#endedLength))
+      if (!('snapshot' in one) || this.#guarded.get(one.entry) === one.snapshot || one.snapshot.isOutdated)
+        this.#journal.push(one);
+    this.#endedLength = this.#journal.length;
   }
 
   /** Ends a batch: its changes wait for their commit, and the next batch builds on them. */
   seal(): void {
     for (const [key, entry] of this.#changed)
       if (entry.bytes > LARGE_BYTES) this.#set(key, entry, entry.value, entryBytes(key, entry.value));
-    this.#sealed.push({ firstStep: this.#firstStep, journal: this.#journal, changes: this.changes() });
+    const changes = this.#options.copy === undefined ? this.#changes(false) : this.changes();
+    this.#sealed.push({ firstStep: this.#firstStep, journal: this.#journal, changes });
     this.#beginBatch();
   }
 
@@ -297,41 +338,46 @@ export class StateTable implements StateStore {
   #beginBatch(): void {
     this.#changed.clear();
     this.#journal = [];
-    this.#step += 1;
+    this.#guardAnew(0);
     this.#firstStep = this.#step;
     this.#peakBytes = this.#bytes;
+  }
+
+  #guardAnew(endedLength: number): void {
+    this.#endedLength = endedLength;
+    this.#guarded.clear();
     this.#rangeBytes = 0;
+    this.#step += 1;
   }
 
   #change(key: string, entry: Entry, value: unknown, bytes: number): void {
     const { size } = this.#changed;
-    this.#remember(key, entry, this.#changed.set(key, entry).size > size);
+    const isFirst = this.#changed.set(key, entry).size > size;
+    this.#journal.push({ key, entry, value: entry.value, bytes: entry.bytes, step: entry.step, isFirst });
+    entry.step = this.#step;
+    if (this.#guarded.size > 0 && value !== entry.value && bytes <= LARGE_BYTES) this.#guarded.delete(entry);
     this.#set(key, entry, value, bytes);
   }
 
-  #remember(key: string, entry: Entry, isFirst: boolean): void {
-    this.#journal.push({ key, entry, value: entry.value, bytes: entry.bytes, step: entry.step, isFirst });
-    entry.step = this.#step;
-  }
-
-  /** The table continues with a copy of the value. So the one that a journal, an output or a commit has never changes (E32). */
-  #guard(key: string, entry: Entry): void {
-    if (typeof entry.value !== 'object' || entry.step === this.#step) return;
-    if (entry.bytes > LARGE_BYTES && entry.step >= this.#firstStep) this.sharedValues += 1;
-    else {
-      this.#remember(key, entry, false);
-      entry.value = copyOf(entry.value);
+  /**
+   * The operator may change the value in place. An undo takes that back, and the copy on disk never gets it too early (E32).
+   * A range may have the whole table, at each event. So its values get one snapshot in a batch, and only so many of them.
+   */
+  #guard(key: string, entry: Entry, by: 'get' | 'range'): void {
+    const { value } = entry;
+    if (typeof value !== 'object' || value === null || entry.readStep === this.#step) return;
+    const earlier = this.#guarded.get(entry);
+    if (earlier !== undefined && !this.isExact && (by === 'range' || earlier.size > LARGE_ITEMS)) {
+      this.sharedValues += 1;
+      return;
     }
-  }
-
-  /** A range may have the whole table, at each event. So its values are copied once in a batch, and only so many. */
-  #guardInRange(key: string, entry: Entry): void {
-    if (typeof entry.value !== 'object' || entry.step === this.#step) return;
-    if (entry.step >= this.#firstStep) this.sharedValues += 1;
-    else if (this.#rangeBytes < RANGE_COPIES_BYTES) {
-      this.#rangeBytes += entry.bytes;
-      this.#guard(key, entry);
-    }
+    if (this.#unsaved.get(key) === value) this.#unsaved.set(key, copyOf(value));
+    if (by === 'range' && this.#rangeBytes >= RANGE_SNAPSHOTS_BYTES) return;
+    if (by === 'range') this.#rangeBytes += entry.bytes;
+    const snapshot = new ValueSnapshot(value);
+    this.#journal.push({ entry, snapshot });
+    entry.readStep = this.#step;
+    if (earlier === undefined && (by === 'range' || snapshot.size > LARGE_ITEMS)) this.#guarded.set(entry, snapshot);
   }
 
   #undo({ key, entry, value, bytes, step, isFirst }: Undo): void {
@@ -359,7 +405,7 @@ export class StateTable implements StateStore {
   }
 
   #add(key: string): Entry {
-    const entry: Entry = { value: undefined, bytes: 0, step: 0, isStored: false, isUsed: false };
+    const entry: Entry = { value: undefined, bytes: 0, step: 0, readStep: 0, isStored: false, isUsed: false };
     this.#entries.set(key, entry);
     return entry;
   }

@@ -433,22 +433,25 @@ class OperatorRunner implements HandlerRunner {
     const { state, replyId, output, roomMax } = options;
     if (this.states.heldBecause !== null) return 'outage';
     const undo = state.savepoint();
-    const changedBefore = state.changedKeys;
+    const { changedKeys: changedBefore, sharedValues } = state;
     this.#options.misses.count = 0;
     try {
       const outputs = act();
       // An operator may have caught it.
       if (state.failure !== null) throw state.failure;
       const size = sizeOf(output) + outputs.length + (output.states.has(state.partition) ? 0 : state.changedKeys);
-      output.hasMoreDue ||= size > roomMax || this.#options.chain.hasMoreDue;
-      if (size > roomMax) {
+      // A bad result may have changed a large value in place. So this runs again, as the first of a batch.
+      const runsAgain = state.sharedValues > sharedValues && outputs.some(({ failure }) => failure !== undefined);
+      output.hasMoreDue ||= size > roomMax || runsAgain || this.#options.chain.hasMoreDue;
+      if (size > roomMax || runsAgain) {
         undo();
-        return 'no room';
+        return roomMax === Number.POSITIVE_INFINITY ? state.exactly(() => this.#apply(act, options)) : 'no room';
       }
       if (outputs.length > 0 || state.changedKeys > changedBefore) this.#take(outputs, options);
       if (replyId !== undefined && !outputs.some(isPassed)) output.replies.push(filtered(replyId, outputs));
       output.withoutRow += this.#options.misses.count;
       addCounts(output.inputs, this.#options.chain.inputs);
+      state.endEvent();
       return 'applied';
     } catch (error) {
       undo();
@@ -664,7 +667,9 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     const { name, plugin, recipe } = step;
     const operator = await makeStep(step, 'operator', { ...context, onMissingRow });
     const isStateless = recipe.stateless === true;
-    links.push({ name, plugin, operator, isStateless, changesValues: !isStateless && !keepsValues(step) });
+    // One without state may get a stored value from an earlier one, such as the row of a `lookup`.
+    const meetsState = !isStateless || links.some((earlier) => earlier.isStateless !== true);
+    links.push({ name, plugin, operator, isStateless, changesValues: meetsState && !keepsValues(step) });
   }
   const stage = await makeStage(parts, services, closing.signal);
   const discards = services.discards?.get(pipeline) ?? new Discards();
