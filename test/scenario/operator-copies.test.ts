@@ -166,6 +166,14 @@ t('a reprocess empties the copy', async () => {
   await countTo(await restart(), 2);
 });
 
+t('a start without an operator says that its state is left', async () => {
+  await countTo(await restart(), 1);
+  const app = await restart({}, { operators: [{ use: 'dedupe' }], to: 'noise' });
+  await send(app);
+  await app.catchUp('count');
+  assert.match(logged(), 'operator counter is removed, and emits nothing');
+});
+
 t('a forgotten pipeline leaves no copy', async () => {
   await countTo(await restart(), 1);
   assert.ok(readdirSync(stores()).includes('count@01'));

@@ -37,6 +37,11 @@ export function loggedNames(operators: readonly { readonly name: string }[]): re
   });
 }
 
+/** For the log and for a plan. */
+export function removalNotice(operator: string): string {
+  return `operator ${operator} is removed, and emits nothing that it still holds. "threadkeeper events reprocess" deletes its state`;
+}
+
 export function stateEvent({ partition, operator, key, value }: LoggedChange, id?: string): EventInit {
   const partitionkey = JSON.stringify([partition, operator, key]);
   const event = id === undefined ? { type: TYPE, partitionkey } : { type: TYPE, partitionkey, id };

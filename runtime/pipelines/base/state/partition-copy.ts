@@ -47,6 +47,12 @@ export function canContinue({ mark }: OrderedStore, { stateful }: TablesOptions)
   return position != null && sizes?.length === stateful.length && sizes.every(([name]) => stateful.includes(name));
 }
 
+/** The operators that have entries in the store, and that the pipeline no longer has. */
+export function removedIn({ mark }: OrderedStore, { stateful }: TablesOptions): readonly string[] {
+  const { sizes = [] }: Partial<Saved> = JSON.parse(mark ?? '{}');
+  return sizes.flatMap(([name, size]) => (size > 0 && !stateful.includes(name) ? name : []));
+}
+
 export class PartitionCopy implements CachedTables {
   readonly state: PartitionState;
   /** How much of the change log the tables have. Null if that has no offsets. */

@@ -5,7 +5,7 @@
  * other. A failed attempt is repeated for as long as the pipeline lives, because waiting is better than working with a part of the state.
  */
 
-import { type LoggedChange, readStateEvent } from '../../../../core/events/operators/state-log.ts';
+import { type LoggedChange, readStateEvent, removalNotice } from '../../../../core/events/operators/state-log.ts';
 import { StateFullError } from '../../../../core/events/operators/state-table.ts';
 import {
   anchorOf,
@@ -23,7 +23,7 @@ import { asError, messageOf } from '../../../../core/kit/errors.ts';
 import type { ScannedChunk } from '../../../events/shared/scanned-chunk.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
-import { canContinue, isFaultOfStore, PartitionCopy, type TablesOptions } from './partition-copy.ts';
+import { canContinue, isFaultOfStore, PartitionCopy, removedIn, type TablesOptions } from './partition-copy.ts';
 import type { StateTopic } from './state-topic.ts';
 import { tableMemory } from './table-memory.ts';
 
@@ -50,6 +50,8 @@ export class Restore {
   problem: string | null = null;
   /** What its store needs at the next attempt. After a fault, a rebuild follows a second one, and memory alone a third. */
   repair: 'none' | 'reopen' | 'clear' | 'avoid' = 'none';
+  /** The operators whose entries its copy had, and that the pipeline no longer has. */
+  removed: readonly string[] = [];
   /** Gets null if the pipeline has closed. */
   onEnd: (copy: PartitionCopy | null) => void = () => {};
 
@@ -85,6 +87,7 @@ export async function restoreAll(restores: readonly Restore[], options: RestoreO
     const reading = new Reading(restore, new PartitionCopy(restore.partition, store, options), seams.clock.now());
     byStart.set(reading.start, [...(byStart.get(reading.start) ?? []), reading]);
   }
+  for (const name of new Set(restores.flatMap(({ removed }) => removed))) seams.log.warn(removalNotice(name));
   const restoreGroup = async ([start, readings]: [number, Reading[]]): Promise<void> => {
     await readLog(start, readings, options);
     const failed = readings.filter(({ error }) => error !== null);
@@ -108,6 +111,7 @@ export async function openCopy(restore: Restore, options: RestoreOptions): Promi
   try {
     if (restore.repair === 'avoid') throw new Error(`${restore.reason}`);
     store = await openPartitionStore(place, (damage) => (restore.reason = damage.message));
+    restore.removed = removedIn(store, options);
     if (restore.repair === 'clear' || !canContinue(store, options)) await store.clear();
     return store;
   } catch (error) {

@@ -1,6 +1,6 @@
 /** What a reload does to the open state of a pipeline's operators, for `config plan` and the log. */
 
-import { loggedNames } from '../../../../core/events/operators/state-log.ts';
+import { loggedNames, removalNotice } from '../../../../core/events/operators/state-log.ts';
 import { isSame } from '../../../../core/events/plan/differences.ts';
 import { withoutCode } from '../../../../core/events/plan/plan.ts';
 import { describeChange } from '../../../../core/hooks/state-definition.ts';
@@ -40,11 +40,7 @@ export function lostState(old: CheckedPipeline, wanted: CheckedPipeline, service
     const advice = `On "log" or "kafka", state lasts through a change, and ${REPROCESS} can compute it again`;
     return [`a change of its operators drops the state of ${before.join(', ')}, because ${why}. ${advice}`];
   }
-  return before
-    .filter((name) => !after.has(name))
-    .map(
-      (name) => `operator ${name} is removed, and emits nothing that it still holds. ${REPROCESS} deletes its state`,
-    );
+  return before.filter((name) => !after.has(name)).map(removalNotice);
 }
 
 function continuedState(old: CheckedPipeline, wanted: CheckedPipeline): readonly string[] {
