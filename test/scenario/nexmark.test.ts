@@ -1,4 +1,4 @@
-/** Each query of examples/nexmark gives the answer of a plain computation, in whichever way its events arrive. */
+/** Each query of examples/nexmark, as an rc file and as a definition, gives the answer of a plain computation, in whichever way its events arrive. */
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,7 +6,16 @@ import type { EventInit } from '../../core/events/envelope/envelope.ts';
 import { start } from '../../runtime/app/index.ts';
 import { testTopology } from '../../runtime/app/testing.ts';
 import { eventually } from '../support/eventually.ts';
-import { expectedLines, foundLines, pipelinesOf, QUERIES, SECONDS, SOURCE_FILE } from '../support/nexmark.ts';
+import {
+  definitionFileOf,
+  expectedLines,
+  expectedLinesOfDefinition,
+  foundLines,
+  pipelinesOf,
+  QUERIES,
+  SECONDS,
+  SOURCE_FILE,
+} from '../support/nexmark.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -19,25 +28,50 @@ t.after.each(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
+/** How the queries are written. */
+interface Form {
+  /** The queries' entries in `pipelines`. */
+  readonly entries: readonly unknown[];
+  /** The names of a query's pipelines, in the order of the flow. */
+  namesOf(query: string): readonly string[];
+  expectedOf(query: string): readonly string[];
+}
+
 const ownOf = (query: string) => pipelinesOf(query).slice(1, -1);
+const RC_FILES: Form = {
+  entries: QUERIES.flatMap(ownOf),
+  namesOf: (query) => ownOf(query).map(({ name }) => name),
+  expectedOf: expectedLines,
+};
+const DEFINITIONS: Form = {
+  entries: QUERIES.map(definitionFileOf),
+  namesOf: (query) => [query],
+  expectedOf: expectedLinesOfDefinition,
+};
+
+interface Setup extends Form {
+  readonly partitions: number;
+}
+
+const namesIn = ({ namesOf }: Form) => ['source', 'feeder', ...QUERIES.flatMap(namesOf)];
 const FEEDER = { name: 'feeder', topic: 'new-auctions', operators: [{ use: 'map' }], to: 'auctions' };
 const TOPICS = { person: 'persons', auction: 'new-auctions', bid: 'bids' };
 const rules = Object.entries(TOPICS).map(([is, to]) => ({ where: { part: 'type', is }, to }));
 const ROUTER = { name: 'source', topic: 'events', operators: [{ use: 'route', options: { rules } }] };
 const log = () => {};
 
-function configOf(partitions: number) {
+function configOf({ partitions, entries }: Setup) {
   return {
     propagator: { use: 'log', options: { partitions } },
     topics: { persons: {}, bids: {} },
-    pipelines: [ROUTER, FEEDER, ...QUERIES.flatMap(ownOf)],
+    pipelines: [ROUTER, FEEDER, ...entries],
   };
 }
 
 type ResultsOf = (query: string) => Promise<readonly EventInit[]>;
 
-async function inTopology(partitions: number, paused: readonly string[], secondsAtOnce: number): Promise<ResultsOf> {
-  const topology = await testTopology(configOf(partitions));
+async function inTopology(setup: Setup, paused: readonly string[], secondsAtOnce: number): Promise<ResultsOf> {
+  const topology = await testTopology(configOf(setup));
   ends.push(() => topology.close());
   for (const name of paused) await topology.pause(name);
   for (let from = 0; from < SECONDS.length; from += secondsAtOnce)
@@ -48,14 +82,14 @@ async function inTopology(partitions: number, paused: readonly string[], seconds
   return async (query) => topology.events(query).map(({ event }) => event);
 }
 
-async function throughKills(partitions: number): Promise<ResultsOf> {
+async function throughKills(setup: Setup): Promise<ResultsOf> {
   const directory = makeTemporaryDirectory('nexmark');
   ends.push(() => directory.remove());
   const [source] = pipelinesOf('q1');
-  const queries = [FEEDER, ...QUERIES.flatMap(ownOf)];
+  const queries = [FEEDER, ...setup.entries];
   const pipelines = [...pipelinesOf('q1').slice(0, 1), ...queries];
   const config = {
-    ...configOf(partitions),
+    ...configOf(setup),
     pipelines,
     ensemble: { replicas: 1, clientPort: 0, dataDir: join(directory.path, 'data') },
   };
@@ -75,7 +109,7 @@ async function throughKills(partitions: number): Promise<ResultsOf> {
     withinMs: 120_000,
     everyMs: 100,
   });
-  for (const { name } of pipelines) await runtime.catchUp(name);
+  for (const name of namesIn(setup)) await runtime.catchUp(name);
   return async (query) => {
     const events: EventInit[] = [];
     await readVisible(runtime, query, ({ event }) => events.push(event));
@@ -84,14 +118,14 @@ async function throughKills(partitions: number): Promise<ResultsOf> {
 }
 
 /** In the middle of the stream, so that windows are open and events wait for their partners. */
-async function afterReprocess(partitions: number): Promise<ResultsOf> {
-  const topology = await testTopology(configOf(partitions));
+async function afterReprocess(setup: Setup): Promise<ResultsOf> {
+  const topology = await testTopology(configOf(setup));
   ends.push(() => topology.close());
   await topology.publish('events', SECONDS.slice(0, 23).flat());
   topology.forget();
   for (const query of QUERIES) {
     // A later pipeline is emptied first, and then gets the new results of the one before it.
-    for (const [at, { name }] of [...ownOf(query).entries()].reverse())
+    for (const [at, name] of [...setup.namesOf(query).entries()].reverse())
       await topology.reprocess(name, at === 0 ? {} : { from: 'end' });
   }
   await topology.publish('events', SECONDS.slice(23).flat());
@@ -99,29 +133,31 @@ async function afterReprocess(partitions: number): Promise<ResultsOf> {
   return async (query) => topology.events(query).map(({ event }) => event);
 }
 
-const WAYS: Readonly<Record<string, (partitions: number) => Promise<ResultsOf>>> = {
-  live: (partitions) => inTopology(partitions, [], 4),
-  'as a backlog': (partitions) =>
-    inTopology(
-      partitions,
-      configOf(partitions).pipelines.map(({ name }) => name),
-      SECONDS.length,
-    ),
-  'with paused feeders': (partitions) => inTopology(partitions, ['feeder', 'q5-counts'], 20),
+type Way = (setup: Setup) => Promise<ResultsOf>;
+
+const WAYS: Readonly<Record<string, Way>> = {
+  live: (setup) => inTopology(setup, [], 4),
+  'as a backlog': (setup) => inTopology(setup, namesIn(setup), SECONDS.length),
   'through kills': throughKills,
   'after reprocess': afterReprocess,
 };
 
-for (const [way, run] of Object.entries(WAYS)) {
-  for (const partitions of [1, 4]) {
-    t(`the queries are exact ${way}, with partitions: ${partitions}`, async () => {
-      const resultsOf = await run(partitions);
+function play(title: string, setup: Setup, ways: typeof WAYS): void {
+  for (const [way, run] of Object.entries(ways)) {
+    t(`the ${title} are exact ${way}, with partitions: ${setup.partitions}`, async () => {
+      const resultsOf = await run(setup);
       for (const query of QUERIES) {
-        assert.ok(expectedLines(query).length >= 3, query);
-        assert.equal(foundLines(await resultsOf(query)), expectedLines(query), query);
+        assert.ok(setup.expectedOf(query).length >= 3, query);
+        assert.equal(foundLines(await resultsOf(query)), setup.expectedOf(query), query);
       }
     });
   }
 }
+
+const pausedFeeders: Way = (setup) => inTopology(setup, ['feeder', 'q5-counts'], 20);
+for (const partitions of [1, 4])
+  play('rc files', { ...RC_FILES, partitions }, { ...WAYS, 'with paused feeders': pausedFeeders });
+// Seven of the nine merge their inputs into one partition, so a second run with one would add little.
+play('definitions', { ...DEFINITIONS, partitions: 4 }, WAYS);
 
 t.run();

@@ -45,8 +45,9 @@ function windowOf(key: unknown, from: number, to: number, values: object): Resul
   return [to, { key: String(key), start: new Date(from).toISOString(), end: new Date(to).toISOString(), ...values }];
 }
 
-function meanPrice(category: number, from: number): Result {
-  const won = tenSeconds(auctions, from)
+/** @param afterMs  how long after its opening an auction counts */
+function meanPrice(category: number, from: number, afterMs = 0): Result {
+  const won = tenSeconds(auctions, from - afterMs)
     .filter((auction) => auction.category === category)
     .flatMap(({ id, ms }) => highest(bids.filter((bid) => bid.auction === id && bid.ms <= ms + 3000)));
   return windowOf(category, from, from + 10_000, {
@@ -54,13 +55,14 @@ function meanPrice(category: number, from: number): Result {
   });
 }
 
-function hottest(from: number): Result {
+/** @param afterMs  how long after the start of the ten seconds the result's window starts */
+function hottest(from: number, afterMs = 0): Result {
   const counts = auctions.map(({ id }) => ({
     auction: String(id),
     bids: tenSeconds(bids, from).filter(({ auction }) => auction === id).length,
   }));
   const [top = {}] = counts.sort((a, b) => b.bids - a.bids || (a.auction < b.auction ? -1 : 1));
-  return windowOf('window', from, from + 5000, top);
+  return windowOf('window', from + afterMs, from + afterMs + 5000, top);
 }
 
 function sessionsOf({ id }: Row): Result[] {
@@ -82,13 +84,20 @@ const ANSWERS: Readonly<Record<string, readonly Result[]>> = {
     .filter(({ auction, person }) => auction.category === 1 && ['OR', 'ID', 'CA'].includes(person.state))
     .map(saleOf),
   q4: starts(0, 10, 20).flatMap((from) => [0, 1, 2].map((category) => meanPrice(category, from))),
-  q5: starts(-5, 0, 5, 10, 15, 20, 25).map(hottest),
+  q5: starts(-5, 0, 5, 10, 15, 20, 25).map((from) => hottest(from)),
   q7: starts(0, 10, 20).map((from) =>
     windowOf('bid', from, from + 10_000, { bid: highest(tenSeconds(bids, from)).map(bidOf)[0] }),
   ),
   q8: sales.filter(({ auction, person }) => auction.ms - person.ms <= 10_000).map(saleOf),
   q11: persons.flatMap(sessionsOf),
   q13: bids.map(({ ms, price, auction }) => [ms, { price, category: auctions[auction]?.category }]),
+};
+
+/** These two rc files move their results back in time, to the start of an auction or a window. The definitions leave them at the end. */
+const DEFINITION_ANSWERS: typeof ANSWERS = {
+  ...ANSWERS,
+  q4: starts(0, 10, 20).flatMap((from) => [0, 1, 2].map((category) => meanPrice(category, from, 3000))),
+  q5: starts(-5, 0, 5, 10, 15, 20).map((from) => hottest(from, 5000)),
 };
 
 export const QUERIES = Object.keys(ANSWERS);
@@ -103,6 +112,19 @@ export function expectedLines(query: string): readonly string[] {
 
 export function foundLines(events: readonly EventInit[]): readonly string[] {
   return linesOf(events.map(({ time, data }) => [Date.parse(String(time)), data]));
+}
+
+export function definitionFileOf(query: string): string {
+  return `${DIRECTORY}${query}.mjs`;
+}
+
+/** A definition's window result also has `final`, and its time is the window's last instant. */
+export function expectedLinesOfDefinition(query: string): readonly string[] {
+  return linesOf(
+    (DEFINITION_ANSWERS[query] ?? []).map(
+      ([ms, data]): Result => ('end' in Object(data) ? [ms - 1, { ...Object(data), final: true }] : [ms, data]),
+    ),
+  );
 }
 
 /** The pipelines of a query's rc file, in the order of the flow: its source, its own, and the one that prints. */
