@@ -53,6 +53,7 @@ const PROJECTS = [
   'examples/shop/',
   'examples/order-workflow/',
   'examples/jobs/',
+  'examples/metering/',
   'examples/service/',
   'examples/threadkeeper-plugin-nats-jetstream/',
   'examples/threadkeeper-plugin-redis-streams/',
