@@ -103,7 +103,7 @@ export default defineOperator({
     const holds = options.hold ? 'watermark' : 'nothing';
     const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log), holds });
     const checkPartition = partitionCheck(log, by, 'they are not joined');
-    const buffer = new JoinBuffer({ withinMs, outOfOrderMs, perKeyMax });
+    const buffer = new JoinBuffer({ withinMs, outOfOrderMs, perKeyMax }, clock);
     const sideOf = (event: CloudEvent): Side | null => (left(event) ? 'left' : right(event) ? 'right' : null);
     const paired = (side: Side, event: CloudEvent, other: CloudEvent | null) =>
       output(side === 'left' ? pair(event, other, type) : pair(other, event, type));
@@ -215,8 +215,13 @@ class JoinBuffer {
   /** Without a hold, the events that wait are no further from a new one. With one, far more may wait. */
   readonly #nearMs: number;
   readonly #perKeyMax: number;
+  readonly #clock: EventClock;
 
-  constructor({ withinMs, outOfOrderMs, perKeyMax }: Record<'withinMs' | 'outOfOrderMs' | 'perKeyMax', number>) {
+  constructor(
+    { withinMs, outOfOrderMs, perKeyMax }: Record<'withinMs' | 'outOfOrderMs' | 'perKeyMax', number>,
+    clock: EventClock,
+  ) {
+    this.#clock = clock;
     this.#nearMs = withinMs + outOfOrderMs;
     this.#withinMs = withinMs;
     this.#perKeyMax = perKeyMax;
@@ -231,7 +236,10 @@ class JoinBuffer {
     // Older events may still be stored because much was due at once. The result must not depend on that.
     const oldestMs = watermarkMs - this.#withinMs;
     const own = keyPlace(side, key);
-    const [nearFromMs, nearToMs] = [Math.max(oldestMs, timeMs - this.#nearMs), timeMs + this.#nearMs];
+    // Events that only a hold has kept count only against others of their kind.
+    const unheldMs = (this.#clock.progress(state)?.freeMs ?? watermarkMs) - this.#withinMs;
+    const nearFromMs = Math.max(oldestMs, timeMs >= unheldMs ? unheldMs : timeMs - this.#nearMs);
+    const nearToMs = timeMs + this.#nearMs;
     const waiting = countIn(state, own + SEPARATOR + timeKey(nearFromMs), own + SEPARATOR + timeKey(nearToMs) + AFTER);
     if (timeMs >= oldestMs && waiting >= this.#perKeyMax) {
       throw new RangeError(`${this.#perKeyMax} events of ${JSON.stringify(key)} already wait on the ${side}`);

@@ -194,20 +194,37 @@ for (const [source, settings] of Object.entries(SOURCES)) {
     assert.equal(results(), ['a=2']);
   });
 
-  t(`silence closes the same windows again, from ${source}`, async () => {
+  t(`the silence after the last event closes the same windows again, from ${source}`, async () => {
     await open([counting([windowOf(10, { idleMs: MINUTE_MS })], settings)]);
-    const straggler = present('a');
     await topology.publish('readings', present('a'));
     await topology.advance(11 * MINUTE_MS);
-    await topology.publish('readings', [straggler, present('b')]);
+    await topology.publish('readings', present('b'));
     await topology.advance(11 * MINUTE_MS);
     assert.equal(results(), ['a=1', 'b=1']);
     await reprocess();
-    await topology.advance(3000);
+    await topology.advance(MINUTE_MS + 3000);
     assert.equal(results(), ['a=1', 'b=1']);
-    await reprocess({ countLate: true });
+  });
+
+  t(`events that a producer has buffered while the app was down count again, from ${source}`, async () => {
+    const pipelines = [counting([windowOf(10, { idleMs: MINUTE_MS })], settings)];
+    await open(pipelines);
+    const [first, second] = [present('a'), present('a')];
+    await topology.publish('readings', present('a'));
+    const restart = async (): Promise<void> => {
+      const { znodes, clock } = topology;
+      await topology.close();
+      clock.set(clock.now() + HOUR_MS);
+      await open(pipelines, { znodes, clock });
+    };
+    await restart();
+    await topology.publish('readings', first);
+    await restart();
+    await reprocess();
     await topology.advance(3000);
-    assert.equal(results(), ['a=2', 'b=1']);
+    await topology.publish('readings', [second, present('b')]);
+    await topology.catchUp('counts');
+    assert.equal(results(), ['a=3']);
   });
 }
 

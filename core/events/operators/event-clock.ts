@@ -77,7 +77,7 @@ export class EventClock {
   /** Records an event's time. @returns the new watermark, or null if the event is too early and was ignored */
   observe(state: StateStore, timeMs: number, nowMs: number): number | null {
     const { aheadMs, outOfOrderMs, idleMs, onRestart } = this.#options;
-    const { storedMs, watchedMs } = limitsOf(state);
+    const { storedMs, arrivedMs } = limitsOf(state);
     const thenMs = storedMs ?? nowMs;
     this.#advance(state, nowMs);
     let seen = seenIn(state);
@@ -95,7 +95,7 @@ export class EventClock {
     const freeMs = Math.max(floorMs, newestMs - outOfOrderMs);
     const finalMs = this.#released(state, seen, freeMs);
     const heldMs = finalMs < freeMs ? finalMs : null;
-    const atMs = storedMs === null || watchedMs === -Infinity ? nowMs : Math.max(watchedMs, seen?.atMs ?? watchedMs);
+    const atMs = arrivedMs === null ? nowMs : Math.max(arrivedMs, seen?.atMs ?? arrivedMs);
     // An unchanged table needs no commit.
     if (newestMs !== seen?.newestMs || heldMs !== seen.heldMs || (idleMs !== null && atMs !== seen.atMs))
       store(state, { newestMs, atMs, floorMs, heldMs });
@@ -150,9 +150,7 @@ export class EventClock {
   finalMs({ state, nowMs, runningMs = 0 }: { state: StateStore; nowMs: number; runningMs?: number }): number {
     const seen = seenIn(state);
     if (seen === null) return Number.NEGATIVE_INFINITY;
-    const { storedMs, isPinned } = limitsOf(state);
-    // A silence between two stored events is over, whatever is on its way now.
-    const { silentUntilMs, pendingMs } = storedMs === null || isPinned ? this.#holdIn(state) : NO_LIMITS;
+    const { silentUntilMs, pendingMs } = this.#holdIn(state);
     const idleMs = this.#idleMs(seen, { state, runningMs }, Math.min(nowMs, silentUntilMs));
     return Math.max(
       this.#released(state, seen, this.#freeMs(seen)),
@@ -177,10 +175,9 @@ export class EventClock {
   #idleMs(seen: WatermarkState, scope: { state: StateStore; runningMs: number }, untilMs: number): number {
     const { outOfOrderMs, idleMs } = this.#options;
     if (idleMs === null) return Number.NEGATIVE_INFINITY;
-    const { suppliedMs, watchedMs } = limitsOf(scope.state);
-    const hasRun = Math.min(scope.runningMs, suppliedMs) >= idleMs;
-    const silentMs = (hasRun ? untilMs : Math.min(untilMs, watchedMs)) - seen.atMs;
-    return silentMs >= idleMs ? seen.newestMs + silentMs - outOfOrderMs : Number.NEGATIVE_INFINITY;
+    const silentMs = untilMs - seen.atMs;
+    const isIdle = Math.min(silentMs, scope.runningMs, limitsOf(scope.state).suppliedMs) >= idleMs;
+    return isIdle ? seen.newestMs + silentMs - outOfOrderMs : Number.NEGATIVE_INFINITY;
   }
 
   /** How far the hold lets the watermark follow `freeMs`. It never takes back what it has released. */

@@ -20,8 +20,8 @@ export interface TimeLimits {
   advancedMs: number;
   /** In a reprocess: when the event at hand was first stored. It replaces the system clock. Null for any other event, and in a usual tick. */
   storedMs: number | null;
-  /** In a reprocess: the stored times of the events show all silence up to this time, however briefly the pipeline has run. */
-  watchedMs: number;
+  /** In a reprocess: the silence after the event at hand has begun at this time. Null if it begins now. */
+  arrivedMs: number | null;
 }
 
 export function noLimits(): TimeLimits {
@@ -33,7 +33,7 @@ export function noLimits(): TimeLimits {
     isPinned: false,
     advancedMs: -Infinity,
     storedMs: null,
-    watchedMs: -Infinity,
+    arrivedMs: null,
   };
 }
 

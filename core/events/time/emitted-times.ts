@@ -6,7 +6,7 @@
 
 /**
  * `kept`     no event has an earlier time than the one that caused it
- * `stamped`  the events have no time, and get the present one
+ * `stamped`  the events have no time, or the handler reads it from the clock
  * `changed`  anything else
  */
 export type Timing = 'kept' | 'stamped' | 'changed';
@@ -15,11 +15,14 @@ export type Timing = 'kept' | 'stamped' | 'changed';
 const SPAN_OFFSETS = 16;
 /** Beyond this, the oldest entry is dropped. That only makes the horizon move later. */
 const SPANS_MAX = 4096;
+/** A time that was read from the clock is committed within this time. */
+const PRESENT_MS = 1000;
 
 export interface Emission {
   /** Of the event that caused it. Null if that is one of a batch with several partitions. */
   readonly from: { readonly partition: number; readonly offset: number } | null;
-  readonly inputMs: number;
+  /** The earliest and the latest time of the events that may have caused it. */
+  readonly inputs: { readonly firstMs: number; readonly lastMs: number };
   /** Null if it has no time. */
   readonly timeMs: number | null;
 }
@@ -44,14 +47,31 @@ interface Partition {
 }
 
 export class EmittedTimes {
-  /** Null before the first event. */
-  timing: Timing | null = null;
   count = 0;
+  /** Whether a timer, a task or a tick has emitted a time. */
+  #hasOtherTimes = false;
+  #timing: Timing | null = null;
+  /** Whether its last telling event had the present time, although its input was older. */
+  #readsClock = false;
+  /** Whether it has ever passed on a time of the past. */
+  #keepsPast = false;
   readonly #partitions = new Map<number, Partition>();
 
-  add({ from, inputMs, timeMs }: Emission, { nowMs, futureMs }: Record<'nowMs' | 'futureMs', number>): void {
-    const timing = timeMs === null ? 'stamped' : timeMs >= inputMs ? 'kept' : 'changed';
-    this.timing = (this.timing ?? timing) === timing ? timing : 'changed';
+  /** Null before the first event. */
+  get timing(): Timing | null {
+    if (this.#readsClock && !this.#keepsPast) return 'stamped';
+    return this.#timing ?? (this.count > 0 && !this.#hasOtherTimes ? 'stamped' : null);
+  }
+
+  /** For an event of a timer, a task or a tick. Those hold nothing, so they only tell of a pipeline that emits nothing else. */
+  addOther(hasTime: boolean): void {
+    this.count += 1;
+    this.#hasOtherTimes ||= hasTime;
+  }
+
+  add(emission: Emission, { nowMs, futureMs }: Record<'nowMs' | 'futureMs', number>): void {
+    const { from, timeMs } = emission;
+    this.#noteTiming(emission, nowMs);
     this.count += 1;
     const ownMs = timeMs ?? nowMs;
     // A time from a wrong clock says nothing about the events behind it.
@@ -83,6 +103,15 @@ export class EmittedTimes {
     partition.reported = partition.emitted;
     const { horizonMs, lastMs, emitted } = partition;
     return { horizonMs, lastMs, emitted };
+  }
+
+  #noteTiming({ inputs, timeMs }: Emission, nowMs: number): void {
+    const timing = timeMs === null ? 'stamped' : timeMs >= inputs.firstMs ? 'kept' : 'changed';
+    this.#timing = (this.#timing ?? timing) === timing ? timing : 'changed';
+    if (timeMs === null) return;
+    const isPresent = Math.abs(nowMs - timeMs) <= PRESENT_MS;
+    if (!isPresent || timeMs > inputs.lastMs + PRESENT_MS) this.#readsClock = isPresent;
+    this.#keepsPast ||= !isPresent && timeMs <= inputs.lastMs;
   }
 
   #partition(number: number): Partition {

@@ -32,6 +32,8 @@ export interface Lane extends PartitionTimes {
   /** It changes whenever the feeder emits, from any partition. */
   readonly emissions: number;
   readonly timing: Timing;
+  /** It could give a result an earlier time, such as the start of its window, but nothing has shown that it does. */
+  readonly isUnproven?: boolean;
   /** Null unless it has a clock of its own. Its horizon then holds in whatever order its input comes. */
   readonly pending: Pending | null;
 }
@@ -99,6 +101,8 @@ interface Memory {
   isGivenUp: boolean;
   /** Where the reader's topic ended when all of the feeder's events had arrived. */
   restEnds: readonly number[] | null;
+  /** The same, but it stays while the feeder runs and emits nothing. */
+  quietEnds: readonly number[] | null;
   /** For the clearance: the offset that it has to reach, and then what it had stored at that moment. */
   wanted: number | null;
   passed: Pending | null;
@@ -154,14 +158,16 @@ export class Survey {
     if (isDone(lane, look)) memory.isBehind = false;
     if (!isStopped || lane.emissions !== last.emissions) memory.restEnds = null;
     if (memory.restEnds === null && hasArrived(lane, look)) memory.restEnds = look.ends.get(look.reader.topic) ?? null;
+    if (lane.emissions !== last.emissions) memory.quietEnds = null;
+    memory.quietEnds ??= memory.restEnds;
     return memory;
   }
 }
 
 function newMemory(lane: Lane, { reader, startEnds }: Look): Memory {
   const restEnds = lane.output === reader.topic ? (startEnds.get(lane.pipeline) ?? null) : null;
-  const clearance = { wanted: null, passed: null };
-  return { marks: new Marks(), lane, movedMs: null, isBehind: false, isGivenUp: false, restEnds, ...clearance };
+  const unknown = { movedMs: null, quietEnds: null, wanted: null, passed: null };
+  return { marks: new Marks(), lane, isBehind: false, isGivenUp: false, restEnds, ...unknown };
 }
 
 function endOf({ input, partition }: Lane, { ends }: Look): number {
@@ -200,17 +206,36 @@ interface Step {
 
 function judge(memory: Memory, look: Look, retimed: ReadonlySet<string>): Verdict {
   const { lane, restEnds, movedMs } = memory;
-  const { read, isOvertaken } = look.reader;
+  const { isOvertaken } = look.reader;
   const isRetimed = retimed.has(lane.output);
   const hold = {
     isStamped: lane.timing === 'stamped' && !isRetimed,
     isBehind: memory.isBehind && !isRetimed,
-    isBypassed: restEnds !== null && [...read].some(([partition, next]) => next > (restEnds[partition] ?? 0)),
+    isBypassed: hasReadBeyond(restEnds, look),
     stuckMs: look.elapsedMs - (movedMs ?? look.elapsedMs),
     isOvertaken: isOvertaken || memory.isGivenUp,
     isAtRest: look.isAtRest,
   };
   return judgeFeeder({ pipeline: lane.pipeline, condition: lane.condition, hasLeft: !isDone(lane, look), hold });
+}
+
+function hasReadBeyond(ends: readonly number[] | null, { reader }: Look): boolean {
+  return ends !== null && [...reader.read].some(([partition, next]) => next > (ends[partition] ?? 0));
+}
+
+/** A window may stay open for a month. So a mere doubt about its result's time holds up no other writer. */
+function isTrusted(memory: Memory, look: Look): boolean {
+  return memory.lane.isUnproven === true && hasReadBeyond(memory.quietEnds, look);
+}
+
+function ownPendingOf(memory: Memory, look: Look): Pending {
+  const { pending, isUnproven } = memory.lane;
+  if (pending === null) return NOT_PENDING;
+  return isUnproven && !isTrusted(memory, look) ? backdated(pending) : pending;
+}
+
+function backdated({ fromMs }: Pending): Pending {
+  return { timeMs: fromMs, fromMs };
 }
 
 function flowOf(memory: Memory, { look, before, verdict }: Step & { readonly verdict: Verdict }): Flow {
@@ -222,9 +247,9 @@ function flowOf(memory: Memory, { look, before, verdict }: Step & { readonly ver
   memory.wanted = waitsFor === null ? Math.min(memory.wanted ?? Infinity, endOf(lane, look)) : null;
   // What it releases from now on may come after the ends that the next feeder has to reach.
   if (memory.wanted === null) memory.passed = null;
-  else if (lane.finished >= memory.wanted) memory.passed ??= lane.pending ?? NOT_PENDING;
+  else if (lane.finished >= memory.wanted) memory.passed ??= ownPendingOf(memory, look);
   const own = memory.passed === null && verdict.type === 'waits' ? { pipeline, cause: verdict.cause } : null;
-  const handedOn = lane.timing === 'kept' ? pending : { timeMs: pending.fromMs, fromMs: pending.fromMs };
+  const handedOn = lane.timing === 'kept' || isTrusted(memory, look) ? pending : backdated(pending);
   return joined(
     { lowMs, newestMs, waitsFor, pending: handedOn, pendingIn },
     { ...NO_FLOW, waitsFor: own, pending: memory.passed ?? NOT_PENDING, pendingIn: pipeline },
@@ -232,11 +257,12 @@ function flowOf(memory: Memory, { look, before, verdict }: Step & { readonly ver
 }
 
 /** The earliest time that the lane may still emit from what is in the app now. */
-function lowOf({ lane, marks }: Memory, { look, before }: Step): number {
+function lowOf(memory: Memory, { look, before }: Step): number {
+  const { lane, marks } = memory;
   const comingMs = before?.lowMs ?? Infinity;
   if (before !== undefined) marks.add(endOf(lane, look), horizonOf(before));
   const allowedMs = marks.at(lane.finished) ?? -Infinity;
-  if (isDone(lane, look) && comingMs === Infinity) return lane.pending?.timeMs ?? Infinity;
+  if (isDone(lane, look) && comingMs === Infinity) return ownPendingOf(memory, look).timeMs;
   if (before === undefined || lane.pending !== null) return lane.horizonMs;
   return lane.timing === 'kept' ? allowedMs : -Infinity;
 }

@@ -10,6 +10,7 @@ import type { Commit, CommitPart } from './commit.ts';
 
 export class Emissions implements CommitPart {
   readonly #byTopic = new Map<string, EmittedTimes>();
+  readonly #asked = new Set<string>();
   readonly #clock: Clock;
   readonly #currentName: (topic: string) => string;
 
@@ -18,11 +19,10 @@ export class Emissions implements CommitPart {
     this.#currentName = currentName;
   }
 
-  /** They begin with the first call for that topic. */
+  /** They have the first commit to that topic, and all since the first call for it. */
   to(topic: string): EmittedTimes {
-    const times = this.#byTopic.get(topic) ?? new EmittedTimes();
-    this.#byTopic.set(topic, times);
-    return times;
+    this.#asked.add(topic);
+    return this.#timesOf(topic);
   }
 
   countOf(): number {
@@ -32,23 +32,41 @@ export class Emissions implements CommitPart {
   addRecords(): void {}
 
   onCommitted({ events, result }: Commit): void {
-    if (this.#byTopic.size === 0 || result.events === undefined) return;
+    const noted = result.events?.filter(({ topic }) => this.#isNoted(this.#currentName(topic))) ?? [];
+    if (noted.length === 0) return;
     // Timers, tasks and redriven events hold nothing, so their times say nothing about the topic.
-    const inputs = events.filter(({ kind, delivery }) => kind.isPublished && delivery.offset >= 0);
-    if (inputs.length === 0) return;
+    const causes = events.filter(({ kind, delivery }) => kind.isPublished && delivery.offset >= 0);
     const nowMs = this.#clock.now();
     const present = { nowMs, futureMs: nowMs + DEFAULT_AHEAD_MS };
-    const inputMs = inputs.reduce(
-      (least, { delivery }) => Math.min(least, eventTimeMs(delivery.event, nowMs)),
-      Infinity,
-    );
-    const originOf = originsIn(inputs);
-    for (const emitted of result.events) {
-      const times = this.#byTopic.get(this.#currentName(emitted.topic));
+    const [inputs, originOf] = [spanOf(causes, nowMs), originsIn(causes)];
+    for (const emitted of noted) {
+      const times = this.#timesOf(this.#currentName(emitted.topic));
       const { time } = emitted.event;
-      times?.add({ from: originOf(emitted), inputMs, timeMs: time == null ? null : Date.parse(time) }, present);
+      if (causes.length === 0) times.addOther(time != null);
+      else times.add({ from: originOf(emitted), inputs, timeMs: time == null ? null : Date.parse(time) }, present);
     }
   }
+
+  /** The first commit always is, because a reader may learn of a feeder only from that. */
+  #isNoted(topic: string): boolean {
+    return this.#asked.has(topic) || !this.#byTopic.has(topic);
+  }
+
+  #timesOf(topic: string): EmittedTimes {
+    const times = this.#byTopic.get(topic) ?? new EmittedTimes();
+    this.#byTopic.set(topic, times);
+    return times;
+  }
+}
+
+function spanOf(inputs: readonly PendingEvent[], nowMs: number) {
+  const span = { firstMs: Infinity, lastMs: -Infinity };
+  for (const { delivery } of inputs) {
+    const timeMs = eventTimeMs(delivery.event, nowMs);
+    span.firstMs = Math.min(span.firstMs, timeMs);
+    span.lastMs = Math.max(span.lastMs, timeMs);
+  }
+  return span;
 }
 
 /** The last input of the partition that an event comes from. */

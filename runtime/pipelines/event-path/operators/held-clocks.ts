@@ -47,6 +47,10 @@ interface TimedLink {
   readonly timed: TimedOperator;
 }
 
+interface Timed {
+  readonly event: { readonly time?: string | undefined };
+}
+
 interface Loaded {
   readonly state: PartitionState;
   readonly held: HeldPartition;
@@ -62,6 +66,8 @@ export class HeldClocks {
   seen: readonly SeenOutput[] = [];
   /** Batches and ticks that wait for their commit. */
   uncommitted = 0;
+  /** Whether the handler has given an event an earlier time than the results that it got, such as the start of a window. */
+  hasBackdated = false;
   readonly hold: Hold;
   /** The positions of the operators that emit when the hold releases them. */
   readonly released: readonly number[];
@@ -197,11 +203,7 @@ export class HeldClocks {
   /** For regular ticks. @param runningMs  how much of a silence counts at most */
   afterTick(nowMs: number, runningMs: number): void {
     if (!this.#isActive) return;
-    const isIdle = [...this.#loaded.values()].some(({ held, state }) => {
-      // After a reprocess, the silence of the first pass counts too.
-      const isWatched = state.tables.some(({ limits }) => limits.watchedMs > -Infinity);
-      return held.isIdle(nowMs, isWatched ? Infinity : runningMs);
-    });
+    const isIdle = [...this.#loaded.values()].some(({ held }) => held.isIdle(nowMs, runningMs));
     this.hold.onTick(isIdle ? nowMs : null);
   }
 
@@ -213,6 +215,10 @@ export class HeldClocks {
     loaded.hasGivenWay = true;
     this.hold.onFull(partition);
     return true;
+  }
+
+  onHandled(results: readonly Timed[], emitted: readonly Timed[]): void {
+    this.hasBackdated ||= emitted.length > 0 && earliestMs(emitted) < earliestMs(results);
   }
 
   /** Call it before the states are sealed. @param events  those that have changed them */
@@ -283,6 +289,13 @@ export class HeldClocks {
       this.#keepsTime =
         events.findLastIndex(({ delivery }) => eventTimeMs(delivery.event, Number.NaN) === after.newestMs) >= 0;
   }
+}
+
+function earliestMs(all: readonly Timed[]): number {
+  return all.reduce(
+    (least, { event: { time } }) => (time == null ? least : Math.min(least, Date.parse(time))),
+    Infinity,
+  );
 }
 
 /** An error of the copy on disk is an outage, which the runner deals with. */

@@ -96,8 +96,6 @@ interface OperatorRunnerOptions {
   readonly clocks: HeldClocks | null;
   readonly orders: TimeOrders;
   readonly replayClock: ReplayClock | null;
-  /** The positions of the operators for which a reprocess repeats the ticks of the first pass. */
-  readonly idling: readonly number[];
   /** Handles what passes the last operator; null: it goes to the topic `to`. */
   readonly stage: HandlerStage | null;
   /** Null: output without a topic is an error, unless there is a handler. */
@@ -409,17 +407,16 @@ class OperatorRunner implements HandlerRunner {
   }
 
   #outputsOf(delivery: Delivery, state: PartitionState): readonly ChainOutput[] {
-    const { chain, seams, stage, to, round, storedName: pipeline, replayClock, idling } = this.#options;
+    const { chain, seams, stage, to, round, storedName: pipeline, replayClock } = this.#options;
     const { event } = delivery;
     const handled = stage === null ? null : pastOperators(event);
     if (handled !== null) return chain.bypass(handled);
     const nowMs = seams.clock.now();
     this.clocks?.beforeEvent(state);
-    const due =
-      replayClock?.beforeEvent(delivery, state) && idling.length > 0 ? chain.tick(state, nowMs, 0, idling) : null;
+    replayClock?.beforeEvent(delivery, state);
     const entry = this.#options.badResults.entryOf(event);
     const outputs = chain.apply(entry.event, state, nowMs, entry.at);
-    return (due === null ? outputs : [...due, ...outputs]).map((output, index) => {
+    return outputs.map((output, index) => {
       if (output.failure !== undefined) return output;
       const topic = output.topic ?? (stage === null ? to : null) ?? delivery.topic;
       const cause = (): string => deriveId(causeOf(delivery, null), index);
@@ -512,6 +509,7 @@ class OperatorRunner implements HandlerRunner {
     const handled = stage === null || passed.length === 0 ? nothing : await stage.run(passed);
     if (handled === null) return null;
     const { result, letters, skipped, givenUp } = handled;
+    this.clocks?.onHandled(passed, result.events ?? []);
     const bad = this.#options.badResults.giveUp(output.badResults);
     for (const { partition, offset } of givenUp) if (offset >= 0) output.unhandled.add(`${partition}/${offset}`);
     const held = this.clocks?.stage([...states.values()], events);
@@ -702,9 +700,6 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     clocks: clocksOf(parts, links, closing.signal),
     orders: new TimeOrders({ links, countsLate: parts.countsLate ?? (() => false) }),
     replayClock: parts.replayClock ?? null,
-    idling: checked.config.operators.flatMap((step, at) =>
-      links[at]?.operator.timed && flowOf(step).idleMs != null ? at : [],
-    ),
     stage,
     to,
     changesMax: Math.min(CHANGES_MAX, topics.named(topic).batchMax),

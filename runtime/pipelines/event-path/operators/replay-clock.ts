@@ -4,7 +4,10 @@
  * | judges | for |
  * |---|---|
  * | whether an event is too early | each event that was stored before the reprocess, if its topic knows when |
- * | idle time | such events from outside the app. A gap between those of a pipeline or a generator may be a backlog or an outage |
+ * | since when a partition is silent | such events from outside the app. Those of a pipeline or a generator may come again |
+ *
+ * A gap between two stored events is no silence. Nothing records whether the pipeline ran then, and its first pass may have counted the
+ * events after the gap.
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
@@ -13,9 +16,7 @@ import type { PartitionState } from '../../../../core/events/operators/partition
 import { setLimits } from '../../../../core/events/operators/time-limits.ts';
 import { firstStoredMs, type TopicRewind } from '../../../../core/hooks/topic-rewind.ts';
 
-/** The first pass has ticked this often. */
-const TICK_MS = 1000;
-const UNKNOWN = { storedMs: null, watchedMs: Number.NEGATIVE_INFINITY };
+const UNKNOWN = { storedMs: null, arrivedMs: null };
 
 export interface ReplayClockOptions {
   /** When the reprocess began. */
@@ -29,7 +30,6 @@ export interface ReplayClockOptions {
 
 export class ReplayClock {
   readonly #options: ReplayClockOptions;
-  readonly #tickedMs = new WeakMap<PartitionState, number>();
   #judgesIdle = false;
 
   constructor(options: ReplayClockOptions) {
@@ -41,28 +41,19 @@ export class ReplayClock {
     this.#judgesIdle = this.#options.isFedFromOutside();
   }
 
-  /** @returns whether the first pass had time for a tick before this event */
-  beforeEvent(delivery: Delivery, state: PartitionState): boolean {
+  beforeEvent(delivery: Delivery, state: PartitionState): void {
     const { roundMs, rewind } = this.#options;
     const { event } = delivery;
     const storedMs = delivery.offset < 0 ? null : firstStoredMs(delivery, rewind);
     const dueMs = Math.max(storedMs ?? roundMs, timesOf(event).notBeforeMs ?? Number.NEGATIVE_INFINITY);
-    if (storedMs === null || dueMs > roundMs) {
-      setLimits(state, UNKNOWN);
-      return false;
-    }
-    const isWatched = this.#judgesIdle && !event.source.startsWith('/pipelines/');
-    setLimits(state, { storedMs: dueMs, watchedMs: isWatched ? storedMs : UNKNOWN.watchedMs });
-    if (!isWatched || Math.abs(storedMs - (this.#tickedMs.get(state) ?? 0)) < TICK_MS) return false;
-    this.#tickedMs.set(state, storedMs);
-    return true;
+    const isReplayed = storedMs !== null && dueMs <= roundMs;
+    const isOutside = this.#judgesIdle && !event.source.startsWith('/pipelines/');
+    setLimits(state, isReplayed ? { storedMs: dueMs, arrivedMs: isOutside ? dueMs : null } : UNKNOWN);
   }
 
   /** @param isQuiet  it has no backlog @returns whether its silence counts */
   beforeTick(state: PartitionState, isQuiet: boolean): boolean {
-    const { roundMs, isMerged } = this.#options;
-    const isSilent = isQuiet && (!this.#judgesIdle || isMerged());
-    setLimits(state, isSilent && this.#judgesIdle ? { storedMs: null, watchedMs: roundMs } : UNKNOWN);
-    return isSilent;
+    setLimits(state, UNKNOWN);
+    return isQuiet && (!this.#judgesIdle || this.#options.isMerged());
   }
 }

@@ -49,6 +49,7 @@ export interface LaneReport {
   readonly emissions: number;
   /** Null if no event has shown it yet. */
   readonly timing: Timing | null;
+  readonly isUnproven: boolean;
   readonly pending: readonly [timeMs: number, fromMs: number] | null;
 }
 
@@ -99,17 +100,24 @@ export function laneReportOf(
   const lane = { partition, output, finished, lastMs: bounded(lastMs), emitted, emissions: times.count };
   const { clocks } = sink;
   const keepsTime = config.handler === null && config.operators.every((step) => flowOf(step).keepsTime);
-  if (clocks === null)
-    return { ...lane, horizonMs: bounded(horizonMs), timing: keepsTime ? 'kept' : times.timing, pending: null };
+  const hasEmitted = times.count > 0;
+  const retimes = (steps: PipelineShape['operators']) => steps.some((step) => flowOf(step).timeFrom === 'part');
+  if (clocks === null) {
+    const isUnproven = !keepsTime && !hasEmitted && !retimes(config.operators);
+    const timing = keepsTime ? 'kept' : times.timing;
+    return { ...lane, horizonMs: bounded(horizonMs), timing, isUnproven, pending: null };
+  }
   const { horizon, pending } = clocks.storedTimesIn(partition);
-  const afterClock = config.operators.slice(clocks.firstPosition);
   // A later step may take the start of a window as its time.
-  const own = config.handler === null && afterClock.every((step) => flowOf(step).keepsTime) ? 'timeMs' : 'fromMs';
+  const changing = config.operators.slice(clocks.firstPosition).filter((step) => !flowOf(step).keepsTime);
+  const mayBackdate = config.handler !== null || changing.length > 0;
+  const backdates = clocks.hasBackdated || retimes(changing) || (changing.length > 0 && hasEmitted);
   return {
     ...lane,
-    horizonMs: bounded(horizon[own]),
-    timing: times.timing === 'stamped' ? 'stamped' : clocks.keepsTime ? 'kept' : 'changed',
-    pending: [bounded(pending[own]), bounded(pending.fromMs)],
+    horizonMs: bounded(horizon[mayBackdate ? 'fromMs' : 'timeMs']),
+    timing: mayBackdate && times.timing === 'stamped' ? 'stamped' : clocks.keepsTime ? 'kept' : 'changed',
+    isUnproven: mayBackdate && !backdates,
+    pending: [bounded(pending[backdates ? 'fromMs' : 'timeMs']), bounded(pending.fromMs)],
   };
 }
 

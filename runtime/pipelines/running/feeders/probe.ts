@@ -104,11 +104,12 @@ export class Probe {
         const own = all.filter((lane) => lane.output === output);
         const timings = new Set(own.flatMap(({ timing }) => timing ?? []));
         const timing = timings.size === 1 ? ([...timings][0] ?? 'changed') : 'changed';
+        const isUnproven = own.every((lane) => lane.isUnproven);
         const emissions = own.reduce((sum, lane) => sum + lane.emissions, 0);
         return placesIn(feeder, extents, output).map((place) => {
           const times = timesIn(own.find(({ partition }) => partition === place.partition));
           const finished = times.finished ?? finishedOf(place.partition);
-          return { ...place, ...times, finished, progress: finished, condition, timing, emissions };
+          return { ...place, ...times, finished, progress: finished, condition, timing, isUnproven, emissions };
         });
       });
   }
