@@ -28,7 +28,7 @@ has<Call>()(calls.keyBy((call) => call.units).dedupe({ by: (call) => call.at }),
 has<number>()(calls.scan((sum, call) => sum + call.units, 0, { ttlMs: 1 }), true);
 has<Call | number | null | string>()(calls.merge(prices, calls.map(String)), true);
 type Bounds = { key: string; start: string; end: string; final: boolean; revision?: number };
-has<Bounds>()(hours.aggregate({}), true);
+has<Bounds>()(hours.aggregate({ count: { by: 'count' } }).map(({ count, ...bounds }) => bounds), true);
 has<{ count: number; sum: number; tips: number; mean: number; tip: number | null; top: string; last: Call['kind']; all: string[]; users: number; p: number }>()(
   calls.window({ months: { timezone: (call) => call.user } }, { early: true }).aggregate({
     count: { by: 'count' },

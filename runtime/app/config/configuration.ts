@@ -209,5 +209,5 @@ export function defineConfig(config: WithDefinitions): WithDefinitions {
 
 /** Only for editors: a path has become an entry before the configuration is read (definitions.ts). */
 function orPath<Value>(entry: Field<Value>): Field<Value> {
-  return { ...entry, schema: (annotate) => ({ anyOf: [entry.schema?.(annotate) ?? {}, { type: 'string' }] }) };
+  return { ...entry, schema: (annotate) => ({ ...entry.schema?.(annotate), type: ['object', 'string'] }) };
 }
