@@ -121,7 +121,8 @@ export default defineOperator({
           if (reading === null) return null;
           const dueMs = EXPIRIES.firstMs(state) + withinMs + 1;
           const timeMs = unmatched === 'none' ? Infinity : buffer.firstAloneMs(state, goesAlone);
-          return { ...reading, dueMs, heldDueMs: dueMs, pending: { timeMs, fromMs: timeMs }, spanMs: withinMs };
+          const pending = { timeMs, fromMs: timeMs };
+          return Object.assign(reading, { dueMs, heldDueMs: dueMs, pending, spanMs: withinMs });
         },
       },
       countDue: (state, ms, max) => EXPIRIES.countDue(state, ms - withinMs - 1, max),

@@ -2,7 +2,7 @@
 
 import { type CloudEvent, type Generator, type Handler, NonRetryableError, type StepRecipe } from 'threadkeeper/plugin';
 import type { Graph, Source } from './graph.ts';
-import { timeOf } from './step.ts';
+import { rankOf } from './step.ts';
 import { INPUT_MARK, TIME_MARK, withoutRecord } from './steps/from.ts';
 
 export function mergeRecipe({ inputs, sources, clock }: Graph): StepRecipe<Generator> {
@@ -17,7 +17,7 @@ export function mergeRecipe({ inputs, sources, clock }: Graph): StepRecipe<Gener
       if (mergeTopics === undefined) throw new NonRetryableError('a definition runs only in a pipeline');
       const merged = firsts.map(({ plan }) => ({
         topic: plan.topic,
-        convert: (event: CloudEvent) => ({ ...withoutRecord(event), [INPUT_MARK]: plan.topic }),
+        convert: (event: CloudEvent) => Object.assign(withoutRecord(event), { [INPUT_MARK]: plan.topic }),
         retime: plan.hasOwnTime
           ? (event: CloudEvent) => retimed(event, () => plan.read(event, system.now()))
           : undefined,
@@ -30,7 +30,8 @@ export function mergeRecipe({ inputs, sources, clock }: Graph): StepRecipe<Gener
 /** The step `from` reads the event again, and makes the dead letter if that throws. */
 function retimed(event: CloudEvent, read: () => CloudEvent): CloudEvent {
   try {
-    return { ...event, time: read().time, ...(event.time !== undefined && { [TIME_MARK]: event.time }) } as CloudEvent;
+    const times = { time: read().time, ...(event.time !== undefined && { [TIME_MARK]: event.time }) };
+    return Object.assign(withoutRecord(event), times);
   } catch {
     return event;
   }
@@ -39,7 +40,7 @@ function retimed(event: CloudEvent, read: () => CloudEvent): CloudEvent {
 interface Kept {
   readonly value: unknown;
   /** Null: `setState` has written it, and any value replaces it. */
-  readonly timeMs: number | null;
+  readonly rankMs: number | null;
 }
 
 export const KEEP_RECIPE: StepRecipe<Handler> = {
@@ -48,13 +49,13 @@ export const KEEP_RECIPE: StepRecipe<Handler> = {
   defaults: { threads: 0 },
   view: {
     show: (state) => (state as Kept).value,
-    store: (value) => ({ state: value === null ? null : { value, timeMs: null } }),
+    store: (value) => ({ state: value === null ? null : { value, rankMs: null } }),
   },
   create: () => ({
     handle(event, { state }) {
-      const [value = null, timeMs] = [event.data, timeOf(event)];
-      if (timeMs < ((state as Kept | undefined)?.timeMs ?? timeMs)) return {};
-      return { state: value === null ? null : ({ value, timeMs } satisfies Kept) };
+      const [value = null, rankMs] = [event.data, rankOf(event)];
+      if (rankMs < ((state as Kept | undefined)?.rankMs ?? rankMs)) return {};
+      return { state: value === null ? null : ({ value, rankMs } satisfies Kept) };
     },
   }),
 };

@@ -17,6 +17,7 @@ import type { TimeLimits } from '../../core/events/operators/time-limits.ts';
 import type { Outlook } from '../../core/events/operators/timed-operator.ts';
 import type { HeldItem } from '../../core/hooks/operator.ts';
 import { faultsOf } from '../../core/hooks/topic-definition.ts';
+import { merged } from '../../core/kit/merged.ts';
 import type { ValueContext } from './types.ts';
 
 /** A step's own part of the pipeline's table. */
@@ -88,6 +89,29 @@ export function timeOf(event: CloudEvent): number {
   return eventTimeMs(event, Number.NaN);
 }
 
+/**
+ * The attribute of a result that is more recent than its time says, because its state has seen later values. `keep` and `combineLatest`
+ * go by it, or one value out of order would leave them with an outdated result.
+ */
+export const RANK_MARK = 'streamrank';
+
+export function rankOf(event: CloudEvent): number {
+  return Number(event[RANK_MARK] ?? timeOf(event));
+}
+
+/** @param rankMs  null: its time is its rank */
+export function withRank(event: CloudEvent, rankMs: number | null): CloudEvent {
+  if (rankMs !== null) return merged(event, { [RANK_MARK]: String(rankMs) });
+  if (event[RANK_MARK] === undefined) return event;
+  const { [RANK_MARK]: _, ...attributes } = event;
+  return attributes as CloudEvent;
+}
+
+/** A result of a key's state has the newest time that went into it. */
+export function asOf(event: CloudEvent, newestMs: number): CloudEvent {
+  return withRank(newestMs > timeOf(event) ? { ...event, time: isoOf(newestMs) } : event, null);
+}
+
 export function keyIn(event: CloudEvent): string {
   return event.partitionkey ?? '';
 }
@@ -108,7 +132,7 @@ export function withValue(event: CloudEvent, data: unknown): CloudEvent {
 }
 
 export function withKey(event: CloudEvent, key: string): CloudEvent {
-  if (key !== '') return { ...event, partitionkey: key };
+  if (key !== '') return merged(event, { partitionkey: key });
   const { partitionkey: _, ...attributes } = event;
   return attributes as CloudEvent;
 }

@@ -145,6 +145,7 @@ const OF_STREAMS = [
   'core/events/operators/',
   'core/events/plan/outline.ts',
   'core/hooks/topic-definition.ts',
+  'core/kit/merged.ts',
 ];
 
 export const IMPORT_RULES: readonly ImportRule[] = [

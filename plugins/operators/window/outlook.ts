@@ -27,7 +27,7 @@ export function timedWindows(clock: EventClock, layout: Layout, holds: Holds): T
       const dueMs = Math.min(OPEN.firstMs(state), ENDS.firstMs(state));
       const fromMs = dueMs === Infinity ? dueMs : Math.min(startBy(dueMs), firstSessionStart(state));
       const heldDueMs = holds === 'final' ? Math.min(dueMs, CLOSED.firstMs(state)) + layout.lateMs : dueMs;
-      return { ...reading, dueMs, heldDueMs, pending: { timeMs: dueMs, fromMs }, spanMs };
+      return Object.assign(reading, { dueMs, heldDueMs, pending: { timeMs: dueMs, fromMs }, spanMs });
     },
   };
 }

@@ -5,6 +5,7 @@
  */
 
 import type { Operator, Plugin, PluginHost, StepContext, StepRecipe } from 'threadkeeper/plugin';
+import { merged } from '../../../core/kit/merged.ts';
 import { type Step, type StepScope, validated } from '../step.ts';
 
 export class BuiltIn {
@@ -49,7 +50,7 @@ export const WITHOUT_OWN_TIME = { outOfOrderMs: 0, aheadMs: 1e15, hold: true };
 /** Gives the operator the step's time. */
 export function advanced(scope: StepScope): StepScope & { readonly runningMs: number } {
   scope.state.limits.advancedMs = scope.watermarkMs;
-  return { ...scope, runningMs: 0 };
+  return merged(scope, { runningMs: 0 });
 }
 
 /** What the step takes over as it is. */

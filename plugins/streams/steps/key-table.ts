@@ -38,11 +38,13 @@ export class KeyTable {
     return entry === undefined || entry.timeMs + (this.#ttlMs ?? Infinity) <= timeMs ? undefined : entry.value;
   }
 
-  put(state: StateStore, key: string, value: unknown, timeMs: number): void {
+  /** @returns the key's newest time */
+  put(state: StateStore, key: string, value: unknown, timeMs: number): number {
     const before = entryOf(state, key);
     const entry = { ...before, value, timeMs: Math.max(timeMs, before?.timeMs ?? timeMs) };
     if (this.#ttlMs === null || entry.hintMs !== undefined) state.put(VALUE + key, entry);
     else putWithHint(state, key, entry);
+    return entry.timeMs;
   }
 
   delete(state: StateStore, key: string): void {

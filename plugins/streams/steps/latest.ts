@@ -3,6 +3,7 @@
 import { discardWithoutKey, fields, partitionCheck } from 'threadkeeper/plugin';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import {
+  asOf,
   contextOf,
   isoOf,
   keyIn,
@@ -10,11 +11,13 @@ import {
   type Output,
   ownEvent,
   passed,
+  rankOf,
   type StepPlan,
   storable,
   timeOf,
   userFunction,
   validated,
+  withRank,
   withValue,
 } from '../step.ts';
 import type { ValueContext } from '../types.ts';
@@ -40,15 +43,15 @@ export function scan(givenAdd: unknown, givenSeed: unknown, options: unknown): S
           checkPartition(context.key, partition);
           const before = totals.get(state, context.key, context.time);
           const total = add(copyOf(before === undefined ? seed : before), event.data, context);
-          totals.put(state, context.key, storable(total, 'the total'), context.time);
-          return passed(withValue(event, total));
+          const newestMs = totals.put(state, context.key, storable(total, 'the total'), context.time);
+          return passed(asOf(withValue(event, total), newestMs));
         },
       };
     },
   };
 }
 
-type Side = { readonly value: unknown; readonly timeMs: number } | null;
+type Side = { readonly value: unknown; readonly rankMs: number } | null;
 
 export function combineLatest(options: unknown): StepPlan {
   const { name, ttlMs } = validated(OPTIONS, options);
@@ -59,15 +62,15 @@ export function combineLatest(options: unknown): StepPlan {
     create: ({ discarded }) => ({
       ...pairs.members('latest values'),
       apply(event, { state }, side) {
-        const [key, timeMs] = [keyIn(event), timeOf(event)];
+        const [key, timeMs, rankMs] = [keyIn(event), timeOf(event), rankOf(event)];
         if (key === '') return [{ ...discardWithoutKey(event, 'key', discarded), event }];
         const before = (pairs.get(state, key, timeMs) ?? [null, null]) as readonly Side[];
-        if (timeMs < (before[side]?.timeMs ?? timeMs)) return [];
-        const after = before.with(side, { value: storable(event.data, 'the value'), timeMs });
+        if (rankMs < (before[side]?.rankMs ?? rankMs)) return [];
+        const after = before.with(side, { value: storable(event.data, 'the value'), rankMs });
         const [left = null, right = null] = after.map((one) => copyOf(one?.value));
+        const newestMs = pairs.put(state, key, after, timeMs);
         if (left === null && right === null) pairs.delete(state, key);
-        else pairs.put(state, key, after, timeMs);
-        return passed(withValue(fromSide(event, side), { left, right }));
+        return passed(asOf(withValue(fromSide(event, side), { left, right }), newestMs));
       },
     }),
   };
@@ -89,7 +92,7 @@ export function keep(options: unknown): StepPlan {
       takeDue: (scope) =>
         times.expire(scope).map(({ key, atMs }): Output => {
           const expiry = { type: 'expiry', id: `${key}@${atMs}`, time: isoOf(atMs), data: null };
-          return { event: ownEvent(context, key, expiry), topic: null, isKept: true };
+          return { event: withRank(ownEvent(context, key, expiry), Infinity), topic: null, isKept: true };
         }),
     }),
   };

@@ -28,6 +28,7 @@ import {
   storable,
   userFunction,
   validated,
+  withRank,
 } from '../step.ts';
 import type { ProcessResult, ValueContext } from '../types.ts';
 import { timeMsOf } from './from.ts';
@@ -36,6 +37,8 @@ import { addWaiting, keyOfWaiting, takeWaiting, WAITING, waitingOf } from './wai
 
 const STATE = 's';
 const TIMER = 'n';
+/** The newest time that has been handled. What a late value emits is as recent as that. */
+const REACHED = '!reached';
 const TIMERS = new TimeIndex({ prefix: 't' });
 /** The attribute that makes an event a timer, and has its name. As an event, it can become a dead letter. */
 const TIMER_MARK = 'streamtimer';
@@ -102,16 +105,14 @@ function takeTimer({ state, watermarkMs }: StepScope, context: StepContext): rea
 function run(calls: Calls, marked: CloudEvent, table: StateStore): readonly Output[] {
   const { [TIMER_MARK]: name, ...attributes } = marked;
   const event = attributes as CloudEvent;
-  const context = contextOf(event);
-  const { key, time } = context;
+  const { key, time } = contextOf(event);
   const stored = copyOf(table.get(STATE + key));
   const state = stored === undefined || calls.schema === null ? stored : validated(calls.schema, stored, 'state');
+  const context = { key, time, event, state };
   const isTimer = typeof name === 'string';
   if (isTimer && calls.onTimer === null) throw new TypeError(`timer ${name} is due, and there is no onTimer`);
   const timer = { name, key, atMs: time, data: event.data ?? undefined };
-  const returned = isTimer
-    ? calls.onTimer?.(timer, { ...context, state })
-    : calls.handle(event.data, { ...context, state });
+  const returned = isTimer ? calls.onTimer?.(timer, context) : calls.handle(event.data, context);
   const result = checkedResult(returned);
   if (result.state === null) table.delete(STATE + key);
   else if (result.state !== undefined) {
@@ -127,7 +128,9 @@ function run(calls: Calls, marked: CloudEvent, table: StateStore): readonly Outp
       throw new RangeError(`timer ${own} sets itself to no later time`);
     setTimer(table, JSON.stringify([key, own]), next);
   }
-  return numbered(event, result.emit ?? [], 'emit');
+  const reachedMs = Math.max(time, Number(table.get(REACHED) ?? time));
+  table.put(REACHED, reachedMs);
+  return numbered(withRank(event, reachedMs > time ? reachedMs : null), result.emit ?? [], 'emit');
 }
 
 function checkedResult(returned: unknown): Result {

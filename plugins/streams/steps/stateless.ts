@@ -12,6 +12,7 @@ import {
   userFunction,
   validated,
   withKey,
+  withRank,
   withValue,
 } from '../step.ts';
 
@@ -76,7 +77,7 @@ export function to(topic: TopicRef, options: unknown, earlier: number): StepPlan
     const id = earlier === 0 ? event.id : `${event.id}~to${earlier + 1}`;
     // Bytes stay in `data_base64`.
     const data = event.data_base64 === undefined ? copyOf(event.data) : undefined;
-    const written = writeEvent(topic, { ...event, id, type: type ?? event.type, data });
+    const written = writeEvent(topic, { ...withRank(event, null), id, type: type ?? event.type, data });
     return [{ event: synchronous(written, `the schema of topic ${name}`), topic: name }];
   });
   return { ...write, topic: name };

@@ -17,6 +17,7 @@ import {
   type UserFunction,
   userFunction,
   validated,
+  withRank,
 } from '../step.ts';
 import type { ValueContext } from '../types.ts';
 import { advanced, BuiltIn, readersOf, WITHOUT_OWN_TIME } from './built-in.ts';
@@ -133,7 +134,9 @@ function windowPlan({ kind, options, parts, aggregates, sums, own }: WindowParts
         takeDue: (scope) => Array.from(operator.tick?.(advanced(scope)) ?? [], outputOf),
         outlook(state) {
           const outlook = readers.outlook(state);
-          return outlook && { ...outlook, pending: { ...outlook.pending, timeMs: outlook.pending.timeMs - 1 } };
+          if (outlook === null) return null;
+          const { dueMs, pending, spanMs } = outlook;
+          return { dueMs, pending: { timeMs: pending.timeMs - 1, fromMs: pending.fromMs }, spanMs };
         },
       };
     },
@@ -154,9 +157,9 @@ function resultOf({ event }: OperatorOutput, sums: readonly string[], context: S
   const data = copyOf(event.data) as Record<string, unknown>;
   data.final ??= true;
   for (const name of sums) data[name] ??= 0;
-  const time = data.final ? isoOf(Date.parse(String(data.end)) - 1) : event.time;
-  const result = { ...event, data, time } as CloudEvent;
-  return ownEvent(context, keyIn(result), result);
+  const lastMs = Date.parse(String(data.end)) - 1;
+  const result = { ...event, data, time: data.final ? isoOf(lastMs) : event.time } as CloudEvent;
+  return withRank(ownEvent(context, keyIn(result), result), data.final ? null : lastMs);
 }
 
 function objectIn(given: unknown, what: string): Options {

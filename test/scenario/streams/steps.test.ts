@@ -1,6 +1,6 @@
 /** What each step of a definition does at its edges, in the test kit. */
 
-import { definePipeline, type From, type PipelineDefinition } from '../../../plugins/streams/index.ts';
+import { definePipeline, type From, type PipelineDefinition, type Stream } from '../../../plugins/streams/index.ts';
 import { type TestTopology, testTopology } from '../../../runtime/app/testing.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { add, at, numbers, START_MS, SUM, TEN_SECONDS, timeAt, topicOf } from './support.ts';
@@ -158,6 +158,32 @@ t('keep has the value with the latest time, until its ttlMs is over in event tim
   const states = [];
   for await (const { key, state } of topology.states(latest)) states.push([key, state]);
   assert.equal(states, [['b', 15]]);
+});
+
+t('keep follows the results of a state that has got a value out of order', async () => {
+  const chains: Readonly<Record<string, (values: Stream<number>) => Stream<unknown>>> = {
+    scan: (values) => values.scan(add, 0),
+    early: (values) =>
+      values
+        .window(TEN_SECONDS, { early: true, lateMs: 60_000 })
+        .aggregate(SUM)
+        .map(({ sum }) => sum),
+    process: (values) =>
+      values.process<number, number>({
+        handle: (value, { state = 0 }) => ({ state: state + value, emit: [state + value] }),
+      }),
+    combined: (values) =>
+      values
+        .filter((value) => value === 4)
+        .combineLatest(values.scan(add, 0))
+        .map(({ right }) => right),
+  };
+  await run(
+    ...Object.entries(chains).map(([name, chain]) => definePipeline(name, (from) => chain(from(numbers)).keep())),
+  );
+  await topology.publish(numbers, [at(18, 'a', 4), at(12, 'a', 2), at(3, 'a', 1)]);
+  const kept = await Promise.all(Object.keys(chains).map((name) => topology.stateOf(name, 'a')));
+  assert.equal(kept, [7, 6, 7, 7]);
 });
 
 t('idleMs closes a window over windows, and late and early values go to the topic for discarded ones', async () => {
