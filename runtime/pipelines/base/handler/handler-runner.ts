@@ -84,6 +84,7 @@ export type TickKind = 'all' | 'released';
 export interface HoldView {
   readonly firstPosition: number;
   readonly keepsTime: boolean;
+  readonly hasBackdated: boolean;
   onDue: () => void;
   storedTimesIn(partition: number): StoredTimes;
   heldTimes(): readonly HeldTime[];
