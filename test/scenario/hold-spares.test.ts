@@ -3,6 +3,7 @@
 import type { CloudEvent, EventInit } from 'threadkeeper';
 import { defineHandler } from 'threadkeeper/plugin';
 import { type TestTopology, testTopology, VirtualClock } from 'threadkeeper/testing';
+import { Feeders } from '../../runtime/pipelines/running/feeders/feeders.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('scenario/hold-spares');
@@ -137,5 +138,38 @@ t('perKeyMax does not count the events that only the hold has kept', async () =>
   await topology.advance(100);
   assert.equal(topology.deadLetters(), []);
 });
+
+/** What the broker of the feeder's topic does until it is back. */
+const OUTAGES = {
+  'does not respond': (back: Promise<void>) => back,
+  refuses: () => Promise.reject(new Error('no broker')),
+};
+
+for (const [name, outage] of Object.entries(OUTAGES)) {
+  t(`the hold gives way after a minute if the broker before a feeder ${name}, and catchUp ends before`, async () => {
+    const { extentsOf } = Feeders.prototype;
+    let comeBack = (): void => {};
+    const back = new Promise<void>((resolve) => (comeBack = resolve));
+    Feeders.prototype.extentsOf = async function (topics, signal) {
+      if (topics.includes('raw')) await outage(back);
+      return await extentsOf.call(this, topics, signal);
+    };
+    try {
+      await open([{ name: 'copy', topic: 'raw', operators: [{ use: 'map' }], to: 'a' }]);
+      await playLive(3);
+      await topology.catchUp('w');
+      assert.equal(closedAt(), []);
+      assert.match((await topology.statusOf('w')).held?.[0]?.cause ?? '', /cannot look at the pipelines that feed it/);
+      await topology.advance(62_000);
+      assert.is(closedAt().length, 1);
+      assert.is(topology.lines.filter((line) => line.includes('its time no longer waits')).length, 1);
+    } finally {
+      Feeders.prototype.extentsOf = extentsOf;
+      comeBack();
+    }
+    await playLive(1);
+    assert.is(closedAt().length, 2);
+  });
+}
 
 t.run();

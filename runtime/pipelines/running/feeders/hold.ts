@@ -4,12 +4,14 @@
  * It looks only after new events, or while a result waits. So it costs nothing while no event flows.
  */
 
+import { GIVE_WAY_MS } from '../../../../core/events/time/feeder-verdict.ts';
 import type { HeldPartition } from '../../../../core/events/time/held-partition.ts';
 import { LookPace } from '../../../../core/events/time/look-pace.ts';
 import { type ReaderFacts, Survey, type SurveyResult } from '../../../../core/events/time/survey.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
+import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { HeldTime } from '../../base/pipeline-status.ts';
 import type { Feeding, HeldClocks, Hold } from '../../event-path/operators/held-clocks.ts';
 import { finishedIn } from './finished.ts';
@@ -19,6 +21,10 @@ import { Wakeups } from './wakeups.ts';
 
 /** Nothing announces that the reader has passed the marker of a transaction. */
 const POLLS = { delayMs: 2, maxDelayMs: 500 };
+/** How long a look waits for a broker, and how long the next ones wait for the same response. */
+const PATIENCE_MS = { first: 15_000, again: 500 };
+
+type Facts = Awaited<ReturnType<HeldFeeders['look']>>;
 
 /** What was noted when a clearance began. */
 interface Opening {
@@ -58,6 +64,10 @@ export class PipelineHold implements Hold {
   /** Null unless `idleMs` would close something. */
   #silentUntilMs: number | null = null;
   #opening: Opening | null = null;
+  /** What an earlier look has asked, without a response so far. */
+  #asking: Promise<Facts> | null = null;
+  /** Null unless the last look has failed. */
+  #blind: { readonly sinceMs: number; hasGivenWay: boolean } | null = null;
   #last: (SurveyResult & { readonly ends: readonly number[] }) | null = null;
 
   constructor(options: HoldOptions) {
@@ -222,14 +232,15 @@ export class PipelineHold implements Hold {
     this.#opening = opening;
     let progress = '';
     try {
-      const { lanes, ends, startEnds } = await this.#feeders.look(this.#survey);
+      const { lanes, ends, startEnds } = await this.#facts();
+      this.#blind = null;
       const [elapsedMs, isAtRest] = [this.#clock.elapsedMs(), this.#clock.isVirtual === true];
       const result = this.#survey.take({ lanes, ends, startEnds, reader: this.#readerFacts(), elapsedMs, isAtRest });
       this.#mark(opening, { ...result, ends: ends.get(this.#options.config.topic) ?? [] });
       progress = lanes.map((lane) => lane.progress).join();
     } catch (error) {
       this.#options.signal.throwIfAborted();
-      this.#pipeline?.warn(`its time is held, because it cannot look at the pipelines that feed it: ${String(error)}`);
+      this.#onBlind(`it cannot look at the pipelines that feed it: ${String(error)}`, startMs);
     }
     this.#news.answered = Math.max(this.#news.answered, this.#opening === null ? opening.news : this.#news.seen);
     this.#pace.onLooked({
@@ -238,6 +249,38 @@ export class PipelineHold implements Hold {
       hasAsked: this.#feeders.probe.asked > asked,
       progress,
     });
+  }
+
+  /** @throws Error if a broker takes too long. It may be another one than that of the pipeline's own topic */
+  async #facts(): Promise<Facts> {
+    const patienceMs = PATIENCE_MS[this.#asking === null ? 'first' : 'again'];
+    const asking = this.#asking ?? this.#feeders.look(this.#survey);
+    const facts = await withAnySignal([this.#options.signal], async (signal, end) => {
+      const late = this.#clock.wait(patienceMs, signal).then(() => null);
+      this.#asking = null;
+      return await Promise.race([asking, late]).finally(() => end(null));
+    });
+    if (facts !== null) return facts;
+    this.#asking = asking;
+    throw new Error('no response');
+  }
+
+  /** Its feeders count as stuck, so the hold gives way after the same time. */
+  #onBlind(cause: string, startMs: number): void {
+    const { config } = this.#options;
+    if (this.#blind === null) this.#pipeline?.warn(`its time is held, because ${cause}`);
+    this.#blind ??= { sinceMs: startMs, hasGivenWay: false };
+    const waitsFor = { pipeline: config.name, cause };
+    this.#last = { horizonMs: -Infinity, pendingMs: Infinity, pendingIn: null, givenUp: [], ends: [], waitsFor };
+    this.#noteWait();
+    const isOvertaken = this.#blind.hasGivenWay || this.#partitions.some((held) => held.isOvertaken);
+    if (!isOvertaken || this.#clock.elapsedMs() - this.#blind.sinceMs < GIVE_WAY_MS) return;
+    if (!this.#blind.hasGivenWay)
+      this.#pipeline?.warn(`its time no longer waits, although ${cause}. Events may be late`);
+    this.#blind.hasGivenWay = true;
+    const { newest, silentUntilMs } = this.#open();
+    for (const [held, times] of newest)
+      held.addMark(held.read, -Infinity, { newest: times, silentUntilMs, pendingMs: Infinity });
   }
 
   #open(): Opening {
