@@ -60,6 +60,15 @@ t('it runs from a minified bundle that has the entry point inside', async () => 
   });
 });
 
+t('a variable can choose the path in the rc file', async () => {
+  const rc = JSON.stringify({ propagator: 'log', pipelines: [`./\${env:STEPS}.mjs`] });
+  await inProject({ '.threadkeeperrc.json': rc }, async (cwd) => {
+    const { stdout } = await runThreadkeeper(['config', 'lint'], { cwd, env: { STEPS: 'totals' } });
+    assert.match(stdout, /^steps {4}totals: from numbers/m);
+    assert.match(await printed(cwd, undefined, 'config', 'lint'), /variable STEPS, found that it is not set/);
+  });
+});
+
 t('CommonJS can require it, and config lint checks a path in the rc file', async () => {
   const required = `const { definePipeline } = require('threadkeeper/streams');\nmodule.exports = ${STEPS};`;
   const rc = (...pipelines: readonly unknown[]) => JSON.stringify({ propagator: 'log', pipelines });

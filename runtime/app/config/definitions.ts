@@ -11,6 +11,7 @@ import type { Plugin } from '../../../core/hooks/define.ts';
 import { ConfigError, type ConfigProblem, messageOf } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { isPlugin } from '../../pipelines/base/plugins/is-plugin.ts';
+import { type Environment, fillVariables } from './variables.ts';
 
 export interface Definition {
   readonly name: string;
@@ -75,21 +76,20 @@ function settingsIn(entry: Entry): Entry {
 interface Place {
   readonly origin: string;
   readonly directory: string;
+  readonly env: Environment;
   readonly problems: ConfigProblem[];
 }
 
 /** For the definitions that `pipelines` lists, by their path or as objects. It imports their modules. */
-export async function withListedDefinitions(
-  content: unknown,
-  { origin, directory, problems }: Place,
-): Promise<unknown> {
+export async function withListedDefinitions(content: unknown, place: Place): Promise<unknown> {
+  const { origin, problems } = place;
   const { pipelines } = propertiesOf(content);
   if (!Array.isArray(pipelines) || pipelines.every((entry) => useIn(entry) === null)) return content;
   const definitions: Definition[] = [];
   for (const [at, entry] of pipelines.entries()) {
     const use = useIn(entry);
     try {
-      if (use !== null) definitions.push(await definitionOf(use, directory));
+      if (use !== null) definitions.push(await definitionOf(use, place));
     } catch (error) {
       const expected = 'an entry, or the path of a module whose default export is from definePipeline';
       problems.push({ origin, key: `pipelines[${at}]`, expected, found: `${use} (${messageOf(error)})` });
@@ -121,13 +121,17 @@ function useIn(entry: unknown): string | Plugin | null {
   return typeof use === 'string' && isListed(use) ? use : null;
 }
 
-async function definitionOf(use: string | Plugin, directory: string): Promise<Definition> {
-  const plugin = typeof use === 'string' ? await importDefinition(use, directory) : use;
+async function definitionOf(use: string | Plugin, place: Place): Promise<Definition> {
+  const plugin = typeof use === 'string' ? await importDefinition(use, place) : use;
   if (isPlugin(plugin) && plugin.outline !== undefined) return { name: plugin.name, use, outline: plugin.outline };
   throw new TypeError('its default export is something else');
 }
 
-async function importDefinition(path: string, directory: string): Promise<unknown> {
+/** The entry keeps the path as it is written, so that the value of a variable is not stored. */
+async function importDefinition(written: string, { directory, env }: Place): Promise<unknown> {
+  const { content, problems } = fillVariables(written, env);
+  if (problems[0] !== undefined) throw new Error(`expected ${problems[0].expected}, found ${problems[0].found}`);
+  const path = String(content);
   const { importCode, readCode, setRole } = await import('../../pipelines/base/plugins/plugin-code.ts');
   const url = path.startsWith('file:') ? path : pathToFileURL(resolve(directory, path)).href;
   setRole(url, 'entry');

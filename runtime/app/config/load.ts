@@ -190,7 +190,8 @@ async function readSource(options: LoadOptions, problems: ConfigProblem[]): Prom
   const ignored = isSearched ? await ignoredConfigFiles(cwd, file?.path ?? null) : [];
   const fileOrigin = inline === undefined ? (file?.path ?? 'default') : (options.origin ?? 'the program');
   const directory = file === null ? (options.directory ?? cwd) : directoryOf(file.path);
-  const found = await withListedDefinitions(inline ?? file?.content ?? {}, { origin: fileOrigin, directory, problems });
+  const place = { origin: fileOrigin, directory, env, problems };
+  const found = await withListedDefinitions(inline ?? file?.content ?? {}, place);
   const written = options.adjust?.(found) ?? found;
   const { content, placeholders, problems: unfilled, warnings } = fillVariables(written, env);
   const wrong: ConfigProblem[] = [];

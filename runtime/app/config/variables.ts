@@ -32,7 +32,7 @@ const OTHER_SYNTAX = /^(?:Bearer )?(?:\$[A-Z_][A-Z\d_]*|%[A-Z_][A-Z\d_]*%)$/;
 /** Lists of hosts, which are URLs in all but form. */
 const ADDRESS_KEYS = ['connect', 'brokers'];
 
-type Environment = Readonly<Record<string, string | undefined>>;
+export type Environment = Readonly<Record<string, string | undefined>>;
 
 export function fillVariables(written: unknown, env: Environment): Filled {
   const placeholders = new Map<string, string>();
