@@ -103,7 +103,8 @@ async function throughKills(setup: Setup): Promise<ResultsOf> {
     ends.push(() => child.kill9());
     assert.is(await child.ended, null, child.stderr);
   }
-  const runtime = await start({ config, log });
+  writeFileSync(file, JSON.stringify(config));
+  const runtime = await start({ file, log });
   ends.push(() => runtime.close());
   await eventually(() => runtime.pipelines.statusOf('source').generator === 'ended', {
     withinMs: 120_000,
