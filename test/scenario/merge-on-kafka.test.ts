@@ -63,6 +63,17 @@ async function feed(...seconds: readonly number[]): Promise<void> {
   }
 }
 
+t('the log warns of a merged topic with LogAppendTime', async () => {
+  const hasWarned = () => lines.some((line) => line.includes('merge: topic out has LogAppendTime'));
+  await restart();
+  await feed(1);
+  await runtime.catchUp('m');
+  assert.not.ok(hasWarned());
+  await (await runtime.eventLog()).openTopic('out', { kafkaConfigs: { 'message.timestamp.type': 'LogAppendTime' } });
+  await restart();
+  await eventually(hasWarned);
+});
+
 t('each event is merged once through a move of all topics to Kafka, and back', async () => {
   await restart();
   for (const [first, direction, propagator] of [
