@@ -1,5 +1,6 @@
 /** How a call that reads state names its pipeline. */
 
+import { propertiesOf } from '../kit/properties.ts';
 import type { Plugin } from './define.ts';
 
 /** A pipeline's name, or what `definePipeline` returns. That also gives the type of the state. */
@@ -7,5 +8,6 @@ export type PipelineRef<State> = string | (Pick<Plugin, 'name' | 'apply'> & { re
 
 /** Anything else stays as it is, for the call's own check. */
 export function pipelineName(pipeline: PipelineRef<unknown>): string {
-  return typeof pipeline === 'object' && typeof pipeline?.name === 'string' ? pipeline.name : (pipeline as string);
+  const { name, outline } = propertiesOf(pipeline);
+  return (outline === undefined ? pipeline : name) as string;
 }

@@ -30,7 +30,7 @@ export function mergeRecipe({ inputs, sources, clock }: Graph): StepRecipe<Gener
 /** The step `from` reads the event again, and makes the dead letter if that throws. */
 function retimed(event: CloudEvent, read: () => CloudEvent): CloudEvent {
   try {
-    const times = { time: read().time, ...(event.time !== undefined && { [TIME_MARK]: event.time }) };
+    const times = { time: String(read().time), ...(event.time !== undefined && { [TIME_MARK]: event.time }) };
     return Object.assign(withoutRecord(event), times);
   } catch {
     return event;

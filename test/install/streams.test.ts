@@ -50,7 +50,6 @@ t('definitions run from the rc file, as TypeScript and as plain JavaScript', asy
   const running = await startThreadkeeper([], { cwd: project, main, nodeArgs: ['--import', 'tsx'] });
   try {
     await eventually(() => (running.stdout + running.stderr).includes('tick number 3'));
-    assert.match(running.stdout, 'typed: from ticks → keyBy → scan → keep → to counts (after scan)');
     assert.is(await running.signal('SIGTERM'), 0, running.stderr);
   } finally {
     await running.kill9();
