@@ -25,6 +25,7 @@ import { keyInTable } from './steps/key-table.ts';
 import { keyOfLookupEntry } from './steps/lookup.ts';
 import { DEDUPE, JOIN, KEY_LEAD } from './steps/matching.ts';
 import { keyOfProcessEntry } from './steps/process.ts';
+import { keyOfWaiting } from './steps/waiting.ts';
 import { WINDOW } from './steps/window.ts';
 
 type Eraser = Pick<Operator, 'keyOfEntry' | 'onErase'>;
@@ -38,10 +39,14 @@ function erasersOf(context: StepContext): Readonly<Record<string, Eraser>> {
     keep: ofTable,
     process: { keyOfEntry: keyOfProcessEntry },
     lookup: { keyOfEntry: (name) => keyOfLookupEntry(name, context) },
-    window: WINDOW.eraser(context),
-    join: JOIN.eraser(context),
+    window: withWaiting(WINDOW.eraser(context)),
+    join: withWaiting(JOIN.eraser(context)),
     dedupe: { keyOfEntry: (name) => DEDUPE.eraser(context).keyOfEntry?.(name)?.slice(KEY_LEAD.length) ?? null },
   };
+}
+
+function withWaiting(eraser: Eraser): Eraser {
+  return { ...eraser, keyOfEntry: (name) => keyOfWaiting(name) ?? eraser.keyOfEntry?.(name) ?? null };
 }
 
 export function operatorOf(graph: Graph, context: StepContext): Operator {
@@ -162,8 +167,13 @@ class Steps {
 
   #read({ at, plan, isTable }: Source, stored: CloudEvent, { state, nowMs }: OperatorScope, pass: Pass): void {
     const event = inStep(`from ${plan.topic}`, () => plan.read(stored, nowMs));
-    if (isTable || this.#clock?.observe(state, timeOf(event), nowMs) !== null) pass.push(at, event);
-    else pass.outputs.push(discardTooEarly({ ...event, data: stored.data }, this.#graph.discarded));
+    const watermarkMs = isTable ? undefined : this.#clock?.observe(state, timeOf(event), nowMs);
+    if (watermarkMs === null) {
+      pass.outputs.push(discardTooEarly({ ...event, data: stored.data }, this.#graph.discarded));
+      return;
+    }
+    if (watermarkMs !== undefined) pass.restartIfAfter(watermarkMs);
+    pass.push(at, event);
   }
 
   /** Another pipeline's redrive may arrive in the same topic, and is not meant for this one. */

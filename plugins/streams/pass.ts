@@ -3,7 +3,7 @@
  *
  * Values go depth first. The time follows them: each step has the lower of the definition's time and the earliest time that a step before
  * it may still emit. What is due goes in pieces, from the last step to the first, so no step gets more while it has a backlog of its own.
- * Bound: a pass takes about `DUE_MAX` results from the state, and leaves the rest to the next one.
+ * Bound: a pass takes about `DUE_MAX` results from the state, or fewer if they emit or store much, and leaves the rest to the next one.
  */
 
 import { type CloudEvent, isError, messageOf, type OperatorOutput, type OperatorScope } from 'threadkeeper/plugin';
@@ -14,10 +14,12 @@ import { InvariantViolation } from '../../core/kit/assert.ts';
 import type { Node } from './graph.ts';
 import type { Output, Step, StepOutlook, StepScope, StepState } from './step.ts';
 import { RESUME_MARK } from './steps/from.ts';
+import { putWaiting, WAITING } from './steps/waiting.ts';
 
-/** The most that fits into a transaction. From the lower number on, a pass takes no more results. */
-const OUTPUTS_MAX = 4000;
-const OUTPUTS_ENOUGH = 1000;
+/** The most outputs that fit into a transaction, and the most changes of the state. */
+const CHANGES_MAX = 4000;
+/** With so many of both together, a pass takes no more results. */
+const CHANGES_ENOUGH = 1000;
 
 export interface RunningStep {
   readonly node: Node;
@@ -76,6 +78,7 @@ interface PassParts {
 export class Pass {
   readonly outputs: OperatorOutput[] = [];
   readonly #parts: PassParts;
+  readonly #changedBefore: number;
   #watermarkMs: number;
   /** Null until a step with state needs them. No step may change its state before that. */
   #limits: readonly number[] | null = null;
@@ -83,6 +86,15 @@ export class Pass {
   constructor(parts: PassParts) {
     this.#parts = parts;
     this.#watermarkMs = parts.watermarkMs;
+    this.#changedBefore = parts.scope.state.changedKeys ?? 0;
+  }
+
+  /** The clock goes back only if it was wrong. Steps that stayed at the wrong time would take all further values for late. */
+  restartIfAfter(watermarkMs: number): void {
+    if (this.#watermarkMs <= watermarkMs) return;
+    const { steps, states } = this.#parts;
+    this.#watermarkMs = watermarkMs;
+    for (const { step, stateAt } of steps) step.onRestart?.(states[stateAt] as StepState);
   }
 
   /** Gives a value to a step, and what that returns to the later ones. */
@@ -110,7 +122,7 @@ export class Pass {
       const times = timesOf(steps, states);
       const running = steps.findLast((_, at) => dueMsOf(times, at) <= watermarkMs);
       if (running === undefined) return { reachedMs, hasMore: false };
-      if (taken >= DUE_MAX || this.outputs.length >= OUTPUTS_ENOUGH) return { reachedMs, hasMore: true };
+      if (taken >= DUE_MAX || this.#isFull()) return { reachedMs, hasMore: true };
       const dueMs = dueMsOf(times, running.node.at);
       reachedMs = Math.max(reachedMs, dueMs);
       // Idle time counts only as far as it has closed something, so that it makes no other value late.
@@ -144,10 +156,11 @@ export class Pass {
   }
 
   #route(running: RunningStep, outputs: readonly Output[]): void {
-    for (const { event, topic, discard, isResult, isKept } of outputs) {
+    for (const { event, topic, discard, isResult, isKept, canWait } of outputs) {
       if (discard !== undefined)
         this.#emit({ event, topic, discard: { ...discard, detail: `step ${running.node.name}: ${discard.detail}` } });
       else if (topic !== null || isKept) this.#emit({ event, topic });
+      else if (canWait) this.#attemptOrWait(running, event);
       else if (isResult) this.#attempt(running, event);
       else this.#forward(running.node, event);
     }
@@ -159,6 +172,13 @@ export class Pass {
       this.push(at, index === consumers.length - 1 ? event : { ...event, data: copyOf(event.data) }, side);
   }
 
+  /** No result overtakes one that waits. */
+  #attemptOrWait(running: RunningStep, result: CloudEvent): void {
+    const state = this.#parts.states[running.stateAt] as StepState;
+    if (this.#isFull() || WAITING.firstMs(state) < Infinity) putWaiting(state, result);
+    else this.#attempt(running, result);
+  }
+
   /** A result comes from the state, so failing the event at hand would only leave it for the next one. It fails by itself. */
   #attempt(running: RunningStep, result: CloudEvent): void {
     const { scope, pipeline } = this.#parts;
@@ -166,6 +186,7 @@ export class Pass {
     const { length } = this.outputs;
     try {
       this.release(running, { ...result, data: copyOf(result.data) });
+      if (this.#changed() > CHANGES_MAX) throw new RangeError(`more than ${CHANGES_MAX} changes of the state at once`);
     } catch (error) {
       if (savepoint === undefined || error instanceof InvariantViolation) throw error;
       scope.state.undoTo?.(savepoint);
@@ -175,8 +196,17 @@ export class Pass {
     }
   }
 
+  /** How many entries of the state this pass has added to the transaction. */
+  #changed(): number {
+    return (this.#parts.scope.state.changedKeys ?? 0) - this.#changedBefore;
+  }
+
+  #isFull(): boolean {
+    return this.outputs.length + this.#changed() >= CHANGES_ENOUGH;
+  }
+
   #emit(output: OperatorOutput): void {
-    if (this.outputs.length >= OUTPUTS_MAX) throw new RangeError(`more than ${OUTPUTS_MAX} events at once`);
+    if (this.outputs.length >= CHANGES_MAX) throw new RangeError(`more than ${CHANGES_MAX} events at once`);
     this.outputs.push(output);
   }
 }

@@ -36,6 +36,8 @@ export interface Output extends OperatorOutput {
   readonly event: CloudEvent;
   /** It goes to the handler of `keep`. */
   readonly isKept?: boolean;
+  /** It is a result that a full pass may give back to its step (`withBacklog`). */
+  readonly canWait?: boolean;
 }
 
 export type StepOutlook = Pick<Outlook, 'dueMs' | 'pending' | 'spanMs'>;
@@ -52,6 +54,8 @@ export interface Step {
   readonly tidies?: boolean;
   /** Turns such a result into outputs, also after a redrive. Default: it is the output. */
   release?(result: CloudEvent, scope: StepScope): readonly Output[];
+  /** The definition's time has gone back, because its first values came from a wrong clock. */
+  onRestart?(state: StepState): void;
   countDue?(state: StepState, watermarkMs: number, max: number): number;
   inspect?(key: string, state: StepState, max: number): readonly HeldItem[];
 }

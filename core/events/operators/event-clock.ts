@@ -200,6 +200,11 @@ export class EventClock {
 
 const PINNED: Readonly<TimeLimits> = { ...NO_LIMITS, clearedMs: -Infinity, silentUntilMs: -Infinity };
 
+/** @internal Makes a clock begin again, as before its first event. */
+export function resetClock(state: StateStore): void {
+  state.delete(KEY);
+}
+
 function limitsOf(state: StateStore): Readonly<TimeLimits> {
   return state.limits ?? NO_LIMITS;
 }

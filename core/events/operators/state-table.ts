@@ -35,6 +35,8 @@ export interface StateStore {
   range(from: string, below: string, max?: number): readonly (readonly [key: string, value: unknown])[];
   /** @internal The length of that range, without reading it. */
   countRange?(from: string, below: string): number;
+  /** @internal How many keys the batch has changed so far. */
+  readonly changedKeys?: number;
   /** @internal For an operator that undoes a part of its own call. */
   savepoint?(): Savepoint;
   /** @internal */

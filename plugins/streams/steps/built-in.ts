@@ -5,6 +5,7 @@
  */
 
 import type { Operator, Plugin, PluginHost, StepContext, StepRecipe } from 'threadkeeper/plugin';
+import { resetClock } from '../../../core/events/operators/event-clock.ts';
 import { merged } from '../../../core/kit/merged.ts';
 import { type Step, type StepScope, validated } from '../step.ts';
 
@@ -54,8 +55,9 @@ export function advanced(scope: StepScope): StepScope & { readonly runningMs: nu
 }
 
 /** What the step takes over as it is. */
-export function readersOf(operator: Operator): Required<Pick<Step, 'outlook' | 'countDue' | 'inspect'>> {
+export function readersOf(operator: Operator): Required<Pick<Step, 'outlook' | 'countDue' | 'inspect' | 'onRestart'>> {
   return {
+    onRestart: resetClock,
     outlook: (state) => operator.timed?.outlook(state) ?? null,
     countDue: (state, watermarkMs, max) => operator.countDue?.(state, watermarkMs, max) ?? 0,
     inspect: (key, state, max) => operator.inspect?.(key, state, max) ?? [],

@@ -18,6 +18,7 @@ import {
   validated,
 } from '../step.ts';
 import { advanced, BuiltIn, readersOf, WITHOUT_OWN_TIME } from './built-in.ts';
+import { withBacklog } from './waiting.ts';
 
 const SIDES = { left: { part: 'type', is: 'left' }, right: { part: 'type', is: 'right' } };
 export const JOIN = new BuiltIn(joinOperator, { ...SIDES, withinMs: 0 });
@@ -38,9 +39,9 @@ export function join(options: unknown): StepPlan {
       const operator = JOIN.create({ ...checked, discarded }, context);
       const pairOf = (output: OperatorOutput): Output => {
         const pair = { ...output.event, data: copyOf(output.event.data) } as CloudEvent;
-        return { ...output, event: ownEvent(context, keyIn(pair), pair) };
+        return { ...output, event: ownEvent(context, keyIn(pair), pair), canWait: output.isResult === true };
       };
-      return {
+      return withBacklog({
         ...readersOf(operator),
         apply(event, scope, side) {
           const sided = { ...event, type: side === 0 ? 'left' : 'right', data: storable(event.data, 'the value') };
@@ -49,7 +50,7 @@ export function join(options: unknown): StepPlan {
           );
         },
         takeDue: (scope) => Array.from(operator.tick?.(advanced(scope)) ?? [], pairOf),
-      };
+      });
     },
   };
 }

@@ -8,6 +8,7 @@ import {
   type CloudEvent,
   fields,
   partitionCheck,
+  ringHash,
   type StandardSchema,
   type StateStore,
   type StepContext,
@@ -45,7 +46,11 @@ const TIMER_MARK = 'streamtimer';
 
 type Result = ProcessResult<unknown, unknown>;
 type Call = (given: unknown, context: ValueContext & { readonly state: unknown }) => Result | undefined;
-type StoredTimer = Pick<Timer, 'atMs' | 'data'>;
+
+interface StoredTimer extends Pick<Timer, 'atMs' | 'data'> {
+  /** A checksum of the id of the event that has set it. A timer may fire twice at one time, and then needs two ids. */
+  readonly cause: number;
+}
 
 export function keyOfProcessEntry(name: string): string | null {
   if (name.startsWith(STATE)) return name.slice(STATE.length);
@@ -95,10 +100,10 @@ function takeTimer({ state, watermarkMs }: StepScope, context: StepContext): rea
   const [due] = TIMERS.takeDue(state, watermarkMs, 1).entries;
   if (due === undefined) return null;
   const [key, name]: [string, string] = JSON.parse(due.rest);
-  const { data = null } = (state.get(TIMER + due.rest) ?? {}) as Partial<StoredTimer>;
+  const { data = null, cause } = (state.get(TIMER + due.rest) ?? {}) as Partial<StoredTimer>;
   state.delete(TIMER + due.rest);
   const time = isoOf(due.timeMs);
-  const timer = { type: 'timer', id: `${key}@${time}/${name}`, time, data: copyOf(data), [TIMER_MARK]: name };
+  const timer = { type: 'timer', id: `${key}@${time}/${name}~${cause}`, time, data: copyOf(data), [TIMER_MARK]: name };
   return [{ event: ownEvent(context, key, timer), topic: null, isResult: true }];
 }
 
@@ -122,7 +127,7 @@ function run(calls: Calls, marked: CloudEvent, table: StateStore): readonly Outp
   for (const [own, setting] of Object.entries(result.timers ?? {})) {
     if (setting === undefined) continue;
     if (setting !== null && calls.onTimer === null) throw new TypeError(`it sets timer ${own}, and has no onTimer`);
-    const next = setting === null ? null : timerOf(own, setting, time);
+    const next = setting === null ? null : { ...timerOf(own, setting, time), cause: ringHash(event.id) };
     // The time would never move on.
     if (isTimer && own === name && next?.atMs === time)
       throw new RangeError(`timer ${own} sets itself to no later time`);
@@ -147,7 +152,7 @@ function timerOf(
   name: string,
   setting: NonNullable<NonNullable<Result['timers']>[string]>,
   nowMs: number,
-): StoredTimer {
+): Omit<StoredTimer, 'cause'> {
   const { at, afterMs, data } = setting as { at?: unknown; afterMs?: unknown; data?: unknown };
   if ((at === undefined) === (typeof afterMs !== 'number')) throw new TypeError(`timer ${name} needs afterMs or at`);
   const atMs = Math.max(nowMs, timeMsOf(at ?? nowMs + Number(afterMs)));

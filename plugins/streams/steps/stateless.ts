@@ -1,6 +1,7 @@
 /** The steps without state. Each function checks the arguments of a stream's method, and returns the step's plan. */
 
 import { fields, optional, type TopicRef, text } from 'threadkeeper/plugin';
+import { jsonLossesIn } from '../../../core/events/envelope/json-change.ts';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { topicName, writeEvent } from '../../../core/hooks/topic-definition.ts';
 import {
@@ -58,9 +59,9 @@ export function keyBy(given: unknown): StepPlan {
   });
 }
 
-/** Two inputs may carry the same event, and a later step or topic must not take one for a duplicate. */
+/** Two inputs may carry the same event, and a later step or topic must not take one for a duplicate. The first gets a suffix too, because it may come from another merge. */
 export function fromSide<Event extends { readonly id: string }>(event: Event, side: number): Event {
-  return side === 0 ? event : { ...event, id: `${event.id}~${side + 1}` };
+  return { ...event, id: `${event.id}~${side + 1}` };
 }
 
 export function merge(): StepPlan {
@@ -77,6 +78,9 @@ export function to(topic: TopicRef, options: unknown, earlier: number): StepPlan
     const id = earlier === 0 ? event.id : `${event.id}~to${earlier + 1}`;
     // Bytes stay in `data_base64`.
     const data = event.data_base64 === undefined ? copyOf(event.data) : undefined;
+    // A topic's schema checks this too. The commit would only refuse it, and with it each event that closes the same window.
+    const [loss] = typeof topic === 'string' ? jsonLossesIn(data, 'data') : [];
+    if (loss !== undefined) throw new TypeError(loss[1]);
     const written = writeEvent(topic, { ...withRank(event, null), id, type: type ?? event.type, data });
     return [{ event: synchronous(written, `the schema of topic ${name}`), topic: name }];
   });

@@ -7,8 +7,9 @@
 import { type CloudEvent, type StateStore, timeKey } from 'threadkeeper/plugin';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { TimeIndex } from '../../../core/events/operators/time-index.ts';
+import { earlier, NOT_PENDING } from '../../../core/events/operators/timed-operator.ts';
 import type { HeldItem } from '../../../core/hooks/operator.ts';
-import { keyIn, type Output, storable, timeOf } from '../step.ts';
+import { keyIn, type Output, type Step, storable, timeOf } from '../step.ts';
 
 export const WAITING = new TimeIndex({ prefix: 'w' });
 const NEXT = '!next';
@@ -17,9 +18,13 @@ const NUMBER_LENGTH = timeKey(0).length;
 const INSPECTED_MAX = 10_000;
 
 export function addWaiting(state: StateStore, event: CloudEvent): void {
+  putWaiting(state, { ...event, data: storable(event.data, 'the value') });
+}
+
+/** For an event that nobody will change. */
+export function putWaiting(state: StateStore, event: CloudEvent): void {
   const number = Number(state.get(NEXT) ?? 0);
-  const stored = { ...event, data: storable(event.data, 'the value') };
-  state.put(WAITING.nameOf(timeOf(event), timeKey(number) + keyIn(event)), stored);
+  state.put(WAITING.nameOf(timeOf(event), timeKey(number) + keyIn(event)), event);
   state.put(NEXT, number + 1);
 }
 
@@ -27,6 +32,23 @@ export function addWaiting(state: StateStore, event: CloudEvent): void {
 export function takeWaiting(state: StateStore, watermarkMs: number): readonly Output[] {
   const { entries } = WAITING.takeDue(state, watermarkMs, 1);
   return entries.map(({ value }) => ({ event: copyOf(value as CloudEvent), topic: null, isResult: true }));
+}
+
+/** A window or a join takes many results from its state at once. Those for which a pass has no room wait here, and go first in the next. */
+export function withBacklog(step: Step): Step {
+  return {
+    ...step,
+    outlook(state) {
+      const [own, timeMs] = [step.outlook?.(state) ?? null, WAITING.firstMs(state)];
+      if (timeMs === Infinity) return own;
+      const { dueMs = Infinity, pending = NOT_PENDING, spanMs = 0 } = own ?? {};
+      return { dueMs: Math.min(dueMs, timeMs), pending: earlier(pending, { timeMs, fromMs: timeMs - spanMs }), spanMs };
+    },
+    takeDue(scope) {
+      const waiting = takeWaiting(scope.state, scope.watermarkMs);
+      return waiting.length > 0 ? waiting : (step.takeDue?.(scope) ?? []);
+    },
+  };
 }
 
 export function keyOfWaiting(name: string): string | null {

@@ -21,6 +21,7 @@ import {
 } from '../step.ts';
 import type { ValueContext } from '../types.ts';
 import { advanced, BuiltIn, readersOf, WITHOUT_OWN_TIME } from './built-in.ts';
+import { withBacklog } from './waiting.ts';
 
 export const WINDOW = new BuiltIn(windowOperator, { tumbling: { sizeMs: 1 } });
 
@@ -123,8 +124,11 @@ function windowPlan({ kind, options, parts, aggregates, sums, own }: WindowParts
     create({ context, discarded }) {
       const operator = WINDOW.create({ ...checked, discarded }, context);
       const readers = readersOf(operator);
-      const outputOf = (output: OperatorOutput): Output => ({ ...output, event: resultOf(output, sums, context) });
-      return {
+      const outputOf = (output: OperatorOutput): Output => {
+        const event = resultOf(output, sums, context);
+        return { ...output, event, canWait: (event.data as Options).final === true };
+      };
+      return withBacklog({
         ...readers,
         apply: (event, scope) =>
           Array.from(operator.apply(parts.filled(event), advanced(scope)), (output) =>
@@ -138,7 +142,7 @@ function windowPlan({ kind, options, parts, aggregates, sums, own }: WindowParts
           const { dueMs, pending, spanMs } = outlook;
           return { dueMs, pending: { timeMs: pending.timeMs - 1, fromMs: pending.fromMs }, spanMs };
         },
-      };
+      });
     },
   };
 }

@@ -58,6 +58,8 @@ interface Loaded {
   isTried: boolean;
   /** A limit of its state would fail an event. */
   hasGivenWay: boolean;
+  /** An event has made more due than fits into its transaction, and has asked for ticks. */
+  hasLeftWork: boolean;
 }
 
 export class HeldClocks {
@@ -76,6 +78,7 @@ export class HeldClocks {
   #isActive = false;
   /** Those that run, or wait for their commit. */
   #ticks = 0;
+  #hasEverLeftWork = false;
   /** Null until an event has shown it. */
   #keepsTime: boolean | null;
 
@@ -121,7 +124,21 @@ export class HeldClocks {
 
   isDue({ partition }: PartitionState): boolean {
     const loaded = this.#loaded.get(partition);
-    return this.#isActive && loaded !== undefined && !loaded.isTried && loaded.held.isDue;
+    if (loaded === undefined) return false;
+    return loaded.hasLeftWork || (this.#isActive && !loaded.isTried && loaded.held.isDue);
+  }
+
+  /** Whether ticks still have to do, or to commit, what an event has left. */
+  get isFinishing(): boolean {
+    return this.#hasEverLeftWork && this.isReleasing;
+  }
+
+  /** @param hasMoreDue  whether the event or tick has succeeded, and asks for a tick */
+  onApplied({ partition }: PartitionState, by: 'event' | 'tick', hasMoreDue: boolean): void {
+    const loaded = this.#loaded.get(partition);
+    if (loaded === undefined) return;
+    loaded.hasLeftWork = hasMoreDue && (by === 'event' || loaded.hasLeftWork);
+    this.#hasEverLeftWork ||= loaded.hasLeftWork;
   }
 
   heldTimes(): readonly HeldTime[] {
@@ -245,11 +262,13 @@ export class HeldClocks {
     return {
       committed: () => {
         for (const { held } of changed) held.onCommitted();
+        if (changed.some(({ hasLeftWork }) => hasLeftWork)) this.onDue();
         end();
       },
       aborted: () => {
         for (const { held } of this.#loaded.values()) held.onReturned();
         for (const { held } of changed) held.onAborted();
+        for (const loaded of changed) loaded.hasLeftWork = false;
         end();
       },
     };
@@ -260,7 +279,7 @@ export class HeldClocks {
       this.#links.map(({ timed }) => timed.holds),
       this.#outlooksOf(state),
     );
-    this.#loaded.set(state.partition, { state, held, isTried: false, hasGivenWay: false });
+    this.#loaded.set(state.partition, { state, held, isTried: false, hasGivenWay: false, hasLeftWork: false });
     this.remember(seenOutputsIn(state.tables[this.firstPosition]?.get(SEEN_ENTRY)));
   }
 

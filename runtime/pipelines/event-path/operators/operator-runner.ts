@@ -448,10 +448,12 @@ class OperatorRunner implements HandlerRunner {
       if (replyId !== undefined && !outputs.some(isPassed)) output.replies.push(filtered(replyId, outputs));
       output.withoutRow += this.#options.misses.count;
       addCounts(output.inputs, this.#options.chain.inputs);
+      this.clocks?.onApplied(state, options.offset < 0 ? 'tick' : 'event', this.#options.chain.hasMoreDue);
       state.endEvent();
       return 'applied';
     } catch (error) {
       undo();
+      if (options.offset < 0) this.clocks?.onApplied(state, 'tick', false);
       const isFull = error instanceof OperatorError && error.cause instanceof StateFullError;
       if (isFull && this.clocks?.giveWay(state)) return this.#apply(act, options);
       if (error instanceof OperatorError && error.cause instanceof UnclearStateError) {

@@ -119,6 +119,8 @@ export class PipelineHold implements Hold {
         held.isOvertaken && held.hasMarks && held.passed < (ends[partition] ?? 0);
       await this.#until(() => ![...clocks.partitions].some(lags) && !clocks.isReleasing);
     }
+    for (let polls = 1; clocks.isFinishing && !this.#isStopped; polls += 1)
+      await this.#wakeups.after(this.#wakeups.count, backoffMs(POLLS, polls), this.#options.signal).catch(() => {}); // closed
   }
 
   heldTimes(): readonly HeldTime[] {
