@@ -80,6 +80,23 @@ t('a backlog holds nothing if only timers emit', async () => {
   assert.equal(closedAt(), [2, 4]);
 });
 
+t('a partition that waits for its turn for over a minute is not stuck, but one with a call that hangs is', async () => {
+  const use = async (event: CloudEvent, { signal }: { signal: AbortSignal }) => {
+    await clock.wait(event.type === 'hangs' ? 1_000_000 : 5000, signal);
+    return emitting(event);
+  };
+  await open([{ name: 'feeder', topic: 'raw', handler: { use, concurrency: 2, timeoutMs: 2_000_000 } }], {}, 4);
+  const from = (first: number) =>
+    backlog(60).map((event, n) => ({ ...event, time: new Date((first + n) * 1000).toISOString() }));
+  const hasGivenWay = () => topology.lines.some((line) => line.includes('no longer waits'));
+  await topology.publish('raw', from(0));
+  await topology.advance(151_000);
+  assert.equal([closedAt().length, hasGivenWay()], [29, false]);
+  await topology.publish('raw', [{ type: 'hangs', time: new Date(60_000).toISOString() }, ...from(60)]);
+  await topology.advance(100_000);
+  assert.ok(hasGivenWay());
+});
+
 const declaring = (eventOf: (result: CloudEvent) => EventInit) => ({
   use: defineHandler({
     name: 'report',

@@ -118,6 +118,13 @@ export class UnfinishedEvents {
     return first;
   }
 
+  /** Whether an event of the partition is running, or waits for anything but its turn. Visits every queue. */
+  hasBegunIn(partition: number): boolean {
+    for (let queue = this.#queues.newest; queue !== null; queue = queue.older)
+      if (queue.first?.partition === partition && queue.first.status !== 'queued' && !queue.isBlocked) return true;
+    return false;
+  }
+
   /** Whether a request waits for its start. Visits every queue. */
   hasQueuedRequest(): boolean {
     const matches = (event: PendingEvent): boolean => event.status === 'queued' && event.delivery.replyId !== undefined;

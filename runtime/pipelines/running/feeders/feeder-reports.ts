@@ -50,6 +50,8 @@ export interface LaneReport {
   /** Null if no event has shown it yet. */
   readonly timing: Timing | null;
   readonly isUnproven: boolean;
+  /** Its events only wait for those of other partitions, so it is not stuck while those emit. */
+  readonly isInLine: boolean;
   readonly pending: readonly [timeMs: number, fromMs: number] | null;
 }
 
@@ -97,7 +99,10 @@ export function laneReportOf(
 ): LaneReport {
   const times = sink.parts.emissions.to(output);
   const { horizonMs, lastMs, emitted } = times.of(partition, finished);
-  const lane = { partition, output, finished, lastMs: bounded(lastMs), emitted, emissions: times.count };
+  const { fair, unfinished } = sink.intake.scheduler;
+  // With tenants or priorities, an event's turn may never come.
+  const isInLine = fair === null && !unfinished.hasBegunIn(partition);
+  const lane = { partition, output, finished, isInLine, lastMs: bounded(lastMs), emitted, emissions: times.count };
   const { clocks } = sink;
   const keepsTime = config.handler === null && config.operators.every((step) => flowOf(step).keepsTime);
   const hasEmitted = times.count > 0;

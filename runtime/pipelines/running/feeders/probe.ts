@@ -107,9 +107,11 @@ export class Probe {
         const isUnproven = own.every((lane) => lane.isUnproven);
         const emissions = own.reduce((sum, lane) => sum + lane.emissions, 0);
         return placesIn(feeder, extents, output).map((place) => {
-          const times = timesIn(own.find(({ partition }) => partition === place.partition));
+          const report = own.find(({ partition }) => partition === place.partition);
+          const times = timesIn(report);
           const finished = times.finished ?? finishedOf(place.partition);
-          return { ...place, ...times, finished, progress: finished, condition, timing, isUnproven, emissions };
+          const progress = finished + (report?.isInLine ? report.emissions : 0);
+          return { ...place, ...times, finished, progress, condition, timing, isUnproven, emissions };
         });
       });
   }
