@@ -36,6 +36,7 @@ export const INSTALLS: Readonly<Record<string, Partial<Record<Manager, readonly 
   'install/api-reference.test.ts': { npm: TYPEDOC },
   'install/install.test.ts': { npm: PRODUCT },
   'install/jobs.test.ts': { npm: example('jobs') },
+  'install/metering.test.ts': { npm: example('metering') },
   'install/order-workflow.test.ts': { npm: example('order-workflow') },
   // Under aliases, because one install takes one version of a name.
   'install/rxjs-versions.test.ts': {
