@@ -82,10 +82,20 @@ function nodesOf(calls: readonly Call[]): readonly Node[] {
     const consumers = calls.flatMap(({ inputs }, next) =>
       inputs.flatMap((input, side) => (input === at ? { at: next, side } : [])),
     );
+    const checksums = [own, lineage, ringHash(endsAfter(calls, at).join())];
     taken.add(name);
-    nodes.push({ ...call, at, name, isNamed: call.plan.name != null, checksums: [own, lineage], consumers });
+    nodes.push({ ...call, at, name, isNamed: call.plan.name != null, checksums, consumers });
   }
   return nodes;
+}
+
+/** Where a step's values go. Nothing else tells apart the steps that one loop or function has made. */
+function endsAfter(calls: readonly Call[], position: number): readonly string[] {
+  const reached = new Set([position]);
+  for (const [at, { inputs }] of calls.entries()) if (inputs.some((input) => reached.has(input))) reached.add(at);
+  return calls
+    .flatMap(({ kind, plan }, at) => (reached.has(at) && ENDS.includes(kind) ? (plan.topic ?? '') : []))
+    .sort();
 }
 
 function textOf(value: unknown): unknown {

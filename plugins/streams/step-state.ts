@@ -16,7 +16,7 @@ export interface StepIdentity {
   readonly name: string;
   /** Whether the user has given the name. */
   readonly isNamed: boolean;
-  /** Checksums of its own code, and of that with all code before it. They only show that a step has moved. */
+  /** Checksums of its own code, of that with all code before it, and of where its values go. They only show that a step has moved. */
   readonly checksums: readonly number[];
 }
 
