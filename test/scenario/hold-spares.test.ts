@@ -92,6 +92,7 @@ t('a partition that waits for its turn for over a minute is not stuck, but one w
   await topology.publish('raw', from(0));
   await topology.advance(151_000);
   assert.equal([closedAt().length, hasGivenWay()], [29, false]);
+  assert.not.match(topology.lines.join('\n'), /has waited/);
   await topology.publish('raw', [{ type: 'hangs', time: new Date(60_000).toISOString() }, ...from(60)]);
   await topology.advance(100_000);
   assert.ok(hasGivenWay());

@@ -7,7 +7,7 @@
 import { GIVE_WAY_MS } from '../../../../core/events/time/feeder-verdict.ts';
 import type { HeldPartition } from '../../../../core/events/time/held-partition.ts';
 import { LookPace } from '../../../../core/events/time/look-pace.ts';
-import { type ReaderFacts, Survey, type SurveyResult } from '../../../../core/events/time/survey.ts';
+import { type Lane, type ReaderFacts, Survey, type SurveyResult } from '../../../../core/events/time/survey.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -64,6 +64,8 @@ export class PipelineHold implements Hold {
   /** Null unless `idleMs` would close something. */
   #silentUntilMs: number | null = null;
   #opening: Opening | null = null;
+  /** It changes with the horizon, and when the feeder that it waits for moves. */
+  #awaitedProgress = '';
   /** What an earlier look has asked, without a response so far. */
   #asking: Promise<Facts> | null = null;
   /** Null unless the last look has failed. */
@@ -238,6 +240,7 @@ export class PipelineHold implements Hold {
       this.#blind = null;
       const [elapsedMs, isAtRest] = [this.#clock.elapsedMs(), this.#clock.isVirtual === true];
       const result = this.#survey.take({ lanes, ends, startEnds, reader: this.#readerFacts(), elapsedMs, isAtRest });
+      this.#noteProgress(lanes, result);
       this.#mark(opening, { ...result, ends: ends.get(this.#options.config.topic) ?? [] });
       progress = lanes.map((lane) => lane.progress).join();
     } catch (error) {
@@ -292,7 +295,7 @@ export class PipelineHold implements Hold {
   }
 
   #mark({ newest, silentUntilMs, news }: Opening, result: SurveyResult & { readonly ends: readonly number[] }): void {
-    const { clocks, feeders, config } = this.#options;
+    const { clocks } = this.#options;
     const { horizonMs, waitsFor, pendingMs, ends } = result;
     for (const [partition, held] of clocks.partitions) {
       const own = waitsFor === null ? newest.get(held) : undefined;
@@ -303,8 +306,6 @@ export class PipelineHold implements Hold {
       );
     }
     if (waitsFor === null) [this.#opening, this.#news.cleared] = [null, news];
-    // While results keep coming, a long backlog is no finding.
-    if (horizonMs !== this.#last?.horizonMs) feeders.waits.note(config.name, 'hold', null);
     this.#last = result;
     this.#noteWait();
     for (const name of result.givenUp)
@@ -327,6 +328,15 @@ export class PipelineHold implements Hold {
       isOvertaken: this.#partitions.some(({ isOvertaken }) => isOvertaken),
       read: new Map(Array.from(clocks.partitions, ([partition, { read }]) => [partition, read])),
     };
+  }
+
+  /** A long backlog is no finding while it shrinks. */
+  #noteProgress(lanes: readonly Lane[], { horizonMs, waitsFor }: SurveyResult): void {
+    const { feeders, config } = this.#options;
+    const awaited = lanes.filter(({ pipeline }) => pipeline === waitsFor?.pipeline);
+    const progress = [horizonMs, ...awaited.map(({ finished }) => finished)].join();
+    if (progress !== this.#awaitedProgress) feeders.waits.note(config.name, 'hold', null);
+    this.#awaitedProgress = progress;
   }
 
   /** A wait for a feeder's stored results is no finding. */
