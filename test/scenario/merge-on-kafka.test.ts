@@ -108,6 +108,16 @@ t('a merge continues in a single moved input, and warns if it has run on after t
   assert.match(lines.join('\n'), 'merge: topic b: it continues where it was at the last events move');
 });
 
+t('a merge sees at once the partitions that another process has added to an input', async () => {
+  await restart({ propagator: kafka() });
+  const { bounds } = runtime.pipelines.services.topics.named('b').propagator;
+  const broker = await site.server.eventLog();
+  for (const partitions of [2, 3, 4, 5]) {
+    await broker.growTopic('b', partitions);
+    assert.is((await bounds?.extent(new AbortController().signal))?.ends.length, partitions);
+  }
+});
+
 function startPool(name: string, ...pipelines: readonly object[]) {
   const flow: object = { topics: { raw: {}, a: {}, b: {} }, pipelines };
   return site.startApp(name, { config: { ...site.optionsOf(name).config, ...flow } });

@@ -99,7 +99,8 @@ class KafkaTopic implements Propagator {
   };
   readonly bounds: Propagator['bounds'] = {
     extent: async (signal) => {
-      const { topicId, partitions } = await this.#layout(signal);
+      // Another process may have added partitions, and written to them.
+      const { topicId, partitions } = await this.#layout(signal, { forceUpdate: true });
       return { topicId, ends: await this.#offsetsAt([...partitions.keys()], 'written end', signal) };
     },
     startOf: async (partition, signal) => (await this.#offsetsAt([partition], 'start', signal))[0] ?? 0,
@@ -261,9 +262,9 @@ class KafkaTopic implements Propagator {
     return this.#cluster.withRetries('reading', ask, { signal });
   }
 
-  async #layout(signal: AbortSignal): Promise<TopicLayout> {
+  async #layout(signal: AbortSignal, age?: { readonly forceUpdate: boolean }): Promise<TopicLayout> {
     await this.#whenOpen;
-    return await this.#cluster.withRetries('the topic', () => this.#cluster.layout(), { signal });
+    return await this.#cluster.withRetries('the topic', () => this.#cluster.layout(age), { signal });
   }
 
   async #watch(listener: () => void, signal: AbortSignal): Promise<void> {
