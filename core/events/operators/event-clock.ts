@@ -13,6 +13,7 @@
  * Source: Akidau et al., "The Dataflow Model" (VLDB 2015).
  */
 
+import { invariant } from '../../kit/assert.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import type { StateStore } from './state-table.ts';
 import { noLimits, type TimeLimits } from './time-limits.ts';
@@ -98,7 +99,7 @@ export class EventClock {
     const atMs = arrivedMs === null ? nowMs : Math.max(arrivedMs, seen?.atMs ?? arrivedMs);
     // An unchanged table needs no commit.
     if (newestMs !== seen?.newestMs || heldMs !== seen.heldMs || (idleMs !== null && atMs !== seen.atMs))
-      store(state, { newestMs, atMs, floorMs, heldMs });
+      this.#move(state, seen, { newestMs, atMs, floorMs, heldMs });
     return this.#isPrompt(state) ? freeMs : finalMs;
   }
 
@@ -140,7 +141,7 @@ export class EventClock {
     const floorMs = Math.max(seen.floorMs, watermarkMs);
     const keptMs = Math.max(seen.heldMs ?? this.#freeMs(seen), finalMs);
     const heldMs = keptMs < this.#freeMs({ ...seen, floorMs }) ? keptMs : null;
-    if (floorMs !== seen.floorMs || heldMs !== seen.heldMs) store(state, { ...seen, floorMs, heldMs });
+    if (floorMs !== seen.floorMs || heldMs !== seen.heldMs) this.#move(state, seen, { ...seen, floorMs, heldMs });
   }
 
   /**
@@ -164,6 +165,13 @@ export class EventClock {
     // A partition without events needs the floor too.
     if (seenIn(state) === null) store(state, { newestMs: NEVER, atMs: nowMs, floorMs: advancedMs, heldMs: null });
     else this.keep(state, advancedMs);
+  }
+
+  #move(state: StateStore, before: WatermarkState | null, after: WatermarkState): void {
+    // A deploy that raises `outOfOrderMs` may leave `heldMs` ahead of the free watermark.
+    const fromMs = before === null ? -Infinity : Math.min(before.heldMs ?? Infinity, this.#freeMs(before));
+    invariant(!((after.heldMs ?? this.#freeMs(after)) < fromMs), 'E602: a released watermark never moves back');
+    store(state, after);
   }
 
   /** The watermark without a hold. */
