@@ -33,7 +33,7 @@ function callAt(ms: number, users: number): Call {
 export async function simulate(url: string, { withHistory }: { readonly withHistory: boolean }): Promise<never> {
   async function post(path: string, body: Plan | Call[]): Promise<void> {
     const response = await fetch(`${url}/customers/${path}`, { method: 'POST', body: JSON.stringify(body) });
-    if (!response.ok) throw new Error(await response.text());
+    if (!response.ok) console.warn(`the simulator got ${response.status}: ${await response.text()}`);
   }
 
   async function setPrice(ms: number, centsPerUnit: number): Promise<void> {

@@ -13,7 +13,7 @@ type Fields = Readonly<
 >;
 type SiteEvent = EventInit & { readonly time: string; readonly data: Fields };
 type Row = Fields & { readonly ms: number };
-type Result = readonly [ms: number, data: unknown];
+type Result<Data = object> = readonly [ms: number, data: Data];
 
 const source: { eventsOf(seed: number, second: number): SiteEvent[] } = await import(
   new URL('source.mjs', FOLDER).href
@@ -102,7 +102,7 @@ const DEFINITION_ANSWERS: typeof ANSWERS = {
 
 export const QUERIES = Object.keys(ANSWERS);
 
-function linesOf(results: readonly Result[]): readonly string[] {
+function linesOf(results: readonly Result<unknown>[]): readonly string[] {
   return results.flatMap((result) => (result[0] <= LAST_MS ? JSON.stringify(result) : [])).sort();
 }
 
@@ -120,11 +120,8 @@ export function definitionFileOf(query: string): string {
 
 /** A definition's window result also has `final`, and its time is the window's last instant. */
 export function expectedLinesOfDefinition(query: string): readonly string[] {
-  return linesOf(
-    (DEFINITION_ANSWERS[query] ?? []).map(
-      ([ms, data]): Result => ('end' in Object(data) ? [ms - 1, { ...Object(data), final: true }] : [ms, data]),
-    ),
-  );
+  const adapted = ([ms, data]: Result): Result => ('end' in data ? [ms - 1, { ...data, final: true }] : [ms, data]);
+  return linesOf((DEFINITION_ANSWERS[query] ?? []).map(adapted));
 }
 
 /** The pipelines of a query's rc file, in the order of the flow: its source, its own, and the one that prints. */
