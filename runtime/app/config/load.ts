@@ -12,6 +12,7 @@ import { shownInProblem } from '../../../core/events/plan/redaction.ts';
 import { type Report, readSetting } from '../../../core/kit/config-problems.ts';
 import { ConfigError, type ConfigProblem } from '../../../core/kit/errors.ts';
 import { written } from '../../../core/kit/fields.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
 import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
 import type { Log } from '../../kit/logger.ts';
 import { type Config, FILL_SECRETS } from '../../pipelines/base/config/pipeline-config.ts';
@@ -19,7 +20,6 @@ import { checkDataPath, type DataPath } from './build-output.ts';
 import { ensembleProblems } from './check-ensemble.ts';
 import { completeEnsemble, type EnsembleValues, type Layers } from './complete-ensemble.ts';
 import { CONFIGURATION, LIVE_SECTIONS, type Sections } from './configuration.ts';
-import { withListedDefinitions } from './definitions.ts';
 import { CONFIG_FILE_VARIABLE, commentWarnings, readEnvironment, variableOf } from './environment.ts';
 import { type ConfigFile, fileError, findConfigFile, ignoredConfigFiles, readConfigFile } from './find.ts';
 import { kindOfFile } from './kind-of-file.ts';
@@ -179,6 +179,16 @@ interface CheckedSource extends Pick<LoadedConfig, 'warnings' | 'file' | 'direct
   readonly origins: Readonly<Record<string, string>>;
 }
 
+/** A definition is listed by its path or as a plugin. A stored configuration has it as an operator. */
+function mayHaveDefinitions(content: unknown): boolean {
+  const { pipelines } = propertiesOf(content);
+  const mayBeOne = (entry: unknown): boolean => {
+    const { outline, operators } = propertiesOf(entry);
+    return typeof entry === 'string' || outline !== undefined || operators !== undefined;
+  };
+  return Array.isArray(pipelines) && pipelines.some(mayBeOne);
+}
+
 async function readSource(options: LoadOptions, problems: ConfigProblem[]): Promise<CheckedSource> {
   const { inline, cwd, env } = options;
   const given = [options.file ?? []].flat();
@@ -191,7 +201,10 @@ async function readSource(options: LoadOptions, problems: ConfigProblem[]): Prom
   const fileOrigin = inline === undefined ? (file?.path ?? 'default') : (options.origin ?? 'the program');
   const directory = file === null ? (options.directory ?? cwd) : directoryOf(file.path);
   const place = { origin: fileOrigin, directory, env, problems };
-  const found = await withListedDefinitions(inline ?? file?.content ?? {}, place);
+  const read = inline ?? file?.content ?? {};
+  const found = mayHaveDefinitions(read)
+    ? await (await import('./definitions.ts')).withListedDefinitions(read, place)
+    : read;
   const written = options.adjust?.(found) ?? found;
   const { content, placeholders, problems: unfilled, warnings } = fillVariables(written, env);
   const wrong: ConfigProblem[] = [];
