@@ -116,7 +116,9 @@ interface CardParts {
 
 function cardOf({ pipelines }: PipelinesHost, { flow, config, recent, lag }: CardParts): PipelineCard {
   const { name } = flow;
-  const configured = [...outputsOf(config), ...sideOutputsOf(config), config.handling.deadLetter ?? []].flat();
+  // A definition's topics are in its code, and not in its options.
+  const shape = (definedSteps(config) && pipelines.declared.find((one) => one.name === name)) ?? config;
+  const configured = [...outputsOf(shape), ...sideOutputsOf(shape), config.handling.deadLetter ?? []].flat();
   const outputs = new Set([...configured.map(({ topic }) => topic), ...pipelines.services.topics.emittedTo(name)]);
   outputs.delete(stateTopicOf(config.storedName));
   const inputs = pipelines.declared.flatMap((one) => (one.name === name ? inputsOf(one) : []));
