@@ -18,6 +18,7 @@ import type { TableCopy } from './table-copy.ts';
 import { noLimits, type TimeLimits } from './time-limits.ts';
 import { ValueSnapshot } from './value-snapshot.ts';
 
+/** The state of one operator in one partition: a table of JSON values, sorted by key. Its changes are committed with the event. */
 export interface StateStore {
   /** Returns the value, or undefined. Don't mutate it. */
   get(key: string): unknown;
