@@ -40,6 +40,9 @@ const STATE = 's';
 const TIMER = 'n';
 /** The newest time that has been handled. What a late value emits is as recent as that. */
 const REACHED = '!reached';
+/** How many timers in a row have set another for their own time. A key's timers of one time fire together, so one entry serves all keys. */
+const REPEATS = '!repeats';
+const REPEATS_MAX = 1000;
 const TIMERS = new TimeIndex({ prefix: 't' });
 /** The attribute that makes an event a timer, and has its name. As an event, it can become a dead letter. */
 const TIMER_MARK = 'streamtimer';
@@ -124,18 +127,33 @@ function run(calls: Calls, marked: CloudEvent, table: StateStore): readonly Outp
     if (calls.schema !== null) validated(calls.schema, result.state, 'state');
     table.put(STATE + key, storable(result.state, 'state'));
   }
+  let atOnce: string | null = null;
   for (const [own, setting] of Object.entries(result.timers ?? {})) {
     if (setting === undefined) continue;
     if (setting !== null && calls.onTimer === null) throw new TypeError(`it sets timer ${own}, and has no onTimer`);
     const next = setting === null ? null : { ...timerOf(own, setting, time), cause: ringHash(event.id) };
-    // The time would never move on.
-    if (isTimer && own === name && next?.atMs === time)
-      throw new RangeError(`timer ${own} sets itself to no later time`);
+    if (isTimer && next?.atMs === time && atOnce !== name) atOnce = own;
     setTimer(table, JSON.stringify([key, own]), next);
   }
+  if (atOnce !== null) countRepeat(table, timer as Timer, atOnce);
+  else if (!isTimer && table.get(REPEATS) !== undefined) table.delete(REPEATS);
   const reachedMs = Math.max(time, Number(table.get(REACHED) ?? time));
   table.put(REACHED, reachedMs);
   return numbered(withRank(event, reachedMs > time ? reachedMs : null), result.emit ?? [], 'emit');
+}
+
+/** For a timer that sets another for its own time. @throws RangeError if the time may never move on */
+function countRepeat(table: StateStore, { name, key, atMs }: Timer, next: string): void {
+  if (next === name) throw new RangeError(`timer ${name} sets itself to no later time`);
+  // An erase would not find the key here.
+  const moment = `${ringHash(key)}@${atMs}`;
+  const before = table.get(REPEATS) as { readonly moment: string; readonly count: number } | undefined;
+  const count = before?.moment === moment ? before.count : 0;
+  if (count >= REPEATS_MAX) {
+    const problem = `timer ${name} sets timer ${next} to no later time, as ${count} timers of its key have done before it`;
+    throw new RangeError(`${problem}. Set a later time or end the loop`);
+  }
+  table.put(REPEATS, { moment, count: count + 1 });
 }
 
 function checkedResult(returned: unknown): Result {

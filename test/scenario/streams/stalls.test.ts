@@ -110,4 +110,19 @@ t('a timer that is set again for the same time has another id', async () => {
   assert.is(ids().size, 2);
 });
 
+t('timers that set each other for the same time end in a dead letter', async () => {
+  await run((stream) =>
+    stream.process<number, number>({
+      handle: (value) => ({ state: value, timers: { ping: { afterMs: 0 } } }),
+      onTimer: ({ name }, { state = 0 }) =>
+        state === 0
+          ? { emit: [0] }
+          : { state: state - 1, timers: { [name === 'ping' ? 'pong' : 'ping']: { afterMs: 0 } } },
+    }),
+  );
+  await topology.publish(numbers, [at(0, 'a', 1001), at(0, 'b', 600), at(0, 'b', 600), at(1, 'a', 1)]);
+  assert.equal(values(), [0, 0, 0]);
+  assert.match(failures().join(), /^step process: timer ping sets timer pong to no later time, as 1000 [^,]*$/);
+});
+
 t.run();
