@@ -43,8 +43,13 @@ interface Kept {
   readonly rankMs: number | null;
 }
 
+/** The entry with the rank of a key's last `null`, and the timer that removes it. As a state, it would make `states` list the key. */
+const DELETED = 'deleted';
+const DELETED_MS = 86_400_000;
+
 export const KEEP_RECIPE: StepRecipe<Handler> = {
   state: true,
+  entries: true,
   concurrency: 100,
   defaults: { threads: 0 },
   view: {
@@ -52,10 +57,20 @@ export const KEEP_RECIPE: StepRecipe<Handler> = {
     store: (value) => ({ state: value === null ? null : { value, rankMs: null } }),
   },
   create: () => ({
-    handle(event, { state }) {
-      const [value = null, rankMs] = [event.data, rankOf(event)];
-      if (rankMs < ((state as Kept | undefined)?.rankMs ?? rankMs)) return {};
-      return { state: value === null ? null : ({ value, rankMs } satisfies Kept) };
+    handle(event, { state, entries }) {
+      if (state !== undefined) return changeOf(event, (state as Kept).rankMs);
+      return entries.get<number>(DELETED).then((deletedMs) => changeOf(event, deletedMs ?? null));
     },
+    onTimer: () => ({ entries: { [DELETED]: null } }),
   }),
 };
+
+/** @param latestMs  the rank of the key's value, or of its deletion */
+function changeOf(event: CloudEvent, latestMs: number | null) {
+  const [value = null, rankMs] = [event.data, rankOf(event)];
+  if (rankMs < (latestMs ?? rankMs)) return {};
+  if (value !== null) return { state: { value, rankMs } satisfies Kept };
+  // An expiry outranks all values, also those to come.
+  if (rankMs === Infinity) return { state: null };
+  return { state: null, entries: { [DELETED]: rankMs }, timers: { [DELETED]: { afterMs: DELETED_MS } } };
+}

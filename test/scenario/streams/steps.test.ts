@@ -160,6 +160,19 @@ t('keep has the value with the latest time, until its ttlMs is over in event tim
   assert.equal(states, [['b', 15]]);
 });
 
+t('for a day, no older value brings back a key that null has deleted', async () => {
+  const latest = definePipeline('latest', (from) => from(prices).keep());
+  await run(latest);
+  await topology.publish(prices, [at(1, 'a', 1), at(5, 'a', null), at(2, 'a', null), at(3, 'a', 3)]);
+  await topology.publish(prices, [at(5, 'b', null), at(6, 'b', 6), at(5, 'c', null), at(4, 'c', 4)]);
+  const states = [];
+  for await (const { key, state } of topology.states(latest)) states.push([key, state]);
+  assert.equal(states, [['b', 6]]);
+  await topology.advance(86_400_000);
+  await topology.publish(prices, at(3, 'a', 3));
+  assert.equal([await topology.stateOf(latest, 'a'), await topology.stateOf(latest, 'b'), failures()], [3, 6, []]);
+});
+
 t('keep follows the results of a state that has got a value out of order', async () => {
   const chains: Readonly<Record<string, (values: Stream<number>) => Stream<unknown>>> = {
     scan: (values) => values.scan(add, 0),
