@@ -77,6 +77,8 @@ class Steps {
   readonly #steps: readonly RunningStep[];
   readonly #states: StepStates;
   readonly #clock: EventClock | null;
+  /** A test may begin at any date, whatever its virtual clock says. */
+  readonly #isTest: boolean;
 
   constructor(graph: Graph, context: StepContext) {
     const { nodes, discarded, isMerged, clock } = graph;
@@ -84,6 +86,7 @@ class Steps {
     const identities = stateful.map(({ kind, name, isNamed, checksums }) => ({ kind, name, isNamed, checksums }));
     this.#graph = graph;
     this.#pipeline = context.pipeline;
+    this.#isTest = context.clock.isVirtual === true;
     this.#steps = nodes.map((node) => ({
       node,
       step: node.plan.create({ context: { ...context, log: logOf(node.name, context.log) }, discarded }),
@@ -167,13 +170,19 @@ class Steps {
 
   #read({ at, plan, isTable }: Source, stored: CloudEvent, { state, nowMs }: OperatorScope, pass: Pass): void {
     const event = inStep(`from ${plan.topic}`, () => plan.read(stored, nowMs));
-    const watermarkMs = isTable ? undefined : this.#clock?.observe(state, timeOf(event), nowMs);
+    const watermarkMs = isTable ? undefined : this.#observe(state, timeOf(event), nowMs);
     if (watermarkMs === null) {
       pass.outputs.push(discardTooEarly({ ...event, data: stored.data }, this.#graph.discarded));
       return;
     }
     if (watermarkMs !== undefined) pass.restartIfAfter(watermarkMs);
     pass.push(at, event);
+  }
+
+  /** Null if the value is too early. The clock would take a first one for a forecast, and its key would stay in the future. */
+  #observe(table: StateStore, timeMs: number, nowMs: number): number | null | undefined {
+    const latestMs = (table.limits?.storedMs ?? nowMs) + (this.#graph.clock?.aheadMs ?? Infinity);
+    return timeMs > latestMs && !this.#isTest ? null : this.#clock?.observe(table, timeMs, nowMs);
   }
 
   /** Another pipeline's redrive may arrive in the same topic, and is not meant for this one. */

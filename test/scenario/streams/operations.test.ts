@@ -102,6 +102,13 @@ t('a deploy that makes state unclear holds the pipeline, until the steps have na
   assert.equal([await stateAfter(app, 'totals', 'all'), await app.stateOf('totals', 'a')], [6, undefined]);
 });
 
+t('a first value from a wrong clock is too early, and leaves no key in the future', async () => {
+  const app = await deploy(define((values) => values));
+  await app.publish(numbers, at(100 * 365 * 86_400, 'a', 7));
+  assert.is(await stateAfter(app, 'totals', 'a', 1), 1);
+  assert.match(lines.join('\n'), 'is in the future');
+});
+
 t('an erase takes a key out of every step, and the page shows the steps and what they hold', async () => {
   const all = definePipeline('all', (from) => {
     const values = from(numbers)
