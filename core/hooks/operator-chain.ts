@@ -9,7 +9,7 @@
  * most `OUTPUTS_MAX` outputs.
  *
  * A result is the exception (E540). It comes from the state, so failing the event at hand would only leave it for the next one. If a later
- * operator throws on it, only what that result has caused is undone.
+ * operator throws on it, or a topic refuses its output, only what that result has caused is undone.
  */
 
 import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
@@ -20,7 +20,7 @@ import { NO_STATE } from '../events/operators/state-table.ts';
 import { copyOf } from '../events/operators/state-values.ts';
 import { InvariantViolation } from '../kit/assert.ts';
 import { messageOf } from '../kit/errors.ts';
-import type { Discard, Operator, OperatorOutput, OperatorScope } from './operator.ts';
+import type { CheckResult, Discard, Operator, OperatorOutput, OperatorScope } from './operator.ts';
 
 export const OUTPUTS_MAX = 4096;
 
@@ -55,6 +55,8 @@ export interface ResultFailure {
   /** The position of the operator that has made it. Null: that has thrown itself, and marked where the result continues. */
   readonly at: number | null;
   readonly error: OperatorError;
+  /** Set if its operator has sent it straight to this topic. */
+  readonly topic?: string;
 }
 
 /** An operator failed, or returned an invalid event. */
@@ -75,6 +77,8 @@ export class OperatorChain {
   readonly inputs: number[];
   /** Whether an operator has asked for another tick in the last call. */
   hasMoreDue = false;
+  /** For the next calls. */
+  checkResult: CheckResult | undefined;
   readonly #setsAside: boolean;
   readonly #links: readonly ChainLink[];
   readonly #complete: (event: EventInit) => CloudEvent;
@@ -196,30 +200,33 @@ export class OperatorChain {
         continue;
       }
       const isResult = output.isResult === true || step.event === null;
-      const standsAlone = isResult && this.#setsAside && at + 1 < this.#links.length;
+      const standsAlone = isResult && this.#setsAside;
       // The results of one call are bounded, and the later operators check what they make of them.
-      const isBounded = standsAlone && output.isResult === true;
+      const isBounded = standsAlone && output.isResult === true && at + 1 < this.#links.length;
       if (!isBounded && outputs.length >= OUTPUTS_MAX)
         throw new OperatorError(link, new RangeError(`more than ${OUTPUTS_MAX} events at once`));
       if (output.discard !== undefined)
         outputs.push(discarded(event, output.topic, output.discard, { operator: link.name, at }));
+      else if (standsAlone) this.#passResult(event, output, link, step);
       else if (output.topic !== null) outputs.push({ event, topic: output.topic });
-      else if (standsAlone) this.#passResult(event, step);
       else this.#pass({ event, at: at + 1, state, nowMs, outputs });
     }
   }
 
-  #passResult(event: CloudEvent, { at, state, nowMs, outputs }: Step): void {
-    const undo = state.savepoint();
+  #passResult(event: CloudEvent, output: OperatorOutput, link: ChainLink, { at, state, nowMs, outputs }: Step): void {
+    const { topic } = output;
+    const undo = topic === null && at + 1 < this.#links.length ? state.savepoint() : null;
     const { length } = outputs;
     try {
-      this.#pass({ event, at: at + 1, state, nowMs, outputs });
+      if (topic === null) this.#pass({ event, at: at + 1, state, nowMs, outputs });
+      else outputs.push({ event, topic });
+      attributed(link, () => this.checkResult?.(at, event, topic === null ? outputs.slice(length) : [output]));
     } catch (error) {
       // An outage of a table is not the result's fault.
       if (!(error instanceof OperatorError) || state.failure !== null) throw error;
-      undo();
+      undo?.();
       outputs.length = length;
-      outputs.push({ event, topic: null, failure: { at, error } });
+      outputs.push({ event, topic: null, failure: topic === null ? { at, error } : { at: null, error, topic } });
     }
   }
 
@@ -227,7 +234,7 @@ export class OperatorChain {
     const { tables, partition } = state;
     const own = isStateless === true ? NO_STATE : tables[at];
     if (own === undefined) throw new RangeError(`partition ${partition} has no state for operator ${at + 1}`);
-    return { state: own, partition, nowMs, tickAgain: this.#tickAgain };
+    return { state: own, partition, nowMs, tickAgain: this.#tickAgain, checkResult: this.checkResult };
   }
 
   #wholeEvent({ event }: OperatorOutput, cause: CloudEvent | null): CloudEvent {

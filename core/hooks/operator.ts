@@ -101,4 +101,9 @@ export interface OperatorScope {
   readonly nowMs: number;
   /** @internal Asks for a tick right after this call is committed, because more is due. */
   tickAgain?(): void;
+  /** @internal For an operator that sets its own bad results aside. */
+  readonly checkResult?: CheckResult | undefined;
 }
+
+/** @internal Gets each result, with the operator or step that has made it and all that it has led to. @throws if a topic refuses that */
+export type CheckResult = (place: number | string, result: CloudEvent, outputs: readonly OperatorOutput[]) => void;

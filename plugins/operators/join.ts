@@ -127,7 +127,7 @@ export default defineOperator({
       },
       countDue: (state, ms, max) => EXPIRIES.countDue(state, ms - withinMs - 1, max),
       inspect,
-      apply(event, { state, partition, nowMs }) {
+      apply(event, { state, partition, nowMs, tickAgain }) {
         const side = sideOf(event);
         if (side === null) return [output(event)];
         const key = keyAt(event, by);
@@ -138,7 +138,9 @@ export default defineOperator({
         const watermarkMs = clock.observe(state, timeMs, nowMs);
         if (watermarkMs === null) return [discardTooEarly(event, discarded)];
         checkPartition(key, partition);
-        const expired = alone(buffer.expire(state, watermarkMs));
+        const due = buffer.expire(state, watermarkMs);
+        if (due.hasMore) tickAgain?.();
+        const expired = alone(due);
         const partners = buffer.add(state, { side, key, timeMs, event }, watermarkMs);
         if (partners === null) return [...expired, discardLate(event, watermarkMs, discarded)];
         return [...expired, ...partners.map((other) => paired(side, event, other.event))];

@@ -187,6 +187,7 @@ export class Pass {
     try {
       this.release(running, { ...result, data: copyOf(result.data) });
       if (this.#changed() > CHANGES_MAX) throw new RangeError(`more than ${CHANGES_MAX} changes of the state at once`);
+      scope.checkResult?.(`step ${running.node.name}`, result, this.outputs.slice(length));
     } catch (error) {
       if (savepoint === undefined || error instanceof InvariantViolation) throw error;
       scope.state.undoTo?.(savepoint);

@@ -4,6 +4,7 @@ import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { defineOperator } from '../../core/hooks/index.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { BATCH_BYTES_MAX } from '../../runtime/events/topics/batches.ts';
 import { eventually } from '../support/eventually.ts';
 import { second } from '../support/operator-bench.ts';
 import { start } from '../support/start-runtime.ts';
@@ -56,6 +57,18 @@ const timer = defineOperator({
         state.delete(name);
         return { event: event as CloudEvent, topic: null };
       }),
+  }),
+});
+
+/** Its output is too large for the topic, which shows only at the commit. */
+const bloating = defineOperator({
+  name: 'bloating',
+  stateless: true,
+  create: () => ({
+    apply(event) {
+      const isBad = isBroken && event.partitionkey === 'bad';
+      return [{ event: isBad ? { ...event, data: 'x'.repeat(BATCH_BYTES_MAX) } : event, topic: null }];
+    },
   }),
 });
 
@@ -119,6 +132,19 @@ for (const [name, source, good] of [
     await eventually(() => runtime.pipelines.status().pipelines[0]?.deadLetters === 2);
     isBroken = false;
     await runtime.liveConfig.apply({ content: configOf([{ use: 'map' }, source, ...LATER]) });
+    assert.is(await runtime.redrive('p'), 1);
+    assert.equal(await results(good.length + 1), [...good, `bad ${good.length + 1}`]);
+  });
+
+  t(`so does a result of a ${name} whose output the topic refuses`, async () => {
+    await begin(configOf([source, { use: numbering }, { use: bloating }]));
+    assert.equal(await results(good.length), good);
+    await eventually(async () => (await runtime.deadLetters('p')).length > 0);
+    const marks = (await runtime.deadLetters('p')).map(({ event }) => propertiesOf(event).resumeafter);
+    assert.equal(marks, [`p/${name}`]);
+    assert.is(runtime.pipelines.status().pipelines[0]?.handled, 5);
+
+    isBroken = false;
     assert.is(await runtime.redrive('p'), 1);
     assert.equal(await results(good.length + 1), [...good, `bad ${good.length + 1}`]);
   });

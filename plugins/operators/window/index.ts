@@ -177,7 +177,7 @@ export default defineOperator({
       return change;
     };
     return {
-      apply(event, { state, partition, nowMs }) {
+      apply(event, { state, partition, nowMs, tickAgain }) {
         const change = recordOptions(state);
         const windows = windowsIn(change);
         const timeMs = eventTimeMs(event, nowMs);
@@ -192,6 +192,7 @@ export default defineOperator({
         if (storesPieces || change !== null) sweep(state, sweepMax);
         const { isLate, amended, early } = windows.add(state, { event, key, timeMs }, watermarkMs, finalMs);
         const closing = closedFirst ?? windows.close(state, watermarkMs, finalMs);
+        if (closing.hasMore) tickAgain?.();
         if (change !== null) endChange(state, change, closing, finalMs - lateMs);
         const results = closedFirst === null ? [amended, early, closing.closed] : [amended, closing.closed, early];
         const outputs = results.some(({ length }) => length > 0) ? emitted(results.flat(), timeMs) : [];

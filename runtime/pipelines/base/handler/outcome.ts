@@ -37,6 +37,10 @@ export interface OperatorBatch {
   readonly unhandled?: number;
   /** For a tick: the next one should follow its commit at once. */
   readonly hasMoreDue?: boolean;
+  /** Call it if the commit is refused. True: a result is at fault, and will fail by itself in the next run. Never rejects. */
+  readonly blameResult?: () => Promise<boolean>;
+  /** Whether `blameResult` has returned true. */
+  readonly isBlamed?: () => boolean;
 }
 
 /** Several events share a failure when their batch threw or their thread died. */

@@ -312,7 +312,7 @@ export class Committer implements Commits, HeldCommits {
       if (intake.haltIfBug(error) || signal.aborted) return;
       if (error instanceof SetAside) return await this.#commit(error.others);
       const [only] = group;
-      if (only !== undefined && group.length === 1) return this.#refuse(only, error);
+      if (only !== undefined && group.length === 1) return await this.#refuseUnlessBlamed(only, error);
       await this.#commit(group.slice(0, group.length >>> 1));
       await this.#commit(group.slice(group.length >>> 1));
     }
@@ -333,6 +333,17 @@ export class Committer implements Commits, HeldCommits {
   #undo(commit: Commit): Commit {
     this.#parts.onUndone(commit);
     return commit;
+  }
+
+  /** The events of a batch are not at fault for a result that they have released (E540). */
+  async #refuseUnlessBlamed(commit: Commit, error: unknown): Promise<void> {
+    const { signal, listener } = this.#options;
+    const blameResult = error instanceof FencedError ? undefined : batchOf(commit)?.blameResult;
+    if (blameResult === undefined) return this.#refuse(commit, error);
+    const isBlamed = await blameResult();
+    if (signal.aborted) return;
+    if (isBlamed) listener().onDiscarded(this.#undo(commit));
+    else this.#refuse(commit, error);
   }
 
   #refuse(commit: Commit, error: unknown): void {

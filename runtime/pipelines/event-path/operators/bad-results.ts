@@ -1,5 +1,6 @@
 /**
- * Results that a later operator has thrown on (E540). The operator that made one has moved on, so the result itself is given up.
+ * Results that a later operator has thrown on, or whose output a topic refuses (E540). The operator that made one has moved on, so the
+ * result itself is given up.
  *
  * Its dead letter is marked with `resumeafter`, which names the pipeline and that operator. A redrive continues behind the operator, also
  * if a deploy has added or removed others. Any other pipeline takes the event as an ordinary one.
@@ -67,10 +68,10 @@ export class BadResults {
     return { event: unmarked as CloudEvent, at: at + 1 };
   }
 
-  #letterOf({ event, at, error, partition }: PlacedResult): DeadLetter {
+  #letterOf({ event, at, error, partition, topic: target }: PlacedResult): DeadLetter {
     const { config, topic, operators, seams } = this.#options;
     const marked = at === null ? event : { ...event, [MARK]: this.#prefix + operators[at] };
-    return letterOf(
+    const letter = letterOf(
       { topic: topic.name, partition, offset: -1, key: keyOf(event), event: marked },
       {
         pipeline: config.name,
@@ -81,5 +82,9 @@ export class BadResults {
         nowMs: seams.clock.now(),
       },
     );
+    if (target === undefined) return letter;
+    // No operator is left to pass, so its redrive goes straight to that topic.
+    const { keepsPartition: _, ...unplaced } = letter;
+    return { ...unplaced, topic: target, partition: null };
   }
 }

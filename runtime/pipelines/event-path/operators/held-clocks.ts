@@ -72,7 +72,7 @@ export class HeldClocks {
   hasBackdated = false;
   readonly hold: Hold;
   /** The positions of the operators that emit when the hold releases them. */
-  readonly released: readonly number[];
+  readonly #released: readonly number[];
   readonly #links: readonly TimedLink[];
   readonly #loaded = new Map<number, Loaded>();
   #isActive = false;
@@ -85,7 +85,7 @@ export class HeldClocks {
   /** @param retimes  whether the first clock's operator, or one before it, declares that it takes the time from the data */
   constructor(links: readonly TimedLink[], retimes: boolean, holdOf: (clocks: HeldClocks) => Hold) {
     this.#links = links;
-    this.released = links.flatMap(({ at, timed }) => (timed.holds === 'watermark' ? at : []));
+    this.#released = links.flatMap(({ at, timed }) => (timed.holds === 'watermark' ? at : []));
     this.#keepsTime = retimes ? false : links[0]?.at === 0 ? true : null;
     this.hold = holdOf(this);
   }
@@ -128,6 +128,12 @@ export class HeldClocks {
     return loaded.hasLeftWork || (this.#isActive && !loaded.isTried && loaded.held.isDue);
   }
 
+  /** Which operators the partition's extra tick is for. What an event has left needs no idle time, and a backlog may follow it. */
+  extraTickOf({ partition }: PartitionState): { readonly only: readonly number[]; readonly countsIdle: boolean } {
+    if (this.#loaded.get(partition)?.hasLeftWork !== true) return { only: this.#released, countsIdle: true };
+    return { only: this.#links.map(({ at }) => at), countsIdle: false };
+  }
+
   /** Whether ticks still have to do, or to commit, what an event has left. */
   get isFinishing(): boolean {
     return this.#hasEverLeftWork && this.isReleasing;
@@ -137,7 +143,8 @@ export class HeldClocks {
   onApplied({ partition }: PartitionState, by: 'event' | 'tick', hasMoreDue: boolean): void {
     const loaded = this.#loaded.get(partition);
     if (loaded === undefined) return;
-    loaded.hasLeftWork = hasMoreDue && (by === 'event' || loaded.hasLeftWork);
+    // A later event may not reach the operator that has asked.
+    loaded.hasLeftWork = by === 'event' ? hasMoreDue || loaded.hasLeftWork : hasMoreDue && loaded.hasLeftWork;
     this.#hasEverLeftWork ||= loaded.hasLeftWork;
   }
 
@@ -242,13 +249,14 @@ export class HeldClocks {
   stage(
     states: readonly PartitionState[],
     events: readonly PendingEvent[],
-  ): Record<'committed' | 'aborted', () => void> {
+  ): { committed(): void; aborted(runsAgain: boolean): void } {
     const changed = states.flatMap(({ partition }) => this.#loaded.get(partition) ?? []);
     for (const loaded of changed) {
       const outlooks = unlessFailed(loaded.state, () => this.#outlooksOf(loaded.state)) ?? loaded.held.outlooks;
       this.#observeTime(loaded.held.outlooks, outlooks, events);
       loaded.held.onSealed(outlooks);
       loaded.isTried = false;
+      loaded.hasLeftWork &&= outlooks.some((one) => one !== null && one.dueMs <= one.freeMs);
     }
     this.uncommitted += 1;
     const ticks = events.length === 0 ? 1 : 0;
@@ -265,10 +273,12 @@ export class HeldClocks {
         if (changed.some(({ hasLeftWork }) => hasLeftWork)) this.onDue();
         end();
       },
-      aborted: () => {
+      aborted: (runsAgain) => {
         for (const { held } of this.#loaded.values()) held.onReturned();
         for (const { held } of changed) held.onAborted();
-        for (const loaded of changed) loaded.hasLeftWork = false;
+        for (const loaded of changed) loaded.hasLeftWork = runsAgain;
+        this.#hasEverLeftWork ||= runsAgain;
+        if (runsAgain) this.onDue();
         end();
       },
     };

@@ -13,7 +13,7 @@
  */
 
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
-import { keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { type EventInit, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { addCounts } from '../../../../core/events/operators/discard-rate.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
@@ -54,7 +54,7 @@ import type {
   RunSource,
   TickKind,
 } from '../../base/handler/handler-runner.ts';
-import type { DoneOutcome, Outcome } from '../../base/handler/outcome.ts';
+import type { DoneOutcome, OperatorBatch, Outcome } from '../../base/handler/outcome.ts';
 import { builtInUrl } from '../../base/plugins/built-in.ts';
 import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
 import { OperatorStates, type StagedTables } from '../../base/state/operator-states.ts';
@@ -66,6 +66,7 @@ import { type BatchCounts, Discards, type DiscardsByPipeline } from './discards.
 import { EntryErase } from './entry-erase.ts';
 import { HandlerStage, pastOperators, type StageResult } from './handler-stage.ts';
 import { HeldClocks, type Hold } from './held-clocks.ts';
+import { type NotedResults, RefusedResults } from './refused-results.ts';
 import type { ReplayClock } from './replay-clock.ts';
 import { TickGate } from './tick-gate.ts';
 import { TimeOrders } from './time-orders.ts';
@@ -83,6 +84,8 @@ interface OperatorRunnerOptions {
   readonly links: readonly ChainLink[];
   readonly chain: OperatorChain;
   readonly badResults: BadResults;
+  /** Null unless there can be results, and they may fail alone. */
+  readonly refused: RefusedResults | null;
   /** @returns whether the error was a broken invariant, and has halted the pipeline */
   readonly haltIfBug: (error: unknown) => boolean;
   readonly entryKeyFinders: EntryKeyFinders;
@@ -122,6 +125,7 @@ interface BatchOutput {
   /** For requests that no operator output carries on. */
   readonly replies: Reply[];
   readonly badResults: PlacedResult[];
+  readonly results: NotedResults | undefined;
   hasMoreDue: boolean;
 }
 
@@ -271,7 +275,7 @@ class OperatorRunner implements HandlerRunner {
   async #tick(): Promise<DoneOutcome | null> {
     const { chain, seams, orders, replayClock } = this.#options;
     const states = await this.#statesOf([]);
-    const output = emptyOutput();
+    const output = emptyOutput(this.#options.refused?.begin('tick'));
     // The time first: a partition without a backlog has then processed all that came before it.
     const nowMs = seams.clock.now();
     const hasBacklog = await this.#gate.backlogs();
@@ -287,7 +291,9 @@ class OperatorRunner implements HandlerRunner {
       const retry = this.clocks?.beforeTick(state);
       const sizeBefore = sizeOf(output);
       const roomMax = sizeBefore === 0 ? Number.POSITIVE_INFINITY : this.#options.changesMax;
-      const outcome = this.#apply(() => chain.tick(state, nowMs, runningMs), { state, offset: -1, output, roomMax });
+      let tick = () => chain.tick(state, nowMs, runningMs);
+      if (output.results?.isCareful) tick = await output.results.withoutRefused(tick, state);
+      const outcome = this.#apply(tick, { state, offset: -1, output, roomMax });
       // The next tick does the rest.
       if (outcome === 'no room') {
         retry?.();
@@ -303,19 +309,21 @@ class OperatorRunner implements HandlerRunner {
     return outcome;
   }
 
-  /** Emits what the hold has released. Other operators get no such tick, because they count on one each second. */
+  /** Emits what the hold has released, or an event has left. Other operators get no such tick, because they count on one each second. */
   async #release(): Promise<DoneOutcome | null> {
     const { chain, seams, clocks, changesMax } = this.#options;
     const states = await this.#statesOf([]);
     if (states === null || clocks === null) return null;
     await clocks.load(states, 'tick');
     this.#prepareTime(states);
-    const output = emptyOutput();
+    const output = emptyOutput(this.#options.refused?.begin('tick'));
     for (const state of [...states.values()].filter((one) => clocks.isDue(one))) {
       const roomMax = sizeOf(output) === 0 ? Number.POSITIVE_INFINITY : changesMax;
-      const tick = () => chain.tick(state, seams.clock.now(), this.#gate.runningMs, clocks.released);
+      const { only, countsIdle } = clocks.extraTickOf(state);
+      let tick = () => chain.tick(state, seams.clock.now(), countsIdle ? this.#gate.runningMs : 0, only);
       this.#options.replayClock?.beforeTick(state, true);
       const retry = clocks.beforeTick(state);
+      if (output.results?.isCareful) tick = await output.results.withoutRefused(tick, state);
       const outcome = this.#apply(tick, { state, offset: -1, output, roomMax });
       if (outcome === 'no room') retry();
       if (typeof outcome !== 'string') this.#reportTick(outcome.failure);
@@ -355,7 +363,8 @@ class OperatorRunner implements HandlerRunner {
 
   /** Yields within the batch (E374). Ending the batch instead would write the same entries of the state many times. */
   async #applyAll(batch: readonly PendingEvent[], states: ReadonlyMap<number, PartitionState>): Promise<AppliedBatch> {
-    const output = emptyOutput();
+    const output = emptyOutput(this.#options.refused?.begin('batch'));
+    const rollbacks = this.#rollbacks;
     const [done, left, failed]: [PendingEvent[], PendingEvent[], Outcome[]] = [[], [], []];
     const halted = new Set<number>();
     const { clock } = this.#options.seams;
@@ -367,7 +376,10 @@ class OperatorRunner implements HandlerRunner {
         left.push(pending);
         continue;
       }
-      if (done.length > 0 && isTurnOver(clock) && !(await this.#survivesTurn())) {
+      let act = () => this.#outputsOf(delivery, state);
+      if (output.results?.isCareful) act = await output.results.withoutRefused(act, state);
+      const mustYield = done.length > 0 && isTurnOver(clock);
+      if (rollbacks !== this.#rollbacks || (mustYield && !(await this.#survivesTurn()))) {
         for (const undo of undos) undo();
         return { done: [], left: batch, failed: [], output: emptyOutput() };
       }
@@ -375,7 +387,7 @@ class OperatorRunner implements HandlerRunner {
       const { offset, timeMs, topicId, replyId } = delivery;
       const options = { state, offset, timeMs, topicId, replyId, output, roomMax };
       const { sharedValues } = state;
-      const outcome = this.#apply(() => this.#outputsOf(delivery, state), options);
+      const outcome = this.#apply(act, options);
       if (outcome !== 'applied' && state.sharedValues > sharedValues && done.length > 0) {
         // The event may have changed a large value in place, which only the start of the batch has as it was.
         for (const undo of undos) undo();
@@ -522,7 +534,8 @@ class OperatorRunner implements HandlerRunner {
       events,
       result: { ...result, events: published, replies: [...output.replies, ...(result.replies ?? [])] },
       batch: {
-        staged: this.#staged([...states.keys()], tables, held, {
+        ...this.#blameOf(output),
+        staged: this.#staged(output, tables, held, {
           inputs: output.inputs,
           discards: output.discards,
           withoutRow: output.withoutRow,
@@ -536,6 +549,12 @@ class OperatorRunner implements HandlerRunner {
     };
   }
 
+  #blameOf({ results }: BatchOutput): Pick<OperatorBatch, 'blameResult' | 'isBlamed'> {
+    const { refused } = this.#options;
+    if (refused === null || results === undefined || results.outputs.length === 0) return {};
+    return { blameResult: () => refused.blame(results), isBlamed: () => results.isBlamed };
+  }
+
   /** Most operators keep the id of their input, which a later `dedupeMs` or `sql` may have seen before the reprocess. */
   #inRound(emitted: readonly EmittedEvent[]): readonly EmittedEvent[] {
     const { round } = this.#options;
@@ -544,14 +563,15 @@ class OperatorRunner implements HandlerRunner {
   }
 
   #staged(
-    partitions: readonly number[],
+    { states, results }: BatchOutput,
     tables: StagedTables,
     held: ReturnType<HeldClocks['stage']> | undefined,
     counts: BatchCounts,
   ) {
     return {
-      partitions,
+      partitions: [...states.keys()],
       committed: () => {
+        if (results !== undefined) this.#options.refused?.onCommitted(results);
         tables.committed();
         held?.committed();
         this.#options.orders.onCommitted();
@@ -560,7 +580,7 @@ class OperatorRunner implements HandlerRunner {
       aborted: (why: 'refused' | 'fenced') => {
         this.#rollbacks += 1;
         tables.aborted(why);
-        held?.aborted();
+        held?.aborted(results?.kind === 'tick' && results.isBlamed);
         this.#options.orders.onAborted();
       },
     };
@@ -583,8 +603,9 @@ class OperatorRunner implements HandlerRunner {
   }
 }
 
-function emptyOutput(): BatchOutput {
+function emptyOutput(results?: NotedResults): BatchOutput {
   return {
+    results,
     states: new Map(),
     emitted: [],
     passed: [],
@@ -680,18 +701,20 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     operators: loggedNames(links),
     seams,
   });
+  const complete = (event: EventInit) => topics.complete(event, `/pipelines/${storedName}`);
+  const chain = new OperatorChain(links, complete, badResults.areGivenUp);
   return new OperatorRunner({
     pipeline,
     storedName,
     round: context.round,
     topic,
     links,
-    chain: new OperatorChain(
-      links,
-      (event) => topics.complete(event, `/pipelines/${storedName}`),
-      badResults.areGivenUp,
-    ),
+    chain,
     badResults,
+    refused:
+      chain.ticks && badResults.areGivenUp
+        ? new RefusedResults({ topics, chain, to: stage === null ? to : null })
+        : null,
     haltIfBug: (error) => intake.haltIfBug(error),
     entryKeyFinders: entryKeyFindersOf(links),
     subscription,

@@ -271,7 +271,8 @@ export class SinkLoop {
       if (outcome === null || this.#sink.closing.aborted) this.#tick = 'waiting';
       else {
         this.#parts.executor.commitResult(outcome, (isCommitted) => {
-          this.#tick = isCommitted && outcome.batch?.hasMoreDue === true ? 'due' : 'waiting';
+          const isDue = isCommitted ? outcome.batch?.hasMoreDue : outcome.batch?.isBlamed?.();
+          this.#tick = isDue === true ? 'due' : 'waiting';
         });
       }
       this.onChange();
