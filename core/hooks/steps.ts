@@ -522,6 +522,8 @@ export interface BrokerGroups {
   join(membership: BrokerMembership): BrokerMember;
   /** @internal See `TopicRewind`. @param broker  as in `BrokerMembership` */
   move?(broker: string, topic: string, move: GroupMove): Promise<'committed' | 'conflict'>;
+  /** @internal See `TopicRewind`. */
+  offsetsOf?(broker: string, topic: string, group: string): Promise<readonly number[]>;
   /** @internal The groups that have offsets in a topic. */
   list?(broker: string): Promise<readonly string[]>;
   /** For the propagator's own data. Calls wait while the ensemble is unavailable. */

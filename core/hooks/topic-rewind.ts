@@ -29,6 +29,8 @@ export interface TopicRewind {
   offsetsAt(place: TopicPlace, signal: AbortSignal): Promise<readonly number[]>;
   /** Sets a group's offsets without joining it. Its members can no longer commit what they have read. */
   moveGroup(move: GroupMove, signal: AbortSignal): Promise<'committed' | 'conflict'>;
+  /** By partition, the first offset that a group has not settled. Empty if it has no offsets. */
+  offsetsOf?(group: string, signal: AbortSignal): Promise<readonly number[]>;
   /** The groups whose offsets the ensemble has. */
   groups(signal: AbortSignal): Promise<readonly string[]>;
 }

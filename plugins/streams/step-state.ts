@@ -36,7 +36,8 @@ const REPROCESS = 'To compute everything again instead, run "threadkeeper events
 
 /** Null if each step's state is clear. */
 export function whyUnclear(stored: Layout, wanted: Layout<StepIdentity>): string | null {
-  if (stored.isMerged !== wanted.isMerged) {
+  // A merge continues where the separate partitions have stopped, so only state is in its way.
+  if (stored.isMerged !== wanted.isMerged && (stored.isMerged || stored.steps.length > 0)) {
     const [before, after] = stored.isMerged ? ['merged', 'separate'] : ['separate', 'merged'];
     return `its state is from ${before} partitions, and its new steps need ${after} ones. Take the deploy back. ${REPROCESS}`;
   }

@@ -63,6 +63,8 @@ export interface WantedPipeline extends Place {
   readonly splitFrom: string | null;
   /** Its topic is the merged one of a definition, and so keeps the stored name. */
   readonly isMerged?: boolean | undefined;
+  /** It is from `definePipeline`. */
+  readonly isDefined?: boolean | undefined;
   readonly isReader: boolean;
   /** Of its topic, if that has to be created. Null: the broker decides. */
   readonly partitions: number | null;

@@ -13,7 +13,7 @@ import { eventTextsIn } from '../state/packs.ts';
 import { readStoreEvent } from '../state/record-format.ts';
 import { isTaskNote } from '../tasks/task-record.ts';
 import { deadLetterTopicOf } from '../topics/names.ts';
-import type { CatalogChange, CatalogEntry, EarlierPlace, Leftovers, NameProblem } from './catalog.ts';
+import type { CatalogChange, CatalogEntry, EarlierPlace, Leftovers, NameProblem, WantedPipeline } from './catalog.ts';
 import { mergedTopicOf } from './outline.ts';
 
 /** Events and dead letters are counted up to this number. */
@@ -155,11 +155,14 @@ function splitState({ before, after, wanted }: CatalogChange): readonly Mismatch
   if (old?.left == null || before?.topic === topic) return [];
   const { keys, operatorKeys = 0, timers, waiting, partitions } = old.left;
   const found = { code: 'state-by-partition', pipeline: name, key: `${wanted.key}.topic` } as const;
-  if (wanted.isMerged === true && old.topic !== mergedTopicOf(after.storedName)) {
-    // A definition with state is held instead.
-    const problem = `pipeline ${name} now merges its inputs, and would read topic ${old.topic} again from its oldest event`;
-    const fix = 'Take the deploy back, or accept the repeated results: deploy once with "strict": false';
-    return old.left.hasRead && operatorKeys === 0 ? [{ ...found, problem, fix }] : [];
+  const merged = mergedTopicOf(after.storedName);
+  // Its merge continues where it has stopped. With state, it is held.
+  if (wanted.isMerged === true && old.topic !== merged) return [];
+  if (isUnusedMerge(wanted, old, merged)) return [];
+  if (wanted.isDefined === true && old.topic === merged) {
+    const problem = `pipeline ${name} no longer merges its inputs, and would read events of topic ${topic} again`;
+    const then = operatorKeys > 0 ? `run "threadkeeper events reprocess ${name}"` : 'accept the repeated results';
+    return [{ ...found, problem, fix: `Take the deploy back, or deploy once with "strict": false, and ${then}` }];
   }
   if (keys + timers + waiting === 0 || partitions === null || partitions === wanted.partitions) return [];
   if (place.propagator === 'log' && operatorKeys === 0) return [];
@@ -168,18 +171,23 @@ function splitState({ before, after, wanted }: CatalogChange): readonly Mismatch
       ? 'its operators would not find their state'
       : 'several processes could run a key twice at once, or miss its timers';
   const problem = `pipeline ${name} has ${listOf({ keys, timers, waiting })} from the ${partitions} partitions of topic ${old.topic}. In topic ${topic}, ${risk}`;
-  const wasMerged = old.topic === mergedTopicOf(after.storedName);
-  const again = `Take the deploy back, or deploy once with "strict": false, and run "threadkeeper events reprocess ${name}"`;
-  return [{ ...found, problem, fix: wasMerged ? again : `Use a topic with "partitions": ${partitions}` }];
+  return [{ ...found, problem, fix: `Use a topic with "partitions": ${partitions}` }];
+}
+
+/** A held definition has handled nothing of its merged topic. If you take that deploy back, its input still has all those events. */
+function isUnusedMerge(wanted: WantedPipeline | null, { topic, left }: EarlierPlace, merged: string): boolean {
+  return wanted?.isDefined === true && topic === merged && left?.hasRead === false;
 }
 
 function leftBehind({ after, wanted }: CatalogChange): readonly Mismatch[] {
   const { name } = after;
   const forget = `run "threadkeeper events forget ${name}"`;
-  return inUseRemoved(after).earlier.flatMap(({ topic, propagator, left }): Mismatch[] => {
+  return inUseRemoved(after).earlier.flatMap((place): Mismatch[] => {
+    const { topic, propagator, left } = place;
     const found = { code: 'left-behind', pipeline: name, key: wanted?.key ?? 'pipelines' } as const;
     // Its merge reads that topic now.
     if (wanted?.isMerged === true && wanted.propagator === propagator) return [];
+    if (wanted?.propagator === propagator && isUnusedMerge(wanted, place, mergedTopicOf(after.storedName))) return [];
     const isMoved = wanted?.isReader === true && wanted.propagator !== propagator;
     const subject =
       wanted === null

@@ -121,6 +121,10 @@ class KafkaTopic implements Propagator {
       const { cluster, topicId } = await this.#layout(signal);
       return await this.#groups.move(`${cluster}/${topicId}`, this.#cluster.context.topic, move);
     },
+    offsetsOf: async (group, signal) => {
+      const { cluster, topicId } = await this.#layout(signal);
+      return (await this.#groups.offsetsOf?.(`${cluster}/${topicId}`, this.#cluster.context.topic, group)) ?? [];
+    },
     groups: async (signal) => {
       const { cluster, topicId } = await this.#layout(signal);
       return (await this.#groups.list?.(`${cluster}/${topicId}`)) ?? [];

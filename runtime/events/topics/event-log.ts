@@ -249,6 +249,10 @@ export class EventLog implements EventLogAccess {
         for (const [partition, offset] of offsets.entries()) await this.seek(topic.name, group, { offset }, partition);
         return 'committed';
       },
+      offsetsOf: async (group) => {
+        const { partitions = [] } = (await this.groups(topic.name)).find((one) => one.group === group) ?? {};
+        return partitions.map(({ offset }) => offset);
+      },
       groups: async () => (await this.#findGroups([topic.name])).map(({ name }) => name),
     };
   }

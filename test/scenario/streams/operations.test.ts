@@ -97,10 +97,60 @@ t('a deploy that makes state unclear holds the pipeline, until the steps have na
   assert.is(await stateAfter(app, 'totals', 'a'), 6);
 
   app = await deploy(define((values) => values.keyBy(() => 'all').scan(add, 0, { name: 'scan' })));
-  await assert.rejects(app.catchUp('totals'), /held: its state is from separate partitions/);
+  await eventually(async () => JSON.stringify(await app.statusOf('totals')).includes('from separate partitions'));
+  await assert.rejects(stateAfter(app, 'totals', 'a', 0), /held: its state is from separate partitions/);
   await app.reprocess('totals', { from: 'start' });
   assert.equal([await stateAfter(app, 'totals', 'all'), await app.stateOf('totals', 'a')], [6, undefined]);
 });
+
+t('a deploy that would merge state can be taken back, with the events that came meanwhile', async () => {
+  const separate = define((values) => values.scan(add, 0));
+  assert.is(await stateAfter(await deploy(separate), 'totals', 'a', 1, 2), 3);
+  await assert.rejects(stateAfter(await deploy(define(merged)), 'totals', 'a', 3), /held: .* Take the deploy back/);
+  assert.is(await stateAfter(await deploy(separate), 'totals', 'a', 4), 10);
+});
+
+t('a deploy that would separate merged state is refused, and each way out works', async () => {
+  const separate = define((values) => values.scan(add, 0));
+  assert.is(await stateAfter(await deploy(define(merged)), 'totals', 'a', 1, 2), 3);
+  await assert.rejects(
+    deploy(separate),
+    /no longer merges.* Take the deploy back, or .* "strict": false, .* reprocess totals/,
+  );
+  assert.is(await stateAfter(await deploy(define(merged)), 'totals', 'a', 3), 6);
+  const app = await deploy(separate, { strict: false });
+  await app.reprocess('totals');
+  assert.is(await stateAfter(app, 'totals', 'a', 4), 10);
+  assert.is(await stateAfter(await deploy(separate), 'totals', 'a', 5), 15);
+});
+
+for (const keeps of [false, true]) {
+  t(`a deploy without state begins to merge where it has stopped${keeps ? ', with keep' : ''}`, async () => {
+    const seen: number[] = [];
+    const copy = (...topics: readonly string[]) =>
+      definePipeline('copy', (from) => {
+        for (const topic of topics) {
+          const values = from(topic).filter((value) => seen.push(Number(value)) > 0);
+          if (keeps && topic === 'numbers') values.keep();
+          else values.to('out');
+        }
+      });
+    let app = await deploy(copy('numbers'));
+    await app.publish(numbers, [at(1, 'a', 1), at(2, 'b', 2)]);
+    await app.catchUp('copy');
+    await app.pause('copy');
+    await app.publish(numbers, [at(3, 'a', 3), at(4, 'c', 4)]);
+    app = await deploy(copy('numbers', 'others'));
+    await app.resume('copy');
+    await app.publish('others', at(5, 'a', 5));
+    await app.catchUp('copy');
+    assert.equal(seen.splice(0).sort(), [1, 2, 3, 4, 5]);
+    await app.reprocess('copy');
+    await app.catchUp('copy');
+    assert.equal(seen.sort(), [1, 2, 3, 4, 5]);
+    await assert.rejects(deploy(copy('numbers')), /no longer merges/);
+  });
+}
 
 t('a first value from a wrong clock is too early, and leaves no key in the future', async () => {
   const app = await deploy(define((values) => values));
@@ -188,17 +238,46 @@ t(
   },
 );
 
-t('on Kafka, two processes share a definition, and another pool reads what it writes', async () => {
+async function startKafka() {
   const [kafkaPort = 0] = await findFreePorts(1);
   const server = await start({
     config: { ensemble: { inMemory: true, clientPort: 0, replicas: 1, kafkaPort } },
     log() {},
   });
-  const config = {
+  const onKafka = {
     ensemble: { connect: server.connectString },
     propagator: { use: 'kafka', options: { brokers: `127.0.0.1:${kafkaPort}`, partitions: 2 } },
-    pipelines: [{ name: 'sums', handling: { batchMax: 50 } }],
   };
+  return { server, onKafka };
+}
+
+t('on Kafka too, a definition without state begins to merge where it has stopped', async () => {
+  const { server, onKafka } = await startKafka();
+  const seen: unknown[] = [];
+  try {
+    for (const topics of [['numbers'], ['numbers', 'others']]) {
+      const copy = definePipeline('copy', (from) =>
+        topics.map((topic) =>
+          from(topic)
+            .filter((value) => seen.push(value) > 0)
+            .to('out'),
+        ),
+      );
+      await stopAll();
+      const app = await open([copy], onKafka);
+      await app.publish(numbers, at(0, 'a', topics.length));
+      await app.catchUp('copy');
+    }
+    assert.equal(seen, [1, 2]);
+  } finally {
+    await stopAll();
+    await server.close();
+  }
+});
+
+t('on Kafka, two processes share a definition, and another pool reads what it writes', async () => {
+  const { server, onKafka } = await startKafka();
+  const config = { ...onKafka, pipelines: [{ name: 'sums', handling: { batchMax: 50 } }] };
   const sums = definePipeline('sums', (from) =>
     from(numbers, { outOfOrderMs: 60_000 })
       .keyBy((value) => value % 2)

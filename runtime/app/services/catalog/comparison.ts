@@ -17,7 +17,7 @@ import {
 } from '../../../../core/events/plan/catalog.ts';
 import { fieldOf, isReader, topicsOf } from '../../../../core/events/plan/config-shape.ts';
 import { type Mismatch, mismatchesOf, movedRemoved, newPipelinesIn } from '../../../../core/events/plan/mismatches.ts';
-import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
+import { definedSteps, isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { ofOtherPools, type PoolFacts } from '../../../../core/events/plan/pools.ts';
 import { type Field, flag, number, object, optional, text } from '../../../../core/kit/fields.ts';
 import { readMoves } from '../../../events/move/stored-moves.ts';
@@ -33,6 +33,7 @@ export const WANTED_PIPELINE: Field<WantedPipeline> = object({
   formerly: optional(plainName()),
   splitFrom: optional(plainName()),
   isMerged: flag(false),
+  isDefined: flag(false),
   isReader: flag(),
   partitions: optional(number()),
 });
@@ -82,6 +83,7 @@ export function wantedBy(config: Config): readonly WantedPipeline[] {
       formerly,
       splitFrom,
       ...(isMergedDefinition(pipeline) && { isMerged: true }),
+      ...(definedSteps(pipeline) !== null && { isDefined: true }),
       topic,
       propagator: propagator.use,
       letters: dead === undefined ? null : { topic: dead, propagator: (topics.get(dead) ?? propagator).use },

@@ -148,6 +148,12 @@ export function openBrokerGroups(
     znodes,
     decompress: decompressForeign,
     list: (broker) => znodes.children(brokerGroupsPath(broker)),
+    offsetsOf: async (broker, topic, group) => {
+      const path = `${brokerGroupsPath(broker)}/${group}/${topic}`;
+      const count = Math.max(-1, ...(await znodes.children(path)).map(Number).filter(Number.isInteger)) + 1;
+      const found = await znodes.readMany(Array.from({ length: count }, (_, partition) => `${path}/${partition}`));
+      return found.map((one, partition) => (one == null ? 0 : parseOffset(`${path}/${partition}`, one.data).offset));
+    },
     move: async (broker, topic, { group, offsets, fence }) => {
       const path = `${brokerGroupsPath(broker)}/${group}/${topic}`;
       await znodes.ensure(path);

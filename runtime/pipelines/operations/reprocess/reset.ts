@@ -8,6 +8,7 @@
 
 import { type InputPosition, mergedOffsets, mergePositionIn } from '../../../../core/events/groups/merge-position.ts';
 import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { type Removal, removalFor } from '../../../../core/events/reprocess/discarded-records.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
@@ -100,8 +101,15 @@ export class Reset {
     return this.#check;
   }
 
-  async #moveGroup(from: readonly InputPosition[]): Promise<void> {
-    const { topic, storedName: group } = this.#config;
+  /** The merge of a definition skips what the pipeline has read itself, before a deploy made it merge. */
+  async #moveEarlierGroup(topic: string, from: readonly InputPosition[]): Promise<void> {
+    const { topics, draining } = this.#services;
+    const offsets = (await accessTo(topics.named(topic)).offsetsOf?.(this.#config.storedName, draining)) ?? [];
+    if (offsets.length > 0) await this.#moveGroup(from, topic);
+  }
+
+  async #moveGroup(from: readonly InputPosition[], topic = this.#config.topic): Promise<void> {
+    const { storedName: group } = this.#config;
     const { topics, draining } = this.#services;
     const access = accessTo(topics.named(topic));
     const { topicId, ends } = await access.extent(draining);
@@ -115,6 +123,7 @@ export class Reset {
   async #moveMerge(from: readonly InputPosition[]): Promise<void> {
     const merged = from.filter(({ topic }) => inputsOf(this.#config).includes(topic));
     const { znodes, seams, draining: signal } = this.#services;
+    if (isMergedDefinition(this.#config)) for (const { topic } of merged) await this.#moveEarlierGroup(topic, from);
     const path = checkpointPath(this.#config.storedName);
     const { seen } = mergePositionIn(await readCheckpoint({ znodes, path, seams, signal }));
     await this.#writer.apply([{ type: 'put', path, data: JSON.stringify({ merged, seen }) }]);

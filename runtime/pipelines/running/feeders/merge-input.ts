@@ -23,6 +23,8 @@ interface InputOptions {
   readonly stored: InputPosition | undefined;
   /** Where the merge continues in a topic that `events move` has copied. */
   readonly findMoved: (topicId: string) => Promise<FoundPosition | null>;
+  /** The merge skips what this group has handled. */
+  readonly group: string | null;
   readonly topics: Topics;
   readonly seams: Seams;
   readonly onMore: () => void;
@@ -42,11 +44,14 @@ export class MergeInput implements OrderedInput {
   readonly #options: InputOptions;
   #topicId: string | undefined;
   #watched: Topic | null = null;
+  /** Null once its offsets are known. */
+  #group: string | null;
 
   constructor(input: MergedInput, options: InputOptions) {
     this.name = input.topic;
     this.#input = input;
     this.#options = options;
+    this.#group = options.group;
     this.#topicId = options.stored?.topicId;
     this.queues = queuesAt(options.stored);
   }
@@ -61,6 +66,7 @@ export class MergeInput implements OrderedInput {
     const bounds = boundsOf(this.#topic());
     const { topicId, ends } = await bounds.extent(signal);
     if (topicId !== this.#topicId) await this.#switchTo(topicId);
+    if (this.#group !== null) await this.#skipHandled(this.#group);
     for (const [partition, end] of ends.entries()) {
       const queue =
         this.queues[partition] ?? new MergeQueue(partition, Math.min(end, await bounds.startOf(partition, signal)));
@@ -118,6 +124,13 @@ export class MergeInput implements OrderedInput {
       this.#warn('it continues where it was at the last events move, so later events may come twice');
     this.queues = queuesAt(moved?.position);
     this.#topicId = topicId;
+  }
+
+  async #skipHandled(group: string): Promise<void> {
+    const offsets = (await this.#topic().propagator.rewind?.offsetsOf?.(group, this.#options.signal)) ?? [];
+    for (const [partition, offset] of offsets.entries())
+      if (offset > (this.queues[partition]?.next ?? -1)) this.queues[partition] = new MergeQueue(partition, offset);
+    this.#group = null;
   }
 
   /** A reload may open the topic again. */

@@ -39,6 +39,8 @@ export interface MergeHost {
   readonly topics: Topics;
   readonly seams: Seams;
   readonly batchSize: number;
+  /** The group in which the pipeline may have read an input itself, before a deploy made it merge. */
+  readonly group: string | null;
   /** Step 2 of a clearance. @returns its `beforeMs` */
   untilFed(topic: string, wait: FeederWait): Promise<number>;
   seenOutputs(): readonly SeenOutput[];
@@ -72,7 +74,7 @@ export class MergeRun {
   #sleeps = 0;
 
   constructor({ inputs, checkpoint, signal }: MergeRequest, host: MergeHost) {
-    const { topics, seams } = host;
+    const { topics, seams, group } = host;
     const { merged } = mergePositionIn(checkpoint);
     this.#host = host;
     this.#signal = signal;
@@ -82,7 +84,7 @@ export class MergeRun {
     const findMoved = async (topicId: string) => positionIn(topicId, this.#positions, await host.readMoved());
     this.#inputs = inputs.map((input) => {
       const stored = merged.find(({ topic }) => topic === input.topic);
-      return new MergeInput(input, { stored, findMoved, topics, seams, onMore: this.wakeups.wake, signal });
+      return new MergeInput(input, { stored, findMoved, group, topics, seams, onMore: this.wakeups.wake, signal });
     });
   }
 

@@ -8,6 +8,7 @@ import {
   seenTopicsOf,
 } from '../../../../core/events/groups/merge-position.ts';
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
+import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { notFedBy, type PoolFeeder, upstreamOf } from '../../../../core/events/plan/upstream.ts';
 import { judgeFeeder, judgeSource, PASSED, type Verdict } from '../../../../core/events/time/feeder-verdict.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
@@ -58,6 +59,7 @@ export class Merges {
     await raceAbort(this.#feeders.askPools(), request.signal);
     let { seen } = mergePositionIn(request.checkpoint);
     const run: MergeRun = new MergeRun(request, {
+      group: isMergedDefinition(config) ? config.storedName : null,
       topics: this.#host.services.topics,
       seams,
       batchSize,
