@@ -43,7 +43,7 @@ interface Kept {
   readonly rankMs: number | null;
 }
 
-/** The entry with the rank of a key's last `null`, and the timer that removes it. As a state, it would make `states` list the key. */
+/** The entry with the rank of a key's last `null`, and the timer that removes it. */
 const DELETED = 'deleted';
 const DELETED_MS = 86_400_000;
 
@@ -53,6 +53,7 @@ export const KEEP_RECIPE: StepRecipe<Handler> = {
   concurrency: 100,
   defaults: { threads: 0 },
   view: {
+    listsOnlyStates: true,
     show: (state) => (state as Kept).value,
     store: (value) => ({ state: value === null ? null : { value, rankMs: null } }),
   },

@@ -47,6 +47,8 @@ export interface StateView {
    * `data`, and emits what this returns.
    */
   onErasedRequest?(data: unknown): EmittedEvent | undefined;
+  /** @internal A key's timers and entries are the handler's own business, so only an export lists a key without a state. */
+  readonly listsOnlyStates?: boolean;
   /** @internal Set for jobs and workflows. */
   readonly runs?: RunKind;
 }

@@ -367,7 +367,9 @@ export class KeyStates {
       const { timers, labels } = record;
       const state = raw ? record.state : show(records, key, record);
       const hasEntries = (): boolean => new StoredEntries(records, key).names({ limit: 1 }).length > 0;
-      if (state !== undefined || timers.length > 0 || labels !== undefined || hasEntries() || hasTasks(records, key))
+      const hasMore = (): boolean =>
+        timers.length > 0 || labels !== undefined || hasEntries() || hasTasks(records, key);
+      if (state !== undefined || ((raw || !this.#view?.listsOnlyStates) && hasMore()))
         entries.push({
           key,
           state,
