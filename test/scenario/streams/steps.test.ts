@@ -1,7 +1,7 @@
 /** What each step of a definition does at its edges, in the test kit. */
 
 import { definePipeline, type From, type PipelineDefinition, type Stream } from '../../../plugins/streams/index.ts';
-import { type TestTopology, testTopology } from '../../../runtime/app/testing.ts';
+import { type TestTopology, testTopology, VirtualClock } from '../../../runtime/app/testing.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { add, at, numbers, START_MS, SUM, TEN_SECONDS, timeAt, topicOf } from './support.ts';
 
@@ -162,13 +162,15 @@ t('keep has the value with the latest time, until its ttlMs is over in event tim
 
 t('for a day, no older value brings back a key that null has deleted', async () => {
   const latest = definePipeline('latest', (from) => from(prices).keep());
-  await run(latest);
+  const clock = new VirtualClock(START_MS + 60_000);
+  topology = await testTopology({ handlers: [latest], clock });
   await topology.publish(prices, [at(1, 'a', 1), at(5, 'a', null), at(2, 'a', null), at(3, 'a', 3)]);
   await topology.publish(prices, [at(5, 'b', null), at(6, 'b', 6), at(5, 'c', null), at(4, 'c', 4)]);
   const states = [];
   for await (const { key, state } of topology.states(latest)) states.push([key, state]);
   assert.equal(states, [['b', 6]]);
-  await topology.advance(86_400_000);
+  clock.set(clock.now() + 86_400_000);
+  await topology.advance(120_000);
   await topology.publish(prices, at(3, 'a', 3));
   assert.equal([await topology.stateOf(latest, 'a'), await topology.stateOf(latest, 'b'), failures()], [3, 6, []]);
 });
