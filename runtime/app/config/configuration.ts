@@ -73,7 +73,7 @@ export const SECTIONS = {
   propagator: derived(step(STEP_SETTINGS)),
   /** Topics by name, with options that mean the same for `log` and `kafka`. A pipeline's topic needs no entry. */
   topics: record(written(TOPIC_SETTINGS), plainName()),
-  /** What produces and handles events. An item can also be the path of a module that exports [a definition](streams.md). */
+  /** What produces and handles events. An item can also be the path of a module that exports a definition from `definePipeline`. */
   pipelines: list(orPath(inPlace(written(PIPELINE_SETTINGS), {}))),
   /** The schema of each topic's event data, by topic name. */
   schemas: record(written(TOPIC_SCHEMA_SETTINGS), plainName()),
