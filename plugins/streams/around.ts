@@ -1,6 +1,14 @@
 /** What a definition may have around its operator: a merge of its inputs before it, and the handler of `keep` after it. */
 
-import { type CloudEvent, type Generator, type Handler, NonRetryableError, type StepRecipe } from 'threadkeeper/plugin';
+import {
+  type CloudEvent,
+  type Generator,
+  type Handler,
+  type Handling,
+  type KeyAccess,
+  NonRetryableError,
+  type StepRecipe,
+} from 'threadkeeper/plugin';
 import type { Graph, Source } from './graph.ts';
 import { rankOf } from './step.ts';
 import { INPUT_MARK, TIME_MARK, withoutRecord } from './steps/from.ts';
@@ -58,7 +66,7 @@ export const KEEP_RECIPE: StepRecipe<Handler> = {
     store: (value) => ({ state: value === null ? null : { value, rankMs: null } }),
   },
   create: () => ({
-    handle(event, { state, entries }) {
+    handle(event, { state, entries }: Handling & KeyAccess) {
       if (state !== undefined) return changeOf(event, (state as Kept).rankMs);
       return entries.get<number>(DELETED).then((deletedMs) => changeOf(event, deletedMs ?? null));
     },
