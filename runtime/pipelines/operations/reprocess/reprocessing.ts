@@ -44,9 +44,11 @@ export class Reprocessing {
   async run(name: string, options: ReprocessOptions): Promise<ReprocessReport> {
     const { lock, services } = this.#running;
     const { dryRun = false } = options;
-    this.#checkNotBegun(name);
+    const isRestarting = await this.#isRestarting(name);
+    if (!isRestarting) this.#checkNotBegun(name);
     return await lock.run(dryRun ? 'a dry run' : 'a reprocess', async () => {
       services.draining.throwIfAborted();
+      if (isRestarting) this.#checkNotBegun(name);
       lock.checkNotHeld();
       const plan = await planReprocess(this.#running, name, options, this.#others);
       for (const one of [name, ...(plan.report.downstream ?? [])]) await this.#checkProcesses(one, options);
@@ -83,6 +85,14 @@ export class Reprocessing {
   hasStopped({ storedName, round }: StopRequest): boolean {
     const runsHere = this.#running.config.pipelines.some((one) => one.storedName === storedName);
     return !runsHere || (this.#stoppedFor.get(storedName) ?? FIRST_ROUND) >= round;
+  }
+
+  /** Whether another process has completed a reprocess, so that its call may have resolved, while this one still follows. */
+  async #isRestarting(name: string): Promise<boolean> {
+    const { rounds, sharing } = this.#running.services;
+    if (sharing === null || this.#running.named(name).reprocess === null) return false;
+    const { stored } = await rounds.read();
+    return stored.get(this.#running.configOf(name).storedName)?.pending === undefined;
   }
 
   #checkNotBegun(name: string): void {
