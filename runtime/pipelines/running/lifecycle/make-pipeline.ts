@@ -50,7 +50,7 @@ import { DeadLetters, type LettersTopic } from '../../event-path/dead-letters/de
 import { redrivesPath } from '../../event-path/dead-letters/resend.ts';
 import { Intake } from '../../event-path/intake/intake.ts';
 import type { Limiters } from '../../event-path/limiters.ts';
-import { makeOperatorRunner } from '../../event-path/operators/operator-runner.ts';
+import { makeOperatorRunner } from '../../event-path/operators/make-operator-runner.ts';
 import { Checkpoint, checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import { GeneratorHealth } from '../../event-path/source/generator-health.ts';
 import { GeneratorWait } from '../../event-path/source/generator-wait.ts';

@@ -1,0 +1,131 @@
+/** Applies one event or tick to a partition's state, completely or not at all, and adds its outputs to those of its batch. */
+
+import { keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { addCounts } from '../../../../core/events/operators/discard-rate.ts';
+import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import { StateFullError } from '../../../../core/events/operators/state-table.ts';
+import { UnclearStateError } from '../../../../core/events/operators/unclear-state.ts';
+import { failureOf } from '../../../../core/events/results/failure.ts';
+import { asRequest, type Reply } from '../../../../core/events/results/reply.ts';
+import { replyTopicOf } from '../../../../core/events/topics/names.ts';
+import { type ChainOutput, OperatorError } from '../../../../core/hooks/operator-chain.ts';
+import { type BatchOutput, sizeOf } from './batch-output.ts';
+import type { RunnerParts } from './runner-parts.ts';
+
+interface ApplyOptions {
+  /** The timestamp of the input's record. */
+  readonly timeMs?: number | undefined;
+  readonly topicId?: string | undefined;
+  /** The input's reply id, if it is a request. */
+  readonly replyId?: string | undefined;
+  readonly state: PartitionState;
+  readonly offset: number;
+  readonly output: BatchOutput;
+  readonly roomMax: number;
+}
+
+export type Applied = 'applied' | 'no room' | 'outage' | ReturnType<typeof failedBy>;
+
+export class Applier {
+  readonly #parts: RunnerParts;
+
+  constructor(parts: RunnerParts) {
+    this.#parts = parts;
+  }
+
+  apply(act: () => readonly ChainOutput[], options: ApplyOptions): Applied {
+    const { state, replyId, output, roomMax } = options;
+    if (this.#parts.states.heldBecause !== null) return 'outage';
+    const undo = state.savepoint();
+    const { changedKeys: changedBefore, sharedValues } = state;
+    this.#parts.misses.count = 0;
+    try {
+      const outputs = act();
+      // An operator may have caught it.
+      if (state.failure !== null) throw state.failure;
+      const size = sizeOf(output) + outputs.length + (output.states.has(state.partition) ? 0 : state.changedKeys);
+      // A bad result may have changed a large value in place. So this runs again, as the first of a batch.
+      const runsAgain = state.sharedValues > sharedValues && outputs.some(({ failure }) => failure !== undefined);
+      output.hasMoreDue ||= size > roomMax || runsAgain || this.#parts.chain.hasMoreDue;
+      if (size > roomMax || runsAgain) {
+        undo();
+        return roomMax === Number.POSITIVE_INFINITY ? state.exactly(() => this.apply(act, options)) : 'no room';
+      }
+      if (outputs.length > 0 || state.changedKeys > changedBefore) this.#take(outputs, options);
+      if (replyId !== undefined && !outputs.some(isPassed)) output.replies.push(filtered(replyId, outputs));
+      output.withoutRow += this.#parts.misses.count;
+      addCounts(output.inputs, this.#parts.chain.inputs);
+      this.#parts.clocks?.onApplied(state, options.offset < 0 ? 'tick' : 'event', this.#parts.chain.hasMoreDue);
+      state.endEvent();
+      return 'applied';
+    } catch (error) {
+      undo();
+      if (options.offset < 0) this.#parts.clocks?.onApplied(state, 'tick', false);
+      const isFull = error instanceof OperatorError && error.cause instanceof StateFullError;
+      if (isFull && this.#parts.clocks?.giveWay(state)) return this.apply(act, options);
+      if (error instanceof OperatorError && error.cause instanceof UnclearStateError) {
+        this.#parts.states.hold(error.message);
+        return 'outage';
+      }
+      return state.failure !== null || this.#parts.haltIfBug(error) ? 'outage' : failedBy(error);
+    }
+  }
+
+  /** Takes all outputs or none. @throws RangeError for an output without a destination */
+  #take(outputs: readonly ChainOutput[], { state, offset, timeMs, topicId, replyId, output }: ApplyOptions): void {
+    const { states, emitted, passed, discards } = output;
+    const first = passed.length;
+    const { stage, to } = this.#parts;
+    if (stage === null && to === null && outputs.some(isPassed)) {
+      throw new RangeError('the output of the last operator has no destination: set a topic (to), or add a handler');
+    }
+    states.set(state.partition, state);
+    if (offset >= 0 && outputs.some(({ discard }) => discard !== undefined))
+      output.unhandled.add(`${state.partition}/${offset}`);
+    // The first output that reaches the handler gets the reply.
+    const request = replyId === undefined ? undefined : outputs.find(isPassed);
+    for (const one of outputs) {
+      const { event, topic, discard, failure } = one;
+      if (failure !== undefined) {
+        output.badResults.push({ ...failure, event, partition: state.partition });
+        continue;
+      }
+      const id = one === request ? replyId : undefined;
+      if (discard !== undefined) discards.push(discard);
+      if (discard !== undefined && topic === null) continue;
+      const target = topic ?? (stage === null ? to : null);
+      if (target !== null)
+        emitted.push({
+          topic: target,
+          inputPartition: state.partition,
+          event: id === undefined ? event : asRequest(event, replyTopicOf(this.#parts.storedName), id),
+        });
+      else {
+        const { partition } = state;
+        const [key, outputIndex] = [keyOf(event), passed.length - first];
+        const delivery = { topic: this.#parts.topic, partition, offset, key, event, timeMs, topicId, outputIndex };
+        passed.push(id === undefined ? delivery : { ...delivery, replyId: id });
+      }
+    }
+  }
+}
+
+function isPassed({ topic, discard, failure }: ChainOutput): boolean {
+  return topic === null && discard === undefined && failure === undefined;
+}
+
+function filtered(id: string, outputs: readonly ChainOutput[]): Reply {
+  const { discard } = outputs.find((one) => one.discard !== undefined) ?? {};
+  const message =
+    discard === undefined
+      ? 'the operators dropped it, kept it, or sent it to another topic'
+      : `operator ${discard.operator} discarded it (${discard.cause}): ${discard.detail}`;
+  return { id, error: { reason: 'filtered', message } };
+}
+
+function failedBy(error: unknown) {
+  const { message, stack } = failureOf(error instanceof OperatorError ? error.cause : error);
+  const failure = { message, stack, retryable: false };
+  if (!(error instanceof OperatorError)) return { failure };
+  return { failure, by: { plugin: error.plugin, hook: `operator ${error.operator}` } };
+}

@@ -1,0 +1,98 @@
+/**
+ * Turns the output of a batch or tick into one outcome: it runs the handler, if there is one, and stages the state for the commit.
+ * If that commit is refused, the state returns to the last one.
+ */
+
+import type { EmittedEvent } from '../../../../core/events/contracts.ts';
+import { DUE_MAX } from '../../../../core/events/operators/time-index.ts';
+import { inRound } from '../../../../core/events/reprocess/round.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import type { DoneOutcome, OperatorBatch } from '../../base/handler/outcome.ts';
+import type { StagedTables } from '../../base/state/operator-states.ts';
+import type { BatchOutput } from './batch-output.ts';
+import type { BatchCounts } from './discards.ts';
+import type { StageResult } from './handler-stage.ts';
+import type { HeldClocks } from './held-clocks.ts';
+import type { RunnerParts } from './runner-parts.ts';
+
+export class BatchOutcomes {
+  /** How many batches were refused, and have taken the state back to the last commit. */
+  rollbacks = 0;
+  readonly #parts: RunnerParts;
+
+  constructor(parts: RunnerParts) {
+    this.#parts = parts;
+  }
+
+  /** Null if the handler was aborted. */
+  async of(events: readonly PendingEvent[], output: BatchOutput): Promise<DoneOutcome | null> {
+    const { states, emitted, passed } = output;
+    const { stage } = this.#parts;
+    const nothing: StageResult = { result: {}, letters: [], skipped: 0, givenUp: [] };
+    const changes = this.#parts.states.changesOf(states.values());
+    const handled = stage === null || passed.length === 0 ? nothing : await stage.run(passed);
+    if (handled === null) return null;
+    const { result, letters, skipped, givenUp } = handled;
+    this.#parts.clocks?.onHandled(passed, result.events ?? []);
+    const bad = this.#parts.badResults.giveUp(output.badResults);
+    for (const { partition, offset } of givenUp) if (offset >= 0) output.unhandled.add(`${partition}/${offset}`);
+    const held = this.#parts.clocks?.stage([...states.values()], events);
+    const tables = this.#parts.states.stage([...states.values()], changes);
+    const published = [...this.#inRound(emitted), ...(result.events ?? []), ...changes.events];
+    return {
+      status: 'done',
+      events,
+      result: { ...result, events: published, replies: [...output.replies, ...(result.replies ?? [])] },
+      batch: {
+        ...this.#blameOf(output),
+        staged: this.#staged(output, tables, held, {
+          inputs: output.inputs,
+          discards: output.discards,
+          withoutRow: output.withoutRow,
+        }),
+        unhandled: output.unhandled.size,
+        letters: [...bad.letters, ...letters],
+        skipped: bad.skipped + skipped,
+        // A user's operator cannot ask, so a large tick counts as asking.
+        hasMoreDue: output.hasMoreDue || published.length >= DUE_MAX,
+      },
+    };
+  }
+
+  #blameOf({ results }: BatchOutput): Pick<OperatorBatch, 'blameResult' | 'isBlamed'> {
+    const { refused } = this.#parts;
+    if (refused === null || results === undefined || results.outputs.length === 0) return {};
+    return { blameResult: () => refused.blame(results), isBlamed: () => results.isBlamed };
+  }
+
+  /** Most operators keep the id of their input, which a later `dedupeMs` or `sql` may have seen before the reprocess. */
+  #inRound(emitted: readonly EmittedEvent[]): readonly EmittedEvent[] {
+    const { round } = this.#parts;
+    if (round === undefined) return emitted;
+    return emitted.map((one) => ({ ...one, event: inRound(one.event, round) }));
+  }
+
+  #staged(
+    { states, results }: BatchOutput,
+    tables: StagedTables,
+    held: ReturnType<HeldClocks['stage']> | undefined,
+    counts: BatchCounts,
+  ) {
+    return {
+      partitions: [...states.keys()],
+      committed: () => {
+        if (results !== undefined) this.#parts.refused?.onCommitted(results);
+        tables.committed();
+        held?.committed();
+        this.#parts.orders.onCommitted();
+        this.#parts.discards.add(counts, this.#parts.seams);
+      },
+      aborted: (why: 'refused' | 'fenced') => {
+        this.rollbacks += 1;
+        tables.aborted(why);
+        held?.aborted(results?.kind === 'tick' && results.isBlamed);
+        this.#parts.orders.onAborted();
+      },
+    };
+  }
+}

@@ -1,0 +1,48 @@
+/** What one batch or tick has produced so far. */
+
+import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
+import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import type { Reply } from '../../../../core/events/results/reply.ts';
+import type { ChainDiscard } from '../../../../core/hooks/operator-chain.ts';
+import type { PlacedResult } from './bad-results.ts';
+import type { NotedResults } from './refused-results.ts';
+
+export interface BatchOutput {
+  readonly discards: ChainDiscard[];
+  readonly inputs: number[];
+  withoutRow: number;
+  /** The events that led to a discard, as `partition/offset`. */
+  readonly unhandled: Set<string>;
+  readonly states: Map<number, PartitionState>;
+  readonly emitted: EmittedEvent[];
+  /** Events for the handler. */
+  readonly passed: Delivery[];
+  /** For requests that no operator output carries on. */
+  readonly replies: Reply[];
+  readonly badResults: PlacedResult[];
+  readonly results: NotedResults | undefined;
+  hasMoreDue: boolean;
+}
+
+export function emptyOutput(results?: NotedResults): BatchOutput {
+  return {
+    results,
+    states: new Map(),
+    emitted: [],
+    passed: [],
+    replies: [],
+    badResults: [],
+    hasMoreDue: false,
+    discards: [],
+    inputs: [],
+    withoutRow: 0,
+    unhandled: new Set(),
+  };
+}
+
+/** Its outputs and changed keys, which `changesMax` bounds. */
+export function sizeOf({ states, emitted, passed, discards, badResults }: BatchOutput): number {
+  let size = emitted.length + passed.length + discards.length + badResults.length;
+  for (const { changedKeys } of states.values()) size += changedKeys;
+  return size;
+}

@@ -1,0 +1,132 @@
+/**
+ * Runs a batch of events through the operators, in the order of their offsets.
+ *
+ * Operators are functions, so an event that makes one throw would fail again and is not retried. Later events of its partition move to
+ * the next batch, so that none overtakes it.
+ * Bound: a batch ends before the event that would bring it above `changesMax` outputs and changed keys.
+ */
+
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import type { ChainOutput } from '../../../../core/hooks/operator-chain.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
+import { causeOf, deriveId, withOwnIdentity } from '../../base/handler/causes.ts';
+import type { Outcome } from '../../base/handler/outcome.ts';
+import { Applier } from './applier.ts';
+import type { BatchOutcomes } from './batch-outcomes.ts';
+import { type BatchOutput, emptyOutput } from './batch-output.ts';
+import { pastOperators } from './handler-stage.ts';
+import { prepareTime, type RunnerParts, statesOf } from './runner-parts.ts';
+
+interface AppliedBatch {
+  readonly done: readonly PendingEvent[];
+  readonly left: readonly PendingEvent[];
+  readonly failed: readonly Outcome[];
+  readonly output: BatchOutput;
+}
+
+export class Batches {
+  readonly #parts: RunnerParts;
+  readonly #applier: Applier;
+  readonly #outcomes: BatchOutcomes;
+
+  constructor(parts: RunnerParts, outcomes: BatchOutcomes) {
+    this.#parts = parts;
+    this.#applier = new Applier(parts);
+    this.#outcomes = outcomes;
+  }
+
+  async run(batch: readonly PendingEvent[]): Promise<readonly Outcome[]> {
+    const states = await statesOf(
+      this.#parts,
+      batch.map(({ partition }) => partition),
+    );
+    if (states === null) return [{ status: 'returned', events: batch }];
+    if (this.#parts.clocks !== null) await this.#parts.clocks.load(states, 'batch');
+    prepareTime(this.#parts, states);
+    this.#parts.clocks?.beforeBatch(batch);
+    const { done, left, failed, output } = await this.#applyAll(batch, states);
+    for (const state of states.values()) if (!output.states.has(state.partition)) state.skip();
+    const outcomes = [...failed, { status: 'returned', events: left } as const];
+    if (done.length === 0) return outcomes;
+    const outcome = await this.#outcomes.of(done, output);
+    return outcome === null ? [{ status: 'returned', events: batch }] : [outcome, ...outcomes];
+  }
+
+  /** Yields within the batch (E374). Ending the batch instead would write the same entries of the state many times. */
+  async #applyAll(batch: readonly PendingEvent[], states: ReadonlyMap<number, PartitionState>): Promise<AppliedBatch> {
+    const output = emptyOutput(this.#parts.refused?.begin('batch'));
+    const rollbacks = this.#outcomes.rollbacks;
+    const [done, left, failed]: [PendingEvent[], PendingEvent[], Outcome[]] = [[], [], []];
+    const halted = new Set<number>();
+    const { clock } = this.#parts.seams;
+    const undos = Array.from(states.values(), (state) => state.savepoint());
+    for (const pending of batch) {
+      const { delivery } = pending;
+      const state = states.get(delivery.partition);
+      if (state === undefined || halted.has(delivery.partition)) {
+        left.push(pending);
+        continue;
+      }
+      let act = () => this.#outputsOf(delivery, state);
+      if (output.results?.isCareful) act = await output.results.withoutRefused(act, state);
+      const mustYield = done.length > 0 && isTurnOver(clock);
+      if (rollbacks !== this.#outcomes.rollbacks || (mustYield && !(await this.#survivesTurn()))) {
+        for (const undo of undos) undo();
+        return { done: [], left: batch, failed: [], output: emptyOutput() };
+      }
+      const roomMax = done.length === 0 ? Number.POSITIVE_INFINITY : this.#parts.changesMax;
+      const { offset, timeMs, topicId, replyId } = delivery;
+      const options = { state, offset, timeMs, topicId, replyId, output, roomMax };
+      const { sharedValues } = state;
+      const outcome = this.#applier.apply(act, options);
+      if (outcome !== 'applied' && state.sharedValues > sharedValues && done.length > 0) {
+        // The event may have changed a large value in place, which only the start of the batch has as it was.
+        for (const undo of undos) undo();
+        const at = batch.indexOf(pending);
+        const again = await this.#applyAll(batch.slice(0, at), states);
+        return { ...again, left: [...again.left, ...batch.slice(at)] };
+      }
+      if (outcome === 'applied') done.push(pending);
+      else if (outcome === 'outage') {
+        left.push(pending);
+        halted.add(delivery.partition);
+      } else if (outcome === 'no room') {
+        left.push(pending);
+        for (const partition of states.keys()) halted.add(partition);
+      } else {
+        halted.add(delivery.partition);
+        failed.push({ status: 'failed', events: [pending], ...outcome });
+      }
+    }
+    return { done, left, failed, output };
+  }
+
+  /** Lets the host run. @returns false if the batch has to start again, because the state that it builds on is gone */
+  async #survivesTurn(): Promise<boolean> {
+    const { seams, closing } = this.#parts;
+    const rollbacks = this.#outcomes.rollbacks;
+    await takeTurn(seams.clock);
+    return rollbacks === this.#outcomes.rollbacks && !closing.signal.aborted;
+  }
+
+  #outputsOf(delivery: Delivery, state: PartitionState): readonly ChainOutput[] {
+    const { chain, seams, stage, to, round, storedName: pipeline, replayClock } = this.#parts;
+    const { event } = delivery;
+    const handled = stage === null ? null : pastOperators(event);
+    if (handled !== null) return chain.bypass(handled);
+    const nowMs = seams.clock.now();
+    this.#parts.clocks?.beforeEvent(state);
+    replayClock?.beforeEvent(delivery, state);
+    const entry = this.#parts.badResults.entryOf(event);
+    const outputs = chain.apply(entry.event, state, nowMs, entry.at);
+    return outputs.map((output, index) => {
+      if (output.failure !== undefined) return output;
+      const topic = output.topic ?? (stage === null ? to : null) ?? delivery.topic;
+      const cause = (): string => deriveId(causeOf(delivery, null), index);
+      const own = withOwnIdentity(output.event, topic, { pipeline, round, cause });
+      return own === output.event ? output : { ...output, event: own };
+    });
+  }
+}

@@ -1,0 +1,175 @@
+/** Creates the parts of a pipeline's operator runner from its configuration. */
+
+import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { loggedNames, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { flowOf } from '../../../../core/events/plan/config-shape.ts';
+import { type ChainLink, OperatorChain } from '../../../../core/hooks/operator-chain.ts';
+import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
+import type { StepContext } from '../../../../core/hooks/steps.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import { sharedAbort } from '../../../kit/shared-abort.ts';
+import { type CheckedPipeline, makeStep } from '../../base/config/check-pipelines.ts';
+import type { EntryKeyFinders } from '../../base/handler/handler-runner.ts';
+import { builtInUrl } from '../../base/plugins/built-in.ts';
+import { OperatorStates } from '../../base/state/operator-states.ts';
+import type { Topics } from '../../base/topics/topics.ts';
+import type { Intake } from '../intake/intake.ts';
+import type { Limiters } from '../limiters.ts';
+import { BadResults } from './bad-results.ts';
+import { Discards, type DiscardsByPipeline } from './discards.ts';
+import { HandlerStage } from './handler-stage.ts';
+import { HeldClocks, type Hold } from './held-clocks.ts';
+import { OperatorRunner } from './operator-runner.ts';
+import { RefusedResults } from './refused-results.ts';
+import type { ReplayClock } from './replay-clock.ts';
+import { TimeOrders } from './time-orders.ts';
+
+/** The maximum outputs and changed keys per transaction, unless a topic takes fewer events at once. */
+const CHANGES_MAX = 2000;
+
+interface OperatorParts {
+  readonly checked: CheckedPipeline;
+  readonly intake: Pick<Intake, 'subscription' | 'store' | 'partitionOf' | 'haltIfBug'>;
+  readonly context: StepContext;
+  readonly isSourceDown: () => Promise<boolean>;
+  /** Default: nothing holds the time. */
+  readonly holdOf?: (clocks: HeldClocks, signal: AbortSignal) => Hold;
+  /** Whether a reprocess pins the watermarks. Default: never. */
+  readonly countsLate?: () => boolean;
+  /** Default: the pipeline was never reprocessed. */
+  readonly replayClock?: ReplayClock | null;
+  /** State of the previous runner of the same operators: used if there is no change log. */
+  readonly states?: OperatorStates | null;
+}
+
+interface OperatorServices {
+  readonly limiters: Limiters;
+  readonly hooks: HookTable;
+  readonly seams: Seams;
+  readonly topics: Topics;
+  /** Where `status` finds the counts. */
+  readonly discards?: DiscardsByPipeline;
+}
+
+/**
+ * Creates the operator runner of a pipeline: its operators, their state and change log, and the handler after them.
+ * @throws PluginError if one of them cannot be created
+ */
+export async function makeOperatorRunner(parts: OperatorParts, services: OperatorServices): Promise<OperatorRunner> {
+  const { checked, intake, context } = parts;
+  const { subscription } = intake;
+  const { name: pipeline, storedName, topic, to } = checked.config;
+  const { seams, topics } = services;
+  const closing = sharedAbort();
+  const links: ChainLink[] = [];
+  const misses = { count: 0 };
+  const onMissingRow = (): void => {
+    misses.count += 1;
+  };
+  for (const step of checked.operators) {
+    const { name, plugin, recipe } = step;
+    const operator = await makeStep(step, 'operator', { ...context, onMissingRow });
+    const isStateless = recipe.stateless === true;
+    // One without state may get a stored value from an earlier one, such as the row of a `lookup`.
+    const meetsState = !isStateless || links.some((earlier) => earlier.isStateless !== true);
+    links.push({ name, plugin, operator, isStateless, changesValues: meetsState && !keepsValues(step) });
+  }
+  const stage = await makeStage(parts, services, closing.signal);
+  const discards = services.discards?.get(pipeline) ?? new Discards();
+  services.discards?.set(pipeline, discards);
+  const badResults = new BadResults({
+    config: checked.config,
+    topic: topics.named(topic),
+    operators: loggedNames(links),
+    seams,
+  });
+  const complete = (event: EventInit) => topics.complete(event, `/pipelines/${storedName}`);
+  const chain = new OperatorChain(links, complete, badResults.areGivenUp);
+  return new OperatorRunner({
+    pipeline,
+    storedName,
+    round: context.round,
+    topic,
+    links,
+    chain,
+    badResults,
+    refused:
+      chain.ticks && badResults.areGivenUp
+        ? new RefusedResults({ topics, chain, to: stage === null ? to : null })
+        : null,
+    haltIfBug: (error) => intake.haltIfBug(error),
+    entryKeyFinders: entryKeyFindersOf(links),
+    subscription,
+    states: makeStates(parts, links, services),
+    discards,
+    misses,
+    isSourceDown: parts.isSourceDown,
+    clocks: clocksOf(parts, links, closing.signal),
+    orders: new TimeOrders({ links, countsLate: parts.countsLate ?? (() => false) }),
+    replayClock: parts.replayClock ?? null,
+    stage,
+    to,
+    changesMax: Math.min(CHANGES_MAX, topics.named(topic).batchMax),
+    batchMax: checked.config.handling.batchMax,
+    seams,
+    closing,
+  });
+}
+
+function clocksOf({ checked, holdOf }: OperatorParts, links: readonly ChainLink[], signal: AbortSignal) {
+  const timed = links.flatMap(({ operator: { timed } }, at) => (timed === undefined ? [] : { at, timed }));
+  if (holdOf === undefined || timed.length === 0) return null;
+  const retimes = checked.config.operators
+    .slice(0, (timed[0]?.at ?? 0) + 1)
+    .some((step) => flowOf(step).timeFrom === 'part');
+  return new HeldClocks(timed, retimes, (clocks) => holdOf(clocks, signal));
+}
+
+function makeStates(
+  { checked, intake, states }: OperatorParts,
+  links: readonly ChainLink[],
+  { seams, topics }: OperatorServices,
+): OperatorStates {
+  const { subscription } = intake;
+  const hasChangeLog =
+    subscription.isTransactional && topics.get(stateTopicOf(checked.config.storedName)) !== undefined;
+  if (!hasChangeLog && states) return states.takeOver();
+  const operators = loggedNames(links);
+  return new OperatorStates({
+    operators,
+    stateful: operators.filter((_, at) => links[at]?.isStateless !== true),
+    // A later operator may change what an earlier one has stored and emitted, such as the row of a `lookup`.
+    guardsValues: !checked.operators.every(keepsValues),
+    subscription,
+    isLoaded: (partition) => intake.partitionOf(partition) !== null,
+    store: hasChangeLog ? intake.store : null,
+    seams,
+  });
+}
+
+/** These never change a value in place. */
+function keepsValues({ name, plugin, recipe }: CheckedPipeline['operators'][number]): boolean {
+  return recipe.keepsValues === true || (name === plugin && builtInUrl('operator', name) !== null);
+}
+
+async function makeStage(
+  { checked, context }: OperatorParts,
+  { seams, limiters, hooks }: OperatorServices,
+  signal: AbortSignal,
+) {
+  const { config, handler } = checked;
+  if (handler === null) return null;
+  const { plugin, name, config: settings } = handler;
+  const step = { plugin, hook: `handler ${name}` };
+  const runner = await handler.open(context);
+  return new HandlerStage({ pipeline: config.name, step, handler: settings, runner, limiters, hooks, seams, signal });
+}
+
+function entryKeyFindersOf(links: readonly ChainLink[]): EntryKeyFinders {
+  const names = loggedNames(links);
+  return new Map(
+    links.flatMap(({ operator, isStateless }, at) =>
+      isStateless === true ? [] : [[names[at] ?? '', operator.keyOfEntry?.bind(operator) ?? null] as const],
+    ),
+  );
+}

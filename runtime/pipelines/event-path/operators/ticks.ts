@@ -1,0 +1,96 @@
+/** Runs what is due in the operators without an event: a tick each second, and extra ticks for what the hold releases. */
+
+import { DUE_MAX } from '../../../../core/events/operators/time-index.ts';
+import { setLimits } from '../../../../core/events/operators/time-limits.ts';
+import type { Failure } from '../../../../core/events/results/failure.ts';
+import { logFailure } from '../../../events/shared/pipeline-log.ts';
+import type { DoneOutcome } from '../../base/handler/outcome.ts';
+import { Applier } from './applier.ts';
+import type { BatchOutcomes } from './batch-outcomes.ts';
+import { emptyOutput, sizeOf } from './batch-output.ts';
+import { prepareTime, type RunnerParts, statesOf } from './runner-parts.ts';
+import type { TickGate } from './tick-gate.ts';
+
+export class Ticks {
+  readonly #parts: RunnerParts;
+  readonly #applier: Applier;
+  readonly #outcomes: BatchOutcomes;
+  readonly #gate: TickGate;
+
+  constructor(parts: RunnerParts, outcomes: BatchOutcomes, gate: TickGate) {
+    this.#parts = parts;
+    this.#applier = new Applier(parts);
+    this.#outcomes = outcomes;
+    this.#gate = gate;
+  }
+
+  /**
+   * Does what is due in the partitions of this member; null if nothing is. Skips partitions with unprocessed events: in event
+   * time, they have not advanced beyond their last processed event.
+   */
+  async all(): Promise<DoneOutcome | null> {
+    const { chain, seams, orders, replayClock } = this.#parts;
+    const states = await statesOf(this.#parts, []);
+    const output = emptyOutput(this.#parts.refused?.begin('tick'));
+    // The time first: a partition without a backlog has then processed all that came before it.
+    const nowMs = seams.clock.now();
+    const hasBacklog = await this.#gate.backlogs();
+    const { runningMs, suppliedMs } = this.#gate;
+    if (states === null) return null;
+    if (this.#parts.clocks !== null) await this.#parts.clocks.load(states, 'tick');
+    prepareTime(this.#parts, states);
+    for (const state of states.values()) {
+      const isQuiet = !hasBacklog(state.partition);
+      if (!isQuiet && !orders.isClosing(state)) continue;
+      const isSilent = replayClock?.beforeTick(state, isQuiet) ?? isQuiet;
+      setLimits(state, { suppliedMs: isSilent ? suppliedMs : 0 });
+      const retry = this.#parts.clocks?.beforeTick(state);
+      const sizeBefore = sizeOf(output);
+      const roomMax = sizeBefore === 0 ? Number.POSITIVE_INFINITY : this.#parts.changesMax;
+      let tick = () => chain.tick(state, nowMs, runningMs);
+      if (output.results?.isCareful) tick = await output.results.withoutRefused(tick, state);
+      const outcome = this.#applier.apply(tick, { state, offset: -1, output, roomMax });
+      // The next tick does the rest.
+      if (outcome === 'no room') {
+        retry?.();
+        break;
+      }
+      if (outcome === 'applied' && !chain.hasMoreDue && sizeOf(output) - sizeBefore < DUE_MAX) orders.onTicked(state);
+      if (typeof outcome !== 'string') this.#reportTick(outcome.failure);
+      if (!output.states.has(state.partition)) state.skip();
+    }
+    const outcome = sizeOf(output) > 0 ? await this.#outcomes.of([], output) : null;
+    if (sizeOf(output) === 0) orders.onCommitted();
+    this.#parts.clocks?.afterTick(nowMs, Math.min(runningMs, suppliedMs));
+    return outcome;
+  }
+
+  /** Emits what the hold has released, or an event has left. Other operators get no such tick, because they count on one each second. */
+  async release(): Promise<DoneOutcome | null> {
+    const { chain, seams, clocks, changesMax } = this.#parts;
+    const states = await statesOf(this.#parts, []);
+    if (states === null || clocks === null) return null;
+    await clocks.load(states, 'tick');
+    prepareTime(this.#parts, states);
+    const output = emptyOutput(this.#parts.refused?.begin('tick'));
+    for (const state of [...states.values()].filter((one) => clocks.isDue(one))) {
+      const roomMax = sizeOf(output) === 0 ? Number.POSITIVE_INFINITY : changesMax;
+      const { only, countsIdle } = clocks.extraTickOf(state);
+      let tick = () => chain.tick(state, seams.clock.now(), countsIdle ? this.#gate.runningMs : 0, only);
+      this.#parts.replayClock?.beforeTick(state, true);
+      const retry = clocks.beforeTick(state);
+      if (output.results?.isCareful) tick = await output.results.withoutRefused(tick, state);
+      const outcome = this.#applier.apply(tick, { state, offset: -1, output, roomMax });
+      if (outcome === 'no room') retry();
+      if (typeof outcome !== 'string') this.#reportTick(outcome.failure);
+      if (!output.states.has(state.partition)) state.skip();
+    }
+    return sizeOf(output) === 0 ? null : await this.#outcomes.of([], output);
+  }
+
+  #reportTick({ message, stack }: Failure): void {
+    this.#parts.orders.onTickFailed(message);
+    const notice = { kind: 'timed action', text: 'a timed action of its operators failed' };
+    logFailure(this.#parts.seams.log, notice, { message, stack });
+  }
+}
