@@ -49,6 +49,7 @@ export {
 export { defineZnode, type InvalidZnode, type ZnodeDefinition } from '../../core/hooks/znode-definition.ts';
 export { ConfigError, EnsembleError, PluginError } from '../../core/kit/errors.ts';
 export type { Finding } from '../../core/kit/findings/finding.ts';
+export type { Notice } from '../../core/kit/findings/notice.ts';
 export type { LocalClient } from '../client/local/local-client.ts';
 export type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
 export { DirectoryInUseError } from '../ensemble/storage/errors.ts';

@@ -1,5 +1,6 @@
 /** `threadkeeper status` and `threadkeeper debug`: print the state of a running process, or inject faults into it. */
 
+import { type Notice, noticeText } from '../../core/kit/findings/notice.ts';
 import { BLOCKED_MS, blockedMainThread, type Finding, problemText } from '../../core/kit/findings/finding.ts';
 import { epochOf, toZxid, type Zxid } from '../../core/kit/zxid.ts';
 import type { RuntimeStatus } from '../app/assembly/runtime.ts';
@@ -78,7 +79,7 @@ export function formatStatus(sent: RuntimeStatus): string {
   ];
   const problems = new Set(findings.map(problemText));
   const listed = findings.length === 0 ? [] : ['', 'findings:', ...findings.map(formatFinding)];
-  return [formatVerdict(findings), ...listed, ...parts.filter((line) => !problems.has(line))].join('\n');
+  return [formatVerdict(findings), ...listed, ...formatNotices(status.notices), ...parts.filter((line) => !problems.has(line))].join('\n');
 }
 
 /** In the words of the web page. */
@@ -90,6 +91,11 @@ function formatVerdict(findings: readonly Finding[]): string {
 
 function formatFinding(found: Finding): string {
   return `${problemText(found)}\n  [${found.level}: ${found.code}] ${found.advice}`;
+}
+
+function formatNotices(notices: readonly Notice[] = []): readonly string[] {
+  const lines = notices.map((one) => `${noticeText(one)}\n  [${one.code}] ${one.advice}`);
+  return lines.length === 0 ? [] : ['', 'notices (these may be meant):', ...lines];
 }
 
 function formatReplicas({ replicas, version }: ReturnType<typeof currentStatus>): string {

@@ -21,6 +21,7 @@
  *     one trip    in that pass, the job also stays an object, and needs one call of its handler (trip-ends.ts)
  */
 
+import { noticesMember } from '../../core/kit/findings/notice.ts';
 import type { Observable } from 'rxjs';
 import type { DeadLetter, Delivery } from '../../core/events/contracts.ts';
 import { copyGiven } from '../../core/events/envelope/data-copy.ts';
@@ -241,6 +242,7 @@ export class Pipelines {
       pipelines: this.#running.all().map(({ name }) => this.statusOf(name)),
       topics: services.topics.all().map(topicStatusOf),
       ...services.memory.status,
+      ...noticesMember(services.notices.current()),
     };
   }
 
@@ -282,6 +284,7 @@ export class Pipelines {
         await stages.sink?.sink.work.measure(late.signal);
         if (countLetters && pipeline.countsLetters) letters.open = await countLetters(name);
       });
+    if (only === undefined) measured.push(this.#running.services.notices.measure());
     await raceAbort(Promise.allSettled([...measured, this.maintenance.untilRecalled()]), late.signal).catch(() => {}); // `stall` says why
     clearTimeout(timer);
   }

@@ -7,6 +7,8 @@
  * `partitions`, and those for deduplication, retention and compaction.
  */
 
+import { NoticeBoard } from '../../core/events/notices/notice-board.ts';
+import { ForgottenIds } from '../../core/events/notices/forgotten-ids.ts';
 import type { Delivery } from '../../core/events/contracts.ts';
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { eventSelector } from '../../core/events/erase/erased-records.ts';
@@ -43,6 +45,8 @@ interface KeptTopic {
 const keptTopics = new WeakMap<MapZnodes, Map<string, KeptTopic>>();
 
 export class MemoryEventLog implements EventLogAccess {
+  readonly notices = new NoticeBoard((text) => this.#log.warn(text));
+  readonly #forgotten = new Map<string, ForgottenIds>();
   readonly #znodes: MapZnodes;
   readonly #clock: Clock;
   readonly #log: Pick<PluginLog, 'warn'>;
@@ -127,12 +131,21 @@ export class MemoryEventLog implements EventLogAccess {
     };
   }
 
+  /** Topics are never removed here, so nothing ends the watch. */
+  #forgottenIn(topic: string): ForgottenIds {
+    const follow = this.notices.until(new AbortController().signal);
+    const forgotten = this.#forgotten.get(topic) ?? new ForgottenIds(topic, () => this.#clock.now(), follow);
+    this.#forgotten.set(topic, forgotten);
+    return forgotten;
+  }
+
   #open(name: string, kept: KeptTopic, from: TopicReading['from']): ModelTopic {
     const { settings, cleanups } = kept;
     const { partitions, dedupeMs: windowMs, dedupeCount: countMax } = settings;
     const clock = this.#clock;
     const windows = () => {
       kept.windows ??= Array.from({ length: partitions }, () => new DedupeWindow<true>({ windowMs, countMax }));
+      for (const window of kept.windows) window.onForgotten = this.#forgottenIn(name).onForgotten;
       return kept.windows;
     };
     const topic = new ModelTopic({

@@ -7,6 +7,7 @@
  * Whatever moves a topology's clock waits for those too, while an attempt is running (running-calls.ts).
  */
 
+import { noticesMember } from '../../core/kit/findings/notice.ts';
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import { firstValueFrom, type Observable, Subject } from 'rxjs';
@@ -253,8 +254,11 @@ export class TestTopology extends CoordinatedOperations {
     super();
     const { pipelines } = parts;
     const status = async () => {
-      const facts = { replicas: [], pipelines: pipelines.status(), plugins: await pipelines.health() };
-      return { ...facts, findings: findingsOf(facts) };
+      await pipelines.services.notices.measure();
+      const { notices = [], ...own } = pipelines.status();
+      const facts = { replicas: [], pipelines: own, plugins: await pipelines.health() };
+      const all = [...notices, ...parts.eventLog.notices.current()];
+      return { ...facts, findings: findingsOf(facts), ...noticesMember(all) };
     };
     this.#host = { pipelines, status, znodeHost: async () => parts.znodeHost };
     this.#parts = parts;

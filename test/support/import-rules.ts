@@ -58,7 +58,7 @@ function events(folder: string, below: readonly string[]): ImportRule {
 
 /** From the ground up. Give a new folder its place here: until then, no other folder may import it. */
 const CORE_EVENT_FOLDERS = `batch-bytes envelope contracts.ts records topics disk groups kafka log move schemas registry
-  store labels tenants tasks state entries streams results task-requests operators progress scheduling timeline plan time erase reprocess`.split(
+  store labels tenants tasks state entries streams results task-requests operators notices progress scheduling timeline plan time erase reprocess`.split(
   /\s+/,
 );
 const PIPELINE_FOLDERS = grouped({

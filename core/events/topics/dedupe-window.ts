@@ -9,10 +9,13 @@
 import { emitIdOf, hasDerivedId } from '../envelope/emit-id.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 
-interface WindowBounds {
+export interface WindowBounds {
   readonly windowMs: number;
   readonly countMax: number;
 }
+
+/** An id has left the window for lack of room. */
+export type OnForgotten = (seenMs: number, nowMs: number, bounds: WindowBounds) => void;
 
 interface DedupeEntry<Value> {
   readonly timeMs: number;
@@ -34,6 +37,7 @@ export function isNewlyEmitted(event: CloudEvent, topic: string): boolean {
 }
 
 export class DedupeWindow<Value> {
+  onForgotten: OnForgotten = () => {};
   readonly #bounds: WindowBounds;
   /** In the order of arrival: the first is the oldest. */
   readonly #seen = new Map<string, DedupeEntry<Value>>();
@@ -59,6 +63,7 @@ export class DedupeWindow<Value> {
       const isOld = timeMs - seen.timeMs > this.#bounds.windowMs;
       if (!isOld && this.#seen.size <= this.#bounds.countMax) return;
       this.#seen.delete(oldest);
+      if (!isOld) this.onForgotten(seen.timeMs, timeMs, this.#bounds);
     }
   }
 

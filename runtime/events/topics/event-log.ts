@@ -9,6 +9,7 @@
  * a time runs it: the lock on the data directory ensures that. Closing rejects waiting calls, and lets the owners close their files.
  */
 
+import { NoticeBoard } from '../../../core/events/notices/notice-board.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { copyGiven } from '../../../core/events/envelope/data-copy.ts';
 import { type CloudEvent, completeEvent, type EventInit } from '../../../core/events/envelope/envelope.ts';
@@ -119,6 +120,8 @@ export class EventLog implements EventLogAccess {
   readonly upkeep: Upkeep;
   /** @internal Topics that were taken from their files. Those don't show empty partitions, so the configuration may add some. */
   foundTopics = new Set<string>();
+  /** @internal Those of its topics. */
+  readonly notices = new NoticeBoard((text) => this.#options.seams.log.warn(text));
   readonly #options: EventLogOptions;
   /** The topics for which `publish` has warned of a duplicate. */
   readonly #withDuplicates = new WeakSet<TopicLog>();
@@ -701,6 +704,7 @@ export class EventLog implements EventLogAccess {
       diskRefusal: (events) => this.upkeep.refusalOf(topic, events, this.#budget.taken),
       transactions: this.#transactions,
       clock: this.#options.seams.clock,
+      notices: this.notices,
       subscribe: (group) =>
         this.#groupOf(checkName('group', group), topic).join({ from: 'start', prefetchBytes: PREFETCH_BYTES }),
     });

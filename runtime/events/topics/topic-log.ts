@@ -10,6 +10,8 @@
  * `PublishRefusedError` names. A prepared part becomes visible as a whole together with the znodes of its transaction, or never.
  */
 
+import type { NoticeBoard } from '../../../core/events/notices/notice-board.ts';
+import { ForgottenIds } from '../../../core/events/notices/forgotten-ids.ts';
 import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.ts';
 import { Partitioner, partitionOfKey, partitionWantedBy } from '../../../core/events/envelope/partitioner.ts';
 import { identityOf } from '../../../core/events/topics/dedupe-window.ts';
@@ -48,6 +50,7 @@ export interface TopicLogOptions {
   readonly diskRefusal: (events: readonly CloudEvent[]) => string | null;
   readonly transactions: Transactions;
   readonly clock: Clock;
+  readonly notices: NoticeBoard;
   readonly subscribe: (group: string) => Subscription;
 }
 
@@ -84,12 +87,13 @@ export class TopicLog implements Propagator {
   #partitioner: Partitioner;
   /** By partition, from its first use. */
   readonly #duplicates: DuplicateFilter[] = [];
+  #forgotten: ForgottenIds | undefined;
   /** Calls that wait for the end of a pause, in order; null: there is no pause. */
   #paused: (() => void)[] | null = null;
   #writes = 0;
   #published = 0;
   #repeated = 0;
-  #isClosed = false;
+  readonly #closing = new AbortController();
 
   constructor(options: TopicLogOptions) {
     const { name, id, partitions, settings } = options;
@@ -277,7 +281,7 @@ export class TopicLog implements Propagator {
   }
 
   subscribe(group: string): Subscription {
-    if (this.#isClosed) throw new Error(`topic ${this.name} is closed`);
+    if (this.#closing.signal.aborted) throw new Error(`topic ${this.name} is closed`);
     return this.#options.subscribe(group);
   }
 
@@ -288,7 +292,7 @@ export class TopicLog implements Propagator {
 
   /** Rejects waiting calls, and lets the owners close their files. Idempotent. */
   async end(): Promise<void> {
-    this.#isClosed = true;
+    this.#closing.abort();
     const reason = new Error(`topic ${this.name} was closed`);
     await Promise.all(this.partitions.map((partition) => partition.close(reason)));
   }
@@ -385,8 +389,13 @@ export class TopicLog implements Propagator {
   }
 
   #duplicatesOf(partition: Partition): DuplicateFilter {
-    const { settings, clock } = this.#options;
-    const filter = this.#duplicates[partition.index] ?? new DuplicateFilter(partition, settings, clock);
+    return this.#duplicates[partition.index] ?? this.#addFilter(partition);
+  }
+
+  #addFilter(partition: Partition): DuplicateFilter {
+    const { settings, clock, notices } = this.#options;
+    this.#forgotten ??= new ForgottenIds(this.name, () => clock.elapsedMs(), notices.until(this.#closing.signal));
+    const filter = new DuplicateFilter(partition, settings, clock, this.#forgotten.onForgotten);
     this.#duplicates[partition.index] = filter;
     return filter;
   }

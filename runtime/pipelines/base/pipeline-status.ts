@@ -1,5 +1,6 @@
 /** What pipelines report for `threadkeeper status`, metrics and programs. Plain data; counters start with the process. */
 
+import type { Notice } from '../../../core/kit/findings/notice.ts';
 import type { CallProgress } from '../../../core/events/progress/call-ends.ts';
 import { RECENT_MS, type RecentFailures } from '../../../core/events/progress/recent-outcomes.ts';
 import type { FailureStreak } from '../../../core/events/scheduling/failure-streaks.ts';
@@ -246,6 +247,8 @@ export interface PipelinesStatus {
   readonly topics: readonly TopicStatus[];
   /** The main thread's budget. Absent unless it has evicted something in the last minute. */
   readonly memory?: MemoryStatus;
+  /** @internal Those of this process. A runtime's `status` has those of all processes, beside its findings. */
+  readonly notices?: readonly Notice[];
 }
 
 /** A poison event that blocks others, with its pipeline and topic. */

@@ -6,6 +6,7 @@
  * idle app.
  */
 
+import { noticesMember } from '../../../../core/kit/findings/notice.ts';
 import { quorumSize } from '../../../../core/ensemble/zab/quorum.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import type { JudgedFinding } from '../../../../core/kit/findings/finding.ts';
@@ -93,7 +94,7 @@ export class HealthPart implements Part {
       processes.length === 0 ? own.groupSigns : processes.flatMap(({ report }) => report?.groupSigns ?? []);
     // Each process measures for its report.
     if (this.#uses.processes.all === null) await running?.measureWork();
-    const { pipelines = [], topics = [], ...rest } = running?.status() ?? {};
+    const { pipelines = [], topics = [], notices = [], ...rest } = running?.status() ?? {};
     const { plugins, invalidZnodes, lacksWorker } = await this.#askSlowFacts();
     const status = {
       version: this.#version,
@@ -107,7 +108,9 @@ export class HealthPart implements Part {
       plugins,
     };
     const facts = { ...own, ...status, ...this.#quorum(silent), ...this.#crashes(), groupSigns, lacksWorker };
-    return { ...status, findings: findingsOf(facts) };
+    const ofTopics = this.#uses.eventLog.current?.notices.current() ?? [];
+    const ofOthers = processes.flatMap(({ report }) => report?.notices ?? []);
+    return { ...status, findings: findingsOf(facts), ...noticesMember([...notices, ...ofOthers, ...ofTopics]) };
   }
 
   async #leftBehind() {
@@ -165,6 +168,7 @@ export class HealthPart implements Part {
       if (needsFacts) await Promise.all([this.#askSlowFacts(), this.#checkCatalog()]);
       this.#groups = await this.#askGroups(needsFacts ? 'all' : 'new');
       if (signal.aborted) return;
+      void running.services.notices.measure();
       const status = running.knownStatus();
       this.#noteRunning(status);
       this.#logEndedGenerators(status);

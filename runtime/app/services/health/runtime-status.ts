@@ -1,5 +1,6 @@
 /** What `status` reports of a running process. */
 
+import type { Notice } from '../../../../core/kit/findings/notice.ts';
 import type { Mismatch } from '../../../../core/events/plan/mismatches.ts';
 import type { PluginHealth } from '../../../../core/hooks/plugin-hooks.ts';
 import type { InvalidZnode } from '../../../../core/hooks/znode-definition.ts';
@@ -24,6 +25,8 @@ export interface RuntimeStatus {
   readonly version?: string;
   /** What is wrong, the worst first. Empty if all is well, and absent if a process of an older release responds. */
   readonly findings?: readonly Finding[];
+  /** What looks like a mistake but may be meant, in all processes. It does not count against the health. Absent if there is none. */
+  readonly notices?: readonly Notice[];
   /** The connection to an external ensemble. Absent if the replicas run in this process. */
   readonly connection?: Connection;
   readonly replicas: readonly (ReplicaStatus & ReplicaPorts)[];

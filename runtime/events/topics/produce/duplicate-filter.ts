@@ -7,7 +7,7 @@
  */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import { DedupeWindow, identityOf, isNewlyEmitted } from '../../../../core/events/topics/dedupe-window.ts';
+import { DedupeWindow, identityOf, isNewlyEmitted, type OnForgotten } from '../../../../core/events/topics/dedupe-window.ts';
 import type { TopicSettings } from '../../../../core/events/topics/topic-settings.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { readEvents } from '../batches.ts';
@@ -62,11 +62,12 @@ export class DuplicateFilter {
   readonly #window: DedupeWindow<SendOutcome>;
   #windowRead: Promise<void> | null = null;
 
-  constructor(partition: Partition, settings: TopicSettings, clock: Clock) {
+  constructor(partition: Partition, settings: TopicSettings, clock: Clock, onForgotten: OnForgotten) {
     this.#partition = partition;
     this.#settings = settings;
     this.#clock = clock;
     this.#window = new DedupeWindow({ windowMs: settings.dedupeMs, countMax: settings.dedupeCount });
+    this.#window.onForgotten = onForgotten;
   }
 
   /** Resolves once the window knows the end of the log. */

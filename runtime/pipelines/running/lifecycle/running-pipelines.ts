@@ -3,6 +3,8 @@
  * services and their lock. Your program's events enter here, for as long as a stop admits them.
  */
 
+import { namedLog } from '../../../events/shared/pipeline-log.ts';
+import { NoticeBoard } from '../../../../core/events/notices/notice-board.ts';
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { type IsForRun, markPublished } from '../../../../core/events/envelope/shared-ids.ts';
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
@@ -88,7 +90,7 @@ export class RunningPipelines {
   readonly catalog: CatalogAccess;
   readonly origin: string;
   readonly wrapHandler: WrapHandler | undefined;
-  readonly services: PipelineServices & { readonly discards: DiscardsByPipeline };
+  readonly services: PipelineServices & { readonly discards: DiscardsByPipeline; readonly notices: NoticeBoard };
   readonly lock: PipelineLock;
   readonly otherPools: OtherPools | null;
   /** A reload changes these three together. */
@@ -169,6 +171,7 @@ export class RunningPipelines {
         signal: this.ended.signal,
       }),
       discards: new Map(),
+      notices: new NoticeBoard((text, pipeline = '') => namedLog(seams.log, pipeline).warn(text)),
       feeders: () => (this.#feeders ??= new Feeders(this, this.#askOthers)),
       merges: () => (this.#merges ??= new Merges(this, this.services.feeders())),
       keyStates: new Map(),

@@ -1,0 +1,87 @@
+/**
+ * Notices: what looks like a mistake, but may be meant. Alerts fire on every finding, so a notice is none. It changes neither the
+ * verdict nor a metric.
+ */
+
+/** Something that may explain a missing or a wrong number, and may also be what you want. It never makes an app unhealthy. */
+export interface Notice {
+  /** Such as `absent-part`. A code keeps its meaning, and later versions may add more. */
+  readonly code: string;
+  /** A notice has either a pipeline or a topic. */
+  readonly pipeline?: string;
+  readonly topic?: string;
+  /** A short title, such as "Absent part". */
+  readonly label: string;
+  /** What was seen. */
+  readonly detail: string;
+  /** What to do if you did not mean it. */
+  readonly advice: string;
+  /** Only for a reprocess: how many offsets it has read again, and how many it has to. */
+  readonly progress?: { readonly done: number; readonly total: number };
+}
+
+interface NoticeKind {
+  readonly label: string;
+  /** `PIPELINE` stands for the pipeline's name. */
+  readonly advice: string;
+  /** `once` until a restart or a reload, or `each time` that it appears. `never`: the operation has a line of its own. */
+  readonly isLogged: 'once' | 'each time' | 'never';
+}
+
+export const NOTICE_KINDS = {
+  'absent-part': {
+    label: 'Absent part',
+    advice:
+      'If the name is wrong, correct it. To repair earlier results, then run: threadkeeper events reprocess PIPELINE',
+    isLogged: 'once',
+  },
+  'empty-join-side': {
+    label: 'Empty side of a join',
+    advice: 'Check what selects that side, and that its events reach the pipeline.',
+    isLogged: 'once',
+  },
+  'quiet-partition': {
+    label: 'Quiet partition',
+    advice:
+      'Set idleMs, so that time also passes without events. To close them once, run: threadkeeper events advance PIPELINE --to TIME',
+    isLogged: 'once',
+  },
+  'hold-gave-way': {
+    label: 'Hold has given way',
+    advice:
+      'Fix the cause. If status then counts late events, run: threadkeeper events reprocess PIPELINE --count-late',
+    isLogged: 'each time',
+  },
+  'dedupe-forgets': {
+    label: 'Ids forgotten early',
+    advice: 'Raise dedupeCount and restart, give the topic more partitions, or lower dedupeMs.',
+    isLogged: 'once',
+  },
+  'start-is-gone': {
+    label: 'Start is gone',
+    advice: 'If you need results that include them, publish those events again. Otherwise ignore the first results.',
+    isLogged: 'once',
+  },
+  reprocessing: {
+    label: 'Reprocess',
+    advice: 'Its state and its results are incomplete until it has caught up.',
+    isLogged: 'never',
+  },
+} as const satisfies Record<string, NoticeKind>;
+
+export type NoticeCode = keyof typeof NOTICE_KINDS;
+
+/** Such as `hourly: operator window reads …`. */
+export function noticeText({ pipeline, detail }: Notice): string {
+  return pipeline === undefined ? detail : `${pipeline}: ${detail}`;
+}
+
+/** As a member of a status, which has none if there are no notices. What several processes report is listed once. */
+export function noticesMember(notices: readonly Notice[]): { readonly notices?: readonly Notice[] } {
+  const unique = new Map<string, Notice>();
+  for (const one of notices) {
+    const key = one.progress === undefined ? noticeText(one) : `${one.code} ${one.pipeline}`;
+    if (!unique.has(key)) unique.set(key, one);
+  }
+  return unique.size === 0 ? {} : { notices: [...unique.values()] };
+}
