@@ -42,6 +42,7 @@ import { spaceAt } from '../kit/free-space.ts';
 import { listenError } from '../kit/listen-error.ts';
 import { limitMemory, processBytes } from '../kit/thread-memory.ts';
 import { ExitCode } from './base/exit-code.ts';
+import { starterAppIn } from './base/starter-app.ts';
 import {
   type DirectoryFact,
   type Finding,
@@ -56,7 +57,6 @@ import {
   judgeRunning,
   type PortFact,
 } from './doctor-findings.ts';
-import { starterAppIn } from './init.ts';
 import { lookAtCache } from './warm-cache.ts';
 
 /** Writes per directory; the median counts. */

@@ -30,7 +30,8 @@ export function declareEvents(program: Command, run: RunCommand): void {
   declareGroups(events, run);
   declareFlow(events, run);
   declareParked(events, run);
-  declareState(events, run);
+  declareStateReads(events, run);
+  declareStateChanges(events, run);
   declareRuns(events, run);
   declareDeadLetters(events, run);
   declareLosses(events, run);
@@ -202,24 +203,26 @@ function declareParked(events: Command, run: RunCommand): void {
     .action(run(async () => (await import('./events/pipelines.ts')).cancelEvents));
 }
 
-function declareState(events: Command, run: RunCommand): void {
+const KEY_PREFIX = ['--prefix <P>', 'only keys that start with P'] as const;
+const WHERE = [
+  '--where <LABEL[=VALUE]>',
+  'only keys with this label; you can repeat it',
+  (one: string, earlier: string[] = []) => [...earlier, one],
+] as const;
+
+function stateCommand(events: Command, name: string, description: string): Command {
+  return askingCommand(events, name, description).argument('<PIPELINE>', 'name of a pipeline whose handler has state');
+}
+
+function declareStateReads(events: Command, run: RunCommand): void {
   const ofKeys = (name: string, description: string): Command =>
-    ofState(name, description)
+    stateCommand(events, name, description)
       .option('--key <K>', 'only this key')
       .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100);
-  const ofState = (name: string, description: string): Command =>
-    askingCommand(events, name, description).argument('<PIPELINE>', 'name of a pipeline whose handler has state');
-  const ifState = ['--if-state <JSON>', 'only if this is its state now; null if it has none'] as const;
-  const prefix = ['--prefix <P>', 'only keys that start with P'] as const;
-  const where = [
-    '--where <LABEL[=VALUE]>',
-    'only keys with this label; you can repeat it',
-    (one: string, earlier: string[] = []) => [...earlier, one],
-  ] as const;
   ofKeys('state', "list the committed state of a pipeline's keys, in key order")
     .argument('[KEY]', 'show this key, with what operators hold for it, such as its open windows')
-    .option(...prefix)
-    .option(...where)
+    .option(...KEY_PREFIX)
+    .option(...WHERE)
     .option('--after <K>', 'only keys after K, for the next page')
     .addHelpText(
       ...examples(
@@ -228,18 +231,18 @@ function declareState(events: Command, run: RunCommand): void {
       ),
     )
     .action(run(async () => (await import('./events/state.ts')).printState));
-  ofState('count-state', "count a pipeline's keys by the value of a label")
+  stateCommand(events, 'count-state', "count a pipeline's keys by the value of a label")
     .requiredOption('--by <LABEL>', 'the name of the label')
-    .option(...prefix)
+    .option(...KEY_PREFIX)
     .action(run(async () => (await import('./events/state.ts')).printCounts));
-  ofState('entries', "list a key's entries, in the order of their names")
+  stateCommand(events, 'entries', "list a key's entries, in the order of their names")
     .requiredOption('--key <K>', 'the key')
     .option('--prefix <P>', 'only names that start with P')
     .option('--after <NAME>', 'only entries after this one, for the next page')
     .option('--reverse', 'list the last name first')
     .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100)
     .action(run(async () => (await import('./events/state.ts')).printEntries));
-  ofState('tasks', "list a key's tasks")
+  stateCommand(events, 'tasks', "list a key's tasks")
     .requiredOption('--key <K>', 'the key')
     .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100)
     .action(run(async () => (await import('./events/state.ts')).printTasks));
@@ -252,7 +255,11 @@ function declareState(events: Command, run: RunCommand): void {
     .option('--limit <N>', 'the last N entries, up to 1000', wholeNumber({ min: 1, max: 1000 }), 100)
     .option('--before <CURSOR>', 'only entries before the one with this cursor')
     .action(run(async () => (await import('./events/timeline.ts')).printTimeline));
-  ofState('set-state', "change a key's state, timers, entries, labels or tasks, in order with its events")
+}
+
+function declareStateChanges(events: Command, run: RunCommand): void {
+  const ifState = ['--if-state <JSON>', 'only if this is its state now; null if it has none'] as const;
+  stateCommand(events, 'set-state', "change a key's state, timers, entries, labels or tasks, in order with its events")
     .argument('[STATE]', 'the new state as JSON; without it, the state stays')
     .requiredOption('--key <K>', 'the key')
     .option('--timers <JSON>', 'timers to set or cancel, as a handler returns them')
@@ -262,16 +269,20 @@ function declareState(events: Command, run: RunCommand): void {
     .option(...ifState)
     .addHelpText(...examples(`threadkeeper events set-state carts --key ada '["tea"]' --timers '{"idle":null}'`))
     .action(run(async () => (await import('./events/set-state.ts')).setState));
-  ofState('delete-state', "delete a key's state, entries and labels, and cancel its timers")
+  stateCommand(events, 'delete-state', "delete a key's state, entries and labels, and cancel its timers")
     .requiredOption('--key <K>', 'the key')
     .option(...ifState)
     .action(run(async () => (await import('./events/set-state.ts')).deleteState));
-  ofState('export-state', "print a pipeline's keys with their state, timers, entries and labels, as JSON lines")
-    .option(...prefix)
-    .option(...where)
+  stateCommand(
+    events,
+    'export-state',
+    "print a pipeline's keys with their state, timers, entries and labels, as JSON lines",
+  )
+    .option(...KEY_PREFIX)
+    .option(...WHERE)
     .addHelpText(...examples('threadkeeper events export-state carts > carts.jsonl'))
     .action(run(async () => (await import('./events/state.ts')).exportState));
-  ofState('import-state', 'set keys from JSON lines on stdin, as export-state prints them')
+  stateCommand(events, 'import-state', 'set keys from JSON lines on stdin, as export-state prints them')
     .addHelpText(...examples('threadkeeper events import-state carts < carts.jsonl'))
     .action(run(async () => (await import('./events/set-state.ts')).importState));
 }
@@ -397,7 +408,7 @@ function declareDeadLetters(events: Command, run: RunCommand): void {
   const dlq = events
     .command('dlq')
     .description(
-      "inspect and redrive dead letters: from the pipeline's dead-letter topic, or the last 1000 kept in memory",
+      "inspect, redrive and discard dead letters: from the pipeline's dead-letter topic, or the last 1000 kept in memory",
     );
   lettersOf(dlq, 'list', 'list dead letters that were not redriven, one per line').action(
     run(async () => (await import('./events/dead-letters.ts')).listLetters),
@@ -417,6 +428,12 @@ function declareDeadLetters(events: Command, run: RunCommand): void {
       ),
     )
     .action(run(async () => (await import('./events/dead-letters.ts')).redriveLetters));
+  filtered(dlq, 'discard', 'give up on dead letters for good; it shows their count and asks first')
+    .option('--limit <N>', 'at most N', wholeNumber({ min: 1, max: TAIL_MAX }))
+    .option('--dry-run', 'only count them', false)
+    .option('-y, --yes', 'do not ask for confirmation', false)
+    .addHelpText(...examples('threadkeeper events dlq discard billing --filter until=2024-05-01T00:00:00Z'))
+    .action(run(async () => (await import('./events/dead-letters.ts')).discardLetters));
 }
 
 function declareLosses(events: Command, run: RunCommand): void {

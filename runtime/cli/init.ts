@@ -65,12 +65,6 @@ export function runInit(directory: string): ExitCode {
   return ExitCode.ok;
 }
 
-/** The name of the app's module that `init` has written there, if it still defines the app. */
-export function starterAppIn(root: string): string | undefined {
-  const definesApp = (path: string): boolean => existsSync(path) && readFileSync(path, 'utf8').includes('defineApp(');
-  return ['jobs.mjs', 'jobs.mts'].find((name) => definesApp(join(root, name)));
-}
-
 /** An existing file keeps its lines and their endings. */
 function ignoreFolder(path: string, folder: string): void {
   if (!existsSync(path)) writeFileSync(path, 'node_modules/\n');

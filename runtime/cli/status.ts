@@ -1,7 +1,7 @@
 /** `threadkeeper status` and `threadkeeper debug`: print the state of a running process, or inject faults into it. */
 
-import { type Notice, noticeText } from '../../core/kit/findings/notice.ts';
 import { BLOCKED_MS, blockedMainThread, type Finding, problemText } from '../../core/kit/findings/finding.ts';
+import { type Notice, noticeText } from '../../core/kit/findings/notice.ts';
 import { epochOf, toZxid, type Zxid } from '../../core/kit/zxid.ts';
 import type { RuntimeStatus } from '../app/assembly/runtime.ts';
 import { describeConnection } from '../app/services/ensemble/connection.ts';
@@ -79,7 +79,12 @@ export function formatStatus(sent: RuntimeStatus): string {
   ];
   const problems = new Set(findings.map(problemText));
   const listed = findings.length === 0 ? [] : ['', 'findings:', ...findings.map(formatFinding)];
-  return [formatVerdict(findings), ...listed, ...formatNotices(status.notices), ...parts.filter((line) => !problems.has(line))].join('\n');
+  return [
+    formatVerdict(findings),
+    ...listed,
+    ...formatNotices(status.notices),
+    ...parts.filter((line) => !problems.has(line)),
+  ].join('\n');
 }
 
 /** In the words of the web page. */

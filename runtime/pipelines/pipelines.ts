@@ -21,7 +21,6 @@
  *     one trip    in that pass, the job also stays an object, and needs one call of its handler (trip-ends.ts)
  */
 
-import { noticesMember } from '../../core/kit/findings/notice.ts';
 import type { Observable } from 'rxjs';
 import type { DeadLetter, Delivery } from '../../core/events/contracts.ts';
 import { copyGiven } from '../../core/events/envelope/data-copy.ts';
@@ -38,6 +37,7 @@ import type { TimelineEntry } from '../../core/events/timeline/entry.ts';
 import type { AttemptInfo } from '../../core/hooks/attempts.ts';
 import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { ExternalTopic, GeneratorInstances } from '../../core/hooks/steps.ts';
+import { noticesMember } from '../../core/kit/findings/notice.ts';
 import type { RegistryApi } from '../events/registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../events/shared/seams.ts';
 import { raceAbort } from '../kit/race-abort.ts';

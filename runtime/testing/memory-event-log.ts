@@ -7,11 +7,11 @@
  * `partitions`, and those for deduplication, retention and compaction.
  */
 
-import { NoticeBoard } from '../../core/events/notices/notice-board.ts';
-import { ForgottenIds } from '../../core/events/notices/forgotten-ids.ts';
 import type { Delivery } from '../../core/events/contracts.ts';
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { eventSelector } from '../../core/events/erase/erased-records.ts';
+import { ForgottenIds } from '../../core/events/notices/forgotten-ids.ts';
+import { NoticeBoard } from '../../core/events/notices/notice-board.ts';
 import { DedupeWindow } from '../../core/events/topics/dedupe-window.ts';
 import { checkName } from '../../core/events/topics/names.ts';
 import {

@@ -7,7 +7,6 @@
  * Whatever moves a topology's clock waits for those too, while an attempt is running (running-calls.ts).
  */
 
-import { noticesMember } from '../../core/kit/findings/notice.ts';
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import { firstValueFrom, type Observable, Subject } from 'rxjs';
@@ -26,6 +25,7 @@ import {
   writeEvent,
   writeEvents,
 } from '../../core/hooks/topic-definition.ts';
+import { noticesMember } from '../../core/kit/findings/notice.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { CoordinatedOperations } from '../app/calls/coordination/coordinated-operations.ts';
 import { Coordinator } from '../app/calls/coordination/coordinator.ts';

@@ -6,7 +6,12 @@ import { eventually } from '../support/eventually.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
-import { type Ended, startThreadkeeper, ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
+import {
+  type Ended,
+  runThreadkeeper,
+  startThreadkeeper,
+  ThreadkeeperProcess,
+} from '../support/threadkeeper-process.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
 const typed = suite('programs/cli dead letters');
@@ -154,6 +159,19 @@ typed('disconnecting during a redrive ends it, and unsent dead letters stay wher
   await redriving.signal('SIGINT');
   await eventually(async () => (await events(['dlq', 'list', 'notes'])).exitCode === 0);
   assert.equal(await idsOf('notes'), ['k2-b']);
+});
+
+typed('a discard counts and asks, and removes only the letters that match', async () => {
+  const discard = ['dlq', 'discard', 'billing'];
+  assert.is(await printed([...discard, '--dry-run']), '2 examined, 2 match, 2 would be discarded\n');
+  const port = ['--client-port', String(running.clientPorts[0])];
+  const refused = await runThreadkeeper(['events', ...discard, ...port], { input: 'n\n' });
+  assert.is(refused.exitCode, 1);
+  assert.match(refused.stderr, /Discard 2 dead letters of billing\?.*answer yes, or add --yes/s);
+  assert.is(await printed([...discard, '--filter', 'id=k2-b', '--yes']), '2 examined, 1 match, 1 discarded\n');
+  assert.equal(await idsOf('billing'), ['k2-a']);
+  const report = JSON.parse(await printed(['dlq', 'discard', 'notes', '--yes', '--json']));
+  assert.equal([report, await idsOf('notes')], [{ from: 'memory', examined: 1, matched: 1, discarded: 1 }, []]);
 });
 
 typed('invalid filters, rates and names are refused', async () => {

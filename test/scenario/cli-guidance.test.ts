@@ -84,6 +84,7 @@ const REASONS = {
   'seek mail mail --to end': /mail was already there/,
   'release mail': /mail has no parked event/,
   'dlq redrive mail': /mail has no dead letters/,
+  'dlq discard mail': /mail has no dead letters/,
   'delete-state mail --key bob': /mail had no key bob/,
 };
 

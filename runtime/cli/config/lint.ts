@@ -20,6 +20,7 @@ import { readSecurity } from '../../ensemble/security/read-security.ts';
 import { systemClock } from '../../events/shared/seams.ts';
 import { type Finding, lintPipelines, problemFinding } from '../../pipelines/base/config/lint.ts';
 import { ExitCode } from '../base/exit-code.ts';
+import { starterAppIn } from '../base/starter-app.ts';
 import { namedProcess, type ProcessFlags } from '../base/stopped-process.ts';
 import { compareConfig } from './compare.ts';
 
@@ -107,7 +108,8 @@ async function lint(files: readonly string[], flags: ProcessFlags): Promise<Lint
   const written = withPlaceholders(config, loaded.placeholders);
   const linted = await lintPipelines({ config, written, problems, origin, directory, seams });
   // An app feeds its topics itself.
-  const pipelines = linted.filter(({ code }) => code !== 'unfed-topic' || loaded.adjust === undefined);
+  const isApp = loaded.adjust !== undefined || starterAppIn(directory) !== undefined;
+  const pipelines = linted.filter(({ code }) => code !== 'unfed-topic' || !isApp);
   // With errors, some pipelines could only seem to be missing.
   const isComparable = problems.length === 0 && (file === null || kindOfFile(file) !== 'zoo.cfg');
   const stored =

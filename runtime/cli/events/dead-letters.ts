@@ -1,10 +1,12 @@
-/** `threadkeeper events dlq`: lists the dead letters of a pipeline, and publishes them again. */
+/** `threadkeeper events dlq`: lists the dead letters of a pipeline, and publishes them again or discards them. */
 
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { RedriveFilter } from '../../../core/events/results/redrive.ts';
+import { countText } from '../../../core/kit/findings/finding.ts';
 import type { LettersReport } from '../../app/api/requests/pipeline-requests.ts';
 import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
-import { type AskFlags, asking, askStream, printAnswer } from '../base/asking.ts';
+import { type AskFlags, ask, asking, askStream, printAnswer } from '../base/asking.ts';
+import { confirm } from '../base/confirm.ts';
 import { ExitCode } from '../base/exit-code.ts';
 import { explainNoChange, formatTable, printable } from '../base/printing.ts';
 
@@ -24,6 +26,10 @@ interface RedriveFlags extends AskFlags {
   /** Events per second. */
   readonly rate?: number;
   readonly to?: string;
+}
+
+interface DiscardFlags extends Omit<RedriveFlags, 'rate' | 'to'> {
+  readonly yes: boolean;
 }
 
 /** Prints a table. */
@@ -55,8 +61,8 @@ export async function redriveLetters(pipeline: string, flags: RedriveFlags): Pro
   return await printAnswer(flags, { name: 'letters.redrive', params }, (report) => {
     const { examined, matched, redriven, unfit, warnings = [] } = report;
     for (const text of warnings) console.error(`warning: ${text}`);
-    if (matched === 0 && !dryRun)
-      explainNoChange(examined === 0 ? `${pipeline} has no dead letters` : 'no dead letter matches the filter');
+    warnIfIncomplete(report);
+    if (matched === 0 && !dryRun) explainNoChange(whyNoMatch(pipeline, examined));
     const unfitText =
       unfit === 0
         ? ''
@@ -64,6 +70,33 @@ export async function redriveLetters(pipeline: string, flags: RedriveFlags): Pro
     const done = dryRun ? `${matched - unfit} would be redriven` : `${redriven} redriven`;
     return `${examined} examined, ${matched} match, ${done}${unfitText}`;
   });
+}
+
+/** Counts them, and asks. It discards no more than it has counted, also if others come meanwhile. */
+export async function discardLetters(pipeline: string, flags: DiscardFlags): Promise<number> {
+  const { filter, limit = Infinity, dryRun, yes, json } = flags;
+  return await asking(flags.clientPort, async (client) => {
+    const { report: found } = await readLetters(client, { pipeline, filter, limit: 1 });
+    const count = Math.min(limit, found.matched);
+    const question = `Discard ${countText(count, 'dead letter')} of ${pipeline}? You cannot redrive them afterwards.`;
+    const isWanted = count > 0 && !dryRun && (yes || (await confirm(question)));
+    const done = isWanted ? await ask(client, 'letters.discard', { pipeline, filter, limit: count }) : null;
+    warnIfIncomplete(done ?? found);
+    const report = { from: found.from, examined: found.examined, matched: count, discarded: done?.redriven ?? 0 };
+    const outcome = dryRun ? `${count} would be discarded` : `${report.discarded} discarded`;
+    console.log(json ? JSON.stringify(report, null, 2) : `${found.examined} examined, ${count} match, ${outcome}`);
+    if (isWanted || dryRun) return ExitCode.ok;
+    explainNoChange(count === 0 ? whyNoMatch(pipeline, found.examined) : 'answer yes, or add --yes', flags);
+    return count === 0 ? ExitCode.ok : ExitCode.failure;
+  });
+}
+
+function warnIfIncomplete({ incomplete }: { readonly incomplete?: string }): void {
+  if (incomplete !== undefined) console.error(`warning: ${incomplete}`);
+}
+
+function whyNoMatch(pipeline: string, examined: number): string {
+  return examined === 0 ? `${pipeline} has no dead letters` : 'no dead letter matches the filter';
 }
 
 interface LettersQuery {
@@ -94,10 +127,10 @@ function rowOf({ topic, partition, offset, event, attempts, time, cause }: DeadL
 }
 
 /** How many there are, where they come from, and how many are shown. */
-function summaryOf({ from, examined, matched, since, keptMax }: LettersReport, shown: number): string {
+function summaryOf({ from, examined, matched, since, keptMax, incomplete }: LettersReport, shown: number): string {
   const cut = matched > shown ? `, shown: the first ${shown}` : '';
   if (from === 'topic')
-    return `${matched} of ${examined} dead letters in the topic match${cut}; redriven ones do not count`;
+    return `${matched} of ${examined} dead letters in the topic match${cut}; redriven ones do not count${incomplete === undefined ? '' : `\nwarning: ${incomplete}`}`;
   const forgotten = since > keptMax ? `, of which memory keeps the last ${keptMax}` : '';
   return `${matched} of ${examined} dead letters in memory match${cut}; ${since} since the start${forgotten}`;
 }

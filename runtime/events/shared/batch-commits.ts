@@ -35,6 +35,8 @@ export interface NotingSubscription extends Subscription {
   pausePartitions?(partitions: ReadonlySet<number>): void;
   /** See `GroupMember`. */
   stopAt?(ends: readonly number[] | null): void;
+  /** See `GroupMember`. */
+  letGo?(deliveries: readonly Delivery[]): void;
   readonly positions?: Positions;
 }
 

@@ -9,7 +9,6 @@
  * a time runs it: the lock on the data directory ensures that. Closing rejects waiting calls, and lets the owners close their files.
  */
 
-import { NoticeBoard } from '../../../core/events/notices/notice-board.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { copyGiven } from '../../../core/events/envelope/data-copy.ts';
 import { type CloudEvent, completeEvent, type EventInit } from '../../../core/events/envelope/envelope.ts';
@@ -17,6 +16,7 @@ import { markPublished } from '../../../core/events/envelope/shared-ids.ts';
 import { growthsPath, withGrowth } from '../../../core/events/groups/growths.ts';
 import type { GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import { isLogClosed, isLogStale, type TopicMoves } from '../../../core/events/move/topic-moves.ts';
+import { NoticeBoard } from '../../../core/events/notices/notice-board.ts';
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { duplicateWarning } from '../../../core/events/topics/dedupe-window.ts';
 import { checkName, groupRootPath, partitionPath, TOPICS_PATH } from '../../../core/events/topics/names.ts';

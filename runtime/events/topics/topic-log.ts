@@ -10,10 +10,10 @@
  * `PublishRefusedError` names. A prepared part becomes visible as a whole together with the znodes of its transaction, or never.
  */
 
-import type { NoticeBoard } from '../../../core/events/notices/notice-board.ts';
-import { ForgottenIds } from '../../../core/events/notices/forgotten-ids.ts';
 import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.ts';
 import { Partitioner, partitionOfKey, partitionWantedBy } from '../../../core/events/envelope/partitioner.ts';
+import { ForgottenIds } from '../../../core/events/notices/forgotten-ids.ts';
+import type { NoticeBoard } from '../../../core/events/notices/notice-board.ts';
 import { identityOf } from '../../../core/events/topics/dedupe-window.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { Clock, OnDuplicates, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';

@@ -1,6 +1,5 @@
 /** What pipelines report for `threadkeeper status`, metrics and programs. Plain data; counters start with the process. */
 
-import type { Notice } from '../../../core/kit/findings/notice.ts';
 import type { CallProgress } from '../../../core/events/progress/call-ends.ts';
 import { RECENT_MS, type RecentFailures } from '../../../core/events/progress/recent-outcomes.ts';
 import type { FailureStreak } from '../../../core/events/scheduling/failure-streaks.ts';
@@ -8,6 +7,7 @@ import type { TenantStatus } from '../../../core/events/scheduling/fair/waiting-
 import type { ParkedKey } from '../../../core/events/scheduling/parked-events.ts';
 import type { LateTimers, Stall } from '../../../core/events/scheduling/stall.ts';
 import type { WorkStatus } from '../../../core/events/scheduling/work.ts';
+import type { Notice } from '../../../core/kit/findings/notice.ts';
 import type { GeneratorState } from '../../ensemble/admin/metrics/runtime-report.ts';
 
 /**

@@ -6,11 +6,11 @@
  * idle app.
  */
 
-import { noticesMember } from '../../../../core/kit/findings/notice.ts';
 import { quorumSize } from '../../../../core/ensemble/zab/quorum.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import type { JudgedFinding } from '../../../../core/kit/findings/finding.ts';
 import { FindingLog } from '../../../../core/kit/findings/finding-log.ts';
+import { noticesMember } from '../../../../core/kit/findings/notice.ts';
 import type { PipelinesReport } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import { readVersion } from '../../../ensemble/admin/server-version.ts';
 import { settlesWithin } from '../../../events/topics/consume/open-consumers.ts';

@@ -1,10 +1,10 @@
 /** What `status` reports of a running process. */
 
-import type { Notice } from '../../../../core/kit/findings/notice.ts';
 import type { Mismatch } from '../../../../core/events/plan/mismatches.ts';
 import type { PluginHealth } from '../../../../core/hooks/plugin-hooks.ts';
 import type { InvalidZnode } from '../../../../core/hooks/znode-definition.ts';
 import type { Finding } from '../../../../core/kit/findings/finding.ts';
+import type { Notice } from '../../../../core/kit/findings/notice.ts';
 import type { BackupStatus, DamagedPartition, DiskStatus } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import type { SupervisedReplica } from '../../../ensemble/replica/supervised-replica.ts';
 import type { ReplicaStatus } from '../../../ensemble/replica/thread-messages.ts';

@@ -95,6 +95,11 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     this.#unsettled = new UnsettledBytes(bytesMax, (text) => this.#onProblem(`${this.topic}: ${text}`), onRoom);
   }
 
+  /** The subscriber no longer holds these events. They stay unsettled, but their bytes stop counting. */
+  letGo(deliveries: readonly Delivery[]): void {
+    this.#onSettled(offsetsOf(deliveries.filter((delivery) => !this.#isVoid(delivery))));
+  }
+
   protected onRoom(): void {
     this.serve();
   }

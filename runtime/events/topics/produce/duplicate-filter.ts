@@ -7,7 +7,12 @@
  */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import { DedupeWindow, identityOf, isNewlyEmitted, type OnForgotten } from '../../../../core/events/topics/dedupe-window.ts';
+import {
+  DedupeWindow,
+  identityOf,
+  isNewlyEmitted,
+  type OnForgotten,
+} from '../../../../core/events/topics/dedupe-window.ts';
 import type { TopicSettings } from '../../../../core/events/topics/topic-settings.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { readEvents } from '../batches.ts';

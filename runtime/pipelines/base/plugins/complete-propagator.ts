@@ -76,6 +76,7 @@ export function completeSubscription(given: NotingSubscription) {
     keptBelowOf: (partition: number) => given.keptBelowOf?.(partition) ?? 0,
     seeksBackOf: (partition: number) => given.seeksBackOf?.(partition),
     stopAt: (ends: readonly number[] | null) => given.stopAt?.(ends),
+    letGo: (deliveries: readonly Delivery[]) => given.letGo?.(deliveries),
     mayHavePriority: () => given.mayHavePriority?.() ?? true,
     pausePartitions: (partitions: ReadonlySet<number>) => given.pausePartitions?.(partitions),
     isFull: () => given.isFull?.() === true,

@@ -69,6 +69,8 @@ export interface RedriveReport {
   readonly letters: readonly DeadLetter[];
   /** Present if a window or a join may discard the events as late. */
   readonly warnings?: readonly string[];
+  /** Why it could not read all dead letters. Absent if it could. */
+  readonly incomplete?: string;
 }
 
 /** Selections that only the runtime makes. */
@@ -79,6 +81,8 @@ export interface OwnSelection {
   readonly ids?: ReadonlySet<unknown>;
   /** Only the letters of these open requests match. */
   readonly replyIds?: ReadonlySet<unknown>;
+  /** The report takes no further letter once its letters have this much JSON. Default: no limit. */
+  readonly shownCharsMax?: number;
 }
 
 interface RedriveParts extends ResendParts, OwnSelection {
@@ -113,6 +117,9 @@ class Redrive {
   readonly #bucket: TokenBucket | null;
   readonly #shown: DeadLetter[] = [];
   readonly #shownMax: number;
+  #shownChars = 0;
+  /** Set if it has not read all dead letters. */
+  #incomplete: string | null = null;
   #recount: ReturnType<DeadLetters['recount']> | null = null;
   readonly #counts = { examined: 0, matched: 0, redriven: 0, unfit: 0 };
 
@@ -144,8 +151,13 @@ class Redrive {
           QUIET_MS,
           subscription.pull(Math.min(PULL_MAX, total - this.#counts.examined)),
         );
-        if (deliveries === null) break;
+        if (deliveries === null) {
+          this.#noteSilence(topic, subscription);
+          break;
+        }
         await this.#send(this.#choose(deliveries.map(foundIn)), { subscription, writer });
+        // Those that stay would otherwise use up `unsettledBytesMax`, and hide all later ones.
+        subscription.letGo(deliveries);
       }
       const { examined, redriven: removed } = this.#counts;
       this.#recount.end({ removed, unreadMax: Math.max(0, ((await subscription.lag()) ?? 0) - (examined - removed)) });
@@ -155,6 +167,14 @@ class Redrive {
       writer.close();
       await subscription.close();
     }
+  }
+
+  /** Without a cause, what was missing were only the ends of transactions. */
+  #noteSilence({ name }: Topic, subscription: CompleteSubscription): void {
+    const cause = subscription.isFull() ? 'the memory budget is used up' : subscription.problem();
+    if (cause === null) return;
+    this.#incomplete = `only the first ${this.#counts.examined} dead letters of topic ${name} were read, because ${cause}: try again`;
+    this.#parts.seams.log.warn(this.#incomplete);
   }
 
   /** The lag counts ends of transactions as well, until they are passed: without this check, the last pull would wait for letters. */
@@ -203,12 +223,19 @@ class Redrive {
       if (this.#parts.ids?.has(propertiesOf(one.letter.event).id) === false) continue;
       if (this.#parts.replyIds?.has(one.letter.replyId) === false) continue;
       this.#counts.matched += 1;
-      if (this.#shown.length < this.#shownMax) this.#shown.push(one.letter);
+      this.#show(one.letter);
       const isFit = this.#resender.canSend(one.letter);
       if (!isFit) this.#counts.unfit += 1;
       if (isFit || this.#options.discards === true) chosen.push(one);
     }
     return this.#options.dryRun === true ? [] : chosen;
+  }
+
+  #show(letter: DeadLetter): void {
+    const { shownCharsMax } = this.#parts;
+    if (this.#shown.length >= this.#shownMax || this.#shownChars >= (shownCharsMax ?? Infinity)) return;
+    this.#shown.push(letter);
+    if (shownCharsMax !== undefined) this.#shownChars += JSON.stringify(letter).length;
   }
 
   async #send(
@@ -240,7 +267,12 @@ class Redrive {
   }
 
   #report(from: 'topic' | 'memory'): RedriveReport {
-    return { from, ...this.#counts, letters: this.#shown };
+    return {
+      from,
+      ...this.#counts,
+      letters: this.#shown,
+      ...(this.#incomplete !== null && { incomplete: this.#incomplete }),
+    };
   }
 }
 

@@ -38,6 +38,8 @@ const HOLD_POLL_MS = 20;
 const FULL_DISK_CODES: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 'DISK_FULL']);
 /** A start counts up to this many dead letters of a pipeline. Each later pass over them corrects the count. */
 const COUNTED_MAX = 100_000;
+/** A thousand large dead letters must not fill the heap at each start. */
+const RECALLED_CHARS_MAX = 32 << 20;
 
 export interface MaintenanceOptions {
   /** Default: `erase` is not available. */
@@ -206,12 +208,10 @@ export class Maintenance {
       if (!isNeeded) return;
       // Reading creates a group, which an empty topic does not need.
       if (topic === null || (!isOwn && !(await hasEvents(topic)))) return;
-      const found = await this.#redrive({
-        pipeline: name,
-        dryRun: true,
-        limit: COUNTED_MAX,
-        shownMax: DEAD_LETTERS_MAX,
-      });
+      const found = await this.#redrive(
+        { pipeline: name, dryRun: true, limit: COUNTED_MAX, shownMax: DEAD_LETTERS_MAX },
+        { shownCharsMax: RECALLED_CHARS_MAX },
+      );
       if (isOwn) letters.recall(found.letters);
     } catch (error) {
       if (!this.#running.services.closing.aborted)
@@ -260,8 +260,10 @@ export class Maintenance {
   }
 
   #erasePlace(local: LocalTopics) {
-    const discardLetters = (pipeline: string, erased: KeyMatcher) =>
-      this.#redrive({ pipeline, discards: true }, { erased });
+    const discardLetters = async (pipeline: string, erased: KeyMatcher): Promise<void> => {
+      const { incomplete } = await this.#redrive({ pipeline, discards: true }, { erased });
+      if (incomplete !== undefined) throw new Error(`the erase is not finished: ${incomplete}`);
+    };
     const { config, checked, byName: running, services } = this.#running;
     return {
       local,
