@@ -162,6 +162,11 @@ export interface StepContext {
    * same topic.
    */
   readonly siblings?: readonly unknown[];
+  /**
+   * @internal For an operator whose entries need the latest data format. Call it in `create`. The result says whether it may write them.
+   * That changes only between batches, and only to true. If absent, it always may.
+   */
+  readonly newFormat?: ((feature: string) => () => boolean) | undefined;
   /** @internal For `lookup`, during `apply`. It counts once the event is committed. */
   readonly onMissingRow?: () => void;
   /** @internal For a generator whose flow has `merges`. */

@@ -34,7 +34,7 @@ import {
 } from '../../../../core/events/task-requests/forgotten.ts';
 import { ConfigError, hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { pipelinesIn } from '../../../compat/app/old-history.ts';
-import type { FormatHost, FormatRequest } from '../../../compat/app/raise-format.ts';
+import type { FormatRequest } from '../../../compat/app/raise-format.ts';
 import { changeMoves } from '../../../events/move/stored-moves.ts';
 import { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import { type Seams, seamsWith } from '../../../events/shared/seams.ts';
@@ -215,7 +215,7 @@ export class PipelineCatalog implements CatalogAccess {
     return new AbsentRuns(pipelines, await this.#topics(this.#config, this.#closing.signal), this.#options.seams);
   }
 
-  async raiseFormat(request: FormatRequest, { hasWorkersData }: Pick<FormatHost, 'hasWorkersData'>): Promise<void> {
+  async raiseFormat(request: FormatRequest, { hasWorkersData } = { hasWorkersData: false }): Promise<void> {
     const { raiseFormat } = await import('../../../compat/app/raise-format.ts');
     const { seams } = this.#options;
     const znodes = new EventZnodes(this.#options.znodes, seams, this.#closing.signal);

@@ -6,6 +6,7 @@ import type { NameProblem } from '../../../../core/events/plan/catalog.ts';
 import type { Replier } from '../../../../core/events/plan/pools.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import type { Config } from '../../base/config/pipeline-config.ts';
+import type { RaiseFormat } from '../../base/state/format-gate.ts';
 import type { PoolFeederAccess } from '../feeders/host.ts';
 
 export interface CatalogAccess {
@@ -17,6 +18,8 @@ export interface CatalogAccess {
   currentTopic(topic: string): string;
   /** The topics on Kafka that pipelines have which the configuration lacks. */
   absentTopicsOnKafka(): Promise<readonly string[]>;
+  /** @internal For a pipeline that is about to store something new. */
+  readonly raiseFormat?: RaiseFormat;
   /** @internal Only for an app's worker on an external ensemble. */
   readonly pools?: PoolAccess | undefined;
 }

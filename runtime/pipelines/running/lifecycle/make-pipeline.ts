@@ -37,6 +37,7 @@ import { HandlerWatches } from '../../base/handler/watches.ts';
 import type { MemoryWatch } from '../../base/memory/memory-watch.ts';
 import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
 import { whyNoStore } from '../../base/plugins/propagator-features.ts';
+import { FormatGate, type RaiseFormat } from '../../base/state/format-gate.ts';
 import { KeyStates } from '../../base/state/key-states.ts';
 import type { OperatorStates } from '../../base/state/operator-states.ts';
 import { PipelineStore } from '../../base/state/pipeline-store.ts';
@@ -107,6 +108,7 @@ export interface PipelineServices {
     name: string,
     purpose: 'letters' | 'state' | 'replies',
   ) => Promise<Topic>;
+  readonly raiseFormat: RaiseFormat;
   readonly onPublished: (topic: string, events: readonly CloudEvent[]) => void;
   readonly requests: Requests;
   readonly redriveRequests: RequestPeers['redrive'];
@@ -592,7 +594,8 @@ function makeStore(
     services,
   );
   const { storeDirectory: directory, sharing, topics, seams } = services;
-  return new PipelineStore({ pipeline, kind, topic, directory, isShared: sharing !== null, topics, seams });
+  const format = new FormatGate(services.raiseFormat, seams);
+  return new PipelineStore({ pipeline, kind, topic, format, directory, isShared: sharing !== null, topics, seams });
 }
 
 /** Rejects state on a topic that cannot store it. */
@@ -617,13 +620,15 @@ async function makeRunner(
   const round = services.rounds.of(config.storedName);
   const context = { ...contextOf(config.storedName, config.topic, services), ...(round && { round }) };
   if (operators.length > 0) {
+    const { format, kind } = intake.store;
+    format?.forgetAskers();
     const runner = await makeOperatorRunner(
       {
         checked,
         intake,
         countsLate: () => services.rounds.countsLate(config.storedName),
         replayClock: replayClockOf(config, services),
-        context,
+        context: kind === 'durable' ? { ...context, newFormat: format?.ask } : context,
         states,
         isSourceDown: () => services.feeders().isSourceDown(config),
         holdOf: (clocks, signal) => {

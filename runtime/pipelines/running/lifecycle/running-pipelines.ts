@@ -152,6 +152,7 @@ export class RunningPipelines {
       hooks: loader.hooks,
       seams,
       openTopic: (of, name, purpose) => openOwnTopic({ of, name, purpose }, this.services),
+      raiseFormat: async (request) => await this.catalog.raiseFormat?.(request),
       onPublished: (topic, events) => {
         hint(topic, events);
         options.onPublished?.(topic, events);
