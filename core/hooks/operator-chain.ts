@@ -16,8 +16,10 @@ import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
 import type { KeyMatcher } from '../events/envelope/key-selection.ts';
 import { withTraceOf } from '../events/envelope/trace-context.ts';
 import type { PartitionState } from '../events/operators/partition-state.ts';
+import { loggedNames } from '../events/operators/state-log.ts';
 import { NO_STATE } from '../events/operators/state-table.ts';
 import { copyOf } from '../events/operators/state-values.ts';
+import { type InnerSteps, StepCounts, type StepOutline } from '../events/operators/step-counts.ts';
 import { InvariantViolation } from '../kit/assert.ts';
 import { messageOf } from '../kit/errors.ts';
 import type { CheckResult, Discard, Operator, OperatorOutput, OperatorScope } from './operator.ts';
@@ -75,6 +77,13 @@ export class OperatorError extends Error {
 export class OperatorChain {
   /** How many events each operator has got in the last call. */
   readonly inputs: number[];
+  /** Set if its only operator is a definition. */
+  readonly inner: InnerSteps | undefined;
+  /** What the tools show as its steps, and their counts in the last call. */
+  readonly steps: readonly StepOutline[];
+  readonly counts: StepCounts;
+  /** Null if a definition does the counting. */
+  readonly #ownCounts: StepCounts | null;
   /** Whether an operator has asked for another tick in the last call. */
   hasMoreDue = false;
   /** For the next calls. */
@@ -92,6 +101,10 @@ export class OperatorChain {
     this.#links = links;
     this.inputs = links.map(() => 0);
     this.#complete = complete;
+    this.inner = links.length === 1 ? links[0]?.operator.steps : undefined;
+    this.steps = this.inner?.outlines ?? outlinesOf(links);
+    this.counts = this.inner?.counts ?? new StepCounts(links.length);
+    this.#ownCounts = this.inner === undefined ? this.counts : null;
   }
 
   /** Whether any operator has a `tick`. */
@@ -107,6 +120,7 @@ export class OperatorChain {
   /** For an event that has passed the operators before. */
   bypass(event: CloudEvent): readonly ChainOutput[] {
     this.inputs.fill(0);
+    this.counts.clear();
     return [{ event, topic: null }];
   }
 
@@ -163,6 +177,7 @@ export class OperatorChain {
     const undo = state.savepoint();
     const outputs: ChainOutput[] = [];
     this.inputs.fill(0);
+    this.counts.clear();
     this.hasMoreDue = false;
     try {
       act(outputs);
@@ -178,6 +193,7 @@ export class OperatorChain {
     const link = this.#links[at];
     if (link === undefined) return void outputs.push({ event, topic: null });
     this.inputs[at] = (this.inputs[at] ?? 0) + 1;
+    this.#ownCounts?.onIn(at);
     this.#goOn(
       attributed(link, () => link.operator.apply(event, this.#scopeOf(link, step))),
       step,
@@ -205,6 +221,7 @@ export class OperatorChain {
       const isBounded = standsAlone && output.isResult === true && at + 1 < this.#links.length;
       if (!isBounded && outputs.length >= OUTPUTS_MAX)
         throw new OperatorError(link, new RangeError(`more than ${OUTPUTS_MAX} events at once`));
+      if (output.discard === undefined) this.#ownCounts?.onOut(at);
       if (output.discard !== undefined)
         outputs.push(discarded(event, output.topic, output.discard, { operator: link.name, at }));
       else if (standsAlone) this.#passResult(event, output, link, step);
@@ -216,6 +233,7 @@ export class OperatorChain {
   #passResult(event: CloudEvent, output: OperatorOutput, link: ChainLink, { at, state, nowMs, outputs }: Step): void {
     const { topic } = output;
     const undo = topic === null && at + 1 < this.#links.length ? state.savepoint() : null;
+    const counts = undo && this.counts.savepoint();
     const { length } = outputs;
     try {
       if (topic === null) this.#pass({ event, at: at + 1, state, nowMs, outputs });
@@ -225,6 +243,7 @@ export class OperatorChain {
       // An outage of a table is not the result's fault.
       if (!(error instanceof OperatorError) || state.failure !== null) throw error;
       undo?.();
+      if (counts !== null) this.counts.undoTo(counts);
       outputs.length = length;
       outputs.push({ event, topic: null, failure: topic === null ? { at, error } : { at: null, error, topic } });
     }
@@ -240,6 +259,16 @@ export class OperatorChain {
   #wholeEvent({ event }: OperatorOutput, cause: CloudEvent | null): CloudEvent {
     return this.#complete(cause === null ? event : withTraceOf(cause, event));
   }
+}
+
+function outlinesOf(links: readonly ChainLink[]): readonly StepOutline[] {
+  const names = loggedNames(links);
+  return links.map(({ name: kind, isStateless }, at) => ({
+    name: names[at] ?? kind,
+    kind,
+    after: names.slice(Math.max(0, at - 1), at),
+    hasState: isStateless !== true,
+  }));
 }
 
 /** An output keeps the value that it has now, although a table may have its data too. */
@@ -262,7 +291,13 @@ function discarded(
   return {
     event: { ...event, discardcause: cause },
     topic,
-    discard: { ...by, cause, detail, ...(discard.isExpected && { isExpected: true }) },
+    discard: {
+      ...by,
+      cause,
+      detail,
+      ...(discard.isExpected && { isExpected: true }),
+      ...(discard.step !== undefined && { step: discard.step }),
+    },
   };
 }
 

@@ -8,6 +8,7 @@
 
 import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
 import type { StateStore } from '../events/operators/state-table.ts';
+import type { InnerSteps } from '../events/operators/step-counts.ts';
 import type { TimedOperator } from '../events/operators/timed-operator.ts';
 
 /** Turns each event into zero or more outputs, and can keep state. */
@@ -32,6 +33,8 @@ export interface Operator {
   countDue?(state: StateStore, watermarkMs: number, max: number): number;
   /** @internal For `window` and `join`. */
   readonly timed?: TimedOperator;
+  /** @internal For a definition, whose steps are one operator. */
+  readonly steps?: InnerSteps;
   /** Called before `runtime.erase` deletes an entry. Define it if you keep totals of your entries. */
   onErase?(name: string, state: StateStore): void;
   /**
@@ -81,6 +84,8 @@ export interface Discard {
   readonly detail: string;
   /** @internal The user has planned for such events, so they don't count toward the finding `discards`. */
   readonly isExpected?: boolean;
+  /** @internal In a definition: the position of the step that has discarded it. */
+  readonly step?: number;
 }
 
 /** What an operator gets when time passes. */

@@ -1,6 +1,7 @@
 /** What follows from a definition's steps as a whole: their names, the rules of its clock, and whether its inputs have to be merged. */
 
 import { ringHash } from 'threadkeeper/plugin';
+import type { StepOutline } from '../../core/events/operators/step-counts.ts';
 import type { Call, Kind } from './builder.ts';
 import type { StepIdentity } from './step-state.ts';
 import type { SourcePlan } from './steps/from.ts';
@@ -144,6 +145,17 @@ function isTable(nodes: readonly Node[], source: number): boolean {
     }
   }
   return feedsRows;
+}
+
+/** For `status`. */
+export function outlinesOf({ nodes }: Graph): readonly StepOutline[] {
+  return nodes.map(({ name, kind, inputs, plan: { topic, hasState = false } }) => ({
+    name,
+    kind,
+    after: inputs.map((input) => nodes[input]?.name ?? ''),
+    ...(topic !== undefined && { topic }),
+    hasState,
+  }));
 }
 
 /** A line for each step, for the tools. It names a step's inputs, unless that is only the step above. */

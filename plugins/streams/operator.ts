@@ -13,10 +13,13 @@ import {
   type TickScope,
   warnOnce,
 } from 'threadkeeper/plugin';
+import type { StateTable } from '../../core/events/operators/state-table.ts';
+import { type InnerSteps, StepCounts } from '../../core/events/operators/step-counts.ts';
+import type { StateSize } from '../../core/events/operators/stream-status.ts';
 import { earlier, NOT_PENDING, type Outlook } from '../../core/events/operators/timed-operator.ts';
 import { UnclearStateError } from '../../core/events/operators/unclear-state.ts';
 import type { HeldItem } from '../../core/hooks/operator.ts';
-import type { Graph, Source } from './graph.ts';
+import { type Graph, outlinesOf, type Source } from './graph.ts';
 import { dueMsOf, inStep, Pass, type RunningStep, timesOf } from './pass.ts';
 import { type StepState, timeOf } from './step.ts';
 import { partOfState, placeOfEntry, StepStates } from './step-state.ts';
@@ -52,10 +55,11 @@ function withWaiting(eraser: Eraser): Eraser {
 export function operatorOf(graph: Graph, context: StepContext): Operator {
   const steps = new Steps(graph, context);
   const apply: Operator['apply'] = (event, scope) => steps.apply(event, scope);
-  if (graph.clock === null) return { apply };
+  if (graph.clock === null) return { apply, steps };
   const erasers = erasersOf(context);
   return {
     apply,
+    steps,
     tick: (scope) => steps.tick(scope),
     timed: { holds: 'watermark', outlook: (table) => steps.outlook(table) },
     countDue: (table, watermarkMs, max) => steps.countDue(table, watermarkMs, max),
@@ -71,7 +75,9 @@ export function operatorOf(graph: Graph, context: StepContext): Operator {
   };
 }
 
-class Steps {
+class Steps implements InnerSteps {
+  readonly outlines: InnerSteps['outlines'];
+  readonly counts: StepCounts;
   readonly #graph: Graph;
   readonly #pipeline: string;
   readonly #steps: readonly RunningStep[];
@@ -84,6 +90,8 @@ class Steps {
     const { nodes, discarded, isMerged, clock } = graph;
     const stateful = nodes.filter(({ plan }) => plan.hasState);
     const identities = stateful.map(({ kind, name, isNamed, checksums }) => ({ kind, name, isNamed, checksums }));
+    this.outlines = outlinesOf(graph);
+    this.counts = new StepCounts(nodes.length);
     this.#graph = graph;
     this.#pipeline = context.pipeline;
     this.#isTest = context.clock.isVirtual === true;
@@ -121,10 +129,12 @@ class Steps {
     if (reading === null) return null;
     const times = timesOf(this.#steps, this.#states.read(table).states);
     const outlooks = times.outlooks.filter((one) => one !== null);
-    const dueMs = Math.min(...this.#steps.map((_, at) => dueMsOf(times, at)));
+    const dueTimes = this.#steps.map((_, at) => dueMsOf(times, at));
+    const dueMs = Math.min(...dueTimes);
+    const dueStep = this.outlines[dueTimes.indexOf(dueMs)]?.name;
     const pending = outlooks.map((one) => one.pending).reduce(earlier, NOT_PENDING);
     const spanMs = outlooks.reduce((sum, one) => sum + one.spanMs, 0);
-    return { ...reading, dueMs, heldDueMs: dueMs, pending, spanMs };
+    return { ...reading, dueMs, dueStep, heldDueMs: dueMs, pending, spanMs };
   }
 
   countDue(table: StateStore, watermarkMs: number, max: number): number {
@@ -138,6 +148,10 @@ class Steps {
     );
   }
 
+  sizeOf(at: number, table: StateTable): StateSize {
+    return table.sizeOfPart(this.#states.prefixIn(table, this.#steps[at]?.stateAt ?? -1));
+  }
+
   #withStates(table: StateStore): readonly (readonly [RunningStep, StepState])[] {
     const { states } = this.#states.read(table);
     return this.#steps.flatMap((running) =>
@@ -146,7 +160,7 @@ class Steps {
   }
 
   #begin(scope: OperatorScope): Pass {
-    const parts = { pipeline: this.#pipeline, steps: this.#steps, scope };
+    const parts = { pipeline: this.#pipeline, steps: this.#steps, counts: this.counts, scope };
     if (this.#clock === null) return new Pass({ ...parts, states: [], watermarkMs: -Infinity });
     const { states, problem } = this.#states.read(scope.state);
     if (problem !== null) throw new UnclearStateError(problem);
@@ -172,7 +186,7 @@ class Steps {
     const event = inStep(`from ${plan.topic}`, () => plan.read(stored, nowMs));
     const watermarkMs = isTable ? undefined : this.#observe(state, timeOf(event), nowMs);
     if (watermarkMs === null) {
-      pass.outputs.push(discardTooEarly({ ...event, data: stored.data }, this.#graph.discarded));
+      pass.refuse(at, discardTooEarly({ ...event, data: stored.data }, this.#graph.discarded));
       return;
     }
     if (watermarkMs !== undefined) pass.restartIfAfter(watermarkMs);

@@ -9,7 +9,9 @@
 import { type CloudEvent, isError, messageOf, type OperatorOutput, type OperatorScope } from 'threadkeeper/plugin';
 import { StateFullError } from '../../core/events/operators/state-table.ts';
 import { copyOf } from '../../core/events/operators/state-values.ts';
+import type { StepCounts } from '../../core/events/operators/step-counts.ts';
 import { DUE_MAX } from '../../core/events/operators/time-index.ts';
+import type { Discard } from '../../core/hooks/operator.ts';
 import { InvariantViolation } from '../../core/kit/assert.ts';
 import type { Node } from './graph.ts';
 import type { Output, Step, StepOutlook, StepScope, StepState } from './step.ts';
@@ -66,11 +68,16 @@ export function inStep<Result>(name: string, call: () => Result): Result {
   }
 }
 
+function discardIn({ at, name }: Node, discard: Discard): Discard {
+  return { ...discard, step: at, detail: `step ${name}: ${discard.detail}` };
+}
+
 interface PassParts {
   readonly pipeline: string;
   readonly steps: readonly RunningStep[];
   readonly states: readonly StepState[];
   readonly scope: OperatorScope;
+  readonly counts: StepCounts;
   /** The definition's time before this pass. */
   readonly watermarkMs: number;
 }
@@ -100,11 +107,18 @@ export class Pass {
   /** Gives a value to a step, and what that returns to the later ones. */
   push(at: number, event: CloudEvent, side = 0): void {
     const running = this.#parts.steps[at] as RunningStep;
+    this.#parts.counts.onIn(at);
     const scope = this.#scopeOf(running);
     this.#route(
       running,
       inStep(running.node.name, () => running.step.apply(event, scope, side)),
     );
+  }
+
+  /** For a value that a step `from` discards. */
+  refuse(at: number, { discard, ...output }: OperatorOutput): void {
+    this.#parts.counts.onIn(at);
+    this.outputs.push({ ...output, ...(discard && { discard: { ...discard, step: at } }) });
   }
 
   /** Continues with a result of this step. */
@@ -157,17 +171,22 @@ export class Pass {
 
   #route(running: RunningStep, outputs: readonly Output[]): void {
     for (const { event, topic, discard, isResult, isKept, canWait } of outputs) {
-      if (discard !== undefined)
-        this.#emit({ event, topic, discard: { ...discard, detail: `step ${running.node.name}: ${discard.detail}` } });
-      else if (topic !== null || isKept) this.#emit({ event, topic });
+      if (discard !== undefined) this.#emit({ event, topic, discard: discardIn(running.node, discard) });
+      else if (topic !== null || isKept) this.#send(running.node, { event, topic });
       else if (canWait) this.#attemptOrWait(running, event);
       else if (isResult) this.#attempt(running, event);
       else this.#forward(running.node, event);
     }
   }
 
+  #send({ at }: Node, output: OperatorOutput): void {
+    this.#parts.counts.onOut(at);
+    this.#emit(output);
+  }
+
   /** A function may change its value in place, so each branch gets its own. */
-  #forward({ consumers }: Node, event: CloudEvent): void {
+  #forward({ at: from, consumers }: Node, event: CloudEvent): void {
+    this.#parts.counts.onOut(from);
     for (const [index, { at, side }] of consumers.entries())
       this.push(at, index === consumers.length - 1 ? event : { ...event, data: copyOf(event.data) }, side);
   }
@@ -181,7 +200,8 @@ export class Pass {
 
   /** A result comes from the state, so failing the event at hand would only leave it for the next one. It fails by itself. */
   #attempt(running: RunningStep, result: CloudEvent): void {
-    const { scope, pipeline } = this.#parts;
+    const { scope, pipeline, counts } = this.#parts;
+    const counted = counts.savepoint();
     const savepoint = scope.state.savepoint?.();
     const { length } = this.outputs;
     try {
@@ -191,6 +211,7 @@ export class Pass {
     } catch (error) {
       if (savepoint === undefined || error instanceof InvariantViolation) throw error;
       scope.state.undoTo?.(savepoint);
+      counts.undoTo(counted);
       this.outputs.length = length;
       const event = { ...result, [RESUME_MARK]: `${pipeline}/${running.node.name}` };
       this.outputs.push({ event, topic: null, failure: { error } });

@@ -110,6 +110,12 @@ export class StepStates {
     return this.#open(table);
   }
 
+  /** What the entries of a step begin with. It does not read the table, and is right once an event or a tick has. */
+  prefixIn(table: StateStore, stateAt: number): string {
+    const { steps } = this.#opened.get(table)?.layout ?? nextLayout(undefined, this.#wanted);
+    return prefixOf(steps[stateAt] as StoredStep);
+  }
+
   /** Call it before you change a table that has no problem. */
   record(table: StateStore): void {
     const opened = this.#open(table);
@@ -127,9 +133,7 @@ export class StepStates {
     const known = this.#opened.get(table);
     if (known !== undefined && known.stored === stored) return known;
     const layout = nextLayout(stored, this.#wanted);
-    const states = layout.steps.map(({ kind, name, generation }) =>
-      partOfState(table, `${kind}:${name}:${generation}\0`),
-    );
+    const states = layout.steps.map((step) => partOfState(table, prefixOf(step)));
     const problem = stored === undefined ? null : whyUnclear(stored, this.#wanted);
     const opened = { stored, layout, isRecorded: isSame(stored, layout), problem, states };
     this.#opened.set(table, opened);
@@ -141,6 +145,10 @@ export class StepStates {
     this.#logged.add(name);
     this.#log.warn(`step ${name} is removed, and emits nothing that it still holds. A reprocess deletes its state`);
   }
+}
+
+function prefixOf({ kind, name, generation }: StoredStep): string {
+  return `${kind}:${name}:${generation}\0`;
 }
 
 /** Null for an entry that belongs to no step. */

@@ -15,6 +15,7 @@ import {
   queueOf,
 } from '../app/services/health/combined-flows.ts';
 import type { ProcessStatus } from '../app/services/health/process-reports.ts';
+import { combineStreams, foldKeepers, type Stream } from '../app/services/health/stream-flows.ts';
 import { currentStatus, UNKNOWN_WORK } from '../compat/app/status.ts';
 import { settlesWithin } from '../events/topics/consume/open-consumers.ts';
 import type { MemoryStatus, PipelineStatus } from '../pipelines/base/pipeline-status.ts';
@@ -22,6 +23,7 @@ import { type AskFlags, ask, asking, printAnswer } from './base/asking.ts';
 import { ExitCode } from './base/exit-code.ts';
 import { formatTable } from './base/printing.ts';
 import { mebibytes } from './base/progress.ts';
+import { formatStream } from './status-streams.ts';
 
 type Replica = number | 'leader';
 type DebugFlags = Pick<AskFlags, 'clientPort'>;
@@ -56,10 +58,10 @@ const PORT_COLUMNS = [
 export function formatStatus(sent: RuntimeStatus): string {
   const status = currentStatus(sent);
   const { connection, pipelines, processes, plugins, findings } = status;
+  const flows = processes.length === 0 ? pipelines.pipelines.map(alone) : inAll(processes);
   const parts = [
-    ...(processes.length === 0
-      ? formatFlows(pipelines.pipelines.map(alone))
-      : [...formatProcesses(processes), ...formatFlows(combineFlows(processes))]),
+    ...(processes.length === 0 ? [] : formatProcesses(processes)),
+    ...formatFlows(foldKeepers(flows, findings)),
     ...formatMemory(pipelines.memory),
     ...pipelines.topics.flatMap(({ name, dropped }) =>
       dropped === 0 ? [] : `topic ${name} has dropped ${dropped} duplicate events (dedupeMs)`,
@@ -144,8 +146,18 @@ function formatProcesses(processes: readonly ProcessStatus[]): readonly string[]
   return ['', formatTable(heads, rows)];
 }
 
+type Flow = CombinedFlow & Stream;
+
+function inAll(processes: readonly ProcessStatus[]): readonly Flow[] {
+  const all = processes.flatMap(({ report }) => report?.pipelines ?? []);
+  return combineFlows(processes).map((flow) => ({
+    ...flow,
+    ...combineStreams(all.filter(({ name }) => name === flow.name)),
+  }));
+}
+
 /** The status of a pipeline that runs only in this process. */
-function alone(pipeline: PipelineStatus): CombinedFlow {
+function alone(pipeline: PipelineStatus): Flow {
   const notes = [...noteLines(pipeline), ...discardLines(pipeline.name, [pipeline])];
   return { ...pipeline, handlerMs: callMsOf(pipeline), queue: queueOf([pipeline]), notes };
 }
@@ -165,13 +177,14 @@ function formatMemory(memory: MemoryStatus | undefined): readonly string[] {
   ];
 }
 
-function formatFlows(pipelines: readonly CombinedFlow[]): readonly string[] {
+function formatFlows(pipelines: readonly Flow[]): readonly string[] {
   const flows = pipelines.map((pipeline) => FLOW_KEYS.map((key) => String(pipeline[key])));
   const notes = pipelines.flatMap(({ notes }) => notes);
   if (flows.length === 0) return [];
   const handlers = pipelines.filter(({ queue }) => queue === undefined);
   const queues = [...formatQueues(pipelines, 'job'), ...formatQueues(pipelines, 'run')];
-  return [...queues, '', formatTable(FLOW_HEADS, flows), ...formatWork(handlers), ...formatCalls(handlers), ...notes];
+  const tables = [formatTable(FLOW_HEADS, flows), ...formatWork(handlers), ...formatCalls(handlers)];
+  return [...queues, '', ...tables, ...notes, ...pipelines.flatMap(formatStream)];
 }
 
 const QUEUE_HEADS = {

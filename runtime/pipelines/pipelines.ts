@@ -258,7 +258,8 @@ export class Pipelines {
     const own = checked.pipelines.find(({ config }) => config.name === name);
     const signs = own?.generator ? scheduleSigns(pipeline, own.config, services.seams.clock.now()) : {};
     const inputWait = this.#running.longWaitOf(pipeline);
-    const counted = pipeline.status(inputWait === null ? signs : { ...signs, inputWait });
+    const base = pipeline.status(inputWait === null ? signs : { ...signs, inputWait });
+    const counted = { ...base, ...this.#running.streamStatusOf(pipeline, base) };
     const nowMs = services.seams.clock.elapsedMs();
     const watched = own === undefined ? counted : pipeline.progress.applyTo(counted, own, pipeline.stages, nowMs);
     const status = services.discards.get(name)?.applyTo(watched, nowMs) ?? watched;

@@ -14,7 +14,9 @@ import { invariant } from '../../kit/assert.ts';
 import { asError } from '../../kit/errors.ts';
 import { SortedKeys } from '../state/sorted-keys.ts';
 import { bytesOf, copyOf, survivesJson } from './state-values.ts';
+import type { StateSize } from './stream-status.ts';
 import type { TableCopy } from './table-copy.ts';
+import { type PartSize, TableParts } from './table-parts.ts';
 import { noLimits, type TimeLimits } from './time-limits.ts';
 import { ValueSnapshot } from './value-snapshot.ts';
 
@@ -78,6 +80,8 @@ export interface TableOptions {
   /** Set it if an operator may change a value in place. The journal then has a snapshot of each value that it reads. */
   readonly guardsValues?: boolean | undefined;
   readonly copy?: TableCopy | undefined;
+  /** Set it for a definition, to measure the part of each step. */
+  readonly hasParts?: boolean | undefined;
 }
 
 /** What V8 needs for an entry, besides its value and its key's characters. */
@@ -104,6 +108,7 @@ interface Entry {
   isStored: boolean;
   /** Since `evict` last came by. */
   isUsed: boolean;
+  readonly part: PartSize | undefined;
 }
 
 /** An entry as it was before an uncommitted change. */
@@ -145,6 +150,8 @@ export class StateTable implements StateStore {
   readonly #entries = new Map<string, Entry>();
   /** Of the entries that have a value. */
   readonly #keys = new SortedKeys();
+  /** Their entries include those on disk, and their bytes don't. */
+  readonly #parts: TableParts | undefined;
   #sizeInMemory = 0;
   /** How many entries are only in the copy. */
   #sizeOnDisk: number;
@@ -171,6 +178,7 @@ export class StateTable implements StateStore {
   constructor(options: TableOptions = {}) {
     this.#options = options;
     this.#sizeOnDisk = options.copy?.size ?? 0;
+    this.#parts = options.hasParts ? new TableParts(options.copy?.parts?.entries()) : undefined;
   }
 
   /** An estimate of the memory that it takes. */
@@ -191,6 +199,11 @@ export class StateTable implements StateStore {
 
   get size(): number {
     return this.#sizeInMemory + this.#sizeOnDisk;
+  }
+
+  sizeOfPart(prefix: string): StateSize {
+    const { entries = 0, bytes = 0 } = this.#parts?.of(prefix) ?? {};
+    return { entries: Math.max(0, entries), bytes };
   }
 
   get(key: string): unknown {
@@ -408,7 +421,8 @@ export class StateTable implements StateStore {
   }
 
   #add(key: string): Entry {
-    const entry: Entry = { value: undefined, bytes: 0, step: 0, readStep: 0, isStored: false, isUsed: false };
+    const part = this.#parts?.of(key);
+    const entry: Entry = { value: undefined, bytes: 0, step: 0, readStep: 0, isStored: false, isUsed: false, part };
     this.#entries.set(key, entry);
     return entry;
   }
@@ -418,6 +432,10 @@ export class StateTable implements StateStore {
     if (growth > 0) this.#keys.add(key);
     else if (growth < 0) this.#keys.delete(key);
     this.#sizeInMemory += growth;
+    if (entry.part !== undefined) {
+      entry.part.entries += growth;
+      entry.part.bytes += bytes - entry.bytes;
+    }
     this.#bytes += bytes - entry.bytes;
     this.#peakBytes = Math.max(this.#peakBytes, this.#bytes);
     entry.value = value;
@@ -476,7 +494,7 @@ export class StateTable implements StateStore {
       return;
     }
     this.#set(key, entry, undefined, 0);
-    this.#sizeOnDisk += 1;
+    this.#countOnDisk(entry, 1);
     this.#options.copy?.onEvicted();
   }
 
@@ -488,8 +506,13 @@ export class StateTable implements StateStore {
     const entry = this.#add(key);
     entry.isStored = true;
     this.#set(key, entry, value, entryBytes(key, value));
-    this.#sizeOnDisk -= 1;
+    this.#countOnDisk(entry, -1);
     return entry;
+  }
+
+  #countOnDisk({ part }: Entry, growth: number): void {
+    this.#sizeOnDisk += growth;
+    if (part !== undefined) part.entries += growth;
   }
 
   /** Brings the first `max` entries of the range into memory. */

@@ -1,6 +1,7 @@
 /** One table's share of an ordered store, and the ranges of it that the table has in memory. */
 
 import { namesFrom, type OrderedStore } from '../store/ordered-store.ts';
+import type { TableParts } from './table-parts.ts';
 
 /** An operator reads a few ranges again and again, such as the windows that close next. Those of single keys come and go. */
 const LOADED_MAX = 16;
@@ -13,15 +14,18 @@ interface LoadedRange {
 export class TableCopy {
   /** How many entries it has. */
   size: number;
+  /** The same for each step of a definition. */
+  readonly parts: TableParts | undefined;
   readonly #store: OrderedStore;
   readonly #prefix: string;
   /** The one that was used last comes first. */
   #loaded: LoadedRange[] = [];
 
-  constructor(store: OrderedStore, operator: string, size: number) {
+  constructor(store: OrderedStore, operator: string, size: number, parts?: TableParts) {
     this.#store = store;
     this.#prefix = `${JSON.stringify(operator)}:`;
     this.size = size;
+    this.parts = parts;
   }
 
   get(key: string): unknown {
@@ -32,7 +36,9 @@ export class TableCopy {
   /** @param value  undefined deletes the key */
   set(key: string, value: unknown, { isStored }: { readonly isStored: boolean }): void {
     this.#store.set(this.#prefix + key, value === undefined ? null : (JSON.stringify(value) ?? 'null'));
-    this.size += Number(value !== undefined) - Number(isStored);
+    const growth = Number(value !== undefined) - Number(isStored);
+    this.size += growth;
+    if (growth !== 0 && this.parts !== undefined) this.parts.of(key).entries += growth;
   }
 
   namesFrom(from: string): Iterable<string> {

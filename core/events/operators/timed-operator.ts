@@ -33,6 +33,8 @@ export interface ClockReading {
 export interface Outlook extends ClockReading {
   /** The watermark at which the next entry is emitted or dropped. Infinity if there is none. */
   readonly dueMs: number;
+  /** In a definition: the step that has that entry. */
+  readonly dueStep?: string | undefined;
   /** The same for the work that the hold delays. */
   readonly heldDueMs: number;
   readonly pending: Pending;

@@ -1,5 +1,6 @@
 /** What pipelines report for `threadkeeper status`, metrics and programs. Plain data; counters start with the process. */
 
+import type { PartitionTime, StepStatus } from '../../../core/events/operators/stream-status.ts';
 import type { CallProgress } from '../../../core/events/progress/call-ends.ts';
 import { RECENT_MS, type RecentFailures } from '../../../core/events/progress/recent-outcomes.ts';
 import type { FailureStreak } from '../../../core/events/scheduling/failure-streaks.ts';
@@ -208,6 +209,12 @@ export interface PipelineStatus extends SinkStatus {
   readonly withoutRow?: number;
   /** The partitions of this process in which `window` or `join` keep a result back, because earlier events may still come. Absent if there are none. */
   readonly held?: readonly HeldTime[];
+  /** Its operators, or the steps of its definition, each after those that feed it. Absent without operators. */
+  readonly steps?: readonly StepStatus[];
+  /** For each partition that this process has loaded. Absent without `window`, `join`, or a definition with state. */
+  readonly eventTime?: readonly PartitionTime[];
+  /** If this is the handler that stores the values of a definition's `keep`: the name of that definition. */
+  readonly partOf?: string;
   /** Poison events dropped without a dead letter. */
   readonly skipped: number;
   /** Events that expired before they started. */

@@ -9,6 +9,7 @@
 
 import { getHeapStatistics } from 'node:v8';
 import type { Summary } from '../../../../core/ensemble/server/summary.ts';
+import type { PartitionTime, StepStatus } from '../../../../core/events/operators/stream-status.ts';
 import { bySubject, finding, type JudgedFinding } from '../../../../core/kit/findings/finding.ts';
 import { incidentsOf } from '../../../../core/kit/findings/incidents.ts';
 import { maxFileDescriptors, openFileDescriptors } from '../machine-facts.ts';
@@ -214,8 +215,8 @@ function* processFamilies(): Generator<Family, void, undefined> {
 }
 
 type Type = 'counter' | 'gauge';
-/** One family per row, with one sample per item. */
-type Table<Item> = readonly (readonly [type: Type, name: string, help: string, value: (item: Item) => number])[];
+/** One family per row, with one sample per item. An item whose value is null has none. */
+type Table<Item> = readonly (readonly [type: Type, name: string, help: string, value: (item: Item) => number | null])[];
 
 const REPLICAS: Table<RuntimeReport['replicas'][number]> = [
   ['gauge', 'replica_up', 'Whether the replica has a thread', ({ isAlive }) => (isAlive ? 1 : 0)],
@@ -281,6 +282,26 @@ const PIPELINES: Table<RuntimeReport['pipelines'][number]> = [
   ['counter', 'pipeline_calls_total', 'Calls of the handler that have ended', ({ calls }) => calls],
   ['counter', 'pipeline_call_seconds_total', 'Duration of these calls', ({ callsMs }) => callsMs / MS_PER_SECOND],
   ['counter', 'pipeline_dead_letters', 'Events given up, with a dead letter', ({ deadLetters }) => deadLetters],
+];
+
+const STEPS: Table<StepStatus> = [
+  ['counter', 'step_in_total', 'Events that an operator or a step has got', (step) => step.in],
+  ['counter', 'step_out_total', 'Events that it has passed on', ({ out }) => out],
+  ['gauge', 'step_state_entries', 'Entries of its state, in memory or on disk', ({ state }) => state?.entries ?? null],
+  ['gauge', 'step_state_bytes', 'Estimated memory of its state', ({ state }) => state?.bytes ?? null],
+];
+
+const inSeconds = (ms: number | null): number | null => (ms === null ? null : ms / MS_PER_SECOND);
+
+const EVENT_TIME: Table<PartitionTime> = [
+  ['gauge', 'watermark_timestamp_seconds', 'Where event time stands', (time) => inSeconds(time.watermarkMs)],
+  ['gauge', 'newest_event_timestamp_seconds', 'Time of the newest event', (time) => inSeconds(time.newestMs)],
+  [
+    'gauge',
+    'next_close_timestamp_seconds',
+    'Watermark at which the next window closes',
+    (time) => inSeconds(time.nextCloseMs),
+  ],
 ];
 
 const TOPICS: Table<RuntimeReport['topics'][number]> = [
@@ -364,7 +385,10 @@ function* familiesOf<Item>(
   labelsOf: (item: Item) => Labels,
 ): Generator<Family, void, undefined> {
   for (const [type, name, help, value] of table) {
-    const samples = items.map((item) => ({ labels: labelsOf(item), value: value(item) }));
+    const samples = items.flatMap((item) => {
+      const known = value(item);
+      return known === null ? [] : { labels: labelsOf(item), value: known };
+    });
     yield { name: `threadkeeper_${name}`, help, type, samples };
   }
 }
@@ -406,8 +430,38 @@ function* runtimeFamilies({
       })),
     ),
   );
+  yield* streamFamilies(pipelines);
   yield* familiesOf(TOPICS, topics, ({ name }) => ({ topic: name }));
   if (attempts !== undefined) yield* attemptFamilies(attempts);
+}
+
+function* streamFamilies(pipelines: RuntimeReport['pipelines']): Generator<Family, void, undefined> {
+  const steps = pipelines.flatMap(({ name: pipeline, steps = [] }) =>
+    steps.map((step) => ({ ...step, labels: { pipeline, step: step.name } })),
+  );
+  yield* familiesOf<(typeof steps)[number]>(STEPS, steps, ({ labels }) => labels);
+  yield counter(
+    'threadkeeper_step_discarded_total',
+    'Events that an operator or a step could not use, by cause',
+    steps.flatMap(({ labels, discarded }) =>
+      Object.entries(discarded).map(([cause, value]) => ({ labels: { ...labels, cause }, value })),
+    ),
+  );
+  const times = pipelines.flatMap(({ name: pipeline, eventTime = [] }) =>
+    eventTime.map((time) => ({
+      ...time,
+      labels: { pipeline, operator: time.operator, partition: String(time.partition) },
+    })),
+  );
+  yield* familiesOf<(typeof times)[number]>(EVENT_TIME, times, ({ labels }) => labels);
+  yield gauge(
+    'threadkeeper_watermark_held',
+    'Whether the watermark waits for more than later events, with the cause',
+    times.map(({ labels, heldBy }) => ({
+      labels: { ...labels, cause: heldBy ?? 'none' },
+      value: heldBy === null || heldBy === 'events' ? 0 : 1,
+    })),
+  );
 }
 
 function* findingFamilies(findings: readonly JudgedFinding[]): Generator<Family, void, undefined> {

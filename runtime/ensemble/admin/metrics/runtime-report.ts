@@ -3,6 +3,7 @@
  * `/readyz`.
  */
 
+import type { PartitionTime, StepStatus } from '../../../../core/events/operators/stream-status.ts';
 import type { JudgedFinding } from '../../../../core/kit/findings/finding.ts';
 import type { PeerId } from '../../../../core/kit/ids.ts';
 
@@ -32,6 +33,8 @@ export interface RuntimeReport {
     readonly dropped: number;
     /** By cause. */
     readonly discarded?: Readonly<Record<string, number>>;
+    readonly steps?: readonly StepStatus[];
+    readonly eventTime?: readonly PartitionTime[];
     readonly skipped: number;
     readonly expired: number;
     readonly cancelled: number;

@@ -6,6 +6,7 @@
  */
 
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
+import type { StateSize } from '../../../../core/events/operators/stream-status.ts';
 import type { FailureStreaks } from '../../../../core/events/scheduling/failure-streaks.ts';
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
@@ -13,7 +14,7 @@ import type { RestoreStatus } from '../../../../core/events/scheduling/stall.ts'
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import type { StoredTimes } from '../../../../core/events/time/held-partition.ts';
 import type { HeldItem } from '../../../../core/hooks/operator.ts';
-import type { HeldTime } from '../pipeline-status.ts';
+import type { HeldTime, PipelineStatus } from '../pipeline-status.ts';
 import type { WatchedCall } from './call-watch.ts';
 import type { EventProgress } from './event-progress.ts';
 import type { MainServices } from './main-calls.ts';
@@ -63,6 +64,8 @@ export interface HandlerRunner {
   readonly entryKeyFinders?: EntryKeyFinders;
   /** What it holds for a key in its own tables. Only operators have those. */
   held?(request: HeldRequest): Promise<HeldState>;
+  /** Its steps and its event time. Only operators have those. */
+  report?(facts: StreamFacts): StreamReport;
   /** Ends running events. Idempotent. */
   close(): Promise<void>;
 }
@@ -75,6 +78,19 @@ export interface RunnerStates {
   readonly heldBecause: string | null;
   purge(): Promise<void>;
   close(options: { readonly saves: boolean }): Promise<void>;
+}
+
+export type StreamReport = Pick<PipelineStatus, 'steps' | 'eventTime'>;
+
+/** What a runner's report needs to know of the rest of its pipeline. */
+export interface StreamFacts {
+  readonly isPaused: boolean;
+  readonly stoppedPartitions: readonly number[];
+  /** Why its merge waits, and why its silence does not count. Null if that is not so. */
+  readonly mergeWait: string | null;
+  readonly idleWait: string | null;
+  /** The values of a definition's `keep`, which a handler stores. */
+  readonly kept: StateSize | null;
 }
 
 /** A tick is for `all` operators, or only for what the hold has `released`. */

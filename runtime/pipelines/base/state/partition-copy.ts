@@ -8,6 +8,7 @@
 import { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { Room, StateTable } from '../../../../core/events/operators/state-table.ts';
 import { TableCopy } from '../../../../core/events/operators/table-copy.ts';
+import { TableParts } from '../../../../core/events/operators/table-parts.ts';
 import { NEW_STORE, type StorePosition } from '../../../../core/events/state/store-trust.ts';
 import { type OrderedStore, StoreDamageError, StoreReadError } from '../../../../core/events/store/ordered-store.ts';
 import { InvariantViolation } from '../../../../core/kit/assert.ts';
@@ -29,6 +30,8 @@ export interface TablesOptions {
   readonly operators: readonly string[];
   readonly stateful: readonly string[];
   readonly guardsValues: boolean;
+  /** Whether its only operator is a definition. */
+  readonly hasParts?: boolean;
   readonly seams: Seams;
 }
 
@@ -38,6 +41,8 @@ interface Saved {
   readonly position: StorePosition | null;
   /** The entries of each operator with state. */
   readonly sizes: readonly (readonly [operator: string, size: number])[];
+  /** In a definition: the entries of each step, by their prefix. */
+  readonly parts?: Readonly<Record<string, number>> | undefined;
 }
 
 /** @returns false if the store has to be emptied, because it follows other operators, or has no position */
@@ -85,14 +90,16 @@ export class PartitionCopy implements CachedTables {
     this.problem = typeof store === 'string' ? store : null;
     this.reached = saved?.position ?? NEW_STORE;
     this.#flushed = { position: this.reached, lastId: null };
+    const { operators, stateful, guardsValues, hasParts } = options;
+    const parts = hasParts ? new TableParts(saved?.parts) : undefined;
     this.#copies = new Map(
-      opened === null ? [] : options.stateful.map((name) => [name, new TableCopy(opened, name, sizes.get(name) ?? 0)]),
+      opened === null ? [] : stateful.map((name) => [name, new TableCopy(opened, name, sizes.get(name) ?? 0, parts)]),
     );
-    const { operators, guardsValues } = options;
     const room = (table: StateTable, bytes: number): Room => this.#room(table, bytes);
     this.state = new PartitionState(partition, operators, (name) => ({
       room,
       guardsValues,
+      hasParts,
       copy: this.#copies.get(name),
     }));
     tableMemory.join(this);
@@ -230,6 +237,7 @@ export class PartitionCopy implements CachedTables {
     const saved: Saved = {
       position: position === null || lastId === this.#lastId ? position : { ...position, unreadId: this.#lastId },
       sizes: [...this.#copies].map(([name, { size }]) => [name, size]),
+      parts: [...this.#copies.values()][0]?.parts?.entries(),
     };
     this.#isChanged = true;
     await store.save(JSON.stringify(saved));

@@ -55,6 +55,7 @@ export class Applier {
       if (replyId !== undefined && !outputs.some(isPassed)) output.replies.push(filtered(replyId, outputs));
       output.withoutRow += this.#parts.misses.count;
       addCounts(output.inputs, this.#parts.chain.inputs);
+      this.#parts.chain.counts.addTo(output.stepCounts);
       this.#parts.clocks?.onApplied(state, options.offset < 0 ? 'tick' : 'event', this.#parts.chain.hasMoreDue);
       state.endEvent();
       return 'applied';

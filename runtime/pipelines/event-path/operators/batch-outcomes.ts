@@ -47,6 +47,7 @@ export class BatchOutcomes {
         ...this.#blameOf(output),
         staged: this.#staged(output, tables, held, {
           inputs: output.inputs,
+          stepCounts: output.stepCounts,
           discards: output.discards,
           withoutRow: output.withoutRow,
         }),
@@ -85,7 +86,7 @@ export class BatchOutcomes {
         tables.committed();
         held?.committed();
         this.#parts.orders.onCommitted();
-        this.#parts.discards.add(counts, this.#parts.seams);
+        this.#parts.discards.add(counts, this.#parts.chain, this.#parts.seams);
       },
       aborted: (why: 'refused' | 'fenced') => {
         this.rollbacks += 1;

@@ -10,6 +10,7 @@ import type { NotedResults } from './refused-results.ts';
 export interface BatchOutput {
   readonly discards: ChainDiscard[];
   readonly inputs: number[];
+  readonly stepCounts: number[];
   withoutRow: number;
   /** The events that led to a discard, as `partition/offset`. */
   readonly unhandled: Set<string>;
@@ -35,6 +36,7 @@ export function emptyOutput(results?: NotedResults): BatchOutput {
     hasMoreDue: false,
     discards: [],
     inputs: [],
+    stepCounts: [],
     withoutRow: 0,
     unhandled: new Set(),
   };

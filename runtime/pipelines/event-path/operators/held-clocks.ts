@@ -152,6 +152,17 @@ export class HeldClocks {
     return this.hold.heldTimes();
   }
 
+  /** Each clock of each loaded partition, as of the last batch or tick. `at` is its operator's position. */
+  readings() {
+    return [...this.#loaded].flatMap(([partition, { held }]) =>
+      this.#links.map(({ at, timed: { holds } }, index) => {
+        const outlook = held.outlooks[index] ?? null;
+        const watermarkMs = this.#isActive ? held.watermarkOf(index) : (outlook?.finalMs ?? -Infinity);
+        return { partition, at, holds, outlook, watermarkMs };
+      }),
+    );
+  }
+
   untilReleased(): Promise<void> {
     return this.hold.untilReleased();
   }

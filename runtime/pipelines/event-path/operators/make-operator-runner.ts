@@ -140,6 +140,7 @@ function makeStates(
     stateful: operators.filter((_, at) => links[at]?.isStateless !== true),
     // A later operator may change what an earlier one has stored and emitted, such as the row of a `lookup`.
     guardsValues: !checked.operators.every(keepsValues),
+    hasParts: links.length === 1 && links[0]?.operator.steps !== undefined,
     subscription,
     isLoaded: (partition) => intake.partitionOf(partition) !== null,
     store: hasChangeLog ? intake.store : null,

@@ -23,6 +23,8 @@ import type {
   RunnerLimits,
   RunnerLoad,
   RunSource,
+  StreamFacts,
+  StreamReport,
   TickKind,
 } from '../../base/handler/handler-runner.ts';
 import type { DoneOutcome, Outcome } from '../../base/handler/outcome.ts';
@@ -33,6 +35,7 @@ import { Batches } from './batches.ts';
 import { EntryErase } from './entry-erase.ts';
 import type { HeldClocks } from './held-clocks.ts';
 import { type RunnerParts, statesOf } from './runner-parts.ts';
+import { streamReportOf } from './stream-report.ts';
 import { TickGate } from './tick-gate.ts';
 import { Ticks } from './ticks.ts';
 import type { TimeOrders } from './time-orders.ts';
@@ -99,6 +102,10 @@ export class OperatorRunner implements HandlerRunner {
     const { links, states, seams } = this.#parts;
     const { heldFor } = await import('./held-state.ts');
     return await heldFor(request, { links, names: loggedNames(links), states, clock: seams.clock });
+  }
+
+  report(facts: StreamFacts): StreamReport {
+    return streamReportOf(this.#parts, facts);
   }
 
   async ready(): Promise<void> {

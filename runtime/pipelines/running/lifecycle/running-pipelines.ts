@@ -6,7 +6,8 @@
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { type IsForRun, markPublished } from '../../../../core/events/envelope/shared-ids.ts';
 import { NoticeBoard } from '../../../../core/events/notices/notice-board.ts';
-import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
+import { handlerPipelineOf, inputsOf } from '../../../../core/events/plan/config-shape.ts';
+import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import { RequestError, type RequestOptions } from '../../../../core/events/results/reply.ts';
 import { noSuchPipeline } from '../../../../core/events/results/unknown-pipeline.ts';
 import type { BrokerGroups, EventLogAccess, Restore } from '../../../../core/hooks/steps.ts';
@@ -22,6 +23,7 @@ import type { CheckedConfig, WrapHandler } from '../../base/config/check-pipelin
 import type { Config, PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { GeneratorLease, SharingNames } from '../../base/config/sharing.ts';
 import { MemoryWatch } from '../../base/memory/memory-watch.ts';
+import type { PipelineStatus } from '../../base/pipeline-status.ts';
 import type { PluginLoader } from '../../base/plugins/plugin-loader.ts';
 import { JoinedPublishes } from '../../base/topics/joined-publishes.ts';
 import type { Topic } from '../../base/topics/topic.ts';
@@ -48,6 +50,9 @@ import { Rounds } from './rounds.ts';
 
 /** @param signal  cancels all waits */
 type OpenBrokerGroups = (seams: Seams, signal: AbortSignal) => Promise<BrokerGroups>;
+
+/** A healthy merge waits for a moment all the time. */
+const NOTED_WAIT_MS = 1000;
 
 export interface RunningOptions {
   readonly config: Config;
@@ -217,6 +222,32 @@ export class RunningPipelines {
 
   longWaitOf(pipeline: Pipeline): string | null {
     return this.#feeders?.waits.longWaitOf(pipeline) ?? null;
+  }
+
+  /** What `status` adds for a pipeline with operators, and for the handler of a definition's `keep`. */
+  streamStatusOf(pipeline: Pipeline, { state, stoppedPartitions }: PipelineStatus): Partial<PipelineStatus> {
+    const runner = pipeline.stages.sink?.sink.parts.options.runner;
+    if (runner?.report === undefined) {
+      const partOf = pipeline.name.endsWith(handlerPipelineOf('')) ? this.#definitionOf(pipeline.name) : undefined;
+      return partOf === undefined ? {} : { partOf };
+    }
+    const keeperName = handlerPipelineOf(pipeline.name);
+    const keeper = this.#definitionOf(keeperName) === undefined ? undefined : this.byName.get(keeperName)?.status();
+    const waitOf = (waiter: 'merge' | 'idle') =>
+      this.#feeders?.waits.causeAfter(NOTED_WAIT_MS, pipeline, waiter) ?? null;
+    return runner.report({
+      isPaused: state === 'paused',
+      stoppedPartitions,
+      mergeWait: waitOf('merge'),
+      idleWait: waitOf('idle'),
+      kept: keeper === undefined ? null : { entries: keeper.keys, bytes: keeper.storeBytes },
+    });
+  }
+
+  #definitionOf(keeper: string): string | undefined {
+    const { pipelines } = this.config;
+    const splitFrom = pipelines.find(({ name }) => name === keeper)?.splitFrom;
+    return pipelines.find((one) => one.name === splitFrom && definedSteps(one) !== null)?.name;
   }
 
   /** The services for stages that replace others, with a `run` that no stage has used. */

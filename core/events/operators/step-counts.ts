@@ -1,0 +1,93 @@
+/**
+ * Counts the events that go into and out of each step.
+ *
+ *     one event or tick ──applied──▶ its batch ──committed──▶ the totals
+ *
+ * Each stage is dropped with what it counts, so nothing that is undone and runs again counts twice.
+ */
+
+import type { StateTable } from './state-table.ts';
+import type { StateSize, StepStatus } from './stream-status.ts';
+
+export interface StepOutline extends Pick<StepStatus, 'name' | 'kind' | 'after' | 'topic'> {
+  readonly hasState: boolean;
+}
+
+/** The steps inside the operator of a definition. It counts them itself. */
+export interface InnerSteps {
+  readonly outlines: readonly StepOutline[];
+  readonly counts: StepCounts;
+  /** It reads nothing from disk. */
+  sizeOf(at: number, table: StateTable): StateSize;
+}
+
+/** Of one event or tick. */
+export class StepCounts {
+  /** Two for each step: in, and out. */
+  #values: number[];
+
+  constructor(steps: number) {
+    this.#values = Array.from({ length: 2 * steps }, () => 0);
+  }
+
+  onIn(at: number): void {
+    (this.#values[2 * at] as number) += 1;
+  }
+
+  onOut(at: number): void {
+    (this.#values[2 * at + 1] as number) += 1;
+  }
+
+  clear(): void {
+    for (let at = 0; at < this.#values.length; at += 1) this.#values[at] = 0;
+  }
+
+  /** For a result that may fail alone. */
+  savepoint(): number[] {
+    return this.#values.slice();
+  }
+
+  undoTo(savepoint: number[]): void {
+    this.#values = savepoint;
+  }
+
+  addTo(batch: number[]): void {
+    for (let at = 0; at < this.#values.length; at += 1) batch[at] = (batch[at] ?? 0) + (this.#values[at] as number);
+  }
+}
+
+interface Total {
+  in: number;
+  out: number;
+  readonly discarded: Map<string, number>;
+}
+
+/** By the names of the steps, so that they survive a reload. */
+export class StepTotals {
+  readonly #totals = new Map<string, Total>();
+
+  /** @param batch  from `addTo` */
+  add(steps: readonly StepOutline[], batch: readonly number[]): void {
+    for (const [at, { name }] of steps.entries()) {
+      const total = this.#of(name);
+      total.in += batch[2 * at] ?? 0;
+      total.out += batch[2 * at + 1] ?? 0;
+    }
+  }
+
+  addDiscard(step: string, cause: string): void {
+    const { discarded } = this.#of(step);
+    discarded.set(cause, (discarded.get(cause) ?? 0) + 1);
+  }
+
+  of(step: string): Pick<StepStatus, 'in' | 'out' | 'discarded'> {
+    const total = this.#of(step);
+    return { ...total, discarded: Object.fromEntries(total.discarded) };
+  }
+
+  #of(step: string): Total {
+    const total = this.#totals.get(step) ?? { in: 0, out: 0, discarded: new Map() };
+    this.#totals.set(step, total);
+    return total;
+  }
+}

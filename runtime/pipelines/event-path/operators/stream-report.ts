@@ -1,0 +1,58 @@
+/** Reports the steps and the event time of a pipeline's operators. It changes nothing, and reads nothing from disk. */
+
+import { loggedNames } from '../../../../core/events/operators/state-log.ts';
+import type { StateTable } from '../../../../core/events/operators/state-table.ts';
+import type { PartitionTime, StateSize, StepStatus } from '../../../../core/events/operators/stream-status.ts';
+import { partitionTimeOf } from '../../../../core/events/time/partition-time.ts';
+import type { StreamFacts, StreamReport } from '../../base/handler/handler-runner.ts';
+import type { RunnerParts } from './runner-parts.ts';
+
+export function streamReportOf(parts: RunnerParts, facts: StreamFacts): StreamReport {
+  return { steps: stepsOf(parts, facts), ...(parts.clocks !== null && { eventTime: timesOf(parts, facts) }) };
+}
+
+function stepsOf({ chain, states, discards }: RunnerParts, { kept }: StreamFacts): readonly StepStatus[] {
+  const loaded = [...states.ready().values()];
+  const sizeOf = (at: number, tables: readonly StateTable[]): StateSize => {
+    const table = tables[chain.inner === undefined ? at : 0] as StateTable;
+    return chain.inner?.sizeOf(at, table) ?? { entries: table.size, bytes: Math.round(table.bytes) };
+  };
+  return chain.steps.map(({ hasState, ...outline }, at) => {
+    const step = { ...outline, ...discards.steps.of(outline.name) };
+    const sizes = hasState ? loaded.map(({ tables }) => sizeOf(at, tables)) : [];
+    if (outline.kind === 'keep' && kept !== null) return { ...step, state: sum([kept, ...sizes]) };
+    return hasState ? { ...step, state: sizes.length === 0 ? null : sum(sizes) } : step;
+  });
+}
+
+function sum(sizes: readonly StateSize[]): StateSize {
+  return sizes.reduce((all, one) => ({ entries: all.entries + one.entries, bytes: all.bytes + one.bytes }));
+}
+
+function timesOf(parts: RunnerParts, facts: StreamFacts): readonly PartitionTime[] {
+  const { pipeline, links, clocks, orders, subscription } = parts;
+  const names = loggedNames(links);
+  const held = new Map(clocks?.heldTimes().map(({ partition, cause }) => [partition, cause]));
+  const reprocess = orders.heldTimes(pipeline)?.[0]?.cause;
+  const assigned = subscription.assignments();
+  return (clocks?.readings() ?? [])
+    .filter(({ partition }) => !subscription.hasAssignments || assigned.has(partition))
+    .sort((a, b) => a.partition - b.partition)
+    .map(({ at, holds, ...clock }) => {
+      const { partition, outlook } = clock;
+      // With `lateMs`, results are prompt, and the hold only keeps their windows open to revisions.
+      const isHeld = holds === 'watermark' || reprocess !== undefined;
+      const watermarkMs = isHeld ? clock.watermarkMs : (outlook?.freeMs ?? -Infinity);
+      return partitionTimeOf(
+        { partition, outlook, watermarkMs, operator: names[at] ?? '' },
+        {
+          pause: facts.isPaused ? 'the pipeline is paused' : null,
+          parked: facts.stoppedPartitions.includes(partition) ? 'a parked event blocks the partition' : null,
+          reprocess,
+          pipeline: isHeld ? held.get(partition) : null,
+          merge: facts.mergeWait && `its merge waits, because ${facts.mergeWait}`,
+          source: outlook?.idleMs == null ? null : facts.idleWait && `idleMs does not count, because ${facts.idleWait}`,
+        },
+      );
+    });
+}
