@@ -9,7 +9,6 @@
 
 import { getHeapStatistics } from 'node:v8';
 import type { Summary } from '../../../../core/ensemble/server/summary.ts';
-import type { PartitionTime, StepStatus } from '../../../../core/events/operators/stream-status.ts';
 import { bySubject, finding, type JudgedFinding } from '../../../../core/kit/findings/finding.ts';
 import { incidentsOf } from '../../../../core/kit/findings/incidents.ts';
 import { maxFileDescriptors, openFileDescriptors } from '../machine-facts.ts';
@@ -24,6 +23,8 @@ import {
   type Histogram,
   type LatestReport,
   type RuntimeReport,
+  type StepReport,
+  type TimeReport,
 } from './runtime-report.ts';
 import { METRICS, type Metric } from './zookeeper-metrics.ts';
 
@@ -284,7 +285,7 @@ const PIPELINES: Table<RuntimeReport['pipelines'][number]> = [
   ['counter', 'pipeline_dead_letters', 'Events given up, with a dead letter', ({ deadLetters }) => deadLetters],
 ];
 
-const STEPS: Table<StepStatus> = [
+const STEPS: Table<StepReport> = [
   ['counter', 'step_in_total', 'Events that an operator or a step has got', (step) => step.in],
   ['counter', 'step_out_total', 'Events that it has passed on', ({ out }) => out],
   ['gauge', 'step_state_entries', 'Entries of its state, in memory or on disk', ({ state }) => state?.entries ?? null],
@@ -293,7 +294,7 @@ const STEPS: Table<StepStatus> = [
 
 const inSeconds = (ms: number | null): number | null => (ms === null ? null : ms / MS_PER_SECOND);
 
-const EVENT_TIME: Table<PartitionTime> = [
+const EVENT_TIME: Table<TimeReport> = [
   ['gauge', 'watermark_timestamp_seconds', 'Where event time stands', (time) => inSeconds(time.watermarkMs)],
   ['gauge', 'newest_event_timestamp_seconds', 'Time of the newest event', (time) => inSeconds(time.newestMs)],
   [

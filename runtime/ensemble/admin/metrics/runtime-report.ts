@@ -3,7 +3,6 @@
  * `/readyz`.
  */
 
-import type { PartitionTime, StepStatus } from '../../../../core/events/operators/stream-status.ts';
 import type { JudgedFinding } from '../../../../core/kit/findings/finding.ts';
 import type { PeerId } from '../../../../core/kit/ids.ts';
 
@@ -33,8 +32,8 @@ export interface RuntimeReport {
     readonly dropped: number;
     /** By cause. */
     readonly discarded?: Readonly<Record<string, number>>;
-    readonly steps?: readonly StepStatus[];
-    readonly eventTime?: readonly PartitionTime[];
+    readonly steps?: readonly StepReport[];
+    readonly eventTime?: readonly TimeReport[];
     readonly skipped: number;
     readonly expired: number;
     readonly cancelled: number;
@@ -81,6 +80,22 @@ export interface RuntimeReport {
   readonly backup?: BackupStatus;
   readonly attempts?: AttemptsReport | undefined;
   readonly findings?: readonly JudgedFinding[];
+}
+
+/** An operator, or a step of a definition. */
+export interface StepReport {
+  readonly name: string;
+  readonly in: number;
+  readonly out: number;
+  readonly discarded: Readonly<Record<string, number>>;
+  readonly state?: { readonly entries: number; readonly bytes: number } | null;
+}
+
+/** The event time of one operator in one partition. */
+export interface TimeReport extends Readonly<Record<'watermarkMs' | 'newestMs' | 'nextCloseMs', number | null>> {
+  readonly partition: number;
+  readonly operator: string;
+  readonly heldBy: string | null;
 }
 
 /** The newest report that a replica has. */
