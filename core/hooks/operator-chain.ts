@@ -15,6 +15,7 @@
 import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
 import type { KeyMatcher } from '../events/envelope/key-selection.ts';
 import { withTraceOf } from '../events/envelope/trace-context.ts';
+import type { AbsentParts } from '../events/notices/absent-parts.ts';
 import type { PartitionState } from '../events/operators/partition-state.ts';
 import { loggedNames } from '../events/operators/state-log.ts';
 import { NO_STATE } from '../events/operators/state-table.ts';
@@ -35,6 +36,8 @@ export interface ChainLink {
   readonly isStateless?: boolean;
   /** Whether it may change a value after it has put that into an output. Default false. */
   readonly changesValues?: boolean;
+  /** It sees each input. Absent if the operator names no parts. */
+  readonly parts?: AbsentParts | undefined;
 }
 
 /** An output as a complete event. */
@@ -192,6 +195,7 @@ export class OperatorChain {
     const { event, at, outputs } = step;
     const link = this.#links[at];
     if (link === undefined) return void outputs.push({ event, topic: null });
+    link.parts?.see(event);
     this.inputs[at] = (this.inputs[at] ?? 0) + 1;
     this.#ownCounts?.onIn(at);
     this.#goOn(

@@ -43,6 +43,7 @@ import {
   type ValuesOf,
   warnOnce,
 } from 'threadkeeper/plugin';
+import { JoinSides } from '../../core/events/notices/join-sides.ts';
 import { TimeIndex } from '../../core/events/operators/time-index.ts';
 import type { HeldItem } from '../../core/hooks/operator.ts';
 import { type ChangeEffects, StateDefinition } from '../../core/hooks/state-definition.ts';
@@ -97,7 +98,7 @@ export default defineOperator({
   name: 'join',
   options: fields(shape),
   changeEffects,
-  create(options, { log }) {
+  create(options, { log, followNotices }) {
     const { left, right, by, withinMs, outOfOrderMs, unmatched, perKeyMax, idleMs, aheadMs, discarded, type } = options;
     const definition = new StateDefinition({ options, effects: changeEffects, log });
     const holds = options.hold ? 'watermark' : 'nothing';
@@ -105,6 +106,7 @@ export default defineOperator({
     const checkPartition = partitionCheck(log, by, 'they are not joined');
     const buffer = new JoinBuffer({ withinMs, outOfOrderMs, perKeyMax }, clock);
     const sideOf = (event: CloudEvent): Side | null => (left(event) ? 'left' : right(event) ? 'right' : null);
+    const sides = followNotices && new JoinSides(options, followNotices);
     const paired = (side: Side, event: CloudEvent, other: CloudEvent | null) =>
       output(side === 'left' ? pair(event, other, type) : pair(other, event, type));
     const goesAlone = (side: Side): boolean => unmatched === 'both' || unmatched === side;
@@ -129,12 +131,13 @@ export default defineOperator({
       inspect,
       apply(event, { state, partition, nowMs, tickAgain }) {
         const side = sideOf(event);
+        const timeMs = eventTimeMs(event, nowMs);
+        sides?.see(side, event.type, timeMs);
         if (side === null) return [output(event)];
         const key = keyAt(event, by);
         if (key === null)
           return [goesAlone(side) ? paired(side, event, null) : discardWithoutKey(event, by, discarded)];
         definition.record(state);
-        const timeMs = eventTimeMs(event, nowMs);
         const watermarkMs = clock.observe(state, timeMs, nowMs);
         if (watermarkMs === null) return [discardTooEarly(event, discarded)];
         checkPartition(key, partition);

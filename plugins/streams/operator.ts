@@ -13,6 +13,7 @@ import {
   type TickScope,
   warnOnce,
 } from 'threadkeeper/plugin';
+import { ofStep } from '../../core/events/notices/notice-board.ts';
 import type { StateTable } from '../../core/events/operators/state-table.ts';
 import { type InnerSteps, StepCounts } from '../../core/events/operators/step-counts.ts';
 import type { StateSize } from '../../core/events/operators/stream-status.ts';
@@ -97,7 +98,7 @@ class Steps implements InnerSteps {
     this.#isTest = context.clock.isVirtual === true;
     this.#steps = nodes.map((node) => ({
       node,
-      step: node.plan.create({ context: { ...context, log: logOf(node.name, context.log) }, discarded }),
+      step: node.plan.create({ context: contextOfStep(node.name, context), discarded }),
       stateAt: stateful.indexOf(node),
     }));
     this.#states = new StepStates({ isMerged, steps: identities }, context.log);
@@ -208,6 +209,11 @@ class Steps implements InnerSteps {
       throw new RangeError(`it is a result of step ${name}, which the definition no longer has: discard it`);
     pass.release(running, { ...unmarked(event), data: structuredClone(event.data) });
   }
+}
+
+function contextOfStep(step: string, context: StepContext): StepContext {
+  const { log, followNotices } = context;
+  return { ...context, log: logOf(step, log), followNotices: followNotices && ofStep(followNotices, `step ${step}`) };
 }
 
 function logOf(step: string, log: PluginLog): PluginLog {

@@ -7,6 +7,7 @@
  * Whatever moves a topology's clock waits for those too, while an attempt is running (running-calls.ts).
  */
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import { firstValueFrom, type Observable, Subject } from 'rxjs';
@@ -254,11 +255,9 @@ export class TestTopology extends CoordinatedOperations {
     super();
     const { pipelines } = parts;
     const status = async () => {
-      await pipelines.services.notices.measure();
-      const { notices = [], ...own } = pipelines.status();
+      const { notices = [], ...own } = this.status();
       const facts = { replicas: [], pipelines: own, plugins: await pipelines.health() };
-      const all = [...notices, ...parts.eventLog.notices.current()];
-      return { ...facts, findings: findingsOf(facts), ...noticesMember(all) };
+      return { ...facts, findings: findingsOf(facts), ...noticesMember(notices) };
     };
     this.#host = { pipelines, status, znodeHost: async () => parts.znodeHost };
     this.#parts = parts;
@@ -338,6 +337,7 @@ export class TestTopology extends CoordinatedOperations {
   async advance(ms: number): Promise<void> {
     this.#parts.reports.checkTimers();
     await this.#parts.calls.advance(ms);
+    await this.#measureNotices();
   }
 
   /**
@@ -567,6 +567,12 @@ export class TestTopology extends CoordinatedOperations {
 
   async #runDueWork(): Promise<void> {
     if (!this.#parts.calls.isInside) await this.clock.advance(0);
+    await this.#measureNotices();
+  }
+
+  /** `status` cannot wait for it. A measurement that needs the clock, as in an outage, must not hold up the test. */
+  async #measureNotices(): Promise<void> {
+    if (!this.#parts.calls.isInside) await Promise.race([this.#parts.pipelines.services.notices.measure(), nextTurn()]);
   }
 
   /** @param needsChange  whether time alone cannot settle the promise. The clock would then run forever, so the test gets it back */
@@ -593,7 +599,9 @@ export class TestTopology extends CoordinatedOperations {
    * topology.status().pipelines.map(({ name, handled }) => [name, handled]); // → [['ship', 1], ['shipped', 0]]
    */
   status(): PipelinesStatus {
-    return this.#parts.pipelines.status();
+    const { pipelines, eventLog } = this.#parts;
+    const status = pipelines.status();
+    return { ...status, ...noticesMember([...(status.notices ?? []), ...eventLog.notices.current()]) };
   }
 
   /**

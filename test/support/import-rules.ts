@@ -58,7 +58,7 @@ function events(folder: string, below: readonly string[]): ImportRule {
 
 /** From the ground up. Give a new folder its place here: until then, no other folder may import it. */
 const CORE_EVENT_FOLDERS = `batch-bytes envelope contracts.ts records topics disk groups kafka log move schemas registry
-  store labels tenants tasks state entries streams results task-requests operators notices progress scheduling timeline plan time erase reprocess`.split(
+  store labels tenants tasks state entries streams results task-requests operators progress scheduling timeline plan time notices erase reprocess`.split(
   /\s+/,
 );
 const PIPELINE_FOLDERS = grouped({
@@ -68,7 +68,7 @@ const PIPELINE_FOLDERS = grouped({
   'key-features':
     'cancels.ts key-entries.ts count-states.ts unhandled streams tasks decisions tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts failed-runs.ts keep-times.ts expiry run-engine.ts',
   running: 'sink requests.ts feeders lifecycle',
-  operations: 'reload reprocess keys time maintenance',
+  operations: 'reload reprocess notices keys time maintenance',
 });
 /** `*` stands for the files that lie directly in the group's folder. */
 const APP_FOLDERS = grouped({
@@ -130,6 +130,7 @@ const RUNS = [
 
 /** What the operators with state share, and the plugin API does not offer. */
 const OF_OPERATORS = [
+  'core/events/notices/join-sides.ts',
   'core/events/operators/state-log.ts',
   'core/events/operators/time-index.ts',
   'core/events/operators/timed-operator.ts',
@@ -142,6 +143,7 @@ const OF_OPERATORS = [
 /** A definition is one operator that runs others, so it needs more of the engine than they do. */
 const OF_STREAMS = [
   'core/events/envelope/json-change.ts',
+  'core/events/notices/notice-board.ts',
   'core/events/operators/',
   'core/events/plan/outline.ts',
   'core/hooks/topic-definition.ts',

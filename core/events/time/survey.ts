@@ -74,7 +74,7 @@ export interface SurveyResult {
   /** A complete clearance does not lead beyond this time. */
   readonly pendingMs: number;
   readonly pendingIn: string | null;
-  /** The pipelines that the hold has given way to in this look. */
+  /** The pipelines that the hold has given way to, and that have not moved since. */
   readonly givenUp: readonly string[];
 }
 
@@ -127,9 +127,8 @@ export class Survey {
       const { input, output, pipeline } = memory.lane;
       const before = flows.get(input);
       const verdict = judge(memory, look, retimed);
-      const isGivenUp = verdict.type === 'ignored' && verdict.excuse === 'stuck';
-      if (isGivenUp && !memory.isGivenUp) givenUp.add(pipeline);
-      memory.isGivenUp ||= isGivenUp;
+      memory.isGivenUp ||= verdict.type === 'ignored' && verdict.excuse === 'stuck';
+      if (memory.isGivenUp) givenUp.add(pipeline);
       flows.set(output, joined(flows.get(output) ?? NO_FLOW, flowOf(memory, { look, before, verdict })));
     }
     const flow = flows.get(topic) ?? NO_FLOW;

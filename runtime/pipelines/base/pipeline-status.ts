@@ -254,7 +254,7 @@ export interface PipelinesStatus {
   readonly topics: readonly TopicStatus[];
   /** The main thread's budget. Absent unless it has evicted something in the last minute. */
   readonly memory?: MemoryStatus;
-  /** @internal Those of this process. A runtime's `status` has those of all processes, beside its findings. */
+  /** What may be meant, in this process. Absent if there is none, and within a runtime's `status`, which has all beside its findings. */
   readonly notices?: readonly Notice[];
 }
 

@@ -257,7 +257,8 @@ export class PipelineCatalog implements CatalogAccess {
       await this.#watchUnread();
     };
     const { refused, warned } = judge(mismatches, isEarlier ? { strict: false } : config);
-    return { refusals: [...problems, ...refused.map(refusalOf)], warnings: warned.map(textOfMismatch), record };
+    const added = first.changes.flatMap(({ before, after }) => (before === null ? after.storedName : []));
+    return { refusals: [...problems, ...refused.map(refusalOf)], warnings: warned.map(textOfMismatch), added, record };
   }
 
   async #followRenames(entries: readonly CatalogEntry[]): Promise<void> {

@@ -113,6 +113,11 @@ export class HeldClocks {
     return new Map(this.#isActive ? Array.from(this.#loaded, ([partition, { held }]) => [partition, held]) : []);
   }
 
+  /** Of all loaded partitions. */
+  get outlooks(): ReadonlyMap<number, Outlooks> {
+    return new Map(Array.from(this.#loaded, ([partition, { held }]) => [partition, held.outlooks]));
+  }
+
   /** Whether a result is due in a partition that has no batch under way, which would emit it. */
   get needsTick(): boolean {
     return [...this.#loaded.values()].some(({ state, held }) => held.passed >= held.read && this.isDue(state));

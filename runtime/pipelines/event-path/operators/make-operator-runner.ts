@@ -1,8 +1,15 @@
 /** Creates the parts of a pipeline's operator runner from its configuration. */
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import {
+  completing,
+  type FollowNotices,
+  type NoticeBoard,
+  ofStep,
+} from '../../../../core/events/notices/notice-board.ts';
 import { loggedNames, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { flowOf } from '../../../../core/events/plan/config-shape.ts';
+import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import { type ChainLink, OperatorChain } from '../../../../core/hooks/operator-chain.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { StepContext } from '../../../../core/hooks/steps.ts';
@@ -23,6 +30,7 @@ import { OperatorRunner } from './operator-runner.ts';
 import { RefusedResults } from './refused-results.ts';
 import type { ReplayClock } from './replay-clock.ts';
 import { TimeOrders } from './time-orders.ts';
+import { watchParts } from './watch-parts.ts';
 
 /** The maximum outputs and changed keys per transaction, unless a topic takes fewer events at once. */
 const CHANGES_MAX = 2000;
@@ -47,6 +55,7 @@ interface OperatorServices {
   readonly hooks: HookTable;
   readonly seams: Seams;
   readonly topics: Topics;
+  readonly notices: NoticeBoard;
   /** Where `status` finds the counts. */
   readonly discards?: DiscardsByPipeline;
 }
@@ -61,19 +70,11 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
   const { name: pipeline, storedName, topic, to } = checked.config;
   const { seams, topics } = services;
   const closing = sharedAbort();
-  const links: ChainLink[] = [];
   const misses = { count: 0 };
   const onMissingRow = (): void => {
     misses.count += 1;
   };
-  for (const step of checked.operators) {
-    const { name, plugin, recipe } = step;
-    const operator = await makeStep(step, 'operator', { ...context, onMissingRow });
-    const isStateless = recipe.stateless === true;
-    // One without state may get a stored value from an earlier one, such as the row of a `lookup`.
-    const meetsState = !isStateless || links.some((earlier) => earlier.isStateless !== true);
-    links.push({ name, plugin, operator, isStateless, changesValues: meetsState && !keepsValues(step) });
-  }
+  const links = await makeLinks(checked, { ...context, onMissingRow }, services.notices.until(closing.signal));
   const stage = await makeStage(parts, services, closing.signal);
   const discards = services.discards?.get(pipeline) ?? new Discards();
   services.discards?.set(pipeline, discards);
@@ -116,6 +117,28 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
   });
 }
 
+async function makeLinks(
+  { config, operators }: CheckedPipeline,
+  context: StepContext,
+  follow: FollowNotices,
+): Promise<readonly ChainLink[]> {
+  const links: ChainLink[] = [];
+  const names = loggedNames(operators);
+  const ofPipeline = completing(follow, (remark) => ({ ...remark, pipeline: config.name }));
+  for (const [at, step] of operators.entries()) {
+    const { name, plugin, recipe } = step;
+    // A definition is one operator, and names its steps itself.
+    const followNotices = definedSteps(config) === null ? ofStep(ofPipeline, `operator ${names[at]}`) : ofPipeline;
+    const operator = await makeStep(step, 'operator', { ...context, followNotices });
+    const isStateless = recipe.stateless === true;
+    // One without state may get a stored value from an earlier one, such as the row of a `lookup`.
+    const meetsState = !isStateless || links.some((earlier) => earlier.isStateless !== true);
+    const parts = isBuiltIn(step) ? watchParts(name, config.operators[at]?.options, followNotices) : undefined;
+    links.push({ name, plugin, operator, isStateless, changesValues: meetsState && !keepsValues(step), parts });
+  }
+  return links;
+}
+
 function clocksOf({ checked, holdOf }: OperatorParts, links: readonly ChainLink[], signal: AbortSignal) {
   const timed = links.flatMap(({ operator: { timed } }, at) => (timed === undefined ? [] : { at, timed }));
   if (holdOf === undefined || timed.length === 0) return null;
@@ -149,8 +172,12 @@ function makeStates(
 }
 
 /** These never change a value in place. */
-function keepsValues({ name, plugin, recipe }: CheckedPipeline['operators'][number]): boolean {
-  return recipe.keepsValues === true || (name === plugin && builtInUrl('operator', name) !== null);
+function keepsValues(step: CheckedPipeline['operators'][number]): boolean {
+  return step.recipe.keepsValues === true || isBuiltIn(step);
+}
+
+function isBuiltIn({ name, plugin }: CheckedPipeline['operators'][number]): boolean {
+  return name === plugin && builtInUrl('operator', name) !== null;
 }
 
 async function makeStage(

@@ -26,6 +26,9 @@ import { logsFor, writerOf } from '../../running/lifecycle/make-pipeline.ts';
 import type { Pipeline } from '../../running/lifecycle/pipeline.ts';
 import { roundsIn, type StoredRounds } from '../../running/lifecycle/rounds.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import { MissingStarts } from '../notices/missing-starts.ts';
+import { QuietWatch } from '../notices/quiet-watch.ts';
+import { ReprocessProgress } from '../notices/reprocess-progress.ts';
 import type { ReloadOptions, ReloadOutcome } from '../reload/reload.ts';
 import { redriveWarnings } from '../reprocess/consequences.ts';
 import { NO_OTHERS, type OtherProcesses, type StopRequest } from '../reprocess/other-processes.ts';
@@ -71,6 +74,8 @@ export class Maintenance {
     this.#lifecycle = lifecycle;
     this.#options = options;
     this.time = new TimeOperations(running, options.others ?? NO_OTHERS);
+    const follow = running.services.notices.until(running.services.closing);
+    for (const Source of [MissingStarts, QuietWatch, ReprocessProgress]) follow(new Source(running));
   }
 
   /** Lets events flow, and takes up what the last run has left: an unfinished erase or reprocess, and dead letters. */
@@ -80,6 +85,7 @@ export class Maintenance {
     });
     this.#recalling = Promise.all(this.#running.all().map((one) => this.#recall(one)));
     this.#continueReprocess();
+    void this.#running.services.notices.measure();
   }
 
   async reprocess(pipeline: string, options: ReprocessOptions): Promise<ReprocessReport> {
@@ -140,6 +146,7 @@ export class Maintenance {
       const wanted = await catalog.withStoredNames(options.wanted, origin);
       const outcome = await inEmptyContext(() => new Reload({ ...options, wanted, origin }, this.#running).run());
       this.#continueReprocess();
+      void services.notices.measure();
       return outcome;
     });
   }

@@ -119,6 +119,7 @@ export class Reload {
       this.#isRecorded = true;
       await admission.record();
       await commit();
+      for (const name of admission.added) this.#running.added.add(name);
       for (const topic of services.topics.all()) topic.setSchema(schemas.get(topic.name) ?? null);
     } catch (error) {
       await this.#restore(replacements, old);

@@ -169,6 +169,8 @@ export class Reprocessing {
   async #stop({ config }: CheckedPipeline): Promise<void> {
     const { rounds, draining } = this.#running.services;
     const pipeline = this.#running.named(config.name);
+    const { round = FIRST_ROUND, pending } = rounds.stored.get(config.storedName) ?? {};
+    if (pending !== undefined) pipeline.rereads = { round, from: pending.from };
     if (inputsOf(config).length > 0) await pipeline.removeSource(draining);
     draining.throwIfAborted();
     await pipeline.discardSink(sharedSignal(AbortSignal.timeout(config.handling.stopTimeoutMs), draining));
@@ -242,6 +244,7 @@ export class Reprocessing {
     pipeline.reprocess = null;
     pipeline.start();
     this.#onRestarted();
+    void services.notices.measure();
     services.seams.log.info(`${pipeline.name}: a reprocess has deleted its state, and it reads its events again`);
   }
 }

@@ -7,6 +7,7 @@ import type { Timing } from '../../../../core/events/time/emitted-times.ts';
 import type { SourceReport } from '../../../../core/events/time/feeder-verdict.ts';
 import type { TopicExtent } from '../../../../core/hooks/merge-access.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
+import type { HeldClocks } from '../../event-path/operators/held-clocks.ts';
 import type { Sink } from '../sink/sink.ts';
 import { finishedIn } from './finished.ts';
 import type { HostedPipeline } from './host.ts';
@@ -22,6 +23,7 @@ export interface FeederRequest {
   readonly topics?: readonly string[];
   /** Asks for the lanes to these topics. */
   readonly outputs?: readonly string[];
+  readonly wantsWatermarks?: boolean;
 }
 
 export interface FeederReport {
@@ -34,7 +36,11 @@ export interface FeederReport {
   readonly lanes?: readonly LaneReport[];
   /** Its reader is paused, and commits nothing more. */
   readonly isPaused?: boolean;
+  readonly watermarks?: Watermarks;
 }
+
+/** For each partition, one for each of its clocks. Null if that has not begun to move. */
+export type Watermarks = readonly (readonly [partition: number, watermarksMs: readonly (number | null)[]])[];
 
 export type Extents = readonly (TopicExtent & { readonly topic: string })[];
 
@@ -124,6 +130,13 @@ export function laneReportOf(
     isUnproven: mayBackdate && !backdates,
     pending: [bounded(pending[backdates ? 'fromMs' : 'timeMs']), bounded(pending.fromMs)],
   };
+}
+
+export function watermarksOf({ outlooks }: HeldClocks): Watermarks {
+  return Array.from(outlooks, ([partition, own]) => [
+    partition,
+    own.map((one) => (one !== null && one.finalMs > -Infinity ? one.finalMs : null)),
+  ]);
 }
 
 function bounded(ms: number): number {

@@ -18,6 +18,7 @@ import {
   laneReportOf,
   mayBringOldEvents,
   sourceReportOf,
+  watermarksOf,
 } from './feeder-reports.ts';
 import type { FeedersHost } from './host.ts';
 import { PoolFeeders } from './pool-feeders.ts';
@@ -111,7 +112,13 @@ export class Feeders {
     return (await Promise.all(topics.map(extentOf))).flat();
   }
 
-  async report({ pipeline: name, ends, topics = [], outputs = [] }: FeederRequest): Promise<FeederReport> {
+  async report({
+    pipeline: name,
+    ends,
+    topics = [],
+    outputs = [],
+    wantsWatermarks,
+  }: FeederRequest): Promise<FeederReport> {
     const { checked, byName, services } = this.host;
     const [pipeline, config] = [byName.get(name), checked.pipelines.find((one) => one.config.name === name)?.config];
     const isAsked = pipeline !== undefined && ends.length + outputs.length > 0;
@@ -127,6 +134,7 @@ export class Feeders {
       ),
       lanes: partitions.flatMap(lanesOf),
       isPaused,
+      ...(wantsWatermarks && sink?.clocks && { watermarks: watermarksOf(sink.clocks) }),
       source: this.#ownSource(name),
       extents: await this.extentsOf(topics, services.closing),
     };

@@ -4,6 +4,8 @@
  * It looks only after new events, or while a result waits. So it costs nothing while no event flows.
  */
 
+import { GivenWay, type GivenWayFacts } from '../../../../core/events/notices/given-way.ts';
+import { completing } from '../../../../core/events/notices/notice-board.ts';
 import { GIVE_WAY_MS } from '../../../../core/events/time/feeder-verdict.ts';
 import type { HeldPartition } from '../../../../core/events/time/held-partition.ts';
 import { LookPace } from '../../../../core/events/time/look-pace.ts';
@@ -56,6 +58,7 @@ export class PipelineHold implements Hold {
   readonly #feeders: HeldFeeders;
   readonly #survey = new Survey();
   readonly #pace = new LookPace();
+  readonly #givenWay: GivenWay;
   readonly #wakeups: Wakeups;
   /** For the callers of `untilReleased`. */
   readonly #steps: Wakeups;
@@ -78,6 +81,11 @@ export class PipelineHold implements Hold {
     this.#feeders = new HeldFeeders(options);
     this.#wakeups = new Wakeups(this.#clock);
     this.#steps = new Wakeups(this.#clock);
+    const follow = options.host.services.notices.until(options.signal);
+    this.#givenWay = new GivenWay(
+      { facts: () => this.#givenWayFacts, lookAgain: this.onNews, elapsedMs: () => this.#clock.elapsedMs() },
+      completing(follow, (remark) => ({ ...remark, pipeline: options.config.name })),
+    );
   }
 
   feeding(before: 'batch' | 'tick'): Promise<Feeding> {
@@ -95,10 +103,7 @@ export class PipelineHold implements Hold {
   }
 
   onFull(partition: number): void {
-    const cause = this.#last?.waitsFor?.cause ?? 'earlier events may still come';
-    this.#pipeline?.warn(
-      `the state of partition ${partition} is full, so its time no longer waits, although ${cause}. Events may be late`,
-    );
+    this.#givenWay.onFull(partition, this.#last?.waitsFor?.cause ?? 'earlier events may still come');
   }
 
   onTick(silentUntilMs: number | null): void {
@@ -144,6 +149,11 @@ export class PipelineHold implements Hold {
 
   get #partitions(): readonly HeldPartition[] {
     return [...this.#options.clocks.partitions.values()];
+  }
+
+  get #givenWayFacts(): GivenWayFacts {
+    const last = this.#partitions.length === 0 ? null : this.#last;
+    return { stuck: last?.givenUp ?? [], blindCause: (this.#blind?.hasGivenWay && last?.waitsFor?.cause) || null };
   }
 
   /** Whether the hold keeps a result back. */
@@ -280,9 +290,8 @@ export class PipelineHold implements Hold {
     this.#noteWait();
     const isOvertaken = this.#blind.hasGivenWay || this.#partitions.some((held) => held.isOvertaken);
     if (!isOvertaken || this.#clock.elapsedMs() - this.#blind.sinceMs < GIVE_WAY_MS) return;
-    if (!this.#blind.hasGivenWay)
-      this.#pipeline?.warn(`its time no longer waits, although ${cause}. Events may be late`);
     this.#blind.hasGivenWay = true;
+    this.#givenWay.announce();
     const { newest, silentUntilMs } = this.#open();
     for (const [held, times] of newest)
       held.addMark(held.read, -Infinity, { newest: times, silentUntilMs, pendingMs: Infinity });
@@ -308,10 +317,7 @@ export class PipelineHold implements Hold {
     if (waitsFor === null) [this.#opening, this.#news.cleared] = [null, news];
     this.#last = result;
     this.#noteWait();
-    for (const name of result.givenUp)
-      this.#pipeline?.warn(
-        `its time no longer waits for pipeline ${name}, which has been stuck for a minute while later events came. The events that ${name} has left may be late`,
-      );
+    this.#givenWay.announce();
   }
 
   #readerFacts(): ReaderFacts {

@@ -1,5 +1,6 @@
 /** What this folder needs to know of the running pipelines. */
 
+import type { NoticeBoard } from '../../../../core/events/notices/notice-board.ts';
 import type { CatalogEntry } from '../../../../core/events/plan/catalog.ts';
 import type { Replier } from '../../../../core/events/plan/pools.ts';
 import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
@@ -21,6 +22,7 @@ export interface FeedersHost {
     readonly topics: Topics;
     readonly seams: Seams;
     readonly znodes: Znodes;
+    readonly notices: NoticeBoard;
     readonly closing: AbortSignal;
   };
 }

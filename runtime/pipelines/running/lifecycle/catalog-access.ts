@@ -53,11 +53,13 @@ export interface RequestRedrive {
 export interface Admission {
   readonly refusals: readonly NameProblem[];
   readonly warnings: readonly string[];
+  /** The stored names of the pipelines that have never run. */
+  readonly added: readonly string[];
   /** Call it before events flow. It logs the warnings. */
   record(): Promise<void>;
 }
 
-export const ADMITTED: Admission = { refusals: [], warnings: [], record: async () => {} };
+export const ADMITTED: Admission = { refusals: [], warnings: [], added: [], record: async () => {} };
 
 /** For pipelines without a past, as in tests. */
 export const NO_CATALOG: CatalogAccess = {

@@ -71,6 +71,7 @@ export class Lifecycle {
     await inStartHooks(config.ensemble.dataDir, () => hooks.run('start', info));
     const withTimers = this.#running.all().filter(({ name }) => services.keyStates.has(name));
     await Promise.all([admission.record(), ...withTimers.map(({ intake }) => intake?.markStart())]);
+    for (const name of admission.added) this.#running.added.add(name);
   }
 
   pause(pipeline: string, { only }: PauseOptions = {}): Promise<void> {

@@ -7,6 +7,7 @@
 
 import { wordForTasks } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
+import type { NoticeBoard } from '../../../../core/events/notices/notice-board.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
@@ -126,6 +127,7 @@ export interface PipelineServices {
   readonly limiters: Limiters;
   readonly timeline: TimelineClock;
   readonly crashGuard: CrashGuard;
+  readonly notices: NoticeBoard;
   /** Distinguishes this run of the process from earlier ones, and new stages from those that they replaced. */
   readonly run: string;
   /** Null: no other process runs these pipelines. */

@@ -8,6 +8,7 @@
  * dead letters stay. The caller's signal bounds everything that takes time; the log names what did not finish.
  */
 
+import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
 import { NO_WORK, sumWork } from '../../../../core/events/scheduling/work.ts';
 import type { Clock, PluginLog } from '../../../../core/hooks/steps.ts';
 import { pluginMessageOf } from '../../../../core/kit/errors.ts';
@@ -124,6 +125,8 @@ export class Pipeline {
   pausedAtMs: number | null = null;
   /** Set from the decision to reprocess it until it has the stages of its new round. No stage starts meanwhile. */
   reprocess: { readonly sinceMs: number; readonly step: string } | null = null;
+  /** Where the last reprocess that this process has seen pending reads its topics from. */
+  rereads: { readonly round: string; readonly from: readonly InputPosition[] } | null = null;
   /** Why its generator could not be created again. */
   sourceFault: string | null = null;
   /** The abandoned generators that were still running at the last removal. */

@@ -95,13 +95,15 @@ export class RunningPipelines {
   readonly catalog: CatalogAccess;
   readonly origin: string;
   readonly wrapHandler: WrapHandler | undefined;
-  readonly services: PipelineServices & { readonly discards: DiscardsByPipeline; readonly notices: NoticeBoard };
+  readonly services: PipelineServices & { readonly discards: DiscardsByPipeline };
   readonly lock: PipelineLock;
   readonly otherPools: OtherPools | null;
   /** A reload changes these three together. */
   config: Config;
   checked: CheckedConfig = { pipelines: [], topics: [] };
   readonly byName = new Map<string, Pipeline>();
+  /** The stored names of pipelines that have never run before, until `MissingStarts` has looked at their topics. */
+  readonly added = new Set<string>();
   /** The leases of generators that other processes could run, by stored name. */
   readonly leases = new Map<string, GeneratorLease>();
   /** A stop aborts these three in order. The first stops the generators. */
