@@ -10,7 +10,7 @@ import type { Delivery, HandlerResult, StatefulResult } from '../events/contract
 import type { DiskGate } from '../events/disk/disk-level.ts';
 import type { CloudEvent, EventInit, UndecodedEvent } from '../events/envelope/envelope.ts';
 import type { DeliveredRecord } from '../events/envelope/plain-record.ts';
-import type { FollowNotices } from '../events/notices/notice-board.ts';
+import type { FollowNotices } from '../events/notices/remarks.ts';
 import type { StepFlow } from '../events/plan/step-flow.ts';
 import type { GeneratorRequestOptions } from '../events/results/reply.ts';
 import type { ZnodeOp } from '../events/results/znode-op.ts';

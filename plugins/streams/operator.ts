@@ -13,7 +13,7 @@ import {
   type TickScope,
   warnOnce,
 } from 'threadkeeper/plugin';
-import { ofStep } from '../../core/events/notices/notice-board.ts';
+import { ofStep } from '../../core/events/notices/remarks.ts';
 import type { StateTable } from '../../core/events/operators/state-table.ts';
 import { type InnerSteps, StepCounts } from '../../core/events/operators/step-counts.ts';
 import type { StateSize } from '../../core/events/operators/stream-status.ts';

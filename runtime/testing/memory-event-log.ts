@@ -11,7 +11,6 @@ import type { Delivery } from '../../core/events/contracts.ts';
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { eventSelector } from '../../core/events/erase/erased-records.ts';
 import { ForgottenIds } from '../../core/events/notices/forgotten-ids.ts';
-import { NoticeBoard } from '../../core/events/notices/notice-board.ts';
 import { DedupeWindow } from '../../core/events/topics/dedupe-window.ts';
 import { checkName } from '../../core/events/topics/names.ts';
 import {
@@ -23,6 +22,7 @@ import {
 import type { Clock, EventLogAccess, PluginLog, Propagator, TopicReading } from '../../core/hooks/steps.ts';
 import type { RecordedEvent, RecordedEvents, TopicReader } from '../../core/hooks/topic-access.ts';
 import { unknownTopic } from '../../core/kit/errors.ts';
+import { NoticeBoard } from '../events/shared/notice-board.ts';
 import { segmentSettingsOf } from '../events/storage/partition/segment-settings.ts';
 import { encodeEvents, eventFault, readEvents } from '../events/topics/batches.ts';
 import type { ConsumerOptions } from '../events/topics/consume/consumer-options.ts';

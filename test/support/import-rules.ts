@@ -143,7 +143,7 @@ const OF_OPERATORS = [
 /** A definition is one operator that runs others, so it needs more of the engine than they do. */
 const OF_STREAMS = [
   'core/events/envelope/json-change.ts',
-  'core/events/notices/notice-board.ts',
+  'core/events/notices/remarks.ts',
   'core/events/operators/',
   'core/events/plan/outline.ts',
   'core/hooks/topic-definition.ts',

@@ -8,8 +8,8 @@ import { nearestName } from '../../kit/nearest-name.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import { partOf } from '../envelope/parts.ts';
 import { Absence, LAST_EVENTS } from './absence.ts';
-import type { FollowNotices, Remark } from './notice-board.ts';
 import type { ReadPart } from './read-parts.ts';
+import type { FollowNotices, Remark } from './remarks.ts';
 
 const SKIPPED_EVENTS = 100;
 /** The names for a suggestion come from so many events. */

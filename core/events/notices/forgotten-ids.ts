@@ -2,7 +2,7 @@
 
 import { countText, spanText } from '../../kit/findings/finding.ts';
 import type { WindowBounds } from '../topics/dedupe-window.ts';
-import type { FollowNotices, Remark } from './notice-board.ts';
+import type { FollowNotices, Remark } from './remarks.ts';
 
 export class ForgottenIds {
   readonly #topic: string;

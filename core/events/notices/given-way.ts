@@ -1,7 +1,7 @@
 /** Notices that the hold of a pipeline has given way, so that events on their way may come late. */
 
 import { GIVE_WAY_MS } from '../time/feeder-verdict.ts';
-import type { FollowNotices, Remark } from './notice-board.ts';
+import type { FollowNotices, Remark } from './remarks.ts';
 
 export interface GivenWayFacts {
   /** The pipelines that the hold no longer waits for. */

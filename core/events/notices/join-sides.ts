@@ -8,7 +8,7 @@
 import { nearestName } from '../../kit/nearest-name.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import { Absence, LAST_EVENTS } from './absence.ts';
-import type { FollowNotices, Remark } from './notice-board.ts';
+import type { FollowNotices, Remark } from './remarks.ts';
 
 const TYPES_MAX = 8;
 const TYPE_CHARS_MAX = 100;

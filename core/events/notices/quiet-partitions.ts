@@ -6,7 +6,7 @@
  */
 
 import type { Outlook } from '../operators/timed-operator.ts';
-import type { Remark } from './notice-board.ts';
+import type { Remark } from './remarks.ts';
 
 const SILENT_MS = 60_000;
 const PASSED_MS = { min: 300_000, max: 86_400_000 };
@@ -30,7 +30,10 @@ export function waitsForEvents(outlook: Outlook, nowMs: number): boolean {
 }
 
 /** Null if there is no such partition. */
-export function quietPartitions({ outlooks, watermarks, nowMs }: ClockFacts): Remark | null {
+export function quietPartitions(
+  { outlooks, watermarks, nowMs }: ClockFacts,
+  timeText: (ms: number) => string,
+): Remark | null {
   const descending = [...watermarks.values()].sort((a, b) => b - a);
   // The partition in question is behind this one, so the other half is rounded up.
   const othersMs = descending[Math.floor(descending.length / 2) - 1] ?? -Infinity;
@@ -39,9 +42,9 @@ export function quietPartitions({ outlooks, watermarks, nowMs }: ClockFacts): Re
     return waitsForEvents(outlook, nowMs) && othersMs >= closesMsOf(outlook) + passedMs;
   });
   if (quiet.length === 0) return null;
-  const dueAt = new Date(Math.min(...quiet.map(([, outlook]) => closesMsOf(outlook)))).toISOString();
+  const dueAt = timeText(Math.min(...quiet.map(([, outlook]) => closesMsOf(outlook))));
   const subject = subjectOf(quiet.map(([partition]) => partition).sort((a, b) => a - b));
-  const detail = `${subject} no events, so windows or joins that are due at ${dueAt} stay open. Other partitions have reached ${new Date(othersMs).toISOString()}`;
+  const detail = `${subject} no events, so windows or joins that are due at ${dueAt} stay open. Other partitions have reached ${timeText(othersMs)}`;
   return { code: 'quiet-partition', detail };
 }
 

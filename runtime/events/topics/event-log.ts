@@ -16,7 +16,6 @@ import { markPublished } from '../../../core/events/envelope/shared-ids.ts';
 import { growthsPath, withGrowth } from '../../../core/events/groups/growths.ts';
 import type { GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import { isLogClosed, isLogStale, type TopicMoves } from '../../../core/events/move/topic-moves.ts';
-import { NoticeBoard } from '../../../core/events/notices/notice-board.ts';
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { duplicateWarning } from '../../../core/events/topics/dedupe-window.ts';
 import { checkName, groupRootPath, partitionPath, TOPICS_PATH } from '../../../core/events/topics/names.ts';
@@ -32,6 +31,7 @@ import type { DamagedPartition, EventLogReport } from '../../ensemble/admin/metr
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import type { AppendingPropagator } from '../shared/batch-commits.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../shared/event-znodes.ts';
+import { NoticeBoard } from '../shared/notice-board.ts';
 import { publishInSlices } from '../shared/publish-refused-error.ts';
 import type { Seams } from '../shared/seams.ts';
 import { updateJson } from '../shared/znodes.ts';

@@ -13,12 +13,12 @@
 import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.ts';
 import { Partitioner, partitionOfKey, partitionWantedBy } from '../../../core/events/envelope/partitioner.ts';
 import { ForgottenIds } from '../../../core/events/notices/forgotten-ids.ts';
-import type { NoticeBoard } from '../../../core/events/notices/notice-board.ts';
 import { identityOf } from '../../../core/events/topics/dedupe-window.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { Clock, OnDuplicates, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
 import type { EventLogReport } from '../../ensemble/admin/metrics/runtime-report.ts';
 import type { JoinedOutcomes } from '../shared/batch-commits.ts';
+import type { NoticeBoard } from '../shared/notice-board.ts';
 import { OwnerError } from '../shared/owner-errors.ts';
 import { PublishRefusedError } from '../shared/publish-refused-error.ts';
 import { eventBytes, eventFault } from './batches.ts';

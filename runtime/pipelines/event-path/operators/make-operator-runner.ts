@@ -1,18 +1,14 @@
 /** Creates the parts of a pipeline's operator runner from its configuration. */
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
-import {
-  completing,
-  type FollowNotices,
-  type NoticeBoard,
-  ofStep,
-} from '../../../../core/events/notices/notice-board.ts';
+import { completing, type FollowNotices, ofStep } from '../../../../core/events/notices/remarks.ts';
 import { loggedNames, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { flowOf } from '../../../../core/events/plan/config-shape.ts';
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import { type ChainLink, OperatorChain } from '../../../../core/hooks/operator-chain.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { StepContext } from '../../../../core/hooks/steps.ts';
+import type { NoticeBoard } from '../../../events/shared/notice-board.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { type CheckedPipeline, makeStep } from '../../base/config/check-pipelines.ts';

@@ -1,8 +1,8 @@
 /** Sets up the notice of absent parts for one operator. */
 
 import { AbsentParts } from '../../../../core/events/notices/absent-parts.ts';
-import type { FollowNotices } from '../../../../core/events/notices/notice-board.ts';
 import { READ_PARTS } from '../../../../core/events/notices/read-parts.ts';
+import type { FollowNotices } from '../../../../core/events/notices/remarks.ts';
 import { condition } from '../../../../core/hooks/condition.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 

@@ -3,7 +3,7 @@
  * day, or with the process.
  */
 
-import type { NoticeSource, Remark } from '../../../../core/events/notices/notice-board.ts';
+import type { NoticeSource, Remark } from '../../../../core/events/notices/remarks.ts';
 import { fieldOf, inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';

@@ -4,8 +4,8 @@
  * It asks nobody while no partition waits for events. Asking other processes takes writes, so an idle app does it less and less often.
  */
 
-import type { NoticeSource, Remark } from '../../../../core/events/notices/notice-board.ts';
 import { quietPartitions, waitsForEvents } from '../../../../core/events/notices/quiet-partitions.ts';
+import type { NoticeSource, Remark } from '../../../../core/events/notices/remarks.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import type { HeldClocks } from '../../event-path/operators/held-clocks.ts';
 import { type Watermarks, watermarksOf } from '../../running/feeders/feeder-reports.ts';
@@ -80,12 +80,10 @@ export class QuietWatch implements NoticeSource {
     if (measured === undefined) return null;
     const all = [...measured.ofOthers, ...watermarksOf(clocks)];
     const drained = [...clocks.outlooks].filter(([partition]) => measured.drained.includes(partition));
+    const nowMs = this.#running.services.seams.clock.now();
     for (let at = 0; at < clocks.count; at += 1) {
-      const remark = quietPartitions({
-        outlooks: entriesAt(drained, at),
-        watermarks: entriesAt(all, at),
-        nowMs: this.#running.services.seams.clock.now(),
-      });
+      const facts = { outlooks: entriesAt(drained, at), watermarks: entriesAt(all, at), nowMs };
+      const remark = quietPartitions(facts, (ms) => new Date(ms).toJSON());
       if (remark !== null) return remark;
     }
     return null;

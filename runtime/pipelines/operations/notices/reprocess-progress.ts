@@ -5,7 +5,7 @@
  */
 
 import { mergedOffsets, mergePositionIn } from '../../../../core/events/groups/merge-position.ts';
-import type { NoticeSource, Remark } from '../../../../core/events/notices/notice-board.ts';
+import type { NoticeSource, Remark } from '../../../../core/events/notices/remarks.ts';
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { timeOfRound } from '../../../../core/events/reprocess/round.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';

@@ -5,7 +5,7 @@
  */
 
 import { GivenWay, type GivenWayFacts } from '../../../../core/events/notices/given-way.ts';
-import { completing } from '../../../../core/events/notices/notice-board.ts';
+import { completing } from '../../../../core/events/notices/remarks.ts';
 import { GIVE_WAY_MS } from '../../../../core/events/time/feeder-verdict.ts';
 import type { HeldPartition } from '../../../../core/events/time/held-partition.ts';
 import { LookPace } from '../../../../core/events/time/look-pace.ts';

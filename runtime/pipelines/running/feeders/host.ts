@@ -1,9 +1,9 @@
 /** What this folder needs to know of the running pipelines. */
 
-import type { NoticeBoard } from '../../../../core/events/notices/notice-board.ts';
 import type { CatalogEntry } from '../../../../core/events/plan/catalog.ts';
 import type { Replier } from '../../../../core/events/plan/pools.ts';
 import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
+import type { NoticeBoard } from '../../../events/shared/notice-board.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
 import type { CheckedConfig } from '../../base/config/check-pipelines.ts';

@@ -7,7 +7,6 @@
 
 import { wordForTasks } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
-import type { NoticeBoard } from '../../../../core/events/notices/notice-board.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
@@ -21,6 +20,7 @@ import type { ZnodeSource } from '../../../../core/hooks/znode-definition.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { merged } from '../../../../core/kit/merged.ts';
 import { backedUpReply } from '../../../events/shared/backed-up-reply.ts';
+import type { NoticeBoard } from '../../../events/shared/notice-board.ts';
 import { pipelineLog } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { throttling } from '../../../events/shared/seams.ts';

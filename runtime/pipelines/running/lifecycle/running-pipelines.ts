@@ -5,7 +5,6 @@
 
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { type IsForRun, markPublished } from '../../../../core/events/envelope/shared-ids.ts';
-import { NoticeBoard } from '../../../../core/events/notices/notice-board.ts';
 import { handlerPipelineOf, inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import { RequestError, type RequestOptions } from '../../../../core/events/results/reply.ts';
@@ -14,6 +13,7 @@ import type { BrokerGroups, EventLogAccess, Restore } from '../../../../core/hoo
 import type { TreeAccess, WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import type { ZnodeSource } from '../../../../core/hooks/znode-definition.ts';
 import { merged } from '../../../../core/kit/merged.ts';
+import { NoticeBoard } from '../../../events/shared/notice-board.ts';
 import { namedLog } from '../../../events/shared/pipeline-log.ts';
 import { instantOf, type Seams, systemClock } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
