@@ -73,8 +73,10 @@ export const HELP = `npm run bench -- <name> [options]
   topics      durable topics of 8 partitions, each with a pipeline: first start, second start, status and metrics, end; files and memory
   segments    the log of one partition, on one thread: append, append and sync, read, decode; sizes and compressions
   streams     windows beside Kafka Streams (fetched by Maven; needs a JDK), Nexmark's queries, a trickle of events, and the delay of merge.
-              --only tumbling, hopping, nexmark, trickle or delay, or several, separated by |. --only backlog: the memory of merge over
-              ten million events. --repeats counts warm rounds, --sizes N sets their bids, and --baseline takes several, with commas
+              --only tumbling, hopping or rekeyed, the same with -steps (definePipeline), chain, nexmark, trickle or delay, or several,
+              separated by |. --only backlog: the memory of merge over ten million events.
+              The sides of a window stay warm, and take turns for --repeats rounds. --sizes N sets their bids.
+              --baseline takes several, with commas
   hold        the windows that a backlog keeps open, and the time that the hold adds to a live result (--only backlog|live|pools)
   operator-state
               the state of operators. --only takes parts, separated by |: reads (what a restart reads), restart and cost (with --baseline),

@@ -1,23 +1,23 @@
 /** Windows beside Kafka Streams, Nexmark's queries, and what a single event and `merge` cost. */
 
-import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { promisify } from 'node:util';
 import { conditions, showConditions } from './conditions.ts';
 import { type BenchOptions, UsageError } from './options.ts';
 import { recordSection, writeSamples } from './record.ts';
 import { measureKafkaStreams } from './rivals/kafka-streams.ts';
 import { markdownTable, showSpread, spreadOf } from './spread.ts';
 import { type Figures, LOADS, type Task } from './streams/contracts.ts';
+import { inTurns, type NextTurn, runSide } from './streams/turns.ts';
 
 interface Side {
   readonly name: string;
-  readonly measure: (task: Task) => Promise<Figures>;
+  readonly measure: (task: Task, nextTurn: NextTurn) => Promise<Figures>;
   readonly figures: Figures;
 }
 
-const AIMS = 'Aims: 0.7× the time of Kafka Streams; 3 syncs and 100 KB in a trickle; at most 50 ms in a merge.';
+const AIMS = `Aims: tumbling 0.6× and hopping 0.5× the time of Kafka Streams, and a new key 1× its tumbling windows; definePipeline 1.2× the rc file;
+3 syncs and 100 KB in a trickle; at most 50 ms in a merge.`;
 
 export async function streamsBench(options: BenchOptions): Promise<void> {
   const taken = conditions(options.directory);
@@ -26,12 +26,10 @@ export async function streamsBench(options: BenchOptions): Promise<void> {
   if (loads.length === 0) throw new UsageError(`--only expects some of ${LOADS.join('|')}, not "${only}"`);
   const bids = isQuick ? 10_000 : Math.max(...sizes);
   const sides = sidesOf(options);
-  for (const load of loads) {
-    for (const { measure, figures } of sides) {
-      const directory = mkdtempSync(join(options.directory, 'threadkeeper-streams-'));
-      const remove = (): void => rmSync(directory, { recursive: true, force: true });
-      Object.assign(figures, await measure({ load, directory, bids, rounds }).finally(remove));
-    }
+  // A query from an rc file takes turns with the same from `definePipeline`, too.
+  for (const query of new Set(loads.map(queryOf))) {
+    const tasks = loads.flatMap((load) => (queryOf(load) === query ? { load, bids, rounds } : []));
+    await inTurns(tasks.flatMap((task) => sides.map((side) => measuring(side, task, options.directory))));
   }
   const title = only === '' ? 'Streams' : `Streams: ${loads.join(', ')}`;
   const text = [`## ${title}`, showConditions(taken), tableOf(sides)].join('\n\n');
@@ -40,10 +38,22 @@ export async function streamsBench(options: BenchOptions): Promise<void> {
   if (options.record) recordSection(title.toLowerCase().replace(/\W+/g, '-'), text);
 }
 
+function queryOf(load: string): string {
+  return load.replace(/-steps$/, '');
+}
+
+function measuring({ measure, figures }: Side, task: Omit<Task, 'directory'>, parent: string) {
+  return async (nextTurn: NextTurn): Promise<void> => {
+    const directory = mkdtempSync(join(parent, 'threadkeeper-streams-'));
+    const remove = (): void => rmSync(directory, { recursive: true, force: true });
+    Object.assign(figures, await measure({ ...task, directory }, nextTurn).finally(remove));
+  };
+}
+
 function sidesOf({ sides, baseline }: BenchOptions): readonly Side[] {
   const own = (name: string, checkout: string): Side => ({
     name,
-    measure: (task) => measureCheckout(resolve(checkout), task),
+    measure: (task, nextTurn) => measureCheckout(resolve(checkout), task, nextTurn),
     figures: {},
   });
   return [
@@ -53,11 +63,10 @@ function sidesOf({ sides, baseline }: BenchOptions): readonly Side[] {
   ];
 }
 
-async function measureCheckout(checkout: string, task: Task): Promise<Figures> {
+async function measureCheckout(checkout: string, task: Task, nextTurn: NextTurn): Promise<Figures> {
   const flags = ['--expose-gc', '--import', new URL('./commits/counters.js', import.meta.url).href];
   const args = [...flags, join(import.meta.dirname, 'streams/side.js'), checkout, JSON.stringify(task)];
-  const { stdout } = await promisify(execFile)(process.execPath, args);
-  return JSON.parse(stdout.trim().split('\n').at(-1) ?? '');
+  return JSON.parse(await runSide(process.execPath, args, nextTurn));
 }
 
 function tableOf(sides: readonly Side[]): string {

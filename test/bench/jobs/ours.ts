@@ -12,9 +12,13 @@ const POLL_MS = 2;
 type Product = typeof import('threadkeeper') & typeof import('threadkeeper/workflow');
 
 /** @param condition  of the package's exports */
-export async function importFrom(checkout: string, condition = 'default'): Promise<Product> {
+export async function importEntry<Entry>(checkout: string, name: string, condition = 'default'): Promise<Entry> {
   const { exports } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8'));
-  const load = (name: string) => import(pathToFileURL(join(checkout, exports[name][condition])).href);
+  return await import(pathToFileURL(join(checkout, exports[name][condition])).href);
+}
+
+export async function importFrom(checkout: string, condition = 'default'): Promise<Product> {
+  const load = (name: string) => importEntry<Product>(checkout, name, condition);
   return { ...(await load('.')), ...(await load('./workflow')) };
 }
 

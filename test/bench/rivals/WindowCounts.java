@@ -1,10 +1,11 @@
-// Counts stored bids for each auction with Kafka Streams: one thread, exactly_once_v2, RocksDB, and final results only.
+// Counts stored bids, and adds up their prices, with Kafka Streams: one thread, exactly_once_v2, RocksDB, and final results only.
 // kafka-streams.ts runs it. In each round, it stores a backlog while it is paused, and measures until that is committed.
 
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.IOException;
 import java.io.UncheckedIOException;
+import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -12,6 +13,7 @@ import java.util.*;
 import java.util.concurrent.atomic.AtomicLong;
 import org.apache.kafka.clients.admin.*;
 import org.apache.kafka.clients.producer.*;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.*;
 import org.apache.kafka.streams.*;
 import org.apache.kafka.streams.kstream.*;
@@ -21,40 +23,51 @@ public class WindowCounts {
   static final String GROUP = "count";
   static final ObjectMapper JSON = new ObjectMapper();
   static final AtomicLong read = new AtomicLong();
-  static final AtomicLong counted = new AtomicLong();
+  static final AtomicLong count = new AtomicLong();
+  static final AtomicLong price = new AtomicLong();
+  static final Serde<long[]> TOTALS = Serdes.serdeFrom(
+      (topic, totals) -> totals == null ? null : ByteBuffer.allocate(16).putLong(totals[0]).putLong(totals[1]).array(),
+      (topic, bytes) -> bytes == null ? null : new long[] {ByteBuffer.wrap(bytes).getLong(0), ByteBuffer.wrap(bytes).getLong(8)});
 
   public static void main(String[] args) throws Exception {
     Map<String, Object> client = Map.of("bootstrap.servers", args[0]);
     var processes = List.of(ProcessHandle.current(), ProcessHandle.of(Long.parseLong(args[1])).orElseThrow());
     var windows = TimeWindows.ofSizeWithNoGrace(millis(args[3])).advanceBy(millis(args[4]));
     long bids = Long.parseLong(args[5]);
+    int partitions = Integer.parseInt(args[7]);
+    boolean isRekeyed = !args[8].equals("auction");
     try (var admin = Admin.create(client);
         var producer = new KafkaProducer<>(client, new StringSerializer(), new StringSerializer());
-        var streams = new KafkaStreams(topology(windows), settings(client, args[2]))) {
-      admin.createTopics(List.of(new NewTopic("bids", 1, (short) 1), new NewTopic("counts", 1, (short) 1))).all().get();
+        var streams = new KafkaStreams(topology(windows, isRekeyed ? args[8] : null), settings(client, args[2]))) {
+      var topics = List.of(new NewTopic("bids", partitions, (short) 1), new NewTopic("counts", partitions, (short) 1));
+      admin.createTopics(topics).all().get();
       streams.start();
       while (streams.state() != KafkaStreams.State.RUNNING) waitFor(streams);
       var micros = new ArrayList<Double>();
       for (long end = bids; end <= bids * Long.parseLong(args[6]); end += bids) {
         streams.pause();
+        if (micros.size() >= Integer.parseInt(args[9])) waitForTurn();
         for (long number = end - bids; number < end; number++) producer.send(bid(number));
         producer.flush();
         long before = cpuNanos(processes);
         streams.resume();
-        while (read.get() < end || committed(admin) < end) waitFor(streams);
+        while (read.get() < end || committed(admin, "bids") < end || isRekeyed && lacksRekeyed(admin)) waitFor(streams);
         micros.add((cpuNanos(processes) - before) / 1000.0 / bids);
       }
-      System.out.println(JSON.valueToTree(Map.of("micros", micros, "peakMib", peakMib(processes), "counted", counted)).toString());
+      var figures = Map.of("micros", micros, "peakMib", peakMib(processes), "count", count, "price", price);
+      System.out.println(JSON.valueToTree(figures).toString());
     }
   }
 
-  static Topology topology(TimeWindows windows) {
+  /** @param newKey  a field of the data, or null */
+  static Topology topology(TimeWindows windows, String newKey) {
     var builder = new StreamsBuilder();
-    builder.stream("bids", Consumed.with(Serdes.String(), Serdes.ByteArray()))
-        .mapValues(WindowCounts::parse)
-        .groupByKey()
+    var bids = builder.stream("bids", Consumed.with(Serdes.String(), Serdes.ByteArray())).mapValues(WindowCounts::parse);
+    (newKey == null ? bids : bids.selectKey((key, bid) -> bid.get(newKey).asText()))
+        .mapValues(bid -> bid.get("price").asLong())
+        .groupByKey(Grouped.with("rekeyed", Serdes.String(), Serdes.Long()))
         .windowedBy(windows)
-        .count()
+        .aggregate(() -> new long[2], (key, price, sum) -> new long[] {sum[0] + 1, sum[1] + price}, Materialized.with(Serdes.String(), TOTALS))
         .suppress(Suppressed.untilWindowCloses(Suppressed.BufferConfig.unbounded()))
         .toStream()
         .map(WindowCounts::result)
@@ -71,7 +84,7 @@ public class WindowCounts {
   static ProducerRecord<String, String> bid(long number) {
     long auction = number / 100 + number * 37 % 100;
     var data = "{\"auction\":" + auction + ",\"bidder\":" + number % 1000 + ",\"price\":" + number % 9973 + "}";
-    return new ProducerRecord<>("bids", 0, START_MS + number, String.valueOf(auction), data);
+    return new ProducerRecord<>("bids", null, START_MS + number, String.valueOf(auction), data);
   }
 
   static JsonNode parse(byte[] value) {
@@ -83,11 +96,18 @@ public class WindowCounts {
     }
   }
 
-  static KeyValue<String, String> result(Windowed<String> group, Long count) {
-    counted.addAndGet(count);
-    var data = JSON.createObjectNode().put("key", group.key()).put("count", count);
+  static KeyValue<String, String> result(Windowed<String> group, long[] totals) {
+    count.addAndGet(totals[0]);
+    price.addAndGet(totals[1]);
+    var data = JSON.createObjectNode().put("key", group.key()).put("count", totals[0]).put("price", totals[1]);
     data.put("start", group.window().startTime().toString()).put("end", group.window().endTime().toString());
     return KeyValue.pair(group.key(), data.toString());
+  }
+
+  /** See turns.ts. */
+  static void waitForTurn() throws IOException {
+    System.out.println("ready");
+    System.in.read();
   }
 
   static void waitFor(KafkaStreams streams) throws InterruptedException {
@@ -95,9 +115,20 @@ public class WindowCounts {
     Thread.sleep(50);
   }
 
-  static long committed(Admin admin) throws Exception {
-    var offsets = admin.listConsumerGroupOffsets(GROUP).partitionsToOffsetAndMetadata().get();
-    return offsets.values().stream().mapToLong(one -> one == null ? 0 : one.offset()).sum();
+  static long committed(Admin admin, String topic) throws Exception {
+    var offsets = admin.listConsumerGroupOffsets(GROUP).partitionsToOffsetAndMetadata().get().entrySet().stream();
+    return offsets.filter(one -> one.getKey().topic().equals(topic) && one.getValue() != null).mapToLong(one -> one.getValue().offset()).sum();
+  }
+
+  /** Whether its topic for the new key has unhandled bids. Each partition may end with a transaction's marker. */
+  static boolean lacksRekeyed(Admin admin) throws Exception {
+    var topic = GROUP + "-rekeyed-repartition";
+    var wanted = new HashMap<TopicPartition, OffsetSpec>();
+    for (var one : admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions()) {
+      wanted.put(new TopicPartition(topic, one.partition()), OffsetSpec.latest());
+    }
+    long end = admin.listOffsets(wanted).all().get().values().stream().mapToLong(one -> one.offset()).sum();
+    return committed(admin, topic) < end - wanted.size();
   }
 
   static long cpuNanos(List<ProcessHandle> processes) {

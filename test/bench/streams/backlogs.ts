@@ -3,15 +3,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { App, EventInit } from 'threadkeeper';
 import { eventsOf, pipelinesOf, QUERIES } from '../../support/nexmark.ts';
-import {
-  checkCounted,
-  EVERY_MS,
-  type Figures,
-  type Task,
-  WINDOW_MS,
-  type WindowKind,
-  windowFigures,
-} from './contracts.ts';
+import type { Figures, Task } from './contracts.ts';
 
 export type StartApp = (config: object) => Promise<App>;
 
@@ -23,16 +15,14 @@ export const MERGE = {
   generator: { use: 'merge', options: { inputs: [{ topic: 'a' }, { topic: 'b' }] } },
 };
 
-const timeAt = (ms: number): string => new Date(START_MS + ms).toISOString();
+export const timeAt = (ms: number): string => new Date(START_MS + ms).toISOString();
 
-/** A hundred auctions are open at any time. WindowCounts.java makes the same bids. */
-function bidOf(number: number): EventInit {
-  const auction = Math.floor(number / 100) + ((number * 37) % 100);
-  const data = { auction, bidder: number % 1000, price: number % 9973 };
-  return { type: 'bid', partitionkey: String(auction), time: timeAt(number), data };
-}
-
-async function publish(app: App, topic: string, count: number, eventAt: (at: number) => EventInit): Promise<void> {
+export async function publish(
+  app: App,
+  topic: string,
+  count: number,
+  eventAt: (at: number) => EventInit,
+): Promise<void> {
   for (let from = 0; from < count; from += AT_ONCE) {
     const events = Array.from({ length: Math.min(AT_ONCE, count - from) }, (_, at) => eventAt(from + at));
     await app.publish(topic, events);
@@ -40,38 +30,13 @@ async function publish(app: App, topic: string, count: number, eventAt: (at: num
 }
 
 /** @returns the microseconds of all threads */
-async function workOff(app: App, pipelines: readonly string[]): Promise<number> {
+export async function workOff(app: App, pipelines: readonly string[]): Promise<number> {
   const before = process.cpuUsage();
   for (const name of pipelines) await app.resume(name);
   for (const name of pipelines) await app.catchUp(name);
   const { user, system } = process.cpuUsage(before);
   for (const name of pipelines) await app.pause(name);
   return user + system;
-}
-
-export async function windows(kind: WindowKind, startApp: StartApp, { bids, rounds }: Task): Promise<Figures> {
-  const shape = kind === 'tumbling' ? { sizeMs: WINDOW_MS } : { sizeMs: WINDOW_MS, everyMs: EVERY_MS[kind] };
-  const operators = [{ use: 'window', options: { [kind]: shape } }];
-  let counted = 0;
-  const handler = ({ data }: { data: { count: number } }): void => {
-    counted += data.count;
-  };
-  const app = await startApp({
-    pipelines: [
-      { name: 'count', topic: 'bids', operators, to: 'counts' },
-      { name: 'check', topic: 'counts', handler },
-    ],
-  });
-  for (const name of ['count', 'check']) await app.pause(name);
-  const micros: number[] = [];
-  for (let round = 0; round <= rounds; round += 1) {
-    await publish(app, 'bids', bids, (at) => bidOf(round * bids + at));
-    micros.push((await workOff(app, ['count'])) / bids);
-  }
-  const peakMib = process.resourceUsage().maxRSS / 1024;
-  await workOff(app, ['check']);
-  checkCounted(kind, (rounds + 1) * bids, counted);
-  return windowFigures(kind, micros.slice(1), peakMib);
 }
 
 /** The queries take turns on the same stored events. */

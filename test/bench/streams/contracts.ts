@@ -1,11 +1,21 @@
 /** What both sides of the `streams` benchmark are given, and what they report. */
 
+export const PARTITIONS = 4;
 export const WINDOW_MS = 10_000;
-/** How often a window begins. */
-export const EVERY_MS = { tumbling: WINDOW_MS, hopping: WINDOW_MS / 5 };
-export type WindowKind = keyof typeof EVERY_MS;
 
-export const LOADS = ['tumbling', 'hopping', 'nexmark', 'trickle', 'delay', 'backlog'] as const;
+/** Each counts bids and adds up their prices. `everyMs` is how often a window begins. */
+export const QUERIES = {
+  tumbling: { title: 'tumbling windows', everyMs: WINDOW_MS, by: 'auction' },
+  hopping: { title: 'hopping windows, five deep', everyMs: WINDOW_MS / 5, by: 'auction' },
+  rekeyed: { title: 'tumbling windows under a new key', everyMs: WINDOW_MS, by: 'bidder' },
+} as const;
+export type Query = keyof typeof QUERIES;
+
+/** A query with `-steps` is the same with `definePipeline`. */
+export const LOADS = [
+  ...(['tumbling', 'tumbling-steps', 'hopping', 'hopping-steps', 'rekeyed', 'rekeyed-steps', 'chain'] as const),
+  ...(['nexmark', 'trickle', 'delay', 'backlog'] as const),
+];
 export type LoadName = (typeof LOADS)[number];
 
 export interface Task {
@@ -19,13 +29,40 @@ export interface Task {
 /** The samples of each row, by its title. */
 export type Figures = Readonly<Record<string, readonly number[]>>;
 
-export function windowFigures(kind: WindowKind, micros: readonly number[], peakMib: number): Figures {
-  return { [`${kind} windows: processor time for each event, µs`]: micros, [`${kind} windows: peak MiB`]: [peakMib] };
+/** The sums of all emitted windows. */
+export interface Totals {
+  count: number;
+  price: number;
 }
 
-/** Checks the sum of all emitted counts. There is one bid in each millisecond, and the last windows stay open. */
-export function checkCounted(kind: WindowKind, bids: number, counted: number): void {
-  let expected = 0;
-  for (let endMs = EVERY_MS[kind]; endMs < bids; endMs += EVERY_MS[kind]) expected += Math.min(endMs, WINDOW_MS);
-  if (counted !== expected) throw new Error(`the ${kind} windows have counted ${counted} bids, and not ${expected}`);
+export function isQuery(load: string): load is Query {
+  return Object.hasOwn(QUERIES, load);
+}
+
+export function costFigures(title: string, micros: readonly number[], peakMib: number): Figures {
+  return { [`${title}: processor time for each event, µs`]: micros, [`${title}: peak MiB`]: [peakMib] };
+}
+
+/** WindowCounts.java makes the same bids. A hundred auctions are open at any time, and there is one bid in each millisecond. */
+export function bidAt(ms: number) {
+  return { auction: Math.floor(ms / 100) + ((ms * 37) % 100), bidder: ms % 1000, price: ms % 9973 };
+}
+
+/** The last windows stay open. */
+export function expectedTotals(query: Query, bids: number): Totals {
+  const { everyMs } = QUERIES[query];
+  const totals = { count: 0, price: 0 };
+  for (let endMs = everyMs; endMs < bids; endMs += everyMs) {
+    for (let ms = Math.max(0, endMs - WINDOW_MS); ms < endMs; ms += 1) {
+      totals.count += 1;
+      totals.price += bidAt(ms).price;
+    }
+  }
+  return totals;
+}
+
+export function checkTotals(query: Query, bids: number, { count, price }: Totals): void {
+  const expected = expectedTotals(query, bids);
+  if (count === expected.count && price === expected.price) return;
+  throw new Error(`${query}: expected ${JSON.stringify(expected)}, found ${JSON.stringify({ count, price })}`);
 }
