@@ -7,6 +7,9 @@
  *     0 ........ cleanTo ............ mapTo ......... growing
  *     |  clean     |     dirty, in the map |  for the next pass
  *
+ * If the dirty part has more keys than the map, the pass takes several rounds before it copies anything. Each round follows the next
+ * keys through the whole log, and marks their replaced records. So the log is read once for each round, but written only once.
+ *
  * A record stays if it is the last of its key, has no key, or lies at or after mapTo. A tombstone that is the last of its key goes once
  * readers have had time to see it and an earlier pass has removed everything that it deletes (E8).
  */
@@ -26,7 +29,7 @@ export class LatestOffsets {
     this.#keysMax = keysMax;
   }
 
-  /** Notes a record; they come in order. False at the bound: the map then ends before this record. */
+  /** Notes a record; they come in order. False for a new key at the bound. */
   put(key: string, offset: number): boolean {
     if (this.#byKey.size >= this.#keysMax && !this.#byKey.has(key)) return false;
     this.#byKey.set(key, offset);
@@ -36,6 +39,39 @@ export class LatestOffsets {
   /** The last offset noted for a key; -1 for an unknown key. */
   of(key: string): number {
     return this.#byKey.get(key) ?? -1;
+  }
+}
+
+const PAGE_OFFSETS = 4096;
+
+/** The offsets of records that a later one replaces. Each offset takes a bit, in a bounded number of pages. */
+export class ReplacedOffsets {
+  /** True once it has refused an offset. */
+  isFull = false;
+  readonly #pagesMax: number;
+  readonly #pages = new Map<number, Uint8Array>();
+
+  /** @param pagesMax  the default takes 8 MiB, and covers 67 million offsets */
+  constructor(pagesMax = 16_384) {
+    this.#pagesMax = pagesMax;
+  }
+
+  add(offset: number): void {
+    const [number, bit] = [Math.floor(offset / PAGE_OFFSETS), offset % PAGE_OFFSETS];
+    let page = this.#pages.get(number);
+    if (page === undefined) {
+      this.isFull = this.#pages.size >= this.#pagesMax;
+      if (this.isFull) return;
+      page = new Uint8Array(PAGE_OFFSETS / 8);
+      this.#pages.set(number, page);
+    }
+    page[bit >> 3] = (page[bit >> 3] ?? 0) | (1 << (bit & 7));
+  }
+
+  has(offset: number): boolean {
+    const bit = offset % PAGE_OFFSETS;
+    const byte = this.#pages.get(Math.floor(offset / PAGE_OFFSETS))?.[bit >> 3] ?? 0;
+    return (byte & (1 << (bit & 7))) !== 0;
   }
 }
 

@@ -188,7 +188,8 @@ export class Cleaner {
     const anchorFrom = this.#options.spaceRules().isState ? endOffset - ANCHOR_OFFSETS : endOffset;
     const tombstonesTo = wereSeen ? Math.min(this.#sweptTo, anchorFrom) : 0;
     if (wereSeen) cleanup.seen = { offset: endOffset, sinceMs: nowMs };
-    return new CompactionPass({ ...this.#options, sources: segments, cleanTo, tombstonesTo });
+    const isAwaited = (): boolean => this.#erases.size > 0 || this.#options.spaceRules().level !== 'ok';
+    return new CompactionPass({ ...this.#options, sources: segments, cleanTo, tombstonesTo, isAwaited });
   }
 
   /** Whether the compaction by time needs a pass now. One may not hold all keys, and none gets past a damaged segment. */

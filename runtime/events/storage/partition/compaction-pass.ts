@@ -11,6 +11,7 @@ import {
   groupSegments,
   LatestOffsets,
   type PassLimits,
+  ReplacedOffsets,
   staysInLog,
 } from '../../../../core/events/log/partition/compaction.ts';
 import type { RecordView } from '../../../../core/events/records/record-view.ts';
@@ -28,29 +29,38 @@ export interface PassOptions extends CleaningOptions {
   readonly cleanTo: number;
   /** Tombstones below may be removed. */
   readonly tombstonesTo: number;
+  /** Whether something waits for the pass. It then begins no further round. */
+  readonly isAwaited: () => boolean;
+}
+
+interface OffsetRange {
+  readonly from: number;
+  readonly to: number;
 }
 
 const SEGMENT_OFFSETS_MAX = 2 ** 31 - 1;
+/** Retention and the owner's other partitions wait for a pass, and a restart forgets its rounds. */
+const ROUNDS_MAX = 64;
 
 export class CompactionPass extends RewritePass {
   readonly #options: PassOptions;
-  readonly #latest: LatestOffsets;
-  /** The map covers everything below, once it is complete. */
+  readonly #replaced = new ReplacedOffsets();
+  /** The keys of the latest round. */
+  #latest = new LatestOffsets(0);
+  /** The rounds so far have followed the keys of all records below. */
   #mapTo: number;
   #tombstonesTo: number;
 
   constructor(options: PassOptions) {
-    const { sources, settings, tombstonesTo } = options;
-    const endOffset = sources.at(-1)?.endOffset ?? 0;
-    super(options, endOffset);
+    const { sources, cleanTo, tombstonesTo } = options;
+    super(options, endOf(sources));
     this.#options = options;
-    this.#latest = new LatestOffsets(settings.compactionKeysMax);
-    this.#mapTo = endOffset;
+    this.#mapTo = cleanTo;
     this.#tombstonesTo = tombstonesTo;
   }
 
   protected *run(): Slices {
-    yield* this.#map();
+    yield* this.#findReplaced();
     const { settings, sources, spaceRules } = this.#options;
     const bytesMax = Math.min(settings.segmentBytesMax, spaceRules().segmentBytesMax ?? Infinity);
     const limits = { bytesMax, offsetsMax: SEGMENT_OFFSETS_MAX };
@@ -65,34 +75,68 @@ export class CompactionPass extends RewritePass {
     }
   }
 
-  /** Notes the last offset of each key in the dirty part, as far as there is room for keys. */
+  /** The last round keeps its map, so its marks need not be complete. Those of each earlier round must be. */
+  *#findReplaced(): Slices {
+    const { sources, cleanTo, isAwaited } = this.#options;
+    for (let round = 1; ; round += 1) {
+      yield* this.#map();
+      if (this.#mapTo === endOf(sources) || round === ROUNDS_MAX || isAwaited()) return;
+      const isWhole = yield* this.#visit({ from: 0, to: cleanTo }, (key, offset) => {
+        if (this.#latest.of(key) > offset) this.#replaced.add(offset);
+      });
+      if (!isWhole || this.#replaced.isFull) return;
+    }
+  }
+
+  /** Follows the next keys, as many as there is room for, to the end of the dirty part. */
   *#map(): Slices {
-    const { sources, cleanTo } = this.#options;
-    for (const segment of sources) {
-      if (segment.endOffset <= cleanTo) continue;
+    const { sources, settings } = this.#options;
+    const latest = new LatestOffsets(settings.compactionKeysMax);
+    const dirty = { from: this.#mapTo, to: endOf(sources) };
+    this.#latest = latest;
+    this.#mapTo = dirty.to;
+    yield* this.#visit(dirty, (key, offset) => {
+      const earlier = latest.of(key);
+      if (earlier >= 0) this.#replaced.add(earlier);
+      if (!latest.put(key, offset)) this.#mapTo = Math.min(this.#mapTo, offset);
+    });
+  }
+
+  /**
+   * Calls back for each committed record with a key that is not marked yet. It skips damage: earlier records of those keys stay.
+   * @returns whether it has skipped nothing
+   */
+  *#visit({ from, to }: OffsetRange, onRecord: (key: string, offset: number) => void): Slices<boolean> {
+    let isWhole = true;
+    for (const segment of this.#options.sources) {
+      const end = Math.min(to, segment.endOffset);
+      if (Math.max(from, segment.baseOffset) >= end) continue;
       const memory = new ScanMemory();
-      const scan = segment.scan(segment.index().positionOf(cleanTo), CHUNK_BYTES, { memory });
+      const position = from > segment.baseOffset ? segment.index().positionOf(from) : 0;
+      const scan = segment.scan(position, CHUNK_BYTES, { memory });
       try {
-        for (let found = scan.next(); found !== null; found = scan.next()) {
-          if (found.type === 'batch' && !this.#note(found)) return;
+        for (let found = scan.next(); found !== null; found = scan.nextOffset < end ? scan.next() : null) {
+          const records = found.type === 'batch' ? this.#committedIn(found) : null;
+          isWhole &&= records !== null;
+          for (const record of records ?? []) {
+            const { offset } = record;
+            const key = offset < from || offset >= to || this.#replaced.has(offset) ? null : record.key;
+            if (key !== null) onRecord(key.toString('latin1'), offset);
+          }
           memory.freeEarlier();
           if (this.isSliceOver(found)) yield;
         }
+        isWhole &&= scan.nextOffset >= end;
       } finally {
         scan.close();
       }
     }
+    return isWhole;
   }
 
-  /** Skips batches that do not decode: earlier records of their keys stay. False if the map is full. */
-  #note(batch: FoundBatch): boolean {
-    if (batch.header.isControl || this.isAborted(batch)) return true;
-    for (const { key, offset } of recordsOf(batch) ?? []) {
-      if (offset < this.#options.cleanTo || key === null || this.#latest.put(key.toString('latin1'), offset)) continue;
-      this.#mapTo = offset;
-      return false;
-    }
-    return true;
+  /** Null for a batch that does not decode. */
+  #committedIn(batch: FoundBatch): readonly RecordView[] | null {
+    return batch.header.isControl || this.isAborted(batch) ? [] : recordsOf(batch);
   }
 
   /** Writes the remaining records of a group of neighbours into one file. @returns a damaged segment: then nothing was written */
@@ -128,11 +172,16 @@ export class CompactionPass extends RewritePass {
     const records = recordsOf(found);
     if (records === null) return 'unreadable';
     const limits: PassLimits = { latest: this.#latest, mapTo: this.#mapTo, tombstonesTo: this.#tombstonesTo };
-    const kept = this.isAborted(found) ? [] : records.filter((record) => staysInLog(factsOf(record), limits));
+    const stays = (record: RecordView) => !this.#replaced.has(record.offset) && staysInLog(factsOf(record), limits);
+    const kept = this.isAborted(found) ? [] : records.filter(stays);
     if (kept.length === 0 && !isLast) return null;
     if (kept.length === records.length && !header.isTransactional) return bytes;
     return batchWith({ ...header, isTransactional: false }, kept);
   }
+}
+
+function endOf(segments: readonly Segment[]): number {
+  return segments.at(-1)?.endOffset ?? 0;
 }
 
 function factsOf({ key, offset, valueSize }: RecordView) {

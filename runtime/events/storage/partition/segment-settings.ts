@@ -41,7 +41,7 @@ export interface SegmentSettings {
   readonly compactionLagMsMin: number;
   /** A sealed segment whose last record has this age is compacted, however little is dirty. Milliseconds. Default: never. */
   readonly compactionOverdueMs: number;
-  /** Keys that a compaction pass holds in memory; later records wait for the next pass. Default 200,000. */
+  /** Keys that a compaction pass holds in memory; further keys wait for its next round. Default 200,000. */
   readonly compactionKeysMax: number;
   /** About how many bytes one call of `clean` reads and writes. Default 1 MiB: a few milliseconds. */
   readonly cleanSliceBytes: number;

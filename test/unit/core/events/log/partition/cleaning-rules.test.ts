@@ -4,6 +4,7 @@ import {
   groupSegments,
   isWorthCompacting,
   LatestOffsets,
+  ReplacedOffsets,
   staysInLog,
 } from '../../../../../../core/events/log/partition/compaction.ts';
 import { Prng } from '../../../../../simulation/prng.ts';
@@ -121,6 +122,16 @@ t('a key that is in the map already is noted also when the map is full', () => {
     [true, true, false, true],
   );
   assert.equal([latest.of('a'), latest.of('b'), latest.of('c')], [4, 2, -1]);
+});
+
+t('marks take a bounded number of pages, at any offset', () => {
+  const replaced = new ReplacedOffsets(2);
+  const far = 2 ** 51 + 9;
+  for (const offset of [7, far, 8]) replaced.add(offset);
+  assert.not.ok(replaced.isFull);
+  for (const offset of [50_000, 4095]) replaced.add(offset);
+  const marked = [6, 7, 8, 9, 4095, 4096, 50_000, far - 1, far].filter((offset) => replaced.has(offset));
+  assert.equal([marked, replaced.isFull], [[7, 8, 4095, far], true]);
 });
 
 t.run();

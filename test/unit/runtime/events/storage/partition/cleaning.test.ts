@@ -2,6 +2,7 @@ import type { PartitionLog } from '../../../../../../runtime/events/storage/part
 import { verifyPartition } from '../../../../../../runtime/events/storage/partition/verify-partition.ts';
 import { compressBatch } from '../../../../../../runtime/events/storage/records/batch-compression.ts';
 import { memoryFileSystem } from '../../../../../../runtime/events/storage/segments/memory-file-system.ts';
+import { Prng } from '../../../../../simulation/prng.ts';
 import { batch, contentOf, openLog, store, TIME_MS, type Word } from '../../../../../support/partition-records.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
@@ -151,6 +152,73 @@ clean('with more keys than fit in memory, compaction still comes to the same end
     Array.from({ length: 30 }, (_, key) => `${60 + key} k${key}=2`),
   );
   await log.close();
+});
+
+/** Ten records share a batch. */
+async function storeAll(log: PartitionLog, words: readonly Word[]): Promise<void> {
+  for (let at = 0; at < words.length; at += 10) await store(log, batch(words.slice(at, at + 10)));
+}
+
+const VALUE = 'v'.repeat(2000);
+const LOADS: Record<string, (at: number, count: number) => Word> = {
+  'each has a new key': (at) => word(`k${at}`, VALUE),
+  'each key gets three': (at, count) => word(`k${(at * 7919) % (count / 3)}`, VALUE),
+  'every other key is deleted later': (at, count) =>
+    at < (2 * count) / 3 ? word(`k${at}`, VALUE) : word(`k${2 * at - (4 * count) / 3}`, null),
+};
+
+for (const [name, wordAt] of Object.entries(LOADS)) {
+  clean(`compaction writes at most six times the bytes for five times the events, if ${name}`, async () => {
+    const writtenFor = async (count: number): Promise<number> => {
+      const files = memoryFileSystem();
+      const settings = { cleanup: 'compact', segmentBytesMax: 1_000_000, compactionKeysMax: 200 } as const;
+      const log = await openLog({ files, settings });
+      const words = Array.from({ length: count }, (_, at) => wordAt(at, count));
+      await storeAll(log, words);
+      await store(log, batch([word('filler', 'x'.repeat(1_000_000))]));
+      let bytes = 0;
+      const write = files.write.bind(files);
+      files.write = (fd, source, offset, length, position) => {
+        bytes += length;
+        return write(fd, source, offset, length, position);
+      };
+      for (let pass = 0; pass < 40; pass++) await cleanAll(log);
+      await log.close();
+      return bytes;
+    };
+    const [few, many] = [await writtenFor(1200), await writtenFor(6000)];
+    assert.ok(few > 100_000 && many <= 6 * few, `${few} and ${many} bytes`);
+  });
+}
+
+clean('rounds keep the table, also if a pass ends early, and leave one record of each key', async () => {
+  for (let seed = 1; seed <= 12; seed++) {
+    const prng = new Prng(seed);
+    const files = memoryFileSystem();
+    let nowMs = TIME_MS;
+    const compactionKeysMax = prng.between(1, 12);
+    const settings = { ...COMPACT, dirtyRatioMin: 0, cleanSliceBytes: 500, compactionKeysMax };
+    let log = await openLog({ files, settings, nowMs: () => nowMs });
+    const table = new Map<string, string>();
+    for (let turn = 2; turn < 8; turn++) {
+      for (let count = prng.between(1, 60); count > 0; count--) {
+        const [key, isDeleted] = [`k${prng.below(90)}`, prng.chance(0.3)];
+        const { first } = log.append(batch([word(key, isDeleted ? null : 'v')]), 'client');
+        if (isDeleted) table.delete(key);
+        else table.set(key, `${first} ${key}=v`);
+      }
+      await fill(log);
+      nowMs += 600;
+      log.spaceRules = { ...log.spaceRules, level: prng.chance(0.3) ? 'low' : 'ok' };
+      for (let slices = prng.below(200); slices > 0; slices--) await Promise.resolve(log.clean());
+      if (prng.chance(0.3)) log = await openLog({ files, settings, nowMs: () => nowMs, epoch: turn });
+    }
+    log.spaceRules = { ...log.spaceRules, level: 'ok' };
+    for (let pass = 0; pass < 5; pass++) await cleanAll(log);
+    const values = withoutFiller(log).filter((line) => !line.endsWith('null'));
+    assert.equal(values.sort(), [...table.values()].sort(), `seed ${seed}`);
+    await log.close();
+  }
 });
 
 clean('a slice of cleaning is bounded, and appends, reads and restarts come between any two', async () => {
