@@ -26,6 +26,7 @@ import { processesBench } from './processes-bench.ts';
 import { profileBench } from './profile-bench.ts';
 import { scaleBench } from './scale-bench.ts';
 import { segmentsBench } from './segments-bench.ts';
+import { selectionsBench } from './selections-bench.ts';
 import { startBench } from './start-bench.ts';
 import { stepsBench } from './steps-bench.ts';
 import { streamsBench } from './streams-bench.ts';
@@ -58,6 +59,7 @@ const BENCHES = {
   hold: holdBench,
   'operator-state': operatorStateBench,
   subscribers: subscribersBench,
+  selections: selectionsBench,
   entries: entriesBench,
   steps: stepsBench,
   processes: processesBench,

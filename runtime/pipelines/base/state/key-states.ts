@@ -26,12 +26,14 @@ import {
   type StatePage,
   type StatePageRequest,
 } from '../../../../core/events/state/state-pages.ts';
+import type { StatesItem } from '../../../../core/events/state/state-updates.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
 import { keyOfStreamRecord } from '../../../../core/events/streams/stream-notes.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import { type OnPosition, PositionCounter, SharedFeeds } from '../../../kit/shared-feeds.ts';
 import type { PipelineStore } from './pipeline-store.ts';
+import { SelectedStates, type StatesSelection } from './selected-states.ts';
 
 const PAGE = 256;
 
@@ -82,17 +84,20 @@ class Watchers extends Set<Watcher> {
 /** Looks at a key before a commit. The function that it returns looks again afterwards, and lists what has changed. */
 export type Comparison<Change = unknown> = (records: KeyStore, key: string) => (records: KeyStore) => readonly Change[];
 
-interface CommitsOptions<Change> {
+interface CommitsOptions {
   /** Subscribers with equal subjects share one comparison. */
   readonly subject?: unknown;
-  /** Emitted when any key may have changed without a commit: the store has been loaded, or the handler has another view. */
-  readonly afterLoad?: Change;
   readonly onPosition?: OnPosition | undefined;
+}
+
+interface SelectedOptions {
+  /** Emitted when any key may have changed without a commit: the store has been loaded, or the handler has another view. */
+  readonly afterLoad: StatesItem;
+  readonly onPosition: OnPosition;
 }
 
 interface Comparer {
   readonly compare: Comparison;
-  readonly afterLoad: unknown;
   readonly observer: Observer<unknown>;
   /** The keys that the current commit changes. */
   readonly changing: Set<string>;
@@ -106,7 +111,13 @@ export class KeyStates {
   readonly #touchListeners = new Map<string, Set<Observer<Touch>>>();
   /** By key: how many callers wait for the end of its run. */
   readonly #awaited = new Map<string, number>();
+  /** All that follow the commits, each with what it gets after a load. */
+  readonly #commitObservers = new Map<Observer<unknown>, unknown>();
   readonly #comparers = new Set<Comparer>();
+  readonly #selected = new SelectedStates({
+    read: (use) => this.#readIfReady(use),
+    stateIn: (records, key) => this.stateIn(records, key),
+  });
   readonly #comparisons = new SharedFeeds<unknown>((change) => copyData(change, 'shared'));
   readonly #ending = sharedAbort();
   #store: PipelineStore;
@@ -162,7 +173,7 @@ export class KeyStates {
     this.#store = store;
     this.#view = view;
     store.touch = (key, why) => this.#touch(key, why ?? 'task');
-    store.isObserved = (key) => this.#comparers.size > 0 || this.#watchers.has(key);
+    store.isObserved = (key) => this.#commitObservers.size > 0 || this.#watchers.has(key);
     this.#listenToCommits();
     this.#stopListening();
     this.#stopListening = store.listen({
@@ -187,7 +198,7 @@ export class KeyStates {
   }
 
   #announceLoad(): void {
-    for (const { observer, afterLoad } of this.#comparers) if (afterLoad !== undefined) observer.next(afterLoad);
+    for (const [observer, afterLoad] of this.#commitObservers) if (afterLoad !== undefined) observer.next(afterLoad);
   }
 
   /** Returns undefined if the key has no state. */
@@ -253,9 +264,24 @@ export class KeyStates {
   }
 
   /** @internal Emits what `compare` finds for each key of each later commit. It ends like `stateOf$`. */
-  commits$<Change>(compare: Comparison<Change>, options: CommitsOptions<Change> = {}): Observable<Change> {
-    const { subject = compare, afterLoad, onPosition } = options;
-    const shared = this.#comparisons.observe(subject, this.#compared$(compare, afterLoad), onPosition);
+  commits$<Change>(compare: Comparison<Change>, options: CommitsOptions = {}): Observable<Change> {
+    const { subject = compare, onPosition } = options;
+    const changes = this.#fromCommits((observer) => {
+      const comparer = { compare, observer, changing: new Set<string>() };
+      this.#comparers.add(comparer);
+      return () => this.#comparers.delete(comparer);
+    });
+    return this.#shared(subject, changes, onPosition);
+  }
+
+  /** @internal Emits what each later commit changes among the selected keys. It ends like `stateOf$`. */
+  selected$(selection: StatesSelection, { afterLoad, onPosition }: SelectedOptions): Observable<StatesItem> {
+    const changes = this.#fromCommits((observer) => this.#selected.add(selection, observer), afterLoad);
+    return this.#shared(selection, changes, onPosition);
+  }
+
+  #shared<Change>(subject: unknown, changes: Observable<unknown>, onPosition?: OnPosition): Observable<Change> {
+    const shared = this.#comparisons.observe(subject, changes, onPosition);
     return new Observable((observer) => {
       if (this.#endIfOver(observer)) return;
       // An equal subject stands for the same comparison.
@@ -267,15 +293,17 @@ export class KeyStates {
     });
   }
 
-  #compared$(compare: Comparison, afterLoad: unknown): Observable<unknown> {
+  /** @param add  returns a function that removes the observer */
+  #fromCommits(add: (observer: Observer<unknown>) => () => void, afterLoad?: unknown): Observable<unknown> {
     return new Observable((observer) => {
       if (this.#endIfOver(observer)) return;
-      const comparer = { compare, afterLoad, observer, changing: new Set<string>() };
-      this.#comparers.add(comparer);
+      const remove = add(observer);
+      this.#commitObservers.set(observer, afterLoad);
       this.#listenToCommits();
       this.#follow();
       return () => {
-        this.#comparers.delete(comparer);
+        remove();
+        this.#commitObservers.delete(observer);
         this.#listenToCommits();
         if (!this.#hasObservers) this.#stopFollowing();
       };
@@ -285,17 +313,23 @@ export class KeyStates {
   #listenToCommits(): void {
     const onApplying = (record: StoreRecord): void => {
       const key = this.#keyOf(record);
-      if (key !== null) for (const comparer of this.#comparers) this.#compare(comparer, key);
+      if (key === null) return;
+      this.#selected.onApplying(key);
+      for (const comparer of this.#comparers) this.#compare(comparer, key);
     };
-    this.#store.onApplying = this.#comparers.size === 0 ? null : onApplying;
+    this.#store.onApplying = this.#commitObservers.size === 0 ? null : onApplying;
+  }
+
+  #readIfReady<Result>(use: (records: KeyStore) => Result): Result | undefined {
+    const { mirror } = this.#store;
+    return mirror.attempt(() => mirror.read(use));
   }
 
   #compare({ compare, observer, changing }: Comparer, key: string): void {
     if (changing.has(key)) return;
-    const { mirror } = this.#store;
     const read = <Result>(use: (records: KeyStore) => Result): Result | undefined => {
       try {
-        return mirror.attempt(() => mirror.read(use));
+        return this.#readIfReady(use);
       } catch (error) {
         return void observer.error(error);
       }
@@ -314,7 +348,7 @@ export class KeyStates {
   }
 
   get #hasObservers(): boolean {
-    return this.#watchers.size + this.#streamReaders.size + this.#touchListeners.size + this.#comparers.size > 0;
+    return this.#watchers.size + this.#streamReaders.size + this.#touchListeners.size + this.#commitObservers.size > 0;
   }
 
   /** @internal Makes `remove` wait for a caller. @returns a function to call once, when the caller has its response */
@@ -499,6 +533,6 @@ export class KeyStates {
 
   #allWatchers(): readonly Omit<Watcher, 'next'>[] {
     const byKey = [...this.#watchers.values(), ...this.#streamReaders.values(), ...this.#touchListeners.values()];
-    return [...byKey.flatMap((watchers) => [...watchers]), ...Array.from(this.#comparers, (one) => one.observer)];
+    return [...byKey.flatMap((watchers) => [...watchers]), ...this.#commitObservers.keys()];
   }
 }

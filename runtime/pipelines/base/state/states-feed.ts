@@ -5,30 +5,23 @@
  * step in which they are read from the store, so a key never goes backwards, and nothing has to be buffered.
  */
 
-import { createHash } from 'node:crypto';
 import type { Subscriber } from 'rxjs';
-import type { LabelFilter } from '../../../../core/events/labels/labels.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import type { StatesItem } from '../../../../core/events/state/state-updates.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import type { FeedOutlet } from '../../../kit/shared-feeds.ts';
 import { takeTurn } from '../../../kit/take-turn.ts';
-import type { Comparison, KeyStates } from './key-states.ts';
+import type { KeyStates } from './key-states.ts';
+import { itemOf, type StatesSelection } from './selected-states.ts';
 
 const PAGE_KEYS = 256;
 const LISTING: StatesItem = { type: 'listing' };
-
-export interface StatesSelection {
-  readonly prefix: string;
-  readonly where: LabelFilter;
-}
 
 /** It ends like `stateOf$`. */
 export function statesFeed(states: KeyStates, selection: StatesSelection, outlet?: FeedOutlet): Observable<StatesItem> {
   return new Observable((subscriber) => {
     const lister = new Lister(states, selection, subscriber, outlet);
-    const changes = states.commits$(comparisonOf(states, selection), {
-      subject: selection,
+    const changes = states.selected$(selection, {
       afterLoad: LISTING,
       onPosition: (position) => lister.onPosition(position),
     });
@@ -38,26 +31,6 @@ export function statesFeed(states: KeyStates, selection: StatesSelection, outlet
       complete: () => subscriber.complete(),
     });
   });
-}
-
-function comparisonOf(states: KeyStates, { prefix, where }: StatesSelection): Comparison<StatesItem> {
-  const jsonIn = (records: KeyStore, key: string): string | undefined => {
-    const isSelected = key.startsWith(prefix) && records.filter(where).matches(key);
-    return isSelected ? JSON.stringify(states.stateIn(records, key)) : undefined;
-  };
-  return (before, key) => {
-    const earlier = jsonIn(before, key);
-    return (after) => {
-      const json = jsonIn(after, key);
-      return json === earlier ? [] : [itemOf(key, json)];
-    };
-  };
-}
-
-function itemOf(key: string, json: string | undefined): StatesItem {
-  if (json === undefined) return { type: 'gone', key };
-  const digest = createHash('sha256').update(json).digest().toString('base64', 0, 15);
-  return { type: 'state', key, state: JSON.parse(json), digest };
 }
 
 interface Listing {
