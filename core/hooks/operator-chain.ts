@@ -16,11 +16,14 @@ import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
 import type { KeyMatcher } from '../events/envelope/key-selection.ts';
 import { withTraceOf } from '../events/envelope/trace-context.ts';
 import type { AbsentParts } from '../events/notices/absent-parts.ts';
+import { newestMsIn } from '../events/operators/event-clock.ts';
 import type { PartitionState } from '../events/operators/partition-state.ts';
 import { loggedNames } from '../events/operators/state-log.ts';
 import { NO_STATE } from '../events/operators/state-table.ts';
 import { copyOf } from '../events/operators/state-values.ts';
 import { type InnerSteps, StepCounts, type StepOutline } from '../events/operators/step-counts.ts';
+import type { Lateness } from '../events/time/late-events.ts';
+import { TimeMovers } from '../events/time/time-movers.ts';
 import { InvariantViolation } from '../kit/assert.ts';
 import { messageOf } from '../kit/errors.ts';
 import type { CheckResult, Discard, Operator, OperatorOutput, OperatorScope } from './operator.ts';
@@ -54,6 +57,8 @@ export interface ChainDiscard extends Discard {
   readonly operator: string;
   /** The operator's position in the chain. */
   readonly at: number;
+  /** For a late event of an operator that declares its clock. */
+  readonly lateness?: Lateness | undefined;
 }
 
 export interface ResultFailure {
@@ -91,6 +96,7 @@ export class OperatorChain {
   hasMoreDue = false;
   /** For the next calls. */
   checkResult: CheckResult | undefined;
+  readonly movers = new TimeMovers();
   readonly #setsAside: boolean;
   readonly #links: readonly ChainLink[];
   readonly #complete: (event: EventInit) => CloudEvent;
@@ -198,10 +204,11 @@ export class OperatorChain {
     link.parts?.see(event);
     this.inputs[at] = (this.inputs[at] ?? 0) + 1;
     this.#ownCounts?.onIn(at);
-    this.#goOn(
-      attributed(link, () => link.operator.apply(event, this.#scopeOf(link, step))),
-      step,
-    );
+    const table = link.operator.timed && step.state.tables[at];
+    const beforeMs = table ? newestMsIn(table) : 0;
+    const made = attributed(link, () => link.operator.apply(event, this.#scopeOf(link, step)));
+    if (table) this.movers.note(table, beforeMs, event, step.nowMs);
+    this.#goOn(made, step);
   }
 
   #goOn(made: Iterable<OperatorOutput>, step: Step): void {
@@ -227,11 +234,24 @@ export class OperatorChain {
         throw new OperatorError(link, new RangeError(`more than ${OUTPUTS_MAX} events at once`));
       if (output.discard === undefined) this.#ownCounts?.onOut(at);
       if (output.discard !== undefined)
-        outputs.push(discarded(event, output.topic, output.discard, { operator: link.name, at }));
+        outputs.push(
+          discarded(event, output.topic, output.discard, this.#discarder(event, output.discard, link, step)),
+        );
       else if (standsAlone) this.#passResult(event, output, link, step);
       else if (output.topic !== null) outputs.push({ event, topic: output.topic });
       else this.#pass({ event, at: at + 1, state, nowMs, outputs });
     }
+  }
+
+  #discarder(
+    event: CloudEvent,
+    { cause, isExpected }: Discard,
+    { name, operator }: ChainLink,
+    { at, state, nowMs }: Step,
+  ) {
+    const [table, { timed }] = [state.tables[at], operator];
+    if (cause !== 'late' || isExpected || table === undefined || timed === undefined) return { operator: name, at };
+    return { operator: name, at, lateness: this.movers.latenessOf(event, timed, table, nowMs) };
   }
 
   #passResult(event: CloudEvent, output: OperatorOutput, link: ChainLink, { at, state, nowMs, outputs }: Step): void {

@@ -624,6 +624,8 @@ export interface ReadEvents {
   }[];
   /** The next offset to read. */
   readonly next: number;
+  /** @internal Retention has removed the offsets up to `next`. */
+  readonly isRemoved?: boolean;
 }
 
 /** A subscription whose partitions an external broker assigns. */

@@ -130,13 +130,16 @@ groups:
             See the errors with `npx threadkeeper events dlq show {{ $labels.pipeline }}`, mend the handler, and then
             `npx threadkeeper events dlq redrive {{ $labels.pipeline }}`.
 
+      # Every stream has a few late events.
       - alert: ThreadkeeperEventsDiscarded
-        expr: increase(threadkeeper_pipeline_discarded_total[15m]) > 0
+        expr: >-
+          increase(threadkeeper_pipeline_discarded_total{cause!="late"}[15m]) > 0
+          or increase(threadkeeper_pipeline_discarded_total{cause="late"}[15m]) >= 10
         labels:
           severity: warning
         annotations:
           summary: The operators of {{ $labels.pipeline }} discard events ({{ $labels.cause }})
-          description: Check the times and keys of the events that its sources send.
+          description: Run `npx threadkeeper status`, or read the log. For late events, both name what has moved the watermark.
 
       - alert: ThreadkeeperEventsParked
         expr: threadkeeper_pipeline_parked > 0
@@ -170,7 +173,7 @@ groups:
 
       # Raise 900 if your jobs may wait for longer.
       - alert: ThreadkeeperWorkWaits
-        expr: threadkeeper_pipeline_work_oldest_waiting_seconds > 900
+        expr: threadkeeper_pipeline_work_oldest_waiting_seconds > 900 or threadkeeper_pipeline_merge_oldest_waiting_seconds > 900
         for: 5m
         labels:
           severity: warning

@@ -207,7 +207,7 @@ function formatQueues(pipelines: readonly CombinedFlow[], noun: Queue['noun']): 
 function formatWork(pipelines: readonly CombinedFlow[]): readonly string[] {
   const counts = ['waiting', 'delayed', 'running', 'failed'] as const;
   const rows = pipelines
-    .filter(({ slots, work }) => slots > 0 && work !== UNKNOWN_WORK)
+    .filter(({ slots, work }) => (slots > 0 || work.waiting > 0) && work !== UNKNOWN_WORK)
     .map(({ name, work }) => [
       name,
       ...counts.map((count) => String(work[count])),

@@ -231,7 +231,10 @@ export class Pipelines {
   }
 
   status(): PipelinesStatus {
-    for (const { stages } of this.#running.all()) stages.sink?.sink.work.refresh();
+    for (const pipeline of this.#running.all()) {
+      pipeline.stages.sink?.sink.work.refresh();
+      this.#running.inputWatchOf(pipeline).refresh();
+    }
     return this.knownStatus();
   }
 
@@ -259,10 +262,11 @@ export class Pipelines {
     const signs = own?.generator ? scheduleSigns(pipeline, own.config, services.seams.clock.now()) : {};
     const inputWait = this.#running.longWaitOf(pipeline);
     const base = pipeline.status(inputWait === null ? signs : { ...signs, inputWait });
-    const counted = { ...base, ...this.#running.streamStatusOf(pipeline, base) };
+    const staged = { ...base, ...this.#running.streamStatusOf(pipeline, base) };
+    const counted = this.#running.inputWatchOf(pipeline).applyTo(staged, own?.config.storedName ?? name);
     const nowMs = services.seams.clock.elapsedMs();
     const watched = own === undefined ? counted : pipeline.progress.applyTo(counted, own, pipeline.stages, nowMs);
-    const status = services.discards.get(name)?.applyTo(watched, nowMs) ?? watched;
+    const status = services.discards.get(name)?.applyTo(watched, nowMs, pipeline.keepsBacklog) ?? watched;
     if (lock.heldFor !== null) return { ...status, stall: { cause: 'commit-waits', detail: lock.heldFor } };
     const isElsewhere = own !== undefined && own.generator !== null && !runsHere(own, services.sharing);
     return status.generator === 'no generator' && isElsewhere ? { ...status, generator: 'standby' } : status;
@@ -282,7 +286,10 @@ export class Pipelines {
       .filter(({ name }) => (only ?? name) === name)
       .map(async (pipeline) => {
         const { name, letters, stages } = pipeline;
-        await stages.sink?.sink.work.measure(late.signal);
+        await Promise.all([
+          stages.sink?.sink.work.measure(late.signal),
+          this.#running.inputWatchOf(pipeline).measure(),
+        ]);
         if (countLetters && pipeline.countsLetters) letters.open = await countLetters(name);
       });
     if (only === undefined) measured.push(this.#running.services.notices.measure());

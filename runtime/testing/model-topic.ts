@@ -10,6 +10,7 @@ import type { Delivery } from '../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../core/events/envelope/envelope.ts';
 import { Partitioner, partitionOfKey, partitionWantedBy } from '../../core/events/envelope/partitioner.ts';
 import { combinePlaces, type GroupPosition, type OffsetRange } from '../../core/events/groups/offset-tracker.ts';
+import { type RemovedRange, SkippedRanges } from '../../core/events/progress/removed-offsets.ts';
 import { FencedError } from '../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../core/events/results/znode-op.ts';
 import { type DedupeWindow, identityOf, isNewlyEmitted } from '../../core/events/topics/dedupe-window.ts';
@@ -372,6 +373,7 @@ export class ModelSubscription implements Subscription {
   fenced = false;
   readonly #assignments = new Map<number, number>();
   #assigned = 0;
+  readonly #removed = new SkippedRanges();
   readonly #listeners = new Set<() => void>();
 
   constructor(topic: ModelTopic, group: string, from: Beginning) {
@@ -456,6 +458,14 @@ export class ModelSubscription implements Subscription {
     return { unsettled, next: this.#next[partition] ?? 0, end: this.#topic.highWater(partition) };
   }
 
+  readTo(partition: number): number {
+    return this.#next[partition] ?? 0;
+  }
+
+  takeRemoved(): readonly RemovedRange[] {
+    return this.#removed.take();
+  }
+
   async positionOf(partition: number): Promise<GroupPosition> {
     return this.#reached(partition);
   }
@@ -513,6 +523,7 @@ export class ModelSubscription implements Subscription {
     const [from, start] = [this.#next[partition] ?? 0, this.#topic.clean(partition)];
     if (start <= from) return [];
     this.#next[partition] = start;
+    this.#removed.add({ topic: this.#topic.topic, partition, from, end: start });
     const text = `${this.#topic.topic}/${partition}: offsets ${from} to ${start - 1} were removed before they were read`;
     this.#topic.warn(`group ${this.#group}: ${text}`);
     return [[from, start]];

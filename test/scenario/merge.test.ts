@@ -40,6 +40,7 @@ async function open(pipelines: readonly object[], more: object = {}): Promise<Te
   return topology;
 }
 
+const times = (length: number, event: EventInit) => Array.from({ length }, () => event);
 const dataIn = (topology: TestTopology, topic = 'out') => topology.events(topic).map(({ event }) => event.data);
 const findings = async (topology: TestTopology, name: string) =>
   findingsOfPipeline(await topology.statusOf(name))
@@ -303,12 +304,12 @@ t('without merge, lookup counts the events that miss their rows, and names the r
 
 t('without merge, late events are a finding while they are more than a hundredth of the recent ones', async () => {
   const topology = await open([WINDOW]);
-  await topology.publish('a', [...Array.from({ length: 99 }, () => at(100)), at(1)]);
+  await topology.publish('a', [...times(990, at(100)), ...times(10, at(1))]);
   assert.is(await findings(topology, 'w'), '');
   await topology.publish('a', at(2));
   assert.match(
     await findings(topology, 'w'),
-    'discards: operator window has discarded 2 of 101 recent events (late): raise',
+    'discards: operator window has discarded 11 of 1001 recent events (late): event',
   );
   await topology.advance(600_000);
   assert.is(await findings(topology, 'w'), '');
@@ -321,17 +322,17 @@ t('events for a late topic are no finding, but those for a discarded topic are',
     operators: [{ use: 'window', options: { tumbling: { sizeMs: 10_000 }, ...topics } }],
   });
   const topology = await open([windowWith('late', { late: 'b' }), windowWith('discarded', { discarded: 'b' })]);
-  await topology.publish('a', [at(100), at(1)]);
-  assert.equal([await findings(topology, 'late'), (await topology.statusOf('late')).discarded], ['', { late: 1 }]);
-  assert.match(await findings(topology, 'discarded'), 'discarded 1 of 2 recent events (late)');
+  await topology.publish('a', [at(100), ...times(10, at(1))]);
+  assert.equal([await findings(topology, 'late'), (await topology.statusOf('late')).discarded], ['', { late: 10 }]);
+  assert.match(await findings(topology, 'discarded'), 'discarded 10 of 11 recent events (late)');
   await topology.publish('a', at(1e10));
-  assert.match(await findings(topology, 'late'), 'discarded 1 of 3 recent events (too-early)');
+  assert.match(await findings(topology, 'late'), 'discarded 1 of 12 recent events (too-early)');
 });
 
 t("an operator's share of discards counts only the events that reach it", async () => {
   const topology = await open([{ ...WINDOW, operators: [...FEEDER.operators, ...WINDOW.operators] }]);
-  await topology.publish('a', [...Array.from({ length: 200 }, () => at(100, 'noise')), at(100), at(1)]);
-  assert.match(await findings(topology, 'w'), 'operator window has discarded 1 of 2 recent events');
+  await topology.publish('a', [...times(2000, at(100, 'noise')), at(100), ...times(10, at(1))]);
+  assert.match(await findings(topology, 'w'), 'operator window has discarded 10 of 11 recent events');
 });
 
 const ensemble = { replicas: 1, clientPort: 0, inMemory: true };

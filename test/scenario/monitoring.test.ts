@@ -139,6 +139,12 @@ t.before(async () => {
       pipelines: [
         { name: 'billing', topic: 'orders', propagator: { use: 'log' }, handler },
         { name: 'mail', topic: 'mail', propagator: { use: 'log' }, handler: mail },
+        {
+          name: 'all',
+          topic: 'all',
+          propagator: { use: 'log' },
+          generator: { use: 'merge', options: { inputs: [{ topic: 'orders' }] } },
+        },
       ],
     },
     log,

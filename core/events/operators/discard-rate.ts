@@ -2,9 +2,11 @@
 
 const PERIOD_MS = 300_000;
 const SHARE_MAX = 0.01;
+/** Every stream has stragglers. Late events count once there are this many: recently, or among the last `events` of a slow stream. */
+const MANY_LATE = { count: 10, events: 100 };
 
 const ADVICE = new Map([
-  ['late', 'raise outOfOrderMs, or use merge if the events come from other topics'],
+  ['late', 'raise outOfOrderMs'],
   ['too-early', "check the senders' clocks, or raise aheadMs"],
   ['no-key', 'check the option by, and the key of the events'],
 ]);
@@ -19,8 +21,23 @@ interface Discard {
 interface Period {
   readonly number: number;
   readonly inputs: number[];
-  /** By the operator's position, with the cause of its last one. */
-  readonly discards: Map<number, Discard & { readonly count: number }>;
+  /** By the operator's position. */
+  readonly discards: Map<number, Tally>;
+}
+
+interface Tally {
+  count: number;
+  late: number;
+  last: Discard;
+  /** The last one with another cause than `late`. */
+  lastOther: Discard | undefined;
+}
+
+export interface ManyDiscards extends Discard {
+  /** Such as `operator window has discarded 20 of 100 recent events (late)`. */
+  readonly text: string;
+  /** What usually helps with this cause. */
+  readonly hint: string;
 }
 
 export function addCounts(sums: number[], counts: readonly number[]): void {
@@ -30,6 +47,9 @@ export function addCounts(sums: number[], counts: readonly number[]): void {
 export class DiscardRate {
   /** At most two. */
   #periods: Period[] = [];
+  /** By the operator's position: all that it has got, and that count at each of its last late events. */
+  readonly #inputs: number[] = [];
+  readonly #lateAt: number[][] = [];
 
   /** @param inputs  how many events each operator has got */
   add(inputs: readonly number[], discards: readonly Discard[], elapsedMs: number): void {
@@ -40,21 +60,42 @@ export class DiscardRate {
       this.#periods = [...this.#recent(elapsedMs), period];
     }
     addCounts(period.inputs, inputs);
-    for (const { operator, at, cause } of discards.filter(({ isExpected }) => !isExpected))
-      period.discards.set(at, { operator, at, cause, count: (period.discards.get(at)?.count ?? 0) + 1 });
+    addCounts(this.#inputs, inputs);
+    for (const discard of discards) if (!discard.isExpected) this.#count(period, discard);
+  }
+
+  #count({ discards }: Period, { operator, at, cause }: Discard): void {
+    const last = { operator, at, cause };
+    const tally = discards.get(at) ?? { count: 0, late: 0, last, lastOther: undefined };
+    discards.set(at, tally);
+    tally.count += 1;
+    tally.last = last;
+    if (cause === 'late') {
+      tally.late += 1;
+      this.#lateAt[at] = [...(this.#lateAt[at] ?? []), this.#inputs[at] ?? 0].slice(-MANY_LATE.count);
+    } else tally.lastOther = last;
   }
 
   /** Null if no operator discards too much. */
-  problemAt(elapsedMs: number): string | null {
+  problemAt(elapsedMs: number): ManyDiscards | null {
     const recent = this.#recent(elapsedMs);
-    for (const [at, { operator, cause }] of new Map(recent.flatMap(({ discards }) => [...discards]))) {
+    for (const at of new Set(recent.flatMap(({ discards }) => [...discards.keys()]))) {
+      const tallies = recent.flatMap(({ discards }) => discards.get(at) ?? []);
       const events = recent.reduce((sum, { inputs }) => sum + (inputs[at] ?? 0), 0);
-      const count = recent.reduce((sum, { discards }) => sum + (discards.get(at)?.count ?? 0), 0);
-      if (count <= events * SHARE_MAX) continue;
-      const advice = ADVICE.get(cause) ?? 'the log has the first of them';
-      return `operator ${operator} has discarded ${count} of ${Math.max(count, events)} recent events (${cause}): ${advice}`;
+      const late = tallies.reduce((sum, tally) => sum + tally.late, 0);
+      const areManyLate = late >= MANY_LATE.count || this.#isOftenLate(at);
+      const count = tallies.reduce((sum, tally) => sum + tally.count, 0) - (areManyLate ? 0 : late);
+      const last = tallies.flatMap((tally) => (areManyLate ? tally.last : (tally.lastOther ?? []))).at(-1);
+      if (last === undefined || count <= events * SHARE_MAX) continue;
+      const text = `operator ${last.operator} has discarded ${count} of ${Math.max(count, events)} recent events (${last.cause})`;
+      return { ...last, text, hint: ADVICE.get(last.cause) ?? 'the log has the first of them' };
     }
     return null;
+  }
+
+  #isOftenLate(at: number): boolean {
+    const tenthLast = this.#lateAt[at]?.at(-MANY_LATE.count) ?? -Infinity;
+    return (this.#inputs[at] ?? 0) - tenthLast < MANY_LATE.events;
   }
 
   #recent(elapsedMs: number): readonly Period[] {

@@ -15,7 +15,7 @@
 
 import { invariant } from '../../kit/assert.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
-import type { StateStore } from './state-table.ts';
+import type { StateStore, StateTable } from './state-table.ts';
 import { noLimits, type TimeLimits } from './time-limits.ts';
 import type { ClockReading, Holds } from './timed-operator.ts';
 
@@ -207,6 +207,12 @@ export class EventClock {
 }
 
 const PINNED: Readonly<TimeLimits> = { ...NO_LIMITS, clearedMs: -Infinity, silentUntilMs: -Infinity };
+
+/** @internal The newest event time of the clock in this table. -Infinity before its first event. */
+export function newestMsIn(table: Pick<StateTable, 'peek'>): number {
+  const value = table.peek(KEY);
+  return Array.isArray(value) ? timeIn(value[0]) : Number.NEGATIVE_INFINITY;
+}
 
 /** @internal Makes a clock begin again, as before its first event. */
 export function resetClock(state: StateStore): void {

@@ -28,6 +28,11 @@ export class MergeQueue<Stored extends { readonly offset: number }> {
     return this.head?.offset ?? this.#readTo;
   }
 
+  /** The first offset that is not read. */
+  get readTo(): number {
+    return this.#readTo;
+  }
+
   /** When its first event is due. Infinity if it has none in memory. */
   get timeMs(): number {
     return this.#timesMs.at(-1) ?? Infinity;

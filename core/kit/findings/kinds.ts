@@ -17,6 +17,7 @@ export interface FindingKind {
 const FIND_THE_WAIT =
   'Find what that call waits for, such as a lock, a connection or a service, and free it. Or restart its process, and the calls run again.';
 const LIST_FAILED = 'See why with `threadkeeper events runs list PIPELINE --status failed --stack`.';
+const KEEP_UP = "Resume or speed up the pipeline, and raise the topic's retention (`retentionMs`, `retentionBytes`).";
 
 /** Advice that depends on the kind of work. */
 export const ADVICE = {
@@ -30,6 +31,14 @@ export const ADVICE = {
   failedVersionedRuns: `${LIST_FAILED} Fix the cause, and start new runs with new keys. A failed run with a \`version\` is final.`,
   deadLetters:
     'See why with `threadkeeper events dlq show PIPELINE`. Fix the cause and run `threadkeeper events dlq redrive PIPELINE`, or discard them. A window that has closed discards a redriven event as late: count it with `threadkeeper events reprocess PIPELINE --count-late`.',
+  slowMerge:
+    'Its `merge` is behind. If a pipeline that writes to its inputs has a backlog, fix that. Otherwise split the inputs among several pipelines, because a merge runs in one process.',
+  removedEvents: `${KEEP_UP} To repair its results, publish those events again from their source. Other readers of the topic get them too.`,
+  removedTimedEvents: `${KEEP_UP} To repair its results, publish all that the topic no longer has again from its source, and run \`threadkeeper events reprocess PIPELINE --from start --count-late\`. Other readers of the topic get those events too.`,
+  countLate:
+    'Then run `threadkeeper events reprocess PIPELINE --count-late`, which counts the events that were discarded.',
+  lateInMemory:
+    'Its topic is in memory, so nothing can count the discarded events. With the propagator `log`, a reprocess can. To keep them, name a topic in the option `discarded`.',
   skipped: 'The log has the errors. Fix the cause, and publish the skipped events again.',
 };
 
@@ -221,6 +230,13 @@ export const FINDING_KINDS = {
     advice: 'Fix what the plugin reports.',
     subject: 'a plugin',
   },
+  'retention-loss': {
+    level: 'warn',
+    label: 'Events removed unread',
+    means:
+      'Retention has removed events that the pipeline or its `merge` had not read. This lasts for a day, or until a reprocess or a restart.',
+    advice: `${ADVICE.removedEvents} A window that has closed needs \`threadkeeper events reprocess PIPELINE --from start --count-late\`.`,
+  },
   stalled: {
     level: 'warn',
     label: 'Calls hang',
@@ -325,6 +341,14 @@ export const FINDING_KINDS = {
     means: 'Fewer calls start than `concurrency` allows, for lack of memory.',
     advice: 'Give the process more memory, or make your events and state smaller.',
   },
+  'state-near-limit': {
+    level: 'warn',
+    label: 'State near its limit',
+    means:
+      'State that cannot move to the disk nears the limit of the heap, or `stateMiB`. Events that add to it will then fail.',
+    advice:
+      'Use the propagator `log` or `kafka`, and store only plain JSON. Or keep less, or raise the limit that the message names.',
+  },
   'partitions-wait': {
     level: 'warn',
     label: 'Waiting for partitions',
@@ -352,7 +376,8 @@ export const FINDING_KINDS = {
   discards: {
     level: 'warn',
     label: 'Events discarded',
-    means: "An operator has discarded more than a hundredth of its pipeline's events in the last five to ten minutes.",
+    means:
+      "An operator has discarded more than a hundredth of its pipeline's events in the last five to ten minutes. Fewer than ten late events don't count.",
     advice: "Follow the advice for its cause. To keep such events, name a topic in the operator's option `discarded`.",
   },
   'input-waits': {

@@ -117,7 +117,7 @@ export class PartitionReader {
       throw new Error(`the group's offset ${from} is beyond the end: stop the pipeline and reset the group's offsets`);
     }
     this.#cluster.reportLoss(partition, `offsets ${from} to ${next - 1} were removed before they were read`);
-    this.#member.offer({ partition, from, events: [], next });
+    this.#member.offer({ partition, from, events: [], next, isRemoved: true });
   }
 
   #fail(partition: number, error: unknown): void {

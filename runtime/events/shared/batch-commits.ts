@@ -4,6 +4,7 @@ import type { Delivery } from '../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import type { SeeksBack } from '../../../core/events/groups/seeks-back.ts';
+import type { RemovedRange } from '../../../core/events/progress/removed-offsets.ts';
 import type { Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
 
 export interface AppendingPropagator extends Propagator {
@@ -33,6 +34,10 @@ export interface NotingSubscription extends Subscription {
   mayHavePriority?(): boolean;
   /** From now on, exactly these partitions deliver nothing. */
   pausePartitions?(partitions: ReadonlySet<number>): void;
+  /** The first offset that it has not fetched. Null for a partition of another member. */
+  readTo?(partition: number): number | null;
+  /** The offsets that it has found removed since the last call. */
+  takeRemoved?(): readonly RemovedRange[];
   /** See `GroupMember`. */
   stopAt?(ends: readonly number[] | null): void;
   /** See `GroupMember`. */

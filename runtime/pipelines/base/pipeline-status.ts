@@ -3,6 +3,8 @@
 import type { PartitionTime, StepStatus } from '../../../core/events/operators/stream-status.ts';
 import type { CallProgress } from '../../../core/events/progress/call-ends.ts';
 import { RECENT_MS, type RecentFailures } from '../../../core/events/progress/recent-outcomes.ts';
+import type { RetentionLoss } from '../../../core/events/progress/removed-offsets.ts';
+import type { Unmerged } from '../../../core/events/progress/unmerged.ts';
 import type { FailureStreak } from '../../../core/events/scheduling/failure-streaks.ts';
 import type { TenantStatus } from '../../../core/events/scheduling/fair/waiting-tenants.ts';
 import type { ParkedKey } from '../../../core/events/scheduling/parked-events.ts';
@@ -116,8 +118,15 @@ export interface HealthSigns {
   readonly waitingLetters?: { readonly keys: number; readonly cause: string };
   /** Why its merge, its time or its `idleMs` has waited for long. */
   readonly inputWait?: string;
-  /** Which operator discards many events, and what to do. */
+  /** Which operator discards many events, and why. Without `discardAdvice`, it also says what to do. */
   readonly discarding?: string;
+  readonly discardAdvice?: string;
+  /** State that cannot leave memory, and nears its limit. */
+  readonly largeState?: LargeState;
+  /** In the process that runs its `merge`: the part of `work` that waits in the inputs, and the rest. `group` is its stored name. */
+  readonly merge?: (Unmerged & { readonly group: string; readonly otherWork: WorkStatus }) | undefined;
+  /** `isTimed`: one of its operators acts on event time. */
+  readonly retentionLoss?: RetentionLoss & { readonly isTimed: boolean };
   readonly heldSchedules?: readonly HeldSchedule[];
   /** In a pause: how long ago a schedule was first due. */
   readonly missedTimeAgoMs?: number;
@@ -131,6 +140,15 @@ export interface HealthSigns {
   readonly isVersioned?: boolean;
   /** With `quietMs`, which is the limit: for how long its generator has given no event. */
   readonly source?: { readonly quietMs: number; readonly limitMs: number };
+}
+
+/** @internal */
+export interface LargeState {
+  /** `operators`: their topic is in memory. `pinned`: JSON would change a value. `no-copy`: their copy on disk fails. `keys`: of a handler. */
+  readonly of: 'operators' | 'pinned' | 'no-copy' | 'keys';
+  readonly bytes: number;
+  /** Such as `stateMiB (64)`. */
+  readonly limit: string;
 }
 
 /** @internal A schedule that has come due twice while its job was running or retrying. */

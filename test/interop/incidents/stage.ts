@@ -2,6 +2,7 @@
 
 import type http from 'node:http';
 import { text } from 'node:stream/consumers';
+import type { PipelineDefinition } from '../../../plugins/streams/index.ts';
 import type { Dashboard } from '../../../runtime/app/api/page-server/dashboard.ts';
 import type { App } from '../../../runtime/app/index.ts';
 import { Prng } from '../../simulation/prng.ts';
@@ -27,6 +28,11 @@ export interface Code {
   /** The options of the job `mail`. */
   job?(stage: Stage, thread: Thread): Partial<JobOptions>;
   pipelines?(stage: Stage, thread: Thread): readonly object[];
+  /** Definitions of pipelines, and the member `topics` of the configuration. */
+  streams?(
+    stage: Stage,
+    thread: Thread,
+  ): { readonly definitions: readonly PipelineDefinition[]; readonly topics: object };
   /** Runs before the first worker starts. */
   setUp?(stage: Stage): unknown;
   /** Runs in each worker, once it has started. */
@@ -149,11 +155,16 @@ export class Stage {
     return { exitCode, output };
   }
 
-  /** Asks the page that the web process has mounted. @returns the codes of its findings, or that of its refusal */
-  async pageCodes(): Promise<readonly string[]> {
+  /** Asks the page that the web process has mounted. */
+  async dashboard(): Promise<Dashboard | { readonly code: string }> {
     const page = this.web.app.page({ base: '/admin', authorize: () => true });
     const response = await page(new Request('http://localhost/admin/api/dashboard'));
-    const body: Dashboard | { readonly code: string } = JSON.parse(await response.text());
+    return JSON.parse(await response.text());
+  }
+
+  /** @returns the codes of the page's findings, or that of its refusal */
+  async pageCodes(): Promise<readonly string[]> {
+    const body = await this.dashboard();
     return 'code' in body
       ? [body.code]
       : [body, ...body.pipelines].flatMap(({ findings }) => findings.map(({ code }) => code));
@@ -183,10 +194,11 @@ export class Stage {
   #appOn(thread: Thread, jobs: readonly string[]): App {
     const { replicas, hasOwnThread } = this.#code;
     const pipelines = jobs.length === 0 ? undefined : this.#code.pipelines?.(this, thread);
+    const { definitions = [], topics } = (jobs.length > 0 && this.#code.streams?.(this, thread)) || {};
     return libraryOf(thread).threadkeeper.defineApp({
-      handlers: jobs.map((name) => this.#job(name, thread)),
+      handlers: [...jobs.map((name) => this.#job(name, thread)), ...definitions],
       pipelines: jobs.length > 0,
-      ...(pipelines && { config: { pipelines } as object }),
+      ...(pipelines && { config: { pipelines, ...(topics && { topics }) } as object }),
       ...(hasOwnThread && jobs.length > 0 && { ownThread: APP_MODULE }),
       flags: { adminPort: ADMIN_PORT, ...(replicas && { replicas }) },
       signals: false,

@@ -13,7 +13,12 @@ import {
   worstFirst,
 } from '../../../../core/kit/findings/finding.ts';
 import { ADVICE, FINDING_KINDS, type FindingCode } from '../../../../core/kit/findings/kinds.ts';
-import { generatorStall, type PipelineStatus, RECENT_FAILURES } from '../../../pipelines/base/pipeline-status.ts';
+import {
+  generatorStall,
+  type LargeState,
+  type PipelineStatus,
+  RECENT_FAILURES,
+} from '../../../pipelines/base/pipeline-status.ts';
 import { areFailuresIsolated, isMostlyFailing, stallText } from './progress-findings.ts';
 
 const MINUTE_MS = 60_000;
@@ -26,6 +31,31 @@ const SINGLE_FAILURE_MS = 2 * MINUTE_MS;
 const BACKLOG = { ageMs: MINUTE_MS, totalMs: 15 * MINUTE_MS };
 const OVERDUE_MS = 5 * MINUTE_MS;
 const TIMERS_LATE_MS = 30_000;
+
+const MORE_HEAP = 'To gain time, raise `--max-old-space-size`, and the memory of the process.';
+const LARGE_STATES = {
+  operators: {
+    state: 'the state of its operators',
+    why: 'its topic is in memory',
+    advice: `Give the pipeline \`"propagator": "log"\`, which keeps that state on disk. The change drops the present state, so publish its events again. Or keep less, with shorter windows or times to live.`,
+  },
+  pinned: {
+    state: 'the state of its operators',
+    why: 'it has values that JSON would change',
+    advice: `Let your operator store only plain JSON, and restart the process. ${MORE_HEAP}`,
+  },
+  'no-copy': {
+    state: 'the state of its operators',
+    why: 'its copy on disk cannot be used',
+    advice: `Fix the error of that copy, which is in the log. ${MORE_HEAP}`,
+  },
+  keys: {
+    state: 'the state of its keys',
+    why: 'it has no store on disk',
+    advice:
+      'Raise the limit that the message names, or delete the state that you no longer need. With the propagator `log` or `kafka` and a data directory, keys are on disk.',
+  },
+} as const satisfies Record<LargeState['of'], object>;
 
 interface Particulars {
   /** Replaces the advice of the finding's kind. */
@@ -43,12 +73,14 @@ export function findingsOfPipeline(reported: PipelineStatus): readonly Finding[]
 export function judgePipeline(reported: PipelineStatus): readonly JudgedFinding[] {
   // A process of an early release reports no `work`.
   const flow = { ...reported, work: reported.work ?? NO_WORK };
-  const ofProgress = isPaused(flow) ? [ofPause] : [ofCalls, ofAttempts, ofOutcomes, ofSchedules, ofBacklog];
+  const ofProgress = isPaused(flow) ? [ofPause] : [ofCalls, ofAttempts, ofOutcomes, ofSchedules, ofBacklogs];
   const problems = [
     ofStall,
     ofGenerator,
     ofQuietSource,
     ofStreams,
+    ofRetention,
+    ofLargeState,
     ofLimits,
     ofFailedEvents,
     ofKeys,
@@ -115,7 +147,28 @@ function repairOf({ signs, work, problemKeys = 0 }: PipelineStatus): string {
 
 function* ofStreams({ signs = {} }: PipelineStatus): Problems {
   if (signs.inputWait !== undefined) yield ['input-waits', signs.inputWait];
-  if (signs.discarding !== undefined) yield ['discards', signs.discarding];
+  if (signs.discarding !== undefined) yield ['discards', signs.discarding, { advice: signs.discardAdvice }];
+}
+
+function* ofRetention({ signs: { retentionLoss } = {} }: PipelineStatus): Problems {
+  if (retentionLoss === undefined) return;
+  const { offsets, topics, partitions, last, agoMs, isTimed } = retentionLoss;
+  const events = `up to ${countText(offsets, 'event')} of ${topics.length === 1 ? 'topic' : 'topics'} ${topics.join(', ')}`;
+  const others = partitions > 1 ? `, and more in ${countText(partitions - 1, 'other partition')}` : '';
+  const range = `offsets ${last.from} to ${last.end - 1} of ${last.topic}/${last.partition}${others}`;
+  yield [
+    'retention-loss',
+    `retention has removed ${events} before it read them: ${range}. The last were missed ${spanText(agoMs)} ago`,
+    { advice: isTimed ? ADVICE.removedTimedEvents : ADVICE.removedEvents },
+  ];
+}
+
+function* ofLargeState({ signs: { largeState } = {} }: PipelineStatus): Problems {
+  if (largeState === undefined) return;
+  const { of, bytes, limit } = largeState;
+  const { state, why, advice } = LARGE_STATES[of];
+  const detail = `${state} takes about ${Math.ceil(bytes / 2 ** 20)} MiB, and nears ${limit}, where events begin to fail. It stays in memory, because ${why}`;
+  yield ['state-near-limit', detail, { advice }];
 }
 
 function* ofLimits({
@@ -223,6 +276,19 @@ function* ofSchedules({ signs = {} }: PipelineStatus): Problems {
   }
 }
 
+/** A merge and its reader have their own pace, and their own remedies. */
+function* ofBacklogs(flow: PipelineStatus): Problems {
+  const { signs: { merge, inputWait, isBacklogGrowing = false } = {}, generator, stall } = flow;
+  if (merge === undefined) return yield* ofBacklog(flow);
+  const ofReader = [...ofBacklog({ ...flow, work: merge.otherWork, signs: { ...flow.signs, merge: undefined } })];
+  yield* ofReader;
+  // Another finding has the cause.
+  if (ofReader.length > 0 || inputWait !== undefined || generator !== 'running' || stall) return;
+  if ((merge.oldestWaitingMs ?? 0) < BACKLOG.totalMs) return;
+  const detail = `${waitText(flow)}${isBacklogGrowing ? '. It keeps growing' : ''}`;
+  yield ['backlog', detail, { advice: ADVICE.slowMerge, isQuiet: !isBacklogGrowing }];
+}
+
 function* ofBacklog(flow: PipelineStatus): Problems {
   const { work, tasks, handlerMs, slots, stall, parked, lateTimers, signs } = flow;
   const hasRuns = signs?.runNoun !== undefined;
@@ -253,7 +319,9 @@ function* ofBacklog(flow: PipelineStatus): Problems {
 function waitText({ work: { waiting, oldestWaitingMs }, signs }: PipelineStatus): string {
   // A run may have several steps that wait.
   const noun = signs?.runNoun === 'run' ? 'step' : (signs?.runNoun ?? 'event');
-  return `${have(waiting, noun)} waited for ${waiting === 1 ? '' : 'up to '}${spanText(oldestWaitingMs ?? 0)}`;
+  const inputs = signs?.merge?.inputs.flatMap((one) => (one.waiting > 0 ? `${one.waiting} in ${one.topic}` : [])) ?? [];
+  const unmerged = inputs.length === 0 ? '' : ` (not merged yet: ${inputs.join(', ')})`;
+  return `${have(waiting, noun)} waited for ${waiting === 1 ? '' : 'up to '}${spanText(oldestWaitingMs ?? 0)}${unmerged}`;
 }
 
 function have(count: number, noun: string): string {

@@ -26,7 +26,9 @@ export function isAwaited({ link, coordination, feeds }: JoinedRuntime, sinceMs:
   return link.pending > 0 || coordination.waitsForLock || [...feeds].some(({ openedMs }) => openedMs >= sinceMs);
 }
 
-function isAtWork({ state, work, retrying, tasks }: PipelineStatus): boolean {
+/** The inputs of a merge keep their events, and it may wait for another pipeline for days. So they don't count. */
+function isAtWork({ state, work: all, signs, retrying, tasks }: PipelineStatus): boolean {
+  const work = signs?.merge?.otherWork ?? all;
   if (work.running > 0) return true;
   return state !== 'paused' && !tasks?.isPaused && work.waiting + retrying + (tasks?.waiting ?? 0) > 0;
 }

@@ -22,9 +22,11 @@ import {
   type EventLogReport,
   type Histogram,
   type LatestReport,
+  type MergeReport,
   type RuntimeReport,
   type StepReport,
   type TimeReport,
+  type WaitingWork,
 } from './runtime-report.ts';
 import { METRICS, type Metric } from './zookeeper-metrics.ts';
 
@@ -118,8 +120,9 @@ function* ownFamilies(view: ReplicaView, runtime: LatestReport | null): Generato
   else if (view.replica.role.state === 'looking') yield* findingFamilies([finding('no-quorum', 'it has no leader')]);
   if (runtime?.backup !== undefined) yield* backupFamilies(runtime.backup);
   if (runtime?.storeDisk !== undefined) yield* familiesOf(DISK, [runtime.storeDisk], () => ({}));
-  if (runtime?.eventLog !== undefined) yield* eventLogFamilies(runtime.eventLog, runtime.brokerLags);
-  else if (runtime?.brokerLags?.length) yield* lagFamilies(runtime.brokerLags);
+  const lags = runtime === null ? [] : lagsOutsideLog(runtime);
+  if (runtime?.eventLog !== undefined) yield* eventLogFamilies(runtime.eventLog, lags);
+  else if (lags.length > 0) yield* lagFamilies(lags);
 }
 
 /** The metrics of a process without replicas. @param isConnected  whether it can reach its ensemble */
@@ -128,7 +131,8 @@ export function* connectedFamilies(runtime: LatestReport, isConnected: boolean):
   yield* processFamilies();
   yield* runtimeFamilies(runtime);
   if (runtime.storeDisk !== undefined) yield* familiesOf(DISK, [runtime.storeDisk], () => ({}));
-  if (runtime.brokerLags?.length) yield* lagFamilies(runtime.brokerLags);
+  const lags = lagsOutsideLog(runtime);
+  if (lags.length > 0) yield* lagFamilies(lags);
 }
 
 function gauge(name: string, help: string, value: number | readonly Sample[]): Family {
@@ -224,6 +228,21 @@ const REPLICAS: Table<RuntimeReport['replicas'][number]> = [
   ['counter', 'replica_restarts_total', 'Threads started to replace one that ended', ({ restarts }) => restarts],
 ];
 
+/** Users scale by `pipeline_work_*`, and more processes would not speed up a merge. So its inputs have gauges of their own. */
+function sharedWork({ work, signs }: RuntimeReport['pipelines'][number]): WaitingWork {
+  return signs?.merge?.otherWork ?? work;
+}
+
+const MERGES: Table<MergeReport> = [
+  ['gauge', 'pipeline_merge_waiting', 'Events that wait in the inputs of its merge', ({ waiting }) => waiting],
+  [
+    'gauge',
+    'pipeline_merge_oldest_waiting_seconds',
+    'For how long the oldest event has waited in the inputs of its merge',
+    ({ oldestWaitingMs }) => (oldestWaitingMs ?? 0) / MS_PER_SECOND,
+  ],
+];
+
 const PIPELINES: Table<RuntimeReport['pipelines'][number]> = [
   [
     'gauge',
@@ -241,7 +260,7 @@ const PIPELINES: Table<RuntimeReport['pipelines'][number]> = [
   ['counter', 'pipeline_duplicates_total', 'Repeated requests that were not handled', ({ duplicates }) => duplicates],
   ['counter', 'pipeline_fenced_total', 'Events handled after another member had taken over', ({ fenced }) => fenced],
   ['counter', 'pipeline_thread_restarts_total', 'Handler threads replaced', ({ threadRestarts }) => threadRestarts],
-  ['gauge', 'pipeline_work_waiting', 'Events and tasks that are due, and wait', ({ work }) => work.waiting],
+  ['gauge', 'pipeline_work_waiting', 'Events and tasks that are due, and wait', (one) => sharedWork(one).waiting],
   ['gauge', 'pipeline_work_delayed', 'Events and tasks that wait for a time or a backoff', ({ work }) => work.delayed],
   ['gauge', 'pipeline_work_running', 'Events and tasks that are running', ({ work }) => work.running],
   ['gauge', 'pipeline_work_failed', 'Open dead letters, and keys with the label problem', ({ work }) => work.failed],
@@ -249,7 +268,7 @@ const PIPELINES: Table<RuntimeReport['pipelines'][number]> = [
     'gauge',
     'pipeline_work_oldest_waiting_seconds',
     'For how long the oldest waiting event or task has been due',
-    ({ work }) => (work.oldestWaitingMs ?? 0) / MS_PER_SECOND,
+    (one) => (sharedWork(one).oldestWaitingMs ?? 0) / MS_PER_SECOND,
   ],
   ['gauge', 'pipeline_delayed', 'Events that are not due yet', ({ delayed }) => delayed],
   ['gauge', 'pipeline_parked', 'Events that wait behind a failing one', ({ parked }) => parked],
@@ -413,6 +432,8 @@ function* runtimeFamilies({
   yield* findingFamilies(findings);
   yield* familiesOf(REPLICAS, replicas, ({ id }) => ({ replica: String(id) }));
   yield* familiesOf(PIPELINES, pipelines, ({ name, topic }) => ({ pipeline: name, topic }));
+  const merges = pipelines.flatMap(({ name, topic, signs }) => (signs?.merge ? { ...signs.merge, name, topic } : []));
+  if (merges.length > 0) yield* familiesOf(MERGES, merges, ({ name, topic }) => ({ pipeline: name, topic }));
   yield gauge(
     'threadkeeper_pipeline_stalled',
     'Whether the pipeline is not moving, with the cause',
@@ -526,12 +547,12 @@ function histogramSamples({ counts, sumMs }: Histogram, labels: Labels): Sample[
   ];
 }
 
-export function* eventLogFamilies(report: EventLogReport, brokerLags: Lags = []): Generator<Family, void, undefined> {
+export function* eventLogFamilies(report: EventLogReport, otherLags: Lags = []): Generator<Family, void, undefined> {
   yield* familiesOf(EVENT_LOG, [report], () => ({}));
   yield* familiesOf(LOG_TOPICS, report.topics, ({ name }) => ({ topic: name }));
   yield* familiesOf(DAMAGED, report.damaged, ({ topic, partition }) => ({ topic, partition: String(partition) }));
   yield* familiesOf(GROUPS, report.groups, ({ group, topic }) => ({ group, topic }));
-  yield* lagFamilies([...report.groups, ...brokerLags]);
+  yield* lagFamilies([...report.groups, ...otherLags]);
   if (report.disk === undefined) return;
   yield* familiesOf(DISK, [report.disk], () => ({}));
   const topics = report.disk.largest.filter(({ topic }) => topic !== undefined);
@@ -544,9 +565,20 @@ export function backupFamilies(status: BackupStatus): Generator<Family, void, un
 
 type Lags = NonNullable<RuntimeReport['brokerLags']>;
 
+/** A merge has no consumer group, but lags behind its inputs like one. */
+function lagsOutsideLog({ brokerLags = [], pipelines }: RuntimeReport): Lags {
+  const merges = pipelines.flatMap(({ signs }) => signs?.merge ?? []);
+  const ofMerges = merges.flatMap(({ group, inputs }) =>
+    inputs.map(({ topic, waiting }) => ({ group, topic, lag: waiting })),
+  );
+  return [...brokerLags, ...ofMerges];
+}
+
 function lagFamilies(lags: Lags): Generator<Family, void, undefined> {
   const table: Table<Lags[number]> = [
     ['gauge', 'group_lag', 'Visible events that are not settled yet', ({ lag }) => lag],
   ];
-  return familiesOf(table, lags, ({ group, topic }) => ({ group, topic }));
+  // A pipeline that has read an input itself, before it merged, has left a group of the same name. The later one counts.
+  const unique = new Map(lags.map((one) => [`${one.group}/${one.topic}`, one]));
+  return familiesOf(table, [...unique.values()], ({ group, topic }) => ({ group, topic }));
 }

@@ -53,9 +53,8 @@ export interface RuntimeReport {
     readonly tasks?: Readonly<
       Record<'running' | 'waiting' | 'failed', number> & Partial<Record<'calls' | 'callsMs', number>>
     >;
-    readonly work: Readonly<Record<'waiting' | 'delayed' | 'running' | 'failed', number>> & {
-      readonly oldestWaitingMs: number | null;
-    };
+    readonly work: Readonly<Record<'delayed' | 'running' | 'failed', number>> & WaitingWork;
+    readonly signs?: { readonly merge?: MergeReport | undefined };
     readonly heldKeys?: number;
     readonly storeBytes: number;
     readonly oldestMs: number | null;
@@ -159,6 +158,19 @@ export interface BackupStatus {
   readonly sentBytes: number;
   /** With `acknowledge`: the calls that wait for the backup. */
   readonly waitingCalls?: number;
+}
+
+export interface WaitingWork {
+  readonly waiting: number;
+  readonly oldestWaitingMs: number | null;
+}
+
+/** What waits in the inputs of a pipeline's `merge`. */
+export interface MergeReport extends WaitingWork {
+  readonly group: string;
+  readonly inputs: readonly { readonly topic: string; readonly waiting: number }[];
+  /** The rest of the pipeline's `work`. */
+  readonly otherWork: WaitingWork;
 }
 
 /** The pipelines' part of the report. Empty while no pipeline runs. */

@@ -81,6 +81,10 @@ class Share {
     this.#readAt = place.offset;
   }
 
+  get readTo(): number {
+    return this.#readAt;
+  }
+
   /** Null: it has enough. */
   get wanted(): number | null {
     return this.#queue.size < QUEUE_MIN && this.leaving === null ? this.#readAt : null;
@@ -304,6 +308,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
 
   offer(read: ReadEvents): void {
     const share = this.cursor(read.partition);
+    if (read.isRemoved && share?.readTo === read.from) this.onRemoved(read.partition, read.from, read.next);
     share?.offer(read);
     this.#reads += 1;
     if (share !== null && read.next > read.from) share.lastRead = this.#reads;

@@ -9,6 +9,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import { LARGE_RECORD_BYTES } from '../../../../core/events/envelope/carried-record.ts';
 import type { GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import type { SeeksBack } from '../../../../core/events/groups/seeks-back.ts';
+import { type RemovedRange, SkippedRanges } from '../../../../core/events/progress/removed-offsets.ts';
 import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
 import type { HeldOffsets } from '../../shared/batch-commits.ts';
 import { type OffsetCommits, type OffsetHolder, offsetsOf, type SettledOffsets } from './offset-commits.ts';
@@ -20,6 +21,8 @@ const PULL_BYTES_MAX = 16 << 20;
 /** A partition while it is assigned to the member. */
 interface Cursor {
   readonly tracker: OffsetTracker;
+  /** The first offset that it has not fetched. */
+  readonly readTo: number;
   /** The next event that is not settled yet; null if all are. */
   next(): PulledEvent | null;
   /** Delivers nothing more. */
@@ -58,6 +61,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   readonly #grants = new Map<number, number>();
   readonly #onProblem: (text: string) => void;
   #unsettled: UnsettledBytes | null = null;
+  #removed: SkippedRanges | null = null;
   readonly #listeners = new Set<() => void>();
   #paused: ReadonlySet<number> = new Set();
   #granted = 0;
@@ -176,6 +180,19 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
 
   async positionOf(partition: number): Promise<GroupPosition | null> {
     return this.cursor(partition)?.tracker.placeWith() ?? null;
+  }
+
+  readTo(partition: number): number | null {
+    return this.cursor(partition)?.readTo ?? null;
+  }
+
+  takeRemoved(): readonly RemovedRange[] {
+    return this.#removed?.take() ?? [];
+  }
+
+  protected onRemoved(partition: number, from: number, end: number): void {
+    this.#removed ??= new SkippedRanges();
+    this.#removed.add({ topic: this.topic, partition, from, end });
   }
 
   assignments(): ReadonlyMap<number, number> {

@@ -38,6 +38,8 @@ export interface CursorEvents {
   readonly onUnpacked: (more: number) => void;
   /** A part of the log is unreadable, and is skipped. */
   readonly onProblem: (text: string) => void;
+  /** Retention has removed these offsets before they were fetched. */
+  readonly onRemoved: (from: number, end: number) => void;
   /** Waits before a failed read is retried. */
   readonly pause: (ms: number) => Promise<void>;
 }
@@ -89,6 +91,10 @@ export class PartitionCursor {
   /** Bytes fetched but not pulled, plus those of the pending request. */
   get bytes(): number {
     return this.#bytes;
+  }
+
+  get readTo(): number {
+    return this.#fetchAt;
   }
 
   /** Whether a fetch is in flight. */
@@ -233,6 +239,7 @@ export class PartitionCursor {
     const { topic, index, start } = this.partition;
     const end = Math.min(begin, start);
     if (end <= from) return;
+    this.#events.onRemoved(from, end);
     this.#events.onProblem(`${topic}/${index}: offsets ${from} to ${end - 1} were removed before they were read`);
   }
 

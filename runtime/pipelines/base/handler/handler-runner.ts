@@ -14,7 +14,7 @@ import type { RestoreStatus } from '../../../../core/events/scheduling/stall.ts'
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import type { StoredTimes } from '../../../../core/events/time/held-partition.ts';
 import type { HeldItem } from '../../../../core/hooks/operator.ts';
-import type { HeldTime, PipelineStatus } from '../pipeline-status.ts';
+import type { HeldTime, LargeState, PipelineStatus } from '../pipeline-status.ts';
 import type { WatchedCall } from './call-watch.ts';
 import type { EventProgress } from './event-progress.ts';
 import type { MainServices } from './main-calls.ts';
@@ -76,6 +76,7 @@ export interface RunnerStates {
   waitFor(partition: number): Promise<void> | null;
   /** Why all events wait for a deploy or a reprocess; otherwise null. */
   readonly heldBecause: string | null;
+  readonly largeState: LargeState | null;
   purge(): Promise<void>;
   close(options: { readonly saves: boolean }): Promise<void>;
 }

@@ -79,6 +79,8 @@ export function completeSubscription(given: NotingSubscription) {
     letGo: (deliveries: readonly Delivery[]) => given.letGo?.(deliveries),
     mayHavePriority: () => given.mayHavePriority?.() ?? true,
     pausePartitions: (partitions: ReadonlySet<number>) => given.pausePartitions?.(partitions),
+    readTo: (partition: number) => given.readTo?.(partition) ?? null,
+    takeRemoved: () => given.takeRemoved?.() ?? [],
     isFull: () => given.isFull?.() === true,
     problem: () => given.problem?.() ?? null,
     joined: () => given.joined?.() ?? Promise.resolve(),

@@ -17,6 +17,8 @@ import { raceAbort } from '../../../kit/race-abort.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { reportToTests } from '../../../kit/test-checks.ts';
+import { threadBudget } from '../../../kit/thread-memory.ts';
+import type { LargeState } from '../pipeline-status.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 import { PartitionCopy, type TablesOptions } from './partition-copy.ts';
 import type { PipelineStore } from './pipeline-store.ts';
@@ -358,6 +360,16 @@ export class OperatorStates {
       isRebuild: restores.some(({ reason }) => reason !== null),
       isComplete: restores.length === slots.length,
     };
+  }
+
+  /** Null unless its tables that cannot leave memory near the heap's limit. */
+  get largeState(): LargeState | null {
+    const fixed = this.#copies.flatMap((copy) => copy.state.tables.filter((table) => !copy.canEvict(table)));
+    const bytes = fixed.reduce((sum, table) => sum + table.bytes, 0);
+    if (bytes === 0 || !tableMemory.areNearLimit(bytes)) return null;
+    const isPinned = fixed.some((table) => table.isPinned);
+    const of = this.#options.store === null ? 'operators' : isPinned ? 'pinned' : 'no-copy';
+    return { of, bytes, limit: `the limit of the heap (${Math.round(threadBudget.limitBytes / 2 ** 20)} MiB)` };
   }
 
   /** Removes the bytes of deleted entries from the copies that are open. @throws Error if they may still be there */

@@ -21,6 +21,10 @@ const SHARE = { most: 1 / 2, overflowing: 1 / 5, least: 1 / 8 };
 const SHRINK_TO = 0.7;
 /** V8 ends a process whose collections keep leaving more than this. */
 const FULL_USE = 0.8;
+/** Tables that cannot give way are near their limit with this share of it, or if the heap's use is high. */
+const NEAR_SHARE = 1 / 2;
+/** A pipeline with less than this part of them is not the cause, unless they are spread even more thinly. */
+const NAMED_MAX = 4;
 /** Tables may grow by this much between two looks. */
 const LOOK_BYTES = 64 << 10;
 /** Forced collections take at most one part in so many of the time, unless the tables grow by `COLLECT_SHARE` of the limit. */
@@ -92,6 +96,14 @@ class TableMemory {
     if (fixedBytes > SHARE.least * threadBudget.limitBytes && this.#isHeapFull(fixedBytes)) return false;
     this.#uncheckedBytes = 0;
     return true;
+  }
+
+  /** Whether these tables cannot give way, and are among those that will soon fill the heap. It is a guess, and decides nothing. */
+  areNearLimit(bytes: number): boolean {
+    const { limitBytes, isUseHigh } = threadBudget;
+    const { fixedBytes } = this.#count();
+    const isLarge = fixedBytes > (isUseHigh ? SHARE.least : NEAR_SHARE) * limitBytes;
+    return isLarge && bytes >= fixedBytes / Math.max(NAMED_MAX, this.#members.size);
   }
 
   /** The measured use includes garbage, so only a collection can confirm it. Between two, the growth of the tables counts. */

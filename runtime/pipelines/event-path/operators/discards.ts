@@ -5,9 +5,12 @@
 
 import { DiscardRate } from '../../../../core/events/operators/discard-rate.ts';
 import { StepTotals } from '../../../../core/events/operators/step-counts.ts';
+import type { InputLag } from '../../../../core/events/time/input-lags.ts';
+import { LateEvents, lineOf } from '../../../../core/events/time/late-events.ts';
 import type { ChainDiscard, OperatorChain } from '../../../../core/hooks/operator-chain.ts';
+import { ADVICE } from '../../../../core/kit/findings/kinds.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
-import type { PipelineStatus } from '../../base/pipeline-status.ts';
+import type { HealthSigns, PipelineStatus } from '../../base/pipeline-status.ts';
 
 /** Causes become labels of metrics. Beyond this many in one pipeline, new ones count as `other`. */
 const CAUSES_MAX = 32;
@@ -23,7 +26,9 @@ export interface BatchCounts {
 
 export class Discards {
   readonly steps = new StepTotals();
-  readonly #rate = new DiscardRate();
+  #rate = new DiscardRate();
+  /** Null until an event is late, or an input lags. */
+  #late: LateEvents | null = null;
   #withoutRow = 0;
   readonly #byCause = new Map<string, number>();
   readonly #logged = new Set<string>();
@@ -33,24 +38,57 @@ export class Discards {
     this.steps.add(chain.steps, stepCounts);
     this.#rate.add(inputs, discards, clock.elapsedMs());
     this.#withoutRow += withoutRow;
-    for (const { operator, at, step = 0, cause, detail } of discards) {
+    for (const { operator, at, step = 0, cause, detail, lateness } of discards) {
       const name = this.#byCause.has(cause) || this.#byCause.size < CAUSES_MAX ? cause : 'other';
       this.#byCause.set(name, (this.#byCause.get(name) ?? 0) + 1);
       this.steps.addDiscard(chain.steps[chain.inner === undefined ? at : step]?.name ?? operator, name);
-      if (this.#logged.has(`${operator} ${name}`)) continue;
-      this.#logged.add(`${operator} ${name}`);
-      log.warn(`operator ${operator} discards events (${cause}): ${detail}. Further ones are only counted, in status`);
+      const late = lateness && this.#lateEvents.add(at, lateness, clock.elapsedMs());
+      const subject = `${operator} ${name} ${late?.reason}`;
+      if (this.#logged.has(subject)) continue;
+      this.#logged.add(subject);
+      const text = late === undefined ? detail : lineOf(late);
+      log.warn(`operator ${operator} discards events (${cause}): ${text}. Further ones are only counted, in status`);
     }
   }
 
-  applyTo(status: PipelineStatus, elapsedMs: number): PipelineStatus {
-    const discarding = this.#rate.problemAt(elapsedMs);
+  onInputLag(lag: InputLag, elapsedMs: number): void {
+    this.#lateEvents.onInputLag(lag, elapsedMs);
+  }
+
+  get #lateEvents(): LateEvents {
+    this.#late ??= new LateEvents();
+    return this.#late;
+  }
+
+  /** For an erase. The next late event names its cause again. */
+  forgetKeys(): void {
+    this.#late = null;
+  }
+
+  /** A reprocess judges each event again, so the earlier discards are no finding any more. */
+  onReprocess(): void {
+    this.#rate = new DiscardRate();
+    this.#late = null;
+  }
+
+  /** @param isStored  whether its topic keeps the events, so that a reprocess can count them */
+  applyTo(status: PipelineStatus, elapsedMs: number, isStored: boolean): PipelineStatus {
+    const signs = this.#signsAt(elapsedMs, isStored);
     return {
       ...status,
       discarded: Object.fromEntries(this.#byCause),
       ...(this.#withoutRow > 0 && { withoutRow: this.#withoutRow }),
-      ...(discarding !== null && { signs: { ...status.signs, discarding } }),
+      ...(signs !== null && { signs: { ...status.signs, ...signs } }),
     };
+  }
+
+  #signsAt(elapsedMs: number, isStored: boolean): HealthSigns | null {
+    const problem = this.#rate.problemAt(elapsedMs);
+    if (problem === null) return null;
+    const late = problem.cause === 'late' ? this.#late?.explain(problem.at, elapsedMs) : null;
+    if (late == null) return { discarding: `${problem.text}: ${problem.hint}` };
+    const discardAdvice = `${late.advice}. ${isStored ? ADVICE.countLate : ADVICE.lateInMemory}`;
+    return { discarding: `${problem.text}: ${late.cause}`, discardAdvice };
   }
 }
 

@@ -155,7 +155,9 @@ export class OperatorRunner implements HandlerRunner {
   }
 
   async erase(keys: KeyMatcher): Promise<DoneOutcome | null> {
-    const { chain, changesMax, seams } = this.#parts;
+    const { chain, changesMax, seams, discards } = this.#parts;
+    chain.movers.forgetKeys();
+    discards.forgetKeys();
     const erase = this.#erases.get(keys) ?? new EntryErase({ keys, chain, changesMax, clock: seams.clock });
     this.#erases.set(keys, erase);
     for (const state of (await statesOf(this.#parts, 'all'))?.values() ?? []) {

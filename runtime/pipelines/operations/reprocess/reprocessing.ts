@@ -174,6 +174,7 @@ export class Reprocessing {
     if (inputsOf(config).length > 0) await pipeline.removeSource(draining);
     draining.throwIfAborted();
     await pipeline.discardSink(sharedSignal(AbortSignal.timeout(config.handling.stopTimeoutMs), draining));
+    this.#running.services.discards.get(config.name)?.onReprocess();
     this.#stoppedFor.set(config.storedName, rounds.of(config.storedName) ?? FIRST_ROUND);
   }
 

@@ -10,6 +10,7 @@ import type { CheckedConfig } from '../../base/config/check-pipelines.ts';
 import type { FlowState } from '../../base/pipeline-status.ts';
 import type { Topics } from '../../base/topics/topics.ts';
 import type { Intake } from '../../event-path/intake/intake.ts';
+import type { DiscardsByPipeline } from '../../event-path/operators/discards.ts';
 import type { Source } from '../../event-path/source/source.ts';
 import type { GeneratorSupervisor } from '../../event-path/source/supervisor.ts';
 import type { Sink } from '../sink/sink.ts';
@@ -24,6 +25,7 @@ export interface FeedersHost {
     readonly znodes: Znodes;
     readonly notices: NoticeBoard;
     readonly closing: AbortSignal;
+    readonly discards: DiscardsByPipeline;
   };
 }
 

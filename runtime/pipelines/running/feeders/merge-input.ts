@@ -4,6 +4,7 @@
 
 import { type CloudEvent, keyOf, UndecodedEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { FoundPosition, InputPosition } from '../../../../core/events/groups/merge-position.ts';
+import { SkippedRanges } from '../../../../core/events/progress/removed-offsets.ts';
 import {
   type Clearance,
   dueTimesOf,
@@ -40,6 +41,7 @@ export class MergeInput implements OrderedInput {
   readonly name: string;
   queues: InputQueue[];
   clearance: Clearance | null = null;
+  readonly removed = new SkippedRanges();
   readonly #input: MergedInput;
   readonly #options: InputOptions;
   #topicId: string | undefined;
@@ -87,8 +89,10 @@ export class MergeInput implements OrderedInput {
     for await (piece of topic.propagator.scanPartition(partition, from, signal)) break;
     const first = piece.events[0]?.offset ?? Infinity;
     const start = first === from ? from : Math.min(first, await boundsOf(topic).startOf(partition, signal));
-    if (start > from)
+    if (start > from) {
       this.#warn(`retention removed offsets ${from} to ${start - 1} of partition ${partition} before they were merged`);
+      this.removed.add({ topic: this.name, partition, from, end: start });
+    }
     const next = Math.max(from, start, piece.next);
     const events = this.#retimed(
       await decoded(topic, partition, this.#withStoredTimes(topic, partition, piece.events)),

@@ -13,6 +13,9 @@ import {
   positionIn,
   type SeenOutput,
 } from '../../../../core/events/groups/merge-position.ts';
+import type { RemovedRange } from '../../../../core/events/progress/removed-offsets.ts';
+import type { PartitionProgress } from '../../../../core/events/progress/unmerged.ts';
+import { type InputLag, InputLags } from '../../../../core/events/time/input-lags.ts';
 import { type Clearance, nextStep } from '../../../../core/events/time/merge-order.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { CheckpointedEvents } from '../../../../core/hooks/steps.ts';
@@ -50,6 +53,8 @@ export interface MergeHost {
   /** Null: it waits no longer. */
   onWait(cause: string | null): void;
   onStored(): void;
+  /** The batch that is about to be stored has events of this input that come after later ones of another. */
+  onLag(lag: InputLag): void;
 }
 
 /** A clearance in the making. */
@@ -69,7 +74,10 @@ export class MergeRun {
   /** The positions of inputs that were removed. They stay, so that a rollback of the deploy merges nothing twice. */
   readonly #removed: MergePosition['merged'];
   readonly #clearings = new Map<MergeInput, Clearing>();
+  readonly #lags = new InputLags();
   #storedText: string;
+  /** The positions without the batch that is on its way. Null if none is. */
+  #beforeBatch: MergePosition['merged'] | null = null;
   #isStale = false;
   #sleeps = 0;
 
@@ -86,6 +94,21 @@ export class MergeRun {
       const stored = merged.find(({ topic }) => topic === input.topic);
       return new MergeInput(input, { stored, findMoved, group, topics, seams, onMore: this.wakeups.wake, signal });
     });
+  }
+
+  /** For `status`. */
+  get progress(): readonly PartitionProgress[] {
+    return this.#inputs.flatMap(({ position, queues }, at) => {
+      const { topic, topicId, offsets } = this.#beforeBatch?.[at] ?? position;
+      return queues.map(({ partition, next, readTo, end }) => {
+        return { topic, topicId, partition, next: offsets[partition] ?? next, readTo, end };
+      });
+    });
+  }
+
+  /** The offsets that it has found removed since the last call. */
+  takeRemoved(): readonly RemovedRange[] {
+    return this.#inputs.flatMap(({ removed }) => removed.take());
   }
 
   /** An erase may have removed events that it has read ahead. */
@@ -144,12 +167,17 @@ export class MergeRun {
 
   #takeBatch(): readonly (CloudEvent | UndecodedEvent)[] {
     const events = [];
+    this.#beforeBatch = this.#positions;
+    const nowMs = this.#host.seams.clock.now();
     while (events.length < this.#host.batchSize) {
       const step = nextStep(this.#inputs);
       if (step.type !== 'take') break;
+      // One wrong clock would make all other inputs lag for good.
+      this.#lags.note(step.input.name, Math.min(step.queue.timeMs, nowMs));
       const stored = step.queue.take();
       if (stored !== undefined) events.push(step.input.outputOf(stored));
     }
+    for (const lag of this.#lags.take()) this.#host.onLag(lag);
     this.#sleeps = 0;
     this.#host.onWait(null);
     return events;
@@ -164,6 +192,7 @@ export class MergeRun {
     try {
       yield { events, checkpoint };
       this.#storedText = text;
+      this.#beforeBatch = null;
     } finally {
       this.isStoring = false;
       this.#host.onStored();

@@ -11,6 +11,7 @@ import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { notFedBy, type PoolFeeder, upstreamOf } from '../../../../core/events/plan/upstream.ts';
 import { judgeFeeder, judgeSource, PASSED, type Verdict } from '../../../../core/events/time/feeder-verdict.ts';
+import type { InputLag } from '../../../../core/events/time/input-lags.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { Generator } from '../../../../core/hooks/steps.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
@@ -20,7 +21,7 @@ import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import { readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import type { Extents } from './feeder-reports.ts';
 import { type Feeders, idleTimesOf } from './feeders.ts';
-import type { FeedersHost } from './host.ts';
+import type { FeedersHost, HostedPipeline } from './host.ts';
 import { type FeederWait, MergeRun } from './merge-run.ts';
 import { Probe } from './probe.ts';
 import { Wakeups } from './wakeups.ts';
@@ -38,6 +39,8 @@ export class Merges {
   readonly #feeders: Feeders;
   /** Each with the name of its pipeline. */
   readonly #runs = new Map<MergeRun, string>();
+  /** By the source that runs it. A run that has failed stays until the next one, because its inputs still wait. */
+  readonly #latest = new WeakMap<object, MergeRun>();
   readonly #progress: Wakeups;
   #isSuspended = false;
 
@@ -70,10 +73,12 @@ export class Merges {
       isSuspended: () => this.#isSuspended || this.#host.byName.get(name)?.state !== 'running',
       onWait: (cause) => this.#feeders.waits.note(name, 'merge', cause),
       onStored: this.#progress.wake,
+      onLag: (lag) => this.#tellReaders(config, lag),
     });
     const pipeline = this.#host.byName.get(name);
     pipeline?.onResume.add(run.wakeups.wake);
     this.#runs.set(run, name);
+    if (pipeline?.stages.source) this.#latest.set(pipeline.stages.source, run);
     try {
       yield* run.batches();
     } finally {
@@ -81,6 +86,11 @@ export class Merges {
       this.#runs.delete(run);
       this.#feeders.waits.note(name, 'merge', null);
     }
+  }
+
+  /** Null unless the pipeline's merge runs in this process. */
+  runOf({ stages: { source } }: HostedPipeline): MergeRun | null {
+    return source === null || source.supervisor.isStopped ? null : (this.#latest.get(source) ?? null);
   }
 
   /** For an erase: no merge may copy an event from a topic that still has it into one that has lost it. Resolves once they rest. */
@@ -107,6 +117,13 @@ export class Merges {
     const merge: PoolFeeder = { pipeline: config, kind: 'merge', reads: inputsOf(config), writes: [config.topic] };
     const isGone = async () => !this.#host.checked.pipelines.some((one) => one.config === config);
     await this.#untilPassed(merge, isGone, { ...wait, timeMs: Infinity, idleMs: Infinity });
+  }
+
+  /** If its events are late there, the finding can then name the input. */
+  #tellReaders({ topic }: PipelineConfig, lag: InputLag): void {
+    const { checked, services } = this.#host;
+    for (const { config } of checked.pipelines)
+      if (config.topic === topic) services.discards.get(config.name)?.onInputLag(lag, services.seams.clock.elapsedMs());
   }
 
   #upstreamOf(merge: PipelineConfig, seen: readonly SeenOutput[], topics: readonly string[]) {

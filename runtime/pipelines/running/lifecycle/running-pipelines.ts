@@ -40,6 +40,7 @@ import { Advances } from './advances.ts';
 import { attributeHints } from './attribute-hints.ts';
 import { type CatalogAccess, NO_CATALOG } from './catalog-access.ts';
 import { hasCalls } from './end-pipelines.ts';
+import { InputWatch } from './input-watch.ts';
 import type { PipelineServices } from './make-pipeline.ts';
 import { openOwnTopic } from './open-topics.ts';
 import { OtherPools } from './other-pools.ts';
@@ -122,6 +123,7 @@ export class RunningPipelines {
   readonly #askOthers: AskOthers | null;
   #feeders: Feeders | undefined;
   #merges: Merges | undefined;
+  readonly #inputWatches = new WeakMap<Pipeline, { readonly round: string | undefined; readonly watch: InputWatch }>();
 
   constructor(
     options: RunningOptions,
@@ -250,6 +252,18 @@ export class RunningPipelines {
     const { pipelines } = this.config;
     const splitFrom = pipelines.find(({ name }) => name === keeper)?.splitFrom;
     return pipelines.find((one) => one.name === splitFrom && definedSteps(one) !== null)?.name;
+  }
+
+  /** A reprocess reads everything again, so each round has its own. */
+  inputWatchOf(pipeline: Pipeline): InputWatch {
+    const { services } = this;
+    const config = this.config.pipelines.find(({ name }) => name === pipeline.name);
+    const round = config && services.rounds.of(config.storedName);
+    const known = this.#inputWatches.get(pipeline);
+    if (known !== undefined && known.round === round) return known.watch;
+    const watch = new InputWatch({ pipeline, services, merge: () => this.#merges?.runOf(pipeline) ?? null });
+    this.#inputWatches.set(pipeline, { round, watch });
+    return watch;
   }
 
   /** The services for stages that replace others, with a `run` that no stage has used. */

@@ -18,7 +18,7 @@ import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { presentEntries } from '../../../../core/events/timeline/present.ts';
 import { instantOf } from '../../../events/shared/seams.ts';
 import type { HandlingConfig } from '../../base/config/pipeline-config.ts';
-import type { HealthSigns, SinkStatus } from '../../base/pipeline-status.ts';
+import type { HealthSigns, LargeState, SinkStatus } from '../../base/pipeline-status.ts';
 import { taskCountsOf, taskStatusOf } from '../../key-features/tasks/task-status.ts';
 import { waitingTenants } from '../../key-features/tenants/tenant-status.ts';
 import type { SinkParts, SinkState } from './sink-parts.ts';
@@ -26,6 +26,8 @@ import type { WorkMeter } from './work-meter.ts';
 
 /** How many of a key's unfinished events its timeline shows. */
 const PRESENT_MAX = 20;
+/** Keys in memory are near their limit with this share of it. */
+const NEAR_SHARE = 0.8;
 
 interface ReportedSink extends SinkState {
   readonly work: WorkMeter;
@@ -155,12 +157,23 @@ export class SinkReport {
     const streaks = this.#allStreaks().flatMap((one) => one.list(this.#parts.options.seams.clock.elapsedMs()));
     const failedRuns = runs?.failed.recent;
     const waitingLetters = this.#parts.waitingLetters?.sign;
+    const largeState = this.#parts.options.runner.states?.largeState ?? this.#largeKeys();
     return {
       streaks,
+      ...(largeState && { largeState }),
       ...(waitingLetters && { waitingLetters }),
       ...(runs && { runNoun: runs.noun }),
       ...(failedRuns && { failedRuns }),
     };
+  }
+
+  #largeKeys(): LargeState | null {
+    const { intake } = this.#parts;
+    if (intake.store.mirror.isOnDisk) return null;
+    const { bytes } = intake.feed.counts;
+    return bytes > NEAR_SHARE * (intake.storeBytes + intake.storeRoom)
+      ? { of: 'keys', bytes, limit: intake.storeLimit }
+      : null;
   }
 
   /** Describes its events and its tasks, if calls of them run and none has ended lately. @param timeout  that of the handler */
