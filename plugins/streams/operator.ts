@@ -132,10 +132,13 @@ class Steps implements InnerSteps {
     const outlooks = times.outlooks.filter((one) => one !== null);
     const dueTimes = this.#steps.map((_, at) => dueMsOf(times, at));
     const dueMs = Math.min(...dueTimes);
-    const dueStep = this.outlines[dueTimes.indexOf(dueMs)]?.name;
+    const emitting = dueTimes.map((ms, at) => (times.outlooks[at]?.pending.timeMs === Infinity ? Infinity : ms));
+    const shown = Math.min(...emitting) < Infinity ? emitting : dueTimes;
+    const nextMs = Math.min(...shown);
+    const next = { step: this.outlines[shown.indexOf(nextMs)]?.name ?? '', dueMs: nextMs };
     const pending = outlooks.map((one) => one.pending).reduce(earlier, NOT_PENDING);
     const spanMs = outlooks.reduce((sum, one) => sum + one.spanMs, 0);
-    return { ...reading, dueMs, dueStep, heldDueMs: dueMs, pending, spanMs };
+    return { ...reading, dueMs, next, heldDueMs: dueMs, pending, spanMs };
   }
 
   countDue(table: StateStore, watermarkMs: number, max: number): number {

@@ -203,7 +203,7 @@ export class StateTable implements StateStore {
 
   sizeOfPart(prefix: string): StateSize {
     const { entries = 0, bytes = 0 } = this.#parts?.of(prefix) ?? {};
-    return { entries: Math.max(0, entries), bytes };
+    return { entries, bytes };
   }
 
   get(key: string): unknown {
@@ -553,6 +553,8 @@ export class StateTable implements StateStore {
     invariant(onDisk + stored === names.length, 'E571: a table knows which of its entries the copy has', seen);
     invariant(names.length === (copy?.size ?? 0), 'E571: a copy knows its size', seen);
     invariant(bytes === this.#bytes, 'E571: a table counts the bytes of each entry once', seen);
+    const inParts = Object.values(this.#parts?.entries() ?? { all: this.size }).reduce((sum, one) => sum + one, 0);
+    invariant(inParts === this.size, 'E571: a table counts each entry in one of its parts', seen);
     for (const [key, entry] of this.#entries) {
       if (copy === undefined || !this.#isSaved(key, entry)) continue;
       invariant(entry.isStored, 'E571: an entry is uncommitted, unsaved, or in the copy', seen);

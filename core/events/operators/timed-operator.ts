@@ -33,8 +33,8 @@ export interface ClockReading {
 export interface Outlook extends ClockReading {
   /** The watermark at which the next entry is emitted or dropped. Infinity if there is none. */
   readonly dueMs: number;
-  /** In a definition: the step that has that entry. */
-  readonly dueStep?: string | undefined;
+  /** In a definition, for `status`: the step that is due next. One that will emit goes before one that only forgets. */
+  readonly next?: { readonly step: string; readonly dueMs: number } | undefined;
   /** The same for the work that the hold delays. */
   readonly heldDueMs: number;
   readonly pending: Pending;

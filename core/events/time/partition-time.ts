@@ -18,7 +18,7 @@ const DATE_MS_MAX = 8.64e15;
 
 export function partitionTimeOf(clock: ClockFacts, holdUps: HoldUps): PartitionTime {
   const { partition, operator, outlook } = clock;
-  const nextCloseMs = known(outlook?.dueMs);
+  const nextCloseMs = known(outlook?.next?.dueMs ?? outlook?.dueMs);
   const heldBy = ORDER.find((kind) => holdUps[kind] != null);
   const waitsForEvents = heldBy === undefined && outlook !== null && nextCloseMs !== null;
   return {
@@ -29,15 +29,15 @@ export function partitionTimeOf(clock: ClockFacts, holdUps: HoldUps): PartitionT
     outOfOrderMs: outlook?.outOfOrderMs ?? null,
     idleMs: outlook?.idleMs ?? null,
     nextCloseMs,
-    nextStep: nextCloseMs === null ? null : (outlook?.dueStep ?? operator),
-    idleCloseAtMs: waitsForEvents ? idleCloseAtMs(outlook) : null,
+    nextStep: nextCloseMs === null ? null : (outlook?.next?.step ?? operator),
+    idleCloseAtMs: waitsForEvents ? idleCloseAtMs(outlook, nextCloseMs) : null,
     heldBy: waitsForEvents ? 'events' : (heldBy ?? null),
     cause: waitsForEvents ? eventsCause(outlook) : ((heldBy && holdUps[heldBy]) ?? null),
   };
 }
 
 /** As `EventClock` counts it: all of a silence moves the time, once that has lasted for `idleMs`. */
-function idleCloseAtMs({ idleMs, atMs, dueMs, newestMs, outOfOrderMs }: Outlook): number | null {
+function idleCloseAtMs({ idleMs, atMs, newestMs, outOfOrderMs }: Outlook, dueMs: number): number | null {
   return idleMs === null ? null : known(atMs + Math.max(idleMs, dueMs + outOfOrderMs - newestMs));
 }
 

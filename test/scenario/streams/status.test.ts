@@ -31,6 +31,10 @@ const sums = definePipeline('sums', (from) => {
   values.window(TEN_SECONDS).aggregate(SUM).to('out');
 });
 
+function fail(): never {
+  throw new Error('a bug');
+}
+
 async function inKit(config: object): Promise<TestTopology> {
   const topology = await testTopology({ propagator: ONE_PARTITION, ...config });
   opened.push(topology);
@@ -90,11 +94,10 @@ t('a definition counts each step of each branch, and its keep has the kept keys'
 });
 
 t('an event counts once although full batches are undone, and one that fails counts nowhere', async () => {
-  const failing = (value: number): number => (value === 7 ? assert.unreachable('seven') : value);
   const wide = definePipeline('wide', (from) =>
     from(numbers)
       .flatMap((value) => Array.from({ length: 900 }, () => value))
-      .map(failing)
+      .map((value) => (value === 7 ? fail() : value))
       .to('out'),
   );
   const topology = await inKit({ handlers: [wide] });
@@ -112,7 +115,7 @@ t('a result that fails alone leaves no count in the later steps', async () => {
       .window(TEN_SECONDS)
       .aggregate(SUM)
       .map((result) => result)
-      .map((result) => (result.key === 'b' ? assert.unreachable('b') : result))
+      .map((result) => (result.key === 'b' ? fail() : result))
       .to('out'),
   );
   const topology = await inKit({ handlers: [checked] });
@@ -148,6 +151,39 @@ t('each partition says where its time stands, and idleMs closes its window when 
   await topology.advance(2000);
   assert.is(topology.events('out').length, 1);
   assert.equal([timeOf()?.heldBy, timeOf()?.nextCloseMs, timeOf()?.watermarkMs], [null, null, START_MS + 10_000]);
+});
+
+t("a definition's next close is its next window, also if a total expires before that", async () => {
+  const both = definePipeline('both', (from) =>
+    from(numbers).scan(add, 0, { ttlMs: 2000 }).window(TEN_SECONDS).aggregate(SUM).to('out'),
+  );
+  const topology = await inKit({ handlers: [both] });
+  await topology.publish(numbers, [at(1, 'a', 1)]);
+  const [time] = statusIn(topology, 'both').eventTime ?? [];
+  assert.equal([time?.nextStep, time?.nextCloseMs], ['window', START_MS + 10_000]);
+});
+
+t('a merge that waits for an input holds the time of its definition', async () => {
+  const pairs = definePipeline('pairs', (from) =>
+    from(numbers)
+      .merge(from('in'))
+      .window(TEN_SECONDS)
+      .aggregate({ count: { by: 'count' } })
+      .to('out'),
+  );
+  const copying = { name: 'copy', topic: 'raw', operators: [{ use: 'map' }], to: 'in' };
+  const ensemble = { replicas: 1, clientPort: 0, inMemory: true };
+  const runtime = await inFolder('merged', { ensemble, propagator: ONE_PARTITION, pipelines: [pairs, copying] });
+  const timeOf = () => runtime.pipelines.statusOf('pairs').eventTime?.[0];
+  await runtime.publish(numbers, [at(1, 'a', 1)]);
+  await runtime.catchUp('pairs');
+  await runtime.pause('copy');
+  await runtime.publish('raw', [at(2, 'a', 1)]);
+  await runtime.publish(numbers, [at(25, 'a', 1)]);
+  await eventually(() => timeOf()?.heldBy === 'merge');
+  assert.match(timeOf()?.cause ?? '', /pipeline copy is paused/);
+  await runtime.resume('copy');
+  await eventually(() => timeOf()?.nextCloseMs === START_MS + 30_000 && timeOf()?.heldBy === 'events');
 });
 
 t('a held watermark names the pipeline that holds it, and a pause goes before that', async () => {

@@ -46,9 +46,10 @@ interface Saved {
 }
 
 /** @returns false if the store has to be emptied, because it follows other operators, or has no position */
-export function canContinue({ mark }: OrderedStore, { stateful }: TablesOptions): boolean {
+export function canContinue({ mark }: OrderedStore, { stateful, hasParts }: TablesOptions): boolean {
   if (mark === null) return true;
-  const { position, sizes }: Partial<Saved> = JSON.parse(mark);
+  const { position, sizes, parts }: Partial<Saved> = JSON.parse(mark);
+  if (hasParts && parts === undefined && sizes?.some(([, size]) => size > 0)) return false;
   return position != null && sizes?.length === stateful.length && sizes.every(([name]) => stateful.includes(name));
 }
 
