@@ -7,7 +7,20 @@ import { type Feed, type Row, useFeed } from './event-feed.js';
 import { KeyLink } from './key-search.js';
 import { useAnswer, useSettled } from './requests.js';
 import type { Route } from './route.js';
-import { Badge, countText, Dialog, Excerpt, Facts, Field, Loading, Problem, Table, Text, When } from './widgets.js';
+import {
+  Badge,
+  countText,
+  Dialog,
+  Excerpt,
+  Facts,
+  Field,
+  Instant,
+  Loading,
+  Problem,
+  Table,
+  Text,
+  When,
+} from './widgets.js';
 
 const FIELDS = { all: 'Everything', id: 'ID (exact)', type: 'Type', key: 'Key (exact)', content: 'Content' };
 const STARTS = ['Newest', 'Time', 'Offset'];
@@ -139,13 +152,13 @@ function EventTable({ topic, isLogged, rows, empty }: EventTableProps): JSX.Elem
     <div class="events-table">
       <Table
         caption={`Events of ${topic}`}
-        heads={['Time', ...(isLogged ? ['Partition', 'Offset'] : []), 'ID', 'Type', 'Key', 'Data']}
-        numbers={isLogged ? [1, 2] : []}
+        heads={['Time', ...(isLogged ? ['Stored', 'Partition', 'Offset'] : []), 'ID', 'Type', 'Key', 'Data']}
+        numbers={isLogged ? [2, 3] : []}
         empty={empty}
         {...(isLogged ? { keys: rows.map(({ partition, offset }) => `${partition}/${offset}`) } : {})}
         rows={rows.map((row) => [
-          <When key="time" ms={timeOf(row)} />,
-          ...(isLogged ? [row.partition, row.offset?.toLocaleString()] : []),
+          <OwnTime key="time" row={row} />,
+          ...(isLogged ? [<Stored key="stored" row={row} />, row.partition, row.offset?.toLocaleString()] : []),
           <button key="id" type="button" class="link" onClick={() => setOpened(row)}>
             {String(row.event.id)}
           </button>,
@@ -180,7 +193,8 @@ function Details({ row }: { readonly row: Row }): JSX.Element {
     <>
       <Facts
         facts={[
-          ['Time', <When key="time" ms={timeOf(row)} />],
+          ['Time', <OwnTime key="time" row={row} />],
+          ['Stored', <Stored key="stored" row={row} />],
           ['Key', keyOf(row) === null ? '–' : <RowKey key="key" row={row} />],
           ['Partition and offset', offset === undefined ? '–' : `${partition} / ${offset}`],
         ]}
@@ -206,9 +220,18 @@ function RowKey({ row }: { readonly row: Row }): JSX.Element {
   return key === row.event.partitionkey ? <KeyLink name={key} /> : <span>{key}</span>;
 }
 
-function timeOf({ timeMs, event }: Row): number | null {
-  const ms = timeMs ?? Date.parse(String(event.time));
-  return ms > 0 ? ms : null;
+/** Windows go by this time. A record from a Kafka client may have only its timestamp. */
+function OwnTime({ row }: { readonly row: Row }): JSX.Element {
+  const ms = Date.parse(String(row.event.time));
+  return Number.isNaN(ms) ? <Stored row={row} /> : <Instant ms={ms} />;
+}
+
+function Stored({ row: { timeMs = 0 } }: { readonly row: Row }): JSX.Element {
+  return (
+    <span class="quiet">
+      <When ms={timeMs > 0 ? timeMs : null} />
+    </span>
+  );
 }
 
 function keyOf({ record, event: { partitionkey } }: Row): string | null {

@@ -19,6 +19,7 @@ interface Edge extends GraphEdge {
   readonly tone: string;
 }
 
+const STEPS_CHARS_MAX = 22;
 const TONES = ['quiet', 'good', 'warn', 'bad'];
 
 export function Graph({
@@ -166,15 +167,26 @@ function handlerNode(pipeline: PipelineCard): Node {
   const { name, outline, work } = pipeline;
   const content = (
     <>
-      <b>{name}</b> <HealthBadge pipeline={pipeline} />{' '}
-      <small>{[...outline.operators, outline.handler ?? []].flat().map(shortName).join(' → ')}</small>{' '}
+      <b>{name}</b> <HealthBadge pipeline={pipeline} /> <small>{stepsText(pipeline)}</small>{' '}
       <span class="flow">
         {rateText(progressOf(pipeline).rate)}/s · {work.waiting.toLocaleString()} waiting
       </span>
     </>
   );
-  const style = `handler ${verdictOf(pipeline).tone}`;
-  return { id: `pipeline:${name}`, width: 196, height: 76, href: linkTo('pipelines', { name }), style, content };
+  const hasSteps = outline.operators.length > 0;
+  const style = `handler ${hasSteps ? 'with-steps' : ''} ${verdictOf(pipeline).tone}`;
+  const height = hasSteps ? 96 : 76;
+  return { id: `pipeline:${name}`, width: 196, height, href: linkTo('pipelines', { name }), style, content };
+}
+
+/** The box has room for a few words. The pipeline's screen has all steps. */
+function stepsText({ outline, steps }: PipelineCard): string {
+  const names = [...outline.operators, outline.handler ?? []].flat().map(shortName);
+  const text = names.join(' → ');
+  if (names.length === 1 || text.length <= STEPS_CHARS_MAX) return text;
+  const main = steps?.findLast(({ kind, state }) => state !== undefined && kind !== 'keep')?.kind;
+  const short = `${names.length} steps, with ${main}`;
+  return main === undefined || short.length > STEPS_CHARS_MAX ? `${names.length} steps` : short;
 }
 
 /** A plugin's name, or the last part of its path. A handler that is a plain function is called `<pipeline>/handler`. */

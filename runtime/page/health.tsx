@@ -23,6 +23,11 @@ export function isReader({ outline }: PipelineCard): boolean {
   return outline.handler !== null || outline.operators.length > 0;
 }
 
+/** A merge has one too: the events of its inputs that it has not passed on. */
+export function hasBacklog(pipeline: PipelineCard): boolean {
+  return isReader(pipeline) || pipeline.inputs !== undefined;
+}
+
 export function isQueue({ signs }: PipelineCard): boolean {
   return signs?.runNoun !== undefined;
 }
@@ -69,7 +74,9 @@ export function verdictOf(pipeline: PipelineCard): Verdict {
   if (state !== 'running') return { tone: 'quiet', label: STATES[state] };
   if (tasks?.isPaused) return { tone: 'quiet', label: pipeline.signs?.runNoun === 'job' ? 'Paused' : 'Tasks paused' };
   const isBusy = isReader(pipeline) ? rate || inFlight || work.waiting || work.running : generator === 'running';
-  return isBusy ? { tone: 'good', label: 'Running' } : { tone: 'quiet', label: 'Idle' };
+  if (isBusy) return { tone: 'good', label: 'Running' };
+  const isHeld = pipeline.eventTime?.some(({ heldBy }) => heldBy !== null && heldBy !== 'events');
+  return { tone: 'quiet', label: isHeld ? 'Time is held' : 'Idle' };
 }
 
 export function HealthBadge({ pipeline }: { readonly pipeline: PipelineCard }): JSX.Element {
@@ -94,6 +101,10 @@ export function Findings({ findings, linkable = [] }: FindingsProps): JSX.Elemen
   );
 }
 
+export function Advice({ text }: { readonly text: string }): JSX.Element {
+  return <small>{text.split('`').map((part, at) => (at % 2 === 0 ? part : <code key={at}>{part}</code>))}</small>;
+}
+
 function FindingItem(finding: LinkedFinding & { readonly hasLinks: boolean }): JSX.Element {
   const { code, level, label, detail, advice, pipeline, tab, phase, hasLinks } = finding;
   const view = linkTo('pipelines', { name: pipeline, tab });
@@ -103,7 +114,7 @@ function FindingItem(finding: LinkedFinding & { readonly hasLinks: boolean }): J
       <p>
         {pipeline !== undefined && <>{hasLinks ? <a href={view}>{pipeline}</a> : pipeline} · </>}
         <b>{label}:</b> {detail} <span class="quiet nowrap">({code})</span>
-        <small>{advice.split('`').map((part, at) => (at % 2 === 0 ? part : <code key={at}>{part}</code>))}</small>
+        <Advice text={advice} />
         {tab === 'problems' && hasLinks && (
           <small>
             {phase === undefined ? (

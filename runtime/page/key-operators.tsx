@@ -12,19 +12,21 @@ export function HeldByOperators({
   readonly pipeline: string;
   readonly held: HeldState;
 }): JSX.Element {
-  const operators = [...new Set(held.rows.map(({ operator }) => operator))];
+  const rows = held.rows.map(byStep);
+  const operators = [...new Set(rows.map(({ operator }) => operator))];
   return (
     <article class="card part" aria-label={`Operators of ${pipeline}`}>
       <header>
         <h3>
           <a href={linkTo('pipelines', { name: pipeline })}>{pipeline}</a>
         </h3>
+        <small>what its steps hold</small>
       </header>
       {operators.map((operator) => (
         <section key={operator} class="block" aria-label={operator}>
           <h4>{operator}</h4>
           <ul class="list holdings">
-            {held.rows
+            {rows
               .filter((row) => row.operator === operator)
               .map((row) => (
                 <Row key={[row.partition, row.kind, row.name, row.start, row.end].join()} row={row} />
@@ -39,6 +41,12 @@ export function HeldByOperators({
       ))}
     </article>
   );
+}
+
+/** A definition is one operator, which puts the step's name before the kind of each row. */
+function byStep(row: HeldRow): HeldRow {
+  const [, step, kind] = (row.operator === 'steps' && /^(\S+): (.+)$/.exec(row.kind)) || [];
+  return step === undefined || kind === undefined ? row : { ...row, operator: step, kind };
 }
 
 function Row({ row: { kind, name, start, end, value } }: { readonly row: HeldRow }): JSX.Element {

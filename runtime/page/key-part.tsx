@@ -20,7 +20,12 @@ interface PartProps {
   readonly part: KeyPart;
 }
 
-export function Part({ name: key, part, hasStream }: PartProps & { readonly hasStream: boolean }): JSX.Element {
+export function Part({
+  name: key,
+  part,
+  title,
+  hasStream,
+}: PartProps & { title: string; hasStream: boolean }): JSX.Element {
   const { pipeline, topic, state, timers, labels, hasTasks, hasEntries } = part;
   const run = isRun(state) ? state : null;
   const stored = (
@@ -44,10 +49,10 @@ export function Part({ name: key, part, hasStream }: PartProps & { readonly hasS
   );
   const entries = hasEntries && <Entries pipeline={pipeline} name={key} />;
   return (
-    <article class="card part" aria-label={pipeline}>
+    <article class="card part" aria-label={title}>
       <header>
         <h3>
-          <a href={run === null ? linkTo('pipelines', { name: pipeline }) : linkTo('runs', { pipeline })}>{pipeline}</a>
+          <a href={run === null ? linkTo('pipelines', { name: title }) : linkTo('runs', { pipeline })}>{title}</a>
         </h3>
         <div class="actions">
           {part.run && <RunActions pipeline={pipeline} run={part.run} />}

@@ -6,14 +6,28 @@ import type { Dashboard, PipelineCard } from '#runtime/app/api/page-server/dashb
 import { ask } from './api.js';
 import { HistoryCharts } from './chart.js';
 import { shortName } from './graph.js';
-import { Findings, HealthBadge, isQueue, isReader, nounOf, progressOf } from './health.js';
+import { Findings, HealthBadge, hasBacklog, isQueue, isReader, nounOf, progressOf } from './health.js';
 import { Letters } from './letters.js';
+import { Notices } from './notices.js';
 import { Keys, Parked, ProblemKeys, Unfinished } from './pipeline-lists.js';
+import { Reprocess } from './reprocess.js';
 import { useAnswer } from './requests.js';
 import { linkTo, type ViewProps } from './route.js';
 import { PhaseTiles, useOverviews } from './run-phases.js';
+import { StreamSteps } from './stream-steps.js';
+import { StreamTime } from './stream-time.js';
 import { Tenants } from './tenants.js';
-import { Action, capitalized, countText, durationText, Heading, Pending, Problem, rateText } from './widgets.js';
+import {
+  Action,
+  bytesText,
+  capitalized,
+  countText,
+  durationText,
+  Heading,
+  Pending,
+  Problem,
+  rateText,
+} from './widgets.js';
 
 const PARENT = { title: 'Pipelines', href: linkTo('pipelines') };
 /** The process keeps this many dead letters in memory, and counts no further. */
@@ -24,7 +38,9 @@ export function PipelineView({
   refresh,
   params,
 }: ViewProps & { readonly dashboard: Dashboard }): JSX.Element {
-  const pipeline = dashboard.pipelines.find(({ name }) => name === params.name);
+  const named = (wanted?: string) => dashboard.pipelines.find(({ name }) => name === wanted);
+  // The handler of a definition's `keep` has no screen of its own while it is healthy.
+  const pipeline = named(params.name) ?? named(params.name?.replace(/\.handler$/, ''));
   const withRuns = useAnswer<readonly string[]>('runs.pipelines', {}, { everyMs: 5000 }).answer;
   if (pipeline === undefined) {
     return (
@@ -34,7 +50,7 @@ export function PipelineView({
       </>
     );
   }
-  const { name, state } = pipeline;
+  const { name, state, steps, eventTime, partOf } = pipeline;
   const hasRuns = isQueue(pipeline) || withRuns?.includes(name) === true;
   const findings = [...dashboard.findings, ...pipeline.findings];
   // A spare process is no finding, because nobody must act on it.
@@ -46,21 +62,35 @@ export function PipelineView({
     <>
       <Heading title={name} parent={PARENT} badge={<HealthBadge pipeline={pipeline} />}>
         {hasRuns && <a href={linkTo('runs', { pipeline: name })}>Show runs</a>}
+        {steps !== undefined && <Reprocess pipeline={name} onDone={refresh} />}
         <Action act={toggle}>{isRunning ? 'Pause' : 'Resume'}</Action>
       </Heading>
-      <Steps pipeline={pipeline} />
+      {steps === undefined && partOf === undefined && <Steps pipeline={pipeline} />}
+      {partOf !== undefined && (
+        <p class="subtitle">
+          It stores the values that <a href={linkTo('pipelines', { name: partOf })}>{partOf}</a> keeps.
+        </p>
+      )}
       {findings.length > 0 && (
         <div class="card summary">
           <Findings findings={findings} />
         </div>
       )}
+      <Notices notices={noticesOf(pipeline, dashboard)} shownIn={name} />
       {hasSpareProcess && <p class="quiet">One process reports: {pipeline.partitionProblem}</p>}
       {hasRuns && <RunTiles pipeline={name} />}
       <Tiles pipeline={pipeline} hasRuns={hasRuns} />
+      {steps !== undefined && <StreamSteps pipeline={pipeline} />}
+      {eventTime !== undefined && <StreamTime times={eventTime} />}
       {isReader(pipeline) && <HistoryCharts pipeline={name} noun={nounOf([pipeline])} />}
       <Tabs pipeline={pipeline} params={params} />
     </>
   );
+}
+
+/** Its own, and those of the topics that it reads. */
+function noticesOf({ notices = [], topic, inputs = [] }: PipelineCard, { notices: others = [] }: Dashboard) {
+  return [...notices, ...others.filter((one) => one.topic === topic || inputs.some((input) => input === one.topic))];
 }
 
 function RunTiles({ pipeline }: { readonly pipeline: string }): JSX.Element {
@@ -103,8 +133,13 @@ function Tiles({ pipeline, hasRuns }: { readonly pipeline: PipelineCard; readonl
   const lost = Object.entries({ dropped, skipped, expired, cancelled, duplicates, ...discarded }).filter(
     ([, count]) => count > 0,
   );
-  const tiles: Tile[] = isReader(pipeline) ? handlerTiles(pipeline, { hasRuns }) : [];
-  if (outline.generator !== null) tiles.unshift(['Generated', generated.toLocaleString(), 'since the start']);
+  const tiles: Tile[] = isReader(pipeline) ? [...handlerTiles(pipeline, { hasRuns }), ...stateTiles(pipeline)] : [];
+  if (!isReader(pipeline) && hasBacklog(pipeline))
+    tiles.push(['Waiting', pipeline.work.waiting.toLocaleString(), 'in its inputs']);
+  // A definition's merge only passes on what its steps `from` count.
+  const isMerged = outline.isDefined && pipeline.inputs !== undefined;
+  if (outline.generator !== null && !isMerged)
+    tiles.unshift(['Generated', generated.toLocaleString(), 'since the start']);
   if (lost.length > 0) {
     const causes = lost.map(([cause, count]) => `${count.toLocaleString()} ${cause}`).join(', ');
     tiles.push(['Discarded', lost.reduce((sum, [, count]) => sum + count, 0).toLocaleString(), causes]);
@@ -136,7 +171,7 @@ function handlerTiles(pipeline: PipelineCard, { hasRuns }: { readonly hasRuns: b
   const note = hasRuns && noun !== 'jobs' ? 'events and steps' : delayed;
   const retried = pipeline.retried + (tasks?.retried ?? 0);
   const failed = retried + deadLetters + skipped + (tasks?.failed ?? 0);
-  return [
+  const [done, waiting, running, errors, perCall]: readonly [Tile, Tile, Tile, Tile, Tile] = [
     [
       noun === 'events' ? 'Handled' : `${capitalized(noun)} done`,
       handled.toLocaleString(),
@@ -147,6 +182,19 @@ function handlerTiles(pipeline: PipelineCard, { hasRuns }: { readonly hasRuns: b
     ['Errors', failed.toLocaleString(), `${retried.toLocaleString()} retried`],
     ['Per call', durationText(callMs), countText(callMs === handlerMs ? calls : (tasks?.calls ?? 0), 'call')],
   ];
+  return hasOnlyOperators(pipeline) ? [done, waiting, errors] : [done, waiting, running, errors, perCall];
+}
+
+/** Such a pipeline runs batches, so it has no slots, calls or running events to speak of. */
+function hasOnlyOperators({ steps, outline }: PipelineCard): boolean {
+  return steps !== undefined && outline.handler === null;
+}
+
+function stateTiles({ steps = [] }: PipelineCard): Tile[] {
+  const sizes = steps.flatMap(({ state }) => state ?? []);
+  if (sizes.length === 0) return [];
+  const sum = (of: 'entries' | 'bytes'): number => sizes.reduce((all, size) => all + size[of], 0);
+  return [['State entries', sum('entries').toLocaleString(), `${bytesText(sum('bytes'))} in memory`]];
 }
 
 const TAB_NAMES: Readonly<Record<string, string>> = { state: 'State and timers', failed: 'Dead letters' };
@@ -162,8 +210,9 @@ function Tabs({
 }): JSX.Element {
   const { name, running, retrying, delayed, parked, hasState, findings, tenants, problemKeys: problems = 0 } = pipeline;
   // "Running events 0" beside a queue's running jobs would only confuse.
+  const hasCalls = !isQueue(pipeline) && !hasOnlyOperators(pipeline);
   const eventTabs = Object.entries({ running, retrying, delayed }).filter(
-    ([one, count]) => !isQueue(pipeline) || params.tab === one || (one !== 'running' && count > 0),
+    ([one, count]) => hasCalls || params.tab === one || (one !== 'running' && count > 0),
   );
   const tabs = [
     ...(tenants === undefined ? [] : Object.entries({ tenants: tenants.length })),

@@ -4,8 +4,19 @@ import type { JSX } from 'preact';
 import type { Dashboard, PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
 import { HistoryCharts } from './chart.js';
 import { Graph } from './graph.js';
-import { Findings, isQueue, isReader, nounOf, progressOf, rankOf, summaryOf, workingPipelines } from './health.js';
+import {
+  Findings,
+  hasBacklog,
+  isQueue,
+  isReader,
+  nounOf,
+  progressOf,
+  rankOf,
+  summaryOf,
+  workingPipelines,
+} from './health.js';
 import { Icon } from './icons.js';
+import { Notices } from './notices.js';
 import { PipelineView } from './pipeline.js';
 import { type PipelineRow, PipelineTable } from './pipeline-table.js';
 import { linkTo, type ViewProps } from './route.js';
@@ -39,13 +50,14 @@ function AllPipelines({ dashboard }: { readonly dashboard: Dashboard }): JSX.Ele
   const overviews = answer ?? [];
   const worstFirst = pipelines.toSorted((a, b) => rankOf(a) - rankOf(b) || Number(isReader(b)) - Number(isReader(a)));
   const queues = pipelines.filter((one) => isQueue(one) || overviews.some(({ pipeline }) => pipeline === one.name));
-  const handlers = pipelines.filter((one) => isReader(one) && !queues.includes(one));
+  const handlers = pipelines.filter((one) => hasBacklog(one) && !queues.includes(one));
   const connected = worstFirst.filter((one) => !isLoneQueue(one, pipelines));
   const graphed = new Set(connected.slice(0, GRAPHED_MAX));
   return (
     <>
       <Heading title="Pipelines" />
       <Summary dashboard={dashboard} worstFirst={worstFirst} />
+      <Notices notices={[...pipelines, dashboard].flatMap(({ notices = [] }) => notices)} />
       <Damage damaged={dashboard.damaged} />
       <HeldRuns overviews={overviews} />
       <RunsTable overviews={answer} pipelines={queues} />

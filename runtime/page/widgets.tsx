@@ -110,7 +110,7 @@ export function Table({
           {rows.map((cells, row) => (
             <tr key={keys?.[row] ?? row}>
               {cells.map((cell, column) => (
-                <td key={heads[column]} class={kindOf(column)}>
+                <td key={heads[column]} class={kindOf(column)} data-head={heads[column]}>
                   {cell}
                 </td>
               ))}
@@ -132,6 +132,11 @@ export function Badge({ tone, children }: { readonly tone: Tone; readonly childr
 export function When({ ms }: { readonly ms: number | null }): JSX.Element {
   if (ms === null) return <span class="quiet">unknown</span>;
   if (ms <= 0) return <span class="quiet">never changed</span>;
+  return <Instant ms={ms} />;
+}
+
+/** The same for an event's time, which may be before 1970. */
+export function Instant({ ms }: { readonly ms: number }): JSX.Element {
   const time = new Date(ms);
   return (
     <time dateTime={time.toISOString()} title={time.toISOString()}>

@@ -1,11 +1,13 @@
-/** `npm run screenshots`: takes the pictures for the docs, with the configuration of `npm start`, examples/shop and a workflow. */
+/** `npm run screenshots`: takes the pictures for the docs, with the configuration of `npm start`, examples/shop, a workflow and a definition. */
 
 import { mkdirSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Page } from 'playwright-core';
 import { start } from '../../runtime/app/index.ts';
 import { failAdasMail, makeShop } from '../support/installed-shop.ts';
+import { servePage } from './browser.ts';
 import { Looking } from './looking.ts';
+import { callsBetween, usage } from './metered-calls.ts';
 import { type Course, orderRuns, placeOrders } from './order-runs.ts';
 
 const FOLDER = 'docs/images';
@@ -58,6 +60,27 @@ async function saveRuns(): Promise<void> {
   }
 }
 
+async function saveStream(): Promise<void> {
+  const propagator = { use: 'log', options: { partitions: 3 } };
+  const { runtime, address } = await servePage({ propagator, pipelines: [usage] });
+  try {
+    let sentMs = Date.now() - 600_000;
+    for (let second = 0; second < 20; second += 1) {
+      const nowMs = Date.now();
+      await runtime.publish('calls', callsBetween(sentMs, nowMs));
+      sentMs = nowMs;
+      if (second === 2) await runtime.publish('calls', callsBetween(nowMs - 900_000, nowMs - 899_700));
+      await pause(1000);
+    }
+    const page = await looking.at(`${address}#/pipelines?name=usage`, { viewport });
+    await page.getByRole('table', { name: 'Event time' }).waitFor();
+    await page.waitForLoadState('networkidle');
+    await save(page, 'stream');
+  } finally {
+    await runtime.close();
+  }
+}
+
 let address = '';
 const runtime = await start({
   flags: { clientPort: 0, kafkaPort: 0, inMemory: true, ui: { port: 0 } },
@@ -72,6 +95,7 @@ const looking = await Looking.begin();
 try {
   mkdirSync(FOLDER, { recursive: true });
   await saveRuns();
+  await saveStream();
   await shop.install();
   const running = await shop.open(3 * DAY_MS);
   await failAdasMail(running);

@@ -2,6 +2,7 @@
 
 import { optional, text } from '../../../../core/kit/fields.ts';
 import type { Finding } from '../../../../core/kit/findings/finding.ts';
+import type { Notice } from '../../../../core/kit/findings/notice.ts';
 import { currentFlow } from '../../../compat/app/status.ts';
 import { type AdminRequestGroup, answered } from '../../../ensemble/admin/admin-requests.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
@@ -11,7 +12,7 @@ import type { Runtime, RuntimeStatus } from '../../assembly/runtime.ts';
 import type { FlowSeries } from '../../services/health/flow-history.ts';
 import type { FlowSampler } from '../../services/health/flow-sampler.ts';
 import { linked, ownCards, type PipelineCard } from '../../services/health/pipeline-cards.ts';
-import { mergeCard } from './shared-cards.ts';
+import { mergeCard, withoutKeepers } from './shared-cards.ts';
 
 export type { PipelineCard };
 
@@ -24,6 +25,7 @@ export interface Dashboard {
   readonly topics: readonly TopicStatus[];
   /** Those that concern none of these pipelines. */
   readonly findings: readonly Finding[];
+  readonly notices?: readonly Notice[];
   readonly damaged: NonNullable<RuntimeStatus['damaged']>;
   /** Null with an external ensemble. */
   readonly replicas: { readonly serving: number; readonly total: number } | null;
@@ -55,18 +57,24 @@ async function dashboardOf(host: Runtime, sampler: FlowSampler): Promise<Dashboa
     // The status says if the ensemble is unreachable.
     host.allProcesses?.gather('cards', null).then((all) => all.flat().map(currentFlow)),
   ]);
-  const { findings = [], processes = [] } = status;
+  const { findings = [], notices = [], processes = [] } = status;
   const cards = own.map((card) => {
     const merged = mergeCard(card, others);
-    return { ...merged, findings: findings.flatMap((one) => (one.pipeline === card.name ? linked(one, merged) : [])) };
+    return {
+      ...merged,
+      findings: findings.flatMap((one) => (one.pipeline === card.name ? linked(one, merged) : [])),
+      notices: notices.filter(({ pipeline }) => pipeline === card.name),
+    };
   });
+  const listed = withoutKeepers(cards, findings);
   const serving = status.replicas.filter(({ role }) => role.active).length;
   return {
     version: status.version,
     timeMs: wallMs(),
-    pipelines: cards,
+    pipelines: listed,
     topics: status.pipelines.topics,
     findings: findings.filter(({ pipeline }) => !cards.some(({ name }) => name === pipeline)),
+    notices: notices.filter(({ pipeline }) => !listed.some(({ name }) => name === pipeline)),
     damaged: status.damaged ?? [],
     replicas: status.connection === undefined ? { serving, total: host.state.replicas.length } : null,
     processes: Math.max(1, processes.length),

@@ -5,6 +5,7 @@ import { inputsOf, outputsOf, sideOutputsOf } from '../../../../core/events/plan
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import type { Finding } from '../../../../core/kit/findings/finding.ts';
 import type { FindingCode } from '../../../../core/kit/findings/kinds.ts';
+import type { Notice } from '../../../../core/kit/findings/notice.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import type { PipelineConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
@@ -51,6 +52,8 @@ export interface PipelineOutline {
   readonly operators: readonly string[];
   readonly handler: string | null;
   readonly to: string | null;
+  /** Set if it is from `definePipeline`. */
+  readonly isDefined?: true;
 }
 
 export interface PipelineCard extends PipelineStatus {
@@ -71,6 +74,8 @@ export interface PipelineCard extends PipelineStatus {
   /** Dead letters that were neither redriven nor discarded, up to 1,000. */
   readonly letters: number;
   readonly findings: readonly LinkedFinding[];
+  /** Only the dashboard has them. */
+  readonly notices?: readonly Notice[];
 }
 
 /** For the partitions of this process, without the count of dead letters. The page of an older release shows their findings. */
@@ -146,5 +151,6 @@ export function outlineOf(pipeline: PipelineConfig): PipelineOutline {
     operators: steps ?? operators.map(({ use }) => use),
     handler: handler?.use ?? null,
     to,
+    ...(steps !== null && { isDefined: true }),
   };
 }
