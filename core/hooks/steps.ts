@@ -22,6 +22,7 @@ import type { FollowedPiece, FollowPosition } from './followed-topic.ts';
 import type { HandlerDefaults } from './handler-defaults.ts';
 import type { KeyDeclarations } from './key-access.ts';
 import type { MergeRequest, TopicBounds } from './merge-access.ts';
+import type { SplitChangeLog, SplitRequest } from './split-change-log.ts';
 import type { Task, TaskContext, TaskOutcome } from './tasks.ts';
 import type { TopicPlace, TopicReader } from './topic-access.ts';
 import type { GroupMove, TopicRewind } from './topic-rewind.ts';
@@ -82,10 +83,16 @@ export interface StepContext {
    * - `replies`: read immediately, so a short retention is enough.
    */
   readonly purpose?: 'events' | 'letters' | 'state' | 'replies';
+  /** @internal For the propagator of a state topic. */
+  readonly split?: SplitRequest | undefined;
   /** @internal At a start, a propagator reports here what its broker lacks, also if its own topic does not open. */
   readonly survey?: {
     /** The topics that this topic's pipelines open later. */
-    readonly ownTopics: readonly { readonly name: string; readonly purpose: 'state' | 'letters' | 'replies' }[];
+    readonly ownTopics: readonly {
+      readonly name: string;
+      readonly purpose: 'state' | 'letters' | 'replies';
+      readonly isChangeLog?: boolean;
+    }[];
     /** The topic does not exist, and cannot be created. */
     onMissing(name: string, text: string): void;
     /** A topic is empty, and would lose records. */
@@ -277,6 +284,8 @@ export interface Propagator {
   readonly bounds?: TopicBounds | undefined;
   /** @internal If absent, a pipeline of the topic cannot be reprocessed. */
   readonly rewind?: TopicRewind | undefined;
+  /** @internal If absent, the state of operators stays in one partition. */
+  readonly changeLog?: SplitChangeLog | undefined;
   /** What a crash can cause: lost events ('at-most-once') or duplicates ('at-least-once'). */
   readonly guarantee: 'at-most-once' | 'at-least-once';
   /** The maximum number of events per `publish` call. */
@@ -367,6 +376,8 @@ export interface ScanStart {
   readonly offset: number;
   /** The reader takes partitions over, so it should not wait for transactions that a dead process has left open. */
   readonly isTakeover: boolean;
+  /** @internal Of a split change log. Default 0. */
+  readonly partition?: number;
 }
 
 /** A chunk of `Propagator.scanFrom`. */

@@ -127,11 +127,18 @@ function declareMove(events: Command, run: RunCommand): void {
         'partitions',
       ]),
     )
+    .addOption(
+      new Option(
+        '--split',
+        "split a pipeline's state topic on Kafka, so that each process reads only its own operators' state",
+      ).conflicts(['to', 'from', 'registry', 'partitions', 'abort']),
+    )
     .addHelpText('after', '\nYou can interrupt it and run it again: it skips the events that it has already copied.')
     .addHelpText(
       ...examples(
         'threadkeeper events move --all --to kafka://kafka-1:9092,kafka-2:9092',
         'threadkeeper events move --abort',
+        'threadkeeper events move --all --split',
         'threadkeeper events move orders --from kafka://kafka-1:9092',
       ),
     )

@@ -62,6 +62,7 @@ import { type HoldOptions, Maintenance, type MaintenanceOptions } from './operat
 import type { ReloadOptions, ReloadOutcome } from './operations/reload/reload.ts';
 import { type Admission, admitted, NO_CATALOG } from './running/lifecycle/catalog-access.ts';
 import { Lifecycle } from './running/lifecycle/lifecycle.ts';
+import { needsChangeLog } from './running/lifecycle/open-topics.ts';
 import type { MapIndex, PauseOptions } from './running/lifecycle/pauses.ts';
 import type { Pipeline } from './running/lifecycle/pipeline.ts';
 import { type RunningOptions, RunningPipelines } from './running/lifecycle/running-pipelines.ts';
@@ -481,6 +482,16 @@ export class Pipelines {
   async growExternalTopic(topic: string, partitions: number, others?: Readers): Promise<void> {
     const all: Readers = async (name) => [await this.keys.readOffsets(name), ...((await others?.(name)) ?? [])];
     await (await import('./operations/maintenance/grow.ts')).growExternalTopic(this.#running, topic, partitions, all);
+  }
+
+  /** @internal Whether a pipeline stores the state of operators in a topic. */
+  get hasChangeLogs(): boolean {
+    return this.#running.checked.pipelines.some((one) => needsChangeLog(one, this.#running.services));
+  }
+
+  /** @internal See split.ts. */
+  async splitChangeLogs(name: string | null) {
+    return await (await import('./operations/maintenance/split.ts')).splitChangeLogs(this.#running, name);
   }
 
   /** Returns null if the topic has no configured schema. @internal */

@@ -8,6 +8,14 @@
 import type { LoggedChange } from './state-log.ts';
 import { type Savepoint, StateTable, type TableOptions } from './state-table.ts';
 
+const NAMES_AT_ONCE = 256;
+
+/** Entries are ordered by the position of their operator, and then by their key. */
+export interface EntryPlace {
+  readonly table: number;
+  readonly key: string;
+}
+
 export class PartitionState {
   readonly partition: number;
   /** Indexed by the operator's position in the pipeline. */
@@ -72,6 +80,21 @@ export class PartitionState {
       const operator = this.#operators[index] ?? '';
       return table.changes().map(({ key, value }) => ({ partition, operator, key, value }));
     });
+  }
+
+  /** All entries from this place on, as they are now. It adds nothing to memory. Never change their values. */
+  *entriesFrom(from: EntryPlace): Generator<readonly [EntryPlace, LoggedChange]> {
+    const { partition } = this;
+    for (const [index, table] of this.tables.entries()) {
+      const operator = this.#operators[index] ?? '';
+      let names = index < from.table ? [] : table.names(index === from.table ? from.key : '', NAMES_AT_ONCE);
+      for (; names.length > 0; names = table.names(`${names.at(-1)}\0`, NAMES_AT_ONCE))
+        for (const key of names)
+          yield [
+            { table: index, key },
+            { partition, operator, key, value: table.peek(key) },
+          ];
+    }
   }
 
   /** See `StateTable.seal`. */

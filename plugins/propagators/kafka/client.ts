@@ -39,6 +39,7 @@ export { createWithTimings } from './create-topic.ts';
 export { DECODED_BYTES_MAX, type FetchResponse, unpackBatches } from './fetch-response.ts';
 export { kafkaCode } from './kafka-code.ts';
 export { faultsOf, TIMINGS } from './own-topics.ts';
+export { isSplitMark, MARK_PARTITION } from './split-mark.ts';
 
 const CONNECT_TIMEOUT_MS = 5000;
 export const METADATA_AGE_MS = 10_000;

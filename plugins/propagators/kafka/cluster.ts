@@ -8,7 +8,7 @@
  * rejection an error, with advice on what to do.
  */
 
-import type { Admin, describeGroupsV5 } from '@platformatic/kafka';
+import type { Admin, createTopicsV7, describeGroupsV5 } from '@platformatic/kafka';
 import { type BrokerGroups, backoffMs, isError, type StepContext } from 'threadkeeper/plugin';
 import { KafkaClients, kafkaCode, METADATA_AGE_MS } from './client.ts';
 import type { FetchedPartition, Unpacking } from './fetch-response.ts';
@@ -53,6 +53,7 @@ const REFUSALS: Readonly<Record<string, string>> = {
 const INTERNAL_REPLICAS = 3;
 const INTERNAL_SETTINGS =
   'transaction.state.log.replication.factor, transaction.state.log.min.isr and offsets.topic.replication.factor';
+const VALIDATE_TIMEOUT_MS = 10_000;
 const TOPIC_RESOURCE = 2;
 const BROKER_MESSAGE_MAX = 500;
 
@@ -224,13 +225,50 @@ export class KafkaCluster {
     this.forgetLeaders();
   }
 
+  /** Asks for a dry run, which applies the cluster's ACLs and policy. @returns null unless the brokers refuse it */
+  async whyNotCreated(name: string, options: KafkaOptions): Promise<string | null> {
+    if (!options.create) return 'it does not exist or the ACLs hide it, and the option create is false';
+    const topic = {
+      name,
+      numPartitions: options.partitions ?? -1,
+      replicationFactor: options.replicas ?? -1,
+      assignments: [],
+      configs: Object.entries(options.settings).map(([config, value]) => ({ name: config, value })),
+    };
+    const request: createTopicsV7.CreateTopicsRequest = [[topic], VALIDATE_TIMEOUT_MS, true];
+    try {
+      await this.call('CreateTopics', await this.controller(), request);
+      return null;
+    } catch (error) {
+      const code = kafkaCode(error);
+      return isRefusal(code) || code === 'INVALID_PARTITIONS' ? `Kafka cannot create it: ${this.explain(error)}` : null;
+    }
+  }
+
   /** @throws KafkaRefusal */
   async addPartitions(count: number): Promise<void> {
-    await this.#admin((client) =>
-      client.createPartitions({ topics: [{ name: this.topic, count, assignments: null }] }),
-    ).catch((error: unknown) => {
+    await this.#grow(count).catch((error: unknown) => {
       throw this.refusal(`cannot grow: ${GROWTH_REFUSALS[kafkaCode(error) ?? ''] ?? reasonOf(error)}`);
     });
+  }
+
+  /** Like `addPartitions`, but another process may be faster. @returns null unless the brokers refuse it @throws the client's error */
+  async whyNotGrown(count: number): Promise<string | null> {
+    try {
+      await this.#grow(count);
+    } catch (error) {
+      const code = kafkaCode(error);
+      if (isRefusal(code)) return `Kafka refuses to add them (${code})`;
+      if (code !== 'INVALID_PARTITIONS') throw error;
+      // A broker's own limit has the same code.
+      if ((await this.layout({ forceUpdate: true })).partitions.length < count) return reasonOf(error);
+    }
+    return null;
+  }
+
+  async #grow(count: number): Promise<void> {
+    const topics = [{ name: this.topic, count, assignments: null }];
+    await this.#admin((client) => client.createPartitions({ topics }));
     this.forgetLeaders();
   }
 

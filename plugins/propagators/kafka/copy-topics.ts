@@ -2,6 +2,7 @@
  * Where the copies of one topic's commits go:
  *
  *     a state topic            into that topic, so state needs no other topic and no other ACL
+ *     a split state topic      into `threadkeeper.commits` if it can, because every process reads partition 0
  *     a user's topic           into `threadkeeper.commits`, because other programs would take a copy for an event
  *     dead letters, replies    nowhere. The former keep their aborted batches forever, and nobody waits long for the latter
  */
@@ -24,12 +25,14 @@ export interface CopyTopic {
 export class CopyTopics {
   readonly #options: KafkaOptions;
   readonly #purpose: OwnPurpose | null;
+  readonly #isSplit: () => boolean;
   readonly #own: CopyTopic;
   #shared: CopyTopic | null = null;
   /** Null until the first commit. */
   #canShare: boolean | null = null;
 
-  constructor(cluster: KafkaCluster, options: KafkaOptions, purpose: OwnPurpose | null) {
+  constructor(cluster: KafkaCluster, options: KafkaOptions, purpose: OwnPurpose | null, isSplit: () => boolean) {
+    this.#isSplit = isSplit;
     this.#options = options;
     this.#purpose = purpose;
     this.#own = this.#topicOn(cluster);
@@ -37,9 +40,10 @@ export class CopyTopics {
 
   /** @returns null if commits get no copies */
   async forWriting(signal: AbortSignal): Promise<CopyTopic | null> {
-    if (this.#purpose !== null) return this.#purpose === 'state' ? this.#own : null;
+    const own = this.#purpose === 'state' ? this.#own : null;
+    if (this.#purpose !== null && !this.#isSplit()) return own;
     this.#canShare ??= await this.#own.cluster.withRetries('a transaction', () => this.#openShared(), { signal });
-    return this.#canShare ? this.#sharedTopic() : null;
+    return this.#canShare ? this.#sharedTopic() : own;
   }
 
   /** The topic of an earlier copy. @returns null if it has been deleted since */
@@ -64,7 +68,9 @@ export class CopyTopics {
       return true;
     } catch (error) {
       if (!(error instanceof KafkaRefusal) && !isRefusal(kafkaCode(error))) throw error;
-      const risk = `if a process dies in a commit and stays down, retention or compaction can delete that commit's events`;
+      const risk = this.#isSplit()
+        ? 'every process reads the copies of all its commits'
+        : `if a process dies in a commit and stays down, retention or compaction can delete that commit's events`;
       const command = createCommand(cluster, { ...OWN_TOPICS.commits.settings, ...TIMINGS.commits });
       const cause = `They get no copy in topic ${cluster.topic} (${cluster.explain(error)})`;
       cluster.reportRisk(

@@ -60,7 +60,7 @@ export class DecidedScans {
 }
 
 /** A stop must not wait for an ensemble that is away. */
-function unlessAborted(work: () => Promise<void>, signal: AbortSignal): Promise<void> {
+export function unlessAborted<Result>(work: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
     const onAbort = (): void => reject(signal.reason);

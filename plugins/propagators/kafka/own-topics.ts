@@ -45,6 +45,7 @@ export interface TopicFacts {
   /** Its name in Kafka, and a broker's address, for the command that repairs it. */
   readonly topic: string;
   readonly broker: string;
+  /** A split state topic counts as one. */
   readonly partitions: number;
   /** Empty if the ACLs hide them. */
   readonly configs: Configs;
@@ -73,6 +74,10 @@ export function faultsOf(facts: TopicFacts): readonly TopicFault[] {
 export function createCommand(facts: Pick<TopicFacts, 'topic' | 'broker'>, configs: Configs): string {
   const flags = pairsOf(configs).map((pair) => `--config ${pair}`);
   return `${topicsCommand(facts)} --create --partitions 1 ${flags.join(' ')}`;
+}
+
+export function growCommand(facts: Pick<TopicFacts, 'topic' | 'broker'>, partitions: number): string {
+  return `${topicsCommand(facts)} --alter --partitions ${partitions}`;
 }
 
 /** What such a topic is for, and how an administrator has to create it. */

@@ -41,6 +41,8 @@ const LOST_COUNT = new Set([
 /** The broker will never take the batch, because of a record in it or because of its size. */
 const BAD_BATCH = new Set(['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE', 'INVALID_RECORD', 'INVALID_TIMESTAMP']);
 
+export type PartitionOf = (event: CloudEvent) => number;
+
 export interface WrittenRange {
   readonly partition: number;
   readonly offset: number;
@@ -89,8 +91,11 @@ export class KafkaWriter {
       : `it has ${bytes} bytes, and the option eventBytesMax allows ${eventBytesMax}`;
   }
 
-  /** @throws KafkaRefusal for an event that can never be written */
-  async place(events: readonly CloudEvent[]): Promise<readonly PartitionedRecord[]> {
+  /** @param partitionOf  null: by its key @throws KafkaRefusal for an event that can never be written */
+  async place(
+    events: readonly CloudEvent[],
+    partitionOf: PartitionOf | null = null,
+  ): Promise<readonly PartitionedRecord[]> {
     for (const event of events) {
       const fault = this.faultOf(event);
       if (fault !== null) throw this.#cluster.refusal(`event ${event.id}: ${fault}`);
@@ -98,6 +103,7 @@ export class KafkaWriter {
     const { partitions } = await this.#cluster.layout(RECENT);
     if (partitions.length !== this.#partitioner.partitions) this.#partitioner = new Partitioner(partitions.length);
     const now = BigInt(this.#cluster.context.clock.now());
+    if (partitionOf !== null) return events.map((event) => this.#recordOf(event, partitionOf(event), now));
     return events.map((event) => {
       const fault = this.#partitioner.faultOf(event);
       if (fault !== null) throw this.#cluster.refusal(`event ${event.id}: ${fault}`);

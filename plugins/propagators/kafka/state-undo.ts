@@ -5,16 +5,19 @@
  * Each transaction in the state topic begins with a stamp, and stores the stamp's id in a znode. After a restore, everything from the
  * stamp after the znode's is undone, by writing the earlier value of each key again. Stamps share one key: as long as the znode's stamp is
  * in the topic, compaction has not reached a later transaction, and the earlier values are there too.
+ *
+ * Each partition of a split topic has its own stamps and its own znode, and goes back by itself.
  */
 
 import { randomUUID } from 'node:crypto';
 import type { CloudEvent, Restore, TransactionPart, ZnodeAccess, ZnodeOp } from 'threadkeeper/plugin';
 import { type KafkaCluster, KafkaRefusal, znodesOf } from './cluster.ts';
 import type { KafkaOptions } from './options.ts';
+import type { PartitionOf } from './producer.ts';
 import { MOVED_EVENTS } from './reading.ts';
+import { OWN_TYPE as STAMP } from './split-mark.ts';
 import type { KafkaTransactions } from './transactions.ts';
 
-const STAMP = 'threadkeeper.commit';
 const UNDONE_AT_ONCE = 200;
 
 /** The content of the znode. */
@@ -34,8 +37,10 @@ interface StateUndoOptions extends Pick<KafkaOptions, 'afterRestore'> {
   readonly transactions: KafkaTransactions;
   readonly znodes: ZnodeAccess;
   readonly restore: Restore | null;
-  /** All committed records. */
-  readonly scan: () => AsyncIterable<readonly CloudEvent[]>;
+  /** All committed records of a partition, or with null of the topic. */
+  readonly scan: (partition: number | null) => AsyncIterable<readonly CloudEvent[]>;
+  /** False if the topic's keys are hashed over several partitions. */
+  readonly isOrdered: () => Promise<boolean>;
 }
 
 /** What was written after the backup. */
@@ -48,7 +53,8 @@ interface LaterRecords {
 
 export class StateUndo {
   readonly #options: StateUndoOptions;
-  #ready: Promise<KnownZnode> | null = null;
+  readonly #partitions = new Map<number | null, PartitionUndo>();
+  #isRestored = false;
 
   constructor(options: StateUndoOptions) {
     this.#options = options;
@@ -56,10 +62,54 @@ export class StateUndo {
 
   /** Resolves once the topic agrees with the znodes. @throws KafkaRefusal if it cannot */
   async beforeRead(signal: AbortSignal): Promise<void> {
-    if (this.#options.restore !== null) await this.#whenReady(signal);
+    const { cluster, restore, isOrdered } = this.#options;
+    if (restore === null || this.#isRestored) return;
+    const { partitions } = await cluster.withRetries('the topic', () => cluster.layout(), { signal });
+    for (const partition of (await isOrdered()) ? partitions.keys() : [null])
+      await this.#of(partition).whenReady(signal);
+    this.#isRestored = true;
   }
 
-  #whenReady(signal: AbortSignal): Promise<KnownZnode> {
+  /** @param partitionOf  null: by their keys */
+  async prepare(
+    events: readonly CloudEvent[],
+    signal: AbortSignal,
+    partitionOf: PartitionOf | null,
+  ): Promise<TransactionPart> {
+    await this.beforeRead(signal);
+    const stamps = new Map<CloudEvent, number>();
+    const ops: ZnodeOp[] = [];
+    for (const partition of partitionOf === null ? [null] : new Set(events.map(partitionOf))) {
+      const undo = this.#of(partition);
+      const { path, last } = await undo.whenReady(signal);
+      const stamp = undo.stamp();
+      stamps.set(stamp, partition ?? 0);
+      ops.push(setOp(path, { ...last, stamp: stamp.id }, -1));
+    }
+    const place = partitionOf && ((event: CloudEvent) => stamps.get(event) ?? partitionOf(event));
+    const part = await this.#options.transactions.prepare([...stamps.keys(), ...events], signal, place);
+    return { ...part, ops: [...part.ops, ...ops] };
+  }
+
+  #of(partition: number | null): PartitionUndo {
+    const undo = this.#partitions.get(partition) ?? new PartitionUndo(this.#options, partition);
+    this.#partitions.set(partition, undo);
+    return undo;
+  }
+}
+
+class PartitionUndo {
+  readonly #options: StateUndoOptions;
+  /** Null for all, if the keys are hashed. */
+  readonly #partition: number | null;
+  #ready: Promise<KnownZnode> | null = null;
+
+  constructor(options: StateUndoOptions, partition: number | null) {
+    this.#options = options;
+    this.#partition = partition;
+  }
+
+  whenReady(signal: AbortSignal): Promise<KnownZnode> {
     signal.throwIfAborted();
     this.#ready ??= this.#followRestore().catch((error: unknown) => {
       // A refusal stays, because each attempt reads the whole topic.
@@ -73,26 +123,19 @@ export class StateUndo {
     });
   }
 
-  async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
-    const { path, last } = await this.#whenReady(signal);
-    const stamp = this.#stamp();
-    const part = await this.#options.transactions.prepare([stamp, ...events], signal);
-    return { ...part, ops: [...part.ops, setOp(path, { ...last, stamp: stamp.id }, -1)] };
-  }
-
   async #followRestore(): Promise<KnownZnode> {
     const { cluster, znodes, restore } = this.#options;
     const layout = await cluster.withRetries('the topic', () => cluster.layout());
-    const path = `${znodesOf(layout)}/last-commit`;
+    const path = `${znodesOf(layout)}/last-commit${this.#partition ? `-${this.#partition}` : ''}`;
     await znodes.ensure(path);
     for (;;) {
       const { data = new Uint8Array(), version = 0 } = (await znodes.read(path)) ?? {};
       const known: LastCommit | null = data.length === 0 ? null : JSON.parse(Buffer.from(data).toString());
       if (known !== null && (restore === null || known.restore === restore.firstOffset)) return { path, last: known };
       // Stamps order nothing across partitions.
-      const isOrdered = layout.partitions.length === 1;
+      const isOrdered = this.#partition !== null;
       const records = restore === null ? [] : await this.#undoing(isOrdered ? known : null, restore, isOrdered);
-      const stamp = this.#stamp();
+      const stamp = this.stamp();
       const last = { stamp: stamp.id, restore: restore?.firstOffset ?? null };
       if (await this.#write(records, { type: 'check', path, version }))
         await this.#write([stamp], setOp(path, last, version));
@@ -134,7 +177,7 @@ export class StateUndo {
       // A move brings the state together with its offsets, whatever the clock said when that was written.
       return timeMs > backupMs && timeMs < restoredMs && !MOVED_EVENTS.has(event);
     };
-    for await (const events of this.#options.scan()) {
+    for await (const events of this.#options.scan(this.#partition)) {
       for (const event of events) {
         const { id, type, partitionkey } = event;
         if (!hasStamp && id === known?.stamp) {
@@ -149,7 +192,7 @@ export class StateUndo {
 
   async #valuesBefore(end: CloudEvent, keys: ReadonlyMap<string, unknown>): Promise<ReadonlyMap<string, CloudEvent>> {
     const values = new Map<string, CloudEvent>();
-    for await (const events of this.#options.scan()) {
+    for await (const events of this.#options.scan(this.#partition)) {
       for (const event of events) {
         if (event.id === end.id) return values;
         if (event.partitionkey !== undefined && keys.has(event.partitionkey)) values.set(event.partitionkey, event);
@@ -161,8 +204,10 @@ export class StateUndo {
   /** @returns false if another opening of the topic was faster */
   async #write(records: readonly CloudEvent[], op: ZnodeOp): Promise<boolean> {
     const { transactions, znodes, cluster } = this.#options;
+    const partition = this.#partition;
+    const place = partition === null ? null : () => partition;
     for (let at = 0; at < records.length; at += UNDONE_AT_ONCE) {
-      const part = await transactions.prepare(records.slice(at, at + UNDONE_AT_ONCE), cluster.signal);
+      const part = await transactions.prepare(records.slice(at, at + UNDONE_AT_ONCE), cluster.signal, place);
       if ((await znodes.commit([...part.ops, op])) === 'conflict') {
         part.aborted();
         return false;
@@ -172,7 +217,7 @@ export class StateUndo {
     return true;
   }
 
-  #stamp(): CloudEvent {
+  stamp(): CloudEvent {
     return this.#record({ source: '/threadkeeper', type: STAMP, partitionkey: STAMP, data: true });
   }
 

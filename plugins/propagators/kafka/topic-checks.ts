@@ -16,6 +16,7 @@ import {
   type TopicFault,
 } from './own-topics.ts';
 import { offsetsAt, oldestTimeOf } from './reading.ts';
+import type { SplitClaim } from './split-claim.ts';
 
 interface Findings {
   readonly faults: readonly TopicFault[];
@@ -34,35 +35,44 @@ export function newTopicOf(options: KafkaOptions, purpose: OwnPurpose | 'events'
   return { ...options, ...needs, settings: { ...options.settings, ...needs.settings }, timings: TIMINGS[purpose] };
 }
 
-/** @param purpose  null for a user's topic @throws KafkaRefusal; the client's error */
+/**
+ * @param purpose  null for a user's topic
+ * @param claim  for a state topic
+ * @throws KafkaRefusal; the client's error
+ */
 export async function findOrCreate(
   cluster: KafkaCluster,
   options: NewTopic,
   purpose: OwnPurpose | null,
+  claim: SplitClaim | null = null,
 ): Promise<TopicLayout> {
   try {
     const layout = await cluster.layout();
-    if (purpose !== null) await checkOpened(cluster, purpose);
+    if (purpose !== null) await checkOpened(cluster, purpose, (await claim?.take()) === true);
     return layout;
   } catch (error) {
     if (!isUnknownTopic(error)) throw error;
   }
   if (!options.create) throw cluster.refusal('the topic does not exist: create it, or set the option create to true');
-  const refused = await createWithTimings(options, (settings) => cluster.createTopic({ ...options, settings }));
+  const partitions = (await claim?.partitionsOfNew(options)) ?? options.partitions;
+  const create = (settings: Configs) => cluster.createTopic({ ...options, partitions, settings });
+  const refused = await createWithTimings(options, create);
   if (refused.length > 0)
     cluster.context.log.info(
       `topic ${cluster.topic}: the cluster refuses our ${refused.join(' and ')}, so its own default decides how soon old records are removed`,
     );
-  return await cluster.layout();
+  const layout = await cluster.layout();
+  await claim?.take();
+  return layout;
 }
 
 /** For a topic that is opened later, if ever. @throws KafkaRefusal; the client's error */
-export async function checkAtStart(cluster: KafkaCluster, purpose: OwnPurpose): Promise<void> {
-  refuseIfEmpty(cluster, await inspect(cluster, purpose));
+export async function checkAtStart(cluster: KafkaCluster, purpose: OwnPurpose, isSplit: boolean): Promise<void> {
+  refuseIfEmpty(cluster, await inspect(cluster, purpose, isSplit));
 }
 
-async function checkOpened(cluster: KafkaCluster, purpose: OwnPurpose): Promise<void> {
-  const findings = await inspect(cluster, purpose);
+async function checkOpened(cluster: KafkaCluster, purpose: OwnPurpose, isSplit: boolean): Promise<void> {
+  const findings = await inspect(cluster, purpose, isSplit);
   // Failed events wait for this topic, and the cluster may allow no better one.
   if (purpose !== 'letters') refuseIfEmpty(cluster, findings);
   for (const { text } of findings.faults) cluster.reportRisk(`topic ${cluster.topic}: ${text}`);
@@ -78,11 +88,11 @@ function refuseIfEmpty(cluster: KafkaCluster, { faults, isEmpty }: Findings): vo
     throw cluster.refusal(faults.map(({ text }) => text).join('\nAlso, '));
 }
 
-async function inspect(cluster: KafkaCluster, purpose: OwnPurpose): Promise<Findings> {
+async function inspect(cluster: KafkaCluster, purpose: OwnPurpose, isSplit: boolean): Promise<Findings> {
   const all = [...(await cluster.layout()).partitions.keys()];
   const configs = await cluster.configs();
   const { topic, broker } = cluster;
-  const facts = { purpose, topic, broker, partitions: all.length, configs: configs ?? {} };
+  const facts = { purpose, topic, broker, partitions: isSplit ? 1 : all.length, configs: configs ?? {} };
   const hasHiddenConfigs = configs === null;
   if (faultsOf(facts).length === 0) return { faults: [], isEmpty: false, hasHiddenConfigs };
   const starts = await offsetsAt(cluster, all, 'start');

@@ -1,13 +1,11 @@
 /** Tells a start which topics its pipelines cannot have, so that one message can name them all (E77). It creates nothing. */
 
-import type { createTopicsV7 } from '@platformatic/kafka';
 import type { StepContext } from 'threadkeeper/plugin';
-import { isRefusal, type KafkaCluster, KafkaRefusal, kafkaCode } from './cluster.ts';
+import { type KafkaCluster, KafkaRefusal } from './cluster.ts';
 import type { KafkaOptions } from './options.ts';
 import { COMMITS_TOPIC, needsOf, type OwnPurpose } from './own-topics.ts';
+import { hasSplitMark } from './split-claim.ts';
 import { checkAtStart, newTopicOf } from './topic-checks.ts';
-
-const VALIDATE_TIMEOUT_MS = 10_000;
 
 type Survey = NonNullable<StepContext['survey']>;
 
@@ -37,14 +35,20 @@ export async function surveyTopics(
 interface OwnTopic {
   readonly name: string;
   readonly purpose: OwnPurpose;
+  readonly isChangeLog?: boolean;
 }
 
-async function checkExisting(cluster: KafkaCluster, { name, purpose }: OwnTopic, survey: Survey): Promise<void> {
+async function checkExisting(
+  cluster: KafkaCluster,
+  { name, purpose, isChangeLog }: OwnTopic,
+  survey: Survey,
+): Promise<void> {
   // An app can run without that topic, so its first commit checks it.
   if (purpose === 'commits') return;
   const own = cluster.beside(name);
   try {
-    await checkAtStart(own, purpose);
+    // A change log may still take its partitions, so they are checked when it opens.
+    await checkAtStart(own, purpose, purpose === 'state' && (isChangeLog === true || (await hasSplitMark(own))));
   } catch (error) {
     if (error instanceof KafkaRefusal) survey.onUnfit(error.message);
   } finally {
@@ -58,25 +62,6 @@ async function checkMissing(
   survey: Survey,
 ): Promise<void> {
   const topic = cluster.prefix + name;
-  const reason = await whyNotCreated(cluster, topic, newTopicOf(options, purpose));
+  const reason = await cluster.whyNotCreated(topic, newTopicOf(options, purpose));
   if (reason !== null) survey.onMissing(name, `topic ${topic}, for ${needsOf(purpose)}: ${reason}`);
-}
-
-/** Asks for a dry run, which applies the cluster's ACLs and policy. @returns null unless the brokers refuse it */
-async function whyNotCreated(cluster: KafkaCluster, name: string, options: KafkaOptions): Promise<string | null> {
-  if (!options.create) return 'it does not exist or the ACLs hide it, and the option create is false';
-  const topic = {
-    name,
-    numPartitions: options.partitions ?? -1,
-    replicationFactor: options.replicas ?? -1,
-    assignments: [],
-    configs: Object.entries(options.settings).map(([config, value]) => ({ name: config, value })),
-  };
-  const request: createTopicsV7.CreateTopicsRequest = [[topic], VALIDATE_TIMEOUT_MS, true];
-  try {
-    await cluster.call('CreateTopics', await cluster.controller(), request);
-    return null;
-  } catch (error) {
-    return isRefusal(kafkaCode(error)) ? `Kafka cannot create it: ${cluster.explain(error)}` : null;
-  }
 }

@@ -6,6 +6,7 @@ import {
   type ExternalMember,
   type ExternalTopic,
   type Propagator,
+  type Restore,
   type ScannedEvents,
   type ScanStart,
   SerialQueue,
@@ -26,6 +27,8 @@ import { readEnsembleId, refuseOtherApps } from './other-apps.ts';
 import type { OwnPurpose } from './own-topics.ts';
 import { IdempotentProducer, KafkaWriter } from './producer.ts';
 import { fetchPartition, offsetsAt, offsetsAtPlace } from './reading.ts';
+import { SplitClaim } from './split-claim.ts';
+import { SplitState } from './split-state.ts';
 import { StateReads } from './state-reads.ts';
 import { StateUndo } from './state-undo.ts';
 import { findOrCreate, type NewTopic, newTopicOf } from './topic-checks.ts';
@@ -33,6 +36,8 @@ import { surveyTopics } from './topic-survey.ts';
 import { KafkaTransactions } from './transactions.ts';
 
 const BATCH_MAX = 1000;
+/** In a split state topic, a batch's changes share their transaction with live entries that are written again. */
+const SPLIT_BATCH_MAX = 3000;
 /** A reader that looks for one event decodes its whole fetch. */
 const SCAN_BYTES = 256 << 10;
 /** How long an open transaction can delay closing. */
@@ -73,7 +78,8 @@ function ownPurposeOf({ purpose = 'events', topic }: StepContext): OwnPurpose | 
 
 class KafkaTopic implements Propagator {
   readonly guarantee = 'at-least-once';
-  readonly batchMax = BATCH_MAX;
+  /** Only for a state topic. */
+  readonly changeLog: SplitState | undefined;
   /** See `openKafkaTopic`. */
   readonly opened: Promise<unknown>;
   readonly external: ExternalTopic = {
@@ -140,7 +146,8 @@ class KafkaTopic implements Propagator {
   readonly #reads: StateReads;
   readonly #scans: DecidedScans;
   /** Only for a state topic whose ensemble can be restored. */
-  readonly #undo: StateUndo | null = null;
+  readonly #undo: StateUndo | null;
+  readonly #claim: SplitClaim | null;
   readonly #followers: Followers;
   readonly #subscriptions = new Set<Subscription>();
   /** Events get their partitions in the order of the calls. */
@@ -153,25 +160,61 @@ class KafkaTopic implements Propagator {
     this.#groups = groups;
     this.#cluster = new KafkaCluster(options, context, groups);
     this.#followers = new Followers(this.#cluster, options);
+    const { znodes, restore } = groups;
+    const [cluster, isState] = [this.#cluster, context.purpose === 'state'];
+    const writer = new KafkaWriter(cluster, options);
+    const producer = new IdempotentProducer(cluster, writer);
+    this.#writer = writer;
+    this.#producer = producer;
+    this.#claim = isState ? new SplitClaim({ cluster, writer, producer, znodes }) : null;
     let onFailure = (): void => {};
     const firstFailure = new Promise<void>((resolve) => {
       onFailure = resolve;
     });
-    this.#whenOpen = this.#cluster.withRetries('the topic', () => this.#open(), { onFailure });
+    this.#whenOpen = cluster.withRetries('the topic', () => this.#open(), { onFailure });
     this.#whenOpen.catch(() => {}); // reported by `opened`, and to every user of the topic
     this.opened = Promise.race([this.#whenOpen, firstFailure]);
-    this.#writer = new KafkaWriter(this.#cluster, options);
-    this.#producer = new IdempotentProducer(this.#cluster, this.#writer);
-    const { znodes, restore } = groups;
-    const copyTopics = new CopyTopics(this.#cluster, options, ownPurposeOf(context));
-    const copies = new CommitCopies(this.#cluster, copyTopics, znodes);
-    this.#transactions = new KafkaTransactions(this.#cluster, { writer: this.#writer, copies, znodes }, this.#whenOpen);
-    this.#reads = new StateReads(this.#cluster, options.prefetchBytes);
-    this.#scans = new DecidedScans(this.#cluster, this.#transactions, this.#reads);
-    if (context.purpose !== 'state' || restore === undefined) return;
-    const parts = { cluster: this.#cluster, transactions: this.#transactions, znodes, restore };
-    const scan = () => this.#scan(this.#cluster.signal);
-    this.#undo = new StateUndo({ ...parts, afterRestore: options.afterRestore, scan });
+    const copyTopics = new CopyTopics(cluster, options, ownPurposeOf(context), () => this.#isSplit);
+    const copies = new CommitCopies(cluster, copyTopics, znodes);
+    this.#transactions = new KafkaTransactions(cluster, { writer, copies, znodes }, this.#whenOpen);
+    this.#reads = new StateReads(cluster, options.prefetchBytes);
+    this.#scans = new DecidedScans(cluster, this.#transactions, this.#reads);
+    this.#undo = isState && restore !== undefined ? this.#makeUndo(restore) : null;
+    this.changeLog = this.#claim === null ? undefined : this.#makeSplit(this.#claim);
+  }
+
+  #makeUndo(restore: Restore | null): StateUndo {
+    const cluster = this.#cluster;
+    return new StateUndo({
+      cluster,
+      transactions: this.#transactions,
+      znodes: this.#groups.znodes,
+      restore,
+      afterRestore: this.#options.afterRestore,
+      scan: (partition) => this.#scan(cluster.signal, partition),
+      isOrdered: async () => cluster.partitionCount === 1 || (await this.#claim?.take()) === true,
+    });
+  }
+
+  #makeSplit(claim: SplitClaim): SplitState {
+    const [cluster, writer] = [this.#cluster, this.#undo ?? this.#transactions];
+    return new SplitState({
+      cluster,
+      claim,
+      znodes: this.#groups.znodes,
+      whenOpen: this.#whenOpen,
+      mayGrow: this.#options.create,
+      prepare: (events, signal, partitionOf) => writer.prepare(events, signal, partitionOf),
+      scanShared: () => this.#scanShared(),
+    });
+  }
+
+  get #isSplit(): boolean {
+    return this.changeLog?.isSplit === true;
+  }
+
+  get batchMax(): number {
+    return this.#isSplit ? SPLIT_BATCH_MAX : BATCH_MAX;
   }
 
   /** Does nothing if the brokers have not responded. */
@@ -188,7 +231,7 @@ class KafkaTopic implements Propagator {
 
   async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
     await this.#followers.starting;
-    return await (this.#undo ?? this.#transactions).prepare(events, signal);
+    return await (this.changeLog ?? this.#transactions).prepare(events, signal);
   }
 
   faultOf(event: CloudEvent): string | null {
@@ -202,30 +245,55 @@ class KafkaTopic implements Propagator {
   async *scan(signal: AbortSignal): AsyncGenerator<readonly CloudEvent[]> {
     await this.#whenOpen;
     await this.#undo?.beforeRead(signal);
-    yield* this.#scan(signal);
+    yield* this.#scan(signal, null);
   }
 
-  async *#scan(signal: AbortSignal): AsyncGenerator<readonly CloudEvent[]> {
+  /** @param partition  null for all */
+  async *#scan(signal: AbortSignal, partition: number | null): AsyncGenerator<readonly CloudEvent[]> {
     await this.#transactions.finishOthers();
-    yield* (await this.cursor('start', signal)).rest(signal);
+    const read = async (partitions: readonly number[]) =>
+      (
+        await openCursor(this.#cluster, { partitions, from: 'start', bytesMax: this.#options.prefetchBytes, signal })
+      ).rest(signal);
+    if (partition !== null) return yield* await read([partition]);
+    if (!this.#cluster.topic.endsWith('.state'))
+      return yield* await read([...(await this.#whenOpen).partitions.keys()]);
+    // A split leaves tombstones in partition 0. They have to come before the entries in their homes.
+    yield* await read([0]);
+    const { partitions } = await this.#layout(signal, { forceUpdate: true });
+    if (partitions.length > 1) yield* await read([...partitions.keys()].slice(1));
   }
 
-  async scanFrom({ offset, isTakeover }: ScanStart, signal: AbortSignal): Promise<AsyncIterable<ScannedEvents> | null> {
-    if ((await this.#whenOpen).partitions.length > 1) return null;
+  async *#scanShared(): AsyncGenerator<readonly CloudEvent[]> {
+    const { signal } = this.#cluster;
+    await this.#undo?.beforeRead(signal);
+    await this.#transactions.finishOwn();
+    yield* this.#scan(signal, 0);
+  }
+
+  async scanFrom(start: ScanStart, signal: AbortSignal): Promise<AsyncIterable<ScannedEvents> | null> {
+    const { offset, isTakeover, partition = 0 } = start;
+    if ((await this.#whenOpen).partitions.length > 1 && !(await this.changeLog?.isOrdered(signal))) return null;
     await this.#undo?.beforeRead(signal);
     // The first read takes over too. A process that runs alone applies no record that arrives after its store has loaded.
     if (isTakeover || !this.#hasTakenOver) await this.#transactions.finishOthers();
     this.#hasTakenOver = true;
-    return this.#scans.from(offset, signal);
+    if (partition === 0) return this.#scans.from(offset, signal);
+    return this.scanPartition(partition, offset, signal, this.#options.prefetchBytes);
   }
 
   untilEventsFrom(offset: number, signal: AbortSignal): Promise<number> {
     return this.#reads.untilEventsFrom(offset, signal);
   }
 
-  scanPartition(partition: number, offset: number, signal: AbortSignal): AsyncIterable<ScannedEvents> {
+  scanPartition(
+    partition: number,
+    offset: number,
+    signal: AbortSignal,
+    bytesMax = SCAN_BYTES,
+  ): AsyncIterable<ScannedEvents> {
     const fetch = (from: number, maxWaitMs: number) =>
-      fetchPartition(this.#cluster, { partition, from, maxWaitMs, bytesMax: SCAN_BYTES });
+      fetchPartition(this.#cluster, { partition, from, maxWaitMs, bytesMax });
     return scanFrom(this.#cluster, { partition, offset, fetch, signal });
   }
 
@@ -302,7 +370,7 @@ class KafkaTopic implements Propagator {
     await cluster.checkVersions();
     this.#hasReachedBrokers = true;
     const purpose = ownPurposeOf(cluster.context);
-    return await findOrCreate(cluster, this.#options, purpose).catch((error: unknown) => {
+    return await findOrCreate(cluster, this.#options, purpose, this.#claim).catch((error: unknown) => {
       // If we kept trying, all commits of the pipeline would wait behind the dead letter.
       throw purpose === 'letters' && isRefusal(kafkaCode(error)) ? cluster.refusal(cluster.explain(error)) : error;
     });

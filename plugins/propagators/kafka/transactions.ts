@@ -37,6 +37,7 @@ import {
   type KafkaWriter,
   LostCountError,
   PartitionGoneError,
+  type PartitionOf,
   rethrow,
   type WrittenRange,
 } from './producer.ts';
@@ -110,9 +111,13 @@ export class KafkaTransactions {
   }
 
   /** Resolves once the events are on all in-sync replicas; readers do not see them yet. */
-  async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
+  async prepare(
+    events: readonly CloudEvent[],
+    signal: AbortSignal,
+    partitionOf: PartitionOf | null = null,
+  ): Promise<TransactionPart> {
     // Before the lock: an open transaction that waits for a leader would hold up other writers, and the readers of its partitions.
-    const place = async () => await this.#withLeaders(await this.#writer.place(events));
+    const place = async () => await this.#withLeaders(await this.#writer.place(events, partitionOf));
     const records = await this.#cluster.withRetries('an event', place, { signal });
     const end = await this.#lock.acquire();
     try {
@@ -144,7 +149,12 @@ export class KafkaTransactions {
     }
   }
 
-  /** The same for these producers only. It removes no idle record, which would cost its process a commit. */
+  /** Resolves once this process's transactions that have begun are finished. */
+  async finishOwn(): Promise<void> {
+    await this.#lock.settled();
+  }
+
+  /** Like `finishOthers`, for these producers only. It removes no idle record, which would cost its process a commit. */
   async finishThoseOf(producerIds: readonly bigint[]): Promise<void> {
     for await (const { record, known } of this.#recordsOfOthers()) {
       if (record === null || !producerIds.includes(record.producerId) || this.#isFinished(known)) continue;

@@ -15,12 +15,15 @@ interface MoveFlags extends AskFlags {
   readonly from?: string;
   readonly all: boolean;
   readonly abort?: boolean;
+  readonly split?: boolean;
   readonly registry?: string;
   readonly partitions?: number;
 }
 
 const ERASED_ON_KAFKA =
   'if you erased keys on Kafka, their state stays deleted, but other records that Kafka kept of them are now on this disk: erase again to remove those';
+const SPLIT_HINT =
+  'every process reads the state of all operators, until you run "threadkeeper events move --all --split" after the restart';
 const KEEPS_HANDLED =
   'keepHandledMs, which jobs have by default, does not apply on Kafka: remove it if you have set it. To delete old events, set retention.ms on the cluster';
 
@@ -41,6 +44,14 @@ export async function moveEvents(topic: string | undefined, flags: MoveFlags): P
       const topics = await ask(client, 'events.abortMove');
       const nothing = 'no move is waiting for a restart; to undo a finished one, move the other way';
       return print({ topics }, [topics.length === 0 ? nothing : `back on the old side: ${topics.join(', ')}`]);
+    }
+    if (flags.split === true) {
+      const topics = await ask(client, 'events.split', { topic });
+      const lines = topics.map((one) => `${one.topic} is split for the ${one.partitions} partitions of ${one.input}`);
+      return print(
+        { topics },
+        lines.length === 0 ? ['no pipeline of this process has operators with state on Kafka'] : lines,
+      );
     }
     if (topic === undefined) {
       const moved = await lastOf<AllMoved>(askStream(client, 'events.moveAll', { ...move, registry, partitions }));
@@ -63,10 +74,11 @@ export async function moveEvents(topic: string | undefined, flags: MoveFlags): P
 
 function usageFault(
   topic: string | undefined,
-  { all, abort, to, from, registry, partitions }: MoveFlags,
+  { all, abort, split, to, from, registry, partitions }: MoveFlags,
 ): string | null {
   if (abort === true) return topic === undefined ? null : 'expected no topic with --abort';
   if (all === (topic !== undefined)) return 'expected either --all or a topic';
+  if (split === true) return null;
   if ((to ?? from) === undefined) return 'expected --to or --from with the address of Kafka';
   if (partitions !== undefined && !(all && to !== undefined)) return 'expected --all and --to with --partitions';
   if (registry === undefined) return null;
@@ -90,7 +102,7 @@ async function lastOf<Report extends FinishedMove | AllMoved>(
 }
 
 function allLines(
-  { topics, read = [], schemas, schemasHere, origin, keys }: AllMoved,
+  { topics, read = [], hasChangeLogs, schemas, schemasHere, origin, keys }: AllMoved,
   { direction, address }: Omit<MoveRequest, 'topic'>,
 ): readonly string[] {
   if (topics.length === 0) return [`no topic is left to move ${direction} Kafka`];
@@ -116,6 +128,7 @@ function allLines(
   if (direction === 'to')
     notes.push(...topics.filter(({ topic }) => read.includes(topic)).map(roomLine), ...historyLines(topics));
   else notes.push(ERASED_ON_KAFKA);
+  if (direction === 'to' && hasChangeLogs === true) notes.push(SPLIT_HINT);
   const value = JSON.stringify(direction === 'to' ? kafkaPropagator(address) : 'log');
   const names = keys.map((key) => (key === 'propagator' ? '"propagator"' : key)).join(', ') || '"propagator"';
   return [

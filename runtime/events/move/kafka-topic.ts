@@ -12,6 +12,7 @@ import { encodeOffset } from '../../../core/events/groups/group-state.ts';
 import { combinePlaces, type GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import { CommittedBatches } from '../../../core/events/move/committed-batches.ts';
 import { isSameRecord, type RecordAtOffset } from '../../../core/events/move/moved-records.ts';
+import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import type { CopiedFrom } from '../../../core/events/topics/copied-from.ts';
 import { hasCode, isError } from '../../../core/kit/errors.ts';
 import type { FetchResponse } from '../../../plugins/propagators/kafka/client.ts';
@@ -173,6 +174,14 @@ export class KafkaTopic implements MoveSide {
     return true;
   }
 
+  /** Whether it is a change log with a partition for each one of its pipeline's input. Call it after `find`. */
+  async isSplit(): Promise<boolean> {
+    const { MARK_PARTITION, isSplitMark } = this.#client;
+    if (!this.topic.endsWith(stateTopicOf('')) || this.settings.partitions <= MARK_PARTITION) return false;
+    const end = (await this.#offsetsAt(LATEST))[MARK_PARTITION] ?? 0;
+    return isSplitMark((await firstOf(this.#scan(MARK_PARTITION, 0, end)))?.record.key);
+  }
+
   /** Call it between `find` and `create`. @throws RangeError if the topic would lose what a pipeline keeps in it */
   useFor(purpose: 'state' | 'letters'): void {
     this.#timings = this.#client.TIMINGS[purpose];
@@ -214,6 +223,7 @@ export class KafkaTopic implements MoveSide {
       await pause(VISIBLE_EVERY_MS);
     }
     this.#admin.clearMetadata();
+    this.settings = { ...this.settings, partitions: 0 };
   }
 
   async countPartitions(): Promise<number> {
@@ -237,7 +247,11 @@ export class KafkaTopic implements MoveSide {
     return (await this.#offsetsAt(EARLIEST))[partition] ?? 0;
   }
 
-  async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly RecordAtOffset[]> {
+  scan(partition: number, from: number, end: number): AsyncGenerator<readonly RecordAtOffset[]> {
+    return this.#scan(partition, from, end);
+  }
+
+  async *#scan(partition: number, from: number, end: number): AsyncGenerator<readonly RecordAtOffset[]> {
     if (from >= end) return;
     const committed = new CommittedBatches<RecordAtOffset>();
     const start = await this.startOf(partition);

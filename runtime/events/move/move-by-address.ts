@@ -2,12 +2,13 @@
 
 import { deletesAnything } from '../../../core/events/move/moved-records.ts';
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
-import { parseCopied } from '../../../core/events/topics/copied-from.ts';
+import { type CopiedFrom, parseCopied } from '../../../core/events/topics/copied-from.ts';
 import { copiedPath, deadLetterTopicOf, OWN_TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import type { NamedSettings } from '../../../core/events/topics/topic-settings.ts';
 import { isError } from '../../../core/kit/errors.ts';
 import type { EventLog } from '../topics/event-log.ts';
 import type { WaitContext } from './coordinator-wait.ts';
+import { JoinedPartitions } from './joined-partitions.ts';
 import { type KafkaAddress, parseKafkaAddress } from './kafka-address.ts';
 import { KafkaSource, KafkaTarget, loadKafkaClient } from './kafka-topic.ts';
 import { LogTarget, LogTopic } from './log-topic.ts';
@@ -40,6 +41,8 @@ export interface Route {
   readonly kafkaId: string;
   /** The partitions of the target; 0 if it does not exist. */
   readonly targetPartitions: number;
+  /** One side is a split change log, and the target has only what an earlier move has copied. No copy can continue from that. */
+  readonly mustRestart: boolean;
   /** Creates the target if it is missing. @throws for a target with other events */
   open(): Promise<MoveTarget>;
   /** Deletes the target, so that `open` starts it empty. */
@@ -65,6 +68,7 @@ export async function* moveByAddress(
     if (route === null)
       throw new RangeError(`there is no topic ${address.topic ?? topic} at ${address.options.brokers.join(',')}`);
     await checkMarks(new OpenMarks(topic, route.source, context.signal), direction, { address, log, context });
+    if (direction === 'from' && route.mustRestart) await route.clear();
     const target = await route.open();
     for await (const piece of moveTopic({ source: route.source, target, znodes: log.znodes, ...context }))
       yield piece.type === 'report' ? { ...piece, stateTopics: await stateTopicsOf(piece, log) } : piece;
@@ -117,22 +121,35 @@ export async function routeToKafka({ topic, address, log, context }: RouteOption
   const source = new LogTopic(log, await log.openTopic(topic));
   const client = await loadKafkaClient();
   const target = new KafkaTarget({ client, address, topic: address.topic ?? topic, znodes: log.znodes, context });
-  await findOrClose(target);
+  const isSplit = (await findOrClose(target)) === 'split';
   return {
     source,
     kafkaId: target.id,
     targetPartitions: target.settings.partitions,
+    mustRestart: isSplit && (await copiedTo(topic, log))?.source === target.id,
     async open() {
       const purpose = purposeOf(topic, source.settings);
       if (purpose !== null) target.useFor(purpose);
-      const path = copiedPath(topic);
-      const copied = await log.znodes.read(path);
-      await target.begin(source, copied === null ? null : parseCopied(path, copied.data));
+      await target.begin(source, await copiedTo(topic, log));
       return target;
     },
     clear: () => target.delete(),
     close: () => target.close(),
   };
+}
+
+/** What the topic here has received from Kafka. */
+async function copiedTo(topic: string, { znodes }: EventLog): Promise<CopiedFrom | null> {
+  const path = copiedPath(topic);
+  const copied = await znodes.read(path);
+  return copied === null ? null : parseCopied(path, copied.data);
+}
+
+/** Whether nothing was written here since the last copy from this source. */
+async function endsWithCopy(topic: string, source: MoveSide, log: EventLog): Promise<boolean> {
+  const [copied, found] = [await copiedTo(topic, log), await log.findTopic(topic)];
+  if (found === null || copied?.source !== source.id) return false;
+  return (await new LogTopic(log, found).ends()).every((end, partition) => end === copied.partitions[partition]?.end);
 }
 
 /** Null unless the topic here keeps all that a pipeline stores in it. You may have chosen to let dead letters expire. */
@@ -165,27 +182,26 @@ export async function routeFromKafka({
   ...options
 }: ReturnOptions): Promise<Route | null> {
   const client = await loadKafkaClient();
-  const source = new KafkaSource({ client, address, topic: address.topic ?? topic, znodes: log.znodes, context });
+  const kafka = new KafkaSource({ client, address, topic: address.topic ?? topic, znodes: log.znodes, context });
   const before = (await log.findTopic(topic))?.settings;
   const isOwn = (await log.znodes.children(OWN_TOPICS_PATH)).includes(topic);
-  if (!(await findOrClose(source))) return await source.close().then(() => null);
+  const found = await findOrClose(kafka);
+  if (found === 'absent') return await kafka.close().then(() => null);
+  const source = found === 'split' ? new JoinedPartitions(kafka, client.isSplitMark) : kafka;
   const { partitions } = source.settings;
   const placeBehind = async (partition: number, highWater: number): Promise<number | null> =>
-    (await source.placeBehind(partition, highWater)) ?? (options.isCopied === true ? 0 : null);
+    (await kafka.placeBehind(partition, highWater)) ?? (options.isCopied === true ? 0 : null);
   let settings: NamedSettings | null = before === undefined && options.takesSettings === true ? source.settings : null;
   let target: LogTarget | null = null;
   return {
     source,
     kafkaId: source.id,
     targetPartitions: before?.partitions ?? 0,
+    mustRestart: found === 'split' && (await endsWithCopy(topic, source, log)),
     async open() {
       const own = isOwn ? ownSettings(topic, source) : null;
       if (settings !== null) await log.openTopic(topic, before === undefined ? (own ?? settings) : settings);
-      target = new LogTarget(
-        log,
-        await log.intake(topic, { source: source.id, partitions, placeBehind }),
-        source.topic,
-      );
+      target = new LogTarget(log, await log.intake(topic, { source: source.id, partitions, placeBehind }), kafka.topic);
       return target;
     },
     async clear() {
@@ -195,14 +211,15 @@ export async function routeFromKafka({
     },
     async close() {
       target?.close();
-      await source.close();
+      await kafka.close();
     },
   };
 }
 
-async function findOrClose(topic: KafkaSource | KafkaTarget): Promise<boolean> {
+async function findOrClose(topic: KafkaSource | KafkaTarget): Promise<'absent' | 'split' | 'found'> {
   try {
-    return await topic.find();
+    if (!(await topic.find())) return 'absent';
+    return (await topic.isSplit()) ? 'split' : 'found';
   } catch (error) {
     await topic.close();
     throw error;

@@ -18,7 +18,7 @@ import type { GroupPosition } from '../../../core/events/groups/offset-tracker.t
 import { isLogClosed, isLogStale, type TopicMoves } from '../../../core/events/move/topic-moves.ts';
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { duplicateWarning } from '../../../core/events/topics/dedupe-window.ts';
-import { checkName, groupRootPath, partitionPath, TOPICS_PATH } from '../../../core/events/topics/names.ts';
+import { checkName, partitionPath, TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import { encodeOwner, parseOwner, UNOWNED } from '../../../core/events/topics/partition-owner.ts';
 import type { NamedSettings, TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { EventLogAccess, TopicReading } from '../../../core/hooks/steps.ts';
@@ -51,7 +51,7 @@ import {
   markDeleted,
   TopicInUseError,
 } from './admin/topic-deletion.ts';
-import { catchUp, checkGrowth, GrowthObstacles, groupsOf, growTopic } from './admin/topic-growth.ts';
+import { catchUp, checkGrowth, GrowthObstacles, groupsOf, growTopic, isOwnGroup } from './admin/topic-growth.ts';
 import { TopicUses } from './admin/topic-uses.ts';
 import { type KeptTopic, keepSettings, MorePartitionsError } from './admin/topic-znodes.ts';
 import { topicBounds, topicReader } from './consume/topic-reader.ts';
@@ -630,7 +630,7 @@ export class EventLog implements EventLogAccess {
   async #checkNoTable({ name, settings }: TopicLog): Promise<void> {
     if (settings.cleanup === 'delete') return;
     const pipeline = name.slice(0, -stateTopicOf('').length);
-    const isState = name === stateTopicOf(pipeline) && (await this.znodes.read(groupRootPath(pipeline))) !== null;
+    const isState = name === stateTopicOf(pipeline) && (await isOwnGroup(this.znodes, pipeline));
     if (isState || this.#readWhole.has(name))
       throw new TopicInUseError(name, 'cannot grow: it is compacted, and a pipeline builds its state from it');
   }

@@ -185,6 +185,10 @@ export const EVENT_REQUESTS = {
       yield* (await import('../../services/move/move-commands.ts')).moveAll(move, await moveContext(host, signal));
     },
   ),
+  'events.split': answered('privileged', { topic: optional(text()) }, async ({ topic }, { host }) => {
+    const end = host.places.begin();
+    return await host.pipelines.splitChangeLogs(topic).finally(end);
+  }),
   'events.abortMove': answered('privileged', {}, async (_, { host: { places, pipelines } }) => {
     const end = places.begin();
     return await places.abort(pipelines).finally(end);

@@ -63,6 +63,8 @@ export interface AllMoved {
   readonly topics: readonly (MoveReport & { readonly topic: string; readonly isConfigured: boolean })[];
   /** The topics that pipelines read. Each of their partitions can feed one process. */
   readonly read: readonly string[];
+  /** Whether a pipeline has operators with state. */
+  readonly hasChangeLogs?: boolean;
   /** Null: no registry was named. */
   readonly schemas: CopyReport | null;
   /** The versions in the ensemble's registry. */
@@ -156,7 +158,17 @@ class MoveOfAll {
     const { pipelines, places } = this.#context;
     const here = await (await pipelines.registry())('GET', '/schemas');
     const schemasHere = Array.isArray(here) ? here.length : 0;
-    yield { type: 'moved', topics, read: this.#read, schemas, schemasHere, origin: places.origin, keys: this.#keys() };
+    const { hasChangeLogs } = pipelines;
+    yield {
+      type: 'moved',
+      topics,
+      read: this.#read,
+      hasChangeLogs,
+      schemas,
+      schemasHere,
+      origin: places.origin,
+      keys: this.#keys(),
+    };
   }
 
   async close(): Promise<void> {
@@ -212,12 +224,15 @@ class MoveOfAll {
     const outdated = new Set(added.filter(([topic, route]) => this.#isOutdated(topic, route, moves.get(topic))));
     for (const entry of added) {
       // An outdated topic here is known to have nothing of its own. One in Kafka has to show that.
-      const isChecked = entry[1].targetPartitions > 0 && !(outdated.has(entry) && this.#to === 'log');
+      const { targetPartitions, mustRestart } = entry[1];
+      const isChecked = targetPartitions > 0 && !mustRestart && !(outdated.has(entry) && this.#to === 'log');
       if (isChecked && !(yield* this.#check(...entry))) outdated.delete(entry);
     }
     await afterChecks();
     for (const [topic, route] of outdated) {
       this.#copies.delete(topic);
+      // A start must not take the empty topic for a finished copy.
+      if (this.#continues(moves.get(topic))) await this.#store('closing', [topic]);
       await route.clear();
     }
     for (const [topic, route] of added) if (!this.#copies.has(topic)) yield* this.#check(topic, route);
@@ -290,7 +305,8 @@ class MoveOfAll {
    * Whether an earlier copy must be replaced. A compacted source forgets its deletions, so continuing would bring back deleted keys, such
    * as timers that have fired. And a topic may have got more partitions in Kafka.
    */
-  #isOutdated(topic: string, { source, targetPartitions }: Route, move: TopicMove | undefined): boolean {
+  #isOutdated(topic: string, { source, targetPartitions, mustRestart }: Route, move: TopicMove | undefined): boolean {
+    if (mustRestart) return true;
     if (targetPartitions === 0 || this.#continues(move)) return false;
     const isCompacted = source.settings.cleanup !== 'delete';
     if (this.#to === 'kafka') return isCompacted;
@@ -320,11 +336,11 @@ class MoveOfAll {
     }
   }
 
-  async #store(step: 'closing' | 'closed'): Promise<void> {
+  async #store(step: 'closing' | 'closed', topics = [...this.#copies.keys()]): Promise<void> {
     const { places, pipelines, signal } = this.#context;
     signal.throwIfAborted();
     const move = { to: this.#to, step, address: shown(this.#address) };
-    const moving = [...this.#copies.keys()].map((topic) => [topic, { ...move, name: topic }] as const);
+    const moving = topics.map((topic) => [topic, { ...move, name: topic }] as const);
     await places.change(pipelines, (moves) => new Map([...moves, ...moving]), { signal });
   }
 

@@ -21,6 +21,7 @@ import {
   GROUPS_PATH,
   groupOfZnode,
   groupPath,
+  groupRootPath,
   offsetPath,
   partitionPath,
   topicPath,
@@ -60,12 +61,23 @@ export function checkGrowth({ topic, settings, partitions }: Omit<Growth, 'id'>)
 export async function groupsOf(znodes: EventZnodes, topic: string): Promise<readonly string[]> {
   const groups: string[] = [];
   for (const group of (await znodes.children(GROUPS_PATH)).map(groupOfZnode).sort()) {
-    const path = groupPath(group, topic);
-    const found = await znodes.read(path);
-    // Only members of this process count generations here.
-    if (found !== null && parseGroup(path, found.data).generation > 0) groups.push(group);
+    if (await hasReadHere(znodes, group, topic)) groups.push(group);
   }
   return groups;
+}
+
+/** False for the group of a Kafka client. That may be another app's pipeline, which splits its change log by adding partitions. */
+export async function isOwnGroup(znodes: EventZnodes, group: string): Promise<boolean> {
+  for (const topic of await znodes.children(groupRootPath(group)))
+    if (await hasReadHere(znodes, group, topic)) return true;
+  return false;
+}
+
+async function hasReadHere(znodes: EventZnodes, group: string, topic: string): Promise<boolean> {
+  const path = groupPath(group, topic);
+  const found = await znodes.read(path);
+  // Only members of this process count generations here.
+  return found !== null && parseGroup(path, found.data).generation > 0;
 }
 
 /** The operators' entries and the open decisions in a pipeline's state topic. Each `read` continues where the last one has ended. */

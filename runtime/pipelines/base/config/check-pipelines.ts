@@ -90,6 +90,8 @@ export interface CheckedTopic {
   readonly purpose: NonNullable<StepContext['purpose']>;
   /** Whether it has the state of operators. */
   readonly isChangeLog?: boolean;
+  /** For a pipeline's own topic: the topic that the pipeline reads. */
+  readonly input?: string;
   /** For a new topic in the event log, from the definitions of its handlers. */
   readonly defaults?: { readonly keepHandledMs: number } | undefined;
 }

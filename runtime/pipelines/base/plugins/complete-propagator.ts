@@ -21,6 +21,8 @@ export function completePropagator(given: AppendingPropagator) {
     external: given.external,
     bounds: given.bounds,
     rewind: given.rewind,
+    /** @internal */
+    changeLog: given.changeLog,
     diskGate: given.diskGate,
     canPrepare: given.prepare !== undefined,
     canAppend: given.append !== undefined,

@@ -5,12 +5,13 @@
  * format, it tries again every few seconds, and the operators write the earlier entries meanwhile.
  */
 
-import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 
 const RETRY_MS = 5000;
 /** The format of panes, and of a change log with several partitions. */
 const STREAMS_FORMAT = 15;
+export const SPLIT_FEATURE = 'a split change log';
 
 /** Idempotent. @throws RangeError with the code `WORKER_TOO_OLD` while a process could not read that format */
 export type RaiseFormat = (request: { readonly format: number; readonly feature: string }) => Promise<void>;
@@ -52,7 +53,7 @@ export class FormatGate {
     try {
       await this.raiseFor(feature);
     } catch (error) {
-      if (this.#triedMs === null && hasCode(error, 'WORKER_TOO_OLD'))
+      if (this.#triedMs === null)
         log.info(`it stores its state in the earlier format for now, because ${messageOf(error)}`);
       this.#triedMs = clock.elapsedMs();
     }

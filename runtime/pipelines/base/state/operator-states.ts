@@ -81,7 +81,7 @@ export class OperatorStates {
     const { signal } = this.#closing;
     this.#options = options;
     this.#restoring = store && { ...options, ...store.place, topic: store.topic, signal };
-    this.#checkpoints = store && new Checkpoints({ store, copies: () => this.#copies, seams, signal });
+    this.#checkpoints = store && new Checkpoints({ store, copies: () => this.#copies, tables: options, seams, signal });
     this.#stopListening = store === null ? () => {} : subscription.onAssigned(() => this.#pauseUnready());
     this.#pauseUnready();
   }
@@ -325,13 +325,16 @@ export class OperatorStates {
   /** Ends the running batch. The next one builds on it. */
   stage(states: readonly PartitionState[], changes: BatchChanges): StagedTables {
     const slots = states.flatMap(({ partition }) => this.#slots.get(partition) ?? []);
-    const onSettled = this.#checkpoints?.onStaged(slots.flatMap(({ copy }) => copy ?? []));
+    const onSettled = this.#checkpoints?.onStaged(
+      slots.flatMap(({ copy }) => copy ?? []),
+      changes,
+    );
     for (const state of states) state.seal();
     return {
       committed: () => {
         for (const state of states) state.commit();
         for (const slot of slots) if (slot.wait === null && slot.copy?.failure === null) slot.outage = null;
-        onSettled?.(changes);
+        onSettled?.(true);
       },
       aborted: (why) => {
         for (const state of states) state.rollback();
@@ -340,7 +343,7 @@ export class OperatorStates {
           slot.isFenced = true;
           if (slot.copy !== null) slot.copy.mayLackCommit = true;
         }
-        onSettled?.(null);
+        onSettled?.(false);
       },
     };
   }

@@ -35,22 +35,40 @@ export interface TablesOptions {
   readonly seams: Seams;
 }
 
+interface CopyPosition extends StorePosition {
+  /** The partition of a split change log that the offsets belong to. Default 0. */
+  readonly home?: number;
+}
+
+/** Where a restore finds a partition's entries. */
+export interface LogPlace {
+  readonly home: number;
+  /** All live entries are at this offset or later. */
+  readonly offset: number;
+}
+
 /** What is saved with the store. */
 interface Saved {
   /** Null: the change log has no offsets, so the next start cannot use the copy. */
-  readonly position: StorePosition | null;
+  readonly position: CopyPosition | null;
   /** The entries of each operator with state. */
   readonly sizes: readonly (readonly [operator: string, size: number])[];
   /** In a definition: the entries of each step, by their prefix. */
   readonly parts?: Readonly<Record<string, number>> | undefined;
 }
 
-/** @returns false if the store has to be emptied, because it follows other operators, or has no position */
-export function canContinue({ mark }: OrderedStore, { stateful, hasParts }: TablesOptions): boolean {
+/** @returns false if the store has to be emptied, because it follows other operators, or has no position from that place on */
+export function canContinue(
+  { mark }: OrderedStore,
+  { stateful, hasParts }: TablesOptions,
+  place: LogPlace | null,
+): boolean {
   if (mark === null) return true;
   const { position, sizes, parts }: Partial<Saved> = JSON.parse(mark);
   if (hasParts && parts === undefined && sizes?.some(([, size]) => size > 0)) return false;
-  return position != null && sizes?.length === stateful.length && sizes.every(([name]) => stateful.includes(name));
+  if (position == null) return false;
+  if (place !== null && ((position.home ?? 0) !== place.home || position.next < place.offset)) return false;
+  return sizes?.length === stateful.length && sizes.every(([name]) => stateful.includes(name));
 }
 
 /** The operators that have entries in the store, and that the pipeline no longer has. */
@@ -62,7 +80,9 @@ export function removedIn({ mark }: OrderedStore, { stateful }: TablesOptions): 
 export class PartitionCopy implements CachedTables {
   readonly state: PartitionState;
   /** How much of the change log the tables have. Null if that has no offsets. */
-  reached: StorePosition | null;
+  reached: CopyPosition | null;
+  /** Where a restore without this copy would have begun, when it was loaded. */
+  firstOffset = 0;
   /** Why the copy cannot be opened or written now. */
   problem: string | null;
   /** A commit was fenced, but an earlier attempt of it may be in the log. So the position must not move. */
@@ -75,7 +95,7 @@ export class PartitionCopy implements CachedTables {
   /** The last event that the tables have. */
   #lastId: string | null = null;
   /** Those two, as of the beginning of the last complete flush. */
-  #flushed: { readonly position: StorePosition | null; readonly lastId: string | null };
+  #flushed: { readonly position: CopyPosition | null; readonly lastId: string | null };
   readonly #store: OrderedStore | null;
   readonly #copies: ReadonlyMap<string, TableCopy>;
   readonly #options: TablesOptions;
@@ -106,6 +126,11 @@ export class PartitionCopy implements CachedTables {
     tableMemory.join(this);
   }
 
+  /** The partition of the change log that it follows. */
+  get home(): number {
+    return this.reached?.home ?? 0;
+  }
+
   get hasStore(): boolean {
     return this.#store !== null;
   }
@@ -127,7 +152,7 @@ export class PartitionCopy implements CachedTables {
     this.reached &&= { ...this.reached, unreadId: id };
   }
 
-  moveTo(position: StorePosition | null): void {
+  moveTo(position: CopyPosition | null): void {
     this.reached = position;
   }
 
@@ -252,7 +277,7 @@ export class PartitionCopy implements CachedTables {
 }
 
 /** Without the time of the read, which alone is not worth a write. */
-function summaryOf(position: StorePosition | null): string {
+function summaryOf(position: CopyPosition | null): string {
   return JSON.stringify({ ...position, atMs: 0 });
 }
 

@@ -4,6 +4,7 @@
  */
 
 import { type LoggedChange, readStateEvent } from '../../../../core/events/operators/state-log.ts';
+import type { SplitChangeLog } from '../../../../core/hooks/split-change-log.ts';
 import type { ScanStart } from '../../../../core/hooks/steps.ts';
 import type { ScannedChunk } from '../../../events/shared/scanned-chunk.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
@@ -35,6 +36,16 @@ export class StateTopic {
 
   get isExternal(): boolean {
     return this.#topics.get(this.name)?.propagator.external !== undefined;
+  }
+
+  /** @internal Undefined if it cannot be split, or is not open. */
+  get changeLog(): SplitChangeLog | undefined {
+    return this.#topics.get(this.name)?.propagator.changeLog;
+  }
+
+  /** @internal The most events in one transaction. */
+  get batchMax(): number {
+    return this.#topics.get(this.name)?.batchMax ?? 0;
   }
 
   /**

@@ -4,19 +4,21 @@
  *     find where the change log ends ─▶ wait for the commits on their way ─▶ save each copy with that position
  *
  * The tables then have all of this process's changes before that end. Where processes share the log, the mirror reads up to it, and a
- * partition with a change by another process keeps its old position.
+ * partition with a change by another process keeps its old position. In a split log, a copy moves only if this process has written the
+ * last change in its partition: nobody else can have written before that without fencing it.
  */
 
 import type { EmittedEvent } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
-import { readStateEvent, stateEvent } from '../../../../core/events/operators/state-log.ts';
+import { type LoggedChange, readStateEvent, stateEvent } from '../../../../core/events/operators/state-log.ts';
 import { anchorOf, type StorePosition, TAIL_OFFSETS } from '../../../../core/events/state/store-trust.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
-import type { PartitionCopy } from './partition-copy.ts';
+import type { PartitionCopy, TablesOptions } from './partition-copy.ts';
 import type { PipelineStore } from './pipeline-store.ts';
+import { type RewritePage, Rewrites } from './table-rewrites.ts';
 
 /** After a kill, a start reads this much of the log again, and what was written during the last save. */
 const SAVE_MS = 4000;
@@ -28,6 +30,8 @@ export interface BatchChanges {
   readonly events: readonly EmittedEvent[];
   /** For each state that has changed, the number of its last event. */
   readonly lastNumbers: ReadonlyMap<PartitionState, number>;
+  /** Live entries that are among the events. */
+  readonly page?: RewritePage | null;
 }
 
 type LogEnd = Pick<StorePosition, 'anchor' | 'next'>;
@@ -36,6 +40,7 @@ interface CheckpointsOptions {
   readonly store: PipelineStore;
   /** Those that are loaded. */
   readonly copies: () => readonly PartitionCopy[];
+  readonly tables: TablesOptions;
   readonly seams: Seams;
   readonly signal: AbortSignal;
 }
@@ -51,32 +56,43 @@ export class Checkpoints {
   #waiting: (() => void)[] = [];
   /** By partition, the last change that the mirror has seen from somebody else. */
   readonly #foreignOffsets = new Map<number, number>();
+  readonly #rewrites: Rewrites;
   #stopTimer: (() => void) | null = null;
 
   constructor(options: CheckpointsOptions) {
     const { random, clock } = options.seams;
     this.#options = options;
+    this.#rewrites = new Rewrites({ ...options, topic: options.store.topic });
     this.#idPrefix = `${Math.floor(random() * 2 ** 48).toString(36)}${Math.floor(clock.now()).toString(36)}.`;
     options.store.mirror.onEvent = this.#onEvent;
   }
 
   changesOf(states: Iterable<PartitionState>): BatchChanges {
-    const topic = this.#options.store.topic.name;
+    const { name: topic, batchMax } = this.#options.store.topic;
     const events: EmittedEvent[] = [];
     const lastNumbers = new Map<PartitionState, number>();
-    for (const state of states) {
-      for (const change of state.changes())
+    const add = (state: PartitionState, changes: readonly LoggedChange[]): void => {
+      for (const change of changes)
         events.push({ topic, event: stateEvent(change, this.#idPrefix + ++this.#numbers.given) });
-      if (state.changedKeys > 0) lastNumbers.set(state, this.#numbers.given);
-    }
-    return { events, lastNumbers };
+      if (changes.length === 0) return;
+      // The last one has the highest number.
+      lastNumbers.delete(state);
+      lastNumbers.set(state, this.#numbers.given);
+    };
+    const all = [...states];
+    for (const state of all) add(state, state.changes());
+    const page = this.#rewrites.pageOf(all, batchMax - events.length);
+    if (page !== null) add(page.state, page.entries);
+    return { events, lastNumbers, page };
   }
 
-  /** A batch is on its way to its commit. @returns what to call once it is committed, with its changes, or refused */
-  onStaged(copies: readonly PartitionCopy[]): (committed: BatchChanges | null) => void {
+  /** A batch is on its way to its commit. @returns what to call once it is committed or refused */
+  onStaged(copies: readonly PartitionCopy[], changes: BatchChanges): (isCommitted: boolean) => void {
+    const onRewritten = this.#rewrites.onStaged(copies, changes.page ?? null);
     this.#batches.staged += 1;
-    return (committed) => {
-      if (committed !== null && committed.events.length > 0) this.#onCommitted(committed, copies);
+    return (isCommitted) => {
+      if (isCommitted && changes.events.length > 0) this.#onCommitted(changes, copies);
+      onRewritten(isCommitted);
       this.#batches.settled += 1;
       for (const wake of this.#waiting.splice(0)) wake();
     };
@@ -127,9 +143,33 @@ export class Checkpoints {
     const before = copies().filter(({ hasStore }) => hasStore);
     if (before.length === 0) return;
     // The pipeline reports a topic that cannot be read. A copy is right with its old position too.
-    if (store.topic.hasOffsets) await this.#moveToEnd(before, signal).catch(() => this.saveSoon());
+    if (store.topic.hasOffsets) await this.#moveAll(before, signal).catch(() => this.saveSoon());
     for (const copy of before) await copy.save();
     if (before.some(({ problem }) => problem !== null)) this.saveSoon();
+  }
+
+  async #moveAll(copies: readonly PartitionCopy[], signal: AbortSignal): Promise<void> {
+    const { changeLog } = this.#options.store.topic;
+    const partitions = copies.map(({ state }) => state.partition);
+    // The log may have been split since they were loaded.
+    const mayHaveMoved = changeLog?.isSplit === true && copies.some(({ home }) => home === 0);
+    const homes = mayHaveMoved ? await changeLog.homesOf(partitions, signal) : copies.map(({ home }) => home);
+    const sharing = copies.filter((_, at) => homes[at] === 0);
+    const alone = copies.map((copy, at) => this.#moveInHome(copy, homes[at] ?? 0, signal));
+    await raceAbort(Promise.all([...alone, this.#moveToEnd(sharing, signal)]), signal);
+  }
+
+  async #moveInHome(copy: PartitionCopy, home: number, signal: AbortSignal): Promise<void> {
+    if (home === 0 || copy.reached?.unreadId == null) return;
+    const atMs = this.#options.seams.clock.now();
+    const { anchor, next } = await this.#readTail(home, signal);
+    const read = this.#numberOf(anchor?.id ?? '');
+    await this.untilSettled(signal);
+    signal.throwIfAborted();
+    const { reached } = copy;
+    if (read === 0 || reached === null || copy.mayLackCommit || (copy.home === home && next < reached.next)) return;
+    const unreadId = this.#numberOf(reached.unreadId ?? '') > read ? reached.unreadId : null;
+    copy.moveTo({ ...reached, home, anchor, next, atMs, unreadId });
   }
 
   async #moveToEnd(before: readonly PartitionCopy[], signal: AbortSignal): Promise<void> {
@@ -153,10 +193,14 @@ export class Checkpoints {
   async #findEnd(signal: AbortSignal): Promise<LogEnd> {
     const { topic, mirror, isShared } = this.#options.store;
     if (isShared || topic.isExternal) await topic.own.create();
-    if (topic.own.current !== null) return await mirror.saveAtEnd();
+    return topic.own.current === null ? await this.#readTail(0, signal) : await mirror.saveAtEnd();
+  }
+
+  async #readTail(partition: number, signal: AbortSignal): Promise<LogEnd> {
+    const start = { offset: -TAIL_OFFSETS, isTakeover: false, partition };
     let end: LogEnd = { anchor: null, next: 0 };
-    for await (const { events, next } of topic.scanChanges({ offset: -TAIL_OFFSETS, isTakeover: false }, signal)) {
-      for (const { offset, event } of events) this.#onEvent(offset, event);
+    for await (const { events, next } of this.#options.store.topic.scanChanges(start, signal)) {
+      if (partition === 0) for (const { offset, event } of events) this.#onEvent(offset, event);
       end = { anchor: anchorOf(events.at(-1)) ?? end.anchor, next };
     }
     return end;

@@ -1,7 +1,8 @@
 /**
  * Loads the tables of partitions: opens their copies, and reads what those lack from the change log.
  *
- * Copies at the same position share one read, and reads run side by side. So a partition whose copy has to be rebuilt holds up no
+ * In a split change log, each has its own partition, and begins where the live entries were last written (E574). Otherwise copies at the
+ * same position share one read, and reads run side by side. So a partition whose copy has to be rebuilt holds up no
  * other. A failed attempt is repeated for as long as the pipeline lives, because waiting is better than working with a part of the state.
  */
 
@@ -21,13 +22,22 @@ import {
 import { type OrderedStore, StoreDamageError, StoreReadError } from '../../../../core/events/store/ordered-store.ts';
 import { asError, messageOf } from '../../../../core/kit/errors.ts';
 import type { ScannedChunk } from '../../../events/shared/scanned-chunk.ts';
-import { pauseAfter } from '../../../kit/retry.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
+import { pauseAfter, retry } from '../../../kit/retry.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
-import { canContinue, isFaultOfStore, PartitionCopy, removedIn, type TablesOptions } from './partition-copy.ts';
+import {
+  canContinue,
+  isFaultOfStore,
+  type LogPlace,
+  PartitionCopy,
+  removedIn,
+  type TablesOptions,
+} from './partition-copy.ts';
 import type { StateTopic } from './state-topic.ts';
 import { tableMemory } from './table-memory.ts';
 
 const PROGRESS_MS = 5000;
+const WHOLE_LOG: LogPlace = { home: 0, offset: 0 };
 
 export interface RestoreOptions extends TablesOptions {
   /** The pipeline's stored name. */
@@ -81,15 +91,19 @@ export function describeRestores(restores: readonly Restore[], topic: string): s
 export async function restoreAll(restores: readonly Restore[], options: RestoreOptions, failures = 0): Promise<void> {
   const { seams, signal } = options;
   if (failures > 0) await pauseAfter(failures, seams, signal).catch(() => {}); // closed
-  const byStart = new Map<number, Reading[]>();
-  for (const restore of restores) {
-    const store = signal.aborted ? null : await openCopy(restore, options);
-    const reading = new Reading(restore, new PartitionCopy(restore.partition, store, options), seams.clock.now());
-    byStart.set(reading.start, [...(byStart.get(reading.start) ?? []), reading]);
+  const places = await placesOf(restores, options);
+  const groups = new Map<string, Reading[]>();
+  for (const [at, restore] of restores.entries()) {
+    const place = places[at] ?? WHOLE_LOG;
+    const store = signal.aborted ? null : await openCopy(restore, options, place);
+    const copy = new PartitionCopy(restore.partition, store, options);
+    const reading = new Reading(restore, copy, place, seams.clock.now());
+    const name = `${place.home}/${reading.start}`;
+    groups.set(name, [...(groups.get(name) ?? []), reading]);
   }
   for (const name of new Set(restores.flatMap(({ removed }) => removed))) seams.log.warn(removalNotice(name));
-  const restoreGroup = async ([start, readings]: [number, Reading[]]): Promise<void> => {
-    await readLog(start, readings, options);
+  const restoreGroup = async (readings: readonly Reading[]): Promise<void> => {
+    await readLog(readings, options);
     const failed = readings.filter(({ error }) => error !== null);
     for (const { restore, copy, error } of readings) if (error === null) restore.onEnd(copy);
     for (const reading of failed) await giveUp(reading, options);
@@ -98,11 +112,37 @@ export async function restoreAll(restores: readonly Restore[], options: RestoreO
     else if (again.length > 0)
       await restoreAll(again, options, again.some(({ problem }) => problem !== null) ? failures + 1 : 0);
   };
-  await Promise.all([...byStart].map(restoreGroup));
+  await Promise.all([...groups.values()].map(restoreGroup));
+}
+
+/** Never rejects. @returns none if the change log cannot be split, or the pipeline has closed */
+async function placesOf(restores: readonly Restore[], options: RestoreOptions): Promise<readonly LogPlace[]> {
+  const { topic, stateful, seams, signal } = options;
+  const { changeLog } = topic;
+  if (changeLog === undefined) return [];
+  const placeIn = async (home: number): Promise<LogPlace> => {
+    const start = home === 0 ? null : await changeLog.startOf(home);
+    // An operator that returns finds the entries that it had before.
+    const isComplete = start !== null && stateful.every((name) => start.operators.includes(name));
+    return { home, offset: isComplete ? start.offset : 0 };
+  };
+  const partitions = restores.map(({ partition }) => partition);
+  const find = async () => await Promise.all((await changeLog.homesOf(partitions, signal)).map(placeIn));
+  const onFailure = (error: unknown): void => {
+    if (restores[0]?.problem === null)
+      seams.log.warn(`cannot read topic ${topic.name} yet; retrying: ${String(error)}`);
+    for (const restore of restores) restore.problem = String(error);
+  };
+  const attempt = () => raceAbort(find(), signal);
+  return await retry(attempt, { time: seams, signal, passes: () => true, onFailure }).catch(() => []); // closed
 }
 
 /** @returns why there is no store, as a string. Null if there is to be none */
-export async function openCopy(restore: Restore, options: RestoreOptions): Promise<OrderedStore | string | null> {
+export async function openCopy(
+  restore: Restore,
+  options: RestoreOptions,
+  inLog: LogPlace | null = null,
+): Promise<OrderedStore | string | null> {
   const { directory, pipeline } = options;
   if (directory === null) return null;
   const { openPartitionStore } = await import('./store-folders.ts');
@@ -112,7 +152,7 @@ export async function openCopy(restore: Restore, options: RestoreOptions): Promi
     if (restore.repair === 'avoid') throw new Error(`${restore.reason}`);
     store = await openPartitionStore(place, (damage) => (restore.reason = damage.message));
     restore.removed = removedIn(store, options);
-    if (restore.repair === 'clear' || !canContinue(store, options)) await store.clear();
+    if (restore.repair === 'clear' || !canContinue(store, options, inLog)) await store.clear();
     return store;
   } catch (error) {
     await store?.close().catch(() => {}); // it is not used
@@ -120,9 +160,10 @@ export async function openCopy(restore: Restore, options: RestoreOptions): Promi
   }
 }
 
-async function readLog(start: number, readings: readonly Reading[], options: RestoreOptions): Promise<void> {
+async function readLog(readings: readonly Reading[], options: RestoreOptions): Promise<void> {
   const { topic, seams, signal } = options;
   const restores = readings.map(({ restore }) => restore);
+  const { start: offset = 0, copy: { home = 0 } = {} } = readings[0] ?? {};
   const log = (): void => seams.log.warn(describeRestores(restores, topic.name));
   const isRebuilt = restores.some(({ reason, problem }) => reason !== null && problem === null);
   const startMs = seams.clock.elapsedMs();
@@ -130,7 +171,7 @@ async function readLog(start: number, readings: readonly Reading[], options: Res
   if (isRebuilt && !signal.aborted) log();
   try {
     signal.throwIfAborted();
-    for await (const chunk of topic.scanChanges({ offset: start, isTakeover: true }, signal)) {
+    for await (const chunk of topic.scanChanges({ offset, isTakeover: true, partition: home }, signal)) {
       const changes = chunk.events.map(({ event }) => readStateEvent(event));
       for (const reading of readings) reading.take(chunk, changes, topic.hasOffsets);
       if (readings.every(({ error }) => error !== null)) return;
@@ -142,12 +183,20 @@ async function readLog(start: number, readings: readonly Reading[], options: Res
       if (isTurnOver(seams.clock)) await takeTurn();
       signal.throwIfAborted();
     }
+    if (home === 0) await requireUnmoved(restores, options);
     for (const reading of readings) reading.end(topic.hasOffsets);
   } catch (error) {
     for (const reading of readings) reading.error ??= asError(error);
   }
   if ((isRebuilt || loggedMs > startMs) && readings.some(({ error }) => error === null))
     seams.log.warn(`the state of its operators is restored, after ${Math.round(seams.clock.elapsedMs() - startMs)} ms`);
+}
+
+/** A split deletes the entries in partition 0. The next attempt empties the copy, which has taken that for the truth. */
+async function requireUnmoved(restores: readonly Restore[], { topic, signal }: RestoreOptions): Promise<void> {
+  const partitions = restores.map(({ partition }) => partition);
+  const homes = (await topic.changeLog?.homesOf(partitions, signal)) ?? [];
+  if (homes.some((home) => home > 0)) throw new Error('it was split meanwhile');
 }
 
 /** Closes the copy of a failed attempt, and plans the next one. */
@@ -179,9 +228,11 @@ class Reading {
   readonly #read: TopicRead;
   #found = NO_FINDINGS;
 
-  constructor(restore: Restore, copy: PartitionCopy, nowMs: number) {
+  constructor(restore: Restore, copy: PartitionCopy, { home, offset }: LogPlace, nowMs: number) {
     this.restore = restore;
     this.copy = copy;
+    copy.firstOffset = offset;
+    if (copy.home !== home) copy.moveTo({ ...NEW_STORE, home, next: offset, atMs: nowMs });
     this.#read = { purpose: 'load', from: copy.reached ?? NEW_STORE, nowMs, isRetry: false };
     this.start = startOffsetOf(this.#read);
   }

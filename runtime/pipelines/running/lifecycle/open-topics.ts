@@ -7,6 +7,7 @@ import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import { deadLetterTopicOf, replyTopicOf } from '../../../../core/events/topics/names.ts';
 import type { PluginHealth } from '../../../../core/hooks/plugin-hooks.ts';
+import type { SplitRequest } from '../../../../core/hooks/split-change-log.ts';
 import type { EventLogAccess, HealthReport, StepContext } from '../../../../core/hooks/steps.ts';
 import {
   type CheckedConfig,
@@ -14,6 +15,7 @@ import {
   type CheckedTopic,
   makeStep,
 } from '../../base/config/check-pipelines.ts';
+import { FormatGate, SPLIT_FEATURE } from '../../base/state/format-gate.ts';
 import { Topic } from '../../base/topics/topic.ts';
 import { contextOf, logsFor, type PipelineServices } from './make-pipeline.ts';
 import { reportTopicProblems, type TopicProblem } from './topic-problems.ts';
@@ -108,9 +110,10 @@ function surveyOf({ name, propagator }: CheckedTopic, checked: CheckedConfig, pr
   };
 }
 
-function ownTopicsOf({ config: { storedName, handling } }: CheckedPipeline): Survey['ownTopics'] {
+function ownTopicsOf(pipeline: CheckedPipeline): Survey['ownTopics'] {
+  const { storedName, handling } = pipeline.config;
   return [
-    { name: stateTopicOf(storedName), purpose: 'state' },
+    { name: stateTopicOf(storedName), purpose: 'state', isChangeLog: hasOperatorState(pipeline) },
     { name: handling.deadLetter?.topic ?? deadLetterTopicOf(storedName), purpose: 'letters' },
     { name: replyTopicOf(storedName), purpose: 'replies' },
   ];
@@ -146,6 +149,7 @@ async function openTopic(needed: CheckedTopic, services: PipelineServices, surve
   const made = await makeStep(propagator, 'propagator', {
     ...contextOfTopic(needed, services),
     report,
+    ...(needed.purpose === 'state' && { split: splitRequestOf(needed, services) }),
     ...(survey && { survey }),
   });
   return new Topic(name, made, {
@@ -153,6 +157,23 @@ async function openTopic(needed: CheckedTopic, services: PipelineServices, surve
     warn: (text) => services.seams.log.warn(text),
     health: () => health,
   });
+}
+
+function splitRequestOf(
+  { name, pipeline, input, isChangeLog = false }: CheckedTopic,
+  services: PipelineServices,
+): SplitRequest {
+  const format = new FormatGate(services.raiseFormat, logsFor(pipeline ?? `topic ${name}`, services).seams);
+  return {
+    isChangeLog,
+    inputPartitions: async () => (input === undefined ? 1 : await partitionsOf(services.topics.named(input))),
+    raiseFormat: () => format.tryFor(SPLIT_FEATURE),
+  };
+}
+
+/** It waits while the broker is away. */
+export async function partitionsOf({ propagator }: Topic): Promise<number> {
+  return (await propagator.external?.layout?.())?.partitions ?? propagator.partitionCount() ?? 1;
 }
 
 /** The context of a topic's propagator. */
@@ -183,5 +204,5 @@ function hasOperatorState({ operators }: CheckedPipeline): boolean {
 }
 
 function needed({ config, propagator }: CheckedPipeline, name: string, purpose: CheckedTopic['purpose']): CheckedTopic {
-  return { name, pipeline: config.name, use: config.propagator.use, propagator, purpose };
+  return { name, pipeline: config.name, use: config.propagator.use, propagator, purpose, input: config.topic };
 }

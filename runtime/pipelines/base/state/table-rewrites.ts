@@ -1,0 +1,135 @@
+/**
+ * Writes a partition's live entries again once its part of a split change log has grown to several times their number, so that a restore
+ * can begin there (E574).
+ *
+ *     note where the log ends ─▶ each batch takes a page of entries along ─▶ the last page is committed ─▶ restores begin at that end
+ *
+ * A page is part of a batch. So it has the batch's order and its fence, and no event waits for the whole table.
+ */
+
+import type { EntryPlace, PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import type { LoggedChange } from '../../../../core/events/operators/state-log.ts';
+import { bytesOf, copyOf } from '../../../../core/events/operators/state-values.ts';
+import type { PartitionCopy, TablesOptions } from './partition-copy.ts';
+import type { StateTopic } from './state-topic.ts';
+
+/** It begins when the log has so many records for each live entry, and at least so many in all. */
+const DUE = { timesLive: 3, recordsMin: 2000 };
+const PAGE = { entriesMax: 2000, bytesMax: 1 << 20 };
+const FIRST: EntryPlace = { table: 0, key: '' };
+
+export interface RewritePage {
+  readonly state: PartitionState;
+  readonly entries: readonly LoggedChange[];
+  readonly rewrite: Rewrite;
+  readonly from: EntryPlace;
+  /** Null after the last one. */
+  readonly next: EntryPlace | null;
+}
+
+interface Rewrite {
+  readonly copy: PartitionCopy;
+  /** Where the log ended before the first page. */
+  readonly offset: number;
+  /** The records of `Growth` at that time. */
+  readonly recordsBefore: number;
+  /** Where the next page begins, after those that are on their way, and after those that are committed. */
+  staged: EntryPlace | null;
+  committed: EntryPlace;
+}
+
+/** One partition's log. */
+interface Growth {
+  /** How many a restore would read. */
+  records: number;
+  rewrite: Rewrite | 'starting' | null;
+}
+
+interface RewritesOptions {
+  readonly topic: StateTopic;
+  readonly tables: TablesOptions;
+  readonly signal: AbortSignal;
+}
+
+export class Rewrites {
+  readonly #options: RewritesOptions;
+  readonly #logs = new WeakMap<PartitionState, Growth>();
+
+  constructor(options: RewritesOptions) {
+    this.#options = options;
+  }
+
+  /** The entries that the running batch takes along. @param room  how many more records its transaction can have */
+  pageOf(states: readonly PartitionState[], room: number): RewritePage | null {
+    for (const state of states) {
+      const { rewrite = null } = this.#logs.get(state) ?? {};
+      if (rewrite === null || rewrite === 'starting' || rewrite.staged === null) continue;
+      try {
+        return this.#read(rewrite, rewrite.staged, Math.min(room, PAGE.entriesMax));
+      } catch (error) {
+        // The partition is restored before its next batch.
+        if (state.failure === null) throw error;
+      }
+    }
+    return null;
+  }
+
+  #read(rewrite: Rewrite, from: EntryPlace, max: number): RewritePage {
+    const { state } = rewrite.copy;
+    const entries: LoggedChange[] = [];
+    let bytes = 0;
+    for (const [place, entry] of state.entriesFrom(from)) {
+      if (entries.length >= max || bytes >= PAGE.bytesMax) return { state, entries, rewrite, from, next: place };
+      entries.push(this.#options.tables.guardsValues ? { ...entry, value: copyOf(entry.value) } : entry);
+      bytes += bytesOf(entry.value);
+    }
+    return { state, entries, rewrite, from, next: null };
+  }
+
+  /** Call it before the states are sealed. @returns what to call once the batch is committed or refused */
+  onStaged(copies: readonly PartitionCopy[], given: RewritePage | null): (isCommitted: boolean) => void {
+    // An earlier batch may have been refused since the page was read.
+    const page = given !== null && given.from === given.rewrite.staged ? given : null;
+    if (page !== null) page.rewrite.staged = page.next;
+    const written = copies
+      .filter(({ home }) => home > 0)
+      .map(
+        (copy) => [copy, copy.state.changedKeys + (copy.state === given?.state ? given.entries.length : 0)] as const,
+      );
+    return (isCommitted) => {
+      if (isCommitted) for (const [copy, records] of written) this.#onWritten(copy, records);
+      if (page === null) return;
+      if (!isCommitted) page.rewrite.staged = page.rewrite.committed;
+      else if (page.from !== page.rewrite.committed) return;
+      else if (page.next === null) this.#end(page.rewrite);
+      else page.rewrite.committed = page.next;
+    };
+  }
+
+  #onWritten(copy: PartitionCopy, records: number): void {
+    const { state, reached, firstOffset } = copy;
+    const log = this.#logs.get(state) ?? { records: (reached?.next ?? 0) - firstOffset, rewrite: null };
+    this.#logs.set(state, log);
+    log.records += records;
+    if (log.rewrite !== null || log.records < DUE.recordsMin) return;
+    if (log.records >= DUE.timesLive * state.tables.reduce((sum, { size }) => sum + size, 0))
+      void this.#begin(copy, log);
+  }
+
+  async #begin(copy: PartitionCopy, log: Growth): Promise<void> {
+    const { topic, signal } = this.#options;
+    const recordsBefore = log.records;
+    log.rewrite = 'starting';
+    // The pipeline reports a topic that cannot be read, and the next commit tries again.
+    const offset = await topic.changeLog?.endOf(copy.home, signal).catch(() => undefined);
+    log.rewrite = offset === undefined ? null : { copy, offset, recordsBefore, staged: FIRST, committed: FIRST };
+  }
+
+  #end({ copy, offset, recordsBefore }: Rewrite): void {
+    const { topic, tables } = this.#options;
+    const log = this.#logs.get(copy.state);
+    this.#logs.set(copy.state, { records: (log?.records ?? 0) - recordsBefore, rewrite: null });
+    // Without it, a restore only reads more.
+    topic.changeLog?.setStart(copy.home, { offset, operators: tables.stateful }).catch(() => {});
+  }
+}
