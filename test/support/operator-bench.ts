@@ -5,6 +5,7 @@ import { StateTable } from '../../core/events/operators/state-table.ts';
 import type { Plugin } from '../../core/hooks/define.ts';
 import type { Operator, OperatorOutput } from '../../core/hooks/operator.ts';
 import { HookTable } from '../../core/hooks/plugin-hooks.ts';
+import type { StepContext } from '../../core/hooks/steps.ts';
 import { checkOptions } from '../../runtime/pipelines/base/plugins/check-options.ts';
 import { makeBench } from './plugin-bench.ts';
 
@@ -30,6 +31,7 @@ export async function operatorBench(
   plugin: Plugin,
   options: unknown,
   state = new StateTable(),
+  context: Partial<StepContext> = {},
 ): Promise<OperatorBench> {
   const bench = makeBench();
   const table = new HookTable((error) => bench.lines.push(error.message));
@@ -38,7 +40,7 @@ export async function operatorBench(
   const recipe = table.operator.recipeOf(plugin.name);
   if (recipe === null) throw new Error(`${plugin.name} makes no operator`);
   const checked = await checkOptions(recipe, options, { origin: 'test', key: 'options' });
-  const operator: Operator = await recipe.create(checked, bench.context);
+  const operator: Operator = await recipe.create(checked, { ...bench.context, ...context });
   let ids = 0;
   const made: OperatorBench = {
     state,

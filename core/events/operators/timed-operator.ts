@@ -46,4 +46,24 @@ export interface TimedOperator {
   readonly holds: Holds;
   /** Null before the partition's first event. It changes nothing. */
   outlook(state: StateStore): Outlook | null;
+  /** The watermark at which a tick next deletes an entry that `dueMs` leaves out. It changes nothing. */
+  expiryMs?(state: StateStore): number;
+}
+
+/**
+ * How long a silence has to go on before a tick does something. It may say too little, because it leaves out what holds the time.
+ * @param now  as in `TickScope`
+ */
+export function untilIdleDueMs(
+  timed: TimedOperator,
+  state: StateStore,
+  now: { nowMs: number; runningMs: number },
+): number {
+  const outlook = timed.outlook(state);
+  if (outlook === null || outlook.idleMs === null) return Infinity;
+  const { atMs, newestMs, outOfOrderMs, idleMs } = outlook;
+  // Operators round the watermark.
+  const dueMs = Math.min(outlook.dueMs, outlook.heldDueMs, timed.expiryMs?.(state) ?? Infinity) - 1;
+  const silentMs = Math.max(idleMs, dueMs + outOfOrderMs - newestMs);
+  return Math.max(0, atMs + silentMs - now.nowMs, idleMs - now.runningMs);
 }

@@ -188,11 +188,21 @@ function valueFor({ by, of, take }: AggregateRule, event: CloudEvent, timeMs: nu
 }
 
 export function mergeAccumulators(rules: AggregateRules, a: Accumulator, b: Accumulator, pieces: Pieces): Accumulator {
-  const merged = Object.entries(rules).map(([name, rule]) => [
-    name,
-    aggregateOf(rule).merge(stateFor(rule, a[name]), stateFor(rule, b[name]), pieces),
-  ]);
-  return Object.fromEntries(merged);
+  const merged: Record<string, unknown> = {};
+  for (const name of Object.keys(rules)) {
+    const rule = rules[name] as AggregateRule;
+    merged[name] = aggregateOf(rule).merge(
+      stateFor(rule, ownState(a, name)),
+      stateFor(rule, ownState(b, name)),
+      pieces,
+    );
+  }
+  return merged;
+}
+
+/** An aggregate may have a name such as `constructor`. */
+function ownState(sum: Accumulator, name: string): unknown {
+  return Object.hasOwn(sum, name) ? sum[name] : null;
 }
 
 export function resultsOf(

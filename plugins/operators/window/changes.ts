@@ -8,9 +8,9 @@
 
 import type { StateStore } from 'threadkeeper/plugin';
 import { isSame } from '../../../core/events/plan/differences.ts';
-import { type Accumulator, type AggregateRules, hasPieces } from './aggregates.ts';
+import { type Accumulator, type AggregateRules, hasPieces, resultsOf } from './aggregates.ts';
 import { type Grid, type GridOptions, gridOf, hasZonePart, longestMs } from './grids.ts';
-import { release } from './pieces.ts';
+import { Pieces, release } from './pieces.ts';
 
 /** The options that give the state its meaning. */
 export interface Layout extends GridOptions {
@@ -118,7 +118,7 @@ export class Reader {
   readonly labelsAll: boolean;
   /** Whether windows may have pieces, under these options or earlier ones. */
   readonly hasPieces: boolean;
-  readonly #kinds: Label['kinds'];
+  readonly kinds: Label['kinds'];
   readonly #unlabelledKinds: Label['kinds'];
   readonly #unlabelledGrid: Grid | null;
 
@@ -128,16 +128,20 @@ export class Reader {
     this.isEarly = layout.early;
     this.labelsAll = change !== null || hasZonePart(layout);
     this.hasPieces = change !== null || hasPieces(layout.aggregates);
-    this.#kinds = kindsOf(layout);
-    this.#unlabelledKinds = change === null ? this.#kinds : kindsOf(change.unlabelled);
+    this.kinds = kindsOf(layout);
+    this.#unlabelledKinds = change === null ? this.kinds : kindsOf(change.unlabelled);
     this.#unlabelledGrid = gridOf(change?.unlabelled ?? layout) ?? gridOf(layout);
   }
 
   /** An aggregate with a new `by` begins empty. */
   sumOf({ sum, label }: StoredWindow): Accumulator {
     const kinds = label?.kinds ?? this.#unlabelledKinds;
-    if (kinds === this.#kinds) return sum;
-    return Object.fromEntries(Object.entries(sum).filter(([name]) => kinds[name] === this.#kinds[name]));
+    if (kinds === this.kinds) return sum;
+    return Object.fromEntries(Object.entries(sum).filter(([name]) => kinds[name] === this.kinds[name]));
+  }
+
+  resultsOf(state: StateStore, key: string, window: StoredWindow): Readonly<Record<string, unknown>> {
+    return resultsOf(this.aggregates, this.sumOf(window), new Pieces(state, key));
   }
 
   /** Like `sumOf`, for a window that is written again. It releases the pieces of the aggregates that it leaves out. */
@@ -174,7 +178,7 @@ export class Reader {
   /** A session may outlast the change, and stays partial. */
   labelled<Stored extends StoredWindow>(window: Stored, startMs: number, isPartial: boolean): Stored {
     if (!this.labelsAll && !isPartial) return window;
-    return { ...window, label: { kinds: this.#kinds, startMs, isPartial } };
+    return { ...window, label: { kinds: this.kinds, startMs, isPartial } };
   }
 }
 

@@ -2,14 +2,19 @@
  * Windows that begin at fixed times: tumbling, hopping, days or months.
  *
  * State: `o <end> <key>` for an open window, `c <end> <key>` for a closed one that may still be amended. Each holds its accumulator and
- * revision. They are ordered by their ends, so closing only reads windows that are due.
+ * revision. They are ordered by their ends, so closing only reads windows that are due. Where it can, a hopping window keeps its open
+ * windows as panes instead (panes.ts). A result merges both, because an upgrade or a change of the options leaves both.
  */
 
 import type { CloudEvent, StateStore } from 'threadkeeper/plugin';
-import { NOTHING_DUE, TimeIndex } from '../../../core/events/operators/time-index.ts';
-import { accumulate, resultsOf } from './aggregates.ts';
+import { TimeIndex } from '../../../core/events/operators/time-index.ts';
+import { accumulate, mergeAccumulators } from './aggregates.ts';
 import type { Reader, StoredWindow } from './changes.ts';
-import type { Grid } from './grids.ts';
+import { OPEN, takeDueWindows } from './due-windows.ts';
+import { endsBetween, type Grid, type Hopping } from './grids.ts';
+import { groupOfPanes } from './pane-names.ts';
+import { PaneWindows } from './pane-windows.ts';
+import { type Share, seriesIn } from './panes.ts';
 import { Pieces, release } from './pieces.ts';
 import {
   type Added,
@@ -28,18 +33,26 @@ interface FixedWindow extends StoredWindow {
 interface Entry extends FixedWindow {
   /** Windows of earlier options, or of other time zones, that have the same end and group, and another start. */
   readonly others?: readonly FixedWindow[];
+  /** Its events came after those in the window's panes. That decides a tie in `first` and `last`. */
+  readonly isAfterPanes?: true;
 }
 
-export const OPEN = new TimeIndex({ prefix: `o${SEPARATOR}` });
 export const CLOSED = new TimeIndex({ prefix: `c${SEPARATOR}` });
 
 /** The group of a fixed window's entry; null for any other entry. */
 export function groupOfFixed(name: string): string | null {
-  return OPEN.restOf(name) ?? CLOSED.restOf(name);
+  return OPEN.restOf(name) ?? CLOSED.restOf(name) ?? groupOfPanes(name);
 }
 
-/** Call it when an entry of a fixed window is gone for good. */
-export function releaseFixed(state: StateStore, entry: unknown): void {
+/** Call it before an entry of a fixed window is erased. */
+export function onFixedErased(state: StateStore, name: string): void {
+  const key = groupOfPanes(name);
+  if (key === null) releaseFixed(state, state.get(name));
+  else for (const series of seriesIn(state)) series.forget(key);
+}
+
+/** Call it when an entry is gone for good. */
+function releaseFixed(state: StateStore, entry: unknown): void {
   for (const { sum } of entry === undefined ? [] : windowsIn(entry as Entry)) release(state, Object.values(sum));
 }
 
@@ -51,9 +64,11 @@ interface Placed {
   readonly isClosed: boolean;
 }
 
-interface FixedWindowRules {
+export interface FixedWindowRules {
   /** Null: the operator has sessions now, and only closes these windows. */
   readonly gridOf: ((event: CloudEvent) => Grid) | null;
+  /** The windows whose events may go into panes now; null if each needs its own entry. */
+  readonly paned: () => Hopping | null;
   /** How long a closed window is amended. */
   readonly lateMs: number;
   readonly reader: Reader;
@@ -62,41 +77,51 @@ interface FixedWindowRules {
 export class FixedWindows implements Windows {
   readonly #rules: FixedWindowRules;
   readonly #names = new OpenNames();
+  readonly #panes: PaneWindows;
 
   constructor(rules: FixedWindowRules) {
     this.#rules = rules;
+    this.#panes = new PaneWindows(rules.reader);
   }
 
   add(state: StateStore, timed: TimedEvent, watermarkMs: number, finalMs: number): Added {
-    const { gridOf, lateMs, reader } = this.#rules;
+    const { gridOf, paned, lateMs, reader } = this.#rules;
+    const { key, timeMs } = timed;
     const [amended, early]: [WindowResult[], WindowResult[]] = [[], []];
+    if (gridOf === null) return { isLate: true, amended, early };
+    const [grid, hopping, overMs] = [gridOf(timed.event), paned(), finalMs - lateMs];
+    const ends = hopping === null ? grid.endsAround(timeMs) : endsBetween(hopping, timeMs, overMs, watermarkMs);
     let isLate = true;
-    if (gridOf === null) return { isLate, amended, early };
-    const grid = gridOf(timed.event);
-    for (const endMs of grid.endsAround(timed.timeMs)) {
-      if (endMs + lateMs <= finalMs) continue;
+    for (const endMs of ends) {
+      if (endMs <= overMs) continue;
       isLate = false;
-      const open = this.#names.of(endMs, timed.key);
+      const open = this.#names.of(endMs, key);
+      const stored = state.get(open) as Entry | undefined;
+      const isAfterPanes = stored === undefined ? sharesOf(state, key, endMs).length > 0 : stored.isAfterPanes;
       // A window that is due but not closed yet has not been emitted, so there is nothing to amend.
-      const isClosed = endMs <= watermarkMs && state.get(open) === undefined;
-      const name = isClosed ? CLOSED.nameOf(endMs, timed.key) : open;
-      const entry = this.#added(state, state.get(name) as Entry | undefined, { timed, grid, endMs, isClosed });
+      const isClosed = endMs <= watermarkMs && stored === undefined && !isAfterPanes;
+      const name = isClosed ? CLOSED.nameOf(endMs, key) : open;
+      const before = isClosed ? (state.get(name) as Entry | undefined) : stored;
+      const added = this.#added(state, before, { timed, grid, endMs, isClosed });
+      const entry: Entry = isAfterPanes ? { ...added, isAfterPanes } : added;
       state.put(name, entry);
-      if (isClosed) amended.push(this.#resultOf(state, timed.key, endMs, entry));
-      else if (reader.isEarly) early.push({ ...this.#resultOf(state, timed.key, endMs, entry), early: entry.early });
+      if (isClosed) amended.push(this.#resultOf(state, key, endMs, entry));
+      else if (reader.isEarly) early.push(this.#earlyResult(state, key, endMs, entry));
     }
-    return { isLate, amended, early };
+    if (hopping === null) return { isLate, amended, early };
+    const isInPane = this.#panes.add(state, timed, hopping, Math.max(watermarkMs, overMs), new Pieces(state, key));
+    return { isLate: isLate && !isInPane, amended, early };
   }
 
   close(state: StateStore, watermarkMs: number, finalMs: number): Closing {
     const { lateMs, reader } = this.#rules;
-    // Usually no window is due. Checking the first one saves building a name for the watermark.
-    const due = OPEN.firstMs(state) > Math.round(watermarkMs) ? NOTHING_DUE : OPEN.takeDue(state, watermarkMs);
+    const due = takeDueWindows(state, watermarkMs);
     const closed: WindowResult[] = [];
-    for (const { timeMs: endMs, rest: key, value } of due.entries) {
-      for (const window of windowsIn(value as Entry)) closed.push(this.#resultOf(state, key, endMs, window));
-      if (lateMs > 0) this.#keepClosed(state, CLOSED.nameOf(endMs, key), value);
-      else if (reader.hasPieces) releaseFixed(state, value);
+    for (const { timeMs: endMs, rest: key, value, shares = [] } of due.entries) {
+      const windows = this.#withPanes(state, value as Entry | undefined, shares, 'takeSum');
+      for (const window of windows) closed.push(this.#resultOf(state, key, endMs, window));
+      if (lateMs > 0) this.#keepClosed(state, CLOSED.nameOf(endMs, key), entryOf(windows));
+      else if (reader.hasPieces) releaseFixed(state, entryOf(windows));
     }
     if (lateMs === 0 && reader.change === null) return { closed, reachedMs: due.reachedMs, hasMore: due.hasMore };
     const over = CLOSED.takeDue(state, finalMs - lateMs);
@@ -107,15 +132,69 @@ export class FixedWindows implements Windows {
 
   heldBy(state: StateStore, key: string, max: number): readonly HeldWindow[] {
     const held: HeldWindow[] = [];
+    const inPanes = seriesIn(state).flatMap((series) => series.endsOf(key, max));
     for (const index of [CLOSED, OPEN]) {
-      for (const endMs of index.times(state)) {
+      const isOpen = index === OPEN;
+      const ends = isOpen
+        ? [...new Set([...OPEN.times(state), ...inPanes])].sort((a, b) => a - b)
+        : CLOSED.times(state);
+      for (const endMs of ends) {
         if (held.length >= max) return held;
         const entry = state.get(index.nameOf(endMs, key)) as Entry | undefined;
-        for (const window of entry === undefined ? [] : windowsIn(entry))
-          held.push({ ...this.#resultOf(state, key, endMs, window), isOpen: index === OPEN });
+        for (const window of this.#withPanes(state, entry, isOpen ? sharesOf(state, key, endMs) : [], 'sumOf'))
+          held.push({ ...this.#resultOf(state, key, endMs, window), isOpen });
       }
     }
     return held;
+  }
+
+  #earlyResult(state: StateStore, key: string, endMs: number, entry: Entry): WindowResult {
+    const { reader } = this.#rules;
+    const startMs = reader.startOf(entry, endMs);
+    const windows = this.#withPanes(state, entry, sharesOf(state, key, endMs), 'sumOf');
+    const window = windows.findLast((one) => reader.startOf(one, endMs) === startMs) ?? entry;
+    return { ...this.#resultOf(state, key, endMs, window), early: entry.early };
+  }
+
+  /**
+   * The windows of a key that end at one time, each with its panes. The one that got an event last comes last.
+   * @param read  `takeSum` if they replace the entry
+   */
+  #withPanes(
+    state: StateStore,
+    entry: Entry | undefined,
+    shares: readonly Share[],
+    read: 'sumOf' | 'takeSum',
+  ): readonly FixedWindow[] {
+    const { reader } = this.#rules;
+    const own = entry === undefined ? [] : windowsIn(entry);
+    if (shares[0] === undefined) return own;
+    const { key, endMs } = shares[0];
+    const pieces = new Pieces(state, key);
+    const stored = own.map((window) => {
+      const startMs = reader.startOf(window, endMs);
+      const sum = read === 'sumOf' ? reader.sumOf(window) : reader.takeSum(state, window);
+      return { startMs, sum, early: window.early, isPartial: reader.isPartial(window, startMs, endMs) };
+    });
+    const paned = shares.map((share) => {
+      const [startMs, sum] = [endMs - share.series.options.sizeMs, this.#panes.sumOf(share, pieces)];
+      // Panes outlast their change if a wrong clock has put them into the future.
+      const isFormer = reader.change === null && startMs !== reader.startOf({ sum }, endMs);
+      return { startMs, sum, early: undefined, isPartial: isFormer || reader.isPartial(null, startMs, endMs) };
+    });
+    const byStart = new Map<number, FixedWindow>();
+    for (const part of entry?.isAfterPanes ? [...paned, ...stored] : [...stored, ...paned]) {
+      const before = byStart.get(part.startMs);
+      const sum = before === undefined ? part.sum : mergeAccumulators(reader.aggregates, before.sum, part.sum, pieces);
+      const early = part.early ?? before?.early;
+      const window = { sum, revision: 0, ...(early !== undefined && { early }) };
+      byStart.delete(part.startMs);
+      byStart.set(
+        part.startMs,
+        reader.labelled(window, part.startMs, part.isPartial || before?.label?.isPartial === true),
+      );
+    }
+    return [...byStart.values()];
   }
 
   #keepClosed(state: StateStore, name: string, entry: unknown): void {
@@ -150,7 +229,7 @@ export class FixedWindows implements Windows {
   #resultOf(state: StateStore, key: string, endMs: number, window: FixedWindow): WindowResult {
     const { reader } = this.#rules;
     const startMs = reader.startOf(window, endMs);
-    const results = resultsOf(reader.aggregates, reader.sumOf(window), new Pieces(state, key));
+    const results = reader.resultsOf(state, key, window);
     const isPartial = startMs === endMs || reader.isPartial(window, startMs, endMs);
     return { key, startMs, endMs, revision: window.revision, results, isPartial };
   }
@@ -160,6 +239,15 @@ function windowsIn(entry: Entry): readonly FixedWindow[] {
   if (entry.others === undefined) return [entry];
   const { others, ...newest } = entry;
   return [...others, newest];
+}
+
+function entryOf(windows: readonly FixedWindow[]): Entry | undefined {
+  const newest = windows.at(-1);
+  return newest === undefined || windows.length === 1 ? newest : { ...newest, others: windows.slice(0, -1) };
+}
+
+function sharesOf(state: StateStore, key: string, endMs: number): readonly Share[] {
+  return seriesIn(state).flatMap((series) => series.shareOf(key, endMs) ?? []);
 }
 
 /** About 10,000 usual names. */

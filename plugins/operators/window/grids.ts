@@ -9,10 +9,16 @@ export interface Grid {
   startOf(endMs: number): number;
 }
 
+/** Windows of `sizeMs` that begin at each multiple of `everyMs` since 1970. That multiple is a window's number. */
+export interface Hopping {
+  readonly sizeMs: number;
+  readonly everyMs: number;
+}
+
 /** At most one of them is set. */
 export interface GridOptions {
   readonly tumbling: { readonly sizeMs: number } | null;
-  readonly hopping: { readonly sizeMs: number; readonly everyMs: number } | null;
+  readonly hopping: Hopping | null;
   readonly days: CalendarOptions | null;
   readonly months: CalendarOptions | null;
 }
@@ -50,16 +56,34 @@ export function longestMs({ tumbling, hopping, days, months }: GridOptions): num
   return (tumbling ?? hopping)?.sizeMs ?? (months ? (31 * months.count + 1) * DAY_MS : 0);
 }
 
-/** Windows of `sizeMs` that begin at each multiple of `everyMs` since 1970. */
-function evenGrid({ sizeMs, everyMs }: { readonly sizeMs: number; readonly everyMs: number }): Grid {
+/** In how many windows an event counts at most. */
+export function overlapOf({ hopping }: GridOptions): number {
+  return hopping === null ? 1 : Math.ceil(hopping.sizeMs / hopping.everyMs);
+}
+
+/** The number of the first window that ends after this time. */
+export function firstWindowAfter({ sizeMs, everyMs }: Hopping, timeMs: number): number {
+  return Math.floor((timeMs - sizeMs) / everyMs) + 1;
+}
+
+/** The number of the last window that contains this time. */
+export function lastWindowAround({ everyMs }: Hopping, timeMs: number): number {
+  return Math.floor(timeMs / everyMs);
+}
+
+/** The ends of the windows that contain a time, as far as they are after `afterMs` and not after `untilMs`. Ascending. */
+export function endsBetween(hopping: Hopping, timeMs: number, afterMs: number, untilMs: number): readonly number[] {
+  const ends: number[] = [];
+  const last = Math.min(lastWindowAround(hopping, timeMs), firstWindowAfter(hopping, untilMs) - 1);
+  for (let window = firstWindowAfter(hopping, Math.max(timeMs, afterMs)); window <= last; window += 1)
+    ends.push(window * hopping.everyMs + hopping.sizeMs);
+  return ends;
+}
+
+function evenGrid(hopping: Hopping): Grid {
   return {
-    endsAround(timeMs) {
-      const ends: number[] = [];
-      const lastStart = Math.floor(timeMs / everyMs) * everyMs;
-      for (let start = lastStart; start > timeMs - sizeMs; start -= everyMs) ends.push(start + sizeMs);
-      return ends.reverse();
-    },
-    startOf: (endMs) => endMs - sizeMs,
+    endsAround: (timeMs) => endsBetween(hopping, timeMs, -Infinity, Infinity),
+    startOf: (endMs) => endMs - hopping.sizeMs,
   };
 }
 

@@ -36,44 +36,30 @@
  */
 
 import {
-  type CloudEvent,
   checked,
   DEFAULT_AHEAD_MS,
   defineOperator,
-  discardLate,
-  discardTooEarly,
-  EventClock,
-  eventTimeMs,
   fields,
   flag,
   number,
-  type OperatorOutput,
   object,
   optional,
-  partitionCheck,
-  partOf,
   record,
-  type StateStore,
   text,
-  type ValuesOf,
-  warnOnce,
 } from 'threadkeeper/plugin';
-import { DUE_MAX } from '../../../core/events/operators/time-index.ts';
-import type { HeldItem } from '../../../core/hooks/operator.ts';
-import { type ChangeEffects, StateDefinition } from '../../../core/hooks/state-definition.ts';
-import { type AggregateRules, aggregateField, hasPieces } from './aggregates.ts';
-import { CHANGE_ENTRY, type Change, changeIn, type Layout, nextChange } from './changes.ts';
-import { groupOfFixed, OPEN, releaseFixed } from './fixed-windows.ts';
-import { holdsOf, timedWindows } from './outlook.ts';
-import { endChange, windowsUnder } from './partition-windows.ts';
-import { groupOfPiece, sweep } from './pieces.ts';
+import type { ChangeEffects } from '../../../core/hooks/state-definition.ts';
+import { aggregateField, hasPieces } from './aggregates.ts';
+import { countDueWindows } from './due-windows.ts';
+import { groupOfFixed, onFixedErased } from './fixed-windows.ts';
+import { overlapOf } from './grids.ts';
+import { layoutOf, WindowOperator, type WindowOptions } from './operator.ts';
+import { groupOfPiece } from './pieces.ts';
 import { ENDS, groupOfSession, releaseSession } from './sessions.ts';
-import type { HeldWindow, WindowResult } from './windows.ts';
 import { zoneField } from './zones.ts';
 
 const size = number({ min: 1, max: 1e12, whole: true });
 
-/** The maximum number of hopping windows per event. Each one is an entry in the state. */
+/** The maximum number of hopping windows per event. */
 const OVERLAP_MAX = 100_000;
 /** The same if each of them emits an early result, or stores pieces. */
 const COSTLY_OVERLAP_MAX = 1000;
@@ -118,10 +104,6 @@ const shape = {
   type: text('window'),
 };
 
-type WindowOptions = ValuesOf<typeof shape>;
-
-const COUNT_ONLY: AggregateRules = { count: { by: 'count', of: null, take: null, max: 100, p: null } };
-
 const PARTIAL = 'Results that the change may have touched have the attribute partial';
 const KEEP_BOUNDS = `Open windows keep their start and end, and new events count in the new windows. ${PARTIAL}`;
 const REOPENS = `If it is larger, late events can open windows again that were emitted. ${PARTIAL}`;
@@ -149,75 +131,17 @@ export default defineOperator({
   name: 'window',
   options: fields(shape, faultOf),
   changeEffects,
-  create(options, { log, round }) {
-    const { by, discarded, late, type, outOfOrderMs, lateMs, idleMs, aheadMs } = options;
-    const holds = holdsOf(options);
-    const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log), holds });
-    const checkPartition = partitionCheck(log, by ?? 'key', 'each partition emits its own share of their window');
-    const definition = new StateDefinition({ options, effects: changeEffects, log });
-    const layout = layoutOf(options);
-    const windowsIn = windowsUnder(layout);
-    const storesPieces = hasPieces(layout.aggregates);
-    // An event deletes more pieces than it can add, so a backlog frees them too.
-    const sweepMax = DUE_MAX + (storesPieces ? 3 * overlapOf(options) * Object.keys(layout.aggregates).length : 0);
-    const form = { type, round, hasFinal: options.early };
-    /** @param timeMs  for early results, that of their event */
-    const emitted = (results: readonly WindowResult[], timeMs?: number) =>
-      results.map((result) => ({ event: eventOf(result, form, timeMs), topic: null, isResult: true }));
-    /** @param before  the options that the state was written under, if they were others */
-    const changeAfter = (state: StateStore, before: WindowOptions | null): Change | null => {
-      const progress = before === null ? null : clock.progress(state);
-      if (before === null || progress === null) return changeIn(state);
-      return nextChange({ ...progress, open: changeIn(state), before: layoutOf(before), after: layout });
-    };
-    const recordOptions = (state: StateStore): Change | null => {
-      const before = definition.record(state);
-      const change = changeAfter(state, before);
-      if (before !== null && change !== null) state.put(CHANGE_ENTRY, JSON.stringify(change));
-      return change;
-    };
+  create(options, context) {
+    const operator = new WindowOperator(options, changeEffects, context);
     return {
-      apply(event, { state, partition, nowMs, tickAgain }) {
-        const change = recordOptions(state);
-        const windows = windowsIn(change);
-        const timeMs = eventTimeMs(event, nowMs);
-        // An event never moves the watermark past its own windows.
-        const watermarkMs = clock.observe(state, timeMs, nowMs);
-        if (watermarkMs === null) return [discardTooEarly(event, discarded)];
-        const finalMs = holds === 'final' ? clock.finalMs({ state, nowMs }) : watermarkMs;
-        const key = groupOf(event, by);
-        checkPartition(key, partition);
-        // Closing first makes room in a full state. But an event behind the watermark may belong to a window that is due.
-        const closedFirst = timeMs >= watermarkMs ? windows.close(state, watermarkMs, finalMs) : null;
-        if (storesPieces || change !== null) sweep(state, sweepMax);
-        const { isLate, amended, early } = windows.add(state, { event, key, timeMs }, watermarkMs, finalMs);
-        const closing = closedFirst ?? windows.close(state, watermarkMs, finalMs);
-        if (closing.hasMore) tickAgain?.();
-        if (change !== null) endChange(state, change, closing, finalMs - lateMs);
-        const results = closedFirst === null ? [amended, early, closing.closed] : [amended, closing.closed, early];
-        const outputs = results.some(({ length }) => length > 0) ? emitted(results.flat(), timeMs) : [];
-        return isLate ? [...outputs, lateOutput(event, watermarkMs, { late, discarded })] : outputs;
-      },
-      tick(scope) {
-        const { state } = scope;
-        // A partition without events stores nothing.
-        const windows = windowsIn(clock.progress(state) === null ? null : recordOptions(state));
-        const watermarkMs = clock.atTick(scope);
-        const finalMs = holds === 'final' ? clock.finalMs(scope) : watermarkMs;
-        const { closed, reachedMs, hasMore } = windows.close(state, watermarkMs, finalMs);
-        clock.keepBoth(state, reachedMs, Math.min(reachedMs, finalMs));
-        if (sweep(state, sweepMax) || hasMore) scope.tickAgain?.();
-        return emitted(closed);
-      },
-      timed: timedWindows(clock, layout, holds),
-      countDue: (state, ms, max) => OPEN.countDue(state, ms, max) + ENDS.countDue(state, ms, max),
+      apply: (event, scope) => operator.apply(event, scope),
+      tick: (scope) => operator.tick(scope),
+      timed: operator.timed,
+      countDue: (state, ms, max) => countDueWindows(state, ms, max) + ENDS.countDue(state, ms, max),
       keyOfEntry: (name) => groupOfFixed(name) ?? groupOfSession(name) ?? groupOfPiece(name),
       onErase: (name, state) =>
-        groupOfFixed(name) === null ? releaseSession(state, name) : releaseFixed(state, state.get(name)),
-      inspect: (key, state, max) =>
-        windowsIn(changeAfter(state, definition.earlier(state)))
-          .heldBy(state, key, max)
-          .map(itemOf),
+        groupOfFixed(name) === null ? releaseSession(state, name) : onFixedErased(state, name),
+      inspect: (key, state, max) => operator.inspect(key, state, max),
     };
   },
 });
@@ -234,67 +158,4 @@ function faultOf(options: WindowOptions): string | null {
     return `a larger everyMs: with early, distinct or percentile, an event may count in ${COSTLY_OVERLAP_MAX} windows`;
   }
   return session === null || lateMs === 0 ? null : 'outOfOrderMs instead of lateMs: closed sessions are not amended';
-}
-
-/** In how many windows an event counts at most. */
-function overlapOf({ hopping }: WindowOptions): number {
-  return hopping === null ? 1 : Math.ceil(hopping.sizeMs / hopping.everyMs);
-}
-
-function layoutOf(options: WindowOptions): Layout {
-  return { ...options, aggregates: options.aggregates ?? COUNT_ONLY };
-}
-
-/** With a topic of their own, late events are part of the design, however many there are. */
-function lateOutput(
-  event: CloudEvent,
-  watermarkMs: number,
-  { late, discarded }: Pick<WindowOptions, 'late' | 'discarded'>,
-): OperatorOutput {
-  const { discard, ...output } = discardLate(event, watermarkMs, late ?? discarded);
-  return { ...output, ...(discard && { discard: { ...discard, isExpected: late !== null } }) };
-}
-
-function groupOf(event: CloudEvent, by: string | null): string {
-  const value = partOf(event, by ?? 'partitionkey');
-  if (value === undefined || value === null) return '';
-  return typeof value === 'object' ? JSON.stringify(value) : String(value);
-}
-
-/** The windows of all groups close together, with the same times. */
-function timeFormatter(): (ms: number) => string {
-  let last = { ms: Number.NaN, text: '' };
-  return (ms) => {
-    if (ms !== last.ms) last = { ms, text: new Date(ms).toISOString() };
-    return last.text;
-  };
-}
-
-const [startText, endText] = [timeFormatter(), timeFormatter()];
-
-function itemOf({ startMs, endMs, results, isOpen, isPartial }: HeldWindow): HeldItem {
-  const kind = `${isOpen ? 'open' : 'closed'} window${isPartial ? ', partial' : ''}`;
-  return { kind, start: startText(startMs), end: endText(endMs), value: results };
-}
-
-interface ResultForm {
-  readonly type: string;
-  readonly round: string | undefined;
-  readonly hasFinal: boolean;
-}
-
-/** A window that is emitted again has the same id after a crash, and a new one after a reprocess. */
-function eventOf(window: WindowResult, { type, round, hasFinal }: ResultForm, timeMs = window.endMs) {
-  const { key, startMs, endMs, revision, results, isPartial, early } = window;
-  const [start, end] = [startText(startMs), endText(endMs)];
-  const isFinal = early === undefined;
-  const version = isFinal ? (revision === 0 ? '' : `~${revision}`) : `~e${early}`;
-  return {
-    type,
-    id: `${key}@${start}/${end}${version}${round === undefined ? '' : `~p${round}`}`,
-    time: isFinal ? end : new Date(timeMs).toISOString(),
-    data: { key, start, end, ...results, ...(revision > 0 && { revision }), ...(hasFinal && { final: isFinal }) },
-    ...(key === '' ? {} : { partitionkey: key }),
-    ...(isPartial ? { partial: true } : {}),
-  };
 }

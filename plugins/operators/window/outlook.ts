@@ -3,8 +3,10 @@
 import type { EventClock } from 'threadkeeper/plugin';
 import type { Holds, TimedOperator } from '../../../core/events/operators/timed-operator.ts';
 import type { Layout } from './changes.ts';
-import { CLOSED, OPEN } from './fixed-windows.ts';
+import { OPEN } from './due-windows.ts';
+import { CLOSED } from './fixed-windows.ts';
 import { gridOf, hasZonePart, longestMs } from './grids.ts';
+import { firstPanesMs } from './panes.ts';
 import { ENDS, firstSessionStart } from './sessions.ts';
 
 /** A `late` topic or `lateMs` says that you want results promptly, and deal with late events. */
@@ -21,10 +23,11 @@ export function timedWindows(clock: EventClock, layout: Layout, holds: Holds): T
   const startBy = (endMs: number): number => (hasZonePart(layout) ? endMs - spanMs : (grid?.startOf(endMs) ?? endMs));
   return {
     holds,
+    expiryMs: (state) => CLOSED.firstMs(state) + layout.lateMs,
     outlook(state) {
       const reading = clock.progress(state);
       if (reading === null) return null;
-      const dueMs = Math.min(OPEN.firstMs(state), ENDS.firstMs(state));
+      const dueMs = Math.min(OPEN.firstMs(state), firstPanesMs(state), ENDS.firstMs(state));
       const fromMs = dueMs === Infinity ? dueMs : Math.min(startBy(dueMs), firstSessionStart(state));
       const heldDueMs = holds === 'final' ? Math.min(dueMs, CLOSED.firstMs(state)) + layout.lateMs : dueMs;
       return Object.assign(reading, { dueMs, heldDueMs, pending: { timeMs: dueMs, fromMs }, spanMs });

@@ -2,27 +2,27 @@
 
 import type { StateStore } from 'threadkeeper/plugin';
 import { CHANGE_ENTRY, type Change, type Layout, Reader } from './changes.ts';
-import { FixedWindows } from './fixed-windows.ts';
+import { type FixedWindowRules, FixedWindows } from './fixed-windows.ts';
 import { gridsOf } from './grids.ts';
 import { SessionWindows } from './sessions.ts';
 import type { Added, Closing, HeldWindow, TimedEvent, Windows } from './windows.ts';
 
 /** Creates the `Windows` for a partition's change, and keeps them while partitions use them. */
-export function windowsUnder(layout: Layout): (change: Change | null) => Windows {
-  const gridOf = gridsOf(layout);
-  const steady = windowsOf(layout, gridOf, null);
+export function windowsUnder(layout: Layout, mayWritePanes: () => boolean): (change: Change | null) => Windows {
+  const grids = { gridOf: gridsOf(layout), paned: () => (mayWritePanes() ? layout.hopping : null) };
+  const steady = windowsOf(layout, grids, null);
   const byChange = new WeakMap<Change, Windows>();
   return (change) => {
     if (change === null) return steady;
-    const windows = byChange.get(change) ?? windowsOf(layout, gridOf, change);
+    const windows = byChange.get(change) ?? windowsOf(layout, grids, change);
     byChange.set(change, windows);
     return windows;
   };
 }
 
-function windowsOf(layout: Layout, gridOf: ReturnType<typeof gridsOf>, change: Change | null): Windows {
+function windowsOf(layout: Layout, grids: Pick<FixedWindowRules, 'gridOf' | 'paned'>, change: Change | null): Windows {
   const reader = new Reader(layout, change);
-  const fixed = new FixedWindows({ gridOf, lateMs: layout.lateMs, reader });
+  const fixed = new FixedWindows({ ...grids, lateMs: layout.lateMs, reader });
   const gapMs = layout.session?.gapMs ?? change?.gapMs ?? null;
   if (gapMs === null) return fixed;
   const sessions = new SessionWindows(gapMs, reader);

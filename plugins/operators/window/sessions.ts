@@ -8,7 +8,7 @@
 import { type StateStore, timeKey, timeOfKey } from 'threadkeeper/plugin';
 import { TimeIndex } from '../../../core/events/operators/time-index.ts';
 import { invariant } from '../../../core/kit/assert.ts';
-import { accumulate, mergeAccumulators, resultsOf } from './aggregates.ts';
+import { accumulate, mergeAccumulators } from './aggregates.ts';
 import type { Reader, StoredWindow } from './changes.ts';
 import { Pieces, release } from './pieces.ts';
 import {
@@ -132,7 +132,7 @@ export class SessionWindows implements Windows {
   #resultOf(state: StateStore, key: string, session: Session): WindowResult {
     const { startMs, lastMs } = session;
     invariant(startMs <= lastMs, 'E37 a session starts with its first event');
-    const results = resultsOf(this.#reader.aggregates, this.#reader.sumOf(session), new Pieces(state, key));
+    const results = this.#reader.resultsOf(state, key, session);
     return { key, startMs, endMs: lastMs + this.#gapMs, revision: 0, results, isPartial: this.#isPartial(session) };
   }
 
