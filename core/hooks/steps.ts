@@ -48,6 +48,16 @@ export interface Clock {
    * virtual clock knows when it is set, and skips these checks.
    */
   wait(ms: number, signal: AbortSignal, dueInMs?: number): Promise<void>;
+  /** @internal Like `wait`, for a caller that repeats it. A virtual clock skips the repetitions that would do nothing. */
+  waitForTick?(ms: number, signal: AbortSignal, ticker: Ticker): Promise<void>;
+}
+
+/** @internal Says which of its ticks a virtual clock may skip. */
+export interface Ticker {
+  /** For how long its ticks will do nothing, unless something else happens. 0 if its last tick has done something. */
+  restMs(): number;
+  /** The ticks of this long are skipped. */
+  onSkipped(ms: number): void;
 }
 
 /** Writes to the runtime's log. */

@@ -20,7 +20,7 @@ import { sharedAbort } from '../kit/shared-abort.ts';
 import { HeldCalls, type QuietCall } from './held-calls.ts';
 import { RealWork } from './real-work.ts';
 import { ResumedCalls } from './resumed-calls.ts';
-import { type VirtualClock, waitObserversOf } from './virtual-clock.ts';
+import { allowingSkips, type VirtualClock, waitObserversOf } from './virtual-clock.ts';
 
 /** If a pause of 1 ms takes longer, the machine held up the process, and that is not the handler's time. */
 const PAUSE_MAX_MS = 50;
@@ -164,13 +164,15 @@ export class RunningCalls {
   async #advanceToNextCall(ms: number, move: Move): Promise<number | null> {
     let endMs: number | undefined;
     let leftMs: number | null = null;
-    await this.#clock.advance(ms, () => {
+    const isDone = (): boolean => {
       // Other moves may be queued ahead of this one, so only now do we know where it begins.
       endMs ??= this.#clock.elapsedMs() + ms;
       const isAwaiting = [...this.#onSameClock].some((calls) => calls.#awaited(move).length > 0);
       if (isAwaiting) leftMs = endMs - this.#clock.elapsedMs();
       return isAwaiting || move.isDone();
-    });
+    };
+    // A move to a result would skip to the end of time.
+    await this.#clock.advance(ms, move.skipsHeldCalls ? allowingSkips(isDone) : isDone);
     return leftMs;
   }
 

@@ -6,10 +6,13 @@
  * znodes. Then it resolves the due waits in the order in which they began, letting the effects of each one finish
  * first. At most `WAITS_MAX` waits can be pending, and at most `STOPS_MAX` can be due at the same time. You can set its
  * wall time, like a system clock; waits depend only on elapsed time.
+ *
+ * Operators tick each second. The clock skips those ticks only while nothing at all happens, and never the first or the last tick of
+ * such a span. So whatever follows finds the same state, and the same order of waits.
  */
 
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
-import type { Clock } from '../../core/hooks/steps.ts';
+import type { Clock, Ticker } from '../../core/hooks/steps.ts';
 import { SerialQueue } from '../../core/kit/serial-queue.ts';
 
 /** The maximum number of pending waits. More are rejected. */
@@ -29,7 +32,11 @@ interface Wait {
   readonly end: () => void;
   /** For a wait that skips its checks of the wall time: when it began, and how often it would check. */
   readonly checks: { readonly fromMs: number; readonly everyMs: number } | null;
+  /** For the wait between two ticks. */
+  readonly ticks?: { readonly ticker: Ticker; readonly everyMs: number } | undefined;
 }
+
+type WaitKind = Pick<Wait, 'checks' | 'ticks'>;
 
 /** Called where a wait begins. Returns what to call when it is over. */
 type WaitObserver = (signal?: AbortSignal) => () => void;
@@ -41,6 +48,15 @@ export function waitObserversOf(clock: VirtualClock): Set<WaitObserver> {
   const found = observers.get(clock) ?? new Set();
   observers.set(clock, found);
   return found;
+}
+
+const timeless = new WeakSet<() => boolean>();
+const NEVER = allowingSkips(() => false);
+
+/** Marks a condition of `advance` that skipped ticks cannot change. Any other may go by the time, so each tick has to ask it. */
+export function allowingSkips(isDone: () => boolean): () => boolean {
+  timeless.add(isDone);
+  return isDone;
 }
 
 /** Advances by `ms` along with the clock. Resolves once everything due in that time has finished. */
@@ -135,6 +151,16 @@ export class VirtualClock implements Clock {
    * await waited; // → 'a second later'
    */
   wait(ms: number, signal: AbortSignal, dueInMs = ms): Promise<void> {
+    const checks = dueInMs > ms && ms > 0 ? { fromMs: this.#elapsedMs, everyMs: ms } : null;
+    return this.#wait(checks === null ? ms : dueInMs, signal, { checks });
+  }
+
+  /** @internal As in `Clock`. */
+  waitForTick(ms: number, signal: AbortSignal, ticker: Ticker): Promise<void> {
+    return this.#wait(ms, signal, { checks: null, ticks: { ticker, everyMs: ms } });
+  }
+
+  #wait(ms: number, signal: AbortSignal, kind: WaitKind): Promise<void> {
     return new Promise((resolve, reject) => {
       if (signal.aborted) {
         reject(signal.reason);
@@ -144,10 +170,9 @@ export class VirtualClock implements Clock {
         cancel();
         reject(signal.reason);
       };
-      const checks = dueInMs > ms && ms > 0 ? { fromMs: this.#elapsedMs, everyMs: ms } : null;
       const cancel = this.#add(
-        checks === null ? ms : dueInMs,
-        checks,
+        ms,
+        kind,
         () => {
           signal.removeEventListener('abort', onAbort);
           resolve();
@@ -174,7 +199,7 @@ export class VirtualClock implements Clock {
    * rings; // → 0
    */
   startTimer(ms: number, onTime: () => void): () => void {
-    return this.#add(ms, null, onTime);
+    return this.#add(ms, { checks: null }, onTime);
   }
 
   /**
@@ -210,7 +235,7 @@ export class VirtualClock implements Clock {
    * topology.events('ticks').map(({ atMs }) => atMs); // → [1000, 2000, 3000]
    * await topology.close();
    */
-  async advance(ms: number, isDone: () => boolean = () => false): Promise<void> {
+  async advance(ms: number, isDone: () => boolean = NEVER): Promise<void> {
     if (!Number.isFinite(ms) || ms < 0)
       throw new RangeError(`expected 0 or more milliseconds to advance a clock, found ${ms}`);
     await this.#moves.run(() => this.#moveTo(this.#elapsedMs + ms, isDone));
@@ -235,7 +260,7 @@ export class VirtualClock implements Clock {
     return () => this.#followers.delete(follower);
   }
 
-  #add(ms: number, checks: Wait['checks'], onTime: () => void, signal?: AbortSignal): () => void {
+  #add(ms: number, kind: WaitKind, onTime: () => void, signal?: AbortSignal): () => void {
     if (this.#waits.size >= WAITS_MAX)
       throw new RangeError(`${WAITS_MAX} waits are already open on this clock: advance it`);
     const ends = Array.from(waitObserversOf(this), (observe) => observe(signal));
@@ -247,7 +272,7 @@ export class VirtualClock implements Clock {
       cancel();
       onTime();
     };
-    const wait: Wait = { dueMs: this.#elapsedMs + Math.max(0, ms), end, checks };
+    const wait: Wait = { dueMs: this.#elapsedMs + Math.max(0, ms), end, ...kind };
     this.#waits.add(wait);
     return cancel;
   }
@@ -255,7 +280,11 @@ export class VirtualClock implements Clock {
   async #moveTo(endMs: number, isDone: () => boolean): Promise<void> {
     await untilIdle();
     let stops = 0;
+    // When something other than a tick has last happened.
+    let activeMs = this.#elapsedMs;
     for (let next = this.#nextWait(); next !== null && next.dueMs <= endMs && !isDone(); next = this.#nextWait()) {
+      if (next.ticks === undefined) activeMs = next.dueMs;
+      else if (timeless.has(isDone) && this.#skipTicks(activeMs, endMs)) continue;
       stops = next.dueMs > this.#elapsedMs ? 1 : stops + 1;
       if (stops > STOPS_MAX) {
         throw new Error(`${STOPS_MAX} waits have ended at one moment: something repeatedly waits for 0 ms`);
@@ -266,6 +295,30 @@ export class VirtualClock implements Clock {
       await untilIdle();
     }
     if (!isDone()) await this.#bringTo(endMs);
+  }
+
+  /** Moves each wait for a tick to the last tick before anything can happen. @returns whether it has moved one */
+  #skipTicks(activeMs: number, endMs: number): boolean {
+    // A follower acts without a wait, as when a session expires.
+    if (this.#followers.size > 0 || !this.isVirtual) return false;
+    let untilMs = endMs;
+    for (const { dueMs, ticks } of this.#waits) {
+      if (ticks === undefined) untilMs = Math.min(untilMs, dueMs);
+      // It has not ticked since then.
+      else if (dueMs - ticks.everyMs <= activeMs) return false;
+      else untilMs = Math.min(untilMs, this.#elapsedMs + ticks.ticker.restMs());
+    }
+    let hasMoved = false;
+    for (const wait of this.#waits) {
+      if (wait.ticks === undefined) continue;
+      const { ticker, everyMs } = wait.ticks;
+      const skippedMs = (Math.ceil((untilMs - wait.dueMs) / everyMs) - 1) * everyMs;
+      if (!(skippedMs > 0)) continue;
+      wait.dueMs += skippedMs;
+      ticker.onSkipped(skippedMs);
+      hasMoved = true;
+    }
+    return hasMoved;
   }
 
   async #bringTo(elapsedMs: number): Promise<void> {

@@ -14,6 +14,7 @@ import type { RestoreStatus } from '../../../../core/events/scheduling/stall.ts'
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import type { StoredTimes } from '../../../../core/events/time/held-partition.ts';
 import type { HeldItem } from '../../../../core/hooks/operator.ts';
+import type { Ticker } from '../../../../core/hooks/steps.ts';
 import type { HeldTime, LargeState, PipelineStatus } from '../pipeline-status.ts';
 import type { WatchedCall } from './call-watch.ts';
 import type { EventProgress } from './event-progress.ts';
@@ -57,6 +58,8 @@ export interface HandlerRunner {
   abort(matches: (event: PendingEvent) => boolean, reason: string): void;
   /** Runs time-based work, and returns null if nothing was due. Called regularly, while nothing else is uncommitted. */
   tick?: ((kind?: TickKind) => Promise<DoneOutcome | null>) | undefined;
+  /** Says which of those calls a test may skip. */
+  readonly ticker?: Ticker;
   /** Only a pipeline with `window` or `join` has them. */
   readonly clocks?: HoldView | null;
   /** Like `tick`, but deletes some of the keys' entries. Null if it has no more. Only operators have it. */

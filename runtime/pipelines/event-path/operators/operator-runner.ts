@@ -51,6 +51,7 @@ export class OperatorRunner implements HandlerRunner {
   readonly #parts: RunnerParts;
   /** Only operators that act on time need the pause that a tick takes. */
   readonly tick: HandlerRunner['tick'];
+  readonly ticker: Ticks;
   readonly clocks: HeldClocks | null;
   readonly #gate: TickGate;
   readonly #outcomes: BatchOutcomes;
@@ -68,6 +69,7 @@ export class OperatorRunner implements HandlerRunner {
     const { clocks } = parts;
     const ticks = new Ticks(parts, this.#outcomes, this.#gate);
     const tick = (kind: TickKind = 'all') => this.#gate.during(() => (kind === 'all' ? ticks.all() : ticks.release()));
+    this.ticker = ticks;
     this.clocks = clocks;
     this.tick = !parts.chain.ticks ? undefined : (kind) => clocks?.duringTick(() => tick(kind)) ?? tick(kind);
   }

@@ -48,6 +48,11 @@ export class TickGate {
     this.#wasInterrupted = true;
   }
 
+  /** A test's clock has skipped the ticks of this long. That is no pause. */
+  onSkipped(ms: number): void {
+    this.#activeMs += ms;
+  }
+
   /** Runs a batch or a tick. Its duration does not count as a pause. */
   async during<Result>(work: () => Promise<Result>): Promise<Result> {
     const nowMs = this.#clock.elapsedMs();

@@ -1,8 +1,11 @@
 /** Runs what is due in the operators without an event: a tick each second, and extra ticks for what the hold releases. */
 
+import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { DUE_MAX } from '../../../../core/events/operators/time-index.ts';
 import { setLimits } from '../../../../core/events/operators/time-limits.ts';
+import { untilIdleDueMs } from '../../../../core/events/operators/timed-operator.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
+import type { Ticker } from '../../../../core/hooks/steps.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import type { DoneOutcome } from '../../base/handler/outcome.ts';
 import { Applier } from './applier.ts';
@@ -11,11 +14,13 @@ import { emptyOutput, sizeOf } from './batch-output.ts';
 import { prepareTime, type RunnerParts, statesOf } from './runner-parts.ts';
 import type { TickGate } from './tick-gate.ts';
 
-export class Ticks {
+export class Ticks implements Ticker {
   readonly #parts: RunnerParts;
   readonly #applier: Applier;
   readonly #outcomes: BatchOutcomes;
   readonly #gate: TickGate;
+  /** The states of the last regular tick, if that has done nothing. */
+  #resting: readonly PartitionState[] | null = null;
 
   constructor(parts: RunnerParts, outcomes: BatchOutcomes, gate: TickGate) {
     this.#parts = parts;
@@ -36,6 +41,9 @@ export class Ticks {
     const nowMs = seams.clock.now();
     const hasBacklog = await this.#gate.backlogs();
     const { runningMs, suppliedMs } = this.#gate;
+    // While a source is down, ticks time that wait for the log.
+    let mayRest = suppliedMs > 0;
+    this.#resting = null;
     if (states === null) return null;
     if (this.#parts.clocks !== null) await this.#parts.clocks.load(states, 'tick');
     prepareTime(this.#parts, states);
@@ -50,6 +58,7 @@ export class Ticks {
       let tick = () => chain.tick(state, nowMs, runningMs);
       if (output.results?.isCareful) tick = await output.results.withoutRefused(tick, state);
       const outcome = this.#applier.apply(tick, { state, offset: -1, output, roomMax });
+      mayRest &&= outcome === 'applied' && !chain.hasMoreDue && !orders.isClosing(state);
       // The next tick does the rest.
       if (outcome === 'no room') {
         retry?.();
@@ -62,7 +71,27 @@ export class Ticks {
     const outcome = sizeOf(output) > 0 ? await this.#outcomes.of([], output) : null;
     if (sizeOf(output) === 0) orders.onCommitted();
     this.#parts.clocks?.afterTick(nowMs, Math.min(runningMs, suppliedMs));
+    if (mayRest && sizeOf(output) === 0) this.#resting = [...states.values()];
     return outcome;
+  }
+
+  /** After a tick that has done nothing, only idle time can make something due. A user's operator does not say when. */
+  restMs(): number {
+    const { links, seams } = this.#parts;
+    if (this.#resting === null) return 0;
+    const now = { nowMs: seams.clock.now(), runningMs: this.#gate.runningMs };
+    let restMs = Infinity;
+    for (const [at, { operator }] of links.entries()) {
+      if (operator.tick === undefined) continue;
+      if (operator.timed === undefined) return 0;
+      for (const table of this.#resting.flatMap(({ tables }) => tables[at] ?? []))
+        restMs = Math.min(restMs, untilIdleDueMs(operator.timed, table, now));
+    }
+    return restMs;
+  }
+
+  onSkipped(ms: number): void {
+    this.#gate.onSkipped(ms);
   }
 
   /** Emits what the hold has released, or an event has left. Other operators get no such tick, because they count on one each second. */

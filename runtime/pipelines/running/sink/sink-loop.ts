@@ -4,6 +4,7 @@ import { DISK_HOLD_MS } from '../../../../core/events/disk/disk-level.ts';
 import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import { STUCK_MS } from '../../../../core/events/scheduling/index-plan.ts';
 import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
+import type { Ticker } from '../../../../core/hooks/steps.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
 import { instantOf } from '../../../events/shared/seams.ts';
 import { Recounts } from '../../../kit/test-checks.ts';
@@ -54,6 +55,8 @@ export class SinkLoop {
   #tick: 'waiting' | 'due' | 'running' = 'waiting';
   /** What the tick that is due or running is for. */
   #tickKind: TickKind = 'all';
+  /** When the last tick began. */
+  #tickedMs = 0;
   #hasReleased = false;
   /** These functions are called once, at the next change. */
   #waiting: (() => void)[] = [];
@@ -108,8 +111,17 @@ export class SinkLoop {
     for (const one of this.#steps) waitMs = Math.min(waitMs, one.waitMs?.(now, pass) ?? Infinity);
     this.#setAlarm(waitMs, now);
     const isWaiting = intake.loadingSinceMs !== null || this.#monitor.hasLogged || this.#scheduler.counts.overdue > 0;
-    if (!this.isQuiet || isWaiting || (!this.#sink.isPaused && !intake.hasRoom)) this.#monitor.watch();
+    if ((!this.isQuiet && !this.#isTestTick) || isWaiting || (!this.#sink.isPaused && !intake.hasRoom))
+      this.#monitor.watch();
     this.wake();
+  }
+
+  /** In a test, a tick alone is no reason to look for a stall. That timer would keep the clock from skipping ticks. */
+  get #isTestTick(): boolean {
+    const { committer, options } = this.#parts;
+    const { clock } = options.seams;
+    if (!clock.isVirtual || this.#tick !== 'running' || this.#tickedMs !== clock.elapsedMs()) return false;
+    return committer.isIdle && this.#sink.report.stall() === null;
   }
 
   /** The steps of `onChange`, in order. Null stands for a part that this pipeline does not have. */
@@ -232,11 +244,23 @@ export class SinkLoop {
 
   async keepTicking(): Promise<void> {
     const signal = this.#sink.closing;
+    const { clock } = this.#parts.options.seams;
     while (!signal.aborted) {
-      await this.#parts.options.seams.clock.wait(TICK_MS, signal).catch(() => {}); // closed
+      await (clock.waitForTick?.(TICK_MS, signal, this.#ticker) ?? clock.wait(TICK_MS, signal)).catch(() => {}); // closed
       this.tickSoon();
     }
   }
+
+  /** A paused sink gives its runner no ticks, so that one must not count the skipped ones as running time. */
+  readonly #ticker: Ticker = {
+    restMs: () => {
+      if (this.hasTick || !this.isQuiet) return this.#sink.isPaused ? Infinity : 0;
+      return this.#parts.waitingLetters?.hasBatches ? 0 : (this.#parts.options.runner.ticker?.restMs() ?? 0);
+    },
+    onSkipped: (ms) => {
+      if (!this.hasTick) this.#parts.options.runner.ticker?.onSkipped(ms);
+    },
+  };
 
   /** For a runner that ticks. A paused sink ticks after its resume. */
   tickSoon(): void {
@@ -267,6 +291,7 @@ export class SinkLoop {
   #tickWhenQuiet(): void {
     if (this.#scheduler.totals.out > 0) return;
     this.#tick = 'running';
+    this.#tickedMs = this.#parts.options.seams.clock.elapsedMs();
     void this.#parts.options.runner.tick?.(this.#tickKind).then((outcome) => {
       if (outcome === null || this.#sink.closing.aborted) this.#tick = 'waiting';
       else {
