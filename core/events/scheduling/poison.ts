@@ -68,6 +68,15 @@ export interface GivenUp {
   readonly thrown?: Failure | undefined;
 }
 
+export function givenUpBy(policy: 'dead-letter' | 'skip', letter: DeadLetter, message: string): GivenUp {
+  return { fate: policy === 'skip' ? 'skipped' : policy, letter, message };
+}
+
+/** The error for the caller of a request. */
+export function causeOfGivenUp({ thrown }: GivenUp): object | undefined {
+  return thrown && { ...thrown, name: thrown.isDeclared ? 'NonRetryableError' : 'Error' };
+}
+
 /** An event's handler reports that its target is unavailable. */
 export interface Outage {
   /** The elapsed time of the first call that reported it. */

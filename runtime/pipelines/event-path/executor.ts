@@ -24,7 +24,13 @@ import { FailureStreaks } from '../../../core/events/scheduling/failure-streaks.
 import { LONG_WAIT_MS } from '../../../core/events/scheduling/index-plan.ts';
 import type { ParkedSelection } from '../../../core/events/scheduling/parked-events.ts';
 import type { PendingEvent } from '../../../core/events/scheduling/pending-event.ts';
-import { decideAfterFailure, type GivenUp, type Retry } from '../../../core/events/scheduling/poison.ts';
+import {
+  causeOfGivenUp,
+  decideAfterFailure,
+  type GivenUp,
+  givenUpBy,
+  type Retry,
+} from '../../../core/events/scheduling/poison.ts';
 import type { Scheduler } from '../../../core/events/scheduling/scheduler.ts';
 import { pauseMsOf } from '../../../core/events/scheduling/shared-limiter.ts';
 import { PendingTimer } from '../../../core/events/scheduling/timers.ts';
@@ -472,9 +478,10 @@ export class Executor implements RunSource, CommitListener {
     const handled: Delivery[] = [];
     for (const commit of commits) {
       this.#count(commit);
+      const failed = batchOf(commit)?.failed;
       for (const event of commit.events) {
         this.#reports?.end(event, 'done');
-        if (commit.type === 'handled' && event.kind.callsHandler) handled.push(event.delivery);
+        if (commit.type === 'handled' && event.kind.callsHandler && !failed?.has(event)) handled.push(event.delivery);
         this.#scheduler.finish(event);
       }
     }
@@ -658,7 +665,7 @@ export class Executor implements RunSource, CommitListener {
       this.#commit({
         type: 'given-up',
         events: [event],
-        result: refusal(event.delivery, reason, givenUp.message, ofOnFailure?.result, causeOf(givenUp)),
+        result: refusal(event.delivery, reason, givenUp.message, ofOnFailure?.result, causeOfGivenUp(givenUp)),
         record: hasResult
           ? ofOnFailure.record
           : this.#withoutTimer(event, givenUp.fate === 'skipped' ? 'gone' : 'dead'),
@@ -754,14 +761,6 @@ export class Executor implements RunSource, CommitListener {
       for (const release of releases) release();
     };
   }
-}
-
-function causeOf({ thrown }: GivenUp): object | undefined {
-  return thrown && { ...thrown, name: thrown.isDeclared ? 'NonRetryableError' : 'Error' };
-}
-
-function givenUpBy(policy: 'dead-letter' | 'skip', letter: DeadLetter, message: string): GivenUp {
-  return { fate: policy === 'skip' ? 'skipped' : policy, letter, message };
 }
 
 function nameOf({ delivery: { event, key } }: PendingEvent): string {

@@ -3,11 +3,12 @@
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { keyOf } from '../../../core/events/envelope/envelope.ts';
 import type { PendingEvent } from '../../../core/events/scheduling/pending-event.ts';
+import type { GivenUp } from '../../../core/events/scheduling/poison.ts';
 import { type Ended, entryName, entryText, stampAfter } from '../../../core/events/timeline/entry.ts';
 import { timelineEventOf } from '../../../core/events/timeline/present.ts';
 import type { PipelineStore } from '../base/state/pipeline-store.ts';
 import type { Emission } from '../base/topics/topics.ts';
-import { type Commit, type CommitPart, lettersOf, recordOf } from './commit/commit.ts';
+import { batchOf, type Commit, type CommitPart, lettersOf, recordOf } from './commit/commit.ts';
 import type { Draft } from './commit/draft.ts';
 
 /** What the pipelines of a process share. With one stamp for all, an emitted event's entry always follows its cause. */
@@ -46,7 +47,7 @@ export class TimelineWriter implements CommitPart {
     const shared = this.#shared;
     const atMs = Math.floor(draft.nowMs);
     const expiresMs = atMs + shared.keepMs();
-    const emittedBy = causesOf(this.#emittedOf(commit, draft), commit.events);
+    const emittedBy = causesOf(this.#emittedOf(commit, draft), commit);
     for (const pending of commit.events) {
       const { partition, key } = pending.delivery;
       const ended = key === null ? null : this.#endOf(pending, commit, { atMs, emitted: emittedBy(pending) });
@@ -84,7 +85,7 @@ export class TimelineWriter implements CommitPart {
       event: timelineEventOf(delivery),
       outcome: letter === undefined ? outcome : 'dead-letter',
       attempts: letter?.attempts ?? (hasStarted ? pending.attempt : pending.attempt - 1),
-      error: ('givenUp' in commit ? commit.givenUp.message : this.#errors.get(pending)) ?? letter?.cause.message,
+      error: givenUpIn(commit, pending)?.message ?? this.#errors.get(pending) ?? letter?.cause.message,
       emitted,
       record: recordOf(commit),
       entries: commit.result.entries,
@@ -92,8 +93,14 @@ export class TimelineWriter implements CommitPart {
   }
 }
 
-function outcomeOf(commit: Commit, { kind }: PendingEvent): Ended['outcome'] | null {
-  if (commit.type === 'given-up') return commit.givenUp.fate;
+function givenUpIn(commit: Commit, pending: PendingEvent): GivenUp | undefined {
+  return 'givenUp' in commit ? commit.givenUp : batchOf(commit)?.failed?.get(pending);
+}
+
+function outcomeOf(commit: Commit, pending: PendingEvent): Ended['outcome'] | null {
+  const { kind } = pending;
+  const givenUp = commit.type === 'given-up' ? commit.givenUp : batchOf(commit)?.failed?.get(pending);
+  if (givenUp !== undefined) return givenUp.fate;
   if (commit.type !== 'dropped') return kind.doneAs;
   return kind.isPublished && (commit.reason === 'expired' || commit.reason === 'cancelled') ? commit.reason : null;
 }
@@ -103,12 +110,11 @@ function clockName(partition: number): string {
 }
 
 /** A batch does not say which event caused what. What it emits for a key goes to that key's last event. */
-function causesOf(
-  emitted: Ended['emitted'],
-  events: readonly PendingEvent[],
-): (event: PendingEvent) => Ended['emitted'] {
+function causesOf(emitted: Ended['emitted'], commit: Commit): (event: PendingEvent) => Ended['emitted'] {
+  const { events } = commit;
   if (events.length === 1 || emitted.length === 0) return () => emitted;
-  const lastOfKey = new Map(events.map((event) => [event.delivery.key, event]));
+  const applied = events.filter((event) => !batchOf(commit)?.failed?.has(event));
+  const lastOfKey = new Map(applied.map((event) => [event.delivery.key, event]));
   const byCause = new Map<PendingEvent | undefined, Ended['emitted'][number][]>();
   for (const one of emitted) {
     const cause = lastOfKey.get(one.key);

@@ -4,6 +4,7 @@ import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { RepliedResult } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
 
 export type Outcome =
   /** These succeeded without effects. Settling costs more than most handlers, so they are reported together. */
@@ -29,6 +30,8 @@ export interface DoneOutcome {
 export interface OperatorBatch {
   /** Their state, which is committed or rolled back with the result. */
   readonly staged?: StagedState;
+  /** Those of its events that an operator has thrown on. `letters` and `skipped` include them. */
+  readonly failed?: ReadonlyMap<PendingEvent, GivenUp>;
   /** Dead letters of events that operators derived from these; written in the same transaction. */
   readonly letters?: readonly DeadLetter[];
   /** The number of derived events that were dropped without a dead letter. */
@@ -37,7 +40,7 @@ export interface OperatorBatch {
   readonly unhandled?: number;
   /** For a tick: the next one should follow its commit at once. */
   readonly hasMoreDue?: boolean;
-  /** Call it if the commit is refused. True: a result is at fault, and will fail by itself in the next run. Never rejects. */
+  /** Call it if the commit is refused. True: a result or a failed event may be at fault, and will fail by itself in the next run. Never rejects. */
   readonly blameResult?: () => Promise<boolean>;
   /** Whether `blameResult` has returned true. */
   readonly isBlamed?: () => boolean;

@@ -5,7 +5,6 @@ import { addCounts } from '../../../../core/events/operators/discard-rate.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { StateFullError } from '../../../../core/events/operators/state-table.ts';
 import { UnclearStateError } from '../../../../core/events/operators/unclear-state.ts';
-import { failureOf } from '../../../../core/events/results/failure.ts';
 import { asRequest, type Reply } from '../../../../core/events/results/reply.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { type ChainOutput, OperatorError } from '../../../../core/hooks/operator-chain.ts';
@@ -24,7 +23,7 @@ interface ApplyOptions {
   readonly roomMax: number;
 }
 
-export type Applied = 'applied' | 'no room' | 'outage' | ReturnType<typeof failedBy>;
+export type Applied = 'applied' | 'no room' | 'outage' | { readonly error: unknown };
 
 export class Applier {
   readonly #parts: RunnerParts;
@@ -68,7 +67,7 @@ export class Applier {
         this.#parts.states.hold(error.message);
         return 'outage';
       }
-      return state.failure !== null || this.#parts.haltIfBug(error) ? 'outage' : failedBy(error);
+      return state.failure !== null || this.#parts.haltIfBug(error) ? 'outage' : { error };
     }
   }
 
@@ -88,7 +87,7 @@ export class Applier {
     for (const one of outputs) {
       const { event, topic, discard, failure } = one;
       if (failure !== undefined) {
-        output.badResults.push({ ...failure, event, partition: state.partition });
+        output.badResults.push({ ...failure, event, partition: state.partition, offset });
         continue;
       }
       const id = one === request ? replyId : undefined;
@@ -122,11 +121,4 @@ function filtered(id: string, outputs: readonly ChainOutput[]): Reply {
       ? 'the operators dropped it, kept it, or sent it to another topic'
       : `operator ${discard.operator} discarded it (${discard.cause}): ${discard.detail}`;
   return { id, error: { reason: 'filtered', message } };
-}
-
-function failedBy(error: unknown) {
-  const { message, stack } = failureOf(error instanceof OperatorError ? error.cause : error);
-  const failure = { message, stack, retryable: false };
-  if (!(error instanceof OperatorError)) return { failure };
-  return { failure, by: { plugin: error.plugin, hook: `operator ${error.operator}` } };
 }

@@ -15,12 +15,15 @@ import type { Seams } from '../../../events/shared/seams.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import { letterOf } from '../dead-letters/dead-letters.ts';
+import { type CausedLetter, stepOf } from './failed-events.ts';
 
 const MARK = 'resumeafter';
 
 export interface PlacedResult extends ResultFailure {
   readonly event: CloudEvent;
   readonly partition: number;
+  /** Of the event that has released it; -1 for a tick. */
+  readonly offset: number;
 }
 
 interface BadResultsOptions {
@@ -46,11 +49,12 @@ export class BadResults {
     return onPoison === 'dead-letter' || onPoison === 'skip';
   }
 
-  giveUp(results: readonly PlacedResult[]): { readonly letters: readonly DeadLetter[]; readonly skipped: number } {
+  giveUp(results: readonly PlacedResult[]): { readonly letters: readonly CausedLetter[]; readonly skipped: number } {
     const { config, seams } = this.#options;
-    const letters = results.map((result) => this.#letterOf(result));
+    const letters = results.map((result) => ({ offset: result.offset, letter: this.#letterOf(result) }));
     if (config.handling.onPoison !== 'skip') return { letters, skipped: 0 };
-    for (const { cause } of letters) logFailure(seams.log, { kind: 'skip', text: 'a result is skipped' }, cause);
+    for (const { letter } of letters)
+      logFailure(seams.log, { kind: 'skip', text: 'a result is skipped' }, letter.cause);
     return { letters: [], skipped: letters.length };
   }
 
@@ -77,7 +81,7 @@ export class BadResults {
         pipeline: config.name,
         attempts: 1,
         failure: failureOf(error.cause),
-        by: { plugin: error.plugin, hook: `operator ${error.operator}` },
+        by: stepOf(error),
         partitions: topic.propagator.partitionCount() ?? undefined,
         nowMs: seams.clock.now(),
       },

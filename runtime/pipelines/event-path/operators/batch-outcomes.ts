@@ -11,6 +11,7 @@ import type { DoneOutcome, OperatorBatch } from '../../base/handler/outcome.ts';
 import type { StagedTables } from '../../base/state/operator-states.ts';
 import type { BatchOutput } from './batch-output.ts';
 import type { BatchCounts } from './discards.ts';
+import { effectsOf, runAlone } from './failed-events.ts';
 import type { StageResult } from './handler-stage.ts';
 import type { HeldClocks } from './held-clocks.ts';
 import type { RunnerParts } from './runner-parts.ts';
@@ -35,6 +36,8 @@ export class BatchOutcomes {
     const { result, letters, skipped, givenUp } = handled;
     this.#parts.clocks?.onHandled(passed, result.events ?? []);
     const bad = this.#parts.badResults.giveUp(output.badResults);
+    const ofHandler = letters.map((letter) => ({ offset: letter.offset ?? -1, letter }));
+    const lost = effectsOf(output.failed, [...bad.letters, ...ofHandler]);
     for (const { partition, offset } of givenUp) if (offset >= 0) output.unhandled.add(`${partition}/${offset}`);
     const held = this.#parts.clocks?.stage([...states.values()], events);
     const tables = this.#parts.states.stage([...states.values()], changes);
@@ -42,7 +45,11 @@ export class BatchOutcomes {
     return {
       status: 'done',
       events,
-      result: { ...result, events: published, replies: [...output.replies, ...(result.replies ?? [])] },
+      result: {
+        ...result,
+        events: published,
+        replies: [...output.replies, ...lost.replies, ...(result.replies ?? [])],
+      },
       batch: {
         ...this.#blameOf(output),
         staged: this.#staged(output, tables, held, {
@@ -52,16 +59,18 @@ export class BatchOutcomes {
           withoutRow: output.withoutRow,
         }),
         unhandled: output.unhandled.size,
-        letters: [...bad.letters, ...letters],
-        skipped: bad.skipped + skipped,
+        failed: output.failed,
+        letters: lost.letters,
+        skipped: lost.skipped + bad.skipped + skipped,
         // A user's operator cannot ask, so a large tick counts as asking.
         hasMoreDue: output.hasMoreDue || published.length >= DUE_MAX,
       },
     };
   }
 
-  #blameOf({ results }: BatchOutput): Pick<OperatorBatch, 'blameResult' | 'isBlamed'> {
+  #blameOf({ results, failed }: BatchOutput): Pick<OperatorBatch, 'blameResult' | 'isBlamed'> {
     const { refused } = this.#parts;
+    if (failed.size > 0) return { blameResult: async () => runAlone(failed) };
     if (refused === null || results === undefined || results.outputs.length === 0) return {};
     return { blameResult: () => refused.blame(results), isBlamed: () => results.isBlamed };
   }

@@ -3,6 +3,8 @@
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { Reply } from '../../../../core/events/results/reply.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
 import type { ChainDiscard } from '../../../../core/hooks/operator-chain.ts';
 import type { PlacedResult } from './bad-results.ts';
 import type { NotedResults } from './refused-results.ts';
@@ -21,6 +23,7 @@ export interface BatchOutput {
   /** For requests that no operator output carries on. */
   readonly replies: Reply[];
   readonly badResults: PlacedResult[];
+  readonly failed: Map<PendingEvent, GivenUp>;
   readonly results: NotedResults | undefined;
   hasMoreDue: boolean;
 }
@@ -33,6 +36,7 @@ export function emptyOutput(results?: NotedResults): BatchOutput {
     passed: [],
     replies: [],
     badResults: [],
+    failed: new Map(),
     hasMoreDue: false,
     discards: [],
     inputs: [],

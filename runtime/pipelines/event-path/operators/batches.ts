@@ -1,21 +1,22 @@
 /**
  * Runs a batch of events through the operators, in the order of their offsets.
  *
- * Operators are functions, so an event that makes one throw would fail again and is not retried. Later events of its partition move to
- * the next batch, so that none overtakes it.
+ * An event that makes an operator throw is not retried. Usually its batch gives it up (failed-events.ts). Otherwise the later events of its
+ * partition move to the next batch, so that none overtakes it.
  * Bound: a batch ends before the event that would bring it above `changesMax` outputs and changed keys.
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
-import type { ChainOutput } from '../../../../core/hooks/operator-chain.ts';
+import { type ChainOutput, OperatorError } from '../../../../core/hooks/operator-chain.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { causeOf, deriveId, withOwnIdentity } from '../../base/handler/causes.ts';
 import type { Outcome } from '../../base/handler/outcome.ts';
 import { Applier } from './applier.ts';
 import type { BatchOutcomes } from './batch-outcomes.ts';
 import { type BatchOutput, emptyOutput } from './batch-output.ts';
+import { FAILED_MAX, failureIn, stepOf } from './failed-events.ts';
 import { pastOperators } from './handler-stage.ts';
 import { prepareTime, type RunnerParts, statesOf } from './runner-parts.ts';
 
@@ -60,6 +61,7 @@ export class Batches {
     const rollbacks = this.#outcomes.rollbacks;
     const [done, left, failed]: [PendingEvent[], PendingEvent[], Outcome[]] = [[], [], []];
     const halted = new Set<number>();
+    let applied = 0;
     const { clock } = this.#parts.seams;
     const undos = Array.from(states.values(), (state) => state.savepoint());
     for (const pending of batch) {
@@ -76,29 +78,29 @@ export class Batches {
         for (const undo of undos) undo();
         return { done: [], left: batch, failed: [], output: emptyOutput() };
       }
-      const roomMax = done.length === 0 ? Number.POSITIVE_INFINITY : this.#parts.changesMax;
+      const roomMax = applied === 0 ? Number.POSITIVE_INFINITY : this.#parts.changesMax;
       const { offset, timeMs, topicId, replyId } = delivery;
       const options = { state, offset, timeMs, topicId, replyId, output, roomMax };
       const { sharedValues } = state;
       const outcome = this.#applier.apply(act, options);
-      if (outcome !== 'applied' && state.sharedValues > sharedValues && done.length > 0) {
+      if (outcome !== 'applied' && state.sharedValues > sharedValues && applied > 0) {
         // The event may have changed a large value in place, which only the start of the batch has as it was.
         for (const undo of undos) undo();
         const at = batch.indexOf(pending);
         const again = await this.#applyAll(batch.slice(0, at), states);
         return { ...again, left: [...again.left, ...batch.slice(at)] };
       }
-      if (outcome === 'applied') done.push(pending);
-      else if (outcome === 'outage') {
-        left.push(pending);
+      const givenUp = typeof outcome === 'string' ? null : this.#parts.failedEvents.giveUp(pending, outcome.error);
+      if (outcome === 'applied') applied += 1;
+      if (givenUp !== null) output.failed.set(pending, givenUp);
+      if (outcome === 'applied' || givenUp !== null) done.push(pending);
+      else {
         halted.add(delivery.partition);
-      } else if (outcome === 'no room') {
-        left.push(pending);
-        for (const partition of states.keys()) halted.add(partition);
-      } else {
-        halted.add(delivery.partition);
-        failed.push({ status: 'failed', events: [pending], ...outcome });
+        if (typeof outcome === 'string') left.push(pending);
+        else failed.push(failedOutcome(pending, outcome.error));
       }
+      if (outcome === 'no room' || output.failed.size === FAILED_MAX)
+        for (const partition of states.keys()) halted.add(partition);
     }
     return { done, left, failed, output };
   }
@@ -129,4 +131,9 @@ export class Batches {
       return own === output.event ? output : { ...output, event: own };
     });
   }
+}
+
+function failedOutcome(event: PendingEvent, error: unknown): Outcome {
+  const by = error instanceof OperatorError ? { by: stepOf(error) } : {};
+  return { status: 'failed', events: [event], failure: failureIn(error), ...by };
 }

@@ -20,6 +20,7 @@ import type { Intake } from '../intake/intake.ts';
 import type { Limiters } from '../limiters.ts';
 import { BadResults } from './bad-results.ts';
 import { Discards, type DiscardsByPipeline } from './discards.ts';
+import { FailedEvents } from './failed-events.ts';
 import { HandlerStage } from './handler-stage.ts';
 import { HeldClocks, type Hold } from './held-clocks.ts';
 import { OperatorRunner } from './operator-runner.ts';
@@ -90,6 +91,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     links,
     chain,
     badResults,
+    failedEvents: new FailedEvents({ config: checked.config, topic: topics.named(topic), clock: seams.clock }),
     refused:
       chain.ticks && badResults.areGivenUp
         ? new RefusedResults({ topics, chain, to: stage === null ? to : null })

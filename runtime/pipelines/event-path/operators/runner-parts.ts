@@ -8,6 +8,7 @@ import type { CompleteSubscription } from '../../base/plugins/complete-propagato
 import type { OperatorStates } from '../../base/state/operator-states.ts';
 import type { BadResults } from './bad-results.ts';
 import type { Discards } from './discards.ts';
+import type { FailedEvents } from './failed-events.ts';
 import type { HandlerStage } from './handler-stage.ts';
 import type { HeldClocks } from './held-clocks.ts';
 import type { RefusedResults } from './refused-results.ts';
@@ -22,6 +23,7 @@ export interface RunnerParts {
   readonly links: readonly ChainLink[];
   readonly chain: OperatorChain;
   readonly badResults: BadResults;
+  readonly failedEvents: FailedEvents;
   /** Null unless there can be results, and they may fail alone. */
   readonly refused: RefusedResults | null;
   /** @returns whether the error was a broken invariant, and has halted the pipeline */

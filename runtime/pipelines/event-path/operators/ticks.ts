@@ -11,6 +11,7 @@ import type { DoneOutcome } from '../../base/handler/outcome.ts';
 import { Applier } from './applier.ts';
 import type { BatchOutcomes } from './batch-outcomes.ts';
 import { emptyOutput, sizeOf } from './batch-output.ts';
+import { failureIn } from './failed-events.ts';
 import { prepareTime, type RunnerParts, statesOf } from './runner-parts.ts';
 import type { TickGate } from './tick-gate.ts';
 
@@ -65,7 +66,7 @@ export class Ticks implements Ticker {
         break;
       }
       if (outcome === 'applied' && !chain.hasMoreDue && sizeOf(output) - sizeBefore < DUE_MAX) orders.onTicked(state);
-      if (typeof outcome !== 'string') this.#reportTick(outcome.failure);
+      if (typeof outcome !== 'string') this.#reportTick(failureIn(outcome.error));
       if (!output.states.has(state.partition)) state.skip();
     }
     const outcome = sizeOf(output) > 0 ? await this.#outcomes.of([], output) : null;
@@ -111,7 +112,7 @@ export class Ticks implements Ticker {
       if (output.results?.isCareful) tick = await output.results.withoutRefused(tick, state);
       const outcome = this.#applier.apply(tick, { state, offset: -1, output, roomMax });
       if (outcome === 'no room') retry();
-      if (typeof outcome !== 'string') this.#reportTick(outcome.failure);
+      if (typeof outcome !== 'string') this.#reportTick(failureIn(outcome.error));
       if (!output.states.has(state.partition)) state.skip();
     }
     return sizeOf(output) === 0 ? null : await this.#outcomes.of([], output);
