@@ -10,10 +10,13 @@ import { Badge, clockText, countText, durationText, type Tone } from './widgets.
 
 const CHANGES_MAX = 8;
 
-const OUTCOMES: Readonly<Record<TimelineEntry['outcome'], readonly [tone: Tone, icon: IconName, label: string]>> = {
+type Fate = TimelineEntry['outcome'] | 'discarded';
+
+const OUTCOMES: Readonly<Record<Fate, readonly [tone: Tone, icon: IconName, label: string]>> = {
   handled: ['good', 'check', 'Handled'],
   set: ['quiet', 'edit', 'Edited'],
   'dead-letter': ['bad', 'cross', 'Dead letter'],
+  discarded: ['warn', 'cross', 'Discarded'],
   skipped: ['warn', 'cross', 'Skipped'],
   expired: ['warn', 'schedules', 'Expired'],
   cancelled: ['quiet', 'cross', 'Cancelled'],
@@ -82,7 +85,8 @@ interface EntryProps {
 }
 
 function Entry({ entry, before, isWhole, isOfRun, isMarked }: EntryProps): JSX.Element {
-  const { pipeline, atMs, event, outcome, attempts, error, reason, emitted, moreEmitted, cursor } = entry;
+  const { pipeline, atMs, event, attempts, error, discarded, reason, emitted, moreEmitted, cursor } = entry;
+  const outcome = entry.outcome === 'handled' && discarded !== undefined ? 'discarded' : entry.outcome;
   const failure = ['bad', 'cross', entry.labels?.status === 'held' ? 'Held' : 'Failed'] as const;
   const [tone, icon, label] = outcome === 'handled' && isRunFailure(entry) ? failure : OUTCOMES[outcome];
   const { topic, id, partition, offset } = event;
@@ -117,6 +121,11 @@ function Entry({ entry, before, isWhole, isOfRun, isMarked }: EntryProps): JSX.E
           )}
         </p>
         {reason !== undefined && <p class="quiet">Waits because {reason}.</p>}
+        {discarded !== undefined && (
+          <p class="cause warn">
+            Operator {discarded.operator} has discarded it ({discarded.cause}): {discarded.detail}
+          </p>
+        )}
         {error !== undefined && (
           <p class={`cause ${outcome === 'handled' ? 'warn' : 'bad'}`}>
             {outcome === 'handled' && 'Failed at first: '}

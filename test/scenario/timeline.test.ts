@@ -8,9 +8,11 @@ import { defineHandler } from '../../core/hooks/index.ts';
 import { connectRuntime } from '../../runtime/app/client.ts';
 import { start, type TimelineEntry } from '../../runtime/app/index.ts';
 import { testTopology, VirtualClock } from '../../runtime/app/testing.ts';
+import { timelineRows } from '../../runtime/cli/events/timeline.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
 import { assert, suite } from '../support/suite.ts';
+import { reading, windowOf } from '../support/time-topology.ts';
 
 const timeline = suite('scenario/timeline');
 
@@ -244,6 +246,31 @@ timeline('a search for keys that meets damage in the store waits for its rebuild
     await runtime.close();
     rmSync(dataDir, { recursive: true, force: true });
   }
+});
+
+timeline('an event that an operator discards says so, with its cause, and keeps its outcome', async () => {
+  const topology = await testTopology({
+    propagator: 'log',
+    timeline: ON,
+    pipelines: [{ name: 'counts', topic: 'in', operators: [windowOf(1)], to: 'out' }],
+  });
+  await topology.publish('in', [reading('ada', 5), reading('ada', 0), reading('ada', 5)]);
+  const entries = await topology.timeline('ada');
+  await topology.close();
+  assert.equal(
+    entries.map(({ outcome, discarded }) => [outcome, discarded?.operator, discarded?.cause]),
+    [
+      ['handled', undefined, undefined],
+      ['handled', 'window', 'late'],
+      ['handled', undefined, undefined],
+    ],
+  );
+  const rows = timelineRows(entries);
+  assert.equal(
+    rows.map((cells) => cells[3]),
+    ['handled', 'discarded', 'handled'],
+  );
+  assert.match(rows[1]?.[5] ?? '', /^late in window: event .* behind the watermark/);
 });
 
 timeline.run();

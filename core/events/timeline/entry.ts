@@ -59,6 +59,11 @@ export interface TimelineEntry {
   readonly attempts: number;
   /** The message of the last failure, even if a later attempt succeeded. */
   readonly error?: string;
+  /**
+   * Present if an operator has discarded the event, or something that it was turned into. `cause` is a name such as `late`. The `outcome`
+   * is then still `handled`.
+   */
+  readonly discarded?: { readonly operator: string; readonly cause: string; readonly detail: string };
   /** The key's state afterwards, or null if it has none. Absent if neither state nor timers have changed. */
   readonly state?: unknown;
   /** The key's timers afterwards. Present whenever `state` is. */
@@ -90,6 +95,7 @@ export interface TimelineEntry {
 export interface Ended extends Pick<TimelineEntry, 'atMs' | 'event' | 'attempts' | 'emitted'> {
   readonly outcome: EndedOutcome;
   readonly error: string | undefined;
+  readonly discarded?: TimelineEntry['discarded'] | undefined;
   /** Undefined: unchanged. */
   readonly record: string | null | undefined;
   readonly entries?: EntryChanges | undefined;
@@ -98,7 +104,16 @@ export interface Ended extends Pick<TimelineEntry, 'atMs' | 'event' | 'attempts'
 type Details = Partial<
   Pick<
     TimelineEntry,
-    'error' | 'emitted' | 'moreEmitted' | 'state' | 'timers' | 'isCut' | 'labels' | 'entries' | 'moreEntries'
+    | 'error'
+    | 'discarded'
+    | 'emitted'
+    | 'moreEmitted'
+    | 'state'
+    | 'timers'
+    | 'isCut'
+    | 'labels'
+    | 'entries'
+    | 'moreEntries'
   >
 >;
 type EventRow = [topic: string, id: string, type: string, more: Partial<TimelineEvent>];
@@ -126,12 +141,17 @@ export function stampAfter(last: number, nowMs: number): number {
   return Math.max(last + 1, Math.floor(nowMs) * STAMPS_PER_MS);
 }
 
-export function entryText({ atMs, outcome, attempts, event, error, emitted, record, entries }: Ended): string {
+export function entryText(ended: Ended): string {
+  const { atMs, outcome, attempts, event, error, discarded, emitted, record, entries } = ended;
   const { topic, id, type, partition, offset, timer, task, redriveOf } = event;
   const more = { partition, offset, timer, task, redriveOf };
   const isCut = typeof record === 'string' && record.length > ENTRY_RECORD_MAX;
   const details: { -readonly [Name in keyof Details]: Details[Name] } = isCut ? cutRecord(record) : {};
   if (error !== undefined) details.error = shortened(error);
+  if (discarded !== undefined) {
+    const { operator, cause, detail } = discarded;
+    details.discarded = { operator, cause: shortened(cause), detail: shortened(detail) };
+  }
   if (emitted.length > 0) details.emitted = emitted.slice(0, ENTRY_ITEMS_MAX);
   if (emitted.length > ENTRY_ITEMS_MAX) details.moreEmitted = emitted.length - ENTRY_ITEMS_MAX;
   if (entries !== undefined) Object.assign(details, changedEntries(entries));

@@ -44,16 +44,18 @@ export function timelineRows(entries: readonly TimelineEntry[]): string[][] {
 }
 
 function cellsOf(entry: TimelineEntry, state: string): string[] {
-  const { atMs, pipeline, event, outcome, attempts, reason, error, emitted, labels } = entry;
+  const { atMs, pipeline, event, outcome, attempts, reason, error, discarded, emitted, labels } = entry;
   const details = [
     reason,
     error && `error: ${error}`,
+    discarded && `${discarded.cause} in ${discarded.operator}: ${discarded.detail}`,
     ...(isRun(entry) ? describeRun(entry) : [state, labels && `labels: ${labelsText(labels)}`, describeEntries(entry)]),
     emitted.length > 0 && `emitted to ${[...new Set(emitted.map(({ topic }) => topic))].join(', ')}`,
   ];
   const what =
     event.timer !== undefined ? `timer ${event.timer}` : event.task !== undefined ? `task ${event.task}` : event.type;
-  return [new Date(atMs).toISOString(), pipeline, what, outcome, String(attempts), details.filter(Boolean).join('; ')];
+  const fate = outcome === 'handled' && discarded !== undefined ? 'discarded' : outcome;
+  return [new Date(atMs).toISOString(), pipeline, what, fate, String(attempts), details.filter(Boolean).join('; ')];
 }
 
 function describeEntries({ entries }: TimelineEntry): string {

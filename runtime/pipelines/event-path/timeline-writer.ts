@@ -89,6 +89,7 @@ export class TimelineWriter implements CommitPart {
       emitted,
       record: recordOf(commit),
       entries: commit.result.entries,
+      discarded: batchOf(commit)?.discarded?.get(pending),
     };
   }
 }

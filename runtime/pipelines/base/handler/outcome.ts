@@ -5,6 +5,7 @@ import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { RepliedResult } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
+import type { ChainDiscard } from '../../../../core/hooks/operator-chain.ts';
 
 export type Outcome =
   /** These succeeded without effects. Settling costs more than most handlers, so they are reported together. */
@@ -38,6 +39,8 @@ export interface OperatorBatch {
   readonly skipped?: number;
   /** How many of the events were discarded by an operator, or given up by the handler after it. They do not count as handled. */
   readonly unhandled?: number;
+  /** For the timeline: why an operator has discarded an event. */
+  readonly discarded?: ReadonlyMap<PendingEvent, ChainDiscard>;
   /** For a tick: the next one should follow its commit at once. */
   readonly hasMoreDue?: boolean;
   /** Call it if the commit is refused. True: a result or a failed event may be at fault, and will fail by itself in the next run. Never rejects. */

@@ -52,6 +52,7 @@ export class BatchOutcomes {
       },
       batch: {
         ...this.#blameOf(output),
+        discarded: output.discarded,
         staged: this.#staged(output, tables, held, {
           inputs: output.inputs,
           stepCounts: output.stepCounts,

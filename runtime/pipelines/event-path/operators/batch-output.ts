@@ -11,6 +11,8 @@ import type { NotedResults } from './refused-results.ts';
 
 export interface BatchOutput {
   readonly discards: ChainDiscard[];
+  /** The first discard that each event has led to. */
+  readonly discarded: Map<PendingEvent, ChainDiscard>;
   readonly inputs: number[];
   readonly stepCounts: number[];
   withoutRow: number;
@@ -39,6 +41,7 @@ export function emptyOutput(results?: NotedResults): BatchOutput {
     failed: new Map(),
     hasMoreDue: false,
     discards: [],
+    discarded: new Map(),
     inputs: [],
     stepCounts: [],
     withoutRow: 0,

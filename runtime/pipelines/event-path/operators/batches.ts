@@ -82,7 +82,10 @@ export class Batches {
       const { offset, timeMs, topicId, replyId } = delivery;
       const options = { state, offset, timeMs, topicId, replyId, output, roomMax };
       const { sharedValues } = state;
+      const discardsBefore = output.discards.length;
       const outcome = this.#applier.apply(act, options);
+      const discard = output.discards.at(discardsBefore);
+      if (discard !== undefined) output.discarded.set(pending, discard);
       if (outcome !== 'applied' && state.sharedValues > sharedValues && applied > 0) {
         // The event may have changed a large value in place, which only the start of the batch has as it was.
         for (const undo of undos) undo();
