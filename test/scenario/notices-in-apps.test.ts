@@ -119,7 +119,7 @@ t('a reprocess is still shown after a restart, and no longer once it has caught 
   assert.equal(await codesOf(), []);
 });
 
-async function twoProcesses(operators: readonly object[]): Promise<readonly [App, App]> {
+async function twoProcesses(operators: readonly { use: string; options: object }[]): Promise<readonly [App, App]> {
   const open = (name: string) => {
     const config = { ...site.optionsOf(name).config, pipelines: [{ name: 'p', topic: 'in', operators, to: 'out' }] };
     return site.startApp(name, { config });

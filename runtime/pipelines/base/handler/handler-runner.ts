@@ -12,7 +12,7 @@ import type { HandlingLimits } from '../../../../core/events/scheduling/handling
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { RestoreStatus } from '../../../../core/events/scheduling/stall.ts';
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
-import type { StoredTimes } from '../../../../core/events/time/held-partition.ts';
+import type { Outlooks, StoredTimes } from '../../../../core/events/time/held-partition.ts';
 import type { HeldItem } from '../../../../core/hooks/operator.ts';
 import type { Ticker } from '../../../../core/hooks/steps.ts';
 import type { HeldTime, LargeState, PipelineStatus } from '../pipeline-status.ts';
@@ -105,6 +105,8 @@ export interface HoldView {
   readonly firstPosition: number;
   readonly keepsTime: boolean;
   readonly hasBackdated: boolean;
+  readonly count: number;
+  readonly outlooks: ReadonlyMap<number, Outlooks>;
   onDue: () => void;
   storedTimesIn(partition: number): StoredTimes;
   heldTimes(): readonly HeldTime[];

@@ -7,7 +7,7 @@
 import { quietPartitions, waitsForEvents } from '../../../../core/events/notices/quiet-partitions.ts';
 import type { NoticeSource, Remark } from '../../../../core/events/notices/remarks.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
-import type { HeldClocks } from '../../event-path/operators/held-clocks.ts';
+import type { HoldView } from '../../base/handler/handler-runner.ts';
 import { type Watermarks, watermarksOf } from '../../running/feeders/feeder-reports.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import type { Sink } from '../../running/sink/sink.ts';
@@ -17,7 +17,7 @@ const ASKS = { delayMs: 10_000, maxDelayMs: 600_000 };
 interface Reader {
   readonly name: string;
   readonly sink: Sink;
-  readonly clocks: HeldClocks;
+  readonly clocks: HoldView;
 }
 
 interface Measured {
@@ -30,7 +30,7 @@ interface Measured {
 
 export class QuietWatch implements NoticeSource {
   readonly #running: RunningPipelines;
-  readonly #measured = new WeakMap<HeldClocks, Measured>();
+  readonly #measured = new WeakMap<HoldView, Measured>();
 
   constructor(running: RunningPipelines) {
     this.#running = running;
@@ -75,7 +75,7 @@ export class QuietWatch implements NoticeSource {
   }
 
   /** A later clock waits for an earlier one, so only the first counts. */
-  #remarkOf(clocks: HeldClocks): Remark | null {
+  #remarkOf(clocks: HoldView): Remark | null {
     const measured = this.#measured.get(clocks);
     if (measured === undefined) return null;
     const all = [...measured.ofOthers, ...watermarksOf(clocks)];

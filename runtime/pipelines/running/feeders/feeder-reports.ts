@@ -7,7 +7,7 @@ import type { Timing } from '../../../../core/events/time/emitted-times.ts';
 import type { SourceReport } from '../../../../core/events/time/feeder-verdict.ts';
 import type { TopicExtent } from '../../../../core/hooks/merge-access.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
-import type { HeldClocks } from '../../event-path/operators/held-clocks.ts';
+import type { HoldView } from '../../base/handler/handler-runner.ts';
 import type { Sink } from '../sink/sink.ts';
 import { finishedIn } from './finished.ts';
 import type { HostedPipeline } from './host.ts';
@@ -132,7 +132,7 @@ export function laneReportOf(
   };
 }
 
-export function watermarksOf({ outlooks }: HeldClocks): Watermarks {
+export function watermarksOf({ outlooks }: HoldView): Watermarks {
   return Array.from(outlooks, ([partition, own]) => [
     partition,
     own.map((one) => (one !== null && one.finalMs > -Infinity ? one.finalMs : null)),
