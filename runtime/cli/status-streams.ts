@@ -39,7 +39,7 @@ function formatTimes(name: string, all: readonly PartitionTime[]): readonly stri
       formatTime(time.watermarkMs),
       formatTime(time.newestMs),
       time.nextCloseMs === null ? '-' : `${formatTime(time.nextCloseMs)} (${time.nextStep})`,
-      `${time.cause ?? '-'}${time.idleCloseAtMs === null ? '' : ` (${formatTime(time.idleCloseAtMs)})`}`,
+      `${time.cause ?? '-'}${time.idleCloseAtMs === null ? '' : `, which closes it at ${formatTime(time.idleCloseAtMs)}`}`,
     ]);
   const more = begun.length - shown.size;
   return [

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { startTestEnsemble } from 'threadkeeper/testing';
 import { partitionOfKey } from '../../../core/hooks/index.ts';
 import { definePipeline } from '../../../plugins/streams/index.ts';
+import type { Dashboard } from '../../../runtime/app/api/page-server/dashboard.ts';
 import type { PipelineStatus, Runtime } from '../../../runtime/app/index.ts';
 import { type TestTopology, testTopology, VirtualClock } from '../../../runtime/app/testing.ts';
 import { formatStatus } from '../../../runtime/cli/status.ts';
@@ -18,6 +19,7 @@ import { add, at, numbers, START_MS, SUM, TEN_SECONDS, timeAt } from './support.
 const t = suite('scenario/streams/status', { timeoutMs: 120_000 });
 const directory = makeTemporaryDirectory('stream-status');
 const opened: (TestTopology | Runtime)[] = [];
+let lastPage = '';
 t.after.each(async () => {
   for (const one of opened.splice(0)) await one.close();
 });
@@ -44,7 +46,10 @@ async function inKit(config: object): Promise<TestTopology> {
 async function inFolder(folder: string, config: object): Promise<Runtime> {
   const cwd = join(directory.path, folder);
   mkdirSync(cwd, { recursive: true });
-  const runtime = await start({ config, cwd, env: {}, log() {} });
+  const onReady = ({ page }: { readonly page?: string | null }): void => {
+    lastPage = page ?? '';
+  };
+  const runtime = await start({ config, cwd, env: {}, log() {}, onReady });
   opened.push(runtime);
   return runtime;
 }
@@ -186,6 +191,19 @@ t('a merge that waits for an input holds the time of its definition', async () =
   await eventually(() => timeOf()?.nextCloseMs === START_MS + 30_000 && timeOf()?.heldBy === 'events');
 });
 
+t('the time of a partition that a parked event blocks says so', async () => {
+  const broken = definePipeline('broken', (from) =>
+    from(numbers)
+      .map((value) => (value === 7 ? fail() : value))
+      .window(TEN_SECONDS)
+      .aggregate(SUM)
+      .to('out'),
+  );
+  const topology = await inKit({ handlers: [broken], pipelines: [{ name: 'broken', handling: { onPoison: 'park' } }] });
+  await topology.publish(numbers, [at(1, 'a', 1), at(2, 'a', 7), at(25, 'a', 1)]);
+  assert.is(statusIn(topology, 'broken').eventTime?.[0]?.heldBy, 'parked');
+});
+
 t('a held watermark names the pipeline that holds it, and a pause goes before that', async () => {
   let finish = (): void => {};
   const slow = new Promise<void>((resolve) => (finish = resolve));
@@ -226,6 +244,8 @@ t('the text and the metrics have the same facts, and each step knows its size af
   const first = await inFolder('restart', config);
   await first.publish(numbers, [at(1, 'a', 1), at(3, 'b', 1), at(12, 'a', 1), at(13, 'c', 1), at(4, 'a', 1)]);
   await first.catchUp('sums');
+  const { warnings } = await first.reprocess('sums', { dryRun: true });
+  assert.not.match(warnings.join(), /handler/);
   const status = await first.status();
   const text = formatStatus(status);
   assert.match(text, /^window \(after filter\) +5 +2 +1 late +\d+ entries, \d+ KiB in memory$/m);
@@ -260,10 +280,10 @@ t('the text and the metrics have the same facts, and each step knows its size af
   assert.is(entriesOf(second.pipelines.statusOf('sums')).scan, 4);
 });
 
-t('status adds up the steps of all processes, and lists the partitions of each', async () => {
+t('status and the page add up the steps of all processes, and list the partitions of each', async () => {
   const site = await startTestEnsemble({ replicas: 1, kafka: true });
   const config = {
-    ensemble: { connect: site.connectString },
+    ensemble: { connect: site.connectString, ui: { port: 0 } },
     propagator: { use: 'kafka', options: { brokers: site.kafka.brokers, partitions: 4 } },
     pipelines: [{ name: 'w', topic: 'in', operators: [windowOf()], to: 'out' }],
   };
@@ -277,6 +297,9 @@ t('status adds up the steps of all processes, and lists the partitions of each',
     await eventually(async () => /^window +16 +0 /m.test(formatStatus(await both[0].status())), { everyMs: 500 });
     const text = formatStatus(await both[1].status());
     assert.equal(text.match(/^partition \d/gm), ['partition 0', 'partition 1', 'partition 2', 'partition 3']);
+    const { pipelines } = (await (await fetch(`${lastPage}api/dashboard`)).json()) as Dashboard;
+    assert.equal(pipelines.flatMap(countsOf), ['window 16>0']);
+    assert.is(pipelines[0]?.eventTime?.length, 4);
   } finally {
     for (const one of opened.splice(0)) await one.close();
     await site.close();

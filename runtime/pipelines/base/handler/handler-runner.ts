@@ -89,7 +89,8 @@ export type StreamReport = Pick<PipelineStatus, 'steps' | 'eventTime'>;
 /** What a runner's report needs to know of the rest of its pipeline. */
 export interface StreamFacts {
   readonly isPaused: boolean;
-  readonly stoppedPartitions: readonly number[];
+  /** Operators keep the order of a partition, so any parked event blocks it. */
+  readonly parkedPartitions: readonly number[];
   /** Why its merge waits, and why its silence does not count. Null if that is not so. */
   readonly mergeWait: string | null;
   readonly idleWait: string | null;

@@ -47,7 +47,7 @@ function timesOf(parts: RunnerParts, facts: StreamFacts): readonly PartitionTime
         { partition, outlook, watermarkMs, operator: names[at] ?? '' },
         {
           pause: facts.isPaused ? 'the pipeline is paused' : null,
-          parked: facts.stoppedPartitions.includes(partition) ? 'a parked event blocks the partition' : null,
+          parked: facts.parkedPartitions.includes(partition) ? 'a parked event blocks the partition' : null,
           reprocess,
           pipeline: isHeld ? held.get(partition) : null,
           merge: facts.mergeWait && `its merge waits, because ${facts.mergeWait}`,

@@ -229,7 +229,7 @@ export class RunningPipelines {
   }
 
   /** What `status` adds for a pipeline with operators, and for the handler of a definition's `keep`. */
-  streamStatusOf(pipeline: Pipeline, { state, stoppedPartitions }: PipelineStatus): Partial<PipelineStatus> {
+  streamStatusOf(pipeline: Pipeline, { state }: PipelineStatus): Partial<PipelineStatus> {
     const runner = pipeline.stages.sink?.sink.parts.options.runner;
     if (runner?.report === undefined) {
       const partOf = pipeline.name.endsWith(handlerPipelineOf('')) ? this.#definitionOf(pipeline.name) : undefined;
@@ -241,7 +241,7 @@ export class RunningPipelines {
       this.#feeders?.waits.causeAfter(NOTED_WAIT_MS, pipeline, waiter) ?? null;
     return runner.report({
       isPaused: state === 'paused',
-      stoppedPartitions,
+      parkedPartitions: pipeline.parked().map(({ partition }) => partition),
       mergeWait: waitOf('merge'),
       idleWait: waitOf('idle'),
       kept: keeper === undefined ? null : { entries: keeper.keys, bytes: keeper.storeBytes },
