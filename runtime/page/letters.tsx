@@ -14,6 +14,7 @@ import {
   Dialog,
   Field,
   Heading,
+  Instant,
   Loading,
   Problem,
   pretty,
@@ -180,6 +181,7 @@ function Letter({ letter, onDone }: { readonly letter: ShownLetter; readonly onD
   const [draft, setDraft] = useState<string | null>(null);
   const fields: Partial<Record<string, unknown>> = typeof event === 'object' && event !== null ? { ...event } : {};
   const one = { pipeline, filter: { id: String(fields.id) }, limit: 1 };
+  const ownMs = Date.parse(String(fields.time));
   const hasId = typeof fields.id === 'string';
   const after = (act: () => Promise<unknown>) => async (): Promise<void> => {
     await act();
@@ -191,6 +193,11 @@ function Letter({ letter, onDone }: { readonly letter: ShownLetter; readonly onD
       <summary>
         <When ms={Date.parse(time)} /> <b>{String(fields.type ?? 'no event')}</b>{' '}
         <span>{String(fields.partitionkey ?? '')}</span> <span class="problem">{letter.detail}</span>
+        {!Number.isNaN(ownMs) && (
+          <small>
+            event time <Instant ms={ownMs} />
+          </small>
+        )}
       </summary>
       <p>
         {cause.plugin} failed in {cause.hook}, after {attempts} {attempts === 1 ? 'attempt' : 'attempts'}.{' '}

@@ -24,7 +24,11 @@ export function StreamTime({ times }: { readonly times: readonly PartitionTime[]
         caption="Event time"
         heads={['Partition', 'Watermark', 'Newest event', 'Next close', 'Waits for']}
         keys={shown.map(({ partition, operator }) => `${partition} ${operator}`)}
-        empty={times.length === 0 ? 'No partition is loaded.' : 'No event has come yet.'}
+        empty={
+          times.length === 0
+            ? 'Its state is not loaded yet. A paused pipeline loads it when you resume it.'
+            : 'No event has come yet.'
+        }
         rows={shown.map((time) => cellsOf(time, { hasSeveralClocks }))}
       />
       {shown.length < begun.length && (

@@ -128,7 +128,8 @@ function Storage({ report: { log, flow, movedTo } }: { readonly report: TopicRep
 }
 
 function readersOf(topic: string, dashboard: Dashboard | null) {
-  const readers = dashboard?.pipelines.filter((one) => one.topic === topic && isReader(one)) ?? [];
+  const readers =
+    dashboard?.pipelines.filter((one) => (one.topic === topic && isReader(one)) || one.inputs?.includes(topic)) ?? [];
   return readers.map(({ name }, index) => [
     index > 0 && ', ',
     <a key={name} href={linkTo('pipelines', { name })}>

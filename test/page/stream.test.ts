@@ -145,7 +145,10 @@ t("a key's screen shows its open windows and its kept value under the definition
 
 t("a list of events has each event's own time, beside the time when it was stored", async () => {
   const page = await open('topics?topic=numbers');
-  const times = page.getByRole('row').filter({ hasText: '500' }).locator('time');
+  const times = page
+    .getByRole('row')
+    .filter({ has: page.getByRole('cell', { name: '500', exact: true }) })
+    .locator('time');
   assert.is(await times.first().getAttribute('datetime'), timeAt(12));
   assert.ok(Date.parse((await times.last().getAttribute('datetime')) ?? '') >= MINUTE_MS);
   await lookAt(page, 'stream-events');
