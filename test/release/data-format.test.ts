@@ -1,15 +1,17 @@
 // timeout: 900s
-/** `send` with `start` takes data to format 14, once no process that lacks this format needs it (E122). */
+/** `send` with `start` takes data to format 14, and a hopping window to 15, once no process that lacks this format needs it (E122). */
 
 import { renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { type AppOptions, start } from 'threadkeeper';
+import { type AppOptions, defineApp, start } from 'threadkeeper';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
-import { builtUnnumbered, entryFile, THIS_CHECKOUT } from '../support/releases.ts';
+import { builtRelease, builtUnnumbered, entryFile, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
+import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('release/data-format', { timeoutMs: 400_000 });
 const ROOTS = { new: THIS_CHECKOUT, old: await builtUnnumbered() };
@@ -84,6 +86,47 @@ t('on an external ensemble, it rejects beside an old process, which cannot retur
   await runs.send('ada', 'say', 'hello', START);
   assert.is(await runs.result('ada'), 'hello');
   await assert.rejects(started('old', optionsOf('back')), /format-14-needs-a-newer-threadkeeper/);
+});
+
+t('a hopping window continues what 0.1.1 has opened, and raises the format only once that has left', async () => {
+  const [cwd, root] = [newFolder(), await builtRelease(RELEASES['0.1.1'])];
+  const operators = [{ use: 'window', options: { hopping: { sizeMs: 120_000, everyMs: 60_000 } } }];
+  const pipelines = [{ name: 'counts', topic: 'in', operators, to: 'out' }];
+  const options = { cwd, env: {}, signals: false, config: { topics: { in: { partitions: 1 }, out: {} }, pipelines } };
+  const startOld = async (more: object = {}): Promise<ThreadkeeperProcess> => {
+    const main = join(import.meta.dirname, 'mixed-pool.js');
+    const old = new ThreadkeeperProcess([root, JSON.stringify({ ...options, ...more })], { cwd, main });
+    cleanUps.push(() => old.kill9());
+    await eventually(() => old.stdout.includes('working') || old.stderr.includes('Error'), { withinMs: 60_000 });
+    return old;
+  };
+  const lines: string[] = [];
+  const app = defineApp({ ...options, log: (_, text) => void lines.push(text) });
+  cleanUps.push(() => app.stop());
+  let sent = 0;
+  const send = async (minute: number): Promise<void> => {
+    sent += minute === 1 ? 1 : 0;
+    await app.publish('in', { type: 't', partitionkey: 'a', time: new Date(60_000 * minute).toISOString() });
+    await app.catchUp('counts');
+  };
+  const worker = await startOld();
+  await send(1);
+  const web = await startOld({ pipelines: false });
+  await worker.kill9();
+  await send(1);
+  assert.match(lines.join('\n'), /earlier format for now, because another process of data directory/);
+  await web.kill9();
+  const isRaised = () => lines.some((line) => line.includes('has raised the data format to 15'));
+  assert.is(isRaised(), false);
+  await eventually(() => send(1).then(isRaised), { everyMs: 500 });
+  const counts: unknown[] = [];
+  app.events('out').subscribe(({ data }) => counts.push(unchecked<{ count: number }>(data).count));
+  await send(1);
+  await send(9);
+  await eventually(() => counts.length === 2);
+  assert.equal(counts, [sent, sent]);
+  await app.stop();
+  assert.match((await startOld()).stderr, /format.15.*needs.a.newer/);
 });
 
 t.run();

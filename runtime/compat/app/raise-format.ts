@@ -1,13 +1,16 @@
 /** Raises the data format, just before a feature stores its first record (E122). From then on, older releases refuse to start. */
 
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import { jsonBytes, parseJsonZnode } from '../../../core/events/topics/json-znode.ts';
 import { PRODUCER_IDS_PATH } from '../../../core/events/topics/names.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
+import { JOIN_FOLDER, JoinFolder } from '../../app/data/directory/join-folder.ts';
 import { CATALOG_PATH } from '../../app/services/catalog/catalog-znodes.ts';
 import { PROCESSES_PATH, parseFacts } from '../../app/services/health/process-facts.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
-import { formatAmong, formatFieldsOf, READABLE_FORMAT } from '../events/data-format.ts';
+import { formatAmong, formatFieldsOf, formatOfTicket, READABLE_FORMAT } from '../events/data-format.ts';
 import { tooOld } from './older-peers.ts';
 
 export interface FormatRequest {
@@ -21,6 +24,8 @@ export interface FormatHost {
   readonly log: PluginLog;
   /** Whether this process only stands in for a worker that has used the data. */
   readonly hasWorkersData: boolean;
+  /** The data directory that this process owns, if any. */
+  readonly dataDir: string | null;
 }
 
 /** Idempotent. @throws RangeError with the code `WORKER_TOO_OLD` if a process could not read that format */
@@ -30,6 +35,7 @@ export async function raiseFormat(request: FormatRequest, host: FormatHost): Pro
   if (format > READABLE_FORMAT) throw tooOld('the worker', request.feature);
   while (formatAmong(await znodes.children(CATALOG_PATH)) < format) {
     await refuseOlderProcesses(request, znodes);
+    await refuseOlderGuests(request, host);
     const ofEventLog = await raiseInEventLog(request, host);
     await znodes.ensure(CATALOG_PATH);
     // The error of an earlier release shows this path, so its name says what to do.
@@ -48,6 +54,13 @@ async function refuseOlderProcesses(request: FormatRequest, znodes: EventZnodes)
     const { readableFormat = 0 } = parseJsonZnode(path, found.data);
     if (Number(readableFormat) < request.format) throw tooOld(`process ${name}`, request.feature);
   }
+}
+
+/** A guest opens the data itself whenever the owner is away. */
+async function refuseOlderGuests({ format, feature }: FormatRequest, { dataDir }: FormatHost): Promise<void> {
+  if (dataDir === null || !existsSync(join(dataDir, JOIN_FOLDER))) return;
+  const older = await new JoinFolder(dataDir).countGuestsWhose((name) => formatOfTicket(name) < format);
+  if (older > 0) throw tooOld(`another process of data directory ${dataDir}`, feature);
 }
 
 /** @returns no operation if the ensemble has no event log */

@@ -9,7 +9,7 @@
  * carry a start, which format 13 would drop after a run's end. Format 15 adds the panes of hopping windows, and change logs
  * on Kafka with several partitions. Format 14 would miss the entries of both.
  *
- * A start never writes a later format than 13, so that an upgrade can be rolled back (E122). A later one is for the feature that needs it
+ * A start by itself never writes a later format than 13, so that an upgrade can be rolled back (E122). A later one is for the feature that needs it
  * to write, just before its first record: see "Change what is stored" in docs/contributing.md.
  */
 
@@ -22,6 +22,14 @@ export const READABLE_FORMAT = 15;
 const START_FORMAT = 13;
 /** A stand-in runs no pipeline, and writes nothing that this format lacks. So an upgraded web process does not lock its worker out. */
 const STAND_IN_FORMAT = 11;
+
+/** Ends the name of a guest's ticket, which has no room for more: `READABLE_FORMAT` as a capital digit of base 36. */
+export const READABLE_LETTER = READABLE_FORMAT.toString(36).toUpperCase();
+
+/** Up to format 14, a ticket ended with a random digit in lower case. */
+export function formatOfTicket(name: string): number {
+  return /[A-Z]$/.test(name) ? Number.parseInt(name.slice(-1), 36) : 14;
+}
 
 export function checkFormat(format: number): void {
   if (format > READABLE_FORMAT) throw new Error(`the data has format ${format}, which needs a newer Threadkeeper`);

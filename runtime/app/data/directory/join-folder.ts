@@ -2,7 +2,8 @@
  * The folder in a data directory through which its processes find each other. Only their user can open it.
  *
  *     .join/owner                  the owner's socket, with the HTTP API
- *     .join/guest-<time>-<random>  a socket for each guest that wants to take over; the time orders them
+ *     .join/guest-<time>-<random>  a socket for each guest that wants to take over; the time orders them, and the last letter is the
+ *                                  data format that it can open
  *     .join/guest--<time>-<random> the same for a guest that goes last
  *     .join/sessions/              see coordination/dead-sessions.ts
  *     .join/threadkeeper.lock.<n>  held during a takeover, and while a guest checks new ports
@@ -19,6 +20,7 @@ import fs from 'node:fs';
 import net from 'node:net';
 import { join } from 'node:path';
 import { isSystemError } from '../../../../core/kit/errors.ts';
+import { READABLE_LETTER } from '../../../compat/events/data-format.ts';
 import { prepareSocketDirectory, removeSocket, shortPathOf } from '../../../ensemble/admin/admin-sockets.ts';
 import { listen } from '../../../ensemble/net/sockets.ts';
 import { makePrivateDirectory } from '../../../ensemble/storage/data-directory.ts';
@@ -80,7 +82,7 @@ export class JoinFolder {
 
   async takeTicket(rank: Rank = 'newest'): Promise<Ticket> {
     const time = sharedNs() / 1000n;
-    const name = `${GUEST}${rank === 'last' ? '-' : ''}${time.toString(36).padStart(10, '0')}-${randomBytes(2).toString('hex')}`;
+    const name = `${GUEST}${rank === 'last' ? '-' : ''}${time.toString(36).padStart(10, '0')}-${randomBytes(2).toString('hex').slice(1)}${READABLE_LETTER}`;
     const server = net.createServer((socket) => socket.destroy());
     await listen(server, { path: this.#socketOf(name), exclusive: true });
     if (!this.holdsSockets) fs.writeFileSync(join(this.path, name), '');
@@ -88,8 +90,13 @@ export class JoinFolder {
   }
 
   /** Counts the living guests that are newer than this one, or all of them. Removes the sockets of dead ones. */
-  async countGuests(after: Pick<Ticket, 'name'> | null = null): Promise<number> {
-    const names = fs.readdirSync(this.path).filter((name) => name.startsWith(GUEST) && name > (after?.name ?? ''));
+  countGuests(after: Pick<Ticket, 'name'> | null = null): Promise<number> {
+    return this.countGuestsWhose((name) => name > (after?.name ?? ''));
+  }
+
+  /** The same for those whose ticket has such a name. */
+  async countGuestsWhose(matches: (name: string) => boolean): Promise<number> {
+    const names = fs.readdirSync(this.path).filter((name) => name.startsWith(GUEST) && matches(name));
     const living = names.map(async (name) => {
       const connection = await connectTo(this.#socketOf(name));
       if (connection === 'nobody') this.#forget(name);

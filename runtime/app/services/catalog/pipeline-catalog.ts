@@ -217,9 +217,10 @@ export class PipelineCatalog implements CatalogAccess {
 
   async raiseFormat(request: FormatRequest, { hasWorkersData } = { hasWorkersData: false }): Promise<void> {
     const { raiseFormat } = await import('../../../compat/app/raise-format.ts');
-    const { seams } = this.#options;
+    const { seams, eventLog, config } = this.#options;
     const znodes = new EventZnodes(this.#options.znodes, seams, this.#closing.signal);
-    await raiseFormat(request, { znodes, log: seams.log, hasWorkersData });
+    const dataDir = eventLog === null || config.ensemble.inMemory ? null : config.ensemble.dataDir;
+    await raiseFormat(request, { znodes, log: seams.log, hasWorkersData, dataDir });
   }
 
   absentTopicsOnKafka(): Promise<readonly string[]> {
