@@ -27,6 +27,7 @@ import { profileBench } from './profile-bench.ts';
 import { scaleBench } from './scale-bench.ts';
 import { segmentsBench } from './segments-bench.ts';
 import { selectionsBench } from './selections-bench.ts';
+import { sharedStreamsBench } from './shared-streams-bench.ts';
 import { startBench } from './start-bench.ts';
 import { stepsBench } from './steps-bench.ts';
 import { streamsBench } from './streams-bench.ts';
@@ -63,6 +64,7 @@ const BENCHES = {
   entries: entriesBench,
   steps: stepsBench,
   processes: processesBench,
+  'shared-streams': sharedStreamsBench,
   tenants: tenantsBench,
   erase: eraseBench,
   events: eventsBench,

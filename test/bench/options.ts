@@ -59,6 +59,9 @@ export const HELP = `npm run bench -- <name> [options]
   entries     a key with 10,000 entries, and labels among 1,000,000 keys (--quick: 300 and 20,000)
   steps       the time and bytes of a step, in workflows of 100 and 10,000 steps (--quick: a hundredth)
   processes   runs per second of 1, 2 and 3 processes on Apache Kafka and ZooKeeper, with steps that wait
+  shared-streams
+              the processor time and the bytes of each of 1, 2 and 4 restarted processes on Apache Kafka (--only window or 'new key').
+              --baseline measures that checkout instead
   tenants     reading a backlog of 100,000 into the index (--only read), and 1,000,000 waiting jobs or tasks (--only memory)
   erase       erasing keys from 1 GiB of topics (--quick: 16 MiB)
   keys        requests to keys with state, timers, workflows, start and restart, beside Restate, which is installed into --dir on demand.
