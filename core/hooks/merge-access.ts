@@ -30,6 +30,8 @@ export interface TopicExtent {
 
 /** Lets a reader without a group follow a topic. It reads with `scanPartition`. */
 export interface TopicBounds {
+  /** How many events a merge may put into one transaction of this topic. Default: its `batchMax`. */
+  readonly commitMax?: number;
   extent(signal: AbortSignal): Promise<TopicExtent>;
   /** The first offset that retention has left. */
   startOf(partition: number, signal: AbortSignal): Promise<number>;

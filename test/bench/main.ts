@@ -20,6 +20,7 @@ import { keysBench } from './keys-bench.ts';
 import { localReadsBench } from './local-reads.ts';
 import { longRequestsBench } from './long-requests.ts';
 import { memoryBench } from './memory-bench.ts';
+import { mergeLinkBench } from './merge-link-bench.ts';
 import { operatorStateBench } from './operator-state-bench.ts';
 import { HELP, parseOptions, UsageError } from './options.ts';
 import { processesBench } from './processes-bench.ts';
@@ -61,6 +62,7 @@ const BENCHES = {
   'operator-state': operatorStateBench,
   subscribers: subscribersBench,
   selections: selectionsBench,
+  'merge-link': mergeLinkBench,
   entries: entriesBench,
   steps: stepsBench,
   processes: processesBench,

@@ -86,6 +86,7 @@ export const HELP = `npm run bench -- <name> [options]
               and lookup, window and dedupe, each with 5,000,000 keys in a heap of 256 MiB. Those three take long (--quick: 300,000 keys)
   chunks      200 streams of 50 chunks per second, from write to a reader (--quick: 10)
   subscribers the processor time of an event with 1 and with 200 subscribers of events
+  merge-link  the serial round trips of a merge whose Kafka and ensemble respond 50 ms late
   selections  the processor time of an event with 1 and with 300 subscribers of states$, each with another where
   timeline    requests with the timeline off and on; a key's last 100 entries among --keys entries, and among a tenth of them.
               --only TEXT: only those rows of requests

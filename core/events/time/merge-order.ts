@@ -19,6 +19,8 @@ import { type MergeQueue, nextQueue } from './merge-queue.ts';
 export interface StoredInput {
   readonly offset: number;
   readonly event: CloudEvent;
+  /** About the size of its record. */
+  readonly bytes?: number | undefined;
   readonly schemaFault?: string | undefined;
   /** When it was first stored, if a reprocess merges it again. */
   readonly storedMs?: number | undefined;

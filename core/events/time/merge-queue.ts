@@ -1,13 +1,15 @@
 /**
  * Brings partitions together in the order of time, for `merge` and `topic-replay`. Each partition keeps its own order.
  *
- * Bound: one piece of each partition is in memory.
+ * Bound: the reader decides how many pieces of each partition are in memory.
  */
 
 /** The unmerged events of one partition. */
-export class MergeQueue<Stored extends { readonly offset: number }> {
+export class MergeQueue<Stored extends { readonly offset: number; readonly bytes?: number | undefined }> {
   readonly partition: number;
   end = 0;
+  /** The size of its events in memory, if they have one. */
+  bytes = 0;
   #readTo: number;
   /** In reverse, so that a merged event is freed at once. */
   #piece: Stored[] = [];
@@ -46,21 +48,26 @@ export class MergeQueue<Stored extends { readonly offset: number }> {
     return this.isEmpty && this.#readTo < this.end;
   }
 
-  /** @param timesMs  when each of the events is due */
+  /** Adds the next piece. @param timesMs  when each of the events is due */
   fill(events: readonly Stored[], timesMs: readonly number[], readTo: number): void {
     this.#readTo = readTo;
-    this.#piece = events.toReversed();
-    this.#timesMs = timesMs.toReversed();
+    this.#piece = events.toReversed().concat(this.#piece);
+    this.#timesMs = timesMs.toReversed().concat(this.#timesMs);
+    for (const { bytes = 0 } of events) this.bytes += bytes;
   }
 
   take(): Stored | undefined {
+    this.bytes -= this.head?.bytes ?? 0;
     this.#timesMs.pop();
     return this.#piece.pop();
   }
 
   /** Forgets what it has read ahead. */
   seek(offset: number): void {
-    this.fill([], [], offset);
+    this.#readTo = offset;
+    this.#piece = [];
+    this.#timesMs = [];
+    this.bytes = 0;
   }
 }
 

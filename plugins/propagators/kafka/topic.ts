@@ -104,6 +104,7 @@ class KafkaTopic implements Propagator {
       this.#join({ group, from, prefetchBytes, unsettledBytesMax: Number.POSITIVE_INFINITY }),
   };
   readonly bounds: Propagator['bounds'] = {
+    commitMax: 8 * BATCH_MAX,
     extent: async (signal) => {
       // Another process may have added partitions, and written to them.
       const { topicId, partitions } = await this.#layout(signal, { forceUpdate: true });

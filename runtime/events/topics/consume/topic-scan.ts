@@ -71,7 +71,7 @@ function* piecesOf(
     throw unreadable(partition, text);
   };
   const logged = readEvents(batches, { topic: partition.topic, partition: partition.index, from, onProblem });
-  let events: ScannedEvents['events'][number][] = [];
+  let events: (ScannedEvents['events'][number] & { readonly bytes: number })[] = [];
   let bytes = 0;
   for (let next = logged.next(); next.done !== true && next.value.offset < end; next = logged.next()) {
     if (bytes >= PIECE_BYTES_MAX) {
@@ -79,8 +79,9 @@ function* piecesOf(
       events = [];
       bytes = 0;
     }
-    events.push({ offset: next.value.offset, event: next.value.event(), timeMs: next.value.timeMs });
-    bytes += decodedBytes(next.value);
+    const { value } = next;
+    events.push({ offset: value.offset, event: value.event(), timeMs: value.timeMs, bytes: value.bytes });
+    bytes += decodedBytes(value);
   }
   yield { events, next: Math.min(batches.next, end), end };
 }

@@ -40,6 +40,8 @@ export async function readCheckpoint({ znodes, path, seams, signal }: Checkpoint
 interface CheckpointOptions {
   readonly path: string;
   readonly topic: Topic;
+  /** The most events of a transaction. Default: the topic's `batchMax`. */
+  readonly commitMax?: number | undefined;
   readonly seams: Seams;
   /** A writer with its own marker znode. */
   readonly writer: TransactionWriter;
@@ -59,7 +61,7 @@ export class Checkpoint {
   }
 
   /**
-   * Publishes events and updates the checkpoint. If there are more than the topic's `batchMax` events, the last ones go with
+   * Publishes events and updates the checkpoint. If there are more than `commitMax` events, the last ones go with
    * the checkpoint. Retries while the topic refuses them temporarily.
    * @param removeUnacceptable  removes and handles events that the topic will never accept
    * @throws RangeError, TypeError for a checkpoint that is too large or not JSON, and FencedError where another process may run the
@@ -69,7 +71,7 @@ export class Checkpoint {
     { events, checkpoint }: GeneratedBatch,
     { removeUnacceptable, signal }: { readonly removeUnacceptable: RemoveUnacceptable; readonly signal: AbortSignal },
   ): Promise<void> {
-    const { topic, seams, lease } = this.#options;
+    const { topic, seams, lease, commitMax = topic.batchMax } = this.#options;
     if (lease !== null) fenceOf(lease);
     const place = { topic, seams, removeUnacceptable };
     if (checkpoint === undefined) return await publishWithRetries(events, place, signal);
@@ -82,7 +84,7 @@ export class Checkpoint {
     // Waits for disk space here, because the topic cannot tell new events from a transaction that finishes work.
     while (events.length > 0 && topic.propagator.diskGate?.problemAt('full'))
       await seams.clock.wait(DISK_WAIT_MS, signal);
-    const last = Math.max(0, events.length - topic.batchMax);
+    const last = Math.max(0, events.length - commitMax);
     await publishWithRetries(events.slice(0, last), place, signal);
     await this.#commitAcceptable(events.slice(last), text, removeUnacceptable);
   }

@@ -1,5 +1,5 @@
 /**
- * Reads one input of a merge, a piece of a partition at a time, and says when events are missing from it.
+ * Reads one input of a merge in pieces, and says when events are missing from it. Its partitions are read side by side.
  */
 
 import { type CloudEvent, keyOf, UndecodedEvent } from '../../../../core/events/envelope/envelope.ts';
@@ -16,9 +16,13 @@ import { MergeQueue } from '../../../../core/events/time/merge-queue.ts';
 import { DEFAULT_AHEAD_MS } from '../../../../core/hooks/keyed-operators.ts';
 import type { MergedInput, TopicBounds } from '../../../../core/hooks/merge-access.ts';
 import { firstStoredMs } from '../../../../core/hooks/topic-rewind.ts';
+import { SerialQueues } from '../../../../core/kit/serial-queue.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import type { Topics } from '../../base/topics/topics.ts';
+
+/** The event log is read ahead one piece at a time. It responds at once, and decoding all pieces in one turn would block the thread. */
+const BROKER_READS_MAX = 8;
 
 interface InputOptions {
   readonly stored: InputPosition | undefined;
@@ -30,6 +34,11 @@ interface InputOptions {
   readonly seams: Seams;
   readonly onMore: () => void;
   readonly signal: AbortSignal;
+}
+
+interface Piece {
+  readonly events: readonly StoredInput[];
+  readonly next: number;
 }
 
 export function boundsOf({ name, propagator }: Topic): TopicBounds {
@@ -44,6 +53,9 @@ export class MergeInput implements OrderedInput {
   readonly removed = new SkippedRanges();
   readonly #input: MergedInput;
   readonly #options: InputOptions;
+  /** The reads that nothing waits for yet. They never reject. */
+  readonly #ahead = new Map<InputQueue, Promise<void>>();
+  readonly #lanes = new SerialQueues<number>();
   #topicId: string | undefined;
   #watched: Topic | null = null;
   /** Null once its offsets are known. */
@@ -65,6 +77,7 @@ export class MergeInput implements OrderedInput {
   /** Finds out where the partitions end now. */
   async look(): Promise<void> {
     const { signal } = this.#options;
+    await this.untilRead();
     const bounds = boundsOf(this.#topic());
     const { topicId, ends } = await bounds.extent(signal);
     if (topicId !== this.#topicId) await this.#switchTo(topicId);
@@ -82,11 +95,45 @@ export class MergeInput implements OrderedInput {
 
   /** @returns false if the next events are not visible yet */
   async read(queue: InputQueue): Promise<boolean> {
-    const { signal, seams } = this.#options;
-    const { partition, next: from } = queue;
+    const from = queue.readTo;
+    await this.#ahead.get(queue);
+    if (queue.readTo === from) await this.#readUntil(queue, 0);
+    return queue.readTo > from;
+  }
+
+  /** Begins to read, unless the queue has events of more than this size, or is at its end. */
+  readAhead(queue: InputQueue, bytes: number): void {
+    if (this.#ahead.has(queue) || queue.readTo >= queue.end || (!queue.isEmpty && queue.bytes >= bytes)) return;
+    const lane = this.#watched?.propagator.external === undefined ? 0 : queue.partition % BROKER_READS_MAX;
+    // `read` meets a lasting error again, once the merge needs these events.
+    const reading = this.#lanes.run(lane, () => this.#readUntil(queue, bytes)).catch(() => {});
+    this.#ahead.set(
+      queue,
+      reading.then(() => void this.#ahead.delete(queue)),
+    );
+  }
+
+  /** Wait for it before you move a queue. */
+  async untilRead(): Promise<void> {
+    if (this.#ahead.size > 0) await Promise.all(this.#ahead.values());
+  }
+
+  /** It reads at least one piece. */
+  async #readUntil(queue: InputQueue, bytes: number): Promise<void> {
     const topic = this.#topic();
-    let piece: { readonly events: readonly StoredInput[]; readonly next: number } = { events: [], next: from };
-    for await (piece of topic.propagator.scanPartition(partition, from, signal)) break;
+    let from = queue.readTo;
+    for await (const piece of topic.propagator.scanPartition(queue.partition, from, this.#options.signal)) {
+      await this.#add(topic, queue, piece);
+      if (queue.readTo === from || queue.bytes >= bytes) return;
+      from = queue.readTo;
+    }
+    // Retention may have removed all that is left.
+    if (from < queue.end) await this.#add(topic, queue, { events: [], next: from });
+  }
+
+  async #add(topic: Topic, queue: InputQueue, piece: Piece): Promise<void> {
+    const { signal, seams } = this.#options;
+    const { partition, readTo: from } = queue;
     const first = piece.events[0]?.offset ?? Infinity;
     const start = first === from ? from : Math.min(first, await boundsOf(topic).startOf(partition, signal));
     if (start > from) {
@@ -98,7 +145,6 @@ export class MergeInput implements OrderedInput {
       await decoded(topic, partition, this.#withStoredTimes(topic, partition, piece.events)),
     );
     queue.fill(events, dueTimesOf(events, seams.clock.now(), DEFAULT_AHEAD_MS), next);
-    return next > from;
   }
 
   /** A record that fails its topic's schema becomes a dead letter. */

@@ -2,7 +2,8 @@
  * One run of the `merge` generator: does the reading and waiting that merge-order.ts asks for.
  *
  * Each batch has the offsets after it as its checkpoint, and both are one transaction. So each event comes once.
- * Bound: one piece of each partition, and one batch of events from those pieces.
+ * While a batch is stored, the partitions are read for the next one. merge-pace.ts says how large that is.
+ * Bound: a batch, and the next one and a half, plus one piece of each partition.
  */
 
 import type { CloudEvent, UndecodedEvent } from '../../../../core/events/envelope/envelope.ts';
@@ -16,7 +17,8 @@ import {
 import type { RemovedRange } from '../../../../core/events/progress/removed-offsets.ts';
 import type { PartitionProgress } from '../../../../core/events/progress/unmerged.ts';
 import { type InputLag, InputLags } from '../../../../core/events/time/input-lags.ts';
-import { type Clearance, nextStep } from '../../../../core/events/time/merge-order.ts';
+import { type Clearance, type InputQueue, nextStep } from '../../../../core/events/time/merge-order.ts';
+import type { MergePace } from '../../../../core/events/time/merge-pace.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { CheckpointedEvents } from '../../../../core/hooks/steps.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
@@ -29,6 +31,8 @@ import { Wakeups } from './wakeups.ts';
 
 /** Nothing announces a new partition, or the end of a transaction on Kafka. */
 const LOOKS = { delayMs: 20, maxDelayMs: 2000 };
+/** How many batches it reads ahead. A batch ends where one partition has nothing in memory, and their shares vary. */
+const AHEAD_BATCHES = 1.5;
 
 export interface FeederWait {
   /** The time of the event that waits. */
@@ -41,7 +45,7 @@ export interface FeederWait {
 export interface MergeHost {
   readonly topics: Topics;
   readonly seams: Seams;
-  readonly batchSize: number;
+  readonly pace: MergePace;
   /** The group in which the pipeline may have read an input itself, before a deploy made it merge. */
   readonly group: string | null;
   /** Step 2 of a clearance. @returns its `beforeMs` */
@@ -144,17 +148,52 @@ export class MergeRun {
   async *#mergeAll(): AsyncGenerator<CheckpointedEvents, string | null> {
     const { clock } = this.#host.seams;
     while (!this.#host.isSuspended()) {
-      if (this.#isStale) for (const queue of this.#queues) queue.seek(queue.next);
-      this.#isStale = false;
+      if (this.#isStale) {
+        await raceAbort(this.#forgetRead(), this.#signal);
+        continue;
+      }
       const step = nextStep(this.#inputs);
       if (step.type === 'rest') break;
       if (step.type === 'clear') return step.inputs.map((input) => this.#clear(input, step.timeMs).cause)[0] ?? null;
-      if (step.type === 'take') yield* this.#store(this.#takeBatch());
-      else if (!(await raceAbort(step.input.read(step.queue), this.#signal)))
+      if (step.type === 'take') yield* this.#storeBatch();
+      else if (!(await raceAbort(this.#read(step.input, step.queue), this.#signal)))
         return `topic ${step.input.name} has an open transaction in partition ${step.queue.partition}`;
       if (isTurnOver(clock)) await takeTurn(clock);
     }
     return null;
+  }
+
+  async #forgetRead(): Promise<void> {
+    this.#isStale = false;
+    for (const input of this.#inputs) await input.untilRead();
+    for (const queue of this.#queues) queue.seek(queue.next);
+  }
+
+  /** The other partitions that have nothing in memory are needed next, so they are read meanwhile. */
+  #read(input: MergeInput, queue: InputQueue): Promise<boolean> {
+    this.#readAhead((other) => (other === queue ? null : 0));
+    return input.read(queue);
+  }
+
+  #readAhead(bytesFor: (queue: InputQueue) => number | null): void {
+    for (const input of this.#inputs) {
+      for (const queue of input.queues) {
+        const bytes = bytesFor(queue);
+        if (bytes !== null) input.readAhead(queue, bytes);
+      }
+    }
+  }
+
+  /** Each partition is read ahead by the share that it has had in this batch. */
+  *#storeBatch(): Generator<CheckpointedEvents> {
+    const { pace, seams } = this.#host;
+    const before = new Map(this.#queues.map((queue) => [queue, queue.bytes]));
+    const { events, bytes } = this.#takeBatch();
+    const factor = AHEAD_BATCHES * Math.min(pace.limit.events / events.length, pace.limit.bytes / bytes);
+    this.#readAhead((queue) => factor * ((before.get(queue) ?? 0) - queue.bytes));
+    const fromMs = seams.clock.elapsedMs();
+    yield* this.#store(events);
+    pace.onStored({ events: events.length, bytes }, seams.clock.elapsedMs() - fromMs);
   }
 
   get #positions(): MergePosition['merged'] {
@@ -165,22 +204,25 @@ export class MergeRun {
     return this.#inputs.flatMap(({ queues }) => queues);
   }
 
-  #takeBatch(): readonly (CloudEvent | UndecodedEvent)[] {
-    const events = [];
+  #takeBatch() {
+    const { limit } = this.#host.pace;
+    const events: (CloudEvent | UndecodedEvent)[] = [];
+    let bytes = 0;
     this.#beforeBatch = this.#positions;
     const nowMs = this.#host.seams.clock.now();
-    while (events.length < this.#host.batchSize) {
+    while (events.length < limit.events && bytes < limit.bytes) {
       const step = nextStep(this.#inputs);
       if (step.type !== 'take') break;
       // One wrong clock would make all other inputs lag for good.
       this.#lags.note(step.input.name, Math.min(step.queue.timeMs, nowMs));
       const stored = step.queue.take();
       if (stored !== undefined) events.push(step.input.outputOf(stored));
+      bytes += stored?.bytes ?? 0;
     }
     for (const lag of this.#lags.take()) this.#host.onLag(lag);
     this.#sleeps = 0;
     this.#host.onWait(null);
-    return events;
+    return { events, bytes };
   }
 
   /** The position also moves without events, as past the marker of a transaction. */

@@ -12,12 +12,14 @@ import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { notFedBy, type PoolFeeder, upstreamOf } from '../../../../core/events/plan/upstream.ts';
 import { judgeFeeder, judgeSource, PASSED, type Verdict } from '../../../../core/events/time/feeder-verdict.ts';
 import type { InputLag } from '../../../../core/events/time/input-lags.ts';
+import { MergePace } from '../../../../core/events/time/merge-pace.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { Generator } from '../../../../core/hooks/steps.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
+import type { Topic } from '../../base/topics/topic.ts';
 import { readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import type { Extents } from './feeder-reports.ts';
 import { type Feeders, idleTimesOf } from './feeders.ts';
@@ -53,7 +55,7 @@ export class Merges {
   async *run(
     config: PipelineConfig,
     request: MergeRequest,
-    { seams, batchSize }: { readonly seams: Seams; readonly batchSize: number },
+    { seams, topic }: { readonly seams: Seams; readonly topic: Topic },
   ): Generator {
     const { name } = config;
     const { znodes } = this.#host.services;
@@ -65,9 +67,9 @@ export class Merges {
       group: isMergedDefinition(config) ? config.storedName : null,
       topics: this.#host.services.topics,
       seams,
-      batchSize,
-      untilFed: (topic, wait) =>
-        this.#untilFed(config, seen, topic, { ...wait, idleMs: request.idleMs ?? this.#idleMsOf(config) }),
+      pace: new MergePace(topic.batchMax, topic.propagator.bounds?.commitMax ?? topic.batchMax),
+      untilFed: (input, wait) =>
+        this.#untilFed(config, seen, input, { ...wait, idleMs: request.idleMs ?? this.#idleMsOf(config) }),
       readMoved: async () => movedInputsIn(await readCheckpoint(moved)),
       seenOutputs: () => (seen = this.#seenOutputs(config, seen)),
       isSuspended: () => this.#isSuspended || this.#host.byName.get(name)?.state !== 'running',

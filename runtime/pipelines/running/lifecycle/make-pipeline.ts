@@ -356,12 +356,13 @@ async function makeSource(
     seams.log.warn(
       'its generator acknowledges invalid events, whose dead letters a restart loses: use the propagator log or kafka, or a deadLetter.topic',
     );
+  const commitMax = inputsOf(checked.config).length > 0 ? topic.propagator.bounds?.commitMax : undefined;
   const source = new Source({
     pipeline,
     storedName,
     topic,
     plugin: generator.plugin,
-    checkpoint: new Checkpoint({ path, topic, seams, writer, lease, report }),
+    checkpoint: new Checkpoint({ path, topic, commitMax, seams, writer, lease, report }),
     hooks,
     seams,
     run,
@@ -415,7 +416,7 @@ function generatorContextOf(
   const mergeTopics = (request: MergeRequest) => {
     const facts = { topic: topic.name, round: services.rounds.of(config.storedName), pipelines: services.pipelines };
     void warnOfAppendTime(topic, seams);
-    return services.merges().run(config, withOutputRules(request, facts), { seams, batchSize });
+    return services.merges().run(config, withOutputRules(request, facts), { seams, topic });
   };
   return {
     ...contextOf(config.storedName, topic.name, services),

@@ -1,0 +1,79 @@
+/** A merge whose Kafka and ensemble are far away: its commits grow, and stay exact through faults. */
+
+import { mock } from 'node:test';
+import { defineApp } from 'threadkeeper';
+import type { ObservableClient } from 'threadkeeper/client';
+import { definePlugin } from 'threadkeeper/plugin';
+import { type BatchSize, MergePace } from '../../core/events/time/merge-pace.ts';
+import { type DistantMerge, openDistantMerge } from '../support/distant-merge.ts';
+import { eventually } from '../support/eventually.ts';
+import { assert, suite } from '../support/suite.ts';
+import { readVisible } from '../support/topic-progress.ts';
+
+const t = suite('scenario/merge link', { timeoutMs: 180_000 });
+
+const EVENTS = 20_000;
+let site: DistantMerge;
+t.after.each(async () => {
+  mock.restoreAll();
+  await site.close();
+});
+
+/** Each changes the version of a znode that the open transaction relies on, so the ensemble refuses its commit. */
+async function spoilTransactions(client: ObservableClient, path: string): Promise<number> {
+  let spoiled = 0;
+  for (const name of (await client.getChildren(path)).children) {
+    if (!path.endsWith('/transactions')) spoiled += await spoilTransactions(client, `${path}/${name}`);
+    else {
+      await client.setData(`${path}/${name}`, (await client.getData(`${path}/${name}`)).data);
+      spoiled += 1;
+    }
+  }
+  return spoiled;
+}
+
+t('each event comes once and in order, if large commits lose their responses or are refused', async () => {
+  const commits: number[] = [];
+  let spoiling = Promise.resolve(0);
+  const faults = [
+    () => (site.link.losing = 'checkpoint'),
+    () => (spoiling = spoilTransactions(client, '/app')),
+    () => (site.link.losing = 'ce_partitionkey'),
+  ];
+  const plugin = definePlugin({
+    name: 'faults',
+    apply({ hooks }) {
+      hooks.generated.tap((events) => {
+        commits.push(events.length);
+        if (events.length > 1000) faults.shift()?.();
+        return events;
+      });
+    },
+  });
+  site = await openDistantMerge(defineApp, 2, [plugin]);
+  const { app, link, server } = site;
+  const client = server.client();
+  await site.publish(EVENTS);
+  // A busy machine would decide by its own times.
+  const { onStored } = MergePace.prototype;
+  mock.method(MergePace.prototype, 'onStored', function (this: MergePace, batch: BatchSize) {
+    onStored.call(this, batch, 350);
+  });
+  await app.resume('m');
+  await eventually(async () => (await app.statusOf('m')).generated >= EVENTS, { everyMs: 200 });
+
+  const seen: number[][] = [[], []];
+  await eventually(async () => {
+    for (const numbers of seen) numbers.length = 0;
+    await readVisible(server, 'out', ({ event, partition }) =>
+      seen[partition]?.push((event.data as { number: number }).number),
+    );
+    return seen.flat().length >= EVENTS;
+  });
+  assert.equal([seen.flat().length, new Set(seen.flat()).size], [EVENTS, EVENTS]);
+  for (const numbers of seen) assert.ok(numbers.every((number, at) => number > (numbers[at - 1] ?? -1)));
+  assert.ok(commits.length <= 8, `commits: ${commits}`);
+  assert.equal([faults.length, link.losing, (await spoiling) > 0], [0, null, true], `commits: ${commits}`);
+});
+
+t.run();
