@@ -1,6 +1,7 @@
 /** Milliseconds since 1970 as text, `2024-05-01T10:00:00.000Z`, like `Date.toISOString`: the core has no `Date`. */
 
 const DAY_MS = 86_400_000;
+const ZERO = 0x30;
 /** From the first of March of the year 0 to 1970. */
 const DAYS_BEFORE_1970 = 719_468;
 const DAYS_OF_400_YEARS = 146_097;
@@ -15,6 +16,22 @@ let last = { timeMs: Number.NaN, text: '' };
 export function isoTime(timeMs: number): string {
   if (timeMs !== last.timeMs) last = { timeMs, text: textOf(timeMs) };
   return last.text;
+}
+
+const USUAL_TEXT = /^\d{4}-\d\d-\d\dT(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d\.\d{3}Z$/;
+let lastDay = { text: 'none', startMs: Number.NaN };
+
+/** Like `Date.parse`, but faster for a text in the form of `isoTime` that has the same date as the one before. */
+export function parseIsoTime(text: string): number {
+  if (!USUAL_TEXT.test(text)) return Date.parse(text);
+  const seconds = (twoDigitsAt(text, 11) * 60 + twoDigitsAt(text, 14)) * 60 + twoDigitsAt(text, 17);
+  const ofDayMs = seconds * 1000 + twoDigitsAt(text, 20) * 10 + text.charCodeAt(22) - ZERO;
+  if (!text.startsWith(lastDay.text)) lastDay = { text: text.slice(0, 10), startMs: Date.parse(text) - ofDayMs };
+  return lastDay.startMs + ofDayMs;
+}
+
+function twoDigitsAt(text: string, at: number): number {
+  return (text.charCodeAt(at) - ZERO) * 10 + text.charCodeAt(at + 1) - ZERO;
 }
 
 function textOf(timeMs: number): string {

@@ -164,12 +164,16 @@ class Steps implements InnerSteps {
   }
 
   #begin(scope: OperatorScope): Pass {
-    const parts = { pipeline: this.#pipeline, steps: this.#steps, counts: this.counts, scope };
-    if (this.#clock === null) return new Pass({ ...parts, states: [], watermarkMs: -Infinity });
-    const { states, problem } = this.#states.read(scope.state);
+    const states = this.#clock === null ? [] : this.#statesIn(scope.state);
+    const watermarkMs = this.#watermarkMs(scope.state);
+    return new Pass({ pipeline: this.#pipeline, steps: this.#steps, counts: this.counts, scope, states, watermarkMs });
+  }
+
+  #statesIn(table: StateStore): readonly StepState[] {
+    const { states, problem } = this.#states.read(table);
     if (problem !== null) throw new UnclearStateError(problem);
-    this.#states.record(scope.state);
-    return new Pass({ ...parts, states, watermarkMs: this.#watermarkMs(scope.state) });
+    this.#states.record(table);
+    return states;
   }
 
   #watermarkMs(table: StateStore): number {

@@ -37,10 +37,12 @@ export interface Times {
 }
 
 export function timesOf(steps: readonly RunningStep[], states: readonly StepState[]): Times {
-  const [limits, outlooks]: [number[], (StepOutlook | null)[]] = [[], []];
+  const limits: number[] = [];
+  const outlooks: (StepOutlook | null)[] = [];
   for (const { node, step, stateAt } of steps) {
     let limitMs = Infinity;
-    for (const [side, at] of node.inputs.entries()) {
+    for (let side = 0; side < node.inputs.length; side += 1) {
+      const at = node.inputs[side] as number;
       const pendingMs = Math.min(limits[at] ?? Infinity, outlooks[at]?.pending.timeMs ?? Infinity);
       // A value also waits for the rows of its own time.
       limitMs = Math.min(limitMs, node.kind === 'lookup' && side === 1 ? pendingMs - 1 : pendingMs);
@@ -162,10 +164,11 @@ export class Pass {
 
   #scopeOf({ node, stateAt }: RunningStep): StepScope {
     const { steps, states, scope } = this.#parts;
-    const state = states[stateAt];
+    const state = stateAt < 0 ? undefined : states[stateAt];
     if (state === undefined) return scope as StepScope;
-    this.#limits ??= timesOf(steps, states).limits;
-    const watermarkMs = Math.min(this.#watermarkMs, this.#limits[node.at] ?? Infinity);
+    // With only one step that has state, no other can hold its time back.
+    if (states.length > 1) this.#limits ??= timesOf(steps, states).limits;
+    const watermarkMs = Math.min(this.#watermarkMs, this.#limits?.[node.at] ?? Infinity);
     return { state, partition: scope.partition, nowMs: scope.nowMs, watermarkMs };
   }
 
@@ -187,8 +190,9 @@ export class Pass {
   /** A function may change its value in place, so each branch gets its own. */
   #forward({ at: from, consumers }: Node, event: CloudEvent): void {
     this.#parts.counts.onOut(from);
-    for (const [index, { at, side }] of consumers.entries())
-      this.push(at, index === consumers.length - 1 ? event : { ...event, data: copyOf(event.data) }, side);
+    let left = consumers.length;
+    for (const { at, side } of consumers)
+      this.push(at, --left === 0 ? event : { ...event, data: copyOf(event.data) }, side);
   }
 
   /** No result overtakes one that waits. */

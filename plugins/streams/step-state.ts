@@ -7,8 +7,10 @@
 
 import type { PluginLog, StateStore } from 'threadkeeper/plugin';
 import { DEFINITION_ENTRY } from '../../core/events/operators/state-log.ts';
+import { firstKeyIn } from '../../core/events/operators/time-index.ts';
 import { noLimits } from '../../core/events/operators/time-limits.ts';
 import { isSame } from '../../core/events/plan/differences.ts';
+import { TextCache } from '../../core/kit/text-cache.ts';
 import type { StepState } from './step.ts';
 
 export interface StepIdentity {
@@ -158,16 +160,49 @@ export function placeOfEntry(entry: string): Readonly<Record<'kind' | 'prefix' |
   return { kind: entry.slice(0, entry.indexOf(':')), prefix: entry.slice(0, end + 1), name: entry.slice(end + 1) };
 }
 
+/** Building and hashing a name costs more than the lookup that it is for. All partitions share these. */
+const NAMES = new TextCache((prefix) => new TextCache((name) => prefix + name));
+
 /** The entries after a prefix. The clock of an operator in there is pinned. */
 export function partOfState(table: StateStore, prefix: string): StepState {
-  return {
-    limits: { ...noLimits(), isPinned: true },
-    get: (name) => table.get(prefix + name),
-    put: (name, value) => table.put(prefix + name, value),
-    delete: (name) => table.delete(prefix + name),
-    range: (from, below, max) =>
-      table.range(prefix + from, prefix + below, max).map(([name, value]) => [name.slice(prefix.length), value]),
-    countRange: (from, below) =>
-      table.countRange?.(prefix + from, prefix + below) ?? table.range(prefix + from, prefix + below).length,
-  };
+  return new StatePart(table, prefix);
+}
+
+class StatePart implements StepState {
+  readonly limits = Object.assign(noLimits(), { isPinned: true });
+  readonly #table: StateStore;
+  readonly #prefix: string;
+  readonly #names: TextCache<string>;
+
+  constructor(table: StateStore, prefix: string) {
+    this.#table = table;
+    this.#prefix = prefix;
+    this.#names = NAMES.of(prefix);
+  }
+
+  get(name: string): unknown {
+    return this.#table.get(this.#names.of(name));
+  }
+
+  put(name: string, value: unknown): void {
+    this.#table.put(this.#names.of(name), value);
+  }
+
+  delete(name: string): void {
+    this.#table.delete(this.#names.of(name));
+  }
+
+  range(from: string, below: string, max?: number): ReturnType<StateStore['range']> {
+    const prefix = this.#prefix;
+    const entries = this.#table.range(prefix + from, prefix + below, max);
+    return entries.map(([name, value]) => [name.slice(prefix.length), value]);
+  }
+
+  firstKey(from: string, below: string): string | undefined {
+    return firstKeyIn(this.#table, this.#names.of(from), this.#names.of(below))?.slice(this.#prefix.length);
+  }
+
+  countRange(from: string, below: string): number {
+    return this.#table.countRange?.(this.#prefix + from, this.#prefix + below) ?? this.range(from, below).length;
+  }
 }

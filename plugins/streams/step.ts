@@ -17,6 +17,7 @@ import type { TimeLimits } from '../../core/events/operators/time-limits.ts';
 import type { Outlook } from '../../core/events/operators/timed-operator.ts';
 import type { HeldItem } from '../../core/hooks/operator.ts';
 import { faultsOf } from '../../core/hooks/topic-definition.ts';
+import { isoTime } from '../../core/kit/iso-time.ts';
 import { merged } from '../../core/kit/merged.ts';
 import type { ValueContext } from './types.ts';
 
@@ -83,6 +84,9 @@ export type UserFunction<Result = unknown> = (value: unknown, context: ValueCont
 export const NAME_OPTION = { name: optional(text()) };
 export const SPAN = { min: 1, max: 1e12, whole: true };
 
+/** RFC 3339 ends with the year 9999. */
+export const LAST_MS = 253_402_300_799_999;
+
 const SYNCHRONOUS = 'Steps are synchronous: write the values to a topic, and do such work in a handler';
 
 export function passed(event: CloudEvent): readonly Output[] {
@@ -121,7 +125,8 @@ export function keyIn(event: CloudEvent): string {
 }
 
 export function isoOf(timeMs: number): string {
-  return new Date(timeMs).toISOString();
+  // `isoTime` is faster, but it would clamp the others.
+  return timeMs >= 0 && timeMs <= LAST_MS ? isoTime(timeMs) : new Date(timeMs).toISOString();
 }
 
 export function contextOf(event: CloudEvent): ValueContext {

@@ -3,6 +3,7 @@
  */
 
 import { canonicalJson } from '../../kit/json-text.ts';
+import { TextCache } from '../../kit/text-cache.ts';
 import type { CloudEvent, EventInit } from './envelope.ts';
 
 /**
@@ -10,18 +11,39 @@ import type { CloudEvent, EventInit } from './envelope.ts';
  * `data.log.level` matches `{ log: { level } }` first, then `{ "log.level" }`.
  */
 export function partOf(event: CloudEvent | EventInit, path: string): unknown {
-  return partBelow(event, path, 0);
+  return partBelow(event, PATHS.of(path));
 }
 
-function partBelow(value: unknown, path: string, from: number): unknown {
+/** One way to begin a path: a name, and what follows it. */
+interface Branch {
+  readonly name: string;
+  readonly rest: string | null;
+  /** Those of `rest`, once they are needed. */
+  next: readonly Branch[] | null;
+}
+
+/** Cutting a path for each event would cost more than following it. */
+const PATHS = new TextCache(branchesOf);
+
+/** The shortest name first. */
+function branchesOf(path: string): readonly Branch[] {
+  const branches: Branch[] = [];
+  for (let dot = path.indexOf('.'); dot >= 0; dot = path.indexOf('.', dot + 1))
+    branches.push({ name: path.slice(0, dot), rest: path.slice(dot + 1), next: null });
+  return [...branches, { name: path, rest: null, next: null }];
+}
+
+function partBelow(value: unknown, branches: readonly Branch[]): unknown {
   if (typeof value !== 'object' || value === null) return undefined;
-  for (let dot = path.indexOf('.', from); ; dot = path.indexOf('.', dot + 1)) {
-    const name = dot === -1 ? path.slice(from) : path.slice(from, dot);
-    const field = Object.hasOwn(value, name) ? (value as Readonly<Record<string, unknown>>)[name] : undefined;
-    if (dot === -1) return field;
-    const found = partBelow(field, path, dot + 1);
+  for (const branch of branches) {
+    if (!Object.hasOwn(value, branch.name)) continue;
+    const field = (value as Readonly<Record<string, unknown>>)[branch.name];
+    if (branch.rest === null) return field;
+    branch.next ??= branchesOf(branch.rest);
+    const found = partBelow(field, branch.next);
     if (found !== undefined) return found;
   }
+  return undefined;
 }
 
 /** Returns a part as a key, or null if it is absent, null or empty. An object becomes JSON with its fields sorted. */

@@ -14,6 +14,7 @@
  */
 
 import { invariant } from '../../kit/assert.ts';
+import { parseIsoTime } from '../../kit/iso-time.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import type { StateStore, StateTable } from './state-table.ts';
 import { noLimits, type TimeLimits } from './time-limits.ts';
@@ -48,7 +49,7 @@ const lastParsed = { time: '', ms: Number.NaN };
 export function eventTimeMs({ time }: CloudEvent, nowMs: number): number {
   if (time === undefined) return nowMs;
   if (time !== lastParsed.time) {
-    lastParsed.ms = Date.parse(time);
+    lastParsed.ms = parseIsoTime(time);
     lastParsed.time = time;
   }
   return lastParsed.ms;
@@ -139,9 +140,11 @@ export class EventClock {
     const seen = seenIn(state);
     if (seen === null || Number.isNaN(watermarkMs)) return;
     const floorMs = Math.max(seen.floorMs, watermarkMs);
-    const keptMs = Math.max(seen.heldMs ?? this.#freeMs(seen), finalMs);
-    const heldMs = keptMs < this.#freeMs({ ...seen, floorMs }) ? keptMs : null;
-    if (floorMs !== seen.floorMs || heldMs !== seen.heldMs) this.#move(state, seen, { ...seen, floorMs, heldMs });
+    const freeMs = this.#freeMs(seen);
+    const keptMs = Math.max(seen.heldMs ?? freeMs, finalMs);
+    const heldMs = keptMs < Math.max(floorMs, freeMs) ? keptMs : null;
+    if (floorMs === seen.floorMs && heldMs === seen.heldMs) return;
+    this.#move(state, seen, { newestMs: seen.newestMs, atMs: seen.atMs, floorMs, heldMs });
   }
 
   /**
@@ -257,7 +260,10 @@ function store(state: StateStore, { newestMs, atMs, floorMs, heldMs }: Watermark
 function seenIn(state: StateStore): WatermarkState | null {
   const value = state.get(KEY);
   if (!Array.isArray(value)) return null;
-  const [newestMs, atMs, floorMs = NEVER, heldMs] = value;
+  // By index, because this runs several times for each event, and a pattern would iterate.
+  const { 0: newestMs, 1: atMs, length } = value;
+  const floorMs = length > 2 ? value[2] : NEVER;
+  const heldMs = length > 3 ? value[3] : null;
   if (typeof newestMs !== 'number' || typeof atMs !== 'number' || typeof floorMs !== 'number') return null;
   return { newestMs, atMs, floorMs: timeIn(floorMs), heldMs: typeof heldMs === 'number' ? timeIn(heldMs) : null };
 }

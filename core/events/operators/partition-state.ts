@@ -44,7 +44,9 @@ export class PartitionState {
 
   /** Keys that changed since the last commit, over all operators. */
   get changedKeys(): number {
-    return this.tables.reduce((sum, { changedKeys }) => sum + changedKeys, 0);
+    let count = 0;
+    for (const { changedKeys } of this.tables) count += changedKeys;
+    return count;
   }
 
   /**

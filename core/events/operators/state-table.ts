@@ -38,6 +38,8 @@ export interface StateStore {
   range(from: string, below: string, max?: number): readonly (readonly [key: string, value: unknown])[];
   /** @internal The length of that range, without reading it. */
   countRange?(from: string, below: string): number;
+  /** @internal The first key of that range. It is quick if you ask again, so use only a few different ranges. */
+  firstKey?(from: string, below: string): string | undefined;
   /** @internal How many keys the batch has changed so far. */
   readonly changedKeys?: number;
   /** @internal For an operator that undoes a part of its own call. */
@@ -108,6 +110,8 @@ interface Entry {
   isStored: boolean;
   /** Since `evict` last came by. */
   isUsed: boolean;
+  /** Whether it had no value before the batch that has last changed it. */
+  wasAbsent: boolean;
   readonly part: PartSize | undefined;
 }
 
@@ -152,6 +156,10 @@ export class StateTable implements StateStore {
   readonly #keys = new SortedKeys();
   /** Their entries include those on disk, and their bytes don't. */
   readonly #parts: TableParts | undefined;
+  /** Counts the changes of `#keys`. */
+  #keysVersion = 0;
+  /** What `firstKey` has found, by `from`. */
+  readonly #firstKeys = new Map<string, { below: string; version: number; key: string | undefined }>();
   #sizeInMemory = 0;
   /** How many entries are only in the copy. */
   #sizeOnDisk: number;
@@ -238,6 +246,15 @@ export class StateTable implements StateStore {
     });
   }
 
+  firstKey(from: string, below: string): string | undefined {
+    const known = this.#firstKeys.get(from);
+    if (known?.version === this.#keysVersion && known.below === below) return known.key;
+    if (this.#sizeOnDisk > 0) this.#load(from, below, 1);
+    const key = this.#keys.between(from, below, 1)[0];
+    this.#firstKeys.set(from, { below, version: this.#keysVersion, key });
+    return key;
+  }
+
   countRange(from: string, below: string): number {
     if (this.#sizeOnDisk > 0) this.#load(from, below, Infinity);
     return this.#keys.count(from, below);
@@ -284,14 +301,15 @@ export class StateTable implements StateStore {
     return this.#changed.size;
   }
 
-  /** The changes of this batch, in the order in which the keys were first changed. No later batch alters their values. */
+  /**
+   * The changes of this batch, in the order in which the keys were first changed. No later batch alters their values. A key that has come
+   * and gone within the batch is left out.
+   */
   changes(): readonly StateChange[] {
-    return this.#changes(this.#options.guardsValues === true);
-  }
-
-  #changes(copies: boolean): readonly StateChange[] {
+    const copies = this.#options.guardsValues === true;
     const changes: StateChange[] = [];
-    for (const [key, { value }] of this.#changed) changes.push({ key, value: copies ? copyOf(value) : value });
+    for (const [key, { value, wasAbsent }] of this.#changed)
+      if (value !== undefined || !wasAbsent) changes.push({ key, value: copies ? copyOf(value) : value });
     return changes;
   }
 
@@ -311,20 +329,31 @@ export class StateTable implements StateStore {
     this.#guardAnew(Math.min(this.#endedLength, length));
   }
 
-  /** Forgets the snapshots of the values that an event has only read. Its savepoints end here. */
+  /** The event's savepoints end here. From then on, the journal needs only what restores the start of the batch. */
   endEvent(): void {
-    if (this.#options.guardsValues !== true) return;
-    for (const one of this.#journal.splice(this.#endedLength))
-      if (!('snapshot' in one) || this.#guarded.get(one.entry) === one.snapshot || one.snapshot.isOutdated)
-        this.#journal.push(one);
-    this.#endedLength = this.#journal.length;
+    const journal = this.#journal;
+    let kept = this.#endedLength;
+    for (let at = kept; at < journal.length; at += 1) {
+      const one = journal[at] as Undo | Read;
+      if (this.#outlastsEvent(one)) journal[kept++] = one;
+    }
+    while (journal.length > kept) journal.pop();
+    this.#endedLength = kept;
+  }
+
+  #outlastsEvent(one: Undo | Read): boolean {
+    if (!('snapshot' in one)) return one.isFirst;
+    return this.#guarded.get(one.entry) === one.snapshot || one.snapshot.isOutdated;
   }
 
   /** Ends a batch: its changes wait for their commit, and the next batch builds on them. */
   seal(): void {
-    for (const [key, entry] of this.#changed)
+    const copies = this.#options.guardsValues === true && this.#options.copy !== undefined;
+    const changes: StateChange[] = [];
+    for (const [key, entry] of this.#changed) {
       if (entry.bytes > LARGE_BYTES) this.#set(key, entry, entry.value, entryBytes(key, entry.value));
-    const changes = this.#options.copy === undefined ? this.#changes(false) : this.changes();
+      changes.push({ key, value: copies ? copyOf(entry.value) : entry.value });
+    }
     this.#sealed.push({ firstStep: this.#firstStep, journal: this.#journal, changes });
     this.#beginBatch();
   }
@@ -370,6 +399,7 @@ export class StateTable implements StateStore {
     const { size } = this.#changed;
     const isFirst = this.#changed.set(key, entry).size > size;
     this.#journal.push({ key, entry, value: entry.value, bytes: entry.bytes, step: entry.step, isFirst });
+    if (isFirst) entry.wasAbsent = entry.value === undefined;
     entry.step = this.#step;
     if (this.#guarded.size > 0 && value !== entry.value && bytes <= LARGE_BYTES) this.#guarded.delete(entry);
     this.#set(key, entry, value, bytes);
@@ -422,7 +452,16 @@ export class StateTable implements StateStore {
 
   #add(key: string): Entry {
     const part = this.#parts?.of(key);
-    const entry: Entry = { value: undefined, bytes: 0, step: 0, readStep: 0, isStored: false, isUsed: false, part };
+    const entry: Entry = {
+      value: undefined,
+      bytes: 0,
+      step: 0,
+      readStep: 0,
+      isStored: false,
+      isUsed: false,
+      wasAbsent: true,
+      part,
+    };
     this.#entries.set(key, entry);
     return entry;
   }
@@ -431,6 +470,7 @@ export class StateTable implements StateStore {
     const growth = Number(value !== undefined) - Number(entry.value !== undefined);
     if (growth > 0) this.#keys.add(key);
     else if (growth < 0) this.#keys.delete(key);
+    if (growth !== 0) this.#keysVersion += 1;
     this.#sizeInMemory += growth;
     if (entry.part !== undefined) {
       entry.part.entries += growth;

@@ -54,7 +54,15 @@ export function survivesJson(value: unknown, depth = 0): boolean {
  * fields, and so is a frozen object.
  */
 export function copyOf<Value>(value: Value): Value {
-  return typeof value === 'object' && value !== null ? (copyAt(value, new Map(), 0) as Value) : value;
+  if (typeof value !== 'object' || value === null) return value;
+  return (isFlat(value) ? shallowCopyOf(value) : copyAt(value, new Map(), 0)) as Value;
+}
+
+/** Most values have no object inside, and need no list of copies. */
+function isFlat(value: object): boolean {
+  if (!isPlain(value)) return false;
+  for (const name in value) if (typeof value[name] === 'object' && value[name] !== null) return false;
+  return true;
 }
 
 function copyAt(value: unknown, copies: Map<object, unknown>, depth: number): unknown {

@@ -34,6 +34,11 @@ export interface DueEntries {
 
 export const NOTHING_DUE: DueEntries = { entries: [], reachedMs: Number.NEGATIVE_INFINITY, hasMore: false };
 
+/** See `StateStore.firstKey`, which a user's own store lacks. */
+export function firstKeyIn(state: StateStore, from: string, below: string): string | undefined {
+  return state.firstKey === undefined ? state.range(from, below, 1)[0]?.[0] : state.firstKey(from, below);
+}
+
 /** The object holds only the layout. Each partition's entries are in its table. */
 export class TimeIndex {
   readonly #prefix: string;
@@ -65,7 +70,7 @@ export class TimeIndex {
 
   /** The time of the oldest entry; Infinity if there is none. */
   firstMs(state: StateStore): number {
-    const name = state.range(this.#prefix, this.#end, 1)[0]?.[0];
+    const name = firstKeyIn(state, this.#prefix, this.#end);
     if (name === undefined) return Number.POSITIVE_INFINITY;
     if (name !== this.#first.name) this.#first = { name, timeMs: this.#timeOf(name) };
     return this.#first.timeMs;

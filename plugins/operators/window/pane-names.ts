@@ -8,6 +8,7 @@
  */
 
 import { type StateStore, timeKey, timeOfKey } from 'threadkeeper/plugin';
+import { firstKeyIn } from '../../../core/events/operators/time-index.ts';
 import { SEPARATOR } from './windows.ts';
 
 const SERIES = `q${SEPARATOR}`;
@@ -22,8 +23,8 @@ const CHUNK_LENGTH = 4;
 
 /** The ids and values of a partition's series, in no useful order. */
 export function storedSeries(state: StateStore): readonly (readonly [id: string, value: unknown])[] {
-  const entries = state.range(SERIES, SERIES_END);
-  return entries.length === 0 ? entries : entries.map(([name, value]) => [name.slice(SERIES.length), value]);
+  if (firstKeyIn(state, SERIES, SERIES_END) === undefined) return [];
+  return state.range(SERIES, SERIES_END).map(([name, value]) => [name.slice(SERIES.length), value]);
 }
 
 /** The group of an entry with panes; null for any other entry. */

@@ -6,7 +6,6 @@
 
 import type { Operator, Plugin, PluginHost, StepContext, StepRecipe } from 'threadkeeper/plugin';
 import { resetClock } from '../../../core/events/operators/event-clock.ts';
-import { merged } from '../../../core/kit/merged.ts';
 import { type Step, type StepScope, validated } from '../step.ts';
 
 export class BuiltIn {
@@ -48,10 +47,13 @@ export class BuiltIn {
 /** The options with which the operator leaves all judgement of time to the definition's clock. */
 export const WITHOUT_OWN_TIME = { outOfOrderMs: 0, aheadMs: 1e15, hold: true };
 
+const NOTHING = (): void => {};
+
 /** Gives the operator the step's time. */
 export function advanced(scope: StepScope): StepScope & { readonly runningMs: number } {
-  scope.state.limits.advancedMs = scope.watermarkMs;
-  return merged(scope, { runningMs: 0 });
+  const { state, partition, nowMs, watermarkMs, tickAgain = NOTHING, checkResult } = scope;
+  state.limits.advancedMs = watermarkMs;
+  return { state, partition, nowMs, watermarkMs, tickAgain, checkResult, runningMs: 0 };
 }
 
 /** What the step takes over as it is. */

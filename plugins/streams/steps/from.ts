@@ -10,9 +10,10 @@ import {
   text,
   type ValuesOf,
 } from 'threadkeeper/plugin';
+import { RECORD } from '../../../core/events/envelope/carried-record.ts';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { isTopicDefinition, topicName } from '../../../core/hooks/topic-definition.ts';
-import { contextOf, isoOf, passed, SPAN, type StepPlan, userFunction, validated } from '../step.ts';
+import { contextOf, isoOf, LAST_MS, passed, SPAN, type StepPlan, userFunction, validated } from '../step.ts';
 
 /** The attribute in which the merge notes an event's topic. */
 export const INPUT_MARK = 'streaminput';
@@ -67,7 +68,9 @@ export function withoutRecord(event: CloudEvent, omitted: readonly string[] = []
 }
 
 export function unmarked(event: CloudEvent): OpenEvent {
-  return withoutRecord(event, MARKS);
+  const isBare = !(RECORD in event || INPUT_MARK in event || TIME_MARK in event || RESUME_MARK in event);
+  // A spread is several times faster than a loop.
+  return isBare ? { ...event } : withoutRecord(event, MARKS);
 }
 
 /** An event without data, such as a tombstone, has the value null. */
@@ -87,6 +90,3 @@ export function timeMsOf(time: unknown): number {
   if (typeof timeMs === 'number' && Math.abs(timeMs) <= LAST_MS) return Math.floor(timeMs);
   throw new TypeError(`expected a Date, a date as a string or milliseconds since 1970, found ${String(time)}`);
 }
-
-/** RFC 3339 ends with the year 9999. */
-const LAST_MS = 253_402_300_799_999;

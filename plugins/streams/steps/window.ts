@@ -131,7 +131,7 @@ function windowPlan({ kind, options, parts, aggregates, sums, own }: WindowParts
       return withBacklog({
         ...readers,
         apply: (event, scope) =>
-          Array.from(operator.apply(parts.filled(event), advanced(scope)), (output) =>
+          [...operator.apply(parts.filled(event), advanced(scope))].map((output) =>
             output.discard === undefined ? outputOf(output) : { ...output, event },
           ),
         tidies: true,

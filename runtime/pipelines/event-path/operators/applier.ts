@@ -42,7 +42,8 @@ export class Applier {
       const outputs = act();
       // An operator may have caught it.
       if (state.failure !== null) throw state.failure;
-      const size = sizeOf(output) + outputs.length + (output.states.has(state.partition) ? 0 : state.changedKeys);
+      const changedKeys = state.changedKeys - changedBefore;
+      const size = sizeOf(output) + outputs.length + changedKeys;
       // A bad result may have changed a large value in place. So this runs again, as the first of a batch.
       const runsAgain = state.sharedValues > sharedValues && outputs.some(({ failure }) => failure !== undefined);
       output.hasMoreDue ||= size > roomMax || runsAgain || this.#parts.chain.hasMoreDue;
@@ -50,7 +51,8 @@ export class Applier {
         undo();
         return roomMax === Number.POSITIVE_INFINITY ? state.exactly(() => this.apply(act, options)) : 'no room';
       }
-      if (outputs.length > 0 || state.changedKeys > changedBefore) this.#take(outputs, options);
+      if (outputs.length > 0 || changedKeys > 0) this.#take(outputs, options);
+      output.changedKeys += changedKeys;
       if (replyId !== undefined && !outputs.some(isPassed)) output.replies.push(filtered(replyId, outputs));
       output.withoutRow += this.#parts.misses.count;
       addCounts(output.inputs, this.#parts.chain.inputs);

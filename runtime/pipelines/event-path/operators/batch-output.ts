@@ -19,6 +19,8 @@ export interface BatchOutput {
   /** The events that led to a discard, as `partition/offset`. */
   readonly unhandled: Set<string>;
   readonly states: Map<number, PartitionState>;
+  /** In all of those states. */
+  changedKeys: number;
   readonly emitted: EmittedEvent[];
   /** Events for the handler. */
   readonly passed: Delivery[];
@@ -34,6 +36,7 @@ export function emptyOutput(results?: NotedResults): BatchOutput {
   return {
     results,
     states: new Map(),
+    changedKeys: 0,
     emitted: [],
     passed: [],
     replies: [],
@@ -50,8 +53,6 @@ export function emptyOutput(results?: NotedResults): BatchOutput {
 }
 
 /** Its outputs and changed keys, which `changesMax` bounds. */
-export function sizeOf({ states, emitted, passed, discards, badResults }: BatchOutput): number {
-  let size = emitted.length + passed.length + discards.length + badResults.length;
-  for (const { changedKeys } of states.values()) size += changedKeys;
-  return size;
+export function sizeOf({ changedKeys, emitted, passed, discards, badResults }: BatchOutput): number {
+  return changedKeys + emitted.length + passed.length + discards.length + badResults.length;
 }

@@ -1,4 +1,4 @@
-import { isoTime } from '../../../../core/kit/iso-time.ts';
+import { isoTime, parseIsoTime } from '../../../../core/kit/iso-time.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const t = suite('kit/iso-time');
@@ -17,6 +17,13 @@ t('times are written as `Date` writes them, in every year of four digits', () =>
 t('a time that has no such text becomes the nearest that has', () => {
   assert.is(isoTime(2 ** 60), '9999-12-31T23:59:59.999Z');
   assert.is(isoTime(-(2 ** 60)), '0000-01-01T00:00:00.000Z');
+});
+
+t('times are read as `Date.parse` reads them, also one after another of the same day', () => {
+  const days = ['0000-01-01', '1969-12-31', '2024-02-29', '2023-02-31', '2024-13-01', '9999-12-31'];
+  const times = ['12:34:56.789Z', '00:00:00.000Z', '23:59:59.999Z', '24:00:00.000Z', '10:00:60.000Z', '10:00:00+02:00'];
+  for (const text of days.flatMap((day) => times.map((time) => `${day}T${time}`)))
+    assert.is(String(parseIsoTime(text)), String(Date.parse(text)), text);
 });
 
 t.run();

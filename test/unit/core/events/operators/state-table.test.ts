@@ -19,7 +19,8 @@ state('changes can be undone to a savepoint or to the last commit, and rebuild t
   let savepoints: { readonly savepoint: Savepoint; readonly at: Readonly<Record<string, unknown>> }[] = [];
   for (let step = 0; step < 5000; step += 1) {
     const key = `k${pick(12)}`;
-    switch (pick(8)) {
+    assert.is(table.firstKey('k3', 'k8'), table.range('k3', 'k8', 1)[0]?.[0]);
+    switch (pick(9)) {
       case 0:
         for (const change of table.changes()) follower.restore(change);
         table.commit();
@@ -47,11 +48,28 @@ state('changes can be undone to a savepoint or to the last commit, and rebuild t
         table.delete(key);
         assert.is(table.get(key), undefined);
         break;
+      case 5:
+        table.endEvent();
+        savepoints = [];
+        break;
       default:
         table.put(key, step);
         assert.is(table.get(key), step);
     }
   }
+});
+
+state('a key that comes and goes within a batch is no change, unless an earlier batch had it', () => {
+  const table = new StateTable();
+  table.put('old', 1);
+  table.seal();
+  table.delete('old');
+  for (const key of ['old', 'new']) table.put(key, 2);
+  for (const key of ['old', 'new']) table.delete(key);
+  assert.equal(table.changes(), [{ key: 'old', value: undefined }]);
+  table.commit();
+  table.commit();
+  assert.is(table.check(), 0, 'no entry stays in memory');
 });
 
 state('a full table refuses new keys, and still accepts changes of existing ones', () => {

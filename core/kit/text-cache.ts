@@ -1,0 +1,31 @@
+/** Remembers what a function has made of each string. Bound: it forgets all once the strings have `CHARS_MAX` characters. */
+
+/** A few thousand usual names. */
+const CHARS_MAX = 1 << 17;
+/** What an entry counts besides its characters. */
+const ENTRY_CHARS = 16;
+
+export class TextCache<Value extends object | string> {
+  readonly #make: (text: string) => Value;
+  readonly #values = new Map<string, Value>();
+  #chars = 0;
+
+  constructor(make: (text: string) => Value) {
+    this.#make = make;
+  }
+
+  of(text: string): Value {
+    return this.#values.get(text) ?? this.#add(text);
+  }
+
+  #add(text: string): Value {
+    if (this.#chars > CHARS_MAX) {
+      this.#values.clear();
+      this.#chars = 0;
+    }
+    const value = this.#make(text);
+    this.#values.set(text, value);
+    this.#chars += ENTRY_CHARS + text.length;
+    return value;
+  }
+}
