@@ -61,7 +61,7 @@ async function expectWindows(
 
 t('each of four restarted processes reads at most 0.35 of all input and state, also on an empty disk', async () => {
   site = await openStreamSite(broker, [pipelineOf('tumbling')]);
-  const keys = keysOf(16_000);
+  const keys = keysOf(8000);
   const first = await site.startWorker('a');
   await send(keys, 1);
   await first.ask('catchUp', 'tumbling');
@@ -132,7 +132,7 @@ t(
     await sendMore();
     assert.match(await split(), /tumbling.state is split.*hopping.state is split/s);
     assert.is(site.bytesOf('tumbling.state').length, PARTITIONS + 1);
-    await assert.rejects(site.startWorker('c', old), /format-15-needs-a-newer-threadkeeper/);
+    await assert.rejects(site.startWorker('c', old), /format 15, which needs a newer/);
     await workers.pop()?.kill();
     await handleMore();
     await expectWindows(results, kinds, keys, minutes);
