@@ -22,7 +22,7 @@ import { add, numbers } from './streams/support.ts';
 const t = suite('scenario/split change log', { timeoutMs: 120_000 });
 const KEYS = Array.from({ length: 40 }, (_, at) => `key-${at}`);
 const { scanChanges } = StateTopic.prototype;
-const open: Pick<Runtime, 'close'>[] = [];
+const open: { close(): Promise<unknown> }[] = [];
 let folder: TemporaryDirectory;
 let cluster: Runtime;
 let brokers: string;
@@ -200,8 +200,12 @@ t('events state, an erase, a reprocess and events forget reach every partition',
 });
 
 t('its pipeline can get a handler with state, and its operators back', async () => {
-  const create = () => ({ handle: (_: unknown, { state }: { state: unknown }) => ({ state: Number(state ?? 0) + 1 }) });
-  const handler = { use: defineHandler({ name: 'total', state: true, create }), threads: 0 };
+  const use = defineHandler({
+    name: 'total',
+    state: true,
+    create: () => ({ handle: (_, { state }) => ({ state: Number(state ?? 0) + 1 }) }),
+  });
+  const handler = { use, threads: 0 };
   await launch();
   await countTo(1);
   const pipelines = [{ name: 'count', topic: 'in', handler }];

@@ -34,7 +34,7 @@ export class StreamWorker {
     pipeline = '',
   ): Promise<Awaited<ReturnType<WorkerCalls[Call]>>> {
     this.#child.send({ call, pipeline });
-    return unchecked(await this.response());
+    return await unchecked<Promise<never>>(this.response());
   }
 
   /** @throws Error with its output if it ends instead */
