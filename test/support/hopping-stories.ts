@@ -1,5 +1,6 @@
 /** Seeded hopping windows and their events, to compare two ways of computing them. */
 
+import type { EventInit } from '../../core/events/envelope/envelope.ts';
 import type { OperatorOutput } from '../../core/hooks/operator.ts';
 import type { OperatorBench } from './operator-bench.ts';
 
@@ -38,7 +39,7 @@ export function hoppingOptions(random: Random) {
 }
 
 export type Step =
-  | { readonly type: 'event'; readonly event: Parameters<OperatorBench['feed']>[0] }
+  | { readonly type: 'event'; readonly event: Partial<EventInit> }
   | { readonly type: 'tick'; readonly afterMs: number };
 
 /** Events with disorder, ties, late ones and gaps. With many keys, more is due at once than one call closes. */
