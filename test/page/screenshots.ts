@@ -5,7 +5,6 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Page } from 'playwright-core';
 import { start } from '../../runtime/app/index.ts';
 import { failAdasMail, makeShop } from '../support/installed-shop.ts';
-import { servePage } from './browser.ts';
 import { Looking } from './looking.ts';
 import { callsBetween, usage } from './metered-calls.ts';
 import { type Course, orderRuns, placeOrders } from './order-runs.ts';
@@ -37,16 +36,21 @@ async function save(page: Page, name: string): Promise<void> {
   await page.context().close();
 }
 
-async function saveRuns(): Promise<void> {
+async function serve(config: object) {
   let served = '';
   const ensemble = { replicas: 1, clientPort: 0, inMemory: true, ui: { port: 0 } };
-  const orders = await start({
-    config: { ensemble, propagator: 'log', pipelines: [orderRuns().pipeline] },
+  const runtime = await start({
+    config: { ensemble, ...config },
     log: () => undefined,
     onReady: ({ page }) => {
       served = page ?? '';
     },
   });
+  return { runtime, served };
+}
+
+async function saveRuns(): Promise<void> {
+  const { runtime: orders, served } = await serve({ propagator: 'log', pipelines: [orderRuns().pipeline] });
   try {
     for (let at = 0; at < 48; at += 1)
       await placeOrders(orders, { [`order-${1041 + at}`]: COURSES[at % 30] ?? 'done' });
@@ -62,7 +66,7 @@ async function saveRuns(): Promise<void> {
 
 async function saveStream(): Promise<void> {
   const propagator = { use: 'log', options: { partitions: 3 } };
-  const { runtime, address } = await servePage({ propagator, pipelines: [usage] });
+  const { runtime, served } = await serve({ propagator, pipelines: [usage] });
   try {
     let sentMs = Date.now() - 600_000;
     for (let second = 0; second < 20; second += 1) {
@@ -72,7 +76,7 @@ async function saveStream(): Promise<void> {
       if (second === 2) await runtime.publish('calls', callsBetween(nowMs - 900_000, nowMs - 899_700));
       await pause(1000);
     }
-    const page = await looking.at(`${address}#/pipelines?name=usage`, { viewport });
+    const page = await looking.at(`${served}#/pipelines?name=usage`, { viewport });
     await page.getByRole('table', { name: 'Event time' }).waitFor();
     await page.waitForLoadState('networkidle');
     await save(page, 'stream');
