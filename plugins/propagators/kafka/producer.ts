@@ -13,11 +13,13 @@ import {
   NumericMap,
 } from '@platformatic/kafka';
 import { type CloudEvent, Partitioner, recordToWrite, SerialQueues } from 'threadkeeper/plugin';
-import { type KafkaCluster, KafkaRefusal, kafkaCode, RECENT } from './cluster.ts';
+import { type KafkaCluster, KafkaRefusal, kafkaCode, RECENT, type TopicLayout } from './cluster.ts';
 import type { PartitionedRecord } from './partitioned-record.ts';
 import { ProduceRequests, type ProducerIdentity, type Sender } from './produce-requests.ts';
 
 const NO_PRODUCER = -1n;
+/** Encoding more events at once would block the thread. */
+const TURN_EVENTS = 1000;
 /** The size of a record's lengths and numbers, in addition to its key and value. */
 const RECORD_OVERHEAD = 100;
 
@@ -84,8 +86,12 @@ export class KafkaWriter {
 
   /** Why the event can never be written; null: it can. */
   faultOf(event: CloudEvent): string | null {
+    return this.#faultIn(event, this.#recordOf(event));
+  }
+
+  #faultIn(event: CloudEvent, record: PartitionedRecord): string | null {
     const { eventBytesMax } = this.#options;
-    const bytes = bytesOf(this.#recordOf(event, 0, 0n));
+    const bytes = bytesOf(record);
     return bytes <= eventBytesMax
       ? (this.#faults.get(event) ?? null)
       : `it has ${bytes} bytes, and the option eventBytesMax allows ${eventBytesMax}`;
@@ -96,24 +102,32 @@ export class KafkaWriter {
     events: readonly CloudEvent[],
     partitionOf: PartitionOf | null = null,
   ): Promise<readonly PartitionedRecord[]> {
+    const encoded = [];
     for (const event of events) {
-      const fault = this.faultOf(event);
+      if (encoded.length > 0 && encoded.length % TURN_EVENTS === 0) await new Promise((done) => setImmediate(done));
+      const record = this.#recordOf(event);
+      const fault = this.#faultIn(event, record);
       if (fault !== null) throw this.#cluster.refusal(`event ${event.id}: ${fault}`);
+      encoded.push({ event, record });
     }
     const { partitions } = await this.#cluster.layout(RECENT);
     if (partitions.length !== this.#partitioner.partitions) this.#partitioner = new Partitioner(partitions.length);
     const now = BigInt(this.#cluster.context.clock.now());
-    if (partitionOf !== null) return events.map((event) => this.#recordOf(event, partitionOf(event), now));
-    return events.map((event) => {
-      const fault = this.#partitioner.faultOf(event);
-      if (fault !== null) throw this.#cluster.refusal(`event ${event.id}: ${fault}`);
-      let partition = this.#partitioner.partitionOfEvent(event);
-      // Events without a key take the partitions in turn, and can skip those without a leader.
-      for (let tried = 1; tried < partitions.length && partitions[partition]?.leader === -1; tried += 1) {
-        partition = this.#partitioner.partitionOfEvent(event);
-      }
-      return this.#recordOf(event, partition, now);
+    return encoded.map(({ event, record }) => {
+      const partition = partitionOf?.(event) ?? this.#partitionByKey(event, partitions);
+      return Object.assign(record, { partition, timestamp: record.hasWriteTime ? now : record.timestamp });
     });
+  }
+
+  #partitionByKey(event: CloudEvent, partitions: TopicLayout['partitions']): number {
+    const fault = this.#partitioner.faultOf(event);
+    if (fault !== null) throw this.#cluster.refusal(`event ${event.id}: ${fault}`);
+    let partition = this.#partitioner.partitionOfEvent(event);
+    // Events without a key take the partitions in turn, and can skip those without a leader.
+    for (let tried = 1; tried < partitions.length && partitions[partition]?.leader === -1; tried += 1) {
+      partition = this.#partitioner.partitionOfEvent(event);
+    }
+    return partition;
   }
 
   /** Cuts records into batches that a broker takes. */
@@ -183,7 +197,8 @@ export class KafkaWriter {
     throw new PartitionGoneError(`topic ${this.#cluster.topic} has no partition ${partition} any more`);
   }
 
-  #recordOf(event: CloudEvent, partition: number, now: bigint): PartitionedRecord {
+  /** `place` sets its partition, and the time of writing. */
+  #recordOf(event: CloudEvent): PartitionedRecord {
     const { key, value, headers, timeMs } = recordToWrite(event);
     // The names are objects, so the map keeps repeated ones.
     const named = new Map(headers.map(([name, text]) => [Buffer.from(name), text]));
@@ -191,8 +206,8 @@ export class KafkaWriter {
     const content = { key, value, headers: named } as unknown as Pick<MessageRecord, 'key' | 'value' | 'headers'>;
     return {
       topic: this.#cluster.topic,
-      partition,
-      timestamp: timeMs === null ? now : BigInt(timeMs),
+      partition: 0,
+      timestamp: BigInt(timeMs ?? 0),
       hasWriteTime: timeMs === null,
       event,
       ...content,
