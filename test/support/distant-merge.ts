@@ -19,12 +19,11 @@ export async function openDistantMerge(define: typeof defineApp, partitions: num
   const brokers = `127.0.0.1:${await link.open(kafkaPort)}`;
   const ensemble = { inMemory: true, clientPort: 0, replicas: 1, kafkaPort, kafkaAdvertised: brokers };
   const server = await start({ config: { ensemble }, log() {} });
+  const flow: object = { topics: { in: {} }, plugins, pipelines: [{ name: 'm', topic: 'out', generator: MERGE }] };
   const config = {
     ensemble: { connect: `127.0.0.1:${await link.open(server.clientPorts[0] ?? 0)}/app`, name: 'merging' },
     propagator: { use: 'kafka', options: { brokers, partitions } },
-    topics: { in: {} },
-    plugins,
-    pipelines: [{ name: 'm', topic: 'out', generator: MERGE }],
+    ...flow,
   };
   const app: App = define({ config, cwd: directory.path, env: {}, signals: false, log() {} });
   await app.pause('m');
