@@ -18,7 +18,7 @@ import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { PartitionCopy, TablesOptions } from './partition-copy.ts';
 import type { PipelineStore } from './pipeline-store.ts';
-import { type RewritePage, Rewrites } from './table-rewrites.ts';
+import { Rewrites, type Written } from './table-rewrites.ts';
 
 /** After a kill, a start reads this much of the log again, and what was written during the last save. */
 const SAVE_MS = 4000;
@@ -26,12 +26,10 @@ const SAVE_MS = 4000;
 const CLOSE_MS = 1000;
 
 /** What one batch writes to the change log. */
-export interface BatchChanges {
+export interface BatchChanges extends Written {
   readonly events: readonly EmittedEvent[];
   /** For each state that has changed, the number of its last event. */
   readonly lastNumbers: ReadonlyMap<PartitionState, number>;
-  /** Live entries that are among the events. */
-  readonly page?: RewritePage | null;
 }
 
 type LogEnd = Pick<StorePosition, 'anchor' | 'next'>;
@@ -71,10 +69,12 @@ export class Checkpoints {
     const { name: topic, batchMax } = this.#options.store.topic;
     const events: EmittedEvent[] = [];
     const lastNumbers = new Map<PartitionState, number>();
+    const counts = new Map<PartitionState, number>();
     const add = (state: PartitionState, changes: readonly LoggedChange[]): void => {
       for (const change of changes)
         events.push({ topic, event: stateEvent(change, this.#idPrefix + ++this.#numbers.given) });
       if (changes.length === 0) return;
+      counts.set(state, (counts.get(state) ?? 0) + changes.length);
       // The last one has the highest number.
       lastNumbers.delete(state);
       lastNumbers.set(state, this.#numbers.given);
@@ -83,12 +83,12 @@ export class Checkpoints {
     for (const state of all) add(state, state.changes());
     const page = this.#rewrites.pageOf(all, batchMax - events.length);
     if (page !== null) add(page.state, page.entries);
-    return { events, lastNumbers, page };
+    return { events, lastNumbers, counts, page };
   }
 
   /** A batch is on its way to its commit. @returns what to call once it is committed or refused */
   onStaged(copies: readonly PartitionCopy[], changes: BatchChanges): (isCommitted: boolean) => void {
-    const onRewritten = this.#rewrites.onStaged(copies, changes.page ?? null);
+    const onRewritten = this.#rewrites.onStaged(copies, changes);
     this.#batches.staged += 1;
     return (isCommitted) => {
       if (isCommitted && changes.events.length > 0) this.#onCommitted(changes, copies);

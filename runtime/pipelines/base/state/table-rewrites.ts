@@ -18,13 +18,21 @@ const DUE = { timesLive: 3, recordsMin: 2000 };
 const PAGE = { entriesMax: 2000, bytesMax: 1 << 20 };
 const FIRST: EntryPlace = { table: 0, key: '' };
 
-export interface RewritePage {
+interface RewritePage {
   readonly state: PartitionState;
   readonly entries: readonly LoggedChange[];
   readonly rewrite: Rewrite;
   readonly from: EntryPlace;
   /** Null after the last one. */
   readonly next: EntryPlace | null;
+}
+
+/** What a batch writes. */
+export interface Written {
+  /** How many records each state has. */
+  readonly counts?: ReadonlyMap<PartitionState, number>;
+  /** Live entries that are among them. */
+  readonly page?: RewritePage | null;
 }
 
 interface Rewrite {
@@ -86,18 +94,13 @@ export class Rewrites {
     return { state, entries, rewrite, from, next: null };
   }
 
-  /** Call it before the states are sealed. @returns what to call once the batch is committed or refused */
-  onStaged(copies: readonly PartitionCopy[], given: RewritePage | null): (isCommitted: boolean) => void {
+  /** @returns what to call once the batch is committed or refused */
+  onStaged(copies: readonly PartitionCopy[], { counts, page: given }: Written): (isCommitted: boolean) => void {
     // An earlier batch may have been refused since the page was read.
-    const page = given !== null && given.from === given.rewrite.staged ? given : null;
+    const page = given != null && given.from === given.rewrite.staged ? given : null;
     if (page !== null) page.rewrite.staged = page.next;
-    const written = copies
-      .filter(({ home }) => home > 0)
-      .map(
-        (copy) => [copy, copy.state.changedKeys + (copy.state === given?.state ? given.entries.length : 0)] as const,
-      );
     return (isCommitted) => {
-      if (isCommitted) for (const [copy, records] of written) this.#onWritten(copy, records);
+      for (const copy of copies) if (isCommitted && copy.home > 0) this.#onWritten(copy, counts?.get(copy.state) ?? 0);
       if (page === null) return;
       if (!isCommitted) page.rewrite.staged = page.rewrite.committed;
       else if (page.from !== page.rewrite.committed) return;
