@@ -103,6 +103,8 @@ const MEASURED_BY_WALL_TIME =
   /(?<!performance\.)\b(?:now|wallMs)\(\) *[-+<>]|(?:[-+<]|(?<!=)>) *(?!performance)(?:[\w#]+\.)*(?:now|wallMs)\(\)/;
 /** Who reckons with wall time all the same, each with its reason. */
 const CALENDARS: Readonly<Record<string, string>> = {
+  'runtime/pipelines/running/growth/split-watch.ts':
+    'other processes, and the next start, read when state was moved or split',
   'runtime/app/services/health/crash-history.ts': 'the crashes of earlier processes',
   'runtime/pipelines/event-path/intake/due-timers.ts': 'a timer is due at a calendar time',
   'runtime/pipelines/key-features/task-requests/old-requests.ts': 'the time at which a request was sent is stored',

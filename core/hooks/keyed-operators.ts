@@ -41,6 +41,13 @@ export function warnOnce(log: PluginLog): (text: string) => void {
 
 /** How many recent keys are compared. A small sample is enough to notice keys that span partitions. */
 const KEYS_MAX = 4096;
+/** How often a growth has moved keys on this thread. */
+let growths = 0;
+
+/** @internal Call it after a growth, so that `partitionCheck` does not warn of the keys that have moved. */
+export function forgetKeyPartitions(): void {
+  growths += 1;
+}
 
 /**
  * Warns once if events with the same key are in different partitions. Each partition has its own state, so they never meet.
@@ -50,8 +57,11 @@ const KEYS_MAX = 4096;
 export function partitionCheck(log: PluginLog, by: string, effect: string): (key: string, partition: number) => void {
   const partitions = new Map<string, number>();
   let isLogged = false;
+  let knownGrowths = growths;
   return (key, partition) => {
     if (isLogged) return;
+    if (knownGrowths !== growths) partitions.clear();
+    knownGrowths = growths;
     const other = partitions.get(key);
     if (other === partition) return;
     if (partitions.size >= KEYS_MAX) partitions.clear();

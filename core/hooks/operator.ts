@@ -7,6 +7,7 @@
  */
 
 import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
+import type { EntryMoves } from '../events/operators/moved-entries.ts';
 import type { StateStore } from '../events/operators/state-table.ts';
 import type { InnerSteps } from '../events/operators/step-counts.ts';
 import type { TimedOperator } from '../events/operators/timed-operator.ts';
@@ -27,8 +28,13 @@ export interface Operator {
   /**
    * Returns the event key that an entry of the operator's state belongs to, or null if it has none. `runtime.erase`
    * deletes a key's entries. If absent, it leaves the operator's state, and says so.
+   *
+   * When the topic grows, an entry moves with its key, and one without a key is copied. If absent, the topic cannot grow while the
+   * operator has state.
    */
   keyOfEntry?(name: string): string | null;
+  /** @internal For a growth, if it is not enough to store the entries of another partition as they are. */
+  readonly moves?: EntryMoves | undefined;
   /** @internal How many of its windows or waiting events a watermark would end, up to `max`. It changes nothing. */
   countDue?(state: StateStore, watermarkMs: number, max: number): number;
   /** @internal For `window` and `join`. */

@@ -23,6 +23,7 @@ import {
   type ValuesOf,
   warnOnce,
 } from 'threadkeeper/plugin';
+import { adoptEntry, type EntryMoves } from '../../core/events/operators/moved-entries.ts';
 import { type DueEntries, TimeIndex } from '../../core/events/operators/time-index.ts';
 import type { HeldItem } from '../../core/hooks/operator.ts';
 import { type ChangeEffects, StateDefinition } from '../../core/hooks/state-definition.ts';
@@ -51,6 +52,17 @@ const BY_EVENT = 'e/';
 const BY_TIME = new TimeIndex({ prefix: 't/', separator: '/' });
 const COUNT = '!count';
 
+/** Each partition keeps its own count, and orders the events that it gets. */
+const MOVES: EntryMoves = {
+  adopt(entry, state) {
+    const { name, value } = entry;
+    if (name === COUNT || BY_TIME.restOf(name) !== null) return;
+    if (!name.startsWith(BY_EVENT)) adoptEntry(entry, state);
+    else if (state.get(name) === undefined) remember(state, name.slice(BY_EVENT.length), value as SeenTimes);
+  },
+  onLeaving: uncount,
+};
+
 export default defineOperator({
   name: 'dedupe',
   options: fields(shape),
@@ -75,9 +87,8 @@ export default defineOperator({
       },
       // Entries sort by their first part. A key in another one has to be searched for.
       ...(keyIndex <= 0 && { inspect }),
-      onErase(name, state) {
-        if (name.startsWith(BY_EVENT)) state.put(COUNT, countIn(state) - 1);
-      },
+      onErase: uncount,
+      moves: MOVES,
       apply(event, { state, partition, nowMs }) {
         const absent = by.find((part) => keyAt(event, part) === null);
         if (absent !== undefined) {
@@ -142,6 +153,11 @@ function forget(state: StateStore, { entries }: DueEntries): void {
 function forgetOne(state: StateStore, identity: string): void {
   state.delete(BY_EVENT + identity);
   state.put(COUNT, countIn(state) - 1);
+}
+
+/** Call it before an entry is deleted from outside. */
+function uncount(name: string, state: StateStore): void {
+  if (name.startsWith(BY_EVENT)) state.put(COUNT, countIn(state) - 1);
 }
 
 function countIn(state: StateStore): number {

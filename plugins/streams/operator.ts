@@ -21,6 +21,7 @@ import { earlier, NOT_PENDING, type Outlook } from '../../core/events/operators/
 import { UnclearStateError } from '../../core/events/operators/unclear-state.ts';
 import type { HeldItem } from '../../core/hooks/operator.ts';
 import { type Graph, outlinesOf, type Source } from './graph.ts';
+import { stepMoves } from './moves.ts';
 import { dueMsOf, inStep, Pass, type RunningStep, timesOf } from './pass.ts';
 import { type StepState, timeOf } from './step.ts';
 import { partOfState, placeOfEntry, StepStates } from './step-state.ts';
@@ -32,7 +33,7 @@ import { keyOfProcessEntry } from './steps/process.ts';
 import { keyOfWaiting } from './steps/waiting.ts';
 import { WINDOW } from './steps/window.ts';
 
-type Eraser = Pick<Operator, 'keyOfEntry' | 'onErase'>;
+type Eraser = Pick<Operator, 'keyOfEntry' | 'onErase' | 'moves'>;
 
 /** By the kind of step. */
 function erasersOf(context: StepContext): Readonly<Record<string, Eraser>> {
@@ -45,7 +46,10 @@ function erasersOf(context: StepContext): Readonly<Record<string, Eraser>> {
     lookup: { keyOfEntry: (name) => keyOfLookupEntry(name, context) },
     window: withWaiting(WINDOW.eraser(context)),
     join: withWaiting(JOIN.eraser(context)),
-    dedupe: { keyOfEntry: (name) => DEDUPE.eraser(context).keyOfEntry?.(name)?.slice(KEY_LEAD.length) ?? null },
+    dedupe: {
+      keyOfEntry: (name) => DEDUPE.eraser(context).keyOfEntry?.(name)?.slice(KEY_LEAD.length) ?? null,
+      moves: DEDUPE.eraser(context).moves,
+    },
   };
 }
 
@@ -73,6 +77,7 @@ export function operatorOf(graph: Graph, context: StepContext): Operator {
       const place = placeOfEntry(entry);
       if (place !== null) erasers[place.kind]?.onErase?.(place.name, partOfState(table, place.prefix));
     },
+    moves: stepMoves((kind) => erasers[kind]?.moves),
   };
 }
 

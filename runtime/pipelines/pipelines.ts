@@ -481,7 +481,7 @@ export class Pipelines {
   /** @internal Adds partitions to a topic at an external broker. */
   async growExternalTopic(topic: string, partitions: number, others?: Readers): Promise<void> {
     const all: Readers = async (name) => [await this.keys.readOffsets(name), ...((await others?.(name)) ?? [])];
-    await (await import('./operations/maintenance/grow.ts')).growExternalTopic(this.#running, topic, partitions, all);
+    await this.maintenance.grow({ topic, partitions }, all);
   }
 
   /** @internal Whether a pipeline stores the state of operators in a topic. */

@@ -6,9 +6,10 @@
 import { type InputPosition, mergePositionIn } from './merge-position.ts';
 
 const GROWTHS_MAX = 32;
+export const GROWTHS_PATH = '/threadkeeper/growths';
 
 export function growthsPath(topic: string): string {
-  return `/threadkeeper/growths/${topic}`;
+  return `${GROWTHS_PATH}/${topic}`;
 }
 
 /** Oldest first. A topic that was deleted or moved has left some with another id. */

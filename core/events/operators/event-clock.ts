@@ -38,7 +38,7 @@ interface WatermarkState {
 }
 
 /** Sorts before all keys that operators use for entries by time. */
-const KEY = '!clock';
+export const CLOCK_ENTRY = '!clock';
 /** JSON has no -Infinity. */
 const NEVER = Number.MIN_SAFE_INTEGER;
 
@@ -213,13 +213,13 @@ const PINNED: Readonly<TimeLimits> = { ...NO_LIMITS, clearedMs: -Infinity, silen
 
 /** @internal The newest event time of the clock in this table. -Infinity before its first event. */
 export function newestMsIn(table: Pick<StateTable, 'peek'>): number {
-  const value = table.peek(KEY);
+  const value = table.peek(CLOCK_ENTRY);
   return Array.isArray(value) ? timeIn(value[0]) : Number.NEGATIVE_INFINITY;
 }
 
 /** @internal Makes a clock begin again, as before its first event. */
 export function resetClock(state: StateStore): void {
-  state.delete(KEY);
+  state.delete(CLOCK_ENTRY);
 }
 
 function limitsOf(state: StateStore): Readonly<TimeLimits> {
@@ -236,7 +236,7 @@ export function observeTime(state: StateStore, timeMs: number, nowMs: number, ru
   if (before === null || timeMs > before.newestMs) {
     const floorMs = watermark(state, nowMs, rules);
     const isAhead = floorMs > timeMs - rules.outOfOrderMs;
-    state.put(KEY, isAhead ? [timeMs, nowMs, floorMs] : [timeMs, nowMs]);
+    state.put(CLOCK_ENTRY, isAhead ? [timeMs, nowMs, floorMs] : [timeMs, nowMs]);
   }
   return watermark(state, nowMs, rules);
 }
@@ -252,13 +252,35 @@ export function watermark(state: StateStore, nowMs: number, { outOfOrderMs, idle
   return Math.max(seen.floorMs, seen.newestMs + passedMs - outOfOrderMs);
 }
 
-function store(state: StateStore, { newestMs, atMs, floorMs, heldMs }: WatermarkState): void {
-  if (heldMs !== null) state.put(KEY, [newestMs, atMs, Math.max(NEVER, floorMs), Math.max(NEVER, heldMs)]);
-  else state.put(KEY, floorMs === Number.NEGATIVE_INFINITY ? [newestMs, atMs] : [newestMs, atMs, floorMs]);
+/** @internal Joins the stored clocks of two partitions. The higher watermark counts, so that no closed window opens again. */
+export function laterClock(own: unknown, other: unknown, outOfOrderMs: number): unknown {
+  const both = [decoded(own), decoded(other)].filter((one) => one !== null);
+  if (both.length < 2) return own;
+  const highest = (of: (one: WatermarkState) => number): number => Math.max(...both.map(of));
+  const freeMs = (one: WatermarkState): number => Math.max(one.floorMs, one.newestMs - outOfOrderMs);
+  const finalMs = highest((one) => one.heldMs ?? freeMs(one));
+  return encoded({
+    newestMs: highest((one) => one.newestMs),
+    atMs: highest((one) => one.atMs),
+    floorMs: highest((one) => one.floorMs),
+    heldMs: finalMs < highest(freeMs) ? finalMs : null,
+  });
+}
+
+function store(state: StateStore, seen: WatermarkState): void {
+  state.put(CLOCK_ENTRY, encoded(seen));
+}
+
+function encoded({ newestMs, atMs, floorMs, heldMs }: WatermarkState): readonly number[] {
+  if (heldMs !== null) return [newestMs, atMs, Math.max(NEVER, floorMs), Math.max(NEVER, heldMs)];
+  return floorMs === Number.NEGATIVE_INFINITY ? [newestMs, atMs] : [newestMs, atMs, floorMs];
 }
 
 function seenIn(state: StateStore): WatermarkState | null {
-  const value = state.get(KEY);
+  return decoded(state.get(CLOCK_ENTRY));
+}
+
+function decoded(value: unknown): WatermarkState | null {
   if (!Array.isArray(value)) return null;
   // By index, because this runs several times for each event, and a pattern would iterate.
   const { 0: newestMs, 1: atMs, length } = value;

@@ -22,6 +22,9 @@ const TYPE = 'threadkeeper.state';
 /** The entry in which an operator records its options. */
 export const DEFINITION_ENTRY = '\u0001definition';
 
+/** The entry with the feeders that no configuration shows. After a restart, the hold has to wait for them before they have emitted again. */
+export const FEEDERS_ENTRY = '!feeders';
+
 /** The topic of a pipeline's change log. */
 export function stateTopicOf(pipeline: string): string {
   return `${pipeline}.state`;

@@ -380,6 +380,14 @@ export const FINDING_KINDS = {
       "An operator has discarded more than a hundredth of its pipeline's events in the last five to ten minutes. Fewer than ten late events don't count.",
     advice: "Follow the advice for its cause. To keep such events, name a topic in the operator's option `discarded`.",
   },
+  'split-state': {
+    level: 'warn',
+    label: 'Split state',
+    means:
+      "Within the last hour, keys have changed their partition without the open state of the pipeline's operators.",
+    advice:
+      'Add up the two results that each such window emits, and publish the rows of a `lookup` again. Next time, stop your Kafka producers, and add partitions with `threadkeeper events grow`.',
+  },
   'input-waits': {
     level: 'warn',
     label: 'Waiting for input',

@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { canonicalJson } from '../../../core/kit/json-text.ts';
-import type { Pieces } from './pieces.ts';
+import type { Pieces, SetId } from './pieces.ts';
 import { type Spilled, spilling } from './spilling.ts';
 
 /** A longer value is stored as its SHA-256. */
@@ -39,6 +39,6 @@ export const DISTINCT = spilling<string, Spilled>({
   result: ({ count }) => count,
 });
 
-function isIn(sets: readonly number[], piece: string, pieces: Pieces): boolean {
+function isIn(sets: readonly SetId[], piece: string, pieces: Pieces): boolean {
   return sets.some((set) => pieces.get(set, piece) !== undefined);
 }

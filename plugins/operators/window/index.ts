@@ -52,6 +52,7 @@ import { aggregateField, hasPieces } from './aggregates.ts';
 import { countDueWindows } from './due-windows.ts';
 import { groupOfFixed, onFixedErased } from './fixed-windows.ts';
 import { overlapOf } from './grids.ts';
+import { WINDOW_MOVES } from './moves.ts';
 import { layoutOf, WindowOperator, type WindowOptions } from './operator.ts';
 import { groupOfPiece } from './pieces.ts';
 import { ENDS, groupOfSession, releaseSession } from './sessions.ts';
@@ -139,6 +140,7 @@ export default defineOperator({
       timed: operator.timed,
       countDue: (state, ms, max) => countDueWindows(state, ms, max) + ENDS.countDue(state, ms, max),
       keyOfEntry: (name) => groupOfFixed(name) ?? groupOfSession(name) ?? groupOfPiece(name),
+      moves: WINDOW_MOVES,
       onErase: (name, state) =>
         groupOfFixed(name) === null ? releaseSession(state, name) : onFixedErased(state, name),
       inspect: (key, state, max) => operator.inspect(key, state, max),

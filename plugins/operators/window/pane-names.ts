@@ -38,11 +38,11 @@ export function groupOfPanes(name: string): string | null {
  * The name that an entry gets when a topic grows. Each partition has closed its windows up to another time, so its series must stay
  * apart from those of the others. Entries that belong to no series keep their names.
  */
-export function movedPaneEntry(name: string, fromPartition: number): string {
-  if (name.startsWith(SERIES)) return `${name}.${fromPartition}`;
+export function movedPaneEntry(name: string, origin: string): string {
+  if (name.startsWith(SERIES)) return `${name}.${origin}`;
   if (!name.startsWith(PANES)) return name;
   const end = name.indexOf(SEPARATOR, PANES.length);
-  return `${name.slice(0, end)}.${fromPartition}${name.slice(end)}`;
+  return `${name.slice(0, end)}.${origin}${name.slice(end)}`;
 }
 
 export function seriesName(id: string): string {

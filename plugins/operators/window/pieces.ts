@@ -10,8 +10,10 @@ import type { StateStore } from 'threadkeeper/plugin';
 import { DUE_MAX } from '../../../core/events/operators/time-index.ts';
 import { SEPARATOR } from './windows.ts';
 
+/** A set that has come from another partition has a string. */
+export type SetId = number | string;
 /** New pieces go to the first one. */
-export type Sets = readonly [first: number, ...others: number[]];
+export type Sets = readonly [first: SetId, ...others: SetId[]];
 
 /** Sorts before the windows. So an erase deletes a window after its pieces, and `release` gets those that were added meanwhile. */
 const PIECE = `a${SEPARATOR}`;
@@ -36,15 +38,15 @@ export class Pieces {
     return set;
   }
 
-  get(set: number, piece: string): unknown {
+  get(set: SetId, piece: string): unknown {
     return this.#state.get(this.#nameOf(set, piece));
   }
 
-  put(set: number, piece: string, value: unknown): void {
+  put(set: SetId, piece: string, value: unknown): void {
     this.#state.put(this.#nameOf(set, piece), value);
   }
 
-  *namesIn(set: number): Iterable<string> {
+  *namesIn(set: SetId): Iterable<string> {
     let page = pageOf(this.#state, set, DUE_MAX);
     for (let last = page.at(-1); last !== undefined; last = page.at(-1)) {
       for (const [name] of page) yield pieceOf(name);
@@ -70,7 +72,7 @@ export class Pieces {
     return page.length < MOVE_MAX ? [first, ...others] : sets;
   }
 
-  #nameOf(set: number, piece: string): string {
+  #nameOf(set: SetId, piece: string): string {
     return prefixOf(set) + piece + SEPARATOR + this.#key;
   }
 }
@@ -78,6 +80,23 @@ export class Pieces {
 /** The group of a piece's entry; null for any other entry. */
 export function groupOfPiece(name: string): string | null {
   return name.startsWith(PIECE) ? name.split(SEPARATOR).slice(3).join(SEPARATOR) : null;
+}
+
+/** A piece, or a list of released sets, as another partition stores it. Null for any other entry. */
+export function movedPieceEntry(name: string, value: unknown, origin: string): { name: string; value: unknown } | null {
+  if (name.startsWith(RELEASED)) return { name: `${name}.${origin}`, value: movedSets(value as Sets, origin) };
+  if (!name.startsWith(PIECE)) return null;
+  const end = name.indexOf(SEPARATOR, PIECE.length);
+  return { name: `${name.slice(0, end)}.${origin}${name.slice(end)}`, value };
+}
+
+/** The state of an aggregate, as another partition stores it. */
+export function withMovedSets(stored: unknown, origin: string): unknown {
+  return hasSets(stored) ? { ...stored, sets: movedSets(stored.sets, origin) } : stored;
+}
+
+function movedSets(sets: Sets, origin: string): readonly SetId[] {
+  return sets.map((set) => `${set}.${origin}`);
 }
 
 /** Leaves the pieces of these states of aggregates to `sweep`. It needs no options, which may have changed. */
@@ -109,11 +128,11 @@ export function sweep(state: StateStore, max: number): boolean {
   return true;
 }
 
-function pageOf(state: StateStore, set: number, max: number, from = prefixOf(set)) {
+function pageOf(state: StateStore, set: SetId, max: number, from = prefixOf(set)) {
   return state.range(from, after(prefixOf(set)), max);
 }
 
-function prefixOf(set: number): string {
+function prefixOf(set: SetId): string {
   return PIECE + set + SEPARATOR;
 }
 

@@ -39,7 +39,7 @@ import { addWaiting, keyOfWaiting, takeWaiting, WAITING, waitingOf } from './wai
 const STATE = 's';
 const TIMER = 'n';
 /** The newest time that has been handled. What a late value emits is as recent as that. */
-const REACHED = '!reached';
+export const REACHED = '!reached';
 /** How many timers in a row have set another for their own time. A key's timers of one time fire together, so one entry serves all keys. */
 const REPEATS = '!repeats';
 const REPEATS_MAX = 1000;

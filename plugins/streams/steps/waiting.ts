@@ -12,7 +12,7 @@ import type { HeldItem } from '../../../core/hooks/operator.ts';
 import { keyIn, type Output, type Step, storable, timeOf } from '../step.ts';
 
 export const WAITING = new TimeIndex({ prefix: 'w' });
-const NEXT = '!next';
+export const NEXT = '!next';
 const NUMBER_LENGTH = timeKey(0).length;
 /** No index leads from a key to its values, so a look inside reads only the oldest. */
 const INSPECTED_MAX = 10_000;

@@ -15,6 +15,7 @@ import { combinePlaces, type GroupPosition } from '../../../core/events/groups/o
 import type { RecordAtOffset } from '../../../core/events/move/moved-records.ts';
 import type { EventZnodes } from '../shared/event-znodes.ts';
 import { type ComparedSides, Comparison } from './comparison.ts';
+import { moveGrowths } from './move-growths.ts';
 import { moveMerges } from './move-merges.ts';
 import { type CopiedRecords, firstOf, type MovedGroup, type MoveSide, type MoveTarget } from './move-sides.ts';
 
@@ -120,7 +121,7 @@ export class TopicCopy {
   }
 
   /**
-   * Moves the groups and the merges.
+   * Moves the groups, the merges and the recorded growths.
    * @param groups  `forward` keeps what a group has handled in the target; `exact` is for a source that stands still
    */
   async finish(groups: 'forward' | 'exact'): Promise<MoveReport> {
@@ -133,7 +134,7 @@ export class TopicCopy {
       const problem = await target.setOffsets({ group, positions });
       outcomes.push({ group, problem, ...((await this.#hasMissed(one)) && { hasMissed: true }) });
     }
-    await this.#moveMerges();
+    await this.#movePositions();
     const partitions = this.#partitions;
     const erasedThere = sum(partitions.map((one) => one.erasedThere));
     return {
@@ -152,7 +153,7 @@ export class TopicCopy {
     };
   }
 
-  async #moveMerges(): Promise<void> {
+  async #movePositions(): Promise<void> {
     const { source, target, znodes } = this.#options;
     const translate = async (offsets: readonly number[]): Promise<readonly number[]> => {
       const moved: number[] = [];
@@ -160,7 +161,10 @@ export class TopicCopy {
         moved.push((await comparison.positionOf({ offset: offsets[partition] ?? 0, ahead: [] })).offset);
       return moved;
     };
-    if (znodes !== undefined) await moveMerges(znodes, { sourceId: source.id, targetId: target.id, translate });
+    if (znodes === undefined) return;
+    const moved = { sourceId: source.id, targetId: target.id, translate };
+    await moveMerges(znodes, moved);
+    await moveGrowths(znodes, moved);
   }
 
   async *#compare(): AsyncGenerator<MoveProgress> {

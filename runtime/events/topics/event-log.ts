@@ -34,6 +34,7 @@ import { EventZnodes, type ZnodesWithChildren } from '../shared/event-znodes.ts'
 import { NoticeBoard } from '../shared/notice-board.ts';
 import { publishInSlices } from '../shared/publish-refused-error.ts';
 import type { Seams } from '../shared/seams.ts';
+import type { StateMovers } from '../shared/state-movers.ts';
 import { updateJson } from '../shared/znodes.ts';
 import { damageIn } from './admin/damage.ts';
 import {
@@ -116,6 +117,8 @@ export class EventLog implements EventLogAccess {
   readonly groupServices: GroupServices;
   /** Coordinates the transactions of Kafka clients. */
   readonly clientTransactions: TransactionCoordinator;
+  /** @internal Runs each growth. The app replaces it, so that its pipelines take part. */
+  withMovers = (_topic: string, _partitions: number, grow: (movers: StateMovers | null) => Promise<void>) => grow(null);
   /** @internal */
   readonly upkeep: Upkeep;
   /** @internal Topics that were taken from their files. Those don't show empty partitions, so the configuration may add some. */
@@ -303,12 +306,15 @@ export class EventLog implements EventLogAccess {
 
   /**
    * Adds partitions to a topic, which moves keys between partitions. To keep the order of a key, writes of this process pause for
-   * up to 5 seconds while pipelines and consumers catch up. Kafka clients may lag and write.
-   * @throws TopicInUseError, with nothing changed, if such a group does not catch up, or operators keep state by the topic's
-   *   partitions; RangeError for an unknown topic or an invalid number
+   * up to 5 seconds while pipelines and consumers catch up. Kafka clients may lag and write. It resolves once the state of
+   * operators has followed its keys.
+   * @throws TopicInUseError, with nothing changed, if such a group does not catch up, or operators have open state that cannot
+   *   move; RangeError for an unknown topic or an invalid number
    */
   async growTopic(name: string, partitions: number): Promise<void> {
-    await this.#alone(name, (open) => this.#grow(name, open, partitions));
+    await this.withMovers(name, partitions, (movers) =>
+      this.#alone(name, (open) => this.#grow(name, open, partitions, movers)),
+    );
   }
 
   /** Closes the topics that `events move` has taken away to programs and Kafka clients, and opens those that are back. */
@@ -584,7 +590,7 @@ export class EventLog implements EventLogAccess {
     await completeDeletion(name, this.#house);
   }
 
-  async #grow(name: string, opened: TopicLog | null, partitions: number): Promise<void> {
+  async #grow(name: string, opened: TopicLog | null, partitions: number, movers: StateMovers | null): Promise<void> {
     const open = opened ?? (await this.#open(name, undefined, null));
     const { settings, id } = open;
     checkGrowth({ topic: name, settings, partitions });
@@ -595,8 +601,13 @@ export class EventLog implements EventLogAccess {
     const earlier = (await groupsOf(this.znodes, name)).map((group) => this.#groupOf(group, open));
     const groups = [...new Set([...joined, ...earlier])];
     const { clock, log } = this.#options.seams;
-    const entries = new Map(groups.map((group) => [group, new GrowthObstacles()]));
+    const refuse = (why: string | null = null): void => {
+      if (why !== null) throw new TopicInUseError(name, `cannot grow: ${why}`);
+    };
+    const unmoved = groups.filter((group) => !movers?.groups.includes(group.name));
+    const entries = new Map(unmoved.map((group) => [group, new GrowthObstacles()]));
     // Before the pause, because a state topic may have millions of keys.
+    refuse(await movers?.check(settings.partitions));
     await this.#readEntries(entries);
     for (const group of groups) await group.saveOffsets();
     const resume = open.pauseWrites();
@@ -604,6 +615,7 @@ export class EventLog implements EventLogAccess {
       if (groups.length > 0) await catchUp(open, groups, { clock, signal: this.#closing.signal });
       await this.#readEntries(entries);
       for (const [group, its] of entries) its.checkNone(group);
+      refuse(await movers?.stop(settings.partitions));
       await this.#recordGrowth(open);
       await growTopic(this.znodes, { topic: name, settings, id, partitions });
       const grown = { settings: { ...settings, partitions }, id };

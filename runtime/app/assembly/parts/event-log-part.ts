@@ -107,6 +107,8 @@ export class EventLogPart implements Part {
       log,
       znodes,
     });
+    eventLog.withMovers = (topic, partitions, grow) =>
+      this.#context.pipelines()?.maintenance.withStateMoves({ topic, partitions }, grow) ?? grow(null);
     await eventLog.followMoves(moves);
     eventLog.upkeep.start((topic) => role.readersOf(topic));
     this.current = eventLog;

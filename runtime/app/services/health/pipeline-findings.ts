@@ -146,6 +146,7 @@ function repairOf({ signs, work, problemKeys = 0 }: PipelineStatus): string {
 }
 
 function* ofStreams({ signs = {} }: PipelineStatus): Problems {
+  if (signs.splitState !== undefined) yield ['split-state', signs.splitState];
   if (signs.inputWait !== undefined) yield ['input-waits', signs.inputWait];
   if (signs.discarding !== undefined) yield ['discards', signs.discarding, { advice: signs.discardAdvice }];
 }

@@ -23,11 +23,13 @@ import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts'
 import type { KeyStage } from '../../../pipelines/operations/keys/peeks.ts';
 import type { RemovalPage, RunOwners } from '../../../pipelines/operations/keys/removal.ts';
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
-import type {
-  ClosingRequest,
-  DueRequest,
-  OtherProcesses,
-  StopRequest,
+import {
+  type ClosingRequest,
+  type DueRequest,
+  MOVING_STATE,
+  type OtherProcesses,
+  type StopRequest,
+  type WritePause,
 } from '../../../pipelines/operations/reprocess/other-processes.ts';
 import type { ReleaseOptions } from '../../../pipelines/pipelines.ts';
 import type { FeederRequest } from '../../../pipelines/running/feeders/feeder-reports.ts';
@@ -90,6 +92,7 @@ function responsesOf(
     closeDue: (request: ClosingRequest) => host.pipelines.maintenance.time.closeOwn(request),
     countDue: (request: DueRequest) => host.pipelines.maintenance.time.countOwnDue(request),
     readOffsets: (pipeline: string) => host.pipelines.keys.readOffsets(pipeline),
+    pauseWrites: (request: WritePause) => host.pipelines.maintenance.pauseWrites(request),
     awaitedRuns: (page: RemovalPage) => host.pipelines.keys.awaitedAmong(page),
     removeRuns: ({ cutoff, ...page }: RemovalPage & { readonly cutoff: RemovalCutoff }) =>
       host.pipelines.keys.removeOwn(page, cutoff),
@@ -258,6 +261,16 @@ export class AllProcesses implements OtherProcesses {
 
   dueInOthers(request: DueRequest): ReturnType<OtherProcesses['dueInOthers']> {
     return this.gather('countDue', request);
+  }
+
+  async pauseOthers(request: WritePause): Promise<string> {
+    const replies = await this.ask('others', 'pauseWrites', request);
+    const older = replies.find((reply) => reply.type !== 'value' && lacksCall(reply));
+    if (older !== undefined) return tooOld(`process ${older.process.name}`, MOVING_STATE).message;
+    const busy = replies.filter((reply) => reply.type === 'value' && !reply.value);
+    return (
+      problemsIn(replies) || busy.map(({ process }) => `a write of process ${process.name} has not ended`).join('; ')
+    );
   }
 
   async areOthersAtRest(pipeline: string): Promise<boolean> {

@@ -7,7 +7,8 @@
  * Kafka clients are neither paused nor waited for. As in Kafka, a producer moves its keys when it next asks for metadata.
  * The alternative, groups that wait for old partitions, would tie independent partitions together: each fetch, commit and rebalance would
  * have to know the history of each key. Growing is rare; reading is not.
- * Refused: a topic whose operators have state, which is kept by partition and would stay behind, and one with an open decision (E470).
+ * The pipelines of this process move the state of their operators (`StateMovers`).
+ * Refused: a topic with such state in a pipeline that does not run, and one with an open decision (E470).
  * Lost: the order of a key across the change for groups that are created later or seek back, and the window
  * of deduplication (SPEC G23).
  */
@@ -104,11 +105,9 @@ export class GrowthObstacles {
   checkNone({ topic, name }: ConsumerGroup): void {
     if (this.#decisions.size > 0) throw new TopicInUseError(topic, `cannot grow: ${unfinishedText(name)}`);
     if (this.#live.size === 0) return;
-    const why = `the operators of pipeline ${name} keep state by partition (entries: ${this.#live.size})`;
-    throw new TopicInUseError(
-      topic,
-      `cannot grow: ${why}; wait until they have none, or use a new pipeline on a new topic`,
-    );
+    const why = `the operators of pipeline ${name} keep state by partition (entries: ${this.#live.size}), which moves only while they run`;
+    const advice = `Start that pipeline. If it is gone for good, run "threadkeeper events forget ${name}"`;
+    throw new TopicInUseError(topic, `cannot grow: ${why}. ${advice}`);
   }
 }
 

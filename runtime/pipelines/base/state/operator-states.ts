@@ -154,6 +154,12 @@ export class OperatorStates {
     return this.#held?.problem ?? null;
   }
 
+  /** Loads all partitions again, because a growth has moved their entries. Call it only between batches. */
+  reload(): void {
+    for (const slot of this.#slots.values()) slot.isFenced = true;
+    this.#update([]);
+  }
+
   /** Begins to load the partitions that have arrived. Call it only between batches. */
   follow(): void {
     this.#update(null);

@@ -18,6 +18,7 @@ import { isRetryable, pauseAfter } from '../../../kit/retry.ts';
 import { type CompletePropagator, completePropagator } from '../plugins/complete-propagator.ts';
 import type { TopicSchema } from '../schemas/topic-schema.ts';
 import { EventFeed } from './event-feed.ts';
+import { PausableWrites } from './pausable-writes.ts';
 
 interface TopicOptions {
   /** Called with all accepted events, at once and in order. It must not throw. */
@@ -32,6 +33,8 @@ export class Topic {
   /** The problem that its propagator has reported, if any. */
   readonly health: () => PluginHealth | null;
   readonly feed = new EventFeed();
+  /** Null unless it is at a broker. The event log pauses its writers itself. */
+  readonly writes: PausableWrites | null;
   /** Unlike the feed's observers, they get accepted events before their `publish` resolves. They must not throw. */
   readonly listeners = new Set<(events: readonly CloudEvent[]) => void>();
   /** Gets the events that were dropped as duplicates. Set by the first request. */
@@ -53,6 +56,7 @@ export class Topic {
     this.#warn = warn;
     this.name = name;
     this.propagator = completePropagator(propagator);
+    this.writes = propagator.external === undefined ? null : new PausableWrites();
     this.#onPublished = onPublished;
   }
 
@@ -148,7 +152,8 @@ export class Topic {
   /** @throws Error if the propagator cannot prepare; any error of the propagator */
   async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
     const stored = this.#schema === null ? events : await this.#encode(events);
-    const part = await this.propagator.prepare(stored, signal);
+    const prepare = () => this.propagator.prepare(stored, signal);
+    const part = await (this.writes?.prepare(prepare, signal) ?? prepare());
     return {
       ops: part.ops,
       committed: () => {
@@ -203,11 +208,13 @@ export class Topic {
   async #publishSlice(slice: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
     const stored = this.#schema === null ? slice : await this.#encode(slice);
     let dropped: Set<CloudEvent | undefined> | undefined;
-    try {
-      await this.propagator.publish(stored, signal, (duplicates) => {
+    const publish = () =>
+      this.propagator.publish(stored, signal, (duplicates) => {
         if (duplicates.length > 0) dropped = new Set([...(dropped ?? []), ...duplicates]);
         this.#countDuplicates(duplicates);
       });
+    try {
+      await (this.writes?.publish(publish, signal) ?? publish());
     } catch (error) {
       const refused = refusedIn(error);
       if (refused === null) throw error;

@@ -8,6 +8,7 @@
 import { type SeenOutput, seenOutputsIn } from '../../../../core/events/groups/merge-position.ts';
 import { eventTimeMs } from '../../../../core/events/operators/event-clock.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import { FEEDERS_ENTRY } from '../../../../core/events/operators/state-log.ts';
 import type { TimedOperator } from '../../../../core/events/operators/timed-operator.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import {
@@ -18,9 +19,6 @@ import {
   UNKNOWN_TIMES,
 } from '../../../../core/events/time/held-partition.ts';
 import type { HeldTime } from '../../base/pipeline-status.ts';
-
-/** The feeders that no configuration shows. After a restart, the hold has to wait for them before they have emitted again. */
-const SEEN_ENTRY = '!feeders';
 
 /** How pipelines feed the topic. If they keep the order, only silence has to wait for them. */
 export type Feeding = 'none' | 'in order' | 'in any order';
@@ -214,8 +212,8 @@ export class HeldClocks {
   /** It is part of the event's changes. */
   beforeEvent(state: PartitionState): void {
     const table = this.seen.length === 0 ? undefined : state.tables[this.firstPosition];
-    if (table !== undefined && seenOutputsIn(table.get(SEEN_ENTRY)).length < this.seen.length)
-      table.put(SEEN_ENTRY, this.seen);
+    if (table !== undefined && seenOutputsIn(table.get(FEEDERS_ENTRY)).length < this.seen.length)
+      table.put(FEEDERS_ENTRY, this.seen);
   }
 
   async duringTick<Result>(tick: () => Promise<Result>): Promise<Result> {
@@ -306,7 +304,7 @@ export class HeldClocks {
       this.#outlooksOf(state),
     );
     this.#loaded.set(state.partition, { state, held, isTried: false, hasGivenWay: false, hasLeftWork: false });
-    this.remember(seenOutputsIn(state.tables[this.firstPosition]?.get(SEEN_ENTRY)));
+    this.remember(seenOutputsIn(state.tables[this.firstPosition]?.get(FEEDERS_ENTRY)));
   }
 
   /** @returns those that are new */

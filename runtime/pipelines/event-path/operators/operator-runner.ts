@@ -91,6 +91,10 @@ export class OperatorRunner implements HandlerRunner {
     return this.#parts.states;
   }
 
+  get links(): RunnerParts['links'] {
+    return this.#parts.links;
+  }
+
   /** Null if no operator acts on time. */
   get orders(): TimeOrders | null {
     return this.tick === undefined ? null : this.#parts.orders;

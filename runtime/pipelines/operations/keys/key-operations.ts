@@ -135,9 +135,10 @@ export class KeyOperations {
   }
 
   /** How far this process has read its partitions. */
-  async readOffsets(pipeline: string): Promise<Record<'end' | 'next', Offsets>> {
+  async readOffsets(pipeline: string): Promise<Record<'end' | 'next' | 'unsettled', Offsets>> {
     const end = await ownOffsets(this.#running, pipeline, 'end');
-    return { end, next: await ownOffsets(this.#running, pipeline, 'next') };
+    const next = await ownOffsets(this.#running, pipeline, 'next');
+    return { end, next, unsettled: await ownOffsets(this.#running, pipeline, 'unsettled') };
   }
 
   /** See `Runtime.timeline`. */

@@ -1,35 +1,56 @@
 /** `events grow` for a topic at an external broker. It refuses if a pipeline would lose state, or the order of a backlog. */
 
 import { growthsPath, withGrowth } from '../../../../core/events/groups/growths.ts';
-import { isOperatorEntry, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { unfinishedText } from '../../../../core/events/scheduling/decision.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
+import type { StateMovers } from '../../../events/shared/state-movers.ts';
 import { updateJson } from '../../../events/shared/znodes.ts';
-import type { Intake } from '../../event-path/intake/intake.ts';
 import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import type { OtherProcesses, WritePause } from '../reprocess/other-processes.ts';
+import { type TopicGrowth, withStateMoves } from './state-moves.ts';
+import { PAUSE_MS_MAX, pauseOwnWrites } from './write-pause.ts';
 
 const CATCH_UP_MS = 5000;
 const LOOK_MS = 50;
 
 /** By partition. */
-type ReadOffsets = Record<'end' | 'next', Readonly<Record<string, number>>>;
-/** How far processes have read their partitions. */
-export type Readers = (pipeline: string) => Promise<readonly ReadOffsets[]>;
+type Offsets = Readonly<Record<string, number>>;
+/** How far processes have read and settled their partitions. */
+export type Readers = (
+  pipeline: string,
+) => Promise<readonly { readonly end: Offsets; readonly next: Offsets; readonly unsettled?: Offsets }[]>;
+
+interface Processes {
+  readonly readers: Readers;
+  readonly others: OtherProcesses;
+}
+
+interface Attempt extends TopicGrowth, Processes {
+  readonly running: RunningPipelines;
+  readonly from: number;
+  /** @throws RangeError unless it gets null */
+  readonly refuse: (why: string | null) => void;
+}
 
 /** @throws RangeError with the reason for a refusal */
 export async function growExternalTopic(
   running: RunningPipelines,
-  topic: string,
-  partitions: number,
-  readers: Readers,
+  growth: TopicGrowth,
+  processes: Processes,
 ): Promise<void> {
+  const { topic, partitions } = growth;
   const { services } = running;
   const { external } = services.topics.named(topic).propagator;
   const refusal = (why: string) => new RangeError(`topic ${topic} cannot grow: ${why}`);
+  const refuse = (why: string | null): void => {
+    if (why !== null) throw refusal(why);
+  };
   running.lock.checkNotHeld();
   if (external?.grow === undefined || external.layout === undefined)
     throw refusal('its propagator cannot add partitions');
+  const [layout, grow] = [external.layout.bind(external), external.grow.bind(external)];
   if (
     running.config.pipelines.some(({ storedName }) =>
       [stateTopicOf(storedName), replyTopicOf(storedName)].includes(topic),
@@ -37,35 +58,62 @@ export async function growExternalTopic(
   )
     throw refusal('its pipeline needs it in one partition');
   if ((await external.end()) === null) throw refusal('its broker does not respond');
-  const { partitions: before } = await external.layout();
-  if (partitions < before)
-    throw new RangeError(`topic ${topic} has ${before} partitions, and can only grow, not to ${partitions}`);
-  if (partitions === before) return;
+  await withStateMoves(running, growth, processes.others, async (movers) => {
+    const { partitions: from } = await layout();
+    if (partitions < from)
+      throw new RangeError(`topic ${topic} has ${from} partitions, and can only grow, not to ${partitions}`);
+    if (partitions === from) return;
+    const attempt = { ...growth, ...processes, running, from, refuse };
+    refuse(await movers.check(from));
+    await checkReaders(attempt);
+    const add = async (): Promise<void> => {
+      await recordGrowth(topic, services);
+      await grow(partitions);
+    };
+    await (movers.groups.length === 0 ? add() : whileStopped(attempt, movers, add));
+    services.seams.log.info(`topic ${topic} has grown from ${from} to ${partitions} partitions`);
+  });
+}
+
+async function checkReaders({ running, topic, readers, from, refuse }: Attempt): Promise<void> {
   for (const { name, stages } of running.all()) {
     const intake = stages.sink?.sink.intake;
     if (intake?.topic.name !== topic) continue;
-    if (stages.sink?.sink.runs?.decisions.isOpen) throw refusal(unfinishedText(name));
+    if (stages.sink?.sink.runs?.decisions.isOpen) refuse(unfinishedText(name));
     if (await intake.noticesGrowth()) continue;
-    if (intake.settings.by === 'partition' && (await hasOperatorState(intake, services)))
-      throw refusal(
-        `the operators of pipeline ${name} keep state by partition; wait until they have none, or use a new pipeline on a new topic`,
-      );
     await intake.subscription.joined();
-    const problem = await backlogProblem(() => readers(name), before, services);
-    if (problem !== null) throw refusal(`pipeline ${name} ${problem}`);
+    const problem = await backlogProblem(() => readers(name), from, running.services);
+    refuse(problem && `pipeline ${name} ${problem}`);
   }
-  await recordGrowth(topic, services);
-  await external.grow(partitions);
-  services.seams.log.info(`topic ${topic} has grown from ${before} to ${partitions} partitions`);
 }
 
-async function hasOperatorState({ store }: Intake, { topics, closing }: PipelineServices): Promise<boolean> {
-  const live = new Set<string | undefined>();
-  for await (const events of topics.get(store.topic.name)?.propagator.scan(closing) ?? []) {
-    for (const { data, partitionkey } of events.filter(isOperatorEntry))
-      live[data === undefined ? 'delete' : 'add'](partitionkey);
+/** Pauses the app's writes to the topic, lets the operators handle all that it has, and stops them. */
+async function whileStopped(attempt: Attempt, movers: StateMovers, add: () => Promise<void>): Promise<void> {
+  const { running, topic, partitions, others, readers, from, refuse } = attempt;
+  const { services } = running;
+  const pause = async (request: WritePause): Promise<string | null> => {
+    const [isOver, problem] = await Promise.all([pauseOwnWrites(services, request), others.pauseOthers(request)]);
+    return problem || (isOver ? null : 'a write has not ended');
+  };
+  // Adding the partitions takes time too.
+  const lateMs = services.seams.clock.elapsedMs() + 0.75 * PAUSE_MS_MAX;
+  try {
+    const problem = await pause({ topic, partitions });
+    refuse(problem && `its writers have to pause, but ${problem}`);
+    // Unlike the ends that readers see, these include a transaction whose marker is on its way.
+    const end = Object.fromEntries(await services.topics.named(topic).propagator.writtenEnds());
+    for (const { name } of running.config.pipelines.filter((one) => movers.groups.includes(one.storedName))) {
+      const settled = async () => (await readers(name)).map(({ unsettled = {} }) => ({ end, next: unsettled }));
+      const backlog = await backlogProblem(settled, from, services);
+      refuse(backlog && `pipeline ${name} ${backlog}`);
+    }
+    refuse(await movers.stop(from));
+    if (services.seams.clock.elapsedMs() > lateMs) refuse('its writers cannot pause any longer: try again');
+    await add();
+  } catch (error) {
+    await pause({ topic, partitions: 0 }).catch(() => {}); // it also ends by itself
+    throw error;
   }
-  return live.size > 0;
 }
 
 async function recordGrowth(
@@ -80,12 +128,12 @@ async function recordGrowth(
 
 /** @returns null once each partition is read up to where it ended at first */
 async function backlogProblem(
-  read: () => Promise<readonly ReadOffsets[]>,
+  read: () => ReturnType<Readers>,
   partitions: number,
   { seams: { clock }, closing }: PipelineServices,
 ): Promise<string | null> {
   const lateMs = clock.elapsedMs() + CATCH_UP_MS;
-  let ends: ReadOffsets['end'] = {};
+  let ends: Offsets = {};
   let behind = [...Array(partitions).keys()];
   do {
     const readers = await read();

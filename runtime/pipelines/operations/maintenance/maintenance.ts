@@ -7,6 +7,7 @@ import type { Plan } from '../../../../core/events/plan/plan.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import { TIMER_EVENT } from '../../../../core/events/state/key-record.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import type { StateMovers } from '../../../events/shared/state-movers.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';
 import { inEmptyContext } from '../../../kit/empty-context.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -31,10 +32,12 @@ import { QuietWatch } from '../notices/quiet-watch.ts';
 import { ReprocessProgress } from '../notices/reprocess-progress.ts';
 import type { ReloadOptions, ReloadOutcome } from '../reload/reload.ts';
 import { redriveWarnings } from '../reprocess/consequences.ts';
-import { NO_OTHERS, type OtherProcesses, type StopRequest } from '../reprocess/other-processes.ts';
+import { NO_OTHERS, type OtherProcesses, type StopRequest, type WritePause } from '../reprocess/other-processes.ts';
 import type { Reprocessing } from '../reprocess/reprocessing.ts';
 import { TimeOperations } from '../time/time-operations.ts';
 import type { EraseRole, LocalTopics } from './erase.ts';
+import type { Readers } from './grow.ts';
+import type { TopicGrowth } from './state-moves.ts';
 
 const HOLD_POLL_MS = 20;
 /** From the system, and from a partition's owner. */
@@ -91,6 +94,23 @@ export class Maintenance {
   async reprocess(pipeline: string, options: ReprocessOptions): Promise<ReprocessReport> {
     await this.#recalling;
     return await (await this.#loadReprocessing()).run(pipeline, options);
+  }
+
+  /** For a topic of the event log. See state-moves.ts. */
+  async withStateMoves(growth: TopicGrowth, grow: (movers: StateMovers) => Promise<void>): Promise<void> {
+    const { withStateMoves } = await import('./state-moves.ts');
+    await withStateMoves(this.#running, growth, NO_OTHERS, grow);
+  }
+
+  /** For a topic at a broker. @throws RangeError with the reason for a refusal */
+  async grow(growth: TopicGrowth, readers: Readers): Promise<void> {
+    const { growExternalTopic } = await import('./grow.ts');
+    await growExternalTopic(this.#running, growth, { readers, others: this.#options.others ?? NO_OTHERS });
+  }
+
+  /** For the process that grows a topic. */
+  async pauseWrites(request: WritePause): Promise<boolean> {
+    return await (await import('./write-pause.ts')).pauseOwnWrites(this.#running.services, request);
   }
 
   /** Takes the rounds that another process has stored. */

@@ -1,4 +1,4 @@
-/** What a reprocess or an advance asks of the other processes that share its pipelines. They get these requests, so only add members. */
+/** What a reprocess, an advance or a growth asks of the other processes that share its pipelines. They get these requests, so only add members. */
 
 import type { DueCount } from '../../../../core/events/reprocess/advance.ts';
 import type { Closing } from '../../event-path/operators/time-orders.ts';
@@ -23,6 +23,15 @@ export interface DueRequest {
   readonly toMs: number;
 }
 
+/** Its name for `requireOfOthers`. */
+export const MOVING_STATE = 'a growth with the state of operators';
+
+export interface WritePause {
+  readonly topic: string;
+  /** The pause ends once the topic has this many. 0 ends it now. */
+  readonly partitions: number;
+}
+
 export interface OtherProcesses {
   /** They learn of the reprocess from its znode. @returns what keeps them from having stopped; empty once all have */
   stopOthers(request: StopRequest): Promise<string>;
@@ -34,6 +43,8 @@ export interface OtherProcesses {
   settledByOthers(pipeline: string): Promise<readonly Readonly<Record<string, number>>[]>;
   closeInOthers(request: ClosingRequest): Promise<readonly Closing[]>;
   dueInOthers(request: DueRequest): Promise<readonly (readonly DueCount[])[]>;
+  /** @returns what keeps them from having ended their writes; empty once all have */
+  pauseOthers(request: WritePause): Promise<string>;
 }
 
 export const NO_OTHERS: OtherProcesses = {
@@ -43,4 +54,5 @@ export const NO_OTHERS: OtherProcesses = {
   settledByOthers: async () => [],
   closeInOthers: async () => [],
   dueInOthers: async () => [],
+  pauseOthers: async () => '',
 };

@@ -1,7 +1,7 @@
 /**
  * Takes the steps that a reprocess has left for the time when its pipeline runs again (E531, E532).
  *
- *     for each growth: handle all events before it ─▶ read on
+ *     for each growth: handle all events before it ─▶ move the state of operators ─▶ read on
  *     with countLate:  the pipelines before it have finished ─▶ handle all that is stored ─▶ close what is due
  *
  * A step is removed from the pipeline's round once it is done, so a start repeats the open ones. Each process that runs the pipeline takes
@@ -19,7 +19,7 @@ import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts'
 import type { StoredRound } from '../../running/lifecycle/rounds.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import { untilHandled } from '../keys/catch-up.ts';
-import type { OtherProcesses } from '../reprocess/other-processes.ts';
+import { MOVING_STATE, type OtherProcesses } from '../reprocess/other-processes.ts';
 import { pausedError, untilClosed } from './closing.ts';
 import { untilAllIsHandled } from './stored-events.ts';
 
@@ -117,10 +117,26 @@ export class RoundSteps {
       await untilHandled(this.#running, name, Object.fromEntries(growth.offsets.entries()), { others, signal });
       while (await hasForwarded(this.#running.named(name).intake)) await seams.clock.wait(LOOK_MS, signal);
     }
+    await this.#moveState(name, round, growth.offsets.length);
     await rounds.endStep(storedName, round, ({ growths = [], ...rest }) => {
       const left = growths.filter(({ offsets }) => offsets.length > growth.offsets.length);
       return left.length === 0 ? rest : { ...rest, growths: left };
     });
+  }
+
+  /** @param from  the number of partitions before the growth */
+  async #moveState(name: string, round: string, from: number): Promise<void> {
+    const { stages, topic } = this.#running.named(name);
+    if (stages.sink === null) throw new Error('a reload is replacing it');
+    const { growth } = stages.sink;
+    if (growth === null) return;
+    const { growths = [] } = this.#running.services.rounds.stored.get(growth.parts.config.storedName) ?? {};
+    const to =
+      growths.find(({ offsets }) => offsets.length > from)?.offsets.length ?? topic.propagator.partitionCount();
+    // A growth that has failed is recorded too.
+    if (to === null || to <= from) return;
+    await this.#others.requireOfOthers(name, MOVING_STATE);
+    await growth.moveAgain({ from, to }, round);
   }
 
   async #countLate(name: string, round: string, signal: AbortSignal): Promise<void> {

@@ -53,6 +53,7 @@ import { redrivesPath } from '../../event-path/dead-letters/resend.ts';
 import { Intake } from '../../event-path/intake/intake.ts';
 import type { Limiters } from '../../event-path/limiters.ts';
 import { makeOperatorRunner } from '../../event-path/operators/make-operator-runner.ts';
+import { OperatorRunner } from '../../event-path/operators/operator-runner.ts';
 import { Checkpoint, checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import { GeneratorHealth } from '../../event-path/source/generator-health.ts';
 import { GeneratorWait } from '../../event-path/source/generator-wait.ts';
@@ -498,6 +499,8 @@ async function makeSink(
     hooks,
     seams,
   });
+  const growth = runner instanceof OperatorRunner ? await growthOf(checked, { sink, runner }, services) : null;
+  sink.growth = growth;
   const limits = new SinkLimits(sink, checked, contextOf(storedName, topic.name, services));
   await limits.watch().catch(async (cause: unknown) => {
     await sink.close();
@@ -513,7 +516,24 @@ async function makeSink(
     for (const text of batchWarnings({ handler: handling, inFlightMax: inFlightMaxOf(checked), intake, runner }))
       seams.log.warn(text);
   };
-  return { sink, limits, states: known, orders, ready };
+  return { sink, growth, limits, states: known, orders, ready };
+}
+
+/** Null unless the operators have a change log, and their topic can grow. */
+async function growthOf(
+  { config }: CheckedPipeline,
+  { sink, runner: { links, states } }: { readonly sink: Sink; readonly runner: OperatorRunner },
+  services: PipelineServices,
+): Promise<SinkStage['growth']> {
+  const { subscription, store, topic } = sink.intake;
+  const hasChangeLog = store.kind === 'durable' && links.some(({ isStateless }) => isStateless !== true);
+  if (!hasChangeLog || !subscription.hasAssignments || topic.propagator.bounds === undefined) return null;
+  const { StateGrowth } = await import('../growth/state-growth.ts');
+  const part = `growth${services.sharing === null ? '' : `@${services.sharing.process}`}`;
+  const writer = writerOf(config.storedName, services, { part, subscription });
+  const round = services.rounds.of(config.storedName) ?? null;
+  const isReplaying = (): boolean => services.rounds.stopsOf(config.storedName) !== null;
+  return new StateGrowth({ config, sink, links, states, writer, round, isReplaying, services });
 }
 
 /** @throws PluginError if its topic does not allow its limits */
@@ -633,7 +653,9 @@ async function makeRunner(
         replayClock: replayClockOf(config, services),
         context: kind === 'durable' ? { ...context, newFormat: format?.ask } : context,
         states,
-        isSourceDown: () => services.feeders().isSourceDown(config),
+        // While a reprocess waits at a growth, a key's later events may be in another partition.
+        isSourceDown: async () =>
+          services.rounds.stopsOf(config.storedName) !== null || (await services.feeders().isSourceDown(config)),
         holdOf: (clocks, signal) => {
           const feeders = services.feeders();
           return new PipelineHold({ host: feeders.host, feeders, config, clocks, signal });

@@ -14,6 +14,7 @@ type Holder =
   | 'an erase'
   | 'a dry run'
   | 'a move'
+  | 'a growth'
   | 'a seek'
   | 'a reprocess'
   | 'a change of the catalog'

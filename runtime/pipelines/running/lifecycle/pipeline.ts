@@ -24,6 +24,7 @@ import type { GeneratorCondition } from '../../event-path/source/generator-healt
 import type { GeneratorWait } from '../../event-path/source/generator-wait.ts';
 import type { Source } from '../../event-path/source/source.ts';
 import type { GeneratorSupervisor } from '../../event-path/source/supervisor.ts';
+import type { StateGrowth } from '../growth/state-growth.ts';
 import type { Sink } from '../sink/sink.ts';
 import { ProgressSigns } from './progress-signs.ts';
 import type { SinkLimits } from './sink-limits.ts';
@@ -42,6 +43,8 @@ export interface SourceStage {
 
 export interface SinkStage {
   readonly sink: Sink;
+  /** Null unless its operators have state that a growth would move. */
+  readonly growth: StateGrowth | null;
   readonly limits: SinkLimits;
   /** State of its operators; null without operators. */
   readonly states: OperatorStates | null;

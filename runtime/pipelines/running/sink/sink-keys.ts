@@ -132,6 +132,7 @@ export class SinkKeys {
   async erase(keys: KeySelection): Promise<void> {
     const { tasks, intake, executor, committer, disk } = this.#parts;
     const { runner } = this.#parts.options;
+    if (this.#sink.growth?.isHolding) await this.#loop.until(() => !this.#sink.growth?.isHolding);
     this.#loop.isErasingEntries = runner.erase !== undefined;
     tasks?.onErasing(keys);
     const liftLimit = committer.patience.limit({ late: AbortSignal.abort(), keys });

@@ -165,7 +165,7 @@ export class SinkLoop {
   #start(now: Instant, pass: Pass): void {
     const { disk, entries, executor } = this.#parts;
     const allowed = disk.step(now.elapsedMs);
-    const isOpen = !this.#sink.isPaused && !entries.isFull && !this.isErasingEntries;
+    const isOpen = !this.#sink.isPaused && !entries.isFull && !this.isErasingEntries && !this.#sink.growth?.isHolding;
     pass.waitsForDisk = allowed !== 'everything';
     pass.mayStart = isOpen && !pass.waitsForDisk;
     if (pass.mayStart) this.#takeRelease();

@@ -71,12 +71,25 @@ interface PartOptions extends SinkOptions, SinkContext {
   readonly isRunning: () => boolean;
 }
 
+/** Stops the operators while their topic grows. running/growth implements it. */
+export interface GrowthHold {
+  /** While this is true, operators start nothing. */
+  readonly isHolding: boolean;
+  /** What they wait for in a growth, and since which elapsed time. */
+  readonly holdUp: string | null;
+  readonly stoppedSinceMs: number | null;
+  /** Says which open state a growth has split lately. */
+  readonly splitState: string | null;
+  start(): void;
+}
+
 /** What the parts see of their sink. */
 export interface SinkState {
   readonly isAttached: boolean;
   readonly isPaused: boolean;
   readonly isRunning: boolean;
   readonly closing: AbortSignal;
+  readonly growth: GrowthHold | null;
   onChange(): void;
 }
 

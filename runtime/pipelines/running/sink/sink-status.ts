@@ -97,7 +97,10 @@ export class SinkReport {
     const { slots, running, meanMs, inner } = runner.load;
     const { feed, storeBytes } = intake;
     const partitionProblem =
-      intake.partitionProblem ?? this.#parts.lingering.problem ?? restoreNotice(runner.states?.restoring);
+      intake.partitionProblem ??
+      this.#sink.growth?.holdUp ??
+      this.#parts.lingering.problem ??
+      restoreNotice(runner.states?.restoring);
     const { keys, timers, delayed, problems, failed } = feed.counts;
     const [tenants, oldestMs] = [this.#tenants(), intake.scheduler.unfinished.oldestMs(seams.clock.elapsedMs())];
     const memoryProblem = this.#parts.gate.problem;
@@ -158,9 +161,11 @@ export class SinkReport {
     const failedRuns = runs?.failed.recent;
     const waitingLetters = this.#parts.waitingLetters?.sign;
     const largeState = this.#parts.options.runner.states?.largeState ?? this.#largeKeys();
+    const splitState = this.#sink.growth?.splitState;
     return {
       streaks,
       ...(largeState && { largeState }),
+      ...(splitState && { splitState }),
       ...(waitingLetters && { waitingLetters }),
       ...(runs && { runNoun: runs.noun }),
       ...(failedRuns && { failedRuns }),
@@ -227,13 +232,13 @@ export class SinkReport {
     if (diskProblem !== null) return { cause: 'commit-waits', detail: diskProblem };
     return stallOf({
       readProblem: intake.problem,
-      loadingMs: nowMs - (intake.loadingSinceMs ?? nowMs),
+      loadingMs: nowMs - (intake.loadingSinceMs ?? this.#sink.growth?.stoppedSinceMs ?? nowMs),
       restore,
       loadProblem: restore?.problem ?? (mirror.isReady ? null : mirror.problem),
       threadProblem,
       rebuild: mirror.loading,
       blockProblem: this.#parts.options.blocks?.look(),
-      loadCause: intake.homesHoldUp,
+      loadCause: this.#sink.growth?.holdUp ?? intake.homesHoldUp,
       committingMs: nowMs - (waitingSinceMs ?? nowMs),
       commitProblem: commitProblem ?? (mirror.problem && `its store of keys cannot be saved: ${mirror.problem}`),
       outage: inner?.outage ?? (counts.retrying + counts.running + ready > 0 ? this.#parts.executor.outage : null),

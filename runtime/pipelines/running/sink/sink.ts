@@ -22,7 +22,7 @@ import { taskCountsOf } from '../../key-features/tasks/task-status.ts';
 import { fairnessOf } from '../../key-features/tenants/fairness.ts';
 import { SinkKeys } from './sink-keys.ts';
 import { SinkLoop } from './sink-loop.ts';
-import { type SinkOptions, SinkParts } from './sink-parts.ts';
+import { type GrowthHold, type SinkOptions, SinkParts } from './sink-parts.ts';
 import { SinkReport } from './sink-status.ts';
 import { WorkMeter } from './work-meter.ts';
 
@@ -41,6 +41,8 @@ export class Sink implements IntakeReader {
   readonly keys: SinkKeys;
   readonly work: WorkMeter;
   readonly report: SinkReport;
+  /** Null unless operators store state beside a topic that can grow. */
+  growth: GrowthHold | null = null;
   isAttached = false;
   isPaused = false;
   #options: SinkOptions;
@@ -138,6 +140,12 @@ export class Sink implements IntakeReader {
     await this.#loop.until(() => !this.#loop.hasTick);
   }
 
+  /** Resolves once no batch, tick or erase is under way, or on closing. Operators must not take what follows for silence. */
+  async untilOperatorsRest(): Promise<void> {
+    this.#options.runner.recall();
+    await this.#loop.until(() => !this.#loop.isHandling && !this.#loop.isErasingEntries && this.parts.committer.isIdle);
+  }
+
   /** See `SinkLoop`. */
   get isQuiet(): boolean {
     return this.#loop.isQuiet;
@@ -190,6 +198,7 @@ export class Sink implements IntakeReader {
     });
     if (this.#options.view !== undefined) this.keys.follow();
     this.intake.store.reveal = (key) => (this.isRunning ? this.tasks?.reveal(key) : undefined);
+    this.growth?.start();
     // A pause may have come during the reload that has created this sink.
     this.tasks?.followPause();
     if (runner.tick !== undefined) void this.#loop.keepTicking();

@@ -160,7 +160,7 @@ t('partitions that have closed up to different times can be poured together', as
   ahead.feed(at(0, 'a'), at(200, 'a'));
   behind.feed(at(0, 'b'), at(70, 'b'));
   for (const [partition, { state }] of [behind, ahead].entries())
-    for (const [name, value] of state.range('', '\uffff')) grown.state.put(movedPaneEntry(name, partition), value);
+    for (const [name, value] of state.range('', '\uffff')) grown.state.put(movedPaneEntry(name, String(partition)), value);
   const restOf = (bench: OperatorBench) => [...play(bench, LAST_STEP), ...playRest(bench)];
   assert.equal(restOf(grown).sort(), [...restOf(ahead), ...restOf(behind)].sort());
 });

@@ -1,0 +1,33 @@
+/** How windows move to other partitions when their topic grows. Each partition numbers its sets and series itself, so those get new ids. */
+
+import { adoptEntry, type EntryMoves } from '../../../core/events/operators/moved-entries.ts';
+import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
+import { CHANGE_ENTRY, type StoredWindow } from './changes.ts';
+import { movedPaneEntry } from './pane-names.ts';
+import { movedPieceEntry, withMovedSets } from './pieces.ts';
+
+export const WINDOW_MOVES: EntryMoves = {
+  adopt(entry, state) {
+    const { value, hasKey, growth, partition } = entry;
+    // Its own partition gives it to all heirs. Passing it on would double the copies with each partition.
+    if (!hasKey && entry.name.includes(`.${growth}-`)) return;
+    const origin = `${growth}-${partition}`;
+    const name = movedPaneEntry(entry.name, origin);
+    adoptEntry(
+      { ...entry, ...(movedPieceEntry(name, value, origin) ?? { name, value: movedWindow(value, origin) }) },
+      state,
+    );
+  },
+  isLayout: (name) => name === CHANGE_ENTRY || name === DEFINITION_ENTRY,
+};
+
+/** Any other value stays as it is. */
+function movedWindow(value: unknown, origin: string): unknown {
+  const { sum, others } = (value ?? {}) as Partial<StoredWindow & { readonly others: readonly unknown[] }>;
+  if (sum === undefined) return value;
+  return {
+    ...(value as object),
+    sum: Object.fromEntries(Object.entries(sum).map(([name, state]) => [name, withMovedSets(state, origin)])),
+    ...(others && { others: others.map((other) => movedWindow(other, origin)) }),
+  };
+}

@@ -1,0 +1,131 @@
+/** What a growth asks of the pipelines whose operators have state. running/growth has their side. */
+
+import type { Growth } from '../../../../core/events/operators/growth-plan.ts';
+import type { StateMovers } from '../../../events/shared/state-movers.ts';
+import { hasEntries, placedOperatorsOf, refusalOf } from '../../running/growth/obstacles.ts';
+import type { OpenGrowth } from '../../running/growth/placement.ts';
+import { LOOK_MS, type StateGrowth } from '../../running/growth/state-growth.ts';
+import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
+import { MOVING_STATE, type OtherProcesses } from '../reprocess/other-processes.ts';
+
+/** The topic's writes are paused meanwhile. */
+const STOP_MS = 5000;
+
+export interface TopicGrowth {
+  readonly topic: string;
+  readonly partitions: number;
+}
+
+/** Resolves once the topic has grown, and its state has moved. @param grow  adds the partitions */
+export async function withStateMoves(
+  running: RunningPipelines,
+  { topic, partitions }: TopicGrowth,
+  others: OtherProcesses,
+  grow: (movers: StateMovers) => Promise<void>,
+): Promise<void> {
+  const readers = (): StateGrowth[] =>
+    running.all().flatMap(({ intake, stages }) => (intake?.topic.name === topic && stages.sink?.growth) || []);
+  const run = async (): Promise<void> => {
+    const movers = new Movers(readers(), partitions, others);
+    await grow(movers).finally(() => movers.release());
+    await movers.untilMoved();
+  };
+  await (readers().length === 0 ? run() : running.lock.run('a growth', run));
+}
+
+class Movers implements StateMovers {
+  #pipelines: readonly StateGrowth[];
+  readonly #to: number;
+  readonly #others: OtherProcesses;
+  readonly #begun = new Map<StateGrowth, OpenGrowth>();
+
+  constructor(pipelines: readonly StateGrowth[], to: number, others: OtherProcesses) {
+    this.#pipelines = pipelines;
+    this.#to = to;
+    this.#others = others;
+  }
+
+  get groups(): readonly string[] {
+    return this.#pipelines.map(({ parts }) => parts.config.storedName);
+  }
+
+  async check(from: number): Promise<string | null> {
+    for (const pipeline of this.#pipelines) {
+      const { config, isReplaying } = pipeline.parts;
+      if (isReplaying())
+        return `pipeline ${config.name} is being reprocessed, and has not passed the last growth yet: wait for that`;
+      if (!(await this.#canAllMove(pipeline))) continue;
+      const refusal = await this.#refusalOf(pipeline, { from, to: this.#to });
+      if (refusal !== null) return refusal;
+    }
+    return null;
+  }
+
+  /** Without any state, a topic also grows beside a process that cannot move it. @throws Error with the cause otherwise */
+  async #canAllMove(pipeline: StateGrowth): Promise<boolean> {
+    try {
+      await this.#others.requireOfOthers(pipeline.parts.config.name, MOVING_STATE);
+      return true;
+    } catch (error) {
+      if (await hasEntries(pipeline.parts)) throw error;
+      this.#pipelines = this.#pipelines.filter((one) => one !== pipeline);
+      return false;
+    }
+  }
+
+  async #refusalOf({ parts, znode }: StateGrowth, growth: Growth): Promise<string | null> {
+    const refusal = await refusalOf(parts, growth, (await znode.read()).leftBehindBy ?? []);
+    return refusal && `the state of pipeline ${parts.config.name} cannot move, because ${refusal}`;
+  }
+
+  async stop(from: number): Promise<string | null> {
+    for (const pipeline of this.#pipelines) {
+      const { config, services } = pipeline.parts;
+      const { sharing, seams } = services;
+      const id = Math.floor(seams.random() * 2 ** 48).toString(36);
+      const growth = { id, from, to: this.#to, stops: from, by: sharing?.neighbours.ownId ?? '' };
+      pipeline.ownGrowth = id;
+      this.#begun.set(pipeline, growth);
+      await pipeline.znode.update((before) => ({ growth: before.growth ?? growth }));
+      if ((await pipeline.znode.read()).growth?.id !== id)
+        return `pipeline ${config.name} still moves its state for another growth: wait for that`;
+      pipeline.look();
+    }
+    for (const [pipeline, growth] of this.#begun) {
+      const refusal = await this.#untilStopped(pipeline, growth);
+      if (refusal !== null) return refusal;
+    }
+    return null;
+  }
+
+  async #untilStopped(pipeline: StateGrowth, growth: OpenGrowth): Promise<string | null> {
+    const { parts, znode } = pipeline;
+    const { clock } = parts.services.seams;
+    const lateMs = clock.elapsedMs() + STOP_MS;
+    for (let left = await znode.running(growth); left.length > 0; left = await znode.running(growth)) {
+      if (clock.elapsedMs() > lateMs)
+        return `pipeline ${parts.config.name} has not stopped in partitions ${left.join(', ')}: try again`;
+      await clock.wait(LOOK_MS / 5, parts.sink.closing);
+    }
+    // It had no open state at the check, but its last events may have opened some.
+    const mayBeBlocked = placedOperatorsOf(parts).some(({ obstacle }) => obstacle !== null);
+    return mayBeBlocked ? await this.#refusalOf(pipeline, growth) : null;
+  }
+
+  /** After a failure, we may not know whether the topic has grown. The owner of partition 0 asks, and then moves the state or not. */
+  async release(): Promise<void> {
+    for (const [pipeline, growth] of this.#begun) {
+      pipeline.ownGrowth = null;
+      await pipeline.znode.updateOpen(growth, () => ({ growth: { ...growth, by: null } })).catch(() => {}); // closed
+    }
+  }
+
+  async untilMoved(): Promise<void> {
+    for (const [pipeline, growth] of this.#begun) {
+      await pipeline.untilOver(growth.id).catch((cause: unknown) => {
+        const what = `the topic has grown, and pipeline ${pipeline.parts.config.name} moves its state when it runs again`;
+        throw new Error(what, { cause });
+      });
+    }
+  }
+}

@@ -1,0 +1,43 @@
+/**
+ * Pauses a process's writes to a topic at a broker while that grows. So each key's events are in its old partition up to one moment,
+ * and in its new one after it. The pause ends by itself, because the process that has asked for it may die.
+ */
+
+import type { Topic } from '../../base/topics/topic.ts';
+import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
+import type { WritePause } from '../reprocess/other-processes.ts';
+
+export const PAUSE_MS_MAX = 20_000;
+/** Less than the time for a reply to another process. */
+const OPEN_WRITES_MS = 2000;
+const LOOK_MS = 10;
+const ASK_BROKER_MS = 100;
+
+/** @returns false if a write is still open */
+export async function pauseOwnWrites(services: PipelineServices, request: WritePause): Promise<boolean> {
+  const { clock } = services.seams;
+  const topic = services.topics.get(request.topic);
+  if (topic?.writes == null) return true;
+  if (request.partitions === 0) {
+    topic.writes.resume();
+    return true;
+  }
+  void resumeOnceGrown(topic, request.partitions, services);
+  const lateMs = clock.elapsedMs() + OPEN_WRITES_MS;
+  while (topic.writes.open > 0 && clock.elapsedMs() < lateMs) await clock.wait(LOOK_MS, services.closing);
+  return topic.writes.open === 0;
+}
+
+/** Asking the broker also tells this process's producer of the new partitions. Never rejects. */
+async function resumeOnceGrown({ writes, propagator }: Topic, wanted: number, services: PipelineServices) {
+  const { clock } = services.seams;
+  const lateMs = clock.elapsedMs() + PAUSE_MS_MAX;
+  let isOver = false;
+  void writes?.pause().then(() => (isOver = true));
+  while (!isOver && !services.closing.aborted && clock.elapsedMs() < lateMs) {
+    const layout = await propagator.external?.layout?.().catch(() => null);
+    if ((layout?.partitions ?? 0) >= wanted) break;
+    await clock.wait(ASK_BROKER_MS, services.closing).catch(() => {}); // closed
+  }
+  if (!isOver) writes?.resume();
+}
