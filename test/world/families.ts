@@ -2,7 +2,14 @@
 
 import type { Story } from './contracts.ts';
 import { storyOf } from './story.ts';
-import { GRAPH_KINDS, graphStoryOf, STREAM_KINDS, streamStoryOf } from './streams/stories.ts';
+import {
+  GRAPH_KINDS,
+  GROWTH_KINDS,
+  graphStoryOf,
+  growthStoryOf,
+  STREAM_KINDS,
+  streamStoryOf,
+} from './streams/stories.ts';
 import { STEP_KINDS } from './tables.ts';
 
 export interface Family {
@@ -17,6 +24,7 @@ export const FAMILIES = {
   app: { flags: [], kinds: Object.keys(STEP_KINDS), storyOf },
   streams: { flags: ['--streams'], kinds: STREAM_KINDS, storyOf: streamStoryOf },
   graphs: { flags: ['--graphs'], kinds: GRAPH_KINDS, storyOf: graphStoryOf },
+  growths: { flags: ['--growths'], kinds: GROWTH_KINDS, storyOf: growthStoryOf },
 } as const satisfies Record<string, Family>;
 
 /** The same stories, with `hold: false` in every window and join. Many have to fail, or they prove nothing about the hold. */

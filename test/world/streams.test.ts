@@ -1,5 +1,5 @@
 // timeout: 900s
-/** A few seeds of the world's streams and random graphs. `run.ts --streams` and `--graphs` play any number. */
+/** A few seeds of the world's streams, random graphs and growths. `run.ts --streams`, `--graphs` and `--growths` play any number. */
 
 import { assert, suite } from '../support/suite.ts';
 import { FAMILIES } from './families.ts';
@@ -9,6 +9,7 @@ const t = suite('world/streams', { timeoutMs: 420_000 });
 
 /** Between them they have every step and every operator. A change to how stories are picked shifts them: then pick others. */
 const STREAM_SEEDS = [4, 8, 10, 11, 12, 16, 29, 31, 36, 88, 98];
+const GROWTH_SEEDS = [1, 2, 3, 4];
 const GRAPH_SEEDS = [1, 2, 3, 4, 10, 34, 44];
 
 t('the seeds have every step, every operator with state and every kind of window', () => {
@@ -24,6 +25,10 @@ t('the seeds have every step, every operator with state and every kind of window
 
 t('operators with state stay exact through operations and faults', async () => {
   await expectToPass('--streams', `--seeds=${STREAM_SEEDS}`);
+});
+
+t('their topics grow with open state, through faults', async () => {
+  await expectToPass('--growths', `--seeds=${GROWTH_SEEDS}`);
 });
 
 t("no graph of the app's own pipelines makes an event late", async () => {

@@ -62,3 +62,15 @@ export const DATA_OPERATIONS: StepKinds = {
     }),
   }),
 };
+
+/** Only the stories of growths have these. */
+export const GROWTH_OPERATIONS: StepKinds = {
+  /** A change log that has come to Kafka with a move is in one partition. */
+  'split-log': stepKind({
+    type: 'operation',
+    pick: () => ({}),
+    play: inTurn(async (_, world) => {
+      if (!isOnLog(world.site.release)) await runCommand(world, ['events', 'move', '--all', '--split']);
+    }),
+  }),
+};

@@ -37,7 +37,6 @@ const REFUSALS: readonly Refusal[] = [
   // docs/reference/pipelines.md
   { of: /^events grow/, says: /can only grow, not to|at least that many partitions/, when: always },
   { of: /^events grow/, says: /events, whose keys would move|may have unread events/, when: always },
-  { of: /^events grow/, says: /the operators of pipeline \S+ keep state/, when: always },
   { of: /^events grow/, says: /has moved to|events move/, when: ({ isMoving }) => isMoving },
   { of: /^events grow/, says: /there is no topic|has moved to/, when: lacksTopic },
 

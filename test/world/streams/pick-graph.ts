@@ -70,6 +70,19 @@ export function pickOrderedGraph(chance: Prng): Graph {
   return draft.graph;
 }
 
+/** One chain that reads a source of few partitions. Every other one is a hopping window, and so has panes. */
+export function pickGrowingGraph(chance: Prng): Graph {
+  const draft = new Draft(chance);
+  const [to, name] = [draft.topic('results', 1), addSource(draft, chance.between(1, 3))];
+  const hopping = { sizeMs: chance.pick(SIZES_MS), everyMs: chance.pick([500, 1500]) };
+  const stages: Stage[] = chance.chance(0.5)
+    ? [{ type: 'window', kind: { hopping }, idleMs: null }]
+    : pickChain(draft).stages;
+  draft.growable.push(name);
+  draft.pipelines.push({ name, merges: [], stages, to });
+  return draft.graph;
+}
+
 function addSource(draft: Draft, partitions?: number): string {
   const topic = draft.topic('source', partitions);
   draft.sources.push({ topic, hasTime: true });
@@ -81,7 +94,7 @@ function pickAnyWindow(chance: Prng): Stage {
   return { type: 'window', kind, idleMs: null };
 }
 
-function addChain(draft: Draft, to: string): void {
+function pickChain(draft: Draft): { readonly stages: Stage[]; readonly needsOrder: boolean } {
   const { chance } = draft;
   // What a dedupe has forgotten depends on the newest event of its partition.
   const withinMs = draft.disorderMs > 0 ? FOREVER_MS : chance.pick([3000, 20_000, FOREVER_MS]);
@@ -89,8 +102,14 @@ function addChain(draft: Draft, to: string): void {
   const timed = chance.chance(0.3) && inOrder.type !== 'lookup' ? pickJoin(chance, null) : pickAnyWindow(chance);
   // A window after a lookup would hide its rows.
   const stages = chance.pick([[inOrder], [timed], inOrder.type === 'lookup' ? [inOrder] : [inOrder, timed]]);
+  return { stages, needsOrder: stages.includes(inOrder) };
+}
+
+function addChain(draft: Draft, to: string): void {
+  const { chance } = draft;
+  const { stages, needsOrder } = pickChain(draft);
   // A merge may get the partitions of one publish in any order, so only a key that stays keeps its order.
-  const keyed = () => !stages.includes(inOrder) && chance.chance(0.6) && { key: 'data.user' as const };
+  const keyed = () => !needsOrder && chance.chance(0.6) && { key: 'data.user' as const };
   const merges = Array.from({ length: chance.pick([0, 1, 2, 2]) }, () => ({ topic: addSource(draft), ...keyed() }));
   const name = merges.length === 0 ? addSource(draft) : draft.topic('merged');
   draft.growable.push(name, ...merges.map(({ topic }) => topic));
@@ -104,7 +123,8 @@ function addStragglers(draft: Draft, to: string): void {
     { hopping: { sizeMs: 4000, everyMs: 1500 } },
   ]);
   draft.sources.push({ topic: name, hasTime: true, hasStragglers: true });
-  draft.growable.push(name);
+  // The auditor finds the late events by each partition's newest one, so it could not follow a watermark that moves with a growth.
+  draft.growable.push(to);
   draft.pipelines.push({ name, merges: [], stages: [{ type: 'window', kind, idleMs: null }], to });
 }
 

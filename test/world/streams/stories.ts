@@ -3,7 +3,7 @@
 import { Prng } from '../../simulation/prng.ts';
 import type { Mix, Step, Story } from '../contracts.ts';
 import { kindOf, kindsAt, pickByWeight } from '../story.ts';
-import { pickHeldGraph, pickOrderedGraph } from './pick-graph.ts';
+import { pickGrowingGraph, pickHeldGraph, pickOrderedGraph } from './pick-graph.ts';
 import { STREAM_STEPS } from './steps.ts';
 
 /** Those that concern any pipeline. */
@@ -21,6 +21,9 @@ const SHARED_OPERATIONS = [
 
 export const STREAM_KINDS = [...Object.keys(STREAM_STEPS), ...SHARED_OPERATIONS, ...kindsAt('kafka', 'fault')];
 export const GRAPH_KINDS = ['feed', 'feed-backlog', 'kill'];
+/** What may meet a growth. A move takes a story on the event log to Kafka. */
+const BESIDE_GROWTHS = ['kill', 'kill', 'power-cut', 'power-cut', 'freeze', 'deploy', 'reprocess', 'erase-key', 'move'];
+export const GROWTH_KINDS = [...new Set(['feed', 'grow', 'split-log', ...BESIDE_GROWTHS])];
 
 function pickClosing(chance: Prng): 'events' | 'advance' {
   return chance.pick(['events', 'events', 'advance'] as const);
@@ -89,4 +92,30 @@ export function graphStoryOf(seed: number): Story {
   ];
   const order = phases.map((steps) => ({ steps, rank: chance.next() })).sort((a, b) => a.rank - b.rank);
   return { seed, mix, steps: order.flatMap(({ steps }) => steps) };
+}
+
+/** A topic with open state grows two or three times. Events keep coming, and a trouble meets each growth at any of its steps. */
+export function growthStoryOf(seed: number): Story {
+  const chance = new Prng(seed);
+  const site = seed % 2 === 0 ? 'kafka' : 'log';
+  const graph = pickGrowingGraph(chance);
+  const streams = { graph, closesBy: pickClosing(chance), hasTinyCache: seed % 3 !== 0 };
+  const mix: Mix = { site, kinds: GROWTH_KINDS, settings: chance.next(), streams };
+  const troubles = BESIDE_GROWTHS.filter((name) => kindOf(name).sites?.includes(site) ?? true);
+  const [topic = ''] = graph.growable;
+  const steps = [stepOf(chance, mix, 'feed', 0)];
+  const isMoved = seed % 8 === 1;
+  if (isMoved) steps.push({ kind: 'move', afterMs: 1000, args: { aborts: false, backAfterMs: null } });
+  let partitions = graph.partitions[topic] ?? 1;
+  for (let count = chance.between(2, 3); count > 0; count -= 1) {
+    partitions += chance.between(1, 2);
+    steps.push(
+      stepOf(chance, mix, 'feed', chance.pick([3000, 15_000])),
+      { kind: 'grow', afterMs: chance.pick([0, 100, 1000]), args: { topic, partitions } },
+      stepOf(chance, mix, chance.pick(troubles), chance.below(site === 'kafka' ? 1200 : 200)),
+      stepOf(chance, mix, 'feed', chance.below(200)),
+    );
+    if (isMoved && count === 2) steps.push(stepOf(chance, mix, 'split-log', chance.pick([0, 500, 5000])));
+  }
+  return { seed, mix, steps };
 }
