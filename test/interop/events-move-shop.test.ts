@@ -32,7 +32,7 @@ t.before(async () => {
     Array.from(here.matchAll(new RegExp(`^\`\`\`${language}\n([^\`]*)\n\`\`\`$`, 'gm')), ([, code = '']) => code);
   commands = blocks('sh')
     .flatMap((block) => block.split('\n'))
-    .filter((line) => /^npm install| events move /.test(line));
+    .filter((line) => /^npm install| events move /.test(line) && !line.includes('--split'));
   values = blocks('json').map((block) => JSON.stringify(JSON.parse(block).propagator));
 });
 t.after(async () => {

@@ -1,7 +1,8 @@
 // timeout: 900s
 /**
- * docs/growing.md, block by block, with examples/agent on Apache Kafka and ZooKeeper. Only addresses and paths are replaced. A machine
- * is a folder with its own sockets. Each step leaves runs waiting for an approval, which a later step gives.
+ * docs/growing.md, block by block, with examples/agent on Apache Kafka and ZooKeeper. Addresses and paths are replaced, and so are the
+ * names of the README's program, which growing-readme.test.ts takes. A machine is a folder with its own sockets. Each step leaves runs
+ * waiting for an approval, which a later step gives.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -25,8 +26,12 @@ const ADMIN = { authorization: `Basic ${btoa('admin:test')}` };
 const agent = makeShop('agent');
 const machines = makeTemporaryDirectory('grow');
 const recipe = readPage('docs/growing.md');
-const blocks = Array.from(recipe.text.matchAll(/^```\w+\n(.*?)^```$/gms), ([, code = '']) => code);
-const replaced = new Map([['0.0.0.0', '127.0.0.1']]);
+const blocks = Array.from(recipe.text.matchAll(/^```\w+\n(.*?)^```$/gms), ([, code = '']) => code).slice(1);
+const replaced = new Map([
+  ['0.0.0.0', '127.0.0.1'],
+  ['node main.mjs', 'npm start'],
+  ['grow sales', 'grow questions'],
+]);
 const children = new Set<ChildProcess>();
 const asked: string[] = [];
 let output = '';

@@ -1,0 +1,139 @@
+// timeout: 600s
+/**
+ * docs/growing.md word for word, with the README's files, on Apache Kafka and ZooKeeper. Only addresses and paths are replaced, and
+ * the checkout's packages stand in for `npm install`. A machine is a folder with its own sockets. growing.test.ts takes the optional step.
+ */
+
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import type { Runtime } from '../../runtime/app/index.ts';
+import { type ApacheKafka, startApacheKafka } from '../support/apache-kafka.ts';
+import { type ApacheEnsemble, startApacheZooKeeper } from '../support/apache-zookeeper.ts';
+import { eventually } from '../support/eventually.ts';
+import { makePageProject, readPage } from '../support/page-files.ts';
+import { start } from '../support/start-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+
+const t = suite('interop/growing the README', { timeoutMs: 400_000 });
+
+const PATIENCE = { withinMs: 180_000, everyMs: 300 };
+const RC = '.threadkeeperrc.json';
+const page = readPage('docs/growing.md');
+const files = new Map([...readPage('README.md').files, ...page.files]);
+const steps = page.text.replace(/^## Web containers.*?(?=^## )/ms, '');
+const blocks = Array.from(steps.matchAll(/^```\w+\n(.*?)^```$/gms), ([, code = '']) => code).slice(1);
+const replaced = new Map<string | RegExp, string>([[/^npm install .*/gm, '']]);
+const machines = Array.from({ length: 3 }, () => makePageProject({ text: '', files }));
+const [first = '', second = ''] = machines.map(({ path }) => path);
+const children = new Set<ChildProcess>();
+let output = '';
+let kafka: ApacheKafka;
+let zookeeper: ApacheEnsemble;
+
+const nextBlock = (): string =>
+  [...replaced].reduce((code, [from, to]) => code.replaceAll(from, to), blocks.shift() ?? '');
+const total = (): number => Math.max(0, ...Array.from(output.matchAll(/^total (\d+)$/gm), ([, sum]) => Number(sum)));
+
+function type(cwd: string, lines: string) {
+  const child = spawn('sh', ['-ec', lines], { cwd, env: { ...process.env, TMPDIR: cwd }, detached: true });
+  const typed = { text: '', closed: once(child, 'close').finally(() => children.delete(child)) };
+  children.add(child);
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', (text) => {
+      typed.text += text;
+      output += text;
+    });
+  return typed;
+}
+
+async function run(cwd: string, lines: string): Promise<string> {
+  const typed = type(cwd, lines);
+  assert.is((await typed.closed)[0], 0, `${typed.text}\n${output}`);
+  return typed.text;
+}
+
+async function endAll(signal: NodeJS.Signals): Promise<void> {
+  const closed = Array.from(children, (child) => once(child, 'close'));
+  for (const { pid } of children) process.kill(-Number(pid), signal);
+  await Promise.all(closed);
+}
+
+async function untilMoreSales(): Promise<void> {
+  const before = total();
+  await eventually(() => total() >= before + 15, PATIENCE).catch(() => assert.unreachable(output));
+}
+
+async function dataIn({ pipelines }: Runtime, topic: string): Promise<unknown[]> {
+  const data: unknown[] = [];
+  for await (const events of pipelines.services.topics.named(topic).propagator.scan(new AbortController().signal))
+    data.push(...events.map((event) => event.data));
+  return data;
+}
+
+t.before(() => {
+  const { bin } = JSON.parse(readFileSync(resolve(import.meta.dirname, '../../../package.json'), 'utf8'));
+  for (const { path } of machines) {
+    mkdirSync(join(path, 'node_modules/.bin'));
+    symlinkSync(join('../threadkeeper', bin.threadkeeper), join(path, 'node_modules/.bin/threadkeeper'));
+  }
+});
+
+t.after(async () => {
+  await endAll('SIGKILL');
+  await Promise.all([kafka?.stop(), zookeeper?.stop()]);
+  for (const machine of machines) machine.remove();
+});
+
+t('one process adds up the sales, with an open window', async () => {
+  type(first, nextBlock());
+  await untilMoreSales();
+  assert.match(await run(first, 'npx threadkeeper events state daily ada'), 'open window');
+});
+
+t('three processes on Apache Kafka and ZooKeeper continue', async () => {
+  kafka = await startApacheKafka();
+  replaced.set('kafka-1:9092', kafka.address);
+  await run(first, nextBlock());
+  await endAll('SIGTERM');
+  const dataDir = join(second, 'zookeeper');
+  mkdirSync(dataDir);
+  await run(first, nextBlock().replace('/var/lib/zookeeper', dataDir));
+  zookeeper = await startApacheZooKeeper({ serverCount: 1, dataDirs: [dataDir] });
+  replaced.set('zk1:2181,zk2:2181,zk3:2181', zookeeper.connectString);
+  const config = JSON.stringify({ ...JSON.parse(files.get(RC) ?? ''), ...JSON.parse(nextBlock()) });
+  for (const { path } of machines) writeFileSync(join(path, RC), config);
+  const command = nextBlock();
+  const fleet = machines.map(({ path }) => type(path, command));
+  await eventually(() => fleet.every(({ text }) => /^total /m.test(text)), PATIENCE);
+  await untilMoreSales();
+});
+
+t('after more partitions and the split, the total and the window have each sale once', async () => {
+  assert.match(await run(second, nextBlock()), 'sales has 12 partitions');
+  assert.equal(blocks, []);
+  await untilMoreSales();
+  await endAll('SIGTERM');
+  // Without the till, the sales can be counted.
+  const config = JSON.parse(readFileSync(join(second, RC), 'utf8').replace('"generator":"./till.mjs",', ''));
+  const runtime = await start({ cwd: second, config, log() {} });
+  try {
+    await runtime.catchUp('totals');
+    await runtime.advanceTime('daily', '2100-01-01T00:00:00Z');
+    const sold = (await dataIn(runtime, 'sales')).length;
+    const days = (await dataIn(runtime, 'days')) as { readonly start: string; readonly count: number }[];
+    assert.is(await runtime.stateOf('totals', 'ada'), 5 * sold);
+    // Midnight may have begun a second window.
+    assert.is(new Set(days.map((day) => day.start)).size, days.length);
+    assert.is(
+      days.reduce((sum, { count }) => sum + count, 0),
+      sold,
+    );
+  } finally {
+    await runtime.stop();
+  }
+  assert.not.match(output, /discards events|are in partitions|has missed/);
+});
+
+t.run();
