@@ -8,8 +8,8 @@
 /** A batch of larger events has fewer. On Kafka, a small event counts for about a kilobyte of memory. */
 const EVENT_BYTES = 1400;
 const BATCHES_MAX = 8;
-/** About what a usual batch takes on a fast link. */
-const FAST_MS = 40;
+/** About what each event of a usual batch takes on a fast link. */
+const FAST_EVENT_MS = 0.04;
 /** A link may be slow for lack of bandwidth, and Kafka aborts a transaction after 15 s. */
 const COMMIT_MS_MAX = 4000;
 /** After so many large commits, a usual one measures the link again. */
@@ -46,7 +46,8 @@ export class MergePace {
       this.#largeInRow = tookMs > COMMIT_MS_MAX ? LARGE_IN_ROW : this.#largeInRow + 1;
       return;
     }
-    const allowed = Math.floor(Math.min(tookMs / FAST_MS, COMMIT_MS_MAX / tookMs, BATCHES_MAX));
+    const fastMs = this.#usual.events * FAST_EVENT_MS;
+    const allowed = Math.floor(Math.min(tookMs / fastMs, COMMIT_MS_MAX / tookMs, BATCHES_MAX));
     this.#allowed = [...this.#allowed.slice(1), Math.max(1, allowed)];
     this.#largeInRow = 0;
   }

@@ -115,7 +115,7 @@ export class KafkaWriter {
     const now = BigInt(this.#cluster.context.clock.now());
     return encoded.map(({ event, record }) => {
       const partition = partitionOf?.(event) ?? this.#partitionByKey(event, partitions);
-      return Object.assign(record, { partition, timestamp: record.hasWriteTime ? now : record.timestamp });
+      return Object.assign(record, record.hasWriteTime ? { partition, timestamp: now } : { partition });
     });
   }
 

@@ -11,11 +11,14 @@ import type { GeneratedBatch } from '../../../../core/events/scheduling/overflow
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
 import { retry } from '../../../kit/retry.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { fenceOf, type GeneratorLease } from '../../base/config/sharing.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import { publishWithRetries, type RemoveUnacceptable, type Topic } from '../../base/topics/topic.ts';
 
 const DISK_WAIT_MS = 500;
+/** More events are not checked and encoded in the same turn of the event loop. */
+const TURN_EVENTS = 1024;
 const CHECKPOINT_BYTES_MAX = 64 * 1024;
 
 /** @param place  distinguishes the instances of a per-machine or per-process generator: see `sharing.ts` */
@@ -84,6 +87,7 @@ export class Checkpoint {
     // Waits for disk space here, because the topic cannot tell new events from a transaction that finishes work.
     while (events.length > 0 && topic.propagator.diskGate?.problemAt('full'))
       await seams.clock.wait(DISK_WAIT_MS, signal);
+    if (events.length > TURN_EVENTS && isTurnOver(seams.clock)) await takeTurn(seams.clock);
     const last = Math.max(0, events.length - commitMax);
     await publishWithRetries(events.slice(0, last), place, signal);
     await this.#commitAcceptable(events.slice(last), text, removeUnacceptable);

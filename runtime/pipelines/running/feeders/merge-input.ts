@@ -18,6 +18,7 @@ import type { MergedInput, TopicBounds } from '../../../../core/hooks/merge-acce
 import { firstStoredMs } from '../../../../core/hooks/topic-rewind.ts';
 import { SerialQueues } from '../../../../core/kit/serial-queue.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import type { Topics } from '../../base/topics/topics.ts';
 
@@ -120,10 +121,12 @@ export class MergeInput implements OrderedInput {
 
   /** It reads at least one piece. */
   async #readUntil(queue: InputQueue, bytes: number): Promise<void> {
+    const { signal, seams } = this.#options;
     const topic = this.#topic();
     let from = queue.readTo;
-    for await (const piece of topic.propagator.scanPartition(queue.partition, from, this.#options.signal)) {
+    for await (const piece of topic.propagator.scanPartition(queue.partition, from, signal)) {
       await this.#add(topic, queue, piece);
+      if (isTurnOver(seams.clock)) await takeTurn(seams.clock);
       if (queue.readTo === from || queue.bytes >= bytes) return;
       from = queue.readTo;
     }

@@ -31,6 +31,8 @@ import { Wakeups } from './wakeups.ts';
 /** Sources and other processes don't announce their progress. */
 const LOOKS = { delayMs: 5, maxDelayMs: 500 };
 const DEFAULT_IDLE_MS = 5000;
+/** Larger batches would cost less, but encoding one would hold up the host's requests. */
+const USUAL_EVENTS = 2048;
 
 interface Wait extends FeederWait {
   readonly idleMs: number;
@@ -67,7 +69,7 @@ export class Merges {
       group: isMergedDefinition(config) ? config.storedName : null,
       topics: this.#host.services.topics,
       seams,
-      pace: new MergePace(topic.batchMax, topic.propagator.bounds?.commitMax ?? topic.batchMax),
+      pace: new MergePace(Math.min(USUAL_EVENTS, topic.batchMax), topic.propagator.bounds?.commitMax ?? topic.batchMax),
       untilFed: (input, wait) =>
         this.#untilFed(config, seen, input, { ...wait, idleMs: request.idleMs ?? this.#idleMsOf(config) }),
       readMoved: async () => movedInputsIn(await readCheckpoint(moved)),
