@@ -250,6 +250,8 @@ export class OperatorChain {
     { at, state, nowMs }: Step,
   ) {
     const [table, { timed }] = [state.tables[at], operator];
+    // A reprocess drops what the first pass has dropped, so that says nothing of the senders' clocks now.
+    if (cause === 'too-early' && table?.limits.storedMs != null) return { operator: name, at, isExpected: true };
     if (cause !== 'late' || isExpected || table === undefined || timed === undefined) return { operator: name, at };
     return { operator: name, at, lateness: this.movers.latenessOf(event, timed, table, nowMs) };
   }

@@ -1,6 +1,9 @@
 /** The findings of streams name the true cause. interop/stream-incidents follows their advice. */
 
+import { UnmergedMarks } from '../../core/events/progress/unmerged.ts';
+import { sumWork } from '../../core/events/scheduling/work.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { definePipeline } from '../../plugins/streams/index.ts';
 import { findingsOfPipeline } from '../../runtime/app/services/health/pipeline-findings.ts';
 import { hasWork } from '../../runtime/app/start/define-app/shutdown.ts';
@@ -77,6 +80,29 @@ t('a merge that waits for a paused feeder has that cause, and no backlog', async
   assert.is((await topology.statusOf('p')).work.waiting, 20);
   await topology.advance(16 * MINUTE_MS);
   assert.match(await findings(), /^input-waits: [^\n]*feeder is paused[^\n]*$/);
+});
+
+t('a merge that stays behind is a backlog with its own advice, unless it only keeps a steady lag', async () => {
+  await open({ pipelines: [MERGE] });
+  const idle = await topology.statusOf('p');
+  const findingsAfter = (minutes: number, nextAt: (minute: number) => number) => {
+    const marks = new UnmergedMarks();
+    const samples = Array.from({ length: minutes * 6 }, (_, at) => {
+      const [next, end] = [nextAt(at / 6), 1000 * (at / 6 + 1)];
+      return marks.read([{ topic: 'a', topicId: '', partition: 0, next, readTo: next, end }], at * 10_000);
+    });
+    const merge = { ...(samples.at(-1) ?? marks.read([], 0)), group: 'p', otherWork: idle.work };
+    return findingsOfPipeline({ ...idle, work: sumWork([idle.work, merge]), signs: { merge } });
+  };
+  assert.equal(
+    findingsAfter(60, (minute) => 1000 * minute),
+    [],
+  );
+  const [behind] = findingsAfter(60, (minute) => 400 * minute);
+  assert.match(
+    `${behind?.code}: ${behind?.detail}. ${behind?.advice}`,
+    /^backlog: .* up to [23]\d minutes .* Its `merge` is behind/,
+  );
 });
 
 t('a loss to retention shows during a pause, counts once, and lasts for a day or until a reprocess', async () => {
@@ -174,7 +200,7 @@ t('a join, and a definition that takes its time from the data, name the key too'
     options: { left: { part: 'type', is: 't' }, right: { part: 'type', is: 'u' }, withinMs: 1000 },
   };
   const defined = definePipeline('d', (from) =>
-    from<{ at: number }>('b', { time: (data) => data.at })
+    from('b', { time: (data) => Number(propertiesOf(data).at) })
       .window({ tumbling: { sizeMs: 10_000 } })
       .aggregate({ count: { by: 'count' } })
       .to('out'),

@@ -12,7 +12,6 @@ const ADVICE = new Map([
 ]);
 
 interface Discard {
-  readonly operator: string;
   readonly at: number;
   readonly cause: string;
   readonly isExpected?: boolean;
@@ -28,14 +27,14 @@ interface Period {
 interface Tally {
   count: number;
   late: number;
-  last: Discard;
-  /** The last one with another cause than `late`. */
-  lastOther: Discard | undefined;
+  /** The last one, and the last one other than `late`. */
+  cause: string;
+  otherCause: string | undefined;
 }
 
 export interface ManyDiscards extends Discard {
-  /** Such as `operator window has discarded 20 of 100 recent events (late)`. */
-  readonly text: string;
+  readonly count: number;
+  readonly events: number;
   /** What usually helps with this cause. */
   readonly hint: string;
 }
@@ -64,16 +63,15 @@ export class DiscardRate {
     for (const discard of discards) if (!discard.isExpected) this.#count(period, discard);
   }
 
-  #count({ discards }: Period, { operator, at, cause }: Discard): void {
-    const last = { operator, at, cause };
-    const tally = discards.get(at) ?? { count: 0, late: 0, last, lastOther: undefined };
+  #count({ discards }: Period, { at, cause }: Discard): void {
+    const tally = discards.get(at) ?? { count: 0, late: 0, cause, otherCause: undefined };
     discards.set(at, tally);
     tally.count += 1;
-    tally.last = last;
+    tally.cause = cause;
     if (cause === 'late') {
       tally.late += 1;
       this.#lateAt[at] = [...(this.#lateAt[at] ?? []), this.#inputs[at] ?? 0].slice(-MANY_LATE.count);
-    } else tally.lastOther = last;
+    } else tally.otherCause = cause;
   }
 
   /** Null if no operator discards too much. */
@@ -85,10 +83,10 @@ export class DiscardRate {
       const late = tallies.reduce((sum, tally) => sum + tally.late, 0);
       const areManyLate = late >= MANY_LATE.count || this.#isOftenLate(at);
       const count = tallies.reduce((sum, tally) => sum + tally.count, 0) - (areManyLate ? 0 : late);
-      const last = tallies.flatMap((tally) => (areManyLate ? tally.last : (tally.lastOther ?? []))).at(-1);
-      if (last === undefined || count <= events * SHARE_MAX) continue;
-      const text = `operator ${last.operator} has discarded ${count} of ${Math.max(count, events)} recent events (${last.cause})`;
-      return { ...last, text, hint: ADVICE.get(last.cause) ?? 'the log has the first of them' };
+      const cause = tallies.flatMap((tally) => (areManyLate ? tally.cause : (tally.otherCause ?? []))).at(-1);
+      if (cause === undefined || count <= events * SHARE_MAX) continue;
+      const hint = ADVICE.get(cause) ?? 'the log has the first of them';
+      return { at, cause, count, events: Math.max(count, events), hint };
     }
     return null;
   }

@@ -1,6 +1,7 @@
 /** Says why events are late, and what helps. It is a guess from the latest ones, so it only reports. */
 
 import { spanText } from '../../kit/findings/finding.ts';
+import { isoTime } from '../../kit/iso-time.ts';
 import type { InputLag } from './input-lags.ts';
 
 /** As long as a discard counts for the finding. */
@@ -53,13 +54,13 @@ const REASONS = {
   advanced: {
     applies: (facts) => facts.isAdvanced || (facts.idleMs === null && isInOrder(facts)),
     cause: ({ watermarkMs }) =>
-      `events advance, or an earlier setting, has moved the watermark to ${timeText(watermarkMs)}`,
+      `events advance, or an earlier setting, has moved the watermark to ${isoTime(watermarkMs)}`,
     advice: () => 'Advance the time only when no earlier event will come',
   },
   idle: {
     applies: isInOrder,
     cause: ({ idleMs, watermarkMs }) =>
-      `during a silence, idleMs (${idleMs}) has moved the watermark to ${timeText(watermarkMs)}`,
+      `during a silence, idleMs (${idleMs}) has moved the watermark to ${isoTime(watermarkMs)}`,
     advice: () => 'Raise `idleMs` above the longest time for which your source holds events back',
   },
   clock: {
@@ -78,7 +79,7 @@ const REASONS = {
   },
   order: {
     applies: () => true,
-    cause: (facts, gapMs) => `${moveText(facts)}, and then came events that are up to ${lengthText(gapMs)} older`,
+    cause: (facts, gapMs) => `${moveText(facts)}, and the late events are up to ${lengthText(gapMs)} older`,
     advice: (_, gapMs) =>
       `If that time is wrong, correct its sender's clock. If such delays are usual, raise \`outOfOrderMs\` to ${roundedUp(gapMs)}. A single import needs neither`,
   },
@@ -133,7 +134,7 @@ export class LateEvents {
 /** For the log. */
 export function lineOf(one: JudgedLateness): string {
   const { cause, advice }: Reason = REASONS[one.reason];
-  return `${lateText(one)}, but ${cause(one, gapMsOf(one))}. ${advice(one, gapMsOf(one))}`;
+  return `${cause(one, gapMsOf(one))}. For example, ${lateText(one)}. ${advice(one, gapMsOf(one))}`;
 }
 
 function gapMsOf({ newestMs, late }: Lateness): number {
@@ -151,21 +152,16 @@ function aheadMsOf({ mover }: Lateness): number {
 
 function moveText({ mover, newestMs }: Lateness): string {
   const name = mover === null ? 'an earlier event' : nameOf(mover);
-  return `${name} has moved the watermark with its time ${timeText(newestMs)}`;
+  return `${name} has moved the watermark with its time ${isoTime(newestMs)}`;
 }
 
 function lateText({ late }: Lateness): string {
-  return `${nameOf(late)} is from ${timeText(late.timeMs)}`;
+  return `${nameOf(late)} is from ${isoTime(late.timeMs)}`;
 }
 
 function nameOf({ id, key }: NamedEvent): string {
   const event = `event ${id.slice(0, NAME_CHARS_MAX)}`;
   return key === null ? event : `${event} of key ${JSON.stringify(key.slice(0, NAME_CHARS_MAX))}`;
-}
-
-/** `advanceTime` may go beyond any date. */
-function timeText(ms: number): string {
-  return new Date(ms).toJSON() ?? String(ms);
 }
 
 function lengthText(ms: number): string {

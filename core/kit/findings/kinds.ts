@@ -17,7 +17,8 @@ export interface FindingKind {
 const FIND_THE_WAIT =
   'Find what that call waits for, such as a lock, a connection or a service, and free it. Or restart its process, and the calls run again.';
 const LIST_FAILED = 'See why with `threadkeeper events runs list PIPELINE --status failed --stack`.';
-const KEEP_UP = "Resume or speed up the pipeline, and raise the topic's retention (`retentionMs`, `retentionBytes`).";
+const KEEP_UP =
+  "Resume or speed up the pipeline, and raise the topic's retention, such as `retentionMs`, or `retention.ms` on Kafka.";
 
 /** Advice that depends on the kind of work. */
 export const ADVICE = {

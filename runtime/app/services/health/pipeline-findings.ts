@@ -159,7 +159,7 @@ function* ofRetention({ signs: { retentionLoss } = {} }: PipelineStatus): Proble
   const range = `offsets ${last.from} to ${last.end - 1} of ${last.topic}/${last.partition}${others}`;
   yield [
     'retention-loss',
-    `retention has removed ${events} before it read them: ${range}. The last were missed ${spanText(agoMs)} ago`,
+    `retention has removed ${events} before it read them: ${range}. This was noticed ${spanText(agoMs)} ago`,
     { advice: isTimed ? ADVICE.removedTimedEvents : ADVICE.removedEvents },
   ];
 }

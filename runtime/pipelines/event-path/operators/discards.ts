@@ -29,6 +29,8 @@ export class Discards {
   #rate = new DiscardRate();
   /** Null until an event is late, or an input lags. */
   #late: LateEvents | null = null;
+  /** By the operator's position. All steps of a definition are one operator, so this has the step that has discarded last. */
+  readonly #discarders: string[] = [];
   #withoutRow = 0;
   readonly #byCause = new Map<string, number>();
   readonly #logged = new Set<string>();
@@ -41,13 +43,18 @@ export class Discards {
     for (const { operator, at, step = 0, cause, detail, lateness } of discards) {
       const name = this.#byCause.has(cause) || this.#byCause.size < CAUSES_MAX ? cause : 'other';
       this.#byCause.set(name, (this.#byCause.get(name) ?? 0) + 1);
-      this.steps.addDiscard(chain.steps[chain.inner === undefined ? at : step]?.name ?? operator, name);
+      const stepName = chain.steps[chain.inner === undefined ? at : step]?.name ?? operator;
+      this.steps.addDiscard(stepName, name);
+      const by = chain.inner === undefined ? `operator ${operator}` : `step ${stepName}`;
+      this.#discarders[at] = by;
       const late = lateness && this.#lateEvents.add(at, lateness, clock.elapsedMs());
       const subject = `${operator} ${name} ${late?.reason}`;
       if (this.#logged.has(subject)) continue;
       this.#logged.add(subject);
-      const text = late === undefined ? detail : lineOf(late);
-      log.warn(`operator ${operator} discards events (${cause}): ${text}. Further ones are only counted, in status`);
+      const text = late
+        ? `${by} discards events (late): ${lineOf(late)}`
+        : `operator ${operator} discards events (${cause}): ${detail}`;
+      log.warn(`${text}. Further ones are only counted, in status`);
     }
   }
 
@@ -85,10 +92,12 @@ export class Discards {
   #signsAt(elapsedMs: number, isStored: boolean): HealthSigns | null {
     const problem = this.#rate.problemAt(elapsedMs);
     if (problem === null) return null;
-    const late = problem.cause === 'late' ? this.#late?.explain(problem.at, elapsedMs) : null;
-    if (late == null) return { discarding: `${problem.text}: ${problem.hint}` };
+    const { at, cause, count, events, hint } = problem;
+    const text = `${this.#discarders[at]} has discarded ${count} of ${events} recent events (${cause})`;
+    const late = cause === 'late' ? this.#late?.explain(at, elapsedMs) : null;
+    if (late == null) return { discarding: `${text}: ${hint}` };
     const discardAdvice = `${late.advice}. ${isStored ? ADVICE.countLate : ADVICE.lateInMemory}`;
-    return { discarding: `${problem.text}: ${late.cause}`, discardAdvice };
+    return { discarding: `${text}: ${late.cause}`, discardAdvice };
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * Adds to a pipeline's status what it has not read: the inputs that its merge has left, and what retention has removed meanwhile.
  *
- * It only reports. A reader that keeps up knows all this by itself, so the topics are asked only while work waits.
+ * It only reports. A reader that keeps up knows all this by itself, so the topics are asked only while it stands still.
  */
 
 import { RemovedOffsets } from '../../../../core/events/progress/removed-offsets.ts';
@@ -55,7 +55,7 @@ export class InputWatch {
     const signs = { ...status.signs, ...(removed && { retentionLoss: { ...removed, isTimed } }) };
     const unmerged = run && this.#marks.read(this.#progressOf(run), nowMs);
     const work = unmerged === null ? status.work : sumWork([status.work, unmerged]);
-    this.#isStuck = (work.oldestWaitingMs ?? 0) >= STUCK_MS;
+    this.#isStuck = (work.oldestWaitingMs ?? 0) >= STUCK_MS || status.stall !== null;
     if (unmerged === null) return { ...status, signs };
     return { ...status, work, signs: { ...signs, merge: { ...unmerged, group, otherWork: status.work } } };
   }
@@ -69,14 +69,18 @@ export class InputWatch {
 
   /** Asks for a later status, unless it has asked a moment ago. */
   refresh(): void {
-    if (this.#isStuck && this.#nowMs - this.#askedMs >= ASK_MS) void this.#ask(false);
+    if (this.#mayLose && this.#nowMs - this.#askedMs >= ASK_MS) void this.#ask(false);
+  }
+
+  /** What is removed no longer counts as waiting, so a pause may hide a loss without any work. A reprocess is about to read elsewhere. */
+  get #mayLose(): boolean {
+    const { state, reprocess } = this.#options.pipeline;
+    return reprocess === null && (this.#isStuck || state === 'paused' || state === 'drained');
   }
 
   /** While a topic does not respond, its last values stay, and another finding has the cause. */
   #ask(isExact: boolean): Promise<void> {
-    const { pipeline, merge } = this.#options;
-    const run = merge();
-    const mayLose = this.#isStuck || (isExact && pipeline.state === 'paused');
+    const [run, mayLose] = [this.#options.merge(), this.#mayLose];
     const asksInputs = run !== null && (isExact || mayLose);
     if (!mayLose && !asksInputs) return Promise.resolve();
     this.#askedMs = this.#nowMs;

@@ -209,6 +209,7 @@ t('what retention has removed before a member came to it is told, once and exact
   await eventually(() => lines.length > 0);
   const told = `group g: short/0: offsets ${gap[0] + 1} to ${gap[1] - 1} were removed before they were read`;
   assert.equal(lines, [told]);
+  assert.equal(member.takeRemoved(), [{ topic: 'short', partition: 0, from: gap[0] + 1, end: gap[1] }]);
 });
 
 t('a seek names the unhandled events that retention has removed', async () => {
