@@ -184,7 +184,7 @@ t('an erase takes a key out of every step, and the page shows the steps and what
   const heldFor = async (key: string) => [
     ...new Set((await ask('keys.held', { pipeline: 'all', key })).match(/(?<="kind":")[\w-]+(?=: )/g)),
   ];
-  assert.match(await ask('dashboard', {}), '"outputs":["all.handler","out"]');
+  assert.match(await ask('dashboard', {}), '"outputs":["out"]');
   await app.publish(numbers, [at(1, 'lovelace', 1), at(1, 'babbage', 2)]);
   await app.catchUp('all');
   assert.match(
