@@ -24,6 +24,7 @@ interface ViewEntry {
 
 const ConfigView = lazy(async () => (await import('./config.js')).ConfigView);
 const KeyView = lazy(async () => (await import('./key.js')).KeyView);
+const PipelineView = lazy(async () => (await import('./pipeline.js')).PipelineView);
 const RunsView = lazy(async () => (await import('./runs.js')).RunsView);
 const SchedulesView = lazy(async () => (await import('./schedules.js')).SchedulesView);
 const SessionsView = lazy(async () => (await import('./sessions.js')).SessionsView);
@@ -31,7 +32,7 @@ const TreeView = lazy(async () => (await import('./tree.js')).TreeView);
 
 const SECTIONS: Readonly<Record<string, readonly ViewEntry[]>> = {
   Events: [
-    { name: 'pipelines', title: 'Pipelines', View: PipelinesView },
+    { name: 'pipelines', title: 'Pipelines', View: PipelinesOrOne },
     { name: 'runs', title: 'Runs', View: RunsView },
     { name: 'topics', title: 'Topics', View: TopicsView },
     { name: 'groups', title: 'Consumer groups', View: GroupsView },
@@ -108,6 +109,11 @@ function lazy(load: () => Promise<ViewEntry['View']>): ViewEntry['View'] {
     if (loaded === 'failed') return <Problem text="This view could not be loaded: reload the page." />;
     return loaded === null ? <Loading /> : <loaded.View {...props} />;
   };
+}
+
+function PipelinesOrOne(props: ViewProps): JSX.Element {
+  const { name } = props.params;
+  return name === undefined ? <PipelinesView {...props} /> : <PipelineView key={name} {...props} />;
 }
 
 function NotFound(): JSX.Element {

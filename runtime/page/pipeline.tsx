@@ -24,6 +24,7 @@ import {
   countText,
   durationText,
   Heading,
+  Loading,
   Pending,
   Problem,
   rateText,
@@ -33,11 +34,11 @@ const PARENT = { title: 'Pipelines', href: linkTo('pipelines') };
 /** The process keeps this many dead letters in memory, and counts no further. */
 const LETTERS_MAX = 1000;
 
-export function PipelineView({
-  dashboard,
-  refresh,
-  params,
-}: ViewProps & { readonly dashboard: Dashboard }): JSX.Element {
+export function PipelineView({ dashboard, ...props }: ViewProps): JSX.Element {
+  return dashboard === null ? <Loading /> : <OnePipeline dashboard={dashboard} {...props} />;
+}
+
+function OnePipeline({ dashboard, refresh, params }: ViewProps & { readonly dashboard: Dashboard }): JSX.Element {
   const named = (wanted?: string) => dashboard.pipelines.find(({ name }) => name === wanted);
   // The handler of a definition's `keep` has no screen of its own while it is healthy.
   const pipeline = named(params.name) ?? named(params.name?.replace(/\.handler$/, ''));

@@ -17,7 +17,6 @@ import {
 } from './health.js';
 import { Icon } from './icons.js';
 import { Notices } from './notices.js';
-import { PipelineView } from './pipeline.js';
 import { type PipelineRow, PipelineTable } from './pipeline-table.js';
 import { linkTo, type ViewProps } from './route.js';
 import { useOverviews } from './run-phases.js';
@@ -37,11 +36,8 @@ const HANDLER_HEADS = [
   'Per call',
 ];
 
-export function PipelinesView({ dashboard, refresh, params }: ViewProps): JSX.Element {
-  if (dashboard === null) return <Loading />;
-  if (params.name !== undefined)
-    return <PipelineView key={params.name} dashboard={dashboard} refresh={refresh} params={params} />;
-  return <AllPipelines dashboard={dashboard} />;
+export function PipelinesView({ dashboard }: ViewProps): JSX.Element {
+  return dashboard === null ? <Loading /> : <AllPipelines dashboard={dashboard} />;
 }
 
 function AllPipelines({ dashboard }: { readonly dashboard: Dashboard }): JSX.Element {
