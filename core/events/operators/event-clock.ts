@@ -81,10 +81,13 @@ export class EventClock {
     const { aheadMs, outOfOrderMs, idleMs, onRestart } = this.#options;
     const { storedMs, arrivedMs } = limitsOf(state);
     const thenMs = storedMs ?? nowMs;
-    this.#advance(state, nowMs);
-    let seen = seenIn(state);
+    const stored = seenIn(state);
+    let seen = this.#advanced(state, stored, nowMs);
     if (seen !== null && seen.newestMs <= thenMs + aheadMs) {
-      if (timeMs > Math.max(thenMs, seen.newestMs) + aheadMs) return null;
+      if (timeMs > Math.max(thenMs, seen.newestMs) + aheadMs) {
+        if (seen !== stored) this.#move(state, stored, seen);
+        return null;
+      }
     } else if (seen !== null && timeMs <= thenMs + aheadMs && timeMs < seen.newestMs - outOfOrderMs - aheadMs) {
       const hours = Math.round((seen.newestMs - thenMs) / 3_600_000);
       onRestart(
@@ -101,15 +104,17 @@ export class EventClock {
     // An unchanged table needs no commit.
     if (newestMs !== seen?.newestMs || heldMs !== seen.heldMs || (idleMs !== null && atMs !== seen.atMs))
       this.#move(state, seen, { newestMs, atMs, floorMs, heldMs });
+    else if (seen !== stored) this.#move(state, stored, seen);
     return this.#isPrompt(state) ? freeMs : finalMs;
   }
 
   /** Returns the watermark for a tick, advanced by idle time. The advance is temporary unless you call `keep`. */
   atTick(scope: { state: StateStore; nowMs: number; runningMs: number }): number {
     const { state, nowMs } = scope;
-    this.#advance(state, nowMs);
-    const seen = seenIn(state);
+    const stored = seenIn(state);
+    const seen = this.#advanced(state, stored, nowMs);
     if (seen === null) return Number.NEGATIVE_INFINITY;
+    if (seen !== stored) this.#move(state, stored, seen);
     const freeMs = this.#freeMs(seen);
     // The clock was set back. Idle time counts from here, or the last windows would stay open until the clock has caught up.
     const atMs = this.#options.idleMs === null ? seen.atMs : Math.min(nowMs, seen.atMs);
@@ -139,12 +144,18 @@ export class EventClock {
   keepBoth(state: StateStore, watermarkMs: number, finalMs: number): void {
     const seen = seenIn(state);
     if (seen === null || Number.isNaN(watermarkMs)) return;
+    const kept = this.#kept(seen, watermarkMs, finalMs);
+    if (kept !== seen) this.#move(state, seen, kept);
+  }
+
+  /** @returns the same object if nothing changes */
+  #kept(seen: WatermarkState, watermarkMs: number, finalMs: number): WatermarkState {
     const floorMs = Math.max(seen.floorMs, watermarkMs);
     const freeMs = this.#freeMs(seen);
     const keptMs = Math.max(seen.heldMs ?? freeMs, finalMs);
     const heldMs = keptMs < Math.max(floorMs, freeMs) ? keptMs : null;
-    if (floorMs === seen.floorMs && heldMs === seen.heldMs) return;
-    this.#move(state, seen, { newestMs: seen.newestMs, atMs: seen.atMs, floorMs, heldMs });
+    if (floorMs === seen.floorMs && heldMs === seen.heldMs) return seen;
+    return { newestMs: seen.newestMs, atMs: seen.atMs, floorMs, heldMs };
   }
 
   /**
@@ -162,12 +173,13 @@ export class EventClock {
     );
   }
 
-  #advance(state: StateStore, nowMs: number): void {
+  /** The clock once the engine has advanced it. The caller stores it, together with its own change. */
+  #advanced(state: StateStore, stored: WatermarkState | null, nowMs: number): WatermarkState | null {
     const { advancedMs } = limitsOf(state);
-    if (advancedMs === -Infinity) return;
+    if (advancedMs === -Infinity) return stored;
     // A partition without events needs the floor too.
-    if (seenIn(state) === null) store(state, { newestMs: NEVER, atMs: nowMs, floorMs: advancedMs, heldMs: null });
-    else this.keep(state, advancedMs);
+    if (stored === null) return { newestMs: NEVER, atMs: nowMs, floorMs: advancedMs, heldMs: null };
+    return this.#kept(stored, advancedMs, advancedMs);
   }
 
   #move(state: StateStore, before: WatermarkState | null, after: WatermarkState): void {

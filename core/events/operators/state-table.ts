@@ -129,6 +129,12 @@ interface Read {
   readonly snapshot: ValueSnapshot;
 }
 
+interface FirstKey {
+  readonly from: string;
+  readonly below: string;
+  readonly key: string | undefined;
+}
+
 interface SealedBatch {
   readonly firstStep: number;
   readonly journal: readonly (Undo | Read)[];
@@ -156,10 +162,8 @@ export class StateTable implements StateStore {
   readonly #keys = new SortedKeys();
   /** Their entries include those on disk, and their bytes don't. */
   readonly #parts: TableParts | undefined;
-  /** Counts the changes of `#keys`. */
-  #keysVersion = 0;
   /** What `firstKey` has found, by `from`. */
-  readonly #firstKeys = new Map<string, { below: string; version: number; key: string | undefined }>();
+  readonly #firstKeys = new Map<string, FirstKey>();
   #sizeInMemory = 0;
   /** How many entries are only in the copy. */
   #sizeOnDisk: number;
@@ -248,10 +252,10 @@ export class StateTable implements StateStore {
 
   firstKey(from: string, below: string): string | undefined {
     const known = this.#firstKeys.get(from);
-    if (known?.version === this.#keysVersion && known.below === below) return known.key;
+    if (known?.below === below) return known.key;
     if (this.#sizeOnDisk > 0) this.#load(from, below, 1);
     const key = this.#keys.between(from, below, 1)[0];
-    this.#firstKeys.set(from, { below, version: this.#keysVersion, key });
+    this.#firstKeys.set(from, { from, below, key });
     return key;
   }
 
@@ -470,7 +474,7 @@ export class StateTable implements StateStore {
     const growth = Number(value !== undefined) - Number(entry.value !== undefined);
     if (growth > 0) this.#keys.add(key);
     else if (growth < 0) this.#keys.delete(key);
-    if (growth !== 0) this.#keysVersion += 1;
+    if (growth !== 0) this.#forgetFirstKeys(key);
     this.#sizeInMemory += growth;
     if (entry.part !== undefined) {
       entry.part.entries += growth;
@@ -480,6 +484,12 @@ export class StateTable implements StateStore {
     this.#peakBytes = Math.max(this.#peakBytes, this.#bytes);
     entry.value = value;
     entry.bytes = bytes;
+  }
+
+  /** A key that comes or goes after the first of its range changes nothing. */
+  #forgetFirstKeys(changed: string): void {
+    for (const { from, below, key } of this.#firstKeys.values())
+      if (changed >= from && (key === undefined ? changed < below : changed <= key)) this.#firstKeys.delete(from);
   }
 
   /** Whether the copy has the entry as it is, and no undo can change it. */

@@ -225,7 +225,7 @@ function readData(record: RecordView, fields: EventFields, kind: string, remarks
   // An attempt that fails is costly, so only what we wrote or what begins like an object gets one here.
   const text =
     kind === 'json' && (remarks.isExact || body.bytes[from] === OPEN_OBJECT)
-      ? body.bytes.toString('utf8', from, valueEnd)
+      ? body.bytes.toString(undefined, from, valueEnd)
       : null;
   if (text !== null && !text.includes('\ufffd')) {
     try {

@@ -71,7 +71,8 @@ export class KnownHeaders {
 
   textOf(header: KnownHeader, at: number, size: number): string {
     if (size === header.textSize && this.isSame(at, header.textAt, size)) return header.text;
-    header.text = this.#bytes.toString('utf8', at, at + size);
+    // The default is UTF-8. Naming it would cost a lookup.
+    header.text = this.#bytes.toString(undefined, at, at + size);
     header.isExact = !header.text.includes('\ufffd');
     header.textAt = at;
     header.textSize = size;

@@ -63,7 +63,7 @@ type OpenEvent = { -readonly [Name in keyof CloudEvent]: CloudEvent[Name] };
 /** A copy without the Kafka record that the event may carry. With that, a topic would store the record and not our changes. */
 export function withoutRecord(event: CloudEvent, omitted: readonly string[] = []): OpenEvent {
   const copy: Record<string, unknown> = {};
-  for (const name of Object.keys(event)) if (!omitted.includes(name)) copy[name] = event[name];
+  for (const name in event) if (!omitted.includes(name)) copy[name] = event[name];
   return copy as OpenEvent;
 }
 

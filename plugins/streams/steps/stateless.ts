@@ -6,6 +6,7 @@ import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { topicName, writeEvent } from '../../../core/hooks/topic-definition.ts';
 import {
   contextOf,
+  type Output,
   passed,
   type Step,
   type StepPlan,
@@ -43,10 +44,13 @@ export function flatMap(given: unknown): StepPlan {
 export function numbered(event: Parameters<typeof withValue>[0], values: unknown, what: string) {
   if (typeof values !== 'object' || values === null || !(Symbol.iterator in values))
     throw new TypeError(`expected a list as ${what}, found ${values === null ? null : typeof values}`);
-  return Array.from(values as Iterable<unknown>, (value, index) => {
-    if (index >= EXPANDED_MAX) throw new RangeError(`more than ${EXPANDED_MAX} values from one`);
-    return { event: { ...withValue(event, copyOf(synchronous(value))), id: `${event.id}#${index + 1}` }, topic: null };
-  });
+  const outputs: Output[] = [];
+  for (const value of values as Iterable<unknown>) {
+    if (outputs.length >= EXPANDED_MAX) throw new RangeError(`more than ${EXPANDED_MAX} values from one`);
+    const id = `${event.id}#${outputs.length + 1}`;
+    outputs.push({ event: { ...withValue(event, copyOf(synchronous(value))), id }, topic: null });
+  }
+  return outputs;
 }
 
 export function keyBy(given: unknown): StepPlan {
