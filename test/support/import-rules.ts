@@ -143,12 +143,15 @@ const OF_OPERATORS = [
 
 /** A definition is one operator that runs others, so it needs more of the engine than they do. */
 const OF_STREAMS = [
+  'core/events/envelope/carried-record.ts',
   'core/events/envelope/json-change.ts',
   'core/events/notices/remarks.ts',
   'core/events/operators/',
   'core/events/plan/outline.ts',
   'core/hooks/topic-definition.ts',
+  'core/kit/iso-time.ts',
   'core/kit/merged.ts',
+  'core/kit/text-cache.ts',
 ];
 
 export const IMPORT_RULES: readonly ImportRule[] = [

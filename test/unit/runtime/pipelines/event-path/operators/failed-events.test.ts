@@ -3,6 +3,7 @@
 import { testTopology } from 'threadkeeper/testing';
 import { defineOperator } from '../../../../../../core/hooks/define.ts';
 import type { Plugin } from '../../../../../../core/hooks/index.ts';
+import { propertiesOf } from '../../../../../../core/kit/properties.ts';
 import { VirtualClock } from '../../../../../../runtime/app/testing.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { startTestPipelines, testPlugin } from '../../../../../support/pipelines.ts';
@@ -114,7 +115,7 @@ t("its dead letter keeps its place among those of the pipeline's handler, and a 
       [1, 2, 3, 4],
     );
     const refused = await topology.request('in', { type: 'bad' }).catch((error: unknown) => error);
-    assert.is(Object(refused).reason, 'dead-letter', String(refused));
+    assert.is(propertiesOf(refused).reason, 'dead-letter', String(refused));
     assert.match(String(refused), /declined/);
   } finally {
     await topology.close();
