@@ -68,9 +68,9 @@ t('each of four restarted processes reads at most 0.35 of all input and state, a
   await first.ask('pause', 'tumbling');
   await first.stop();
   const handled = sum(site.bytesOf('in'));
-  for (const minute of [2, 3]) await send(keys, minute);
   const workers = await Promise.all(['b', 'c', 'd', 'e'].map((name) => site.startWorker(name)));
   await untilShared(workers, 'tumbling');
+  for (const minute of [2, 3]) await send(keys, minute);
   await workers[0]?.ask('resume', 'tumbling');
   await workers[0]?.ask('catchUp', 'tumbling');
   await workers[0]?.ask('pause', 'tumbling');
