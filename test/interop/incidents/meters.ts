@@ -140,7 +140,7 @@ export class Meters {
     await this.sendAgain(stage, readings);
   }
 
-  async sendAgain({ web }: Stage, readings = this.readings): Promise<void> {
+  async sendAgain({ web }: Stage, readings: readonly Reading[] = this.readings): Promise<void> {
     for (const [place] of this.settings.places)
       for (const input of ['north', 'south']) {
         const events = readings.filter((one) => one.input === input).map(eventOf);
