@@ -17,18 +17,8 @@ const configuration = (extension: string, data: string) => ({
   timeline: { keepMs: WEEK_MS },
   plugins: [`./plugins/alarm.${extension}`],
   pipelines: [
-    {
-      name: 'climate',
-      topic: 'readings',
-      generator: { use: `./plugins/sensor.${extension}`, quietMs: 60_000 },
-      operators: [
-        {
-          use: 'window',
-          options: { tumbling: { sizeMs: 2000 }, aggregates: { celsius: { by: 'mean', of: 'data.celsius' } } },
-        },
-      ],
-      to: 'averages',
-    },
+    { name: 'sensor', topic: 'readings', generator: { use: `./plugins/sensor.${extension}`, quietMs: 60_000 } },
+    `./plugins/climate.${extension}`,
     {
       name: 'heat',
       topic: 'averages',
@@ -63,6 +53,22 @@ export default defineGenerator({
     }
   },
 });
+`;
+
+const PIPELINE = `/** A pipeline. It averages each room's readings, and its open windows survive a restart. */
+
+import { defineTopic, fields, number } from 'threadkeeper/plugin';
+import { definePipeline } from 'threadkeeper/streams';
+
+export const readings = defineTopic('readings', fields({ celsius: number() }));
+
+export default definePipeline('climate', (from) =>
+  // With idleMs, the last window closes even if the readings stop.
+  from(readings, { idleMs: 5000 })
+    .window({ tumbling: { sizeMs: 2000 } })
+    .aggregate({ celsius: { by: 'mean', of: (reading) => reading.celsius } })
+    .to('averages'),
+);
 `;
 
 const PLUGIN = `/** A plugin that follows the app through an observable and a hook. */
@@ -155,7 +161,7 @@ export const app = defineApp();
 /** The demos and the test are always JavaScript: most TypeScript projects refuse imports that end in `.mts`. */
 const streamsDemo = (extension: string) => `import { app } from './jobs.${extension}';
 
-// The sensor's readings pass a window, which emits their mean every two seconds.
+// plugins/climate.${extension} emits the mean of the sensor's readings every two seconds.
 app.events('averages').subscribe(({ data }) => console.log(\`\${data.key}: \${data.celsius} °C\`));
 console.log('Press Ctrl-C to stop.');
 `;
@@ -204,6 +210,7 @@ export function starterFiles(extension: string, data: string): readonly (readonl
     ['.threadkeeperrc.json', json(configuration(extension, data))],
     [`plugins/sensor.${extension}`, GENERATOR],
     [`plugins/greeter.${extension}`, HANDLER],
+    [`plugins/climate.${extension}`, PIPELINE],
     [`plugins/alarm.${extension}`, PLUGIN],
     [`plugins/mail.${extension}`, JOB],
     [`plugins/order.${extension}`, WORKFLOW],

@@ -167,7 +167,7 @@ t('in a CommonJS project that has the package, what init writes runs, and nothin
   assert.not.match(stdout, 'npm install');
   const { exitCode, stdout: found } = await typeCommand(['config', 'lint'], { cwd: directory.path });
   assert.is(exitCode, 0, found);
-  assert.match(found, /^ok: no problems in /);
+  assert.match(found, /^steps +climate: from readings → window → to averages\nok: no problems in /);
 });
 
 t('in a TypeScript project the plugin is TypeScript where Node.js reads that', async () => {
