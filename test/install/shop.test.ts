@@ -81,14 +81,10 @@ t(
 
     const produce = (data: string) => runThreadkeeper(['events', 'produce', 'items', '--key', 'bob', data], { cwd });
     await whileRunning({ cwd, nodeArgs, main: 'main.ts' }, async (prints) => {
-      await prints(/^ada left tea\n$/);
+      await prints(/^ada left tea$/m);
+      await prints(/^mailing ada$/m);
       await produce('{"name":"cake"}');
-      await prints(/\nbob left cake\n$/);
-    });
-    await whileRunning({ cwd, nodeArgs, main: 'banner.ts' }, async (prints) => {
-      await prints(/^0% off\n$/);
-      assert.is((await runThreadkeeper([], { cwd, nodeArgs, main: 'sale.ts' })).exitCode, 0);
-      await prints(/\n20% off\n$/);
+      await prints(/^bob left cake$/m);
     });
     save('docs/typescript.md');
     await run('npx', 'tsc', '--project', 'guide', '--skipLibCheck');

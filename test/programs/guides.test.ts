@@ -93,14 +93,6 @@ t('docs/generators.md: its orders continue after a restart', async () => {
   });
 });
 
-t('docs/windows.md: its program prints means', async () => {
-  await inProject(readPage('docs/windows.md'), (cwd) =>
-    whileRunning({ cwd, main: 'main.mjs' }, async (prints) => {
-      await prints(/^hall from \S+[02468]\.000Z: (19|20|21)\.\d$/m);
-    }),
-  );
-});
-
 t('docs/writing-plugins.md: its dashboard serves what the page shows', async () => {
   const page = readPage('docs/writing-plugins.md');
   const shown = /shows:\n\n```text\n(.+)/.exec(page.text)?.[1];

@@ -36,7 +36,6 @@ const PROJECTS = [
   'docs/reference/plugins.md',
   'docs/testing.md',
   'docs/threads.md',
-  'docs/windows.md',
   'docs/writing-plugins.md',
 ];
 

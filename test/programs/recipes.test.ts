@@ -1,46 +1,74 @@
-/** Each recipe of docs/recipes.md gets the events of its table, one by one, and writes what that row shows. */
+/** Each example of a stream gets the events of its table, one by one, and writes what that row shows. */
 
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { testTopology } from 'threadkeeper/testing';
+import { testTopology, VirtualClock } from 'threadkeeper/testing';
 import { makePageProject, readPage } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('programs/recipes');
 
-const [introduction = '', ...sections] = readPage('docs/recipes.md').text.split('\n## ');
-const [, opening] = /`(import .+?)`/.exec(introduction) ?? [];
+const PAGES = [
+  'docs/recipes.md',
+  'docs/windows.md',
+  'docs/joins-and-windows.md',
+  'docs/reference/joins-and-windows.md',
+];
+/** A definition or an rc file, and the table that has to follow it. */
+const EXAMPLE = /^```(js|json)\n([\s\S]+?)^```\n\n((?:\|.+\n)*)/gm;
 
-const cellsOf = (row: string) => row.split('|').slice(1, -1);
+const cellsOf = (row: string) =>
+  row
+    .split('|')
+    .slice(1, -1)
+    .map((cell) => cell.trim());
 const spansOf = (cell = '') => [...cell.matchAll(/`(.+?)`/g)].map(([, span = '']) => span);
 const valuesOf = (cell?: string) => spansOf(cell).map((span): unknown => JSON.parse(span));
+const timeOf = (cell = '') => new Date(`${cell.includes(' ') ? cell.replace(' ', 'T') : `2023-05-01T${cell}`}Z`);
 
-for (const section of sections) {
-  t(`${section.split('\n')[0]}: the pipeline writes what the table shows`, async () => {
-    const [, code] = /^```js\n([\s\S]+?)^```$/m.exec(section) ?? [];
-    const [header = [], , ...rows] = (section.match(/^\|.+$/gm) ?? []).map(cellsOf);
-    const inputs = header.flatMap(spansOf);
-    const output = inputs.pop() ?? '';
-    assert.ok(rows.some((row) => valuesOf(row.at(-1)).length > 0));
+async function loadDefinition(code: string) {
+  const project = makePageProject({ text: '', files: new Map([['example.mjs', code]]) });
+  const example = await import(pathToFileURL(join(project.path, 'example.mjs')).href).finally(() => project.remove());
+  return { handlers: [example.default] };
+}
 
-    const project = makePageProject({ text: '', files: new Map([['recipe.mjs', `${opening};\n${code}`]]) });
-    const recipe = await import(pathToFileURL(join(project.path, 'recipe.mjs')).href).finally(() => project.remove());
-    const topology = await testTopology({ handlers: [recipe.default] });
-    try {
-      for (const [minute = '', key = '', ...cells] of rows) {
-        const time = `2023-05-01T${minute.trim()}:00Z`;
-        const event = { type: 'example', time, ...(key.trim() !== '' && { partitionkey: key.trim() }) };
-        for (const [at, topic] of inputs.entries())
-          for (const data of valuesOf(cells[at])) await topology.publish(topic, { ...event, data });
-        const written = topology.events(output).map(({ event }) => event.data);
-        assert.equal(written, valuesOf(cells.at(-1)), `at ${time}`);
-        topology.forget();
-      }
-      assert.equal(topology.deadLetters(), []);
-    } finally {
-      await topology.close();
+/** The clock follows the rows, as it would live. */
+async function playTable(config: object, table: string): Promise<void> {
+  const [header = [], , ...rows] = table.trim().split('\n').map(cellsOf);
+  const [output = ''] = spansOf(header.at(-1));
+  const isShown = rows.some((row) => valuesOf(row.at(-1)).length > 0);
+  assert.ok(isShown, 'a table with the input and the output follows the example');
+
+  const clock = new VirtualClock(timeOf(rows[0]?.[0]).getTime());
+  const topology = await testTopology({ ...config, clock });
+  try {
+    for (const row of rows) {
+      const [time, key] = [timeOf(row[0]), row[1]];
+      await topology.advance(Math.max(0, time.getTime() - clock.now()));
+      const type = row[header.indexOf('type')] ?? 'example';
+      const event = { type, time: time.toISOString(), ...(key && { partitionkey: key }) };
+      for (const [at, [topic]] of header.slice(0, -1).map(spansOf).entries())
+        for (const data of valuesOf(row[at])) await topology.publish(topic ?? '', { ...event, data });
+      const written = topology.events(output).map(({ event }) => event.data);
+      assert.equal(written, valuesOf(row.at(-1)), `at ${row[0]}`);
+      topology.forget();
     }
-  });
+    assert.equal(topology.deadLetters(), []);
+  } finally {
+    await topology.close();
+  }
+}
+
+for (const path of PAGES) {
+  const [introduction = '', ...sections] = readPage(path).text.split('\n## ');
+  const [, opening] = /`(import .+?)`/.exec(introduction) ?? [];
+  for (const section of sections) {
+    for (const [, language, code = '', table = ''] of section.matchAll(EXAMPLE)) {
+      t(`${path}, ${section.split('\n')[0]}: the pipeline writes what the table shows`, async () => {
+        await playTable(language === 'js' ? await loadDefinition(`${opening};\n${code}`) : JSON.parse(code), table);
+      });
+    }
+  }
 }
 
 t.run();
