@@ -233,6 +233,7 @@ export class OperatorChain {
       if (!isBounded && outputs.length >= OUTPUTS_MAX)
         throw new OperatorError(link, new RangeError(`more than ${OUTPUTS_MAX} events at once`));
       if (output.discard === undefined) this.#ownCounts?.onOut(at);
+      const first = outputs.length;
       if (output.discard !== undefined)
         outputs.push(
           discarded(event, output.topic, output.discard, this.#discarder(event, output.discard, link, step)),
@@ -240,6 +241,7 @@ export class OperatorChain {
       else if (standsAlone) this.#passResult(event, output, link, step);
       else if (output.topic !== null) outputs.push({ event, topic: output.topic });
       else this.#pass({ event, at: at + 1, state, nowMs, outputs });
+      if (isResult) markAsOfResult(outputs, first);
     }
   }
 
@@ -323,8 +325,16 @@ function discarded(
       detail,
       ...(discard.isExpected && { isExpected: true }),
       ...(discard.step !== undefined && { step: discard.step }),
+      ...(discard.isOfResult && { isOfResult: true }),
     },
   };
+}
+
+function markAsOfResult(outputs: ChainOutput[], first: number): void {
+  for (let at = first; at < outputs.length; at += 1) {
+    const output = outputs[at];
+    if (output?.discard !== undefined) outputs[at] = { ...output, discard: { ...output.discard, isOfResult: true } };
+  }
 }
 
 interface Step {

@@ -92,6 +92,8 @@ export interface Discard {
   readonly isExpected?: boolean;
   /** @internal In a definition: the position of the step that has discarded it. */
   readonly step?: number;
+  /** @internal It concerns something that came from the state, such as a window's result, and not the event at hand. */
+  readonly isOfResult?: boolean;
 }
 
 /** What an operator gets when time passes. */

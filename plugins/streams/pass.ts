@@ -70,8 +70,8 @@ export function inStep<Result>(name: string, call: () => Result): Result {
   }
 }
 
-function discardIn({ at, name }: Node, discard: Discard): Discard {
-  return { ...discard, step: at, detail: `step ${name}: ${discard.detail}` };
+function discardIn({ at, name }: Node, discard: Discard, isOfResult: boolean): Discard {
+  return { ...discard, step: at, isOfResult, detail: `step ${name}: ${discard.detail}` };
 }
 
 interface PassParts {
@@ -91,6 +91,8 @@ export class Pass {
   #watermarkMs: number;
   /** Null until a step with state needs them. No step may change its state before that. */
   #limits: readonly number[] | null = null;
+  /** Whether the value on its way has come from the state. */
+  #isInResult = false;
 
   constructor(parts: PassParts) {
     this.#parts = parts;
@@ -157,6 +159,7 @@ export class Pass {
 
   /** @returns how many outputs the step had */
   #takeDue(running: RunningStep, scope: StepScope): number {
+    this.#isInResult = true;
     const due = inStep(running.node.name, () => running.step.takeDue?.(scope) ?? []);
     this.#route(running, due);
     return due.length;
@@ -174,7 +177,8 @@ export class Pass {
 
   #route(running: RunningStep, outputs: readonly Output[]): void {
     for (const { event, topic, discard, isResult, isKept, canWait } of outputs) {
-      if (discard !== undefined) this.#emit({ event, topic, discard: discardIn(running.node, discard) });
+      if (discard !== undefined)
+        this.#emit({ event, topic, discard: discardIn(running.node, discard, this.#isInResult) });
       else if (topic !== null || isKept) this.#send(running.node, { event, topic });
       else if (canWait) this.#attemptOrWait(running, event);
       else if (isResult) this.#attempt(running, event);
@@ -207,7 +211,8 @@ export class Pass {
     const { scope, pipeline, counts } = this.#parts;
     const counted = counts.savepoint();
     const savepoint = scope.state.savepoint?.();
-    const { length } = this.outputs;
+    const [{ length }, wasInResult] = [this.outputs, this.#isInResult];
+    this.#isInResult = true;
     try {
       this.release(running, { ...result, data: copyOf(result.data) });
       if (this.#changed() > CHANGES_MAX) throw new RangeError(`more than ${CHANGES_MAX} changes of the state at once`);
@@ -220,6 +225,7 @@ export class Pass {
       const event = { ...result, [RESUME_MARK]: `${pipeline}/${running.node.name}` };
       this.outputs.push({ event, topic: null, failure: { error } });
     }
+    this.#isInResult = wasInResult;
   }
 
   /** How many entries of the state this pass has added to the transaction. */

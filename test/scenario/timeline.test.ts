@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ENTRY_RECORD_MAX } from '../../core/events/timeline/entry.ts';
 import { defineHandler } from '../../core/hooks/index.ts';
+import { definePipeline } from '../../plugins/streams/index.ts';
 import { connectRuntime } from '../../runtime/app/client.ts';
 import { start, type TimelineEntry } from '../../runtime/app/index.ts';
 import { testTopology, VirtualClock } from '../../runtime/app/testing.ts';
@@ -271,6 +272,35 @@ timeline('an event that an operator discards says so, with its cause, and keeps 
     ['handled', 'discarded', 'handled'],
   );
   assert.match(rows[1]?.[5] ?? '', /^late in window: event .* behind the watermark/);
+});
+
+timeline('a result that is discarded later is not the discard of the event that has closed its window', async () => {
+  const sides = { left: { part: 'type', is: 'x' }, right: { part: 'data.count', is: 1 } };
+  const join = { use: 'join', options: { ...sides, by: 'data.region', withinMs: 1000 } };
+  const defined = definePipeline('defined', (from) =>
+    from('in')
+      .window({ tumbling: { sizeMs: 60_000 } })
+      .aggregate({ count: { by: 'count' } })
+      .keyBy(() => '')
+      .keep(),
+  );
+  const topology = await testTopology({
+    propagator: 'log',
+    timeline: ON,
+    handlers: [defined],
+    pipelines: [{ name: 'counts', topic: 'in', operators: [windowOf(1), join], to: 'out' }],
+  });
+  await topology.publish('in', [reading('ada', 0), reading('bob', 5)]);
+  const discarded = await Promise.all(
+    ['counts', 'defined'].map(async (one) => (await topology.statusOf(one)).discarded),
+  );
+  const entries = await topology.timeline('bob');
+  await topology.close();
+  assert.equal(discarded, [{ 'no-key': 1 }, { 'no-key': 1 }]);
+  assert.equal(
+    entries.map((entry) => entry.discarded),
+    [undefined, undefined],
+  );
 });
 
 timeline.run();

@@ -84,8 +84,7 @@ export class Batches {
       const { sharedValues } = state;
       const discardsBefore = output.discards.length;
       const outcome = this.#applier.apply(act, options);
-      const discard = output.discards.at(discardsBefore);
-      if (discard !== undefined) output.discarded.set(pending, discard);
+      noteDiscard(output, pending, discardsBefore);
       if (outcome !== 'applied' && state.sharedValues > sharedValues && applied > 0) {
         // The event may have changed a large value in place, which only the start of the batch has as it was.
         for (const undo of undos) undo();
@@ -139,4 +138,11 @@ export class Batches {
 function failedOutcome(event: PendingEvent, error: unknown): Outcome {
   const by = error instanceof OperatorError ? { by: stepOf(error) } : {};
   return { status: 'failed', events: [event], failure: failureIn(error), ...by };
+}
+
+/** A result that the event has only released may belong to another key, which an erase would not find in this key's timeline. */
+function noteDiscard({ discards, discarded }: BatchOutput, pending: PendingEvent, first: number): void {
+  if (discards.length === first) return;
+  const own = discards.slice(first).find(({ isOfResult }) => !isOfResult);
+  if (own !== undefined) discarded.set(pending, own);
 }
