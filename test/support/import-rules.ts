@@ -133,6 +133,7 @@ const OF_OPERATORS = [
   'core/events/notices/join-sides.ts',
   'core/events/operators/moved-entries.ts',
   'core/events/operators/state-log.ts',
+  'core/events/operators/state-values.ts',
   'core/events/operators/time-index.ts',
   'core/events/operators/timed-operator.ts',
   'core/events/plan/differences.ts',

@@ -19,6 +19,7 @@ const PAST_NUMBERS = ':';
 const ESCAPED = `${SEPARATOR}~`;
 const SERIES_END = SERIES + PAST_NUMBERS;
 const BLOCK_LENGTH = timeKey(0).length;
+/** Digits of base 36. For the largest overlap, the first is still a decimal one. */
 const CHUNK_LENGTH = 4;
 
 /** The ids and values of a partition's series, in no useful order. */
@@ -69,7 +70,7 @@ export class Block {
 
   /** @param chunk  its position in the block */
   nameOf(key: string, chunk: number): string {
-    return this.#prefixOf(key) + String(chunk).padStart(CHUNK_LENGTH, '0');
+    return this.#prefixOf(key) + chunk.toString(36).padStart(CHUNK_LENGTH, '0');
   }
 
   entriesOf(state: StateStore, key: string): readonly (readonly [name: string, value: unknown])[] {

@@ -33,8 +33,10 @@ export class PaneWindows {
     const first = firstWindowAfter(hopping, Math.max(timed.timeMs, closedMs));
     const last = lastWindowAround(hopping, timed.timeMs);
     if (!(first <= last)) return false;
-    const series = seriesFor(state, { sizeMs: hopping.sizeMs, everyMs: hopping.everyMs, kinds: this.#kinds }, first);
-    series.add(timed.key, [first, last], (before) => accumulate(this.#reader.aggregates, before, timed, pieces));
+    const options = { sizeMs: hopping.sizeMs, everyMs: hopping.everyMs, kinds: this.#kinds };
+    const added = (before: Accumulator | null) => accumulate(this.#reader.aggregates, before, timed, pieces);
+    if (!seriesFor(state, options, first).add(timed.key, [first, last], added))
+      seriesFor(state, { ...options, hasLargePanes: true }, first).add(timed.key, [first, last], added);
     return true;
   }
 

@@ -7,11 +7,12 @@
  *
  * A *series* has the panes that were written under the same options, and the next window to close. So closing writes one entry for all
  * keys, and deletes the chunks that it has finished. A series only moves forward. After a change of the options, or when the watermark
- * has gone back, events go to a new series.
+ * has gone back, events go to a new series. They also do at the first large pane: that series has an entry for each pane.
  * Source: Li et al., "No pane, no gain" (SIGMOD Record, 2005).
  */
 
 import type { StateStore } from 'threadkeeper/plugin';
+import { bytesOf } from '../../../core/events/operators/state-values.ts';
 import { invariant } from '../../../core/kit/assert.ts';
 import type { Accumulator } from './aggregates.ts';
 import type { Hopping } from './grids.ts';
@@ -20,6 +21,8 @@ import { SEPARATOR } from './windows.ts';
 
 /** Each event writes a whole chunk, so this bounds the size of its record. */
 const CHUNK_HOPS_MAX = 32;
+/** `first`, `last` and `take` keep values of any size. Several larger panes could exceed a record that each of them fits. */
+const SHARED_PANE_BYTES_MAX = 4096;
 
 /** The numbers of the first and the last window that its events count in. */
 export type Pane = readonly [first: number, last: number, sum: Accumulator];
@@ -30,6 +33,7 @@ type NamedChunk = readonly [name: string, chunk: Chunk];
 export interface SeriesOptions extends Hopping {
   /** The `by` of each aggregate. It is JSON, which is quick to compare. */
   readonly kinds: string;
+  readonly hasLargePanes?: true;
 }
 
 interface StoredSeries extends SeriesOptions {
@@ -86,7 +90,7 @@ export class Series {
     this.#id = id;
     this.#stored = stored;
     this.#overlap = Math.ceil(stored.sizeMs / stored.everyMs);
-    this.#chunkHops = Math.min(CHUNK_HOPS_MAX, Math.ceil(Math.sqrt(this.#overlap)));
+    this.#chunkHops = stored.hasLargePanes ? 1 : Math.min(CHUNK_HOPS_MAX, Math.ceil(Math.sqrt(this.#overlap)));
     this.#blockHops = Math.ceil(this.#overlap / this.#chunkHops) * this.#chunkHops;
   }
 
@@ -103,24 +107,38 @@ export class Series {
     return this.#endOf(this.#stored.next);
   }
 
-  accepts({ sizeMs, everyMs, kinds }: SeriesOptions, first: number): boolean {
+  accepts({ sizeMs, everyMs, kinds, hasLargePanes }: SeriesOptions, first: number): boolean {
     const own = this.#stored;
+    if (hasLargePanes && !own.hasLargePanes) return false;
     const isOpen = own.closed === null || first > own.closed;
     return isOpen && own.sizeMs === sizeMs && own.everyMs === everyMs && own.kinds === kinds;
   }
 
-  /** Counts an event in a run of windows. @param added  returns the pane's sum with the event */
-  add(key: string, [first, last]: readonly [number, number], added: (before: Accumulator | null) => Accumulator): void {
+  /**
+   * Counts an event in a run of windows.
+   * @param added  returns the pane's sum with the event
+   * @returns false, without any change, if that needs a series for large panes
+   */
+  add(
+    key: string,
+    [first, last]: readonly [number, number],
+    added: (before: Accumulator | null) => Accumulator,
+  ): boolean {
     const block = this.#blockOf(last);
-    const name = new Block(this.#id, block).nameOf(key, Math.floor((last - block * this.#blockHops) / this.#chunkHops));
+    const name = new Block(this.#id, block).nameOf(
+      key,
+      this.#chunkAt(last - block * this.#blockHops, last - first + 1),
+    );
     const chunk = (this.#state.get(name) ?? []) as Chunk;
     const at = chunk.findLastIndex((pane) => pane[1] < last || (pane[1] === last && pane[0] <= first));
     const before = chunk[at];
     // A pane that began earlier has the same windows left, once its earlier ones have closed.
     const isSamePane = before?.[1] === last && (before[0] === first || first <= this.#stored.next);
     const pane: Pane = [first, last, added(isSamePane ? before[2] : null)];
+    if (!this.#stored.hasLargePanes && bytesOf(pane[2]) > SHARED_PANE_BYTES_MAX) return false;
     this.#state.put(name, isSamePane ? chunk.with(at, pane) : chunk.toSpliced(at + 1, 0, pane));
     if (first < this.#stored.next) this.#store({ next: first, key: '' });
+    return true;
   }
 
   /** Its share of a key's window, unless that is empty or closed. */
@@ -173,6 +191,12 @@ export class Series {
     const { next } = this.#stored;
     const [other] = this.#keysIn(this.#blocksOf(next), key + SEPARATOR);
     this.#store(other === undefined ? { next: next + 1, key: '' } : { key: other });
+  }
+
+  /** A hop has two panes if the size is no multiple of it. The second counts in fewer windows. */
+  #chunkAt(hop: number, windows: number): number {
+    if (this.#stored.hasLargePanes) return 2 * hop + Number(windows < this.#overlap);
+    return Math.floor(hop / this.#chunkHops);
   }
 
   #store(changed: Partial<StoredSeries>): void {

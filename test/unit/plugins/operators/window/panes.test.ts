@@ -9,6 +9,7 @@ import {
   pickOf,
   play,
   playRest,
+  type Step,
   storyOf,
 } from '../../../../support/hopping-stories.ts';
 import { type OperatorBench, operatorBench, second } from '../../../../support/operator-bench.ts';
@@ -37,10 +38,11 @@ function viewOf({ operator, state }: OperatorBench) {
 async function compare(
   seed: number,
   deploys: (random: () => number, first: ReturnType<typeof hoppingOptions>) => readonly object[],
+  changed = (step: Step, _index: number) => step,
 ) {
   const random = seededChance(seed);
   const first = hoppingOptions(random);
-  const steps = [...storyOf(random, first.hopping, 240), LAST_STEP];
+  const steps = [...storyOf(random, first.hopping, 240).map(changed), LAST_STEP];
   const all = deploys(random, first);
   let [bench, expected] = [await operatorBench(window, first), await operatorBench(window, first)];
   for (const options of all) {
@@ -58,6 +60,15 @@ async function compare(
 
 t('results, a look inside and what is due are the same with and without panes', async () => {
   for (const seed of seedsToPlay(6)) await compare(seed, (_, first) => [{ ...first, aggregates: PANE_AGGREGATES }]);
+});
+
+t('so they are if some values are large', async () => {
+  const aggregates = { ...PANE_AGGREGATES, image: { by: 'last', of: 'data.image' } };
+  const withImage = (step: Step, index: number): Step => {
+    if (step.type === 'tick' || index % 50 !== 20) return step;
+    return { ...step, event: { ...step.event, data: { image: String(index).repeat(3000) } } };
+  };
+  for (const seed of seedsToPlay(6)) await compare(seed, (_, first) => [{ ...first, aggregates }], withImage);
 });
 
 t('so they are through a change of the options', async () => {
@@ -130,6 +141,16 @@ t('a result of a full week reads a few hundred entries, and not its 10,080 panes
   assert.ok(read < 700, `${read} entries`);
 });
 
+t('no entry has more than one large value, because a record on Kafka has a limit', async () => {
+  const aggregates = { image: { by: 'last', of: 'data' } };
+  for (const sizeMs of [10 * MINUTE_MS, 10.5 * MINUTE_MS]) {
+    const bench = await operatorBench(window, { hopping: { sizeMs, everyMs: MINUTE_MS }, aggregates });
+    for (let seconds = 0; seconds < 300; seconds += 20) bench.feed({ ...at(seconds), data: 'x'.repeat(100_000) });
+    const largest = Math.max(...bench.state.changes().map(({ value }) => JSON.stringify(value).length));
+    assert.ok(largest < 101_000, `${largest} bytes`);
+  }
+});
+
 t('closed windows leave no entry', async () => {
   const bench = await operatorBench(window, { ...everyMinute(60), idleMs: 1 });
   bench.feed(at(0), at(900, 'other'), at(7200));
@@ -160,7 +181,8 @@ t('partitions that have closed up to different times can be poured together', as
   ahead.feed(at(0, 'a'), at(200, 'a'));
   behind.feed(at(0, 'b'), at(70, 'b'));
   for (const [partition, { state }] of [behind, ahead].entries())
-    for (const [name, value] of state.range('', '\uffff')) grown.state.put(movedPaneEntry(name, String(partition)), value);
+    for (const [name, value] of state.range('', '\uffff'))
+      grown.state.put(movedPaneEntry(name, String(partition)), value);
   const restOf = (bench: OperatorBench) => [...play(bench, LAST_STEP), ...playRest(bench)];
   assert.equal(restOf(grown).sort(), [...restOf(ahead), ...restOf(behind)].sort());
 });
