@@ -407,6 +407,14 @@ repository('the lockfile agrees with package.json, pins every version but that o
   assertNone(versions.filter(([, version]) => !/^\d+\.\d+\.\d+$/.test(version)).map((pair) => pair.join(' ')));
 });
 
+repository('the guides together have at most 45,000 words', () => {
+  const others = ['docs/settings.md', 'docs/built-in-plugins.md', 'docs/contributing.md'];
+  const guides = files.filter((path) => /^docs\/[^/]+\.md$/.test(path) && !others.includes(path));
+  const words = guides.flatMap((path) => read(path).match(/\S+/g) ?? []).length;
+  assert.ok(guides.includes('docs/getting-started.md'));
+  assert.ok(words <= 45_000, `the guides have ${words} words: move rare cases to docs/reference`);
+});
+
 repository('the top level keeps its layout', () => {
   const top = new Set(files.map((path) => path.split('/')[0] ?? ''));
   assertNone([...top].filter((name) => !name.startsWith('.') && !TOP_LEVEL.has(name)));

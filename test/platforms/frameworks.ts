@@ -233,12 +233,12 @@ export const FRAMEWORKS: Readonly<Record<string, Framework>> = {
   },
 };
 
-/** The files that the page shows under a heading. */
+/** The files that the guide and its reference show under a heading. */
 export function filesOnPage(heading: string): readonly (readonly [name: string, code: string])[] {
-  const section =
-    readPage('docs/frameworks.md')
-      .text.split(/^## /m)
-      .find((text) => text.startsWith(heading)) ?? '';
+  const section = ['docs/frameworks.md', 'docs/reference/frameworks.md']
+    .flatMap((path) => readPage(path).text.split(/^## /m))
+    .filter((text) => text.startsWith(heading))
+    .join('');
   return [...section.matchAll(/`([^`\s]+)`:\n\n```[jt]s\n(.*?)^```$/gms)].map(([, name = '', code = '']) => [
     name,
     code,

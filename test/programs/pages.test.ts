@@ -16,7 +16,7 @@ t.after(() => servers?.close());
 // The code of frameworks.md runs in its frameworks: see test/platforms.
 // `PAGES=jobs` runs only the pages that match.
 const chosen = new RegExp(process.env.PAGES ?? '');
-const manual = manualPages().filter((path) => path !== 'docs/frameworks.md' && chosen.test(path));
+const manual = manualPages().filter((path) => !path.endsWith('/frameworks.md') && chosen.test(path));
 const pages = manual.map((path) => ({ path, page: readPage(path) }));
 
 /** The pages whose reader saves files. */

@@ -3,6 +3,7 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { testTopology, VirtualClock } from 'threadkeeper/testing';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { makePageProject, readPage } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
 
@@ -70,5 +71,23 @@ for (const path of PAGES) {
     }
   }
 }
+
+t('docs/importing.md: a reprocess turns its history into the rows that it shows', async () => {
+  const { text, files } = readPage('docs/importing.md');
+  const [hourly] = JSON.parse(files.get('.threadkeeperrc.json') ?? '').pipelines;
+  const history = (text.match(/^\{"specversion".+$/gm) ?? []).map((line) => JSON.parse(line));
+  const clock = new VirtualClock(Date.parse('2026-05-01T00:00Z'));
+  const topology = await testTopology({ propagator: 'log', pipelines: [hourly], clock });
+  try {
+    await topology.publish('readings', [{ type: 'reading', partitionkey: 'hall', data: { wh: 1 } }, ...history]);
+    await topology.reprocess('hourly', { countLate: true });
+    await topology.catchUp('hourly');
+    const hours = topology.events('hours').map(({ event }) => propertiesOf(event.data));
+    const rows = hours.map(({ key, start, wh }) => `| ${key} | ${start} | ${wh} |`);
+    assert.equal(rows.sort(), text.match(/^\| \w+ \| 2026.+$/gm));
+  } finally {
+    await topology.close();
+  }
+});
 
 t.run();

@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { readPage } from '../../support/page-files.ts';
 import { assertStreamErrors, STREAM_PROGRAMS } from '../../support/stream-types.ts';
 import { assert, suite } from '../../support/suite.ts';
 
@@ -107,6 +108,12 @@ types('a plugin that imports only threadkeeper/plugin has a typed app, without s
       app.stop();
     } });`;
   assert.match(compile({ plugin }), /^.*'stop' does not exist on type 'PluginApp'\.\n$/);
+});
+
+types('the operator of docs/operators.md compiles', () => {
+  const operator = readPage('docs/operators.md').files.get('total.mjs');
+  assert.ok(operator);
+  assert.is(compile({ operator }), '');
 });
 
 types.run();
