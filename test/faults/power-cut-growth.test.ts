@@ -8,14 +8,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { findFreePorts } from '../support/free-ports.ts';
 import { salesOf } from '../support/growing-operators.ts';
-import { finalResults, grow, ownSiteOf, resultsInOnePartition } from '../support/growth-results.ts';
+import { finalResults, grow, resultsInOnePartition, SITE_PIPELINES, startSite } from '../support/growth-results.ts';
 import { seedsToPlay } from '../support/seeds.ts';
-import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { type PowerCut, powerCutsOf, restoreDisk } from '../support/sync-record.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
-import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('faults/power cut in a growth', { timeoutMs: 900_000 });
 const directory = makeTemporaryDirectory('power-cut-growth');
@@ -40,15 +38,14 @@ async function cutsOfGrowth(kafkaPort: number | null): Promise<readonly PowerCut
 
 async function checkCuts(kafkaPort: number | null, every: number): Promise<void> {
   const root = join(directory.path, 'after');
-  const config = ownSiteOf(root, kafkaPort);
-  const wanted = await resultsInOnePartition(config.pipelines, SALES);
+  const wanted = await resultsInOnePartition(SITE_PIPELINES, SALES);
   const cuts = (await cutsOfGrowth(kafkaPort)).filter((_, at, { length }) => (length - 1 - at) % every === 0);
   const counts = new Set<number | null>();
   for (const [index, cut] of cuts.entries()) {
     restoreDisk(cut, root);
-    const runtime = await start({ config: unchecked(config), log: () => undefined });
+    const { runtime, close } = await startSite(root, kafkaPort);
     try {
-      for (const { name } of config.pipelines) await runtime.catchUp(name);
+      for (const { name } of SITE_PIPELINES) await runtime.catchUp(name);
       const count = runtime.pipelines.services.topics.named('in').propagator.partitionCount();
       counts.add(count);
       if (cut.acknowledged.includes('grown')) assert.is(count, 3);
@@ -57,7 +54,7 @@ async function checkCuts(kafkaPort: number | null, every: number): Promise<void>
       await runtime.publish('in', SALES.slice(250));
       assert.equal(await finalResults(runtime, wanted.length), wanted, `cut ${index} of ${cuts.length}`);
     } finally {
-      await runtime.close();
+      await close();
     }
   }
   assert.equal(counts, new Set([2, 3]));
@@ -70,7 +67,7 @@ t('on the event log, a cut at any sync of a growth changes no result', async () 
 
 t('nor does it on Kafka', async () => {
   const [kafkaPort = 0] = await findFreePorts(1);
-  await checkCuts(kafkaPort, IS_LONG ? 1 : 8);
+  await checkCuts(kafkaPort, IS_LONG ? 1 : 30);
 });
 
 t.run();

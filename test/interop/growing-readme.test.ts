@@ -8,6 +8,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { type ApacheKafka, startApacheKafka } from '../support/apache-kafka.ts';
 import { type ApacheEnsemble, startApacheZooKeeper } from '../support/apache-zookeeper.ts';
@@ -19,6 +21,7 @@ import { assert, suite } from '../support/suite.ts';
 const t = suite('interop/growing the README', { timeoutMs: 400_000 });
 
 const PATIENCE = { withinMs: 180_000, everyMs: 300 };
+const OTHERS = Array.from({ length: 30 }, (_, at) => `customer-${at}`);
 const RC = '.threadkeeperrc.json';
 const page = readPage('docs/growing.md');
 const files = new Map([...readPage('README.md').files, ...page.files]);
@@ -65,11 +68,35 @@ async function untilMoreSales(): Promise<void> {
   await eventually(() => total() >= before + 15, PATIENCE).catch(() => assert.unreachable(output));
 }
 
-async function dataIn({ pipelines }: Runtime, topic: string): Promise<unknown[]> {
-  const data: unknown[] = [];
+async function eventsIn({ pipelines }: Runtime, topic: string): Promise<CloudEvent[]> {
+  const all: CloudEvent[] = [];
   for await (const events of pipelines.services.topics.named(topic).propagator.scan(new AbortController().signal))
-    data.push(...events.map((event) => event.data));
-  return data;
+    all.push(...events);
+  return all;
+}
+
+/** One key would leave most partitions without state. A web process sells to more, before, during and after the action. */
+async function besideOtherKeys<Result>(act: () => Promise<Result>): Promise<Result> {
+  const config = JSON.parse(readFileSync(join(second, RC), 'utf8'));
+  const web = await start({ cwd: second, config, pipelines: false, log() {} });
+  const sell = async (): Promise<void> => {
+    await web.publish(
+      'sales',
+      OTHERS.map((partitionkey) => ({ type: 'sale', partitionkey, data: 5 })),
+    );
+    await pause(500);
+  };
+  try {
+    await sell();
+    let isOver = false;
+    const acting = act().finally(() => (isOver = true));
+    acting.catch(() => {}); // it is returned
+    while (!isOver) await sell();
+    await sell();
+    return await acting;
+  } finally {
+    await web.stop();
+  }
 }
 
 t.before(() => {
@@ -111,7 +138,7 @@ t('three processes on Apache Kafka and ZooKeeper continue', async () => {
 });
 
 t('after more partitions and the split, the total and the window have each sale once', async () => {
-  assert.match(await run(second, nextBlock()), 'sales has 12 partitions');
+  assert.match(await besideOtherKeys(() => run(second, nextBlock())), 'sales has 12 partitions');
   assert.equal(blocks, []);
   await untilMoreSales();
   await endAll('SIGTERM');
@@ -121,15 +148,21 @@ t('after more partitions and the split, the total and the window have each sale 
   try {
     await runtime.catchUp('totals');
     await runtime.advanceTime('daily', '2100-01-01T00:00:00Z');
-    const sold = (await dataIn(runtime, 'sales')).length;
-    const days = (await dataIn(runtime, 'days')) as { readonly start: string; readonly count: number }[];
-    assert.is(await runtime.stateOf('totals', 'ada'), 5 * sold);
+    const sales = await eventsIn(runtime, 'sales');
     // Midnight may have begun a second window.
-    assert.is(new Set(days.map((day) => day.start)).size, days.length);
-    assert.is(
-      days.reduce((sum, { count }) => sum + count, 0),
-      sold,
+    const counts = new Map<string, number>();
+    for (const { partitionkey, time = '' } of sales) {
+      const window = `${partitionkey} ${time.slice(0, 10)}`;
+      counts.set(window, (counts.get(window) ?? 0) + 1);
+    }
+    await eventually(async () => (await eventsIn(runtime, 'days')).length >= counts.size);
+    const days = (await eventsIn(runtime, 'days')).map(({ data }) => data as Record<'key' | 'start' | 'count', string>);
+    assert.equal(
+      days.map((day) => `${day.key} ${day.start.slice(0, 10)} ${day.count}`).sort(),
+      Array.from(counts, (entry) => entry.join(' ')).sort(),
     );
+    for (const key of ['ada', ...OTHERS])
+      assert.is(await runtime.stateOf('totals', key), 5 * sales.filter((one) => one.partitionkey === key).length);
   } finally {
     await runtime.stop();
   }

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { testTopology } from 'threadkeeper/testing';
 import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
-import type { Runtime } from '../../runtime/app/index.ts';
+import { type Runtime, start } from '../../runtime/app/index.ts';
 import { eventually } from './eventually.ts';
 import { OPERATORS } from './growing-operators.ts';
 import { assert } from './suite.ts';
@@ -19,15 +19,23 @@ export function pipelinesOf(...names: readonly (keyof typeof OPERATORS)[]) {
   return names.map((name) => pipelineOf(name, OPERATORS[name]));
 }
 
-/** @param kafkaPort  with one, the topics are on Kafka, which the process serves itself. So one power cut takes both */
-export function ownSiteOf(root: string, kafkaPort: number | null) {
-  return {
-    ensemble: { replicas: 1, clientPort: 0, dataDir: join(root, 'data'), kafkaPort, kafkaInitialRebalanceDelayMs: 0 },
-    propagator:
-      kafkaPort === null ? 'log' : { use: 'kafka', options: { brokers: `127.0.0.1:${kafkaPort}`, prefix: 'k.' } },
+export const SITE_PIPELINES = pipelinesOf('panes', 'pieces');
+
+/** @param kafkaPort  with one, the topics are on Kafka, which a second runtime serves. Both have their data in the root */
+export async function startSite(root: string, kafkaPort: number | null) {
+  const ensembleIn = (folder: string) => ({ replicas: 1, clientPort: 0, dataDir: join(root, folder) });
+  const run = (config: object) => start({ config: unchecked(config), log: () => undefined });
+  const broker =
+    kafkaPort === null
+      ? null
+      : await run({ ensemble: { ...ensembleIn('broker'), kafkaPort, kafkaInitialRebalanceDelayMs: 0 } });
+  const runtime = await run({
+    ensemble: ensembleIn('app'),
+    propagator: broker === null ? 'log' : { use: 'kafka', options: { brokers: `127.0.0.1:${kafkaPort}` } },
     topics: { in: { partitions: 2 }, out: { partitions: 1 } },
-    pipelines: pipelinesOf('panes', 'pieces'),
-  };
+    pipelines: SITE_PIPELINES,
+  });
+  return { runtime, close: () => runtime.close().finally(() => broker?.close()) };
 }
 
 /** As `events grow` does. */

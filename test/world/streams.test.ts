@@ -9,7 +9,7 @@ const t = suite('world/streams', { timeoutMs: 420_000 });
 
 /** Between them they have every step and every operator. A change to how stories are picked shifts them: then pick others. */
 const STREAM_SEEDS = [4, 8, 10, 11, 12, 16, 29, 31, 36, 88, 98];
-const GROWTH_SEEDS = [1, 2, 3, 4];
+const GROWTH_SEEDS = [2, 3, 4, 9];
 const GRAPH_SEEDS = [1, 2, 3, 4, 10, 34, 44];
 
 t('the seeds have every step, every operator with state and every kind of window', () => {

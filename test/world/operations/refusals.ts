@@ -40,6 +40,14 @@ const REFUSALS: readonly Refusal[] = [
   { of: /^events grow/, says: /has moved to|events move/, when: ({ isMoving }) => isMoving },
   { of: /^events grow/, says: /there is no topic|has moved to/, when: lacksTopic },
 
+  // docs/reference/operators.md
+  { of: /^events grow/, says: /still moves its state for another growth/, when: ({ hasGrown }) => hasGrown },
+  {
+    of: /^events grow/,
+    says: /has not passed the last growth yet/,
+    when: ({ history }) => possible(history, 'reprocess').length > 0,
+  },
+
   // docs/reference/runs.md
   { of: /^events (grow|move)/, says: /has not finished the cancel or retry of a selection/, when: always },
 

@@ -26,6 +26,11 @@ export async function withStateMoves(
   const readers = (): StateGrowth[] =>
     running.all().flatMap(({ intake, stages }) => (intake?.topic.name === topic && stages.sink?.growth) || []);
   const run = async (): Promise<void> => {
+    // A command that is repeated after a crash may find the last move unfinished.
+    for (const pipeline of readers()) {
+      const { growth } = await pipeline.znode.read();
+      if (growth !== undefined) await pipeline.untilOver(growth.id);
+    }
     const movers = new Movers(readers(), partitions, others);
     await grow(movers).finally(() => movers.release());
     await movers.untilMoved();
@@ -56,7 +61,10 @@ class Movers implements StateMovers {
         return `pipeline ${config.name} is being reprocessed, and has not passed the last growth yet: wait for that`;
       if (!(await this.#canAllMove(pipeline))) continue;
       const refusal = await this.#refusalOf(pipeline, { from, to: this.#to });
-      if (refusal !== null) return refusal;
+      if (refusal === null) continue;
+      // The entries of another process's growth look misplaced.
+      const { growth, moved } = await pipeline.znode.read();
+      return growth === undefined && (moved?.to ?? 0) <= from ? refusal : busyText(pipeline);
     }
     return null;
   }
@@ -80,15 +88,13 @@ class Movers implements StateMovers {
 
   async stop(from: number): Promise<string | null> {
     for (const pipeline of this.#pipelines) {
-      const { config, services } = pipeline.parts;
-      const { sharing, seams } = services;
+      const { sharing, seams } = pipeline.parts.services;
       const id = Math.floor(seams.random() * 2 ** 48).toString(36);
       const growth = { id, from, to: this.#to, stops: from, by: sharing?.neighbours.ownId ?? '' };
       pipeline.ownGrowth = id;
       this.#begun.set(pipeline, growth);
       await pipeline.znode.update((before) => ({ growth: before.growth ?? growth }));
-      if ((await pipeline.znode.read()).growth?.id !== id)
-        return `pipeline ${config.name} still moves its state for another growth: wait for that`;
+      if ((await pipeline.znode.read()).growth?.id !== id) return busyText(pipeline);
       pipeline.look();
     }
     for (const [pipeline, growth] of this.#begun) {
@@ -128,4 +134,8 @@ class Movers implements StateMovers {
       });
     }
   }
+}
+
+function busyText({ parts }: StateGrowth): string {
+  return `pipeline ${parts.config.name} still moves its state for another growth: wait for that`;
 }
