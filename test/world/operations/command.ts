@@ -39,6 +39,7 @@ export async function runCommand(world: World, words: readonly string[]): Promis
       ),
       ...Object.keys(world.mix.streams?.graph.partitions ?? {}),
     ],
+    isStopping: !running.isReady,
     hasGrown: operatorOf(world).hasGrown,
     isMoving: wasMoving || operatorOf(world).isMoving,
   };

@@ -7,6 +7,8 @@ export interface Situation {
   readonly history: History;
   /** Whether the process is a guest in its data directory, or has become one meanwhile. */
   readonly isGuest: boolean;
+  /** Whether the process is no longer ready. */
+  readonly isStopping: boolean;
   readonly isMoving: boolean;
   readonly hasGrown: boolean;
   /** Those of the pipelines that the process has. */
@@ -41,6 +43,7 @@ const REFUSALS: readonly Refusal[] = [
   { of: /^events grow/, says: /there is no topic|has moved to/, when: lacksTopic },
 
   // docs/reference/operators.md
+  { of: /^events grow/, says: /moves its state when it runs again/, when: ({ isStopping }) => isStopping },
   { of: /^events grow/, says: /still moves its state for another growth/, when: ({ hasGrown }) => hasGrown },
   {
     of: /^events grow/,
