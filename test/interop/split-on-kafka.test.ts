@@ -61,7 +61,7 @@ async function expectWindows(
 
 t('each of four restarted processes reads at most 0.35 of all input and state, also on an empty disk', async () => {
   site = await openStreamSite(broker, [pipelineOf('tumbling')]);
-  const keys = keysOf(8000);
+  const keys = keysOf(16_000);
   const first = await site.startWorker('a');
   await send(keys, 1);
   await first.ask('catchUp', 'tumbling');
