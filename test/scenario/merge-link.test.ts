@@ -3,8 +3,8 @@
 import { mock } from 'node:test';
 import { defineApp } from 'threadkeeper';
 import type { ObservableClient } from 'threadkeeper/client';
-import { definePlugin } from 'threadkeeper/plugin';
 import { type BatchSize, MergePace } from '../../core/events/time/merge-pace.ts';
+import { Checkpoint } from '../../runtime/pipelines/event-path/source/checkpoint.ts';
 import { type DistantMerge, openDistantMerge } from '../support/distant-merge.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -32,6 +32,14 @@ async function spoilTransactions(client: ObservableClient, path: string): Promis
   return spoiled;
 }
 
+/** A busy machine would decide by its own times. */
+function fixCommitTime(tookMs: () => number): void {
+  const { onStored } = MergePace.prototype;
+  mock.method(MergePace.prototype, 'onStored', function (this: MergePace, batch: BatchSize) {
+    onStored.call(this, batch, tookMs());
+  });
+}
+
 t('each event comes once and in order, if large commits lose their responses or are refused', async () => {
   const commits: number[] = [];
   let spoiling = Promise.resolve(0);
@@ -40,25 +48,18 @@ t('each event comes once and in order, if large commits lose their responses or 
     () => (spoiling = spoilTransactions(client, '/app')),
     () => (site.link.losing = 'ce_partitionkey'),
   ];
-  const plugin = definePlugin({
-    name: 'faults',
-    apply({ hooks }) {
-      hooks.generated.tap((events) => {
-        commits.push(events.length);
-        if (events.length > 1000) faults.shift()?.();
-        return events;
-      });
-    },
+  const { publish } = Checkpoint.prototype;
+  mock.method(Checkpoint.prototype, 'publish', function (this: Checkpoint, ...args: Parameters<typeof publish>) {
+    const { length } = args[0].events;
+    commits.push(length);
+    if (length > 1000) faults.shift()?.();
+    return publish.apply(this, args);
   });
-  site = await openDistantMerge(defineApp, 2, [plugin]);
+  site = await openDistantMerge(defineApp, 2);
   const { app, link, server } = site;
   const client = server.client();
   await site.publish(EVENTS);
-  // A busy machine would decide by its own times.
-  const { onStored } = MergePace.prototype;
-  mock.method(MergePace.prototype, 'onStored', function (this: MergePace, batch: BatchSize) {
-    onStored.call(this, batch, 350);
-  });
+  fixCommitTime(() => 350);
   await app.resume('m');
   await eventually(async () => (await app.statusOf('m')).generated >= EVENTS, { everyMs: 200 });
 

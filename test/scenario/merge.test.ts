@@ -2,7 +2,7 @@
 
 import type { EventInit } from '../../core/events/envelope/envelope.ts';
 import { EventClock } from '../../core/events/operators/event-clock.ts';
-import { defineGenerator, defineOperator } from '../../core/hooks/define.ts';
+import { defineGenerator, defineOperator, definePlugin } from '../../core/hooks/define.ts';
 import { loadConfig } from '../../runtime/app/config/load.ts';
 import { start } from '../../runtime/app/index.ts';
 import { findingsOfPipeline } from '../../runtime/app/services/health/pipeline-findings.ts';
@@ -374,6 +374,25 @@ t('unmerged events count as lag, and keepHandledMs removes them only once they a
   await runtime.resume('m');
   await eventually(() => partition.start === 3);
   await eventually(async () => (await runtime.pipelines.lag('m')) === 0);
+});
+
+t('a hook generated gets at most 1,024 events, because all of them fail if it throws', async () => {
+  const sizes: number[] = [];
+  const plugin = definePlugin({
+    name: 'sizes',
+    apply({ hooks }) {
+      hooks.generated.tap((events) => {
+        sizes.push(events.length);
+        return events;
+      });
+    },
+  });
+  const topology = await open([merging({ topic: 'a' })], { plugins: [plugin] });
+  await topology.pause('m');
+  await topology.publish('a', times(3000, at(0)));
+  await topology.resume('m');
+  await topology.advance(100);
+  assert.equal([Math.max(...sizes), dataIn(topology).length], [1024, 3000]);
 });
 
 t.run();

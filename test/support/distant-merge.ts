@@ -12,14 +12,14 @@ const AT_ONCE = 1000;
 export type DistantMerge = Awaited<ReturnType<typeof openDistantMerge>>;
 
 /** The pipeline `m` gives the events of the topic `in` a new key, in the topic `out`. It begins paused. */
-export async function openDistantMerge(define: typeof defineApp, partitions: number, plugins: readonly object[] = []) {
+export async function openDistantMerge(define: typeof defineApp, partitions: number) {
   const directory = makeTemporaryDirectory('distant-merge');
   const [kafkaPort = 0] = await findFreePorts(1);
   const link = new SlowLink();
   const brokers = `127.0.0.1:${await link.open(kafkaPort)}`;
   const ensemble = { inMemory: true, clientPort: 0, replicas: 1, kafkaPort, kafkaAdvertised: brokers };
   const server = await start({ config: { ensemble }, log() {} });
-  const flow: object = { topics: { in: {} }, plugins, pipelines: [{ name: 'm', topic: 'out', generator: MERGE }] };
+  const flow: object = { topics: { in: {} }, pipelines: [{ name: 'm', topic: 'out', generator: MERGE }] };
   const config = {
     ensemble: { connect: `127.0.0.1:${await link.open(server.clientPorts[0] ?? 0)}/app`, name: 'merging' },
     propagator: { use: 'kafka', options: { brokers, partitions } },

@@ -57,7 +57,7 @@ export class Merges {
   async *run(
     config: PipelineConfig,
     request: MergeRequest,
-    { seams, topic }: { readonly seams: Seams; readonly topic: Topic },
+    { seams, topic, eventsMax }: { readonly seams: Seams; readonly topic: Topic; readonly eventsMax: number },
   ): Generator {
     const { name } = config;
     const { znodes } = this.#host.services;
@@ -69,7 +69,7 @@ export class Merges {
       group: isMergedDefinition(config) ? config.storedName : null,
       topics: this.#host.services.topics,
       seams,
-      pace: new MergePace(Math.min(USUAL_EVENTS, topic.batchMax), topic.propagator.bounds?.commitMax ?? topic.batchMax),
+      pace: new MergePace(Math.min(USUAL_EVENTS, topic.batchMax, eventsMax), eventsMax),
       untilFed: (input, wait) =>
         this.#untilFed(config, seen, input, { ...wait, idleMs: request.idleMs ?? this.#idleMsOf(config) }),
       readMoved: async () => movedInputsIn(await readCheckpoint(moved)),

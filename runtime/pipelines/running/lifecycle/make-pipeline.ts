@@ -417,7 +417,11 @@ function generatorContextOf(
   const mergeTopics = (request: MergeRequest) => {
     const facts = { topic: topic.name, round: services.rounds.of(config.storedName), pipelines: services.pipelines };
     void warnOfAppendTime(topic, seams);
-    return services.merges().run(config, withOutputRules(request, facts), { seams, topic });
+    // A hook's throw fails its whole batch, and the events that it adds need room in the same transaction.
+    const eventsMax = services.hooks.generated.isUsed()
+      ? batchSize
+      : (topic.propagator.bounds?.commitMax ?? topic.batchMax);
+    return services.merges().run(config, withOutputRules(request, facts), { seams, topic, eventsMax });
   };
   return {
     ...contextOf(config.storedName, topic.name, services),
