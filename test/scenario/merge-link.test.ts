@@ -4,6 +4,7 @@ import { mock } from 'node:test';
 import { defineApp } from 'threadkeeper';
 import type { ObservableClient } from 'threadkeeper/client';
 import { type BatchSize, MergePace } from '../../core/events/time/merge-pace.ts';
+import { KafkaWriter, LostCountError } from '../../plugins/propagators/kafka/producer.ts';
 import { Checkpoint } from '../../runtime/pipelines/event-path/source/checkpoint.ts';
 import { type DistantMerge, openDistantMerge } from '../support/distant-merge.ts';
 import { eventually } from '../support/eventually.ts';
@@ -75,6 +76,29 @@ t('each event comes once and in order, if large commits lose their responses or 
   for (const numbers of seen) assert.ok(numbers.every((number, at) => number > (numbers[at - 1] ?? -1)));
   assert.ok(commits.length <= 8, `commits: ${commits}`);
   assert.equal([faults.length, link.losing, (await spoiling) > 0], [0, null, true], `commits: ${commits}`);
+});
+
+t('if Kafka keeps aborting a large commit, the merge continues with usual ones', async () => {
+  site = await openDistantMerge(defineApp, 1);
+  const { app, server } = site;
+  await site.publish(5000);
+  let aborts = 0;
+  const { writeAll } = KafkaWriter.prototype;
+  mock.method(KafkaWriter.prototype, 'writeAll', function (this: KafkaWriter, ...args: Parameters<typeof writeAll>) {
+    if (args[0].length <= 1000) return writeAll.apply(this, args);
+    aborts += 1;
+    return Promise.reject(new LostCountError('PRODUCER_FENCED'));
+  });
+  fixCommitTime(() => (aborts === 0 ? 350 : 3000));
+  await app.resume('m');
+  await eventually(async () => aborts > 5 || (await app.statusOf('m')).generated >= 5000, { everyMs: 200 });
+  assert.is(aborts, 2);
+  await eventually(async () => {
+    const numbers: number[] = [];
+    await readVisible(server, 'out', ({ event }) => numbers.push((event.data as { number: number }).number));
+    assert.ok(numbers.every((number, at) => number === at));
+    return numbers.length === 5000;
+  });
 });
 
 t.run();

@@ -12,6 +12,8 @@ const BATCHES_MAX = 8;
 const FAST_EVENT_MS = 0.04;
 /** A link may be slow for lack of bandwidth, and Kafka aborts a transaction after 15 s. */
 const COMMIT_MS_MAX = 4000;
+/** The first batch ends with this size, because nothing is known of the link yet. So does each one on a very narrow link. */
+const NARROW_BYTES = 256 << 10;
 /** After so many large commits, a usual one measures the link again. */
 const LARGE_IN_ROW = 16;
 
@@ -26,6 +28,8 @@ export class MergePace {
   /** How many usual batches the last two measurements allow. One slow commit alone changes nothing. */
   #allowed = [1, 1];
   #largeInRow = 0;
+  /** What the link has lately stored in `COMMIT_MS_MAX`. */
+  #bytesMax = NARROW_BYTES;
 
   /** @param eventsMax  what one transaction of the topic takes */
   constructor(usualEvents: number, eventsMax: number) {
@@ -36,12 +40,19 @@ export class MergePace {
   /** A batch ends once it has reached either number. */
   get limit(): BatchSize {
     const { events, bytes } = this.#usual;
-    return { events: Math.min(this.#batches * events, this.#eventsMax), bytes: this.#batches * bytes };
+    return {
+      events: Math.min(this.#batches * events, this.#eventsMax),
+      bytes: Math.min(this.#batches * bytes, this.#bytesMax),
+    };
   }
 
   /** A batch that is not full says nothing about the bandwidth. */
   onStored(batch: BatchSize, tookMs: number): void {
-    if (batch.events < this.#usual.events && batch.bytes < this.#usual.bytes) return;
+    const isFull = batch.events >= this.#usual.events;
+    if (isFull || batch.bytes >= NARROW_BYTES)
+      this.#bytesMax = Math.max(NARROW_BYTES, (batch.bytes * COMMIT_MS_MAX) / Math.max(1, tookMs));
+    // Kafka tells a large commit by its number of events, so large events must not lead to one.
+    if (!isFull) return;
     if (this.#batches > 1) {
       this.#largeInRow = tookMs > COMMIT_MS_MAX ? LARGE_IN_ROW : this.#largeInRow + 1;
       return;

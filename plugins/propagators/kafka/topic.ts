@@ -38,6 +38,8 @@ import { KafkaTransactions } from './transactions.ts';
 const BATCH_MAX = 1000;
 /** In a split state topic, a batch's changes share their transaction with live entries that are written again. */
 const SPLIT_BATCH_MAX = 3000;
+/** One abort may be a change of the coordinator. */
+const LARGE_ATTEMPTS_MAX = 2;
 /** A reader that looks for one event decodes its whole fetch. */
 const SCAN_BYTES = 256 << 10;
 /** How long an open transaction can delay closing. */
@@ -232,7 +234,10 @@ class KafkaTopic implements Propagator {
 
   async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
     await this.#followers.starting;
-    return await (this.changeLog ?? this.#transactions).prepare(events, signal);
+    if (this.changeLog !== undefined) return await this.changeLog.prepare(events, signal);
+    // Only a merge has more events. After an error it starts again, with usual commits.
+    const attemptsMax = events.length > BATCH_MAX ? LARGE_ATTEMPTS_MAX : Infinity;
+    return await this.#transactions.prepare(events, signal, null, attemptsMax);
   }
 
   faultOf(event: CloudEvent): string | null {

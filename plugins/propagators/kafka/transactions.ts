@@ -77,6 +77,12 @@ interface TransactionServices {
   readonly znodes: ZnodeAccess;
 }
 
+interface TransactionPlan {
+  readonly topic: CopyTopic | null;
+  readonly copying: Promise<Copy> | Copy | null;
+  readonly attemptsMax: number;
+}
+
 interface KnownRecord {
   readonly path: string;
   /** -1: there is no znode. */
@@ -110,18 +116,22 @@ export class KafkaTransactions {
     this.#keepLooking().catch(() => {}); // closed; or the topic was refused, and `opened` reports that
   }
 
-  /** Resolves once the events are on all in-sync replicas; readers do not see them yet. */
+  /**
+   * Resolves once the events are on all in-sync replicas; readers do not see them yet.
+   * @param attemptsMax  how often it begins a transaction, if Kafka aborts them
+   */
   async prepare(
     events: readonly CloudEvent[],
     signal: AbortSignal,
     partitionOf: PartitionOf | null = null,
+    attemptsMax = Infinity,
   ): Promise<TransactionPart> {
     // Before the lock: an open transaction that waits for a leader would hold up other writers, and the readers of its partitions.
     const place = async () => await this.#withLeaders(await this.#writer.place(events, partitionOf));
     const records = await this.#cluster.withRetries('an event', place, { signal });
     const end = await this.#lock.acquire();
     try {
-      const open = await this.#write(records, signal);
+      const open = await this.#write(records, signal, { attemptsMax });
       const own = await this.#ownRecord(signal);
       // A closed caller may report no outcome, and the part would miss the abort. It would then keep the lock forever.
       if (signal.aborted) throw signal.reason;
@@ -235,31 +245,34 @@ export class KafkaTransactions {
   async #write(
     records: readonly PartitionedRecord[],
     signal: AbortSignal,
-    kept: Copy | null = null,
+    { kept = null, attemptsMax = Infinity }: { readonly kept?: Copy | null; readonly attemptsMax?: number },
   ): Promise<OpenTransaction> {
     const topic = await this.#copies.topics.forWriting(signal);
     const transactionalId = this.#transactionalId;
     // The copy is written while the transaction begins, so it adds no round trip.
     const copying = kept ?? (topic && this.#copies.write(records, { topic, transactionalId, signal }));
-    const [record, copy] = await allEnded([this.#transact(records, { topic, copying }, signal), copying]);
+    const [record, copy] = await allEnded([this.#transact(records, { topic, copying, attemptsMax }, signal), copying]);
     return { record, copy };
   }
 
   async #transact(
     records: readonly PartitionedRecord[],
-    { topic, copying }: { readonly topic: CopyTopic | null; readonly copying: Promise<Copy> | Copy | null },
+    { topic, copying, attemptsMax }: TransactionPlan,
     signal: AbortSignal,
   ): Promise<TransactionRecord> {
-    for (;;) {
+    for (let attempt = 1; ; attempt += 1) {
       const identity = await this.#begin(signal);
       try {
         await this.#addPartitions(identity, { records, copyTopic: topic }, signal);
         return await this.#send(identity, { records, copy: await copying }, signal);
       } catch (error) {
-        if (error instanceof LostCountError) continue;
+        const isAborted = error instanceof LostCountError;
+        if (isAborted && attempt < attemptsMax) continue;
         // Readers would wait for the open transaction until Kafka aborts it.
         if (!signal.aborted) await this.#end(identity, 'abort');
-        throw error;
+        if (!isAborted) throw error;
+        const text = `Kafka has aborted a transaction of ${records.length} events ${attempt} times: the link may be too slow for so many`;
+        throw new Error(text, { cause: error });
       }
     }
   }
@@ -395,7 +408,7 @@ export class KafkaTransactions {
       const aborted = await this.#abortedRecords(record, known);
       if (aborted.length === 0) return null;
       try {
-        return await this.#write(aborted, this.#cluster.signal, kept);
+        return await this.#write(aborted, this.#cluster.signal, { kept });
       } catch (error) {
         if (!(error instanceof PartitionGoneError)) throw error;
       }

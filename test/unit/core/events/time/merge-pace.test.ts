@@ -42,7 +42,17 @@ t('small batches change nothing, and large events are bounded by their bytes', (
   for (let count = 0; count < 5; count++) pace.onStored({ events: 3, bytes: 600 }, 400);
   assert.is(pace.limit.events, 1000);
   for (let count = 0; count < 5; count++) pace.onStored({ events: 3, bytes: 1_500_000 }, 400);
-  assert.ok(pace.limit.events === 8000 && pace.limit.bytes < 12 << 20);
+  assert.equal(pace.limit, { events: 1000, bytes: 1_400_000 });
+});
+
+t('large events on a narrow link get no commit that Kafka would abort, not even the first', () => {
+  const pace = new MergePace(1000, 8000);
+  for (let count = 0; count < 5; count++) {
+    const { bytes } = pace.limit;
+    const tookMs = bytes / 50;
+    assert.ok(tookMs < 6000, `${bytes} bytes`);
+    pace.onStored({ events: bytes / 5000, bytes }, tookMs);
+  }
 });
 
 t.run();
