@@ -11,9 +11,10 @@ const DAY_MS = 86_400_000;
 export type Course = 'done' | 'approval' | 'preorder' | 'carrier' | 'refused' | 'stuck';
 
 /** Orders of the course `carrier` fail until `carrier.isUp`. With `stuck`, their undo fails too. */
-export function orderRuns() {
+export function orderRuns(options: { readonly version?: number } = {}) {
   const carrier = { isUp: false, shipped: [] as string[] };
   const handler = defineWorkflow({
+    ...options,
     name: 'order',
     startOn: 'placed',
     cancelOn: 'cancelled',

@@ -50,7 +50,9 @@ async function serve(config: object) {
 }
 
 async function saveRuns(): Promise<void> {
-  const { runtime: orders, served } = await serve({ propagator: 'log', pipelines: [orderRuns().pipeline] });
+  // With a version, as the guides advise. A failed run is then final, and has no button to retry it.
+  const { pipeline } = orderRuns({ version: 1 });
+  const { runtime: orders, served } = await serve({ propagator: 'log', pipelines: [pipeline] });
   try {
     for (let at = 0; at < 48; at += 1)
       await placeOrders(orders, { [`order-${1041 + at}`]: COURSES[at % 30] ?? 'done' });
