@@ -184,6 +184,7 @@ for (const [outage, acknowledges, count] of [
       source.messages.push(at(2));
       await topology.advance(65_000);
       assert.is((await findings(topology, 'w')).includes('input-waits: idleMs has waited'), acknowledges);
+      assert.is((await topology.statusOf('w')).eventTime?.[0]?.heldBy, acknowledges ? 'source' : null);
       source.isDown = false;
       await topology.resume('ingest');
       await topology.advance(45_000);

@@ -3,7 +3,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { startTestEnsemble } from 'threadkeeper/testing';
-import { partitionOfKey } from '../../../core/hooks/index.ts';
+import { defineOperator, partitionOfKey } from '../../../core/hooks/index.ts';
 import { definePipeline } from '../../../plugins/streams/index.ts';
 import type { Dashboard } from '../../../runtime/app/api/page-server/dashboard.ts';
 import type { PipelineStatus, Runtime } from '../../../runtime/app/index.ts';
@@ -202,6 +202,33 @@ t('the time of a partition that a parked event blocks says so', async () => {
   const topology = await inKit({ handlers: [broken], pipelines: [{ name: 'broken', handling: { onPoison: 'park' } }] });
   await topology.publish(numbers, [at(1, 'a', 1), at(2, 'a', 7), at(25, 'a', 1)]);
   assert.is(statusIn(topology, 'broken').eventTime?.[0]?.heldBy, 'parked');
+});
+
+t('a reprocess that counts late events holds the watermark, and leaves it where later events are late', async () => {
+  let onEvent = (): void => {};
+  const use = defineOperator({
+    name: 'spy',
+    create: () => ({
+      apply(event) {
+        onEvent();
+        return [{ event, topic: null }];
+      },
+    }),
+  });
+  const operators = [{ use }, windowOf()];
+  const topology = await inKit({ pipelines: [{ name: 'w', topic: 'in', operators, to: 'out', inFlightMax: 1 }] });
+  const timeOf = () => statusIn(topology, 'w').eventTime?.[0];
+  await topology.publish('in', [at(1, 'a', 1), at(55, 'a', 1), at(2, 'a', 1)]);
+  let during = timeOf();
+  onEvent = () => {
+    during = timeOf();
+  };
+  await topology.reprocess('w', { from: 'start', countLate: true });
+  await topology.catchUp('w');
+  assert.equal([during?.heldBy, during?.watermarkMs, during?.newestMs], ['reprocess', null, START_MS + 55_000]);
+  assert.equal([timeOf()?.heldBy, timeOf()?.watermarkMs], ['events', START_MS + 55_000]);
+  await topology.publish('in', [at(45, 'a', 1)]);
+  assert.equal(statusIn(topology, 'w').discarded, { late: 2 });
 });
 
 t('a held watermark names the pipeline that holds it, and a pause goes before that', async () => {

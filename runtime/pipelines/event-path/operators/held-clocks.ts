@@ -160,7 +160,7 @@ export class HeldClocks {
     return [...this.#loaded].flatMap(([partition, { held }]) =>
       this.#links.map(({ at, timed: { holds } }, index) => {
         const outlook = held.outlooks[index] ?? null;
-        const watermarkMs = this.#isActive ? held.watermarkOf(index) : (outlook?.finalMs ?? -Infinity);
+        const watermarkMs = this.#isActive ? held.watermarkOf(index) : (outlook?.freeMs ?? -Infinity);
         return { partition, at, holds, outlook, watermarkMs };
       }),
     );

@@ -41,8 +41,9 @@ function timesOf(parts: RunnerParts, facts: StreamFacts): readonly PartitionTime
     .map(({ at, holds, ...clock }) => {
       const { partition, outlook } = clock;
       // With `lateMs`, results are prompt, and the hold only keeps their windows open to revisions.
-      const isHeld = holds === 'watermark' || reprocess !== undefined;
-      const watermarkMs = isHeld ? clock.watermarkMs : (outlook?.freeMs ?? -Infinity);
+      const isHeld = holds === 'watermark';
+      const unpinnedMs = isHeld ? clock.watermarkMs : outlook?.freeMs;
+      const watermarkMs = (reprocess === undefined ? unpinnedMs : outlook?.finalMs) ?? -Infinity;
       return partitionTimeOf(
         { partition, outlook, watermarkMs, operator: names[at] ?? '' },
         {
