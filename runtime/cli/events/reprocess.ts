@@ -22,7 +22,7 @@ export async function reprocessPipeline(pipeline: string, flags: ReprocessFlags)
     const isWanted = !dryRun && (yes || (await confirm('Delete this, and compute it again?')));
     const report = isWanted ? await ask(client, 'pipelines.reprocess', request) : preview;
     if (json) console.log(JSON.stringify({ ...report, reprocessed: isWanted }, null, 2));
-    else if (isWanted) console.log(`${report.pipeline} starts again. To see what is left: threadkeeper events lag`);
+    else if (isWanted) console.log(`${report.pipeline} starts again. To see its progress: threadkeeper status`);
     else console.log(`nothing was changed${dryRun ? '' : ': answer yes, or add --yes'}`);
     return isWanted || dryRun ? ExitCode.ok : ExitCode.failure;
   });
