@@ -9,6 +9,7 @@ import { findingsOfPipeline } from '../../runtime/app/services/health/pipeline-f
 import { hasWork } from '../../runtime/app/start/define-app/shutdown.ts';
 import type { JoinedRuntime } from '../../runtime/app/start/join/joined-runtime.ts';
 import { type TestTopology, testTopology, VirtualClock } from '../../runtime/app/testing.ts';
+import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('scenario/stream findings');
@@ -70,6 +71,30 @@ t('the inputs of a paused merge without operators are its waiting work, but keep
   const { work } = await topology.statusOf('p');
   assert.equal([work.waiting, work.oldestWaitingMs], [0, null]);
 });
+
+t(
+  'a drained merge has no waiting work, so that a script can wait for that, but a forgotten drain is a finding',
+  async () => {
+    const ensemble = { replicas: 1, clientPort: 0, inMemory: true };
+    const config = { ensemble, propagator: 'log', topics: { a: {}, b: {} }, pipelines: [MERGE] };
+    const runtime = await start({ config, env: {}, log() {} });
+    try {
+      await runtime.publish('a', at(-9));
+      await runtime.catchUp('p');
+      await runtime.pipelines.drain('p');
+      await runtime.publish('a', many(3, -5));
+      const drained = await runtime.statusOf('p');
+      assert.equal([drained.state, drained.work.waiting, drained.work.oldestWaitingMs], ['drained', 0, null]);
+      const merge = drained.signs?.merge && { ...drained.signs.merge, oldestWaitingMs: 5 * MINUTE_MS };
+      assert.equal(
+        findingsOfPipeline({ ...drained, signs: { merge } }).map(({ detail }) => detail),
+        ['it is drained, and 3 events have waited for up to 5 minutes (not merged yet: 3 in a)'],
+      );
+    } finally {
+      await runtime.close();
+    }
+  },
+);
 
 t('a merge that waits for a paused feeder has that cause, and no backlog', async () => {
   const feeder = { name: 'feeder', topic: 'raw', operators: [{ use: 'map', options: { type: 't' } }], to: 'a' };

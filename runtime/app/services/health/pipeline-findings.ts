@@ -2,7 +2,7 @@
 
 import { hangLimitMs, isStalled } from '../../../../core/events/progress/call-ends.ts';
 import type { FailureStreak } from '../../../../core/events/scheduling/failure-streaks.ts';
-import { NO_WORK } from '../../../../core/events/scheduling/work.ts';
+import { NO_WORK, sumWork } from '../../../../core/events/scheduling/work.ts';
 import {
   countText,
   type Finding,
@@ -236,10 +236,12 @@ function* ofKeys(flow: PipelineStatus): Problems {
 }
 
 function* ofPause(flow: PipelineStatus): Problems {
-  const { state, work, signs } = flow;
+  const { state, signs } = flow;
+  // After a drain, `work` leaves out the inputs of a merge.
+  const work = signs?.merge ? sumWork([signs.merge.otherWork, signs.merge]) : flow.work;
   const [waitedMs, missedMs] = [work.oldestWaitingMs ?? 0, signs?.missedTimeAgoMs ?? 0];
   const pause = state === 'drained' ? 'it is drained' : 'it is paused';
-  if (waitedMs >= OVERDUE_MS) yield ['paused', `${pause}, and ${waitText(flow)}`];
+  if (waitedMs >= OVERDUE_MS) yield ['paused', `${pause}, and ${waitText({ ...flow, work })}`];
   else if (missedMs >= OVERDUE_MS) yield ['paused', `${pause}, and its schedule was due ${spanText(missedMs)} ago`];
 }
 

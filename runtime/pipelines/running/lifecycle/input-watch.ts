@@ -57,7 +57,10 @@ export class InputWatch {
     const work = unmerged === null ? status.work : sumWork([status.work, unmerged]);
     this.#isStuck = (work.oldestWaitingMs ?? 0) >= STUCK_MS || status.stall !== null;
     if (unmerged === null) return { ...status, signs };
-    return { ...status, work, signs: { ...signs, merge: { ...unmerged, group, otherWork: status.work } } };
+    // A drain leaves the inputs alone, and a script may wait until it has left no work.
+    const isLeft = status.state === 'draining' || status.state === 'drained';
+    const mergeSign = { ...unmerged, group, otherWork: status.work };
+    return { ...status, work: isLeft ? status.work : work, signs: { ...signs, merge: mergeSign } };
   }
 
   /** Makes the next status current. Never rejects. */
