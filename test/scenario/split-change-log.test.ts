@@ -289,7 +289,9 @@ t('any process finishes a split whose process has died', async () => {
   const below = async (path: string) => (await client.getChildren(path)).children.map((name) => `${path}/${name}`);
   const topics = await below((await below('/app/threadkeeper/brokers'))[0] ?? '');
   const path = (await Promise.all(topics.map(below))).flat().find((one) => one.endsWith('/split')) ?? '';
-  await (await cluster.eventLog()).growTopic('count.state', 5);
+  const log = await cluster.eventLog();
+  await assert.rejects(log.growTopic('count.state', 5), /a pipeline builds its state from it/);
+  await log.growForClient('count.state', 5);
   await client.setData(path, JSON.stringify({ partitions: 5, mover: 'dead' }));
   await countTo(2);
   await expectLayout(SPLIT);

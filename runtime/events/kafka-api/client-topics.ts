@@ -54,7 +54,7 @@ export function clientTopics(log: EventLog, { partitions, isInMemory }: ClientTo
     createTopic: saveSettings,
     changeSettings: saveSettings,
     deleteTopic: (name) => log.deleteTopic(name),
-    growTopic: (name, count) => log.growTopic(name, count),
+    growTopic: (name, count) => log.growForClient(name, count),
   };
 }
 

@@ -18,7 +18,7 @@ import type { GroupPosition } from '../../../core/events/groups/offset-tracker.t
 import { isLogClosed, isLogStale, type TopicMoves } from '../../../core/events/move/topic-moves.ts';
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { duplicateWarning } from '../../../core/events/topics/dedupe-window.ts';
-import { checkName, partitionPath, TOPICS_PATH } from '../../../core/events/topics/names.ts';
+import { checkName, groupRootPath, partitionPath, TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import { encodeOwner, parseOwner, UNOWNED } from '../../../core/events/topics/partition-owner.ts';
 import type { NamedSettings, TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { EventLogAccess, TopicReading } from '../../../core/hooks/steps.ts';
@@ -109,6 +109,12 @@ export interface GroupServices {
   readonly znodes: EventZnodes;
   readonly seams: Seams;
   readonly signal: AbortSignal;
+}
+
+interface GrowthRequest {
+  readonly name: string;
+  readonly partitions: number;
+  readonly isForClient: boolean;
 }
 
 export class EventLog implements EventLogAccess {
@@ -312,9 +318,17 @@ export class EventLog implements EventLogAccess {
    *   move; RangeError for an unknown topic or an invalid number
    */
   async growTopic(name: string, partitions: number): Promise<void> {
-    await this.withMovers(name, partitions, (movers) =>
-      this.#alone(name, (open) => this.#grow(name, open, partitions, movers)),
-    );
+    await this.#growWithMovers({ name, partitions, isForClient: false });
+  }
+
+  /** @internal For a Kafka client. That may be another app, which adds partitions to split the change log of its pipeline. */
+  async growForClient(name: string, partitions: number): Promise<void> {
+    await this.#growWithMovers({ name, partitions, isForClient: true });
+  }
+
+  async #growWithMovers(request: GrowthRequest): Promise<void> {
+    const { name, partitions } = request;
+    await this.withMovers(name, partitions, (movers) => this.#alone(name, (open) => this.#grow(request, open, movers)));
   }
 
   /** Closes the topics that `events move` has taken away to programs and Kafka clients, and opens those that are back. */
@@ -590,13 +604,14 @@ export class EventLog implements EventLogAccess {
     await completeDeletion(name, this.#house);
   }
 
-  async #grow(name: string, opened: TopicLog | null, partitions: number, movers: StateMovers | null): Promise<void> {
+  async #grow(request: GrowthRequest, opened: TopicLog | null, movers: StateMovers | null): Promise<void> {
+    const { name, partitions } = request;
     const open = opened ?? (await this.#open(name, undefined, null));
     const { settings, id } = open;
     checkGrowth({ topic: name, settings, partitions });
     if (partitions === settings.partitions) return;
     if (this.#intakes.has(name)) throw new TopicInUseError(name, 'cannot grow while events move fills it');
-    await this.#checkNoTable(open);
+    await this.#checkNoTable(open, request);
     const joined = this.#groupsOn(name).filter(({ memberCount }) => memberCount > 0);
     const earlier = (await groupsOf(this.znodes, name)).map((group) => this.#groupOf(group, open));
     const groups = [...new Set([...joined, ...earlier])];
@@ -639,10 +654,11 @@ export class EventLog implements EventLogAccess {
   }
 
   /** After growth the last event of a key could be in two partitions. @throws TopicInUseError if a pipeline relies on it */
-  async #checkNoTable({ name, settings }: TopicLog): Promise<void> {
+  async #checkNoTable({ name, settings }: TopicLog, { isForClient }: GrowthRequest): Promise<void> {
     if (settings.cleanup === 'delete') return;
     const pipeline = name.slice(0, -stateTopicOf('').length);
-    const isState = name === stateTopicOf(pipeline) && (await isOwnGroup(this.znodes, pipeline));
+    const hasGroup = name === stateTopicOf(pipeline) && (await this.znodes.read(groupRootPath(pipeline))) !== null;
+    const isState = hasGroup && (!isForClient || (await isOwnGroup(this.znodes, pipeline)));
     if (isState || this.#readWhole.has(name))
       throw new TopicInUseError(name, 'cannot grow: it is compacted, and a pipeline builds its state from it');
   }

@@ -67,7 +67,7 @@ export async function groupsOf(znodes: EventZnodes, topic: string): Promise<read
   return groups;
 }
 
-/** False for the group of a Kafka client. That may be another app's pipeline, which splits its change log by adding partitions. */
+/** False for the group of a Kafka client. */
 export async function isOwnGroup(znodes: EventZnodes, group: string): Promise<boolean> {
   for (const topic of await znodes.children(groupRootPath(group)))
     if (await hasReadHere(znodes, group, topic)) return true;
