@@ -219,6 +219,51 @@ t('a delayed event whose key would move refuses the growth until it is cancelled
   await grow(runtime, 2);
 });
 
+t('so does a delayed event that is still in the backlog when the growth begins', async () => {
+  const runtime = await onLog(pipelinesOf('own'), 1);
+  const partitionkey = KEYS.find((key) => partitionOfKey(key, 2) === 1) ?? '';
+  const event = { type: 't', partitionkey, data: { n: 1 } };
+  await feed(runtime, [event]);
+  const log = await runtime.eventLog();
+  const { withMovers } = log;
+  log.withMovers = (topic, partitions, run) =>
+    withMovers(topic, partitions, (movers) => {
+      const check = movers?.check.bind(movers);
+      const checkThenDelay = async (from: number) => {
+        const refusal = await check?.(from);
+        await feed(runtime, [{ ...event, notbefore: new Date(Date.now() + 3_600_000).toISOString() }]);
+        return refusal;
+      };
+      return run(Object.assign(movers ?? {}, unchecked({ check: checkThenDelay })));
+    });
+  await assert.rejects(grow(runtime, 2), /delayed or redriven events/);
+  assert.is((await log.openTopic('in')).partitions.length, 1);
+});
+
+const passing = defineOperator({ name: 'pass', create: () => ({ apply: (event) => [{ event, topic: null }] }) });
+
+t('on Kafka, operators that store nothing let their topic grow during a slow call, and raise no finding', async () => {
+  let [calls, release] = [0, (): void => {}];
+  const gate = new Promise<void>((resolve) => (release = resolve));
+  const handler = { use: () => (++calls === 1 ? gate : undefined), threads: 0 };
+  const runtime = await onKafka('one', [{ name: 'slow', topic: 'in', operators: [{ use: passing }], handler }]);
+  await runtime.publish('in', FIRST.slice(0, 1));
+  await eventually(() => calls === 1);
+  await runtime.publish('in', SECOND);
+  await grow(runtime, 4).finally(release);
+  await feed(runtime, THIRD);
+  assert.is(calls, 1 + SECOND.length + THIRD.length);
+  assert.not.match(lines.join('\n'), 'has missed');
+});
+
+t('on Kafka, a writer that cannot pause refuses a growth only if there is state', async () => {
+  const runtime = await onKafka('one', pipelinesOf('tumbling'));
+  Object.assign(runtime.allProcesses ?? {}, { pauseOthers: async () => 'process web is too old' });
+  await grow(runtime, 3);
+  await feed(runtime, FIRST);
+  await assert.rejects(grow(runtime, 6), /have to pause, but process web is too old/);
+});
+
 t('on Kafka, two processes stay exact while one publishes and the other grows the topic', async () => {
   const pipelines = [...pipelinesOf('panes', 'pieces', 'lookup'), stepsOn('in', 'out')];
   const [one, two] = [await onKafka('one', pipelines), await onKafka('two', pipelines)];

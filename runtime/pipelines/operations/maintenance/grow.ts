@@ -6,6 +6,7 @@ import { unfinishedText } from '../../../../core/events/scheduling/decision.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import type { StateMovers } from '../../../events/shared/state-movers.ts';
 import { updateJson } from '../../../events/shared/znodes.ts';
+import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import type { OtherProcesses, WritePause } from '../reprocess/other-processes.ts';
@@ -99,14 +100,15 @@ async function whileStopped(attempt: Attempt, movers: StateMovers, add: () => Pr
   const lateMs = services.seams.clock.elapsedMs() + 0.75 * PAUSE_MS_MAX;
   try {
     const problem = await pause({ topic, partitions });
-    refuse(problem && `its writers have to pause, but ${problem}`);
+    if (problem && !(await movers.areEmpty())) refuse(`its writers have to pause, but ${problem}`);
     // Unlike the ends that readers see, these include a transaction whose marker is on its way.
     const end = Object.fromEntries(await services.topics.named(topic).propagator.writtenEnds());
-    for (const { name } of running.config.pipelines.filter((one) => movers.groups.includes(one.storedName))) {
+    const catchUp = async ({ name, storedName }: PipelineConfig): Promise<void> => {
       const settled = async () => (await readers(name)).map(({ unsettled = {} }) => ({ end, next: unsettled }));
       const backlog = await backlogProblem(settled, from, services);
-      refuse(backlog && `pipeline ${name} ${backlog}`);
-    }
+      if (backlog !== null && !(await movers.goOnWithout(storedName))) refuse(`pipeline ${name} ${backlog}`);
+    };
+    await Promise.all(running.config.pipelines.filter((one) => movers.groups.includes(one.storedName)).map(catchUp));
     refuse(await movers.stop(from));
     if (services.seams.clock.elapsedMs() > lateMs) refuse('its writers cannot pause any longer: try again');
     await add();

@@ -2,7 +2,7 @@
 
 import type { Growth } from '../../../../core/events/operators/growth-plan.ts';
 import type { StateMovers } from '../../../events/shared/state-movers.ts';
-import { hasEntries, placedOperatorsOf, refusalOf } from '../../running/growth/obstacles.ts';
+import { hasEntries, placedOperatorsOf, refusalOf, refusalOfWaiting } from '../../running/growth/obstacles.ts';
 import type { OpenGrowth } from '../../running/growth/placement.ts';
 import { LOOK_MS, type StateGrowth } from '../../running/growth/state-growth.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
@@ -43,6 +43,8 @@ class Movers implements StateMovers {
   readonly #to: number;
   readonly #others: OtherProcesses;
   readonly #begun = new Map<StateGrowth, OpenGrowth>();
+  /** They stop once their running calls have ended, and then move what those have stored. */
+  readonly #unawaited = new Set<StateGrowth>();
 
   constructor(pipelines: readonly StateGrowth[], to: number, others: OtherProcesses) {
     this.#pipelines = pipelines;
@@ -83,7 +85,22 @@ class Movers implements StateMovers {
 
   async #refusalOf({ parts, znode }: StateGrowth, growth: Growth): Promise<string | null> {
     const refusal = await refusalOf(parts, growth, (await znode.read()).leftBehindBy ?? []);
-    return refusal && `the state of pipeline ${parts.config.name} cannot move, because ${refusal}`;
+    return refusal && unmovableText(parts, refusal);
+  }
+
+  async areEmpty(): Promise<boolean> {
+    for (const { parts } of this.#pipelines) if (await hasEntries(parts)) return false;
+    return true;
+  }
+
+  async goOnWithout(group: string): Promise<boolean> {
+    const pipeline = this.#pipelines.find(({ parts }) => parts.config.storedName === group);
+    if (pipeline === undefined) return true;
+    // An operator with a clock stores something for its first event.
+    const hasClock = pipeline.parts.links.some(({ operator }) => operator.timed !== undefined);
+    if (hasClock || (await hasEntries(pipeline.parts))) return false;
+    this.#unawaited.add(pipeline);
+    return true;
   }
 
   async stop(from: number): Promise<string | null> {
@@ -98,7 +115,7 @@ class Movers implements StateMovers {
       pipeline.look();
     }
     for (const [pipeline, growth] of this.#begun) {
-      const refusal = await this.#untilStopped(pipeline, growth);
+      const refusal = this.#unawaited.has(pipeline) ? null : await this.#untilStopped(pipeline, growth);
       if (refusal !== null) return refusal;
     }
     return null;
@@ -109,13 +126,17 @@ class Movers implements StateMovers {
     const { clock } = parts.services.seams;
     const lateMs = clock.elapsedMs() + STOP_MS;
     for (let left = await znode.running(growth); left.length > 0; left = await znode.running(growth)) {
-      if (clock.elapsedMs() > lateMs)
+      if (clock.elapsedMs() > lateMs) {
+        if (await this.goOnWithout(parts.config.storedName)) return null;
         return `pipeline ${parts.config.name} has not stopped in partitions ${left.join(', ')}: try again`;
+      }
       await clock.wait(LOOK_MS / 5, parts.sink.closing);
     }
-    // It had no open state at the check, but its last events may have opened some.
+    // Its last events came after the check. They may have opened state, or be delayed.
     const mayBeBlocked = placedOperatorsOf(parts).some(({ obstacle }) => obstacle !== null);
-    return mayBeBlocked ? await this.#refusalOf(pipeline, growth) : null;
+    if (mayBeBlocked) return await this.#refusalOf(pipeline, growth);
+    const refusal = await refusalOfWaiting(parts, growth);
+    return refusal && unmovableText(parts, refusal);
   }
 
   /** After a failure, we may not know whether the topic has grown. The owner of partition 0 asks, and then moves the state or not. */
@@ -128,12 +149,17 @@ class Movers implements StateMovers {
 
   async untilMoved(): Promise<void> {
     for (const [pipeline, growth] of this.#begun) {
+      if (this.#unawaited.has(pipeline)) continue;
       await pipeline.untilOver(growth.id).catch((cause: unknown) => {
         const what = `the topic has grown, and pipeline ${pipeline.parts.config.name} moves its state when it runs again`;
         throw new Error(what, { cause });
       });
     }
   }
+}
+
+function unmovableText({ config }: StateGrowth['parts'], refusal: string): string {
+  return `the state of pipeline ${config.name} cannot move, because ${refusal}`;
 }
 
 function busyText({ parts }: StateGrowth): string {

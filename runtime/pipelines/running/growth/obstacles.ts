@@ -62,7 +62,11 @@ export async function refusalOf(
   const operators = growth.from === 1 ? await withTrial(parts) : placedOperatorsOf(parts);
   const obstacles = new Obstacles(operators, growth, leftBehindBy);
   await readChanges(parts, obstacles);
-  if (obstacles.refusal !== null) return `its ${obstacles.refusal}`;
+  return obstacles.refusal === null ? await refusalOfWaiting(parts, growth) : `its ${obstacles.refusal}`;
+}
+
+/** The part of `refusalOf` that is quick enough to repeat while the topic's writes are paused. */
+export async function refusalOfWaiting(parts: GrowthParts, growth: Growth): Promise<string | null> {
   if (!(await hasMovingEvents(parts, growth)) || !(await hasEntries(parts))) return null;
   return 'it has delayed or redriven events, which would miss the state of their keys. Repeat the growth once they are handled, or cancel them';
 }

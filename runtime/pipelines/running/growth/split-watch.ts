@@ -44,7 +44,7 @@ export class SplitWatch {
 
   /** We can pause only the app's own producers. Another one sends a key to its old partition until it learns of the new ones. */
   #watchProducers(): void {
-    const { sink, round } = this.#parts;
+    const { sink, states, round } = this.#parts;
     const { moved, split } = this.#placement;
     this.close();
     // A reprocess reads the events from before the growth again.
@@ -55,6 +55,8 @@ export class SplitWatch {
       if (this.#ageOf(moved) > STALE_PRODUCERS_MS) return this.close();
       if (key === null || partitionOfKey(key, moved.to) === partition) return;
       if (partitionOfKey(key, moved.from) !== partition) return;
+      // Operators that store nothing have no state to miss.
+      if ([...states.ready().values()].every(({ tables }) => tables.every(({ size }) => size === 0))) return;
       this.close();
       this.#report(staleText(delivery), {}).catch(() => {}); // closed
     };
