@@ -22,7 +22,7 @@ import {
 import { freemem } from 'node:os';
 import { dirname, join } from 'node:path';
 import { ConfigError, messageOf } from '../../core/kit/errors.ts';
-import { type LoadedConfig, loadConfig } from '../app/config/load.ts';
+import { type LoadedConfig, loadConfigForTool } from '../app/config/load.ts';
 import { FolderLocation } from '../app/data/continuous-backup/folder-location.ts';
 import { isBucket } from '../app/data/continuous-backup/open-location.ts';
 import { placesOf } from '../app/data/directory/data-directories.ts';
@@ -83,7 +83,7 @@ export async function runDoctor(files: readonly string[], { json }: { readonly j
 /** Until its first start, only its module shows that a project is an app, which has one replica and no ports. */
 async function configToCheck(files: readonly string[]): Promise<LoadedConfig & { readonly notes: readonly Finding[] }> {
   const options = await commandOptions(files);
-  const loaded = await loadConfig(options);
+  const loaded = await loadConfigForTool(options);
   const hasData = loaded.config.ensemble.servers.some(({ dataDir }) => existsSync(dataDir));
   const isKnown = files.length > 0 || options.adjust !== undefined || hasData;
   const app = isKnown ? undefined : starterAppIn(loaded.directory);
@@ -91,7 +91,7 @@ async function configToCheck(files: readonly string[]): Promise<LoadedConfig & {
   const advice = 'to check for `threadkeeper start` instead, pass the rc file to this command';
   const note: Finding = { check: 'config', level: 'ok', found: `these checks are for the app in ${app}`, advice };
   const adjust = adjustFor({ handlers: [], plugins: [] }, loaded);
-  return { ...(await loadConfig({ ...options, adjust })), notes: [note] };
+  return { ...(await loadConfigForTool({ ...options, adjust })), notes: [note] };
 }
 
 async function examine(ensemble: EnsembleConfig): Promise<readonly Finding[]> {

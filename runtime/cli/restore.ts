@@ -3,7 +3,7 @@
 import { resolve } from 'node:path';
 import { InvalidArgumentError } from 'commander';
 import { ConfigError, isSystemError, messageOf } from '../../core/kit/errors.ts';
-import { loadConfig } from '../app/config/load.ts';
+import { loadConfigForTool } from '../app/config/load.ts';
 import { readClaim, writeClaim } from '../app/data/continuous-backup/claim.ts';
 import { findMoment } from '../app/data/continuous-backup/find-moment.ts';
 import { readHead } from '../app/data/continuous-backup/lease.ts';
@@ -102,7 +102,7 @@ async function settingsOf({
   config: file,
 }: RestoreFlags): Promise<Pick<BackupSettings, 'to' | 'endpoint' | 'region' | 'credentials'>> {
   if (from !== undefined && !isBucket(from)) return { to: resolve(from), endpoint: null, region: null };
-  const { backup } = (await loadConfig(await commandOptions(file))).config.ensemble;
+  const { backup } = (await loadConfigForTool(await commandOptions(file))).config.ensemble;
   const to = from ?? backup?.to;
   if (to === undefined)
     throw new InvalidArgumentError('the configuration has no ensemble.backup: name the backup with --from');

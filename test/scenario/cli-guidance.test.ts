@@ -69,6 +69,7 @@ t('right after init, doctor checks one replica and no port', async () => {
     const { stdout } = await typeCommand(['doctor'], { cwd });
     assert.match(stdout, /the app in jobs\.mjs.*for 1 replica\n/s);
     assert.not.match(stdout, /^\w+ +port /m);
+    assert.match(stdout, /^warn +config .*climate\.mjs \(Cannot find package 'threadkeeper'/m);
   } finally {
     remove();
   }

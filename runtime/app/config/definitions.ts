@@ -73,6 +73,13 @@ function settingsIn(entry: Entry): Entry {
   };
 }
 
+const LOADABLE = 'an entry, or the path of a module whose default export is from definePipeline';
+
+/** Whether the problem is that a listed definition did not load. */
+export function isUnloadedDefinition({ expected }: ConfigProblem): boolean {
+  return expected === LOADABLE;
+}
+
 interface Place {
   readonly origin: string;
   readonly directory: string;
@@ -91,8 +98,7 @@ export async function withListedDefinitions(content: unknown, place: Place): Pro
     try {
       if (use !== null) definitions.push(await definitionOf(use, place));
     } catch (error) {
-      const expected = 'an entry, or the path of a module whose default export is from definePipeline';
-      problems.push({ origin, key: `pipelines[${at}]`, expected, found: `${use} (${messageOf(error)})` });
+      problems.push({ origin, key: `pipelines[${at}]`, expected: LOADABLE, found: `${use} (${messageOf(error)})` });
     }
   }
   const hasSettings = (name: string) =>

@@ -82,6 +82,19 @@ export async function loadConfig(options: LoadOptions): Promise<LoadedConfig> {
 }
 
 /**
+ * For commands that run no pipeline, and so work before the project's packages are installed. A definition that does not load is a warning.
+ * @throws ConfigError for any other problem
+ */
+export async function loadConfigForTool(options: LoadOptions): Promise<LoadedConfig> {
+  const { loaded, problems } = await inspectConfig(options);
+  if (problems.length === 0) return loaded;
+  const { isUnloadedDefinition } = await import('./definitions.ts');
+  const error = new ConfigError(problems);
+  if (!problems.every(isUnloadedDefinition)) throw error;
+  return { ...loaded, warnings: [...loaded.warnings, error.message] };
+}
+
+/**
  * Returns all problems, and the configuration with defaults instead of wrong values, so that the rest can be checked too.
  * @throws ConfigError for an unreadable file
  */
