@@ -8,6 +8,7 @@
  * rejection an error, with advice on what to do.
  */
 
+import { setMaxListeners } from 'node:events';
 import type { Admin, createTopicsV7, describeGroupsV5 } from '@platformatic/kafka';
 import { type BrokerGroups, backoffMs, isError, type StepContext } from 'threadkeeper/plugin';
 import { KafkaClients, kafkaCode, METADATA_AGE_MS } from './client.ts';
@@ -129,6 +130,8 @@ export class KafkaCluster {
     this.broker = this.clients.brokers[0] ?? '';
     this.#options = options;
     this.#link = ClusterLink.acquire(context, this.clients);
+    // Each partition that loads listens to it, so Node.js would warn of a leak from eleven partitions on.
+    setMaxListeners(0, this.#closing.signal);
     this.forgetLeaders();
   }
 
