@@ -315,6 +315,19 @@ t('it grows with its input, and works with too few partitions if it may not', as
   await expectLayout([...SPLIT, [4], [5]]);
 });
 
+t('a reload refuses an empty topic that would lose its records, before it splits that', async () => {
+  const { config } = (await launch()).pipelines;
+  await (await cluster.eventLog()).openTopic('later.state', { partitions: 5, cleanup: 'delete', retentionMs: 60_000 });
+  const renamed = { name: 'later', storedName: 'later' };
+  const pipelines = config.pipelines.map((one) => (one.name === 'count' ? { ...one, ...renamed } : one));
+  await restart({
+    dataDir: 'new',
+    pipelines: [{ name: 'reader', topic: 'in', handler: { use: onCount, threads: 0 } }],
+  });
+  await assert.rejects(app.pipelines.reload({ wanted: { ...config, pipelines } }), /Kafka will delete/);
+  assert.equal(await formatsOf(), []);
+});
+
 t('a topic whose keys are hashed over several partitions stays as it is', async () => {
   await createAsAdministrator(3);
   const entries = KEYS.map((key) => JSON.stringify([partitionOfKey(key, 4), 'counter', key]));

@@ -48,6 +48,9 @@ export async function findOrCreate(
 ): Promise<TopicLayout> {
   try {
     const layout = await cluster.layout();
+    // With its mark, a split topic no longer counts as empty.
+    const mayBeSplit = cluster.context.split?.isChangeLog === true && layout.partitions.length > 1;
+    if (purpose === 'state' && mayBeSplit) await checkAtStart(cluster, purpose, true);
     if (purpose !== null) await checkOpened(cluster, purpose, (await claim?.take()) === true);
     return layout;
   } catch (error) {
