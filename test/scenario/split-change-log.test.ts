@@ -328,6 +328,15 @@ t('a reload refuses an empty topic that would lose its records, before it splits
   assert.equal(await formatsOf(), []);
 });
 
+t('a pipeline that emits nothing stays healthy without the topic for copies', async () => {
+  await (await cluster.eventLog()).openTopic('threadkeeper.commits', { cleanup: 'delete', retentionMs: 60_000 });
+  await launch({ pipelines: [{ ...COUNT, to: undefined, handler: { use: onCount, threads: 0 } }] });
+  await countTo(1);
+  await expectLayout(SPLIT);
+  assert.match(lines.join('\n'), 'every process reads the copies');
+  assert.equal((await app.status()).findings, []);
+});
+
 t('a topic whose keys are hashed over several partitions stays as it is', async () => {
   await createAsAdministrator(3);
   const entries = KEYS.map((key) => JSON.stringify([partitionOfKey(key, 4), 'counter', key]));

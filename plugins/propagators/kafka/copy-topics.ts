@@ -73,9 +73,10 @@ export class CopyTopics {
         : `if a process dies in a commit and stays down, retention or compaction can delete that commit's events`;
       const command = createCommand(cluster, { ...OWN_TOPICS.commits.settings, ...TIMINGS.commits });
       const cause = `They get no copy in topic ${cluster.topic} (${cluster.explain(error)})`;
-      cluster.reportRisk(
-        `topic ${this.#own.cluster.topic}: ${risk}. ${cause}. Fix that, and restart. If it is missing, run: ${command}`,
-      );
+      const text = `topic ${this.#own.cluster.topic}: ${risk}. ${cause}. Fix that, and restart. If it is missing, run: ${command}`;
+      // A state topic keeps its own copies instead, so nothing is at risk.
+      if (this.#isSplit()) cluster.context.log.warn(text);
+      else cluster.reportRisk(text);
       return false;
     }
   }
