@@ -228,13 +228,14 @@ t('so does a delayed event that is still in the backlog when the growth begins',
   const { withMovers } = log;
   log.withMovers = (topic, partitions, run) =>
     withMovers(topic, partitions, (movers) => {
-      const check = movers?.check.bind(movers);
-      const checkThenDelay = async (from: number) => {
-        const refusal = await check?.(from);
+      if (movers === null) throw new Error('expected the pipeline to take part');
+      const check = movers.check.bind(movers);
+      movers.check = async (from) => {
+        const refusal = await check(from);
         await feed(runtime, [{ ...event, notbefore: new Date(Date.now() + 3_600_000).toISOString() }]);
         return refusal;
       };
-      return run(Object.assign(movers ?? {}, unchecked({ check: checkThenDelay })));
+      return run(movers);
     });
   await assert.rejects(grow(runtime, 2), /delayed or redriven events/);
   assert.is((await log.openTopic('in')).partitions.length, 1);
