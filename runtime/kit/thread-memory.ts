@@ -98,6 +98,13 @@ function measure(): MemoryUse {
     : { share: used / heapBytes, of: 'heap', limitBytes: heapBytes };
 }
 
+/** The share of the heap that its pages take. V8 ends a process by these, and values of some sizes leave a third of each page empty. */
+export function pagesUse(): number {
+  let bytes = 0;
+  for (const space of getHeapSpaceStatistics()) if (space.space_name !== 'new_space') bytes += space.space_size;
+  return bytes / heapBytes;
+}
+
 /** Comparable to a share of the heap. */
 export function processUse(): number {
   return residentBytes() / limit.bytes - PROCESS_SLACK;

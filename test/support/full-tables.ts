@@ -6,13 +6,16 @@ import { eventually } from './eventually.ts';
 
 const NAMES = ['one', 'two', 'three'];
 
+/** How many numbers a value has. */
+const LENGTH = Number(process.argv[2]);
+
 const hoard = defineOperator({
   name: 'hoard',
   create: () => ({
     apply({ id, type }, { state }) {
       state.put('!last', id);
       if (type === 'clear') for (const [name] of state.range('big', 'bih')) state.delete(name);
-      state.put(`big${id}`, Array(25_000).fill(1));
+      state.put(`big${id}`, Array(LENGTH).fill(1));
       return [];
     },
   }),
@@ -33,9 +36,9 @@ async function lettersAfter(type: string, count: number): Promise<number> {
   return (await flowsOf()).reduce((sum, { deadLetters }) => sum + deadLetters, 0);
 }
 
-// With a heap of 128 MiB, 110 events take just over half of it, and 250 would take more than all.
-const half = await lettersAfter('add', 110);
-const full = await lettersAfter('add', 140);
+// With a heap of 128 MiB, the first events take just over half of it, and the next would take more than the rest.
+const half = await lettersAfter('add', Math.round(2_750_000 / LENGTH));
+const full = await lettersAfter('add', Math.round(3_500_000 / LENGTH));
 await lettersAfter('clear', 1);
 const later = (await lettersAfter('add', 20)) - full;
 console.log(JSON.stringify({ half, isRefused: full > 0, later }));

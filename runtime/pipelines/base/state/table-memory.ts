@@ -10,7 +10,7 @@ import type { StateTable } from '../../../../core/events/operators/state-table.t
 import { preciseMs } from '../../../kit/clock.ts';
 import { collectGarbage } from '../../../kit/large-garbage.ts';
 import { operatorCacheBytes } from '../../../kit/test-checks.ts';
-import { memoryUse, threadBudget } from '../../../kit/thread-memory.ts';
+import { memoryUse, pagesUse, threadBudget } from '../../../kit/thread-memory.ts';
 
 /**
  * Of the thread's limit. If the state is larger than `most` anyway, the cache gets only `overflowing`: its entries then keep turning into
@@ -21,6 +21,8 @@ const SHARE = { most: 1 / 2, overflowing: 1 / 5, least: 1 / 8 };
 const SHRINK_TO = 0.7;
 /** V8 ends a process whose collections keep leaving more than this. */
 const FULL_USE = 0.8;
+/** Pages always have some gaps, for which `slack` allows. Gaps beyond `factorMax` come from garbage, and can be used again. */
+const PAGES = { slack: 0.1, factorMax: 4 / 3 };
 /** Tables that cannot give way are near their limit with this share of it, or if the heap's use is high. */
 const NEAR_SHARE = 1 / 2;
 /** A pipeline with less than this part of them is not the cause, unless they are spread even more thinly. */
@@ -108,7 +110,7 @@ class TableMemory {
 
   /** The measured use includes garbage, so only a collection can confirm it. Between two, the growth of the tables counts. */
   #isHeapFull(fixedBytes: number): boolean {
-    if (memoryUse().share <= FULL_USE) return false;
+    if (heapUse() <= FULL_USE) return false;
     const { use, fixedBytes: before, nextMs } = this.#collected;
     const growth = (fixedBytes - before) / threadBudget.limitBytes;
     const startMs = preciseMs();
@@ -116,7 +118,7 @@ class TableMemory {
     if (!isDue) return use > FULL_USE && growth > -COLLECT_SHARE;
     collectGarbage();
     const endMs = preciseMs();
-    this.#collected = { use: memoryUse().share, fixedBytes, nextMs: endMs + COLLECT_RATIO * (endMs - startMs) };
+    this.#collected = { use: heapUse(), fixedBytes, nextMs: endMs + COLLECT_RATIO * (endMs - startMs) };
     return this.#collected.use > FULL_USE;
   }
 
@@ -132,6 +134,13 @@ class TableMemory {
     this.#account.bytes = cachedBytes + fixedBytes;
     return { cachedBytes, fixedBytes, bytesOnDisk };
   }
+}
+
+/** Values of some sizes fill the heap's pages long before its limit. */
+function heapUse(): number {
+  const { share } = memoryUse();
+  if (share * PAGES.factorMax <= FULL_USE) return share;
+  return Math.max(share, Math.min(pagesUse() - PAGES.slack, share * PAGES.factorMax));
 }
 
 function budgetFor({ cachedBytes, fixedBytes, bytesOnDisk }: Sizes): number {
