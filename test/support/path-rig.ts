@@ -36,6 +36,8 @@ export interface PathOptions<State> {
   readonly topic?: Readonly<Record<string, unknown>>;
   readonly config?: Readonly<Record<string, unknown>>;
   readonly restoredBackup?: RestoredBackup;
+  /** May replace members of the pipeline's subscription. */
+  readonly onSubscribed?: (subscription: Subscription) => void;
 }
 
 export class PathRig<State = unknown> {
@@ -175,6 +177,7 @@ export class PathRig<State = unknown> {
     topic.subscribe = (group, from) => {
       const subscription = subscribe(group, from);
       if (group === 'p') this.#subscription = subscription;
+      if (group === 'p') this.options.onSubscribed?.(subscription);
       if (this.options.hasRecords) addRecordFields(subscription);
       return subscription;
     };

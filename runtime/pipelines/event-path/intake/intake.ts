@@ -142,6 +142,8 @@ export class Intake {
   readonly #memory = threadBudget.workAccount(Infinity, this.#closing.signal);
   /** The partitions that are loaded, each with the number of its assignment. */
   readonly #loaded = new Map<number, number>();
+  /** The same for those that are handed over before they were loaded. They stay assigned until that is over. */
+  readonly #leavingUnloaded = new Map<number, number>();
   readonly #loadsByPartition = new Map<number, PartitionLoad>();
   #lastLoadNumber = 0;
   #process: string | undefined;
@@ -511,7 +513,7 @@ export class Intake {
   /** The partition is about to move. */
   async #finish(partition: number): Promise<void> {
     this.dropReassigned();
-    if (!this.#loaded.has(partition)) return;
+    if (!this.#loaded.has(partition)) return await this.#finishUnloaded(partition);
     const { scheduler, settings } = this;
     scheduler.leavePartition(partition);
     const isOurs = this.stillOwns([partition]);
@@ -529,10 +531,27 @@ export class Intake {
     if (isOurs()) await this.guard?.dropPartition(partition);
   }
 
+  /** Nothing of it runs, but its load may have recorded a start. */
+  async #finishUnloaded(partition: number): Promise<void> {
+    const assignment = this.subscription.assignments().get(partition);
+    if (assignment !== undefined) this.#leavingUnloaded.set(partition, assignment);
+    await this.guard?.dropPartition(partition);
+  }
+
+  /** Without the partitions that have left, or are about to. */
+  #staying(wanted: ReadonlyMap<number, number>): ReadonlyMap<number, number> {
+    const assignments = this.subscription.assignments();
+    return new Map(
+      [...wanted].filter(([one, its]) => assignments.get(one) === its && this.#leavingUnloaded.get(one) !== its),
+    );
+  }
+
   /** Drops the partitions that were taken away or assigned again, by a seek for instance. */
   dropReassigned(): void {
     if (this.halted !== null) return;
     const assignments = this.subscription.assignments();
+    for (const [partition, assignment] of this.#leavingUnloaded)
+      if (assignments.get(partition) !== assignment) this.#leavingUnloaded.delete(partition);
     for (const [partition, assignment] of this.#loaded) {
       if (assignments.get(partition) === assignment) continue;
       this.#loaded.delete(partition);
@@ -629,7 +648,8 @@ export class Intake {
     this.dropReassigned();
     this.#homes?.stopIfGrown(this.topic.propagator.partitionCount());
     const { hasAssignments, assignments } = this.subscription;
-    const isComplete = hasAssignments ? assignments().size === this.#loaded.size : this.#wasLoaded;
+    const done = this.#loaded.size + this.#leavingUnloaded.size;
+    const isComplete = hasAssignments ? assignments().size === done : this.#wasLoaded;
     if (this.#loading !== null || this.#closing.signal.aborted || !this.isStarted) return this.#loading;
     if (isComplete && !this.#mayHaveRedrives && this.store.mirror.isReady) return null;
     this.#loadingSinceMs = this.#options.seams.clock.elapsedMs();
@@ -662,10 +682,13 @@ export class Intake {
     const partitions = subscription.hasAssignments ? [...wanted.keys()] : stored;
     const oldest = await store.mirror.whenReady(() => this.feed.firstWorkIn(partitions, seams.clock.now()));
     const found = { offsets: await offsets, oldestIn: (partition: number) => oldest.get(partition) ?? [] };
-    const leftovers = await guard?.recordStart(partitions, found, this.settings);
+    const starting = subscription.hasAssignments ? [...this.#staying(wanted).keys()] : stored;
+    const leftovers = await guard?.recordStart(starting, found, this.settings);
     await store.mirror.whenReady(() => {
       signal.throwIfAborted();
-      const arrived = new Map([...wanted].filter(([one, its]) => subscription.assignments().get(one) === its));
+      const arrived = this.#staying(wanted);
+      // The start of a partition that has left meanwhile would count as a crash.
+      for (const partition of wanted.keys()) if (!arrived.has(partition)) void guard?.dropPartition(partition);
       const marks = store.notes(CANCEL_NOTES);
       this.gate.marks.load(store.notes(ERASE_NOTES));
       const restore = this.feed.prepare((home) => this.partitionOf(home, arrived));
