@@ -52,12 +52,13 @@ export async function growExternalTopic(
   if (external?.grow === undefined || external.layout === undefined)
     throw refusal('its propagator cannot add partitions');
   const [layout, grow] = [external.layout.bind(external), external.grow.bind(external)];
-  if (
-    running.config.pipelines.some(({ storedName }) =>
-      [stateTopicOf(storedName), replyTopicOf(storedName)].includes(topic),
-    )
-  )
-    throw refusal('its pipeline needs it in one partition');
+  for (const { storedName } of running.config.pipelines) {
+    if (topic === replyTopicOf(storedName)) throw refusal('its pipeline needs it in one partition');
+    if (topic === stateTopicOf(storedName))
+      throw refusal(
+        `a change log has one partition, or is split and grows with its pipeline's input. To split that of a pipeline with operators, run "threadkeeper events move ${topic} --split"`,
+      );
+  }
   if ((await external.end()) === null) throw refusal('its broker does not respond');
   await withStateMoves(running, growth, processes.others, async (movers) => {
     const { partitions: from } = await layout();
