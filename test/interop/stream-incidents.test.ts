@@ -97,6 +97,8 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
     async happen(stage, meters) {
       await forEachPipeline(meters, stage, 'events pause PIPELINE');
       await measure(stage, meters, 6);
+      const { output } = await stage.command('events lag');
+      assert.is(output.match(/ has not merged yet: 12 in \w+-north, 6 in \w+-south$/gm)?.length, 4, output);
     },
   },
   'retention that outruns a pause': {

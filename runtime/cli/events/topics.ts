@@ -95,7 +95,11 @@ export async function printLag(flags: AskFlags): Promise<number> {
         String(lag ?? '-'),
       ];
     });
-    return formatTable(['group', 'of', 'topic', 'members', 'lag'], rows);
+    const merges = lags.flatMap(({ group, pipeline = group, unmerged = [] }) => {
+      const inputs = unmerged.flatMap(({ topic, waiting }) => (waiting > 0 ? `${waiting} in ${topic}` : []));
+      return inputs.length === 0 ? [] : `${pipeline} has not merged yet: ${inputs.join(', ')}`;
+    });
+    return [formatTable(['group', 'of', 'topic', 'members', 'lag'], rows), ...merges].join('\n');
   });
 }
 

@@ -60,6 +60,8 @@ export interface LagReport {
   readonly members: number | null;
   /** Null: unknown. */
   readonly lag: number | null;
+  /** What waits in each input of a pipeline's merge. `lag` does not include it. */
+  readonly unmerged?: readonly { readonly topic: string; readonly waiting: number }[];
 }
 
 const query = { text: optional(text()), field: oneOf(QUERY_FIELDS, 'all') };
@@ -357,12 +359,18 @@ async function lagsOf(host: Runtime): Promise<readonly LagReport[]> {
   const groups = new Map(known.map((one) => [keyOf(one), one]));
   const { pipelines } = host.pipelines.status();
   const named = pipelines.map(({ name, topic }) => ({ name, topic, group: host.pipelines.storedNameOf(name) }));
+  await Promise.all(pipelines.map(({ name, signs }) => signs?.merge && host.pipelines.measureWork(name)));
   const processes = await host.processes();
+  const everywhere = [host.pipelines.status(), ...processes.map(({ report }) => report)].flatMap(
+    (one) => one?.pipelines ?? [],
+  );
   const flows = await Promise.all(
     named.map(async ({ name, topic, group }) => {
       const members = groups.get(keyOf({ group, topic }))?.members ?? null;
       const lag = processes.length > 0 ? combineLags(processes, name) : await host.pipelines.lag(name);
-      return { group, topic, isPipeline: true, ...(name === group ? {} : { pipeline: name }), members, lag };
+      const unmerged = everywhere.find((one) => one.name === name && one.signs?.merge)?.signs?.merge?.inputs;
+      const renamed = name === group ? {} : { pipeline: name };
+      return { group, topic, isPipeline: true, ...renamed, members, lag, ...(unmerged && { unmerged }) };
     }),
   );
   for (const flow of flows) groups.delete(keyOf(flow));
