@@ -286,6 +286,23 @@ t('on Kafka, two processes stay exact while one publishes and the other grows th
   assert.equal((await one.status()).findings, []);
 });
 
+t('on Kafka, a web process that publishes during a growth pauses too, and learns of the new partitions', async () => {
+  const pipelines = pipelinesOf('tumbling');
+  const worker = await onKafka('one', pipelines);
+  const { config, cwd } = site.optionsOf('web');
+  const web = await start({ cwd, config: unchecked({ ...config, pipelines }), pipelines: false, log() {} });
+  running.push(web);
+  await web.publish('in', FIRST);
+  await worker.catchUp(pipelines[0]?.name ?? '');
+  let isGrowing = true;
+  const growing = grow(worker, 3).finally(() => (isGrowing = false));
+  const rest = [...SECOND, ...THIRD];
+  for (let left = 200; isGrowing && left > 0; left -= 1) await web.publish('in', rest.splice(0, 1));
+  await growing;
+  await web.publish('in', rest);
+  await assertResults(worker, await expected(pipelines));
+});
+
 t('on Kafka, another process continues a move that its owner has left half done', async () => {
   const pipelines = pipelinesOf('own');
   const keys = Array.from({ length: 1500 }, (_, at) => `key-${at}`);

@@ -178,6 +178,7 @@ export class PipelinesPart implements Part {
       sections,
       directory,
       znodes: ensemble.znodes,
+      watch: (path) => ensemble.watch(path),
       wantsPipelines: role.runsPipelines,
       others: processes.membership && othersOf(processes.membership, this.#uses.processes),
       isApp: adjust !== undefined,

@@ -13,12 +13,14 @@ import { fieldOf } from '../../../../core/events/plan/config-shape.ts';
 import { jsonBytes, parseJsonZnode } from '../../../../core/events/topics/json-znode.ts';
 import { checkName } from '../../../../core/events/topics/names.ts';
 import type { Propagator } from '../../../../core/hooks/steps.ts';
+import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { EventLog } from '../../../events/topics/event-log.ts';
 import type { StepConfig } from '../../../pipelines/base/config/pipeline-config.ts';
+import { PausableWrites } from '../../../pipelines/base/topics/pausable-writes.ts';
 import { readCatalog } from './catalog-znodes.ts';
 import type { StoredTopics } from './stored-topics.ts';
 
@@ -31,6 +33,7 @@ export interface AwaitedTopic extends TopicPlace {
 
 interface AwaitedTopicsOptions {
   readonly znodes: EventZnodes;
+  readonly watch: WatchZnode;
   readonly eventLog: (() => Promise<EventLog>) | null;
   /** The top-level one. */
   readonly propagator: () => StepConfig | null;
@@ -44,7 +47,7 @@ interface AwaitedTopicsOptions {
 export class AwaitedTopics {
   readonly #options: AwaitedTopicsOptions;
   readonly #opening = new SerialQueue();
-  readonly #onKafka = new Map<string, Propagator>();
+  readonly #onKafka = new Map<string, { readonly propagator: Propagator; readonly writes: PausableWrites }>();
   /** Those of them that another pool reads. */
   readonly #read = new Set<string>();
 
@@ -71,10 +74,8 @@ export class AwaitedTopics {
     if (kafka === undefined) await (await eventLog?.())?.publish(topic, plain);
     else {
       const defaults = { source: '/api', time: new Date(seams.clock.now()).toISOString() };
-      await kafka.publish(
-        plain.map((event) => completeEvent(event, { ...defaults, id: randomUUID() })),
-        signal,
-      );
+      const complete = plain.map((event) => completeEvent(event, { ...defaults, id: randomUUID() }));
+      await kafka.writes.publish(() => kafka.propagator.publish(complete, signal), signal);
     }
     // Only now, because Kafka may create the topic late, and a record without a topic is dropped.
     if (isAsked) await this.record({ topic, pipeline, propagator: step.use });
@@ -97,7 +98,7 @@ export class AwaitedTopics {
 
   async close(): Promise<void> {
     await this.#opening.settled();
-    await Promise.all(Array.from(this.#onKafka.values(), (propagator) => propagator.close()));
+    await Promise.all(Array.from(this.#onKafka.values(), ({ propagator }) => propagator.close()));
   }
 
   /** A topic that the catalog has is no typo, so its events need not ask for it. */
@@ -110,20 +111,28 @@ export class AwaitedTopics {
   }
 
   async #open(topic: string, step: StepConfig, keepHandledMs: unknown): Promise<void> {
-    const { znodes, eventLog, topics, signal } = this.#options;
+    const { znodes, eventLog, signal } = this.#options;
     signal.throwIfAborted();
     if (this.#onKafka.has(topic)) return;
     checkName('topic', topic);
     const others = await znodes.children(AWAITED_PATH);
     if (others.length >= AWAITED_MAX && !others.includes(topic))
       throw new RangeError(`there is no topic ${topic}, and ${AWAITED_MAX} others already wait for a worker`);
-    if (step.use === 'kafka') this.#onKafka.set(topic, await (await topics()).createOnKafka(topic, step));
+    if (step.use === 'kafka') await this.#openOnKafka(topic, step);
     else if (eventLog === null) throw new RangeError(`there is no topic ${topic}, and this process has no event log`);
     else {
       const partitions = Number(fieldOf(step.options, 'partitions') ?? 1);
       const defaults = { partitions, ...(typeof keepHandledMs === 'number' && { keepHandledMs }) };
       await (await eventLog()).openTopic(topic, {}, defaults);
     }
+  }
+
+  async #openOnKafka(topic: string, step: StepConfig): Promise<void> {
+    const { topics, watch, seams, signal: closing } = this.#options;
+    const { followWritePauses } = await import('../processes/outside-writes.ts');
+    const propagator = await (await topics()).createOnKafka(topic, step);
+    this.#onKafka.set(topic, { propagator, writes: new PausableWrites() });
+    if (this.#onKafka.size === 1) followWritePauses({ watch, topics: this.#onKafka, seams, closing });
   }
 }
 

@@ -32,6 +32,7 @@ import {
   type ForgottenReplier,
   withForgotten,
 } from '../../../../core/events/task-requests/forgotten.ts';
+import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { ConfigError, hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { pipelinesIn } from '../../../compat/app/old-history.ts';
 import type { FormatRequest } from '../../../compat/app/raise-format.ts';
@@ -70,6 +71,7 @@ interface CatalogOptions extends Omit<StoredTopicsOptions, 'kafkaFor' | 'seams'>
   /** The configuration of the start, with its pipelines even if they don't run. */
   readonly config: Config;
   readonly sections: ConfigSections;
+  readonly watch: WatchZnode;
   readonly wantsPipelines: boolean;
   /** Null unless this process shares its pipelines with others. */
   readonly others: OtherProcesses | null;
@@ -130,6 +132,7 @@ export class PipelineCatalog implements CatalogAccess {
     const closing = this.#closing.signal;
     this.#awaited = new AwaitedTopics({
       znodes: new EventZnodes(options.znodes, seams, closing),
+      watch: options.watch,
       topics: () => this.#topics(this.#config, closing),
       propagator: () => this.#config.propagator,
       eventLog,

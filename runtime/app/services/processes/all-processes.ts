@@ -42,6 +42,7 @@ import type { PipelinesHost } from '../health/pipelines-host.ts';
 import type { ProcessFacts } from '../health/process-facts.ts';
 import type { ProcessSigns } from '../health/process-reports.ts';
 import { type ProcessReport, type ProcessStatus, reportOf, reportOfOne } from '../health/process-reports.ts';
+import { announceWritePause } from './outside-writes.ts';
 import { type ProcessCalls, problemsIn, type Reply, valuesIn } from './process-calls.ts';
 import { asOnlyLeader, SharedErase } from './shared-erase.ts';
 import { SharedLetters } from './shared-letters.ts';
@@ -116,6 +117,7 @@ export class AllProcesses implements OtherProcesses {
   readonly #closing = sharedAbort();
   readonly #host: PipelinesHost;
   readonly #calls: () => ProcessCalls;
+  readonly #znodes: ZnodesWithChildren;
   readonly #erase: SharedErase;
   readonly #responses: ReadonlyMap<string, (params: never, signal: AbortSignal) => unknown>;
 
@@ -130,6 +132,7 @@ export class AllProcesses implements OtherProcesses {
     this.letters = new SharedLetters(host, eventZnodes);
     this.#host = host;
     this.#calls = calls;
+    this.#znodes = znodes;
     this.#erase = new SharedErase(host, { calls, log, topicsBeside: (names) => topicsBeside(names, eventZnodes) });
     const report = async (only: string | null): Promise<ProcessReport> => {
       await this.measureWork(only ?? undefined);
@@ -264,7 +267,10 @@ export class AllProcesses implements OtherProcesses {
   }
 
   async pauseOthers(request: WritePause): Promise<string> {
-    const replies = await this.ask('others', 'pauseWrites', request);
+    const [replies] = await Promise.all([
+      this.ask('others', 'pauseWrites', request),
+      announceWritePause(request, this.#znodes, this.#closing.signal),
+    ]);
     const older = replies.find((reply) => reply.type !== 'value' && lacksCall(reply));
     if (older !== undefined) return tooOld(`process ${older.process.name}`, MOVING_STATE).message;
     const busy = replies.filter((reply) => reply.type === 'value' && !reply.value);

@@ -7,6 +7,7 @@
  *     /threadkeeper/paused              paused pipelines (lifecycle/pauses.ts)
  *     /threadkeeper/reprocessed         the rounds of reprocessed pipelines (lifecycle/rounds.ts)
  *     /threadkeeper/calls               calls from one to another (process-calls.ts)
+ *     /threadkeeper/write-pause         the last pause of writes for a growth (outside-writes.ts)
  *     /threadkeeper/config/applied      the configuration (live-config/)
  *
  * Each membership lasts for one session (membership.ts). When a session is lost, the process joins again.

@@ -3,8 +3,9 @@
  * and in its new one after it. The pause ends by itself, because the process that has asked for it may die.
  */
 
-import type { Topic } from '../../base/topics/topic.ts';
-import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
+import type { Propagator } from '../../../../core/hooks/steps.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import type { PausableWrites } from '../../base/topics/pausable-writes.ts';
 import type { WritePause } from '../reprocess/other-processes.ts';
 
 export const PAUSE_MS_MAX = 20_000;
@@ -13,8 +14,19 @@ const OPEN_WRITES_MS = 2000;
 const LOOK_MS = 10;
 const ASK_BROKER_MS = 100;
 
+export interface PausableTopic {
+  readonly writes: PausableWrites | null;
+  readonly propagator: { readonly external?: Propagator['external'] };
+}
+
+interface WriterServices {
+  readonly topics: { get(name: string): PausableTopic | undefined };
+  readonly seams: Seams;
+  readonly closing: AbortSignal;
+}
+
 /** @returns false if a write is still open */
-export async function pauseOwnWrites(services: PipelineServices, request: WritePause): Promise<boolean> {
+export async function pauseOwnWrites(services: WriterServices, request: WritePause): Promise<boolean> {
   const { clock } = services.seams;
   const topic = services.topics.get(request.topic);
   if (topic?.writes == null) return true;
@@ -29,7 +41,7 @@ export async function pauseOwnWrites(services: PipelineServices, request: WriteP
 }
 
 /** Asking the broker also tells this process's producer of the new partitions. Never rejects. */
-async function resumeOnceGrown({ writes, propagator }: Topic, wanted: number, services: PipelineServices) {
+async function resumeOnceGrown({ writes, propagator }: PausableTopic, wanted: number, services: WriterServices) {
   const { clock } = services.seams;
   const lateMs = clock.elapsedMs() + PAUSE_MS_MAX;
   let isOver = false;
