@@ -31,6 +31,20 @@ async function outputOf(options: CommandOptions, args: readonly string[] = []): 
   return stdout;
 }
 
+testPage('README.md', 'its first program prints what it shows, and continues after a kill', async (cwd) => {
+  // It needs no other file.
+  rmSync(join(cwd, '.threadkeeperrc.json'));
+  await whileRunning({ cwd, main: 'count.mjs' }, async (prints, program) => {
+    await prints(/^ada: 1\nada: 2$/m);
+    await program.kill9();
+  });
+  await whileRunning({ cwd, main: 'count.mjs' }, async (prints) => {
+    const [stored = 0, next] = (await prints(/^ada: \d+\nada: \d+(?=\n)/m)).match(/\d+/g)?.map(Number) ?? [];
+    assert.ok(stored >= 2, `it began at ${stored}`);
+    assert.is(next, stored + 1);
+  });
+});
+
 testPage('README.md', 'its pipeline prints what it shows, and continues after a kill', async (cwd) => {
   await whileRunning({ cwd, main: 'main.mjs' }, async (prints, program) => {
     await prints(/^ada paid 5$/m);
