@@ -35,7 +35,12 @@ export async function withStateMoves(
     await grow(movers).finally(() => movers.release());
     await movers.untilMoved();
   };
-  await (readers().length === 0 ? run() : running.lock.run('a growth', run));
+  // A pipeline that a reprocess has stopped is no reader now, but will be one once the lock is free.
+  const mayHaveState = running
+    .all()
+    .flatMap(({ name, reprocess }) => (reprocess === null ? [] : running.configOf(name)))
+    .some((config) => config.topic === topic && config.operators.length > 0);
+  await (readers().length === 0 && !mayHaveState ? run() : running.lock.run('a growth', run));
 }
 
 class Movers implements StateMovers {
