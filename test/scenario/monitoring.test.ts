@@ -145,6 +145,13 @@ t.before(async () => {
           propagator: { use: 'log' },
           generator: { use: 'merge', options: { inputs: [{ topic: 'orders' }] } },
         },
+        {
+          name: 'daily',
+          topic: 'sales',
+          propagator: { use: 'log' },
+          operators: [{ use: 'window', options: { days: {} } }],
+          to: 'orders',
+        },
       ],
     },
     log,
@@ -152,6 +159,9 @@ t.before(async () => {
   runtimes.push(runtime);
   await runtime.publish('orders', [{ type: 'order' }]);
   await eventually(() => handled === 1);
+  // An open window and a late event give each metric of a stream a sample.
+  await runtime.publish('sales', [{ type: 'sale' }, { type: 'sale', time: '2020-01-01T00:00:00Z' }]);
+  await runtime.catchUp('daily');
   const mails = runsOf(runtime, mail);
   await mails.result((await mails.start(null)).key);
   const { replicas } = await runtime.status();
