@@ -34,14 +34,17 @@ async function outputOf(options: CommandOptions, args: readonly string[] = []): 
 testPage('README.md', 'its first program prints what it shows, and continues after a kill', async (cwd) => {
   // It needs no other file.
   rmSync(join(cwd, '.threadkeeperrc.json'));
+  // `states$` emits the latest count, so it may skip one.
+  const countIn = (line: string): number => Number(line.slice('ada: '.length));
+  let shown = 0;
   await whileRunning({ cwd, main: 'count.mjs' }, async (prints, program) => {
-    await prints(/^ada: 1\nada: 2$/m);
+    shown = countIn(await prints(/^ada: ([4-9]|\d\d+)(?=\n)/m));
     await program.kill9();
   });
   await whileRunning({ cwd, main: 'count.mjs' }, async (prints) => {
-    const [stored = 0, next] = (await prints(/^ada: \d+\nada: \d+(?=\n)/m)).match(/\d+/g)?.map(Number) ?? [];
-    assert.ok(stored >= 2, `it began at ${stored}`);
-    assert.is(next, stored + 1);
+    const first = countIn(await prints(/^ada: \d+(?=\n)/m));
+    assert.ok(first >= shown, `it began at ${first}, after ${shown}`);
+    await prints(new RegExp(`^ada: (?!${first}\\n)\\d+\\n`, 'm'));
   });
 });
 
