@@ -39,7 +39,9 @@ async function cutsOfGrowth(kafkaPort: number | null): Promise<readonly PowerCut
 async function checkCuts(kafkaPort: number | null, every: number): Promise<void> {
   const root = join(directory.path, 'after');
   const wanted = await resultsInOnePartition(SITE_PIPELINES, SALES);
-  const cuts = (await cutsOfGrowth(kafkaPort)).filter((_, at, { length }) => (length - 1 - at) % every === 0);
+  // The first cut is before the growth and the last one after it, however many syncs lie between them.
+  const all = await cutsOfGrowth(kafkaPort);
+  const cuts = all.filter((_, at) => at === 0 || (all.length - 1 - at) % every === 0);
   const counts = new Set<number | null>();
   for (const [index, cut] of cuts.entries()) {
     restoreDisk(cut, root);
@@ -57,7 +59,7 @@ async function checkCuts(kafkaPort: number | null, every: number): Promise<void>
       await close();
     }
   }
-  assert.equal(counts, new Set([2, 3]));
+  assert.equal([...counts].sort(), [2, 3]);
   console.log(`${cuts.length} cuts`);
 }
 
