@@ -114,7 +114,9 @@ class TableMemory {
     const { use, fixedBytes: before, nextMs } = this.#collected;
     const growth = (fixedBytes - before) / threadBudget.limitBytes;
     const startMs = preciseMs();
-    const isDue = startMs >= nextMs || (use <= FULL_USE && use + growth > FULL_USE && growth > COLLECT_SHARE);
+    // The pages may have filled faster than the tables have grown.
+    const mayBeFull = PAGES.factorMax * (use + growth) > FULL_USE;
+    const isDue = startMs >= nextMs || (use <= FULL_USE && mayBeFull && growth > COLLECT_SHARE);
     if (!isDue) return use > FULL_USE && growth > -COLLECT_SHARE;
     collectGarbage();
     const endMs = preciseMs();
