@@ -4,6 +4,7 @@ import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { partitionOfKey } from '../../core/events/envelope/partitioner.ts';
 import { readStateEvent } from '../../core/events/operators/state-log.ts';
+import { groupRootPath } from '../../core/events/topics/names.ts';
 import { defineHandler, defineOperator } from '../../core/hooks/index.ts';
 import type { ScanStart } from '../../core/hooks/steps.ts';
 import { definePipeline } from '../../plugins/streams/index.ts';
@@ -290,6 +291,8 @@ t('any process finishes a split whose process has died', async () => {
   const topics = await below((await below('/app/threadkeeper/brokers'))[0] ?? '');
   const path = (await Promise.all(topics.map(below))).flat().find((one) => one.endsWith('/split')) ?? '';
   const log = await cluster.eventLog();
+  // The broker learns of the pipeline from its first offset commit, which comes later than the results.
+  await eventually(async () => (await client.exists(groupRootPath('count'))) !== null);
   await assert.rejects(log.growTopic('count.state', 5), /a pipeline builds its state from it/);
   await log.growForClient('count.state', 5);
   await client.setData(path, JSON.stringify({ partitions: 5, mover: 'dead' }));
