@@ -48,7 +48,7 @@ export interface Clock {
    * virtual clock knows when it is set, and skips these checks.
    */
   wait(ms: number, signal: AbortSignal, dueInMs?: number): Promise<void>;
-  /** @internal Like `wait`, for a caller that repeats it. A virtual clock skips the repetitions that would do nothing. */
+  /** @internal Like `wait`, for a loop of ticks. A virtual clock skips the ticks that would do nothing. */
   waitForTick?(ms: number, signal: AbortSignal, ticker: Ticker): Promise<void>;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Notices: what looks like a mistake, but may be meant. Alerts fire on every finding, so a notice is none. It changes neither the
- * verdict nor a metric.
+ * A notice reports something that looks like a mistake, but may be intended. It is not a finding, because alerts fire on every
+ * finding. It changes neither the verdict nor a metric.
  */
 
 /** Something that may explain a missing or a wrong number, and may also be what you want. It never makes an app unhealthy. */

@@ -50,7 +50,7 @@ export function seriesName(id: string): string {
   return SERIES + id;
 }
 
-/** The first block of a series that has entries and is not before `from`; Infinity if there is none. */
+/** The first block of a series that has entries and is not before `from`. Returns Infinity if no block matches. */
 export function firstBlock(state: StateStore, id: string, from: number): number {
   const prefix = PANES + id + SEPARATOR;
   const name = state.range(prefix + timeKey(from), prefix + PAST_NUMBERS, 1)[0]?.[0];
@@ -78,7 +78,7 @@ export class Block {
     return state.range(prefix, prefix + PAST_NUMBERS);
   }
 
-  /** The first key with entries that does not sort before `from`; null if there is none. */
+  /** The first key with entries that does not sort before `from`. Returns null if no key matches. */
   firstKey(state: StateStore, from: string): string | null {
     const name = state.range(this.#prefixOf(from), this.#end, 1)[0]?.[0];
     return name === undefined ? null : groupOfPanes(name);

@@ -64,7 +64,7 @@ export function seriesIn(state: StateStore): readonly Series[] {
   return stored.map(([id, value]) => new Series(state, id, value as StoredSeries)).sort((a, b) => a.rank - b.rank);
 }
 
-/** When the first window with panes ends; Infinity if there is none. */
+/** When the first window with panes ends. Returns Infinity without panes. */
 export function firstPanesMs(state: StateStore): number {
   return seriesIn(state).reduce((first, { dueMs }) => Math.min(first, dueMs), Infinity);
 }
@@ -251,7 +251,7 @@ function lowest(keys: readonly (string | null)[]): string | null {
   return keys.reduce((low, key) => (low === null || (key !== null && key < low) ? key : low), null);
 }
 
-/** The first window from this one on that a pane covers; Infinity if there is none. */
+/** The first window from this one on that a pane covers. Returns Infinity if no window matches. */
 function firstWindowIn(chunks: readonly NamedChunk[], window: number): number {
   let found = Infinity;
   for (const [, chunk] of chunks) {

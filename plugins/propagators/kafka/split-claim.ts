@@ -1,8 +1,8 @@
 /**
  * Gives a state topic the partitions of a split one, and marks it (split-mark.ts).
  *
- * Whoever has added them, a change log takes the partitions after the first while they are empty, and only if every process can read the
- * result. Once they have hashed keys, the topic stays as it is.
+ * A change log takes its extra partitions only while they are empty, and only if every process can read the result. It does not matter
+ * who added them. Once they contain hashed keys, the topic stays as it is.
  */
 
 import type { ZnodeAccess } from 'threadkeeper/plugin';

@@ -274,7 +274,7 @@ export interface PipelinesStatus {
   readonly topics: readonly TopicStatus[];
   /** The main thread's budget. Absent unless it has evicted something in the last minute. */
   readonly memory?: MemoryStatus;
-  /** What may be meant, in this process. Absent if there is none, and within a runtime's `status`, which has all beside its findings. */
+  /** The notices of this process, if it has any. A runtime's `status` omits them here, and lists them beside its findings. */
   readonly notices?: readonly Notice[];
 }
 

@@ -25,7 +25,7 @@ export interface RuntimeStatus {
   readonly version?: string;
   /** What is wrong, the worst first. Empty if all is well, and absent if a process of an older release responds. */
   readonly findings?: readonly Finding[];
-  /** What looks like a mistake but may be meant, in all processes. It does not count against the health. Absent if there is none. */
+  /** Possible mistakes that may be intended, from all processes. They don't affect the health. Absent without notices. */
   readonly notices?: readonly Notice[];
   /** The connection to an external ensemble. Absent if the replicas run in this process. */
   readonly connection?: Connection;
