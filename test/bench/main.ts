@@ -16,6 +16,7 @@ import { jobsBench } from './jobs-bench.ts';
 import { kafkaBench } from './kafka-bench.ts';
 import { kafkaCommitsBench } from './kafka-commits-bench.ts';
 import { kafkaCostBench } from './kafka-cost-bench.ts';
+import { kafkaJobsBench } from './kafka-jobs-bench.ts';
 import { keysBench } from './keys-bench.ts';
 import { localReadsBench } from './local-reads.ts';
 import { longRequestsBench } from './long-requests.ts';
@@ -72,6 +73,7 @@ const BENCHES = {
   events: eventsBench,
   kafka: kafkaBench,
   'kafka-commits': kafkaCommitsBench,
+  'kafka-jobs': kafkaJobsBench,
   'kafka-cost': kafkaCostBench,
   topics: topicsBench,
   segments: segmentsBench,

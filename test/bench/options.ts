@@ -70,6 +70,7 @@ export const HELP = `npm run bench -- <name> [options]
               --sides ours --baseline DIR --only '10,000 keys|scattered|three steps' --keys 1000000 --repeats 1 --seconds 8
   events      a pipeline from publish to handled: events per second and latency, by propagator, partitions, handler and size; operators;
               Redis Streams beside them, if Debian's redis-server is installed
+  kafka-jobs   the processor time of a short job on Apache Kafka, and on a local disk
   kafka-commits  requests per second of an app whose state and emitted events are on Apache Kafka
   kafka-cost     connections, idle requests, bytes read and ZooKeeper writes of an app's processes on Apache Kafka
   kafka       Kafka's own performance tools against three replicas of ours and against Apache Kafka: records per second, latency, memory
