@@ -35,6 +35,9 @@ interface Opened {
 }
 
 const PING: SqlStatement = { sql: 'SELECT 1', params: [] };
+const PAGE_LIMIT: SqlStatement = { sql: 'PRAGMA max_page_count', params: [] };
+/** SQLite's default. Since 3.45, it is even higher. */
+const USUAL_PAGE_LIMIT = 1_073_741_823;
 
 /** @param driver  a path (beginning with a dot or a slash) or a package @throws Error that names what the module lacks */
 export async function loadDriver(driver: string, directory: string) {
@@ -151,12 +154,22 @@ async function pingFailure(database: SqlDatabase): Promise<unknown> {
   }
 }
 
-async function faultOn({ database, canPing }: Opened, error: unknown): Promise<Exclude<Fault, 'unclear'>> {
+async function faultOn({ database, canPing }: Opened, error: unknown): Promise<Exclude<Fault, 'full' | 'unclear'>> {
   const fault = faultOf(error);
+  if (fault === 'full') return (await hasOwnPageLimit(database)) ? 'refused' : 'busy';
   if (fault !== 'unclear') return fault;
   const failure = canPing ? await pingFailure(database) : null;
   if (failure === null) return 'refused';
   return faultOf(failure) === 'busy' ? 'busy' : 'away';
+}
+
+async function hasOwnPageLimit(database: SqlDatabase): Promise<boolean> {
+  try {
+    const [row] = await database.query(PAGE_LIMIT);
+    return Number(row?.max_page_count) < USUAL_PAGE_LIMIT;
+  } catch {
+    return false;
+  }
 }
 
 function unavailable(cause: unknown): UnavailableError {

@@ -7,13 +7,15 @@ export type Fault =
   | 'away'
   /** Events wait, and the connection stays. */
   | 'busy'
+  /** Like `busy` if the disk is full. But a limit of your own may only be too low for one event. */
+  | 'full'
   /** The database has rejected the statement, so it is there. */
   | 'refused'
   /** A `SELECT 1` on the same connection decides. */
   | 'unclear';
 
 /** Each pattern has to match the error's property of that name. */
-type Signs = Readonly<Partial<Record<'code' | 'errno' | 'errcode' | 'message' | 'severity' | 'syscall', RegExp>>>;
+type Signs = Readonly<Partial<Record<'code' | 'errno' | 'errcode' | 'message' | 'syscall', RegExp>>>;
 
 const NETWORK_CODE = /^E(?:CONN\w+|PIPE|TIMEDOUT|NOTFOUND|AI_AGAIN|(?:HOST|NET)(?:UNREACH|DOWN))$/;
 const POOLER_OUTAGE =
@@ -26,14 +28,16 @@ const FAULTS: readonly (readonly [Fault, Signs])[] = [
 
   // PgBouncer has one code for all its errors, also for a wrong password. PostgreSQL uses it for a wrong number of parameters.
   ['away', { code: /^08P01$/, message: POOLER_OUTAGE }],
+  // A server has run the statement for too long, which an event can cause. With an underscore, it has waited for a server.
+  ['refused', { code: /^08P01$/, message: /^(?:query|transaction) timeout$/ }],
   ['unclear', { code: /^08P01$/ }],
   // SQLSTATE: connection exceptions, insufficient resources, a shutdown or start, and a server that a failover has made read-only.
   ['away', { code: /^(?:08\w{3}|53[13]00|57P0[1235]|25006)$/ }],
   // node-postgres gives these no code.
   ['away', { message: /^(?:connection terminated|timeout expired|timeout exceeded when trying to connect)/i }],
   ['away', { message: /^Client .* is not queryable/ }],
-  // PostgreSQL closes the connection after such an error.
-  ['unclear', { severity: /^(?:FATAL|PANIC)$/ }],
+  // PostgreSQL has closed a connection that was idle in a transaction. An event can cause other fatal errors, such as a timeout.
+  ['unclear', { code: /^25P03$/ }],
 
   // MySQL and MariaDB. Error 1290 also names other options, such as --secure-file-priv.
   ['away', { code: /^(?:PROTOCOL_CONNECTION_LOST|ER_SERVER_SHUTDOWN|ER_CON_COUNT_ERROR)$/ }],
@@ -47,7 +51,8 @@ const FAULTS: readonly (readonly [Fault, Signs])[] = [
   ['away', { code: /^SQLITE_(?:BUSY|FULL)$/ }],
   ['busy', { code: /^SQLITE_BUSY_\w+$/ }],
   // node:sqlite has numbers: SQLITE_BUSY with its three variants, and SQLITE_FULL.
-  ['busy', { code: /^ERR_SQLITE_ERROR$/, errcode: /^(?:5|261|517|773|13)$/ }],
+  ['busy', { code: /^ERR_SQLITE_ERROR$/, errcode: /^(?:5|261|517|773)$/ }],
+  ['full', { code: /^ERR_SQLITE_ERROR$/, errcode: /^13$/ }],
 
   // Any other SQLSTATE.
   ['refused', { code: /^\d[\dA-Z]{4}$/ }],
@@ -63,7 +68,7 @@ export function faultOf(error: unknown): Fault {
 /** Whether waiting may fix it. */
 export function isOutage(error: unknown): boolean {
   const fault = faultOf(error);
-  return fault === 'away' || fault === 'busy';
+  return fault === 'away' || fault === 'busy' || fault === 'full';
 }
 
 export function reasonOf(error: unknown): string {

@@ -63,6 +63,33 @@ for (const [error, outcome, closes = false] of WRITES)
     assert.is(seen.opened, outcome === 'reconnects' ? 2 : 1);
   });
 
+for (const error of [
+  pooler('query timeout'),
+  errorOf('terminating connection due to transaction timeout', { code: '25P04', severity: 'FATAL' }),
+])
+  t(`a slow write fails with "${error.message}", and its closed connection is replaced`, async () => {
+    const { seen, write } = connectionTo(error, { closes: true });
+    await assert.rejects(write(), (found: unknown) => found === error);
+    await assert.rejects(write(), UnavailableError);
+    await write();
+    assert.is(seen.opened, 2);
+  });
+
+t('a write that exceeds the max_page_count of node:sqlite fails, but a full disk is an outage', async () => {
+  const full = sqlite('database or disk is full', 13);
+  const write = (pages: number | bigint) =>
+    new Connection(
+      async () => ({
+        query: async ({ sql }) => (sql === 'PRAGMA max_page_count' ? [{ max_page_count: pages }] : []),
+        transaction: () => Promise.reject(full),
+        close: async () => {},
+      }),
+      async () => {},
+    ).use((database) => database.transaction([]));
+  for (const own of [50, 50n]) await assert.rejects(write(own), (found: unknown) => found === full);
+  for (const usual of [1_073_741_823, 4_294_967_294]) await assert.rejects(write(usual), UnavailableError);
+});
+
 t('a connection that the pooler closes after its login is replaced', async () => {
   const error = pooler('server login has been failing, try again later (server_login_retry)');
   const { seen, connection, write } = connectionTo(error, { at: 'query', closes: true });
