@@ -75,6 +75,19 @@ t('right after init, doctor checks one replica and no port', async () => {
   }
 });
 
+t('right after init, config print works, and names the definition that it leaves out', async () => {
+  const { path: cwd, remove } = makeTemporaryDirectory('starter');
+  try {
+    await typeCommand(['init'], { cwd });
+    const { exitCode, stdout, stderr } = await typeCommand(['config', 'print'], { cwd });
+    assert.is(exitCode, 0, stderr);
+    assert.is(JSON.parse(stdout).pipelines[0].name, 'sensor');
+    assert.match(stderr, /^warning: .*climate\.mjs \(Cannot find package 'threadkeeper'/m);
+  } finally {
+    remove();
+  }
+});
+
 const REASONS = {
   'runs retry mail --all': /\(1 done\).*A retry takes held runs/,
   'runs cancel mail --all --yes': /\(1 done\).*A cancel takes open runs/,

@@ -3,7 +3,7 @@
 import { type DeclaredSecrets, stepsIn } from '../../../core/events/plan/declared-secrets.ts';
 import { ConfigError } from '../../../core/kit/errors.ts';
 import { LIVE_SECTIONS } from '../../app/config/configuration.ts';
-import { type LoadedConfig, loadConfig } from '../../app/config/load.ts';
+import { type LoadedConfig, loadConfigForTool } from '../../app/config/load.ts';
 import { shownConfig } from '../../app/config/shown.ts';
 import { listedSecrets } from '../../app/data/directory/handler-list.ts';
 import { commandOptions } from '../../app/start/define-app/app-config.ts';
@@ -22,7 +22,7 @@ export async function printConfig(
 ): Promise<number> {
   try {
     const options = await commandOptions(files);
-    const loaded = await loadConfig(options);
+    const loaded = await loadConfigForTool(options);
     const { placeholders, origins, warnings, file } = loaded;
     for (const warning of warnings) console.error(`warning: ${warning}`);
     const config = shownConfig(loaded.config, placeholders, await findSecrets(loaded, options.standIns));
