@@ -170,6 +170,18 @@ t('a few late events are no finding, but a slow stream whose events are mostly l
   assert.is(await findings(), '');
 });
 
+t('dead letters get the advice to reprocess only if a window may discard them', async () => {
+  const fails = defineHandler({ name: 'fails', create: () => ({ handle: () => Promise.reject(new Error('no')) }) });
+  const aggregates = { total: { by: 'sum', of: 'data' } };
+  const settings = { name: 'fails', topic: 'a', handler: { retry: { attempts: 1 } } };
+  await open({ handlers: [fails], pipelines: [windowWith({ aggregates }), settings] });
+  await topology.publish('a', at(0));
+  const adviceFor = async (name: string) =>
+    findingsOfPipeline(await topology.statusOf(name)).find(({ code }) => code === 'dead-letters')?.advice ?? '';
+  assert.match(await adviceFor('p'), /dlq redrive p`.*reprocess p --count-late/);
+  assert.match(await adviceFor('fails'), /dlq redrive fails`, or discard them\.$/);
+});
+
 const CAUSES: Readonly<Record<string, readonly [options: object, happen: () => Promise<unknown>, says: RegExp]>> = {
   'a clock that was ahead long ago': [
     {},

@@ -17,6 +17,8 @@ export interface FindingKind {
 const FIND_THE_WAIT =
   'Find what that call waits for, such as a lock, a connection or a service, and free it. Or restart its process, and the calls run again.';
 const LIST_FAILED = 'See why with `threadkeeper events runs list PIPELINE --status failed --stack`.';
+const REDRIVE =
+  'See why with `threadkeeper events dlq show PIPELINE`. Fix the cause and run `threadkeeper events dlq redrive PIPELINE`, or discard them.';
 const KEEP_UP =
   "Resume or speed up the pipeline, and raise the topic's retention, such as `retentionMs`, or `retention.ms` on Kafka.";
 
@@ -30,8 +32,8 @@ export const ADVICE = {
   longCalls: 'Its calls take unusually long, but are within their `timeoutMs`. If they hang, restart the process.',
   failedRuns: `${LIST_FAILED} Fix the cause, and run \`threadkeeper events runs retry PIPELINE --phase failed\`.`,
   failedVersionedRuns: `${LIST_FAILED} Fix the cause, and start new runs with new keys. A failed run with a \`version\` is final.`,
-  deadLetters:
-    'See why with `threadkeeper events dlq show PIPELINE`. Fix the cause and run `threadkeeper events dlq redrive PIPELINE`, or discard them. A window that has closed discards a redriven event as late: count it with `threadkeeper events reprocess PIPELINE --count-late`.',
+  deadLetters: REDRIVE,
+  timedDeadLetters: `${REDRIVE} A window that has closed discards a redriven event as late: count it with \`threadkeeper events reprocess PIPELINE --count-late\`.`,
   slowMerge:
     'Its `merge` is behind. If a pipeline that writes to its inputs has a backlog, fix that. Otherwise split the inputs among several pipelines, because a merge runs in one process.',
   removedEvents: `${KEEP_UP} To repair its results, publish those events again from their source. Other readers of the topic get them too.`,
@@ -301,7 +303,7 @@ export const FINDING_KINDS = {
     level: 'warn',
     label: 'Dead letters',
     means: 'Events have failed for good, and are neither redriven nor discarded.',
-    advice: ADVICE.deadLetters,
+    advice: ADVICE.timedDeadLetters,
   },
   parked: {
     level: 'warn',

@@ -140,9 +140,14 @@ function* ofOutcomes(flow: PipelineStatus): Problems {
   yield ['work-failing', detail, { advice: `${FINDING_KINDS['work-failing'].advice} ${repairOf(flow)}` }];
 }
 
-function repairOf({ signs, work, problemKeys = 0 }: PipelineStatus): string {
+function repairOf({ signs, work, problemKeys = 0, eventTime }: PipelineStatus): string {
   if (signs?.failedRuns !== undefined) return signs.isVersioned ? ADVICE.failedVersionedRuns : ADVICE.failedRuns;
-  return work.failed > problemKeys ? ADVICE.deadLetters : ADVICE.skipped;
+  return work.failed > problemKeys ? redriveAdvice(eventTime) : ADVICE.skipped;
+}
+
+/** A reprocess deletes state and repeats external calls, so only a pipeline that can discard late events is advised of one. */
+function redriveAdvice(eventTime: PipelineStatus['eventTime']): string {
+  return eventTime === undefined ? ADVICE.deadLetters : ADVICE.timedDeadLetters;
 }
 
 function* ofStreams({ signs = {} }: PipelineStatus): Problems {
@@ -194,6 +199,7 @@ function* ofFailedEvents({
   work,
   problemKeys = 0,
   signs,
+  eventTime,
 }: PipelineStatus): Problems {
   const waiting = signs?.waitingLetters;
   if (waiting !== undefined) {
@@ -209,7 +215,7 @@ function* ofFailedEvents({
     yield [
       'dead-letters',
       `${have(letters, 'event')} failed permanently${lastError(signs?.letterError)}`,
-      { isQuiet: areFailuresIsolated(signs ?? {}) },
+      { advice: redriveAdvice(eventTime), isQuiet: areFailuresIsolated(signs ?? {}) },
     ];
 }
 
