@@ -1,4 +1,4 @@
-/** Counts this process's open writes to a topic at a broker, and makes new ones wait while the topic grows. They keep their order. */
+/** Counts this process's open writes to a topic, and makes new ones wait while the topic grows. They keep their order. */
 
 import type { TransactionPart } from '../../../../core/hooks/steps.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';

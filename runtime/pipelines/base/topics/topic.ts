@@ -35,6 +35,8 @@ export class Topic {
   readonly feed = new EventFeed();
   /** Null unless it is at a broker. The event log pauses its writers itself. */
   readonly writes: PausableWrites | null;
+  /** A redrive chooses one of its partitions, but writes to a reader's index. So the event log's pause would miss it. */
+  readonly redrives: PausableWrites;
   /** Unlike the feed's observers, they get accepted events before their `publish` resolves. They must not throw. */
   readonly listeners = new Set<(events: readonly CloudEvent[]) => void>();
   /** Gets the events that were dropped as duplicates. Set by the first request. */
@@ -57,6 +59,7 @@ export class Topic {
     this.name = name;
     this.propagator = completePropagator(propagator);
     this.writes = propagator.external === undefined ? null : new PausableWrites();
+    this.redrives = this.writes ?? new PausableWrites();
     this.#onPublished = onPublished;
   }
 

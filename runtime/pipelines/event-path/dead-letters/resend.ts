@@ -84,8 +84,15 @@ export class Resender {
     return hasTarget && event !== null && !this.#isOrphaned(event, letter);
   }
 
-  /** @throws RangeError if the index is full */
-  async send(letters: readonly DeadLetter[], { subscription, settles, writer }: Settling): Promise<void> {
+  /** Waits while the pipeline's topic grows, so that the events follow their keys' state (E580). @throws RangeError if the index is full */
+  async send(letters: readonly DeadLetter[], settling: Settling): Promise<void> {
+    const { intake, signal } = this.#parts;
+    const send = (): Promise<void> => this.#send(letters, settling);
+    const mayWait = intake !== null && letters.some((letter) => this.#intakeFor(letter) !== null);
+    await (mayWait ? intake.topic.redrives.publish(send, signal) : send());
+  }
+
+  async #send(letters: readonly DeadLetter[], { subscription, settles, writer }: Settling): Promise<void> {
     const { intake, storedName, signal } = this.#parts;
     const { waiting, published } = await this.#route(letters, settles);
     const publishes: TopicEvents[] = [];

@@ -2,11 +2,19 @@
 
 import type { Growth } from '../../../../core/events/operators/growth-plan.ts';
 import type { StateMovers } from '../../../events/shared/state-movers.ts';
-import { hasEntries, placedOperatorsOf, refusalOf, refusalOfWaiting } from '../../running/growth/obstacles.ts';
+import type { PausableWrites } from '../../base/topics/pausable-writes.ts';
+import {
+  hasClock,
+  hasEntries,
+  placedOperatorsOf,
+  refusalOf,
+  refusalOfWaiting,
+} from '../../running/growth/obstacles.ts';
 import type { OpenGrowth } from '../../running/growth/placement.ts';
 import { LOOK_MS, type StateGrowth } from '../../running/growth/state-growth.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import { MOVING_STATE, type OtherProcesses } from '../reprocess/other-processes.ts';
+import { untilWritesEnd } from './write-pause.ts';
 
 /** The topic's writes are paused meanwhile. */
 const STOP_MS = 5000;
@@ -43,13 +51,15 @@ export async function withStateMoves(
   await (readers().length === 0 && !mayHaveState ? run() : running.lock.run('a growth', run));
 }
 
-class Movers implements StateMovers {
+/** The pipelines that take part in one growth. */
+export class Movers implements StateMovers {
   #pipelines: readonly StateGrowth[];
   readonly #to: number;
   readonly #others: OtherProcesses;
   readonly #begun = new Map<StateGrowth, OpenGrowth>();
   /** They stop once their running calls have ended, and then move what those have stored. */
   readonly #unawaited = new Set<StateGrowth>();
+  #pausedRedrives: PausableWrites | null = null;
 
   constructor(pipelines: readonly StateGrowth[], to: number, others: OtherProcesses) {
     this.#pipelines = pipelines;
@@ -62,6 +72,7 @@ class Movers implements StateMovers {
   }
 
   async check(from: number): Promise<string | null> {
+    if (!(await this.#pauseRedrives())) return 'a write of a redrive has not ended: try again';
     for (const pipeline of this.#pipelines) {
       const { config, isReplaying } = pipeline.parts;
       if (isReplaying())
@@ -74,6 +85,15 @@ class Movers implements StateMovers {
       return growth === undefined && (moved?.to ?? 0) <= from ? refusal : busyText(pipeline);
     }
     return null;
+  }
+
+  /** At a broker, they pause with the topic's other writes, in all processes. @returns false if one still writes */
+  async #pauseRedrives(): Promise<boolean> {
+    const { sink, services } = this.#pipelines[0]?.parts ?? {};
+    if (sink === undefined || services === undefined || sink.intake.topic.writes !== null) return true;
+    this.#pausedRedrives = sink.intake.topic.redrives;
+    void this.#pausedRedrives.pause();
+    return await untilWritesEnd(this.#pausedRedrives, services.seams.clock, sink.closing);
   }
 
   /** Without any state, a topic also grows beside a process that cannot move it. @throws Error with the cause otherwise */
@@ -101,9 +121,7 @@ class Movers implements StateMovers {
   async goOnWithout(group: string): Promise<boolean> {
     const pipeline = this.#pipelines.find(({ parts }) => parts.config.storedName === group);
     if (pipeline === undefined) return true;
-    // An operator with a clock stores something for its first event.
-    const hasClock = pipeline.parts.links.some(({ operator }) => operator.timed !== undefined);
-    if (hasClock || (await hasEntries(pipeline.parts))) return false;
+    if (hasClock(pipeline.parts) || (await hasEntries(pipeline.parts))) return false;
     this.#unawaited.add(pipeline);
     return true;
   }
@@ -146,6 +164,7 @@ class Movers implements StateMovers {
 
   /** After a failure, we may not know whether the topic has grown. The owner of partition 0 asks, and then moves the state or not. */
   async release(): Promise<void> {
+    this.#pausedRedrives?.resume();
     for (const [pipeline, growth] of this.#begun) {
       pipeline.ownGrowth = null;
       await pipeline.znode.updateOpen(growth, () => ({ growth: { ...growth, by: null } })).catch(() => {}); // closed

@@ -3,7 +3,7 @@
  * and in its new one after it. The pause ends by itself, because the process that has asked for it may die.
  */
 
-import type { Propagator } from '../../../../core/hooks/steps.ts';
+import type { Clock, Propagator } from '../../../../core/hooks/steps.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { PausableWrites } from '../../base/topics/pausable-writes.ts';
 import type { WritePause } from '../reprocess/other-processes.ts';
@@ -27,7 +27,6 @@ interface WriterServices {
 
 /** @returns false if a write is still open */
 export async function pauseOwnWrites(services: WriterServices, request: WritePause): Promise<boolean> {
-  const { clock } = services.seams;
   const topic = services.topics.get(request.topic);
   if (topic?.writes == null) return true;
   if (request.partitions === 0) {
@@ -35,9 +34,14 @@ export async function pauseOwnWrites(services: WriterServices, request: WritePau
     return true;
   }
   void resumeOnceGrown(topic, request.partitions, services);
+  return await untilWritesEnd(topic.writes, services.seams.clock, services.closing);
+}
+
+/** @returns false if one stays open for too long */
+export async function untilWritesEnd(writes: PausableWrites, clock: Clock, signal: AbortSignal): Promise<boolean> {
   const lateMs = clock.elapsedMs() + OPEN_WRITES_MS;
-  while (topic.writes.open > 0 && clock.elapsedMs() < lateMs) await clock.wait(LOOK_MS, services.closing);
-  return topic.writes.open === 0;
+  while (writes.open > 0 && clock.elapsedMs() < lateMs) await clock.wait(LOOK_MS, signal);
+  return writes.open === 0;
 }
 
 /** Asking the broker also tells this process's producer of the new partitions. Never rejects. */

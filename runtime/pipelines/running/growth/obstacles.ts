@@ -67,8 +67,16 @@ export async function refusalOf(
 
 /** The part of `refusalOf` that is quick enough to repeat while the topic's writes are paused. */
 export async function refusalOfWaiting(parts: GrowthParts, growth: Growth): Promise<string | null> {
-  if (!(await hasMovingEvents(parts, growth)) || !(await hasEntries(parts))) return null;
+  const moving = await movingEventsOf(parts, growth);
+  if (moving === 'none') return null;
+  const opensState = moving === 'redriven' && hasClock(parts);
+  if (!opensState && !(await hasEntries(parts))) return null;
   return 'it has delayed or redriven events, which would miss the state of their keys. Repeat the growth once they are handled, or cancel them';
+}
+
+/** An operator with a clock stores something for its first event. */
+export function hasClock({ links }: GrowthParts): boolean {
+  return links.some(({ operator }) => operator.timed !== undefined);
 }
 
 export async function hasEntries(parts: GrowthParts): Promise<boolean> {
@@ -97,14 +105,22 @@ async function readChanges({ sink, services }: GrowthParts, reader: { take(chang
   }
 }
 
-/** Whether events wait in the index of a partition that their key would leave. */
-async function hasMovingEvents({ sink, services }: GrowthParts, { to }: Growth): Promise<boolean> {
+/** Which events wait in the index of a partition that their key would leave. Redriven ones have negative ids. */
+async function movingEventsOf(
+  { sink, services }: GrowthParts,
+  { to }: Growth,
+): Promise<'none' | 'delayed' | 'redriven'> {
   const { store, subscription } = sink.intake;
   const { seekOf, keptBelowOf } = subscription;
   await store.query(() => {});
   const moves = movesHome({ read: (use) => store.mirror.read(use), partitions: to, seekOf, keptBelowOf });
-  for await (const [record] of withRecords(moves, services.seams.clock)) if (record?.type === 'waiting') return true;
-  return false;
+  let found: 'none' | 'delayed' = 'none';
+  for await (const [record] of withRecords(moves, services.seams.clock)) {
+    if (record?.type !== 'waiting') continue;
+    if (record.id < 0) return 'redriven';
+    found = 'delayed';
+  }
+  return found;
 }
 
 /**
