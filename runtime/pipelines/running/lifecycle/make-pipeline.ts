@@ -503,7 +503,9 @@ async function makeSink(
     hooks,
     seams,
   });
-  const growth = runner instanceof OperatorRunner ? await growthOf(checked, { sink, runner }, services) : null;
+  // Using the class loads its module, which an app without operators does not need.
+  const hasOperators = checked.operators.length > 0 && runner instanceof OperatorRunner;
+  const growth = hasOperators ? await growthOf(checked, { sink, runner }, services) : null;
   sink.growth = growth;
   const limits = new SinkLimits(sink, checked, contextOf(storedName, topic.name, services));
   await limits.watch().catch(async (cause: unknown) => {
