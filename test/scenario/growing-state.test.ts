@@ -286,22 +286,31 @@ t('on Kafka, two processes stay exact while one publishes and the other grows th
   assert.equal((await one.status()).findings, []);
 });
 
-t('on Kafka, a web process that publishes during a growth pauses too, and learns of the new partitions', async () => {
-  const pipelines = pipelinesOf('tumbling');
-  const worker = await onKafka('one', pipelines);
-  const { config, cwd } = site.optionsOf('web');
-  const web = await start({ cwd, config: unchecked({ ...config, pipelines }), pipelines: false, log() {} });
-  running.push(web);
-  await web.publish('in', FIRST);
-  await worker.catchUp(pipelines[0]?.name ?? '');
-  let isGrowing = true;
-  const growing = grow(worker, 3).finally(() => (isGrowing = false));
-  const rest = [...SECOND, ...THIRD];
-  for (let left = 200; isGrowing && left > 0; left -= 1) await web.publish('in', rest.splice(0, 1));
-  await growing;
-  await web.publish('in', rest);
-  await assertResults(worker, await expected(pipelines));
-});
+/** An app opens the topics of its worker's pipelines at its start, and a plain runtime at its first publish. */
+const WEB_PROCESSES: Readonly<Record<string, (config: object) => Promise<Pick<Runtime, 'publish'>>>> = {
+  defineApp: (config) => site.startApp('web', { config: unchecked(config), pipelines: false }),
+  async start(config) {
+    const web = await start({ cwd: site.optionsOf('web').cwd, config: unchecked(config), pipelines: false, log() {} });
+    running.push(web);
+    return web;
+  },
+};
+
+for (const [name, startWeb] of Object.entries(WEB_PROCESSES))
+  t(`on Kafka, a web process from ${name} pauses during a growth too, and learns of the new partitions`, async () => {
+    const pipelines = pipelinesOf('tumbling');
+    const worker = await onKafka('one', pipelines);
+    const web = await startWeb({ ...site.optionsOf('web').config, pipelines });
+    await web.publish('in', FIRST);
+    await worker.catchUp(pipelines[0]?.name ?? '');
+    let isGrowing = true;
+    const growing = grow(worker, 3).finally(() => (isGrowing = false));
+    const rest = [...SECOND, ...THIRD];
+    for (let left = 200; isGrowing && left > 0; left -= 1) await web.publish('in', rest.splice(0, 1));
+    await growing;
+    await web.publish('in', rest);
+    await assertResults(worker, await expected(pipelines));
+  });
 
 t('on Kafka, another process continues a move that its owner has left half done', async () => {
   const pipelines = pipelinesOf('own');

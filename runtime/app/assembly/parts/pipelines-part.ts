@@ -63,7 +63,7 @@ export class PipelinesPart implements Part {
     // Before `ready`: after it, clients may use up the file descriptors.
     const live = role.runsPipelines ? await import('../../config/live/live-config.ts') : null;
     const pipelines = await this.#startPipelines(start);
-    if (live === null) return;
+    if (live === null) return await this.#followWritePauses(pipelines);
     tellCommands(start.loaded, pipelines);
     const { flags = {}, env, cwd } = start.options;
     this.liveConfig = await live.openLiveConfig({
@@ -83,6 +83,19 @@ export class PipelinesPart implements Part {
       signal: this.#context.signal,
     });
     processes.membership?.share({ pipelines, liveConfig: this.liveConfig });
+  }
+
+  /** A stand-in has its workers' topics open, but no worker can call it. */
+  async #followWritePauses(pipelines: Pipelines): Promise<void> {
+    const { ensemble, role } = this.#uses;
+    if (ensemble.here !== null || Object.keys(role.config.topics).length === 0) return;
+    const { followWritePauses } = await import('../../services/processes/outside-writes.ts');
+    followWritePauses({
+      watch: (path) => ensemble.watch(path),
+      pause: (request) => pipelines.maintenance.pauseWrites(request),
+      seams: pipelineSeams(this.#context.log),
+      closing: this.#context.signal,
+    });
   }
 
   async stop(): Promise<void> {

@@ -130,9 +130,12 @@ export class AwaitedTopics {
   async #openOnKafka(topic: string, step: StepConfig): Promise<void> {
     const { topics, watch, seams, signal: closing } = this.#options;
     const { followWritePauses } = await import('../processes/outside-writes.ts');
+    const { pauseOwnWrites } = await import('../../../pipelines/operations/maintenance/write-pause.ts');
     const propagator = await (await topics()).createOnKafka(topic, step);
     this.#onKafka.set(topic, { propagator, writes: new PausableWrites() });
-    if (this.#onKafka.size === 1) followWritePauses({ watch, topics: this.#onKafka, seams, closing });
+    if (this.#onKafka.size > 1) return;
+    const writer = { topics: this.#onKafka, seams, closing };
+    followWritePauses({ watch, pause: (request) => pauseOwnWrites(writer, request), seams, closing });
   }
 }
 

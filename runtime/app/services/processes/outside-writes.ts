@@ -11,7 +11,6 @@ import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { type Seams, SYSTEM_SEAMS } from '../../../events/shared/seams.ts';
 import { jsonIn, updateJson, type Znodes } from '../../../events/shared/znodes.ts';
 import { HandlerWatches } from '../../../pipelines/base/handler/watches.ts';
-import { type PausableTopic, pauseOwnWrites } from '../../../pipelines/operations/maintenance/write-pause.ts';
 import type { WritePause } from '../../../pipelines/operations/reprocess/other-processes.ts';
 
 const PATH = '/threadkeeper/write-pause';
@@ -19,7 +18,7 @@ const NOTICE_MS = 1000;
 
 interface Writer {
   readonly watch: WatchZnode;
-  readonly topics: ReadonlyMap<string, PausableTopic>;
+  readonly pause: (request: WritePause) => Promise<unknown>;
   readonly seams: Seams;
   readonly closing: AbortSignal;
 }
@@ -42,6 +41,6 @@ export function followWritePauses(writer: Writer): void {
     seen = version;
     const { topic, partitions } = propertiesOf(jsonIn(data));
     if (isNew && typeof topic === 'string' && typeof partitions === 'number')
-      pauseOwnWrites(writer, { topic, partitions }).catch(() => {}); // closed
+      writer.pause({ topic, partitions }).catch(() => {}); // closed
   });
 }
