@@ -36,7 +36,16 @@ const at = (second: number) => ({
 });
 const kafka = () => site.optionsOf('').config.propagator;
 
+/** On Kafka, `catchUp` resolves once the ensemble has decided a commit. Its events become visible when the broker ends its transaction. */
+async function untilVisible(): Promise<void> {
+  const log = await site.server.eventLog();
+  if (!(await log.hasTopic('out'))) return;
+  const { partitions } = await log.openTopic('out');
+  for (const partition of partitions) await eventually(async () => !(await partition.hasUndecided()));
+}
+
 async function mergedIn(host: Runtime): Promise<unknown[]> {
+  await untilVisible();
   const data: unknown[] = [];
   await readVisible(host, 'out', ({ event }) => data.push(event.data));
   return data;
