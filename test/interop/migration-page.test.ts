@@ -72,10 +72,12 @@ async function runSection(section: string): Promise<string> {
 
   const base = (await findFreePortRun(3)) - 1;
   const quorumPorts = await findFreePorts(QUORUM_PORTS.length);
-  let script = commandsOf(section);
-  for (let offset = 0; offset <= 3; offset++)
-    script = script.replaceAll(String(PAGE_PORT + offset), String(base + offset));
-  for (const [index, port] of QUORUM_PORTS.entries()) script = script.replaceAll(port, String(quorumPorts[index]));
+  const ports = new Map([
+    ...[0, 1, 2, 3].map((offset) => [String(PAGE_PORT + offset), base + offset] as const),
+    ...QUORUM_PORTS.map((port, index) => [port, quorumPorts[index]] as const),
+  ]);
+  // In one pass, because a free port such as 28880 contains one of the page's.
+  const script = commandsOf(section).replaceAll(/\d+/g, (digits) => String(ports.get(digits) ?? digits));
   // Whatever happens, nothing that the section started stays behind.
   const cleanUp =
     "trap 'kill $(jobs -p) $(cat */apache.pid */*/apache.pid */zookeeper_server.pid 2>/dev/null) 2>/dev/null || true' EXIT";
