@@ -4,7 +4,7 @@
 import type { CloudEvent } from 'threadkeeper';
 import { type ApacheKafka, startApacheKafka } from '../support/apache-kafka.ts';
 import { eventually } from '../support/eventually.ts';
-import { builtRelease, THIS_CHECKOUT } from '../support/releases.ts';
+import { builtRelease, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
 import { openStreamSite, PARTITIONS, PATIENCE, type StreamSite, sum, untilShared } from '../support/stream-workers.ts';
 import { assert, suite } from '../support/suite.ts';
 import { unchecked } from '../support/unchecked.ts';
@@ -98,45 +98,42 @@ t('a kill with a takeover is exact, also while the live entries are written agai
   await expectWindows(results, kinds, keys, minutes);
 });
 
-t(
-  'a rolling deploy from the last release is exact, and so is the split after it. That release then refuses',
-  async () => {
-    const [kinds, old] = [['tumbling', 'hopping'] as const, await builtRelease()];
-    site = await openStreamSite(broker, kinds.map(pipelineOf));
-    const [results, keys] = [site.results(), keysOf(300)];
-    const minutes: number[] = [];
-    const workers = await Promise.all(['a', 'b'].map((name) => site.startWorker(name, old)));
-    const sendMore = async (): Promise<void> => {
-      minutes.push(5 * minutes.length);
-      await send(keys, minutes.at(-1) ?? 0);
-    };
-    const handleMore = async (): Promise<void> => {
-      for (const kind of kinds) await untilShared(workers, kind);
-      await sendMore();
-      for (const kind of kinds) await workers[0]?.ask('catchUp', kind);
-    };
-    const replace = async (at: number, root: string): Promise<void> => {
-      await sendMore();
-      await workers[at]?.stop();
-      workers[at] = await site.startWorker(at === 0 ? 'a' : 'b', root);
-      await handleMore();
-    };
-    const split = async () => (await workers[0]?.command('events', 'move', '--all', '--split')) ?? '';
-    await handleMore();
-    await replace(0, THIS_CHECKOUT);
-    assert.match(await split(), /process b.* upgrade it first/);
-    // The format has stayed, so the deploy can still be rolled back.
-    await replace(0, old);
-    for (const at of [0, 1]) await replace(at, THIS_CHECKOUT);
-    assert.is(site.bytesOf('tumbling.state').length, 1);
+t('a rolling deploy from release 0.1.1 is exact, and so is the split after it. That release then refuses', async () => {
+  const [kinds, old] = [['tumbling', 'hopping'] as const, await builtRelease(RELEASES['0.1.1'])];
+  site = await openStreamSite(broker, kinds.map(pipelineOf));
+  const [results, keys] = [site.results(), keysOf(300)];
+  const minutes: number[] = [];
+  const workers = await Promise.all(['a', 'b'].map((name) => site.startWorker(name, old)));
+  const sendMore = async (): Promise<void> => {
+    minutes.push(5 * minutes.length);
+    await send(keys, minutes.at(-1) ?? 0);
+  };
+  const handleMore = async (): Promise<void> => {
+    for (const kind of kinds) await untilShared(workers, kind);
     await sendMore();
-    assert.match(await split(), /tumbling.state is split.*hopping.state is split/s);
-    assert.is(site.bytesOf('tumbling.state').length, PARTITIONS + 1);
-    await assert.rejects(site.startWorker('c', old), /format 15, which needs a newer/);
-    await workers.pop()?.kill();
+    for (const kind of kinds) await workers[0]?.ask('catchUp', kind);
+  };
+  const replace = async (at: number, root: string): Promise<void> => {
+    await sendMore();
+    await workers[at]?.stop();
+    workers[at] = await site.startWorker(at === 0 ? 'a' : 'b', root);
     await handleMore();
-    await expectWindows(results, kinds, keys, minutes);
-  },
-);
+  };
+  const split = async () => (await workers[0]?.command('events', 'move', '--all', '--split')) ?? '';
+  await handleMore();
+  await replace(0, THIS_CHECKOUT);
+  assert.match(await split(), /process b.* upgrade it first/);
+  // The format has stayed, so the deploy can still be rolled back.
+  await replace(0, old);
+  for (const at of [0, 1]) await replace(at, THIS_CHECKOUT);
+  assert.is(site.bytesOf('tumbling.state').length, 1);
+  await sendMore();
+  assert.match(await split(), /tumbling.state is split.*hopping.state is split/s);
+  assert.is(site.bytesOf('tumbling.state').length, PARTITIONS + 1);
+  await assert.rejects(site.startWorker('c', old), /format 15, which needs a newer/);
+  await workers.pop()?.kill();
+  await handleMore();
+  await expectWindows(results, kinds, keys, minutes);
+});
 
 t.run();

@@ -19,6 +19,7 @@ export interface Correction {
 
 /** What has changed between a release and the next one. The comparison with an earlier release allows it too. */
 export const EXCEPTIONS: Readonly<Record<Version, readonly (Exception | Correction)[]>> = {
+  '0.1.2': [],
   '0.1.1': [],
   '0.1.0': [
     {

@@ -3,13 +3,14 @@
 import { join } from 'node:path';
 import { eventually } from '../support/eventually.ts';
 import { type KafkaSite, openKafkaSite } from '../support/kafka-site.ts';
-import { builtRelease } from '../support/releases.ts';
+import { builtRelease, RELEASES } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import { readVisible } from '../support/topic-progress.ts';
 
 const t = suite('release/mixed-hold', { timeoutMs: 200_000 });
-const OLD = await builtRelease();
+/** Release 0.1.1 has `merge`, but no hold. */
+const ROOTS = { 'the last release': await builtRelease(), 'release 0.1.1': await builtRelease(RELEASES['0.1.1']) };
 const PATIENCE = { withinMs: 60_000, everyMs: 100 };
 
 let site: KafkaSite;
@@ -34,9 +35,12 @@ function optionsOf(name: string, pipelines: readonly object[]) {
   return { ...options, config: { ...options.config, ...flow } };
 }
 
-async function startOld(...pipelines: readonly object[]): Promise<void> {
+async function startOld(root: string, ...pipelines: readonly object[]): Promise<void> {
   const main = join(import.meta.dirname, 'mixed-pool.js');
-  const process = new ThreadkeeperProcess([OLD, JSON.stringify(optionsOf('old', pipelines))], { cwd: site.path, main });
+  const process = new ThreadkeeperProcess([root, JSON.stringify(optionsOf('old', pipelines))], {
+    cwd: site.path,
+    main,
+  });
   old = process;
   await eventually(() => process.stdout.includes('working'), PATIENCE);
 }
@@ -50,23 +54,25 @@ async function firstCount(): Promise<unknown> {
   return counts[0];
 }
 
-t('a window waits for feeders of the last release', async () => {
-  await startOld(copying('many', 'a'), copying('few', 'a'));
-  const counting = await site.startApp('new', optionsOf('new', [COUNTING]));
-  await counting.publish('many', BACKLOG);
-  await counting.publish('few', at(15));
-  assert.is(await firstCount(), BACKLOG.length);
-});
+for (const [release, root] of Object.entries(ROOTS)) {
+  t(`a window waits for feeders of ${release}`, async () => {
+    await startOld(root, copying('many', 'a'), copying('few', 'a'));
+    const counting = await site.startApp('new', optionsOf('new', [COUNTING]));
+    await counting.publish('many', BACKLOG);
+    await counting.publish('few', at(15));
+    assert.is(await firstCount(), BACKLOG.length);
+  });
 
-t('a merge of the last release waits for feeders of this one', async () => {
-  const feeding = await site.startApp('new', optionsOf('new', [copying('many', 'a'), copying('few', 'b')]));
-  await feeding.pause('many');
-  await feeding.publish('many', BACKLOG);
-  await feeding.publish('few', at(15));
-  const generator = { use: 'merge', options: { inputs: [{ topic: 'a' }, { topic: 'b' }] } };
-  await startOld({ ...COUNTING, topic: 'merged', generator });
-  await feeding.resume('many');
-  assert.is(await firstCount(), BACKLOG.length);
-});
+  t(`a merge of ${release} waits for feeders of this one`, async () => {
+    const feeding = await site.startApp('new', optionsOf('new', [copying('many', 'a'), copying('few', 'b')]));
+    await feeding.pause('many');
+    await feeding.publish('many', BACKLOG);
+    await feeding.publish('few', at(15));
+    const generator = { use: 'merge', options: { inputs: [{ topic: 'a' }, { topic: 'b' }] } };
+    await startOld(root, { ...COUNTING, topic: 'merged', generator });
+    await feeding.resume('many');
+    assert.is(await firstCount(), BACKLOG.length);
+  });
+}
 
 t.run();

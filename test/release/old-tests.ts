@@ -77,7 +77,21 @@ const NEW_IN_0_1_1 = [
   'unit/plugins/workflow/unbegun-steps',
 ];
 
+const NEW_IN_0_1_2 = [
+  'programs/reload-modules',
+  'programs/streams',
+  'scenario/advance-time',
+  'scenario/interrupted-children',
+  'scenario/merge-inputs',
+  'scenario/operator-values',
+  'scenario/reprocess-downstream',
+  'scenario/streams/operations',
+  'scenario/streams/stalls',
+  'scenario/streams/steps',
+];
+
 export const OLD_TESTS: Readonly<Record<Version, readonly string[]>> = {
+  '0.1.2': [...MANUAL, ...EXAMPLES, ...BEHAVIOUR, ...NEW_IN_0_1_1, ...NEW_IN_0_1_2],
   '0.1.1': [...MANUAL, ...EXAMPLES, ...BEHAVIOUR, ...NEW_IN_0_1_1],
   '0.1.0': [...MANUAL, ...EXAMPLES, ...BEHAVIOUR],
 };

@@ -1,18 +1,21 @@
 // timeout: 900s
-/** The last release and this build take turns on open windows, joins, lookups and dedupes. This build's copy notices what it has missed. */
+/**
+ * Earlier releases and this build take turns on open windows, joins, lookups and dedupes. Release 0.1.1 keeps no copy of that state on
+ * disk, so this build's copy must notice what it has missed.
+ */
 
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Runtime } from 'threadkeeper';
 import { eventually } from '../support/eventually.ts';
 import { filesWith } from '../support/marked-files.ts';
-import { builtRelease, entryFile, THIS_CHECKOUT } from '../support/releases.ts';
+import { builtRelease, entryFile, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('release/operator-state', { timeoutMs: 400_000 });
-const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease() };
+const ROOTS = { new: THIS_CHECKOUT, last: await builtRelease(), '0.1.1': await builtRelease(RELEASES['0.1.1']) };
 const HOUR_MS = 3_600_000;
 const ofType = (is: string) => ({ part: 'type', is });
 const OPERATORS = {
@@ -74,36 +77,37 @@ const paid = (key: string, minute: number) => [
   `lookup ${key} {"minute":${minute}}`,
 ];
 
-t('each release continues the windows, joins, lookups and dedupes that the other has left', async () => {
-  await deploy('old');
-  assert.equal(await send('order', ['a'], 0), ['dedupe a']);
-  await deploy('new');
-  assert.equal(await send('payment', ['a'], 1), paid('a', 0));
-  assert.equal(await send('order', ['b'], 2), ['dedupe b']);
-  await deploy('old');
-  assert.equal(await send('payment', ['b'], 3), paid('b', 2));
-  assert.equal(await send('order', ['c'], 4), ['dedupe c']);
-  await deploy('new');
-  assert.equal(await send('payment', ['a', 'c'], 5), [...paid('a', 0), ...paid('c', 4)].sort());
-  assert.equal(await send('order', ['d'], 61), ['dedupe d', 'window a 3', 'window b 2', 'window c 2']);
-  assert.not.match(lines.join(), 'restoring');
-});
+for (const old of ['last', '0.1.1'] as const)
+  t(`this build and the ${old} release continue each other's windows, joins, lookups and dedupes`, async () => {
+    await deploy(old);
+    assert.equal(await send('order', ['a'], 0), ['dedupe a']);
+    await deploy('new');
+    assert.equal(await send('payment', ['a'], 1), paid('a', 0));
+    assert.equal(await send('order', ['b'], 2), ['dedupe b']);
+    await deploy(old);
+    assert.equal(await send('payment', ['b'], 3), paid('b', 2));
+    assert.equal(await send('order', ['c'], 4), ['dedupe c']);
+    await deploy('new');
+    assert.equal(await send('payment', ['a', 'c'], 5), [...paid('a', 0), ...paid('c', 4)].sort());
+    assert.equal(await send('order', ['d'], 61), ['dedupe d', 'window a 3', 'window b 2', 'window c 2']);
+    assert.not.match(lines.join(), 'restoring');
+  });
 
-t('the copy notices a reprocess by the last release', async () => {
+t('the copy notices a reprocess by release 0.1.1', async () => {
   await deploy('new');
   await send('order', ['a'], 0);
-  await deploy('old');
+  await deploy('0.1.1');
   for (const name of NAMES) await app.reprocess(name, { from: 'end' });
   await deploy('new');
   assert.equal(await send('payment', ['a'], 1), ['dedupe a', 'lookup a null']);
   assert.equal(await send('order', ['d'], 61), ['dedupe d', 'window a 1']);
 });
 
-t('an erase by the last release leaves the key in no copy', async () => {
+t('an erase by release 0.1.1 leaves the key in no copy', async () => {
   const stores = () => filesWith(folder.path, 'secret').filter((path) => path.includes('stores'));
   await deploy('new');
   await send('order', ['secret', 'a'], 0);
-  await deploy('old');
+  await deploy('0.1.1');
   assert.is(stores().length, NAMES.length);
   await app.erase('secret');
   assert.equal(stores(), []);
@@ -119,7 +123,7 @@ t('the copy notices tombstones that compaction has removed meanwhile', async () 
   await send('order', ['deleted', 'a'], 0);
   const kafkaConfigs = { 'delete.retention.ms': '1' };
   await (await app.eventLog()).openTopic('lookup.state', { kafkaConfigs });
-  await deploy('old', quick);
+  await deploy('0.1.1', quick);
   await send('order', ['deleted'], 1, null);
   const isGone = async (): Promise<boolean> => (await send('order', others, 2)) && rowFiles().length === 0;
   await eventually(isGone, { withinMs: 120_000 });

@@ -1,12 +1,13 @@
-/** The hold delays no window that was prompt in the last release. Both builds play each situation on a simulated clock. */
+/** The hold delays no window that was prompt in 0.1.1, which has no hold. Both builds play each situation on a simulated clock. */
 
 import { pathToFileURL } from 'node:url';
 import type { CloudEvent } from 'threadkeeper';
 import type * as Testing from 'threadkeeper/testing';
-import { builtRelease, entryFile, THIS_CHECKOUT } from '../support/releases.ts';
+import { builtRelease, entryFile, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('release/prompt-windows', { timeoutMs: 240_000 });
+const OLD_ROOT = await builtRelease(RELEASES['0.1.1']);
 
 const SECONDS = 9;
 const HISTORY = Array.from({ length: 200 }, (_, n) => ({
@@ -82,8 +83,8 @@ async function play(root: string, situation: Situation): Promise<readonly number
 }
 
 for (const [name, situation] of Object.entries(SITUATIONS)) {
-  t(`windows close within a second of the last release's, ${name}`, async () => {
-    const [old, now] = [await play(await builtRelease(), situation), await play(THIS_CHECKOUT, situation)];
+  t(`windows close within a second of those of 0.1.1, ${name}`, async () => {
+    const [old, now] = [await play(OLD_ROOT, situation), await play(THIS_CHECKOUT, situation)];
     const seen = `they closed at ${old}, and now at ${now}`;
     assert.ok(old.length >= 2 && old.length === now.length, seen);
     assert.ok(

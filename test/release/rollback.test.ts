@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
-import { builtRelease, builtUnnumbered, THIS_CHECKOUT } from '../support/releases.ts';
+import { builtRelease, builtUnnumbered, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
@@ -17,7 +17,12 @@ import { appOf, CALLS_FILE, type Deploy, KEEP_MS } from './rollback-app.ts';
 
 const t = suite('release/rollback', { timeoutMs: 400_000 });
 const main = join(import.meta.dirname, 'rollback-app.js');
-const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease(), unnumbered: await builtUnnumbered() };
+const ROOTS = {
+  new: THIS_CHECKOUT,
+  old: await builtRelease(),
+  '0.1.1': await builtRelease(RELEASES['0.1.1']),
+  unnumbered: await builtUnnumbered(),
+};
 const ENDS = { stop: 'SIGTERM', kill: 'SIGKILL' } as const;
 const RENAMED = { child: { name: 'shipment', formerly: 'parcel' } };
 
@@ -139,10 +144,10 @@ async function finishRuns({ orders, children }: Web, { of = deploys - 1, childNa
   );
 }
 
-/** The unnumbered build would refuse the data if a start had raised its format. */
+/** Release 0.1.1 and the unnumbered build would refuse the data if this work had raised its format. */
 const TURNS = {
-  stop: ['old', 'new', 'old', 'new', 'unnumbered', 'new'],
-  kill: ['old', 'new', 'old', 'new'],
+  stop: ['old', 'new', 'old', 'new', '0.1.1', 'new', 'unnumbered', 'new'],
+  kill: ['old', 'new', 'old', 'new', '0.1.1', 'new'],
 } as const;
 
 for (const how of ['stop', 'kill'] as const)
