@@ -24,6 +24,7 @@ import { PROGRAMS, type ProgramName } from './behaviour/programs.ts';
 import { EXCEPTIONS } from './exceptions.ts';
 import { chooseOldTests } from './old-test-choice.ts';
 import { OLD_TESTS, TOO_SLOW, WITH_ANY_RELEASE } from './old-tests.ts';
+import { checkOracle } from './oracle/check.ts';
 import { findTypeBreaks } from './public-types.ts';
 import { redirectRelease } from './redirected-release.ts';
 
@@ -51,7 +52,7 @@ const command = new Command('node dist/test/release/main.js')
   .description('Check that what worked with a release still works. A build is a commit or a built checkout.')
   .argument(
     '[parts...]',
-    'run only "public-types", "behaviour", "behaviour/jobs", or the tests with such a part in their path',
+    'run only "public-types", "oracle", "behaviour", "behaviour/jobs", or the tests with such a part in their path',
   )
   .option('--release <build>', `the release (default: ${LAST_RELEASE})`)
   .option('--change <build>', 'the change (default: this checkout)')
@@ -77,7 +78,7 @@ function checkArguments(): void {
     if (build !== undefined && !isAvailable(build)) command.error(`${build} is neither a commit nor a checkout`);
   }
   const tests = filesOf([...Object.values(OLD_TESTS).flat(), ...WITH_ANY_RELEASE]);
-  const names = ['public-types', ...programs.map((name) => `behaviour/${name}`), ...tests];
+  const names = ['public-types', 'oracle', ...programs.map((name) => `behaviour/${name}`), ...tests];
   for (const part of command.args) {
     if (!names.some((name) => name.includes(part))) command.error(`no test of this stage has a path with ${part}`);
   }
@@ -195,6 +196,8 @@ async function compare(pair: Pair, compared: readonly string[]): Promise<void> {
   await runOldTests(pair, compared);
   // Our own tests often wait for their processes, and the load does not affect the comparison.
   await Promise.all([compareBehaviour(pair), runOwnTests(pair)]);
+  if (isWanted('oracle') && versionsFrom('0.1.2').includes(pair.version))
+    sum[(await checkOracle(pair, options)) ? 'passed' : 'failed'] += 1;
 }
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));

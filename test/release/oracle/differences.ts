@@ -1,0 +1,110 @@
+/** Compares what two builds have shown for one plan, and describes the first difference. */
+
+import type { Intended } from './intended.ts';
+import type { Observation } from './observations.ts';
+import { type Definition, MOVES, type Move, type Plan } from './plan.ts';
+import { codeOf } from './steps.ts';
+
+const SHOWN_LINES = 3;
+
+interface Line {
+  readonly move: number;
+  readonly text: string;
+}
+
+export interface Difference {
+  readonly definition: string;
+  readonly subject: string;
+  /** The move after which the builds first differ. */
+  readonly move: number;
+  /** The lines of the subject before the difference, and each build's from there. */
+  readonly both: readonly Line[];
+  readonly release: readonly Line[];
+  readonly change: readonly Line[];
+}
+
+export interface Seen {
+  readonly release: readonly Observation[];
+  readonly change: readonly Observation[];
+}
+
+/** One for each subject that differs, the earliest first. */
+export function differencesIn(plan: Plan, seen: Seen, intended: readonly Intended[]): Difference[] {
+  const [release, change] = [linesOf(plan, seen.release, intended), linesOf(plan, seen.change, intended)];
+  const differences = [...new Set([...release.keys(), ...change.keys()])].flatMap((name) => {
+    const [old, now] = [release.get(name) ?? [], change.get(name) ?? []];
+    const differs = (at: number) => old[at]?.move !== now[at]?.move || old[at]?.text !== now[at]?.text;
+    const first = [...(old.length > now.length ? old : now).keys()].find(differs);
+    if (first === undefined) return [];
+    const [definition, subject]: [string, string] = JSON.parse(name);
+    const move = Math.min(old[first]?.move ?? Infinity, now[first]?.move ?? Infinity);
+    return {
+      definition,
+      subject,
+      move,
+      both: old.slice(0, first),
+      release: old.slice(first),
+      change: now.slice(first),
+    };
+  });
+  return differences.sort((a, b) => a.move - b.move);
+}
+
+/** By definition and subject. */
+function linesOf(plan: Plan, seen: readonly Observation[], intended: readonly Intended[]): Map<string, Line[]> {
+  const subjects = new Map<string, Line[]>();
+  const unordered = new Set<Line[]>();
+  for (const one of seen) {
+    const definition = plan.definitions.find(({ name }) => name === one.definition);
+    const free = intended.filter(([where]) => definition && where(definition, one)).map(([, fields]) => fields);
+    if (free.includes('all')) continue;
+    const fields = Object.entries(one.fields).filter(([name]) => !free.flat().includes(name));
+    const name = JSON.stringify([one.definition, `${one.kind}s ${one.subject}`]);
+    const lines = subjects.get(name) ?? [];
+    lines.push({ move: one.move, text: JSON.stringify(Object.fromEntries(fields.sort(([a], [b]) => order(a, b)))) });
+    subjects.set(name, lines);
+    if (one.isUnordered) unordered.add(lines);
+  }
+  for (const lines of unordered) lines.sort((a, b) => a.move - b.move || order(a.text, b.text));
+  return subjects;
+}
+
+function order(a: string, b: string): number {
+  return Number(a > b) - Number(a < b);
+}
+
+export function describe(plan: Plan, { definition, subject, both, release, change }: Difference): string[] {
+  const shown = (who: string, lines: readonly Line[]) =>
+    lines.slice(0, SHOWN_LINES).map(({ move, text }) => `  ${who.padEnd(8)} move ${move}: ${text}`);
+  const rest = (who: string, lines: readonly Line[]) =>
+    lines.length > 0 ? shown(who, lines) : [`  ${who.padEnd(8)} nothing more`];
+  return [
+    ...plan.definitions.filter(({ name }) => name === definition).flatMap((one) => describeDefinition(plan, one)),
+    `first difference, in the ${subject}:`,
+    ...shown('both', both.slice(-SHOWN_LINES)),
+    ...rest('release', release),
+    ...rest('change', change),
+  ];
+}
+
+export function describeDefinition({ changesBuild }: Plan, definition: Definition): string[] {
+  const { name, steps, inputs, settings, moves, backlog } = definition;
+  const [first = [], second = []] = moves.map((half, at) =>
+    half.map((move, own) => `${at * MOVES[0] + own + 1} ${textOf(move)}`),
+  );
+  const left = backlog === null ? '' : backlog.isBegun ? ' in the middle of a backlog' : ' with an unread backlog';
+  return [
+    `definePipeline("${name}", (from) => {`,
+    ...codeOf(steps).map((line) => `  ${line}`),
+    '});',
+    `partitions: ${inputs.map(({ topic, partitions }) => `${partitions} in ${topic}`).join(', ')}`,
+    `settings: ${JSON.stringify(settings)}`,
+    `moves: ${[...first, `${changesBuild ? 'change of the build' : 'restart'}${left}`, ...second].join('; ')}`,
+  ];
+}
+
+function textOf(move: Move): string {
+  if (move.type === 'setState') return `setState ${move.key} ${JSON.stringify(move.state)}`;
+  if (move.type === 'advanceTime') return `advanceTime ${new Date(move.timeMs).toISOString()}`;
+  return move.type === 'redrive' && move.isRepaired ? 'redrive while no function fails' : move.type;
+}

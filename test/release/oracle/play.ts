@@ -1,0 +1,170 @@
+/** Plays one half of a plan in a real app, and notes what a user can see. It knows only the public entry points. */
+
+import { setTimeout as delay } from 'node:timers/promises';
+import type { App, PipelineStatus } from 'threadkeeper';
+import { propertiesOf } from '../../../core/kit/properties.ts';
+import type { Build } from './build.ts';
+import type { Setting } from './functions.ts';
+import { markOutputs, type Observation, readLetters, readOutputs, readStates } from './observations.ts';
+import { type Definition, type Events, MOVES, type Move, type Plan } from './plan.ts';
+import { OUTPUTS } from './random-steps.ts';
+import { addSteps } from './steps.ts';
+
+/** No timeout may depend on the machine's load. */
+const PATIENCE_MS = 300_000;
+const POLL_MS = 10;
+
+export type Half = 0 | 1;
+
+interface Running extends Definition {
+  readonly setting: Setting;
+}
+
+/** @param folder  has the data that the first half has left */
+export async function playHalf(build: Build, plan: Plan, half: Half, folder: string): Promise<Observation[]> {
+  const all = plan.definitions.map((one) => ({ ...one, setting: { unitMs: one.unitMs, isBroken: !one.blocks } }));
+  const app = appOf(build, all, folder);
+  const seen: Observation[] = [];
+  try {
+    await app.start();
+    const first = half === 0 ? 1 : MOVES[0] + 1;
+    let before: readonly PipelineStatus[] = [];
+    for (let at = 0; at < MOVES[half]; at += 1) {
+      await Promise.all(all.map((one) => makeMove(app, one, one.moves[half][at] ?? { type: 'nothing' })));
+      const statuses = await settle(app, all);
+      for (const one of all) {
+        one.setting.isBroken = !one.blocks;
+        seen.push(...(await readStates(app, one, first + at)));
+        // Counts begin again at a start, and the stop may have come at any point of the backlog.
+        if (!(half === 1 && at === 0 && one.backlog?.isBegun)) seen.push(countsOf(one, first + at, before, statuses));
+      }
+      before = statuses;
+      await markOutputs(app, first + at);
+    }
+    const last = first + MOVES[half] - 1;
+    for (const one of all) seen.push(...(await readLetters(app, one, last)));
+    if (half === 0) await leaveBacklogs(app, all);
+    else seen.push(...(await readOutputs(app, all, last)));
+  } finally {
+    await app.stop();
+  }
+  return seen;
+}
+
+function appOf(build: Build, all: readonly Running[], cwd: string): App {
+  const handlers = all.map(({ name, steps, setting }) =>
+    build.streams.definePipeline(name, (from) => addSteps(from, steps, build, setting)),
+  );
+  const inputs = all.flatMap((one) => one.inputs.map(({ topic, partitions }) => [topic, partitions] as const));
+  const topics = [...inputs, ...Object.entries(OUTPUTS)].map(([name, partitions]) => [name, { partitions }]);
+  const config = {
+    // No machine crashes here, and syncs would take most of the time.
+    ensemble: { forceSync: false },
+    propagator: { use: 'log', options: { fsync: false } },
+    topics: Object.fromEntries(topics),
+    pipelines: all.map(({ name, settings }) => ({ name, ...settings })),
+  };
+  const log = (level: string, message: string) => console.error(level, message);
+  return build.main.defineApp({ handlers, config, cwd, env: {}, signals: false, connectTimeoutMs: PATIENCE_MS, log });
+}
+
+async function makeMove(app: App, one: Running, move: Move): Promise<void> {
+  const { name } = one;
+  switch (move.type) {
+    case 'nothing':
+      return;
+    case 'resume':
+      return await app.resume(name);
+    case 'publish':
+      if (move.isPaused) await app.pause(name);
+      await publish(app, move.events);
+      return move.isPaused ? await app.resume(name) : undefined;
+    case 'publish and idle':
+      await publish(app, move.events);
+      await app.catchUp(name);
+      return await until(async () => ((await app.statusOf(name)).eventTime ?? []).every(hasNothingOpen));
+    case 'setState':
+      return await app.setState(name, move.key, { state: move.state });
+    case 'advanceTime':
+      return await app.advanceTime(name, move.timeMs);
+    case 'redrive':
+      one.setting.isBroken &&= !move.isRepaired;
+      return await redriveOne(app, name, move.choice);
+  }
+}
+
+function hasNothingOpen({ nextCloseMs }: { readonly nextCloseMs: number | null }): boolean {
+  return nextCloseMs === null;
+}
+
+async function publish(app: App, events: Events): Promise<void> {
+  await Promise.all(Object.entries(events).map(([topic, list]) => list.length > 0 && app.publish(topic, list)));
+}
+
+/** Several would come in the order in which their partitions happened to fail. */
+async function redriveOne(app: App, name: string, choice: number): Promise<void> {
+  const ids = (await app.deadLetters(name)).map(({ event }) => String(propertiesOf(event).id));
+  const unique = ids.filter((id) => ids.indexOf(id) === ids.lastIndexOf(id)).sort();
+  const id = unique[choice % unique.length];
+  if (id !== undefined) await app.redrive(name, { filter: { id } });
+}
+
+/** `catchUp` alone waits neither for a redriven event, nor in every release for a busy key. */
+async function settle(app: App, all: readonly Definition[]): Promise<readonly PipelineStatus[]> {
+  for (;;) {
+    await Promise.all(all.map(({ name }) => app.catchUp(name)));
+    // A status is no snapshot: work may have moved on to a part that it had already asked. So it takes two.
+    const [first, second] = [await app.status(), await app.status()];
+    if ([first, second].every(({ pipelines }) => pipelines.pipelines.every(isQuiet))) return second.pipelines.pipelines;
+    await delay(POLL_MS);
+  }
+}
+
+function isQuiet({ inFlight, work }: PipelineStatus): boolean {
+  return inFlight + (work?.waiting ?? 0) + (work?.delayed ?? 0) + (work?.running ?? 0) === 0;
+}
+
+async function until(isDone: () => Promise<boolean>): Promise<void> {
+  while (!(await isDone())) await delay(POLL_MS);
+}
+
+/** What `status` has counted during this move. */
+function countsOf({ name }: Definition, move: number, ...both: (readonly PipelineStatus[])[]): Observation {
+  const [before = {}, after = {}] = both.map((statuses): Record<string, number | undefined> => {
+    const { discarded, skipped, expired, deadLetters } = statuses.find((one) => one.name === name) ?? {};
+    return { ...discarded, skipped, expired, deadLetters };
+  });
+  const added = Object.entries(after).map(([what, count = 0]) => [what, count - (before[what] ?? 0)] as const);
+  const fields = Object.fromEntries(added.filter(([, count]) => count !== 0));
+  return { definition: name, kind: 'count', subject: 'in status', move, fields };
+}
+
+async function leaveBacklogs(app: App, all: readonly Running[]): Promise<void> {
+  for (const { name, backlog } of all) {
+    if (backlog === null) continue;
+    await app.pause(name);
+    await publish(app, backlog.events);
+  }
+  const begun = all.filter(({ backlog }) => backlog?.isBegun);
+  await Promise.all(begun.filter(({ blocks }) => blocks).map((one) => runUntilBlocked(app, one)));
+  await Promise.all(begun.filter(({ blocks }) => !blocks).map((one) => begin(app, one)));
+}
+
+async function runUntilBlocked(app: App, { name, setting }: Running): Promise<void> {
+  setting.isBroken = true;
+  await app.resume(name);
+  await until(async () => {
+    const status = await app.statusOf(name);
+    return status.stoppedPartitions.length > 0 || isQuiet(status);
+  });
+}
+
+/** Resolves soon after the first commit. How much is left then differs from run to run, and must not show in any result. */
+async function begin(app: App, { name }: Running): Promise<void> {
+  const { handled } = await app.statusOf(name);
+  await app.resume(name);
+  await until(async () => {
+    const status = await app.statusOf(name);
+    return status.handled > handled || isQuiet(status);
+  });
+}

@@ -1,0 +1,94 @@
+/** Draws the events of one input: in order, out of order, late, repeated, expired, unreadable, and far in the future. */
+
+import type { EventInit } from 'threadkeeper/plugin';
+import type { Prng } from '../../simulation/prng.ts';
+import { someOf } from './random-steps.ts';
+
+/** Shortly before summer time begins in Berlin, and long before any run, so the system clock decides nothing. */
+export const START_MS = Date.parse('2020-03-24T00:00:00Z');
+/** How many units of time a round covers. */
+export const ROUND_UNITS = 14;
+export const KEYS = ['ada', 'bob', 'cy', '7', 'é/ö'];
+/** It accepts the first of `FUTURES`, and not the second. */
+export const FAR_AHEAD_MS = 1e13;
+const FUTURES = ['2200-01-01T00:00:00Z', '9000-01-01T00:00:00Z'].map(Date.parse);
+
+export interface Input {
+  readonly topic: string;
+  readonly partitions: number;
+  /** Its definition takes the time from the data. */
+  readonly hasOwnTime: boolean;
+  readonly hasSchema: boolean;
+}
+
+export interface EventRules extends Input {
+  /** The name of its definition. */
+  readonly owner: string;
+  readonly unitMs: number;
+  readonly isInOrder: boolean;
+  /** No two keys have an event of the same time. */
+  readonly avoidsTies: boolean;
+  /** No event fails for good. */
+  readonly isReadable: boolean;
+}
+
+export interface Round {
+  readonly number: number;
+  /** It may have an event that moves the time beyond all others. */
+  readonly isLast: boolean;
+}
+
+export function drawEvents(dice: Prng, rules: EventRules, round: Round): readonly EventInit[] {
+  const units = Array.from({ length: dice.chance(0.05) ? 0 : dice.between(8, 22) }, () => dice.below(ROUND_UNITS));
+  const drawn = units
+    .sort((a, b) => a - b)
+    .map((unit) => {
+      const behind = rules.isInOrder ? 0 : dice.pick([0, 0, 0, 0, 0, 0, 1, 2, dice.between(3, 14)]);
+      return placed(dice, rules, START_MS + (round.number * ROUND_UNITS + unit - behind) * rules.unitMs);
+    });
+  if (rules.isInOrder) drawn.sort((a, b) => a.timeMs - b.timeMs);
+  const events: EventInit[] = [];
+  for (const place of drawn) {
+    events.push(eventAt(dice, rules, `${rules.topic}.${round.number}.${events.length}`, place));
+    if (!rules.isInOrder && dice.chance(0.08)) events.push(dice.pick(events));
+  }
+  // At the end of its partition, it holds up no other event in a merge, however much that reads at once.
+  if (round.isLast && dice.chance(0.4))
+    events.push(eventAt(dice, rules, `${rules.topic}.future`, placed(dice, rules, dice.pick(FUTURES))));
+  return events;
+}
+
+interface Place {
+  /** Null for none. */
+  readonly key: string | null;
+  readonly timeMs: number;
+}
+
+/** Most times are on the edges of windows, or one millisecond off. */
+function placed(dice: Prng, { partitions, avoidsTies }: EventRules, timeMs: number): Place {
+  const key = dice.pick([...KEYS, ...KEYS.slice(0, 2)]);
+  // An event without a key may go to any partition.
+  if (partitions === 1 && dice.chance(0.06)) return { key: null, timeMs };
+  return { key, timeMs: timeMs + (avoidsTies ? KEYS.indexOf(key) - 1 : dice.pick([0, 0, 0, 0, -1, 1])) };
+}
+
+function eventAt(dice: Prng, rules: EventRules, id: string, { key, timeMs }: Place): EventInit {
+  const { owner, hasOwnTime, hasSchema, isReadable } = rules;
+  const faults = [...(hasOwnTime ? [{ at: 'never' }] : []), ...(hasSchema ? [{ isInvalid: true }] : [])];
+  const fault = !isReadable && faults.length > 0 && dice.chance(0.03) ? dice.pick(faults) : null;
+  const value = { n: dice.below(100), list: [dice.below(10)], ...(hasOwnTime && { at: timeMs }), ...fault };
+  const isEmpty = fault === null && dice.chance(0.08);
+  // An unreadable event is first in the order of times, so it delays no other.
+  const isTimeUsed = isEmpty || (!hasOwnTime && fault === null);
+  const expiresat = dice.pick(['2001-01-01T00:00:00Z', '2999-01-01T00:00:00Z']);
+  return {
+    id,
+    source: `/${owner}`,
+    type: dice.pick(['reading', 'order']),
+    time: new Date(isTimeUsed ? timeMs : Date.parse('2010-01-01')).toISOString(),
+    ...(key !== null && { partitionkey: key, firstkey: key }),
+    ...someOf(dice, { subject: `about ${id}`, dataschema: 'urn:reading', flagged: true }, 0.15),
+    ...someOf(dice, { expiresat }, 0.06),
+    ...(isEmpty ? someOf(dice, { data: null }) : { data: value }),
+  };
+}
