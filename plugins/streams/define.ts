@@ -4,7 +4,7 @@ import { messageOf, type StepFlow } from 'threadkeeper/plugin';
 import { STEPS_OPERATOR, STEPS_OPTIONS } from '../../core/events/plan/outline.ts';
 import { KEEP_RECIPE, mergeRecipe } from './around.ts';
 import { callsOf } from './builder.ts';
-import { describeSteps, type Graph, graphOf } from './graph.ts';
+import { describeSteps, type Graph, graphOf, typesOf } from './graph.ts';
 import { operatorOf } from './operator.ts';
 import type { From, KeptIn, Other, PipelineDefinition } from './types.ts';
 
@@ -66,9 +66,14 @@ function flowOf({ nodes, sources, clock, discarded, isMerged }: Graph): StepFlow
   const written = nodes.flatMap(({ kind, name, plan }) =>
     kind === 'to' ? { topic: plan.topic ?? null, option: name, gets: 'some' as const } : [],
   );
+  const ends = nodes.filter(({ kind }) => kind === 'to');
+  // The next step is the handler of `keep`.
+  const untyped = [null, discarded].map((topic) => ({ topic, own: null }));
+  const typed = ends.map((node) => ({ topic: node.plan.topic ?? null, own: typesOf(nodes, node) }));
   const retimes = !isMerged && sources.some(({ plan }) => plan.hasOwnTime);
   return {
     outputs: [...written, { topic: discarded, option: 'discarded', gets: 'discarded' }],
+    types: { outputs: [...typed, ...untyped], ...(clock !== null && { clock: { all: [] } }) },
     reshapes: true,
     rekeys: nodes.some(({ kind }) => kind === 'keyBy'),
     ...(retimes ? { timeFrom: 'part' } : { keepsTime: true }),

@@ -147,6 +147,18 @@ function isTable(nodes: readonly Node[], source: number): boolean {
   return feedsRows;
 }
 
+/** These pass a value on in the event that it came with. */
+const KEEP_TYPE: readonly Kind[] = ['filter', 'map', 'flatMap', 'keyBy', 'merge', 'dedupe', 'to'];
+
+/** The types that the events of a step can have. Null: any. */
+export function typesOf(nodes: readonly Node[], { kind, plan, inputs }: Node): readonly string[] | null {
+  if (plan.type != null) return [plan.type];
+  if (kind === 'window' || kind === 'join') return [kind];
+  if (!KEEP_TYPE.includes(kind)) return null;
+  const all = nodes.filter(({ at }) => inputs.includes(at)).map((input) => typesOf(nodes, input));
+  return all.includes(null) ? null : all.flatMap((types) => types ?? []);
+}
+
 /** For `status`. */
 export function outlinesOf({ nodes }: Graph): readonly StepOutline[] {
   return nodes.map(({ name, kind, inputs, plan: { topic, hasState = false } }) => ({

@@ -73,6 +73,8 @@ export interface StepPlan {
   readonly name?: string | null;
   /** Of `from` and `to`. */
   readonly topic?: string;
+  /** Of `to`: the type that it gives its events. */
+  readonly type?: string | null;
   readonly hasState?: boolean;
   /** It emits early or amended results. */
   readonly repeatsResults?: boolean;

@@ -1,5 +1,7 @@
 /** What a step declares about the way of its events. Planning and `config lint` know a step only by this. */
 
+import type { StepTypes } from './type-flows.ts';
+
 /** Where a step sends events, given its options. `config lint` checks the topics by it, and a reload orders the pipelines by it. */
 export interface StepFlow {
   readonly outputs?: readonly {
@@ -37,6 +39,8 @@ export interface StepFlow {
   readonly isEarly?: boolean;
   /** @internal For operators: regular expressions for the types by which it tells its inputs apart. */
   readonly selectsTypes?: readonly string[];
+  /** @internal For a definition: the types of the events that it writes. */
+  readonly types?: StepTypes;
   /** For generators: the part of an event that becomes its key, such as `data.user`. Null: its events have no key. */
   readonly keyedBy?: string | null;
   /** @internal For `merge`: the topics that it reads, each with the parts that become the key and the time. */

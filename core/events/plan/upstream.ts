@@ -3,6 +3,7 @@
  */
 
 import { inputsOf, isReader, outputsOf, type PipelineShape, sideOutputsOf } from './config-shape.ts';
+import type { TypeFlow } from './type-flows.ts';
 
 /** One half of a pipeline. */
 export interface Feeder<Pipeline> {
@@ -10,6 +11,8 @@ export interface Feeder<Pipeline> {
   readonly kind: 'source' | 'merge' | 'reader';
   readonly reads: readonly string[];
   readonly writes: readonly string[];
+  /** For a reader. Absent if no process has described it. */
+  readonly types?: TypeFlow | undefined;
 }
 
 /** All that another pool knows of a feeder. It is JSON. */

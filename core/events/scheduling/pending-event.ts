@@ -13,6 +13,7 @@
 
 import { InvariantViolation, invariant } from '../../kit/assert.ts';
 import type { Delivery } from '../contracts.ts';
+import type { Instant } from '../envelope/event-times.ts';
 import { deliveryIn, type StoredEvent } from '../state/record-format.ts';
 import type { Rank } from '../tenants/lane.ts';
 import type { DueItem } from './due-queue.ts';
@@ -130,6 +131,8 @@ export class PendingEvent implements DueItem {
   expiresAtMs: number | null | undefined = undefined;
   /** When it joined its key's queue, in elapsed time. */
   joinedMs = 0;
+  /** When its last attempt was handed to the runner. */
+  started: Instant | null = null;
   /** Increases along a queue. */
   sequence = 0;
   /** Null unless tenants or priorities decide the order. */

@@ -4,25 +4,17 @@
  * Events finish in any order, so a time counts only once all earlier events of its partition are finished too.
  */
 
-/**
- * `kept`     no event has an earlier time than the one that caused it
- * `stamped`  the events have no time, or the handler reads it from the clock
- * `changed`  anything else
- */
-export type Timing = 'kept' | 'stamped' | 'changed';
+import { type InputSpan, TimeHabits } from './time-habits.ts';
 
 /** Neighbouring offsets share an entry. */
 const SPAN_OFFSETS = 16;
 /** Beyond this, the oldest entry is dropped. That only makes the horizon move later. */
 const SPANS_MAX = 4096;
-/** A time that was read from the clock is committed within this time. */
-const PRESENT_MS = 1000;
 
 export interface Emission {
   /** Of the event that caused it. Null if that is one of a batch with several partitions. */
   readonly from: { readonly partition: number; readonly offset: number } | null;
-  /** The earliest and the latest time of the events that may have caused it. */
-  readonly inputs: { readonly firstMs: number; readonly lastMs: number };
+  readonly inputs: InputSpan;
   /** Null if it has no time. */
   readonly timeMs: number | null;
 }
@@ -47,31 +39,20 @@ interface Partition {
 }
 
 export class EmittedTimes {
+  /** The events of this run. */
   count = 0;
-  /** Whether a timer, a task or a tick has emitted a time. */
-  #hasOtherTimes = false;
-  #timing: Timing | null = null;
-  /** Whether its last telling event had the present time, although its input was older. */
-  #readsClock = false;
-  /** Whether it has ever passed on a time of the past. */
-  #keepsPast = false;
+  readonly habits = new TimeHabits();
   readonly #partitions = new Map<number, Partition>();
 
-  /** Null before the first event. */
-  get timing(): Timing | null {
-    if (this.#readsClock && !this.#keepsPast) return 'stamped';
-    return this.#timing ?? (this.count > 0 && !this.#hasOtherTimes ? 'stamped' : null);
-  }
-
-  /** For an event of a timer, a task or a tick. Those hold nothing, so they only tell of a pipeline that emits nothing else. */
+  /** For an event of a timer, a task or a tick. */
   addOther(hasTime: boolean): void {
     this.count += 1;
-    this.#hasOtherTimes ||= hasTime;
+    this.habits.note(hasTime ? 'other timed' : 'other untimed');
   }
 
   add(emission: Emission, { nowMs, futureMs }: Record<'nowMs' | 'futureMs', number>): void {
-    const { from, timeMs } = emission;
-    this.#noteTiming(emission, nowMs);
+    const { from, inputs, timeMs } = emission;
+    this.habits.onEmitted(timeMs, inputs, nowMs);
     this.count += 1;
     const ownMs = timeMs ?? nowMs;
     // A time from a wrong clock says nothing about the events behind it.
@@ -103,15 +84,6 @@ export class EmittedTimes {
     partition.reported = partition.emitted;
     const { horizonMs, lastMs, emitted } = partition;
     return { horizonMs, lastMs, emitted };
-  }
-
-  #noteTiming({ inputs, timeMs }: Emission, nowMs: number): void {
-    const timing = timeMs === null ? 'stamped' : timeMs >= inputs.firstMs ? 'kept' : 'changed';
-    this.#timing = (this.#timing ?? timing) === timing ? timing : 'changed';
-    if (timeMs === null) return;
-    const isPresent = Math.abs(nowMs - timeMs) <= PRESENT_MS;
-    if (!isPresent || timeMs > inputs.lastMs + PRESENT_MS) this.#readsClock = isPresent;
-    this.#keepsPast ||= !isPresent && timeMs <= inputs.lastMs;
   }
 
   #partition(number: number): Partition {

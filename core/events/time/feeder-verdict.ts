@@ -29,6 +29,8 @@ export interface FeederFacts {
 }
 
 export interface HoldFacts {
+  /** Its events are dropped before they come to a clock. */
+  readonly isDropped: boolean;
   /** Its events get their time when they are emitted, and no later step changes that. */
   readonly isStamped: boolean;
   /** What it has last emitted was behind the watermark already. */
@@ -47,6 +49,7 @@ const isStopped = (condition: Condition): boolean => condition === 'paused' || c
 
 /** When a feeder holds nothing. The first row that applies counts. */
 const EXCUSES = {
+  dropped: ({ isDropped }) => isDropped,
   stamped: ({ isStamped }) => isStamped,
   bypassed: ({ isBypassed }, { condition }) => isBypassed && isStopped(condition),
   behind: ({ isBehind }, { hasLeft }) => isBehind && hasLeft,

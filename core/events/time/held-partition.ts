@@ -7,6 +7,7 @@
 import type { TimeLimits } from '../operators/time-limits.ts';
 import { earlier, type Holds, NOT_PENDING, type Outlook, type Pending } from '../operators/timed-operator.ts';
 import { Marks } from './marks.ts';
+import { OverdueWatch } from './overdue.ts';
 
 export type HoldLimits = Pick<TimeLimits, 'clearedMs' | 'silentUntilMs' | 'pendingMs'>;
 /** One for each `window` and `join` of the pipeline, in order. */
@@ -40,6 +41,9 @@ export class HeldPartition {
   passed = 0;
   /** No pipeline can reorder its events. A hold would only let the speed decide which of the outside's late events count. */
   isInOrder = false;
+  /** As of the last `watch`: whether the hold has kept a live result back for long. */
+  isOverdue = false;
+  readonly #overdue = new OverdueWatch();
   readonly #holds: readonly Holds[];
   /** That of the last commit, and then those of the batches that wait for theirs. */
   #outlooks: Outlooks[];
@@ -126,6 +130,16 @@ export class HeldPartition {
       const silentMs = nowMs - atMs;
       return Math.min(silentMs, runningMs) >= (idleMs ?? Infinity) && newestMs + silentMs - outOfOrderMs >= heldDueMs;
     });
+  }
+
+  /** Call it after each regular tick. */
+  watch(now: { readonly nowMs: number; readonly elapsedMs: number }): void {
+    this.#lift();
+    const { outlooks, read } = this;
+    const held = outlooks.flatMap((outlook, at) =>
+      this.#holds[at] === 'watermark' ? { outlook, watermarkMs: this.watermarkOf(at) } : [],
+    );
+    this.isOverdue = this.#overdue.take({ ...now, first: outlooks[0] ?? null, held, read });
   }
 
   /** As far as the hold allows it now. */

@@ -13,9 +13,18 @@
  */
 
 import { earlier, NOT_PENDING, type Pending } from '../operators/timed-operator.ts';
-import type { PartitionTimes, Timing } from './emitted-times.ts';
+import type { PartitionTimes } from './emitted-times.ts';
 import { type Condition, judgeFeeder, type Verdict } from './feeder-verdict.ts';
 import { Marks } from './marks.ts';
+import type { Timing } from './time-habits.ts';
+import type { Reach } from './type-reach.ts';
+
+/** Of a feeder that takes its times from the clock. Both are by that clock. */
+export interface Calls {
+  readonly nowMs: number;
+  /** The earliest time that the calls under way may emit. Later calls read a later one. */
+  readonly earliestMs: number;
+}
 
 /** The way from one partition of a feeder's input to one of its outputs. */
 export interface Lane extends PartitionTimes {
@@ -36,6 +45,10 @@ export interface Lane extends PartitionTimes {
   readonly isUnproven?: boolean;
   /** Null unless it has a clock of its own. Its horizon then holds in whatever order its input comes. */
   readonly pending: Pending | null;
+  /** Absent unless it takes its times from the clock. Its backlog then holds nothing. */
+  readonly calls?: Calls | undefined;
+  /** Default: `all`. */
+  readonly reach?: Reach | undefined;
 }
 
 export interface Look {
@@ -106,6 +119,8 @@ interface Memory {
   /** For the clearance: the offset that it has to reach, and then what it had stored at that moment. */
   wanted: number | null;
   passed: Pending | null;
+  /** The time of its own clock at which `wanted` was set. */
+  wantedAtMs: number | null;
 }
 
 export class Survey {
@@ -118,7 +133,7 @@ export class Survey {
 
   take(look: Look): SurveyResult {
     const { topic, keepsTime } = look.reader;
-    const retimed = retimedTopics(look);
+    const retimed = retimedTopics(look.lanes, look.reader);
     const flows = new Map<string, Flow>();
     const givenUp = new Set<string>();
     const memories = look.lanes.map((lane) => this.#remember(lane, look));
@@ -129,10 +144,12 @@ export class Survey {
       const verdict = judge(memory, look, retimed);
       memory.isGivenUp ||= verdict.type === 'ignored' && verdict.excuse === 'stuck';
       if (memory.isGivenUp) givenUp.add(pipeline);
-      flows.set(output, joined(flows.get(output) ?? NO_FLOW, flowOf(memory, { look, before, verdict })));
+      const calls = retimed.has(output) ? undefined : memory.lane.calls;
+      const own = flowOf(memory, { look, before, verdict, calls });
+      flows.set(output, joined(flows.get(output) ?? NO_FLOW, own));
     }
     const flow = flows.get(topic) ?? NO_FLOW;
-    if (flow.waitsFor === null) for (const memory of memories) memory.wanted = memory.passed = null;
+    if (flow.waitsFor === null) for (const memory of memories) memory.wanted = memory.wantedAtMs = memory.passed = null;
     return {
       horizonMs: keepsTime ? horizonOf(flow) : -Infinity,
       waitsFor: flow.waitsFor,
@@ -165,7 +182,7 @@ export class Survey {
 
 function newMemory(lane: Lane, { reader, startEnds }: Look): Memory {
   const restEnds = lane.output === reader.topic ? (startEnds.get(lane.pipeline) ?? null) : null;
-  const unknown = { movedMs: null, quietEnds: null, wanted: null, passed: null };
+  const unknown = { movedMs: null, quietEnds: null, wanted: null, wantedAtMs: null, passed: null };
   return { marks: new Marks(), lane, isBehind: false, isGivenUp: false, restEnds, ...unknown };
 }
 
@@ -190,11 +207,31 @@ function hasArrived({ output }: Lane, look: Look): boolean {
 }
 
 /** The topics whose times are not those that the next clock gets. */
-function retimedTopics({ lanes, reader }: Look): ReadonlySet<string> {
+function retimedTopics(lanes: readonly Lane[], reader: Pick<ReaderFacts, 'topic' | 'keepsTime'>): ReadonlySet<string> {
   const retimed = new Set(reader.keepsTime ? [] : [reader.topic]);
   for (const { input, output, timing, pending } of lanes.toReversed())
     if (timing !== 'kept' || (retimed.has(output) && pending === null)) retimed.add(input);
   return retimed;
+}
+
+/**
+ * For `merge`, which needs no marks. The events that a feeder has left may get their time from the clock on their way to the reader.
+ * @returns for a pipeline, the earliest time that they can then have. -Infinity if they may keep their own
+ */
+export function restampedFrom(
+  lanes: readonly Lane[],
+  reader: Pick<ReaderFacts, 'topic' | 'keepsTime'>,
+): (pipeline: string) => number {
+  const retimed = retimedTopics(lanes, reader);
+  const byTopic = new Map([[reader.topic, -Infinity]]);
+  const byPipeline = new Map<string, number>();
+  for (const { pipeline, input, output, calls } of lanes.toReversed()) {
+    const isStamping = calls !== undefined && !retimed.has(output);
+    const fromMs = isStamping ? calls.earliestMs : (byTopic.get(output) ?? -Infinity);
+    byTopic.set(input, Math.min(byTopic.get(input) ?? Infinity, fromMs));
+    byPipeline.set(pipeline, Math.min(byPipeline.get(pipeline) ?? Infinity, fromMs));
+  }
+  return (pipeline) => byPipeline.get(pipeline) ?? -Infinity;
 }
 
 interface Step {
@@ -207,11 +244,13 @@ function judge(memory: Memory, look: Look, retimed: ReadonlySet<string>): Verdic
   const { lane, restEnds, movedMs } = memory;
   const { isOvertaken } = look.reader;
   const isRetimed = retimed.has(lane.output);
+  const calls = isRetimed ? undefined : lane.calls;
   const hold = {
+    isDropped: lane.reach === 'none',
     isStamped: lane.timing === 'stamped' && !isRetimed,
     isBehind: memory.isBehind && !isRetimed,
     isBypassed: hasReadBeyond(restEnds, look),
-    stuckMs: look.elapsedMs - (movedMs ?? look.elapsedMs),
+    stuckMs: calls === undefined ? look.elapsedMs - (movedMs ?? look.elapsedMs) : calls.nowMs - calls.earliestMs,
     isOvertaken: isOvertaken || memory.isGivenUp,
     isAtRest: look.isAtRest,
   };
@@ -228,8 +267,8 @@ function isTrusted(memory: Memory, look: Look): boolean {
 }
 
 function ownPendingOf(memory: Memory, look: Look): Pending {
-  const { pending, isUnproven } = memory.lane;
-  if (pending === null) return NOT_PENDING;
+  const { pending, isUnproven, reach } = memory.lane;
+  if (pending === null || reach === 'unstored') return NOT_PENDING;
   return isUnproven && !isTrusted(memory, look) ? backdated(pending) : pending;
 }
 
@@ -237,10 +276,17 @@ function backdated({ fromMs }: Pending): Pending {
   return { timeMs: fromMs, fromMs };
 }
 
-function flowOf(memory: Memory, { look, before, verdict }: Step & { readonly verdict: Verdict }): Flow {
+interface JudgedStep extends Step {
+  readonly verdict: Verdict;
+  /** Undefined unless the reader's clock gets the times that the lane takes from the clock. */
+  readonly calls: Calls | undefined;
+}
+
+function flowOf(memory: Memory, { look, before, verdict, calls }: JudgedStep): Flow {
   const { lane } = memory;
   const { pipeline, horizonMs: newestMs } = lane;
   if (verdict.type === 'ignored') return { ...NO_FLOW, newestMs };
+  if (calls !== undefined) return flowOfCalls(memory, calls, { look, verdict });
   const lowMs = lowOf(memory, { look, before });
   const { waitsFor, pending, pendingIn } = before ?? NO_FLOW;
   memory.wanted = waitsFor === null ? Math.min(memory.wanted ?? Infinity, endOf(lane, look)) : null;
@@ -253,6 +299,18 @@ function flowOf(memory: Memory, { look, before, verdict }: Step & { readonly ver
     { lowMs, newestMs, waitsFor, pending: handedOn, pendingIn },
     { ...NO_FLOW, waitsFor: own, pending: memory.passed ?? NOT_PENDING, pendingIn: pipeline },
   );
+}
+
+/** Whatever it has left or stored gets a later time. So the clearance waits only for the calls that were under way when it began. */
+function flowOfCalls(memory: Memory, calls: Calls, { look, verdict }: Pick<JudgedStep, 'look' | 'verdict'>): Flow {
+  const { lane } = memory;
+  const { pipeline, horizonMs: newestMs } = lane;
+  memory.wantedAtMs ??= calls.nowMs;
+  if (calls.earliestMs >= memory.wantedAtMs) memory.passed ??= NOT_PENDING;
+  const cause = verdict.type === 'waits' ? verdict.cause : `pipeline ${pipeline} has a call under way`;
+  const isOver = isDone(lane, look) && calls.earliestMs >= calls.nowMs;
+  const waitsFor = memory.passed === null && !look.isAtRest ? { pipeline, cause } : null;
+  return { ...NO_FLOW, lowMs: isOver ? Infinity : calls.earliestMs, newestMs, waitsFor };
 }
 
 /** The earliest time that the lane may still emit from what is in the app now. */

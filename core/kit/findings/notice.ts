@@ -52,6 +52,12 @@ export const NOTICE_KINDS = {
       'Fix the cause. If status then counts late events, run: threadkeeper events reprocess PIPELINE --count-late',
     isLogged: 'each time',
   },
+  'result-overdue': {
+    label: 'Result overdue',
+    advice:
+      'If you prefer a prompt result to an exact one, set "hold": false on the window or join. A definition and a merge have no such option: let that feeder catch up, or write to another topic.',
+    isLogged: 'once',
+  },
   'dedupe-forgets': {
     label: 'Ids forgotten early',
     advice: 'Raise dedupeCount and restart, give the topic more partitions, or lower dedupeMs.',

@@ -88,5 +88,5 @@ export function to(topic: TopicRef, options: unknown, earlier: number): StepPlan
     const written = writeEvent(topic, { ...withRank(event, null), id, type: type ?? event.type, data });
     return [{ event: synchronous(written, `the schema of topic ${name}`), topic: name }];
   });
-  return { ...write, topic: name };
+  return { ...write, topic: name, type };
 }

@@ -315,6 +315,7 @@ export class Executor implements RunSource, CommitListener {
     if (last === undefined) return events;
     this.activeMs = this.#now.elapsedMs;
     this.progress.movedMs = this.activeMs;
+    for (const event of events) event.started = this.#now;
     announceCall(this.#options.pipeline);
     this.#options.gate?.onEventStarted(last, this.activeMs);
     if (this.#starting === null) return events;

@@ -34,6 +34,7 @@ import { HandlerWatches } from '../handler/watches.ts';
 import { builtInNames } from '../plugins/built-in.ts';
 import { checkOptions, filledOptions } from '../plugins/check-options.ts';
 import { threadSourceOf } from '../plugins/handler-file.ts';
+import type { PluginSource } from '../plugins/plugin-code.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { acknowledgeProblems, mergeProblems } from './generator-problems.ts';
 import { configuredOf, withDefaults } from './handler-defaults.ts';
@@ -62,6 +63,7 @@ export interface CheckedStep<Step> {
   /** Its options before the schema has read them, for a thread that checks them itself. */
   readonly givenOptions?: unknown;
   readonly flow?: StepFlow | undefined;
+  readonly source?: PluginSource | undefined;
 }
 
 export interface CheckedPipeline {
@@ -100,6 +102,7 @@ interface HandlerFactory extends RunSetup {
   /** The plugin's name for it, even if the configuration has a path. */
   readonly name: string;
   readonly plugin: string;
+  readonly step: CheckedStep<Handler>;
   /** With the defaults of its definition. */
   readonly config: HandlerConfig;
   /** Threads that were started early are looked up by the identity of this object. */
@@ -407,7 +410,7 @@ async function checkStep<Step>(
     const givenOptions = filledOptions(config.options, secrets, place);
     const options = await checkOptions(recipe, givenOptions, place);
     const step = { name: recipe.storedName ?? name, plugin, recipe, givenOptions, options };
-    return { ...step, flow: declaredFlow(step) };
+    return { ...step, flow: declaredFlow(step), source: loader.plugins.get(plugin)?.source };
   });
   return valid ?? { name, plugin, recipe, options: undefined };
 }
@@ -534,6 +537,7 @@ async function checkHandler(
   return {
     name,
     plugin,
+    step,
     config,
     configured,
     pool,

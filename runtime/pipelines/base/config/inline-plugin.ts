@@ -84,7 +84,11 @@ const wrapped = new WeakMap<HandleFunction, Plugin>();
 function inlinePlugin(use: Plugin | HandleFunction, name: string): Plugin {
   if (typeof use !== 'function') return use;
   const recipe = { create: () => ({ handle: use }) };
-  const plugin = wrapped.get(use) ?? { name, apply: ({ hooks }) => hooks.handler.for(name).tap(() => recipe) };
+  const plugin = wrapped.get(use) ?? {
+    name,
+    apply: ({ hooks }) => hooks.handler.for(name).tap(() => recipe),
+    functions: [use],
+  };
   wrapped.set(use, plugin);
   return plugin;
 }

@@ -106,6 +106,7 @@ export interface HoldView {
   readonly firstPosition: number;
   readonly keepsTime: boolean;
   readonly hasBackdated: boolean;
+  readonly isTicking: boolean;
   readonly count: number;
   readonly outlooks: ReadonlyMap<number, Outlooks>;
   onDue: () => void;

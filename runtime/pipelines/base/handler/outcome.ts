@@ -29,6 +29,8 @@ export interface DoneOutcome {
 
 /** What operators add to the result of a batch. */
 export interface OperatorBatch {
+  /** If the handler after the operators has emitted: when it was called, and with what. */
+  readonly call?: HandlerCall | undefined;
   /** Their state, which is committed or rolled back with the result. */
   readonly staged?: StagedState;
   /** Those of its events that an operator has thrown on. `letters` and `skipped` include them. */
@@ -83,4 +85,9 @@ export function joined(results: readonly RepliedResult[]): RepliedResult {
     events: results.flatMap(({ events }) => events ?? []),
     replies: results.flatMap(({ replies }) => replies ?? []),
   };
+}
+
+export interface HandlerCall {
+  readonly startedMs: number;
+  readonly inputs: readonly { readonly event: { readonly time?: string | undefined } }[];
 }

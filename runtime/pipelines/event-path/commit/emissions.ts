@@ -4,11 +4,14 @@ import type { EmittedEvent } from '../../../../core/events/contracts.ts';
 import { eventTimeMs } from '../../../../core/events/operators/event-clock.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import { EmittedTimes } from '../../../../core/events/time/emitted-times.ts';
+import type { Call, TimeHabits } from '../../../../core/events/time/time-habits.ts';
 import { DEFAULT_AHEAD_MS } from '../../../../core/hooks/keyed-operators.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
-import type { Commit, CommitPart } from './commit.ts';
+import { batchOf, type Commit, type CommitPart } from './commit.ts';
 
 export class Emissions implements CommitPart {
+  /** Called when `version` may have changed. */
+  onLearned: () => void = () => {};
   readonly #byTopic = new Map<string, EmittedTimes>();
   readonly #asked = new Set<string>();
   readonly #clock: Clock;
@@ -25,13 +28,26 @@ export class Emissions implements CommitPart {
     return this.#timesOf(topic);
   }
 
+  /** By topic, for those that readers have asked about. */
+  get habits(): ReadonlyMap<string, TimeHabits> {
+    return new Map(Array.from(this.#asked, (topic) => [topic, this.#timesOf(topic).habits]));
+  }
+
+  /** It changes with `habits`. */
+  get version(): number {
+    let sum = 0;
+    for (const topic of this.#asked) sum += this.#timesOf(topic).habits.version;
+    return sum;
+  }
+
   countOf(): number {
     return 0;
   }
 
   addRecords(): void {}
 
-  onCommitted({ events, result }: Commit): void {
+  onCommitted(commit: Commit): void {
+    const { events, result } = commit;
     const noted = result.events?.filter(({ topic }) => this.#isNoted(this.#currentName(topic))) ?? [];
     if (noted.length === 0) return;
     // Timers, tasks and redriven events hold nothing, so their times say nothing about the topic.
@@ -39,12 +55,16 @@ export class Emissions implements CommitPart {
     const nowMs = this.#clock.now();
     const present = { nowMs, futureMs: nowMs + DEFAULT_AHEAD_MS };
     const [inputs, originOf] = [spanOf(causes, nowMs), originsIn(causes)];
+    const call = callOf(commit, causes);
     for (const emitted of noted) {
       const times = this.#timesOf(this.#currentName(emitted.topic));
       const { time } = emitted.event;
-      if (causes.length === 0) times.addOther(time != null);
-      else times.add({ from: originOf(emitted), inputs, timeMs: time == null ? null : Date.parse(time) }, present);
+      const timeMs = time == null ? null : Date.parse(time);
+      if (causes.length === 0) times.addOther(timeMs !== null);
+      else times.add({ from: originOf(emitted), inputs, timeMs }, present);
+      if (timeMs !== null && call !== null) times.habits.onCallTime(timeMs, call, nowMs);
     }
+    this.onLearned();
   }
 
   /** The first commit always is, because a reader may learn of a feeder only from that. */
@@ -57,6 +77,20 @@ export class Emissions implements CommitPart {
     this.#byTopic.set(topic, times);
     return times;
   }
+}
+
+/** Null for a timer or a task. What those emit says nothing about the handler's events. */
+function callOf(commit: Commit, causes: readonly PendingEvent[]): Call | null {
+  const afterOperators = batchOf(commit)?.call;
+  const startedMs = afterOperators?.startedMs ?? causes[0]?.started?.wallMs;
+  if (startedMs === undefined) return null;
+  const inputs = () => afterOperators?.inputs ?? causes.map(({ delivery }) => delivery);
+  let inputTimes: ReadonlySet<number> | undefined;
+  const isInputTime = (timeMs: number): boolean => {
+    inputTimes ??= new Set(inputs().map(({ event }) => Date.parse(event.time ?? '')));
+    return inputTimes.has(timeMs);
+  };
+  return { startedMs, isInputTime };
 }
 
 function spanOf(inputs: readonly PendingEvent[], nowMs: number) {

@@ -31,6 +31,7 @@ export class BatchOutcomes {
     const { stage } = this.#parts;
     const nothing: StageResult = { result: {}, letters: [], skipped: 0, givenUp: [] };
     const changes = this.#parts.states.changesOf(states.values());
+    const startedMs = this.#parts.seams.clock.now();
     const handled = stage === null || passed.length === 0 ? nothing : await stage.run(passed);
     if (handled === null) return null;
     const { result, letters, skipped, givenUp } = handled;
@@ -52,6 +53,7 @@ export class BatchOutcomes {
       },
       batch: {
         ...this.#blameOf(output),
+        call: result.events?.length ? { startedMs, inputs: passed } : undefined,
         discarded: output.discarded,
         staged: this.#staged(output, tables, held, {
           inputs: output.inputs,

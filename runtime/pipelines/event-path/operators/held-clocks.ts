@@ -121,8 +121,12 @@ export class HeldClocks {
     return [...this.#loaded.values()].some(({ state, held }) => held.passed >= held.read && this.isDue(state));
   }
 
+  get isTicking(): boolean {
+    return this.#ticks > 0;
+  }
+
   get isReleasing(): boolean {
-    return this.#ticks > 0 || [...this.#loaded.values()].some(({ state }) => this.isDue(state));
+    return this.isTicking || [...this.#loaded.values()].some(({ state }) => this.isDue(state));
   }
 
   isDue({ partition }: PartitionState): boolean {

@@ -3,8 +3,9 @@
  */
 
 import { flowOf, type PipelineShape } from '../../../../core/events/plan/config-shape.ts';
-import type { Timing } from '../../../../core/events/time/emitted-times.ts';
 import type { SourceReport } from '../../../../core/events/time/feeder-verdict.ts';
+import type { Calls } from '../../../../core/events/time/survey.ts';
+import type { TimeHabits, Timing } from '../../../../core/events/time/time-habits.ts';
 import type { TopicExtent } from '../../../../core/hooks/merge-access.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import type { HoldView } from '../../base/handler/handler-runner.ts';
@@ -59,6 +60,8 @@ export interface LaneReport {
   /** Its events only wait for those of other partitions, so it is not stuck while those emit. */
   readonly isInLine: boolean;
   readonly pending: readonly [timeMs: number, fromMs: number] | null;
+  /** Absent if it is known not to take its times from the clock. `isProven`: an event has shown that it does. */
+  readonly calls?: Calls & { readonly isProven: boolean };
 }
 
 /** Ticks are made in the present, so nothing waits for their generators. */
@@ -104,32 +107,48 @@ export function laneReportOf(
   { partition, output, finished }: Pick<LaneReport, 'partition' | 'output' | 'finished'>,
 ): LaneReport {
   const times = sink.parts.emissions.to(output);
+  const { habits } = times;
   const { horizonMs, lastMs, emitted } = times.of(partition, finished);
   const { fair, unfinished } = sink.intake.scheduler;
   // With tenants or priorities, an event's turn may never come.
   const isInLine = fair === null && !unfinished.hasBegunIn(partition);
-  const lane = { partition, output, finished, isInLine, lastMs: bounded(lastMs), emitted, emissions: times.count };
   const { clocks } = sink;
   const keepsTime = config.handler === null && config.operators.every((step) => flowOf(step).keepsTime);
-  const hasEmitted = times.count > 0;
+  const place = { partition, output, finished, ...(keepsTime ? {} : callsMember(sink, partition, habits)) };
+  const lane = { ...place, isInLine, lastMs: bounded(lastMs), emitted, emissions: times.count };
   const retimes = (steps: PipelineShape['operators']) => steps.some((step) => flowOf(step).timeFrom === 'part');
   if (clocks === null) {
-    const isUnproven = !keepsTime && !hasEmitted && !retimes(config.operators);
-    const timing = keepsTime ? 'kept' : times.timing;
+    const isUnproven = !keepsTime && !habits.hasEmitted && !retimes(config.operators);
+    const timing = keepsTime ? 'kept' : habits.timing;
     return { ...lane, horizonMs: bounded(horizonMs), timing, isUnproven, pending: null };
   }
   const { horizon, pending } = clocks.storedTimesIn(partition);
+  if (clocks.hasBackdated) habits.note('backdated');
   // A later step may take the start of a window as its time.
   const changing = config.operators.slice(clocks.firstPosition).filter((step) => !flowOf(step).keepsTime);
   const mayBackdate = config.handler !== null || changing.length > 0;
-  const backdates = clocks.hasBackdated || retimes(changing) || (changing.length > 0 && hasEmitted);
+  const backdates = habits.has('backdated') || retimes(changing) || (changing.length > 0 && times.count > 0);
   return {
     ...lane,
     horizonMs: bounded(horizon[mayBackdate ? 'fromMs' : 'timeMs']),
-    timing: mayBackdate && times.timing === 'stamped' ? 'stamped' : clocks.keepsTime ? 'kept' : 'changed',
+    timing: mayBackdate && habits.timing === 'stamped' ? 'stamped' : clocks.keepsTime ? 'kept' : 'changed',
     isUnproven: mayBackdate && !backdates,
     pending: [bounded(pending[backdates ? 'fromMs' : 'timeMs']), bounded(pending.fromMs)],
   };
+}
+
+function callsMember(sink: Sink, partition: number, habits: TimeHabits): Pick<LaneReport, 'calls'> {
+  const { readsClock } = habits;
+  if (readsClock === false) return {};
+  const nowMs = sink.parts.options.seams.clock.now();
+  const firstStartMs = (status: 'running' | 'committing'): number =>
+    sink.intake.scheduler.unfinished
+      .eventsIn(partition, status)
+      .reduce((first, { started }) => Math.min(first, started?.wallMs ?? Infinity), Infinity);
+  // A tick may call the handler too, and has no event that says since when.
+  const runningMs = habits.earliestOfCallMs(sink.clocks?.isTicking ? -Infinity : firstStartMs('running'), nowMs);
+  const earliestMs = Math.min(nowMs, runningMs, firstStartMs('committing'));
+  return { calls: { nowMs, earliestMs, isProven: readsClock === true } };
 }
 
 export function watermarksOf({ outlooks }: HoldView): Watermarks {

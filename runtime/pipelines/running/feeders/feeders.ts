@@ -7,9 +7,13 @@
 
 import { type SeenOutput, seenTopicsOf } from '../../../../core/events/groups/merge-position.ts';
 import { fieldOf, flowOf } from '../../../../core/events/plan/config-shape.ts';
+import type { TypeFlow } from '../../../../core/events/plan/type-flows.ts';
 import { declaredTopicsOf, feedersOf, type PoolFeeder, upstreamOf } from '../../../../core/events/plan/upstream.ts';
 import type { SourceReport } from '../../../../core/events/time/feeder-verdict.ts';
+import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
+import { typeFlowOf } from '../../base/config/step-facts.ts';
+import type { Sink } from '../sink/sink.ts';
 import {
   type Extents,
   type FeederReport,
@@ -21,6 +25,7 @@ import {
   watermarksOf,
 } from './feeder-reports.ts';
 import type { FeedersHost } from './host.ts';
+import { LearnedTimes } from './learned-times.ts';
 import { PoolFeeders } from './pool-feeders.ts';
 import { Waits } from './waits.ts';
 
@@ -47,6 +52,10 @@ export class Feeders {
   readonly pools: PoolFeeders | null;
   readonly waits: Waits;
   readonly host: FeedersHost;
+  /** By sink, because a reload may bring other code. */
+  readonly #learned = new WeakMap<Sink, LearnedTimes>();
+  /** A merge lists the feeders for each batch. */
+  readonly #typeFlows = new WeakMap<CheckedPipeline, TypeFlow>();
 
   constructor(host: FeedersHost, askOthers: AskOthers | null) {
     this.host = host;
@@ -82,7 +91,17 @@ export class Feeders {
         kind,
         reads,
         writes,
+        types: kind === 'reader' ? this.typeFlowOf({ storedName }) : undefined,
       }));
+  }
+
+  /** Undefined for a pipeline of another pool. */
+  typeFlowOf({ storedName }: Pick<PipelineConfig, 'storedName'>): TypeFlow | undefined {
+    const checked = this.host.checked.pipelines.find(({ config }) => config.storedName === storedName);
+    if (checked === undefined) return undefined;
+    const flow = this.#typeFlows.get(checked) ?? typeFlowOf(checked);
+    this.#typeFlows.set(checked, flow);
+    return flow;
   }
 
   /** Undefined for a pipeline of another pool. */
@@ -122,17 +141,21 @@ export class Feeders {
     const { checked, byName, services } = this.host;
     const [pipeline, config] = [byName.get(name), checked.pipelines.find((one) => one.config.name === name)?.config];
     const isAsked = pipeline !== undefined && ends.length + outputs.length > 0;
+    if (config !== undefined && outputs.length > 0) await this.#learnedOf(config)?.load();
     // Before the offsets, so that it covers them.
     const isPaused = pipeline?.state === 'paused' && (pipeline.stages.sink?.sink.unfinished ?? 0) === 0;
     const partitions = isAsked ? [...(await finishedPartitions(pipeline, services.seams.clock))] : [];
     const sink = pipeline?.stages.sink?.sink;
     const lanesOf = ([partition, finished]: readonly [number, number]) =>
       sink && config ? outputs.map((output) => laneReportOf(sink, config, { partition, output, finished })) : [];
+    const lanes = partitions.flatMap(lanesOf);
+    // The first request for a topic adds it to those that are stored.
+    sink?.parts.emissions.onLearned();
     return {
       passed: partitions.flatMap(([partition, finished]) =>
         finished >= (ends[partition] ?? Infinity) ? partition : [],
       ),
-      lanes: partitions.flatMap(lanesOf),
+      lanes,
       isPaused,
       ...(wantsWatermarks && sink?.clocks && { watermarks: watermarksOf(sink.clocks) }),
       source: this.#ownSource(name),
@@ -167,6 +190,19 @@ export class Feeders {
     const cause = reports.flat().find((report) => report?.down)?.down ?? null;
     if (hasIdleMs) this.waits.note(name, 'idle', cause);
     return cause !== null;
+  }
+
+  /** Null unless this process runs the pipeline, and it has a handler. */
+  #learnedOf({ name, storedName }: PipelineConfig): LearnedTimes | null {
+    const { byName, services } = this.host;
+    const sink = byName.get(name)?.stages.sink?.sink;
+    const codeDigest = sink?.parts.options.codeDigest;
+    if (sink === undefined || codeDigest === undefined) return null;
+    const warn = (text: string): void => byName.get(name)?.warn(text);
+    const { emissions } = sink.parts;
+    const learned = this.#learned.get(sink) ?? new LearnedTimes({ storedName, emissions, codeDigest, services, warn });
+    this.#learned.set(sink, learned);
+    return learned;
   }
 
   #ownSource(name: string): SourceReport | null {

@@ -1,9 +1,12 @@
 /** Knows which feeders can hold the time of a pipeline, and gathers the facts of a look at them. */
 
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { type SeenOutput, seenTopicsOf } from '../../../../core/events/groups/merge-position.ts';
 import { flowOf, inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { holdersOf, isOrdered, type PoolFeeder, upstreamOf } from '../../../../core/events/plan/upstream.ts';
 import type { Lane, Look, Survey } from '../../../../core/events/time/survey.ts';
+import { type Reach, reachOf } from '../../../../core/events/time/type-reach.ts';
+import { condition } from '../../../../core/hooks/condition.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { Feeding, HeldClocks } from '../../event-path/operators/held-clocks.ts';
@@ -30,6 +33,8 @@ export class HeldFeeders {
   #list: readonly PoolFeeder[] = [];
   /** What the list was made from. Every batch asks for it. */
   #inputs: readonly unknown[] = [];
+  /** By list, because each look needs them. */
+  readonly #reaches = new WeakMap<object, ReadonlyMap<PoolFeeder, ReadonlyMap<string, Reach>>>();
   #ends: Look['ends'] = new Map();
   #startEnds: Look['startEnds'] | null = null;
 
@@ -109,13 +114,26 @@ export class HeldFeeders {
     ]);
     this.#ends = new Map([...inputs.flat(), ...own, SILENT_INPUT].map(({ topic, ends }) => [topic, ends]));
     const byFeeder = new Map(feeders.map((feeder, at) => [feeder, progress[at]?.(inputs[at] ?? []) ?? []]));
-    const lanes = [...byFeeder].flatMap(([{ kind, reads }, own]) => {
+    const lanes = [...byFeeder].flatMap(([feeder, own]) => {
+      const { kind, reads } = feeder;
+      const reaches = this.#reachesOf(feeder, feeders);
       // A merge is not stuck while it waits for feeders that move.
       const before = kind === 'merge' ? upstreamOf(feeders, reads).flatMap((one) => byFeeder.get(one) ?? []) : [];
       const moved = before.reduce((sum, lane) => sum + lane.progress, 0);
-      return own.map((lane) => ({ ...lane, progress: lane.progress + moved }));
+      return own.map((lane) => ({ ...lane, progress: lane.progress + moved, reach: reaches.get(lane.output) }));
     });
     return { lanes: [...lanes, ...unknown], ends: this.#ends, startEnds: this.#startEnds ?? new Map() };
+  }
+
+  /** By output. */
+  #reachesOf(feeder: PoolFeeder, all: readonly PoolFeeder[]): ReadonlyMap<string, Reach> {
+    const { feeders, config } = this.#options;
+    const reader = feeders.typeFlowOf(config) ?? { steps: [null], to: null };
+    const facts = { feeders: all, topics: [config.topic], reader, holds: holdsForType };
+    const reachesOf = (one: PoolFeeder) => new Map(one.writes.map((output) => [output, reachOf(one, output, facts)]));
+    const reaches = this.#reaches.get(all) ?? new Map(all.map((one) => [one, reachesOf(one)]));
+    this.#reaches.set(all, reaches);
+    return reaches.get(feeder) ?? new Map();
   }
 
   /** Each comes after those that feed it. */
@@ -146,6 +164,11 @@ export class HeldFeeders {
         );
     }
   }
+}
+
+function holdsForType(where: unknown, type: string): boolean {
+  const event: CloudEvent = { specversion: '1.0', id: '', source: '', type };
+  return condition().read(where, [], [])?.(event) ?? true;
 }
 
 /** No topic has this name. */

@@ -9,7 +9,13 @@ import { completing } from '../../../../core/events/notices/remarks.ts';
 import { GIVE_WAY_MS } from '../../../../core/events/time/feeder-verdict.ts';
 import type { HeldPartition } from '../../../../core/events/time/held-partition.ts';
 import { LookPace } from '../../../../core/events/time/look-pace.ts';
-import { type Lane, type ReaderFacts, Survey, type SurveyResult } from '../../../../core/events/time/survey.ts';
+import {
+  type Holder,
+  type Lane,
+  type ReaderFacts,
+  Survey,
+  type SurveyResult,
+} from '../../../../core/events/time/survey.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -19,6 +25,7 @@ import type { Feeding, HeldClocks, Hold } from '../../event-path/operators/held-
 import { finishedIn } from './finished.ts';
 import { HeldFeeders, type HeldFeedersOptions } from './held-feeders.ts';
 import type { HostedPipeline } from './host.ts';
+import { OverdueNotice } from './overdue-notice.ts';
 import { Wakeups } from './wakeups.ts';
 
 /** Nothing announces that the reader has passed the marker of a transaction. */
@@ -59,6 +66,7 @@ export class PipelineHold implements Hold {
   readonly #survey = new Survey();
   readonly #pace = new LookPace();
   readonly #givenWay: GivenWay;
+  readonly #overdue: OverdueNotice;
   readonly #wakeups: Wakeups;
   /** For the callers of `untilReleased`. */
   readonly #steps: Wakeups;
@@ -73,6 +81,8 @@ export class PipelineHold implements Hold {
   #asking: Promise<Facts> | null = null;
   /** Null unless the last look has failed. */
   #blind: { readonly sinceMs: number; hasGivenWay: boolean } | null = null;
+  /** That of the last look that has found one. Between two clearances, a look finds none. */
+  #lastCause: string | null = null;
   #last: (SurveyResult & { readonly ends: readonly number[] }) | null = null;
 
   constructor(options: HoldOptions) {
@@ -86,6 +96,7 @@ export class PipelineHold implements Hold {
       { facts: () => this.#givenWayFacts, lookAgain: this.onNews, elapsedMs: () => this.#clock.elapsedMs() },
       completing(follow, (remark) => ({ ...remark, pipeline: options.config.name })),
     );
+    this.#overdue = new OverdueNotice('hold', options.config.name, follow, () => this.#overdueCause);
   }
 
   feeding(before: 'batch' | 'tick'): Promise<Feeding> {
@@ -110,6 +121,9 @@ export class PipelineHold implements Hold {
     this.#silentUntilMs = silentUntilMs;
     if (this.#isWaiting) this.onNews();
     this.#noteWait();
+    const now = { nowMs: this.#clock.now(), elapsedMs: this.#clock.elapsedMs() };
+    for (const held of this.#partitions) held.watch(now);
+    this.#overdue.update();
   }
 
   async untilReleased(): Promise<void> {
@@ -131,16 +145,26 @@ export class PipelineHold implements Hold {
   }
 
   heldTimes(): readonly HeldTime[] {
-    const { waitsFor = null, pendingIn = null } = this.#last ?? {};
-    const pipeline = waitsFor?.pipeline ?? pendingIn;
-    if (pipeline === null) return [];
-    const cause = waitsFor?.cause ?? `pipeline ${pipeline} has an earlier result to emit`;
+    const holder = this.#holder;
+    if (holder === null) return [];
     return [...this.#options.clocks.partitions].flatMap(([partition, held]) => {
       const isIdle = this.#silentUntilMs !== null && held.isIdle(this.#silentUntilMs, Infinity);
       const watermarkMs = held.watermarkOf(0);
       if (!held.isOvertaken && !isIdle) return [];
-      return { partition, watermarkMs: watermarkMs === -Infinity ? null : watermarkMs, pipeline, cause };
+      return { partition, watermarkMs: watermarkMs === -Infinity ? null : watermarkMs, ...holder };
     });
+  }
+
+  /** Null if the last look has found none. */
+  get #holder(): Holder | null {
+    const { waitsFor = null, pendingIn = null } = this.#last ?? {};
+    if (waitsFor !== null || pendingIn === null) return waitsFor;
+    return { pipeline: pendingIn, cause: `pipeline ${pendingIn} has an earlier result to emit` };
+  }
+
+  get #overdueCause(): string | null {
+    const isOverdue = this.#isWaiting && !this.#isStopped && this.#partitions.some((held) => held.isOverdue);
+    return isOverdue ? this.#lastCause : null;
   }
 
   get #pipeline(): HostedPipeline | undefined {
@@ -347,6 +371,7 @@ export class PipelineHold implements Hold {
 
   /** A wait for a feeder's stored results is no finding. */
   #noteWait(): void {
+    this.#lastCause = this.#holder?.cause ?? this.#lastCause;
     const cause = this.#isWaiting ? (this.#last?.waitsFor?.cause ?? null) : null;
     this.#options.feeders.waits.note(this.#options.config.name, 'hold', cause);
   }

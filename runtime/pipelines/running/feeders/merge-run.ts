@@ -41,6 +41,12 @@ export interface FeederWait {
   readonly signal: AbortSignal;
 }
 
+interface MergeWait {
+  readonly cause: string;
+  /** The time of the event that waits. -Infinity if the merge could not read it. */
+  readonly timeMs: number;
+}
+
 /** What a merge needs to know of the other pipelines. */
 export interface MergeHost {
   readonly topics: Topics;
@@ -55,7 +61,7 @@ export interface MergeHost {
   /** During a pause or an erase. */
   isSuspended(): boolean;
   /** Null: it waits no longer. */
-  onWait(cause: string | null): void;
+  onWait(wait: MergeWait | null): void;
   onStored(): void;
   /** The batch that is about to be stored has events of this input that come after later ones of another. */
   onLag(lag: InputLag): void;
@@ -125,11 +131,11 @@ export class MergeRun {
     for (;;) {
       const { count } = this.wakeups;
       await raceAbort(this.#look(), this.#signal);
-      const cause = yield* this.#mergeAll();
+      const wait = yield* this.#mergeAll();
       if (!this.#host.isSuspended()) yield* this.#store([]);
-      this.#host.onWait(cause);
+      this.#host.onWait(wait);
       this.#sleeps += 1;
-      const needsNoLook = cause === null && this.#host.seams.clock.isVirtual === true;
+      const needsNoLook = wait === null && this.#host.seams.clock.isVirtual === true;
       await this.wakeups.after(count, needsNoLook ? Infinity : backoffMs(LOOKS, this.#sleeps), this.#signal);
     }
   }
@@ -145,7 +151,7 @@ export class MergeRun {
   }
 
   /** @returns what its next event waits for, or null */
-  async *#mergeAll(): AsyncGenerator<CheckpointedEvents, string | null> {
+  async *#mergeAll(): AsyncGenerator<CheckpointedEvents, MergeWait | null> {
     const { clock } = this.#host.seams;
     while (!this.#host.isSuspended()) {
       if (this.#isStale) {
@@ -154,10 +160,16 @@ export class MergeRun {
       }
       const step = nextStep(this.#inputs);
       if (step.type === 'rest') break;
-      if (step.type === 'clear') return step.inputs.map((input) => this.#clear(input, step.timeMs).cause)[0] ?? null;
+      if (step.type === 'clear') {
+        const { inputs, timeMs } = step;
+        return inputs.map((input) => ({ cause: this.#clear(input, timeMs).cause, timeMs }))[0] ?? null;
+      }
       if (step.type === 'take') yield* this.#storeBatch();
       else if (!(await raceAbort(this.#read(step.input, step.queue), this.#signal)))
-        return `topic ${step.input.name} has an open transaction in partition ${step.queue.partition}`;
+        return {
+          cause: `topic ${step.input.name} has an open transaction in partition ${step.queue.partition}`,
+          timeMs: -Infinity,
+        };
       if (isTurnOver(clock)) await takeTurn(clock);
     }
     return null;

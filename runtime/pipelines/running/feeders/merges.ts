@@ -7,12 +7,14 @@ import {
   type SeenOutput,
   seenTopicsOf,
 } from '../../../../core/events/groups/merge-position.ts';
-import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
+import { flowOf, inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { notFedBy, type PoolFeeder, upstreamOf } from '../../../../core/events/plan/upstream.ts';
 import { judgeFeeder, judgeSource, PASSED, type Verdict } from '../../../../core/events/time/feeder-verdict.ts';
 import type { InputLag } from '../../../../core/events/time/input-lags.ts';
 import { MergePace } from '../../../../core/events/time/merge-pace.ts';
+import { hasTimeLeft, isLive, OVERDUE_MS } from '../../../../core/events/time/overdue.ts';
+import { restampedFrom } from '../../../../core/events/time/survey.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { Generator } from '../../../../core/hooks/steps.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
@@ -24,18 +26,23 @@ import { readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import type { Extents } from './feeder-reports.ts';
 import { type Feeders, idleTimesOf } from './feeders.ts';
 import type { FeedersHost, HostedPipeline } from './host.ts';
-import { type FeederWait, MergeRun } from './merge-run.ts';
+import { type FeederWait, type MergeHost, MergeRun } from './merge-run.ts';
+import { OverdueNotice } from './overdue-notice.ts';
 import { Probe } from './probe.ts';
 import { Wakeups } from './wakeups.ts';
 
 /** Sources and other processes don't announce their progress. */
 const LOOKS = { delayMs: 5, maxDelayMs: 500 };
+/** Most waits are shorter, and are not worth asking the feeders which times they emit. */
+const ASK_TIMES_AFTER_MS = 100;
 const DEFAULT_IDLE_MS = 5000;
 /** Larger batches would cost less, but encoding one would hold up the host's requests. */
 const USUAL_EVENTS = 2048;
 
 interface Wait extends FeederWait {
   readonly idleMs: number;
+  /** The earliest time that a pipeline's events can get on their way to the input. Absent: any. */
+  readonly restampedMs?: (pipeline: string) => Promise<number>;
 }
 
 export class Merges {
@@ -65,6 +72,8 @@ export class Merges {
     // Its first checkpoint would otherwise forget the feeders of other pools.
     await raceAbort(this.#feeders.askPools(), request.signal);
     let { seen } = mergePositionIn(request.checkpoint);
+    const ended = new AbortController();
+    const onWait = this.#waitListener(config, ended.signal);
     const run: MergeRun = new MergeRun(request, {
       group: isMergedDefinition(config) ? config.storedName : null,
       topics: this.#host.services.topics,
@@ -75,7 +84,7 @@ export class Merges {
       readMoved: async () => movedInputsIn(await readCheckpoint(moved)),
       seenOutputs: () => (seen = this.#seenOutputs(config, seen)),
       isSuspended: () => this.#isSuspended || this.#host.byName.get(name)?.state !== 'running',
-      onWait: (cause) => this.#feeders.waits.note(name, 'merge', cause),
+      onWait,
       onStored: this.#progress.wake,
       onLag: (lag) => this.#tellReaders(config, lag),
     });
@@ -88,6 +97,7 @@ export class Merges {
     } finally {
       pipeline?.onResume.delete(run.wakeups.wake);
       this.#runs.delete(run);
+      ended.abort();
       this.#feeders.waits.note(name, 'merge', null);
     }
   }
@@ -123,6 +133,34 @@ export class Merges {
     await this.#untilPassed(merge, isGone, { ...wait, timeMs: Infinity, idleMs: Infinity });
   }
 
+  /** It notes each wait, and raises a notice if that keeps live events from a window for long. */
+  #waitListener(config: PipelineConfig, signal: AbortSignal): MergeHost['onWait'] {
+    const { name } = config;
+    const { notices, seams } = this.#host.services;
+    const { waits } = this.#feeders;
+    /** Null while it does not wait. */
+    let isOfLiveEvent: boolean | null = null;
+    const notice = new OverdueNotice('merge', name, notices.until(signal), () => {
+      const pipeline = this.#host.byName.get(name);
+      const cause = isOfLiveEvent && pipeline ? waits.causeAfter(OVERDUE_MS, pipeline, 'merge') : null;
+      return cause !== null && this.#hasStarvedClock(config) ? cause : null;
+    });
+    return (wait) => {
+      waits.note(name, 'merge', wait?.cause ?? null);
+      isOfLiveEvent = wait && (isOfLiveEvent ?? isLive(wait.timeMs, seams.clock.now()));
+      if (wait !== null) notice.update();
+    };
+  }
+
+  /** Whether a window or a join reads the merged topic, and may have a result that is overdue. */
+  #hasStarvedClock({ topic }: PipelineConfig): boolean {
+    const { checked, byName, services } = this.#host;
+    return checked.pipelines.some(({ config }) => {
+      const clocks = config.topic === topic ? byName.get(config.name)?.stages.sink?.sink.clocks : null;
+      return clocks != null && !hasTimeLeft([...clocks.outlooks.values()].flat(), services.seams.clock.now());
+    });
+  }
+
   /** If its events are late there, the finding can then name the input. */
   #tellReaders({ topic }: PipelineConfig, lag: InputLag): void {
     const { checked, services } = this.#host;
@@ -139,13 +177,32 @@ export class Merges {
     const { checked, services } = this.#host;
     await this.#until(() => this.#judgePools(), wait);
     let beforeMs = Infinity;
-    for (const feeder of this.#upstreamOf(merge, seen, [topic])) {
+    const feeders = this.#upstreamOf(merge, seen, [topic]);
+    const restampedMs = this.#restampsOn(feeders, { merge, topic, signal: wait.signal });
+    for (const feeder of feeders) {
       // A reload may have changed the feeders.
       const isGone = async () => checked !== this.#host.checked || !(await this.#exists(feeder));
-      beforeMs = Math.min(beforeMs, await this.#untilPassed(feeder, isGone, wait));
+      beforeMs = Math.min(beforeMs, await this.#untilPassed(feeder, isGone, { ...wait, restampedMs }));
     }
     await services.topics.get(topic)?.untilPublished();
     return checked === this.#host.checked ? beforeMs : await this.#untilFed(merge, seen, topic, wait);
+  }
+
+  /** A backlog holds nothing if a handler on its way takes the time from the clock. */
+  #restampsOn(
+    all: readonly PoolFeeder[],
+    { merge, topic, signal }: { readonly merge: PipelineConfig; readonly topic: string; readonly signal: AbortSignal },
+  ): (pipeline: string) => Promise<number> {
+    const { clock } = this.#host.services.seams;
+    const askFromMs = clock.elapsedMs() + ASK_TIMES_AFTER_MS;
+    return async (pipeline) => {
+      if (clock.elapsedMs() < askFromMs) return -Infinity;
+      const feeders = all.filter(({ kind }) => kind !== 'source');
+      if (feeders.every((one) => this.#feeders.configOf(one.pipeline)?.handler === null)) return -Infinity;
+      const keepsTime = flowOf(merge.generator).merges?.find((input) => input.topic === topic)?.time == null;
+      const lanes = await new Probe(this.#host, this.#feeders, signal).lanesOf(feeders, topic);
+      return restampedFrom(lanes, { topic, keepsTime })(pipeline);
+    };
   }
 
   async #judgePools(): Promise<Verdict> {
@@ -173,7 +230,10 @@ export class Merges {
         for (const [run, name] of this.#runs) if (kind === 'merge' && name === pipeline.name) run.wakeups.wake();
       }
       if (kind === 'reader') this.#host.byName.get(pipeline.name)?.stages.sink?.sink.watchOnce(this.#progress.wake);
-      return judgeFeeder(await probe.factsOf(feeder, extents));
+      const verdict = judgeFeeder(await probe.factsOf(feeder, extents));
+      if (verdict.type !== 'waits') return verdict;
+      const beforeMs = (await wait.restampedMs?.(pipeline.name)) ?? -Infinity;
+      return beforeMs > wait.timeMs ? { type: 'passed', beforeMs } : verdict;
     }, wait);
   }
 

@@ -59,7 +59,10 @@ export class PoolFeeders {
   #readerOf({ name, storedName, topic }: CatalogEntry, seen: readonly SeenOutput[]): PoolFeeder {
     const live = this.#live.filter(({ kind, pipeline }) => kind === 'reader' && pipeline.storedName === storedName);
     const writes = [...live.flatMap((one) => one.writes), ...seenTopicsOf(storedName, seen)];
-    return { pipeline: live[0]?.pipeline ?? { name, storedName, topic }, kind: 'reader', reads: [topic], writes };
+    // During a deploy, its processes may have different steps.
+    const isAgreed = new Set(live.map(({ types }) => JSON.stringify(types))).size === 1;
+    const pipeline = live[0]?.pipeline ?? { name, storedName, topic };
+    return { pipeline, kind: 'reader', reads: [topic], writes, types: isAgreed ? live[0]?.types : undefined };
   }
 
   async #ask(own: readonly string[]): Promise<void> {

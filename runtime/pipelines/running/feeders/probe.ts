@@ -77,6 +77,17 @@ export class Probe {
     return await (feeder.kind === 'merge' ? this.#mergeProgress(feeder) : this.#readerProgress(feeder, request));
   }
 
+  /** The lanes of these feeders on the way to a topic, for what they say of times. */
+  async lanesOf(feeders: readonly PoolFeeder[], topic: string): Promise<readonly Lane[]> {
+    const topics = new Set([topic, ...feeders.flatMap(({ reads }) => reads)]);
+    const lanesOf = async (feeder: PoolFeeder): Promise<readonly Lane[]> => {
+      const outputs = [...new Set(feeder.writes)].filter((one) => topics.has(one));
+      const progress = await this.progressOf(feeder, { outputs, ends: [] });
+      return progress((await this.extentsOf(feeder)) ?? (await this.guessedExtents(feeder)));
+    };
+    return (await Promise.all(feeders.map(lanesOf))).flat();
+  }
+
   /** The extents of a feeder whose pool does not respond: one event is left, or none. */
   async guessedExtents(feeder: PoolFeeder): Promise<Extents> {
     const ends = [(await this.#hasUnsettled(feeder)) ? ENDLESS : 0];
@@ -105,13 +116,15 @@ export class Probe {
         const timings = new Set(own.flatMap(({ timing }) => timing ?? []));
         const timing = timings.size === 1 ? ([...timings][0] ?? 'changed') : 'changed';
         const isUnproven = own.every((lane) => lane.isUnproven);
+        const readsClock = own.every(({ calls }) => calls !== undefined) && own.some(({ calls }) => calls?.isProven);
         const emissions = own.reduce((sum, lane) => sum + lane.emissions, 0);
         return placesIn(feeder, extents, output).map((place) => {
           const report = own.find(({ partition }) => partition === place.partition);
           const times = timesIn(report);
           const finished = times.finished ?? finishedOf(place.partition);
           const progress = finished + (report?.isInLine ? report.emissions : 0);
-          return { ...place, ...times, finished, progress, condition, timing, isUnproven, emissions };
+          const calls = readsClock ? report?.calls : undefined;
+          return { ...place, ...times, finished, progress, condition, timing, isUnproven, emissions, calls };
         });
       });
   }

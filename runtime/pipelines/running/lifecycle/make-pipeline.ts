@@ -31,6 +31,7 @@ import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import { threadBudget, workerLimitOf } from '../../../kit/thread-memory.ts';
 import { type CheckedPipeline, lostStateWarning, perKeyWarning } from '../../base/config/check-pipelines.ts';
 import { fenceOf, type GeneratorLease, placeOf, runsHere, type Sharing } from '../../base/config/sharing.ts';
+import { codeDigestOf } from '../../base/config/step-facts.ts';
 import { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import type { HandlerRunner } from '../../base/handler/handler-runner.ts';
 import type { StepName } from '../../base/handler/outcome.ts';
@@ -500,6 +501,7 @@ async function makeSink(
     areTasksPaused: () => services.pauses.has(storedName, { only: 'tasks' }),
     timeline: new TimelineWriter(services.timeline, store),
     limiters: services.limiters,
+    codeDigest: checked.handler === null ? undefined : () => codeDigestOf(checked),
     hooks,
     seams,
   });

@@ -60,6 +60,8 @@ export interface SinkOptions extends StartGateOptions {
   readonly areTasksPaused: () => boolean;
   readonly timeline: TimelineWriter;
   readonly hooks: HookTable;
+  /** Absent without a handler. */
+  readonly codeDigest?: (() => string) | undefined;
 }
 
 /** What most parts of a sink need. */

@@ -10,6 +10,7 @@ import { assert, suite } from '../../../../support/suite.ts';
 const t = suite('events/time/feeder-verdict');
 
 const PLAIN: HoldFacts = {
+  isDropped: false,
   isStamped: false,
   isBehind: false,
   isBypassed: false,
