@@ -1,8 +1,8 @@
 /** Which modules a reload evaluates again, in a program of its own: Node.js keeps modules until the process ends. */
 
 import { execFile } from 'node:child_process';
-import { mkdtempSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -21,7 +21,8 @@ interface Deployed {
 }
 
 const saying = (word: string): string => `export const word = '${word}';`;
-const passing = (more = ''): string => `import { word } from './word.mjs'; export { word }; ${more}`;
+const passing = (more = ''): string =>
+  `import { word } from './word.mjs'; export { word }; export const state = []; ${more}`;
 const once = (name: string): string =>
   `if (globalThis.${name}) throw '${name} is registered'; globalThis.${name} = true;`;
 const listening = (name: string): string =>
@@ -47,7 +48,10 @@ async function deploy(files: Files, deploys: readonly Files[], imports = ''): Pr
     console.log(JSON.stringify(seen));
     await runtime.close();`;
   const all = { 'word.mjs': saying('one'), ...files, 'main.mjs': main };
-  for (const [name, text] of Object.entries(all)) writeFileSync(join(cwd, name), text);
+  for (const [name, text] of Object.entries(all)) {
+    mkdirSync(dirname(join(cwd, name)), { recursive: true });
+    writeFileSync(join(cwd, name), text);
+  }
   const { stdout } = await promisify(execFile)(process.execPath, ['main.mjs', JSON.stringify(deploys)], { cwd });
   return JSON.parse(stdout);
 }
@@ -144,6 +148,123 @@ for (const [how, loading] of Object.entries({
     assert.equal(await deploy(files, [{ 'word.mjs': saying('two') }], imports), [{ reply: 'one', restart: [KEPT[3]] }]);
   });
 }
+
+const CHECK = "if (word.startsWith('bad')) throw new RangeError('a bad word');";
+const checkedStep = (check: string): Files => ({
+  'rc.mjs': rcWith("'./h.mjs'"),
+  'check.mjs': passing(check),
+  'h.mjs': `import './check.mjs'; import { word } from './word.mjs'; export default ${pluginReplying('word')};`,
+});
+const wordFiles = (word: string): Files => ({ 'word.mjs': saying(word), 'word.cjs': `exports.word = '${word}';` });
+
+for (const [kind, files] of Object.entries<Files>({
+  'an import of a step': checkedStep(CHECK),
+  'a module that cannot run twice either': checkedStep(
+    `${CHECK} globalThis.runs ??= 0; if (globalThis.runs++) throw new Error('this is run ' + globalThis.runs);`,
+  ),
+  'a CommonJS module': {
+    'rc.mjs': rcWith("'./h.cjs'"),
+    'check.cjs': `const { word } = require('./word.cjs'); ${CHECK}`,
+    'h.cjs': `require('./check.cjs'); module.exports = ${pluginReplying("require('./word.cjs').word")};`,
+  },
+  'a step that the rc file imports': {
+    'rc.mjs': rcWith('h', "import h from './h.mjs';"),
+    'h.mjs': `${passing(CHECK)} export default () => ({ reply: word });`,
+  },
+  'an import of the second of two steps': {
+    ...checkedStep(CHECK),
+    'rc.mjs': rcWith("'./h.mjs'").replace(
+      'pipelines: [',
+      "pipelines: [{ name: 'first', topic: 'other', handler: { use: './g.mjs', threads: 0 } }, ",
+    ),
+    'g.mjs': `${passing()} export default ${pluginReplying('word').replaceAll("'h'", "'g'")};`,
+  },
+})) {
+  t(`a reload is refused each time that ${kind} throws because of the edit`, async () => {
+    const seen = await deploy(
+      { ...wordFiles('one'), ...files },
+      ['bad', 'two', 'bad', 'bad too', 'three'].map(wordFiles),
+    );
+    assert.equal(
+      seen.map(({ reply, error }) => `${reply}${error?.includes('a bad word') ? ' refused' : ''}`),
+      ['one refused', 'two', 'two refused', 'two refused', 'three'],
+    );
+  });
+}
+
+for (const [kind, files] of Object.entries<Files>({
+  'ES modules': {
+    'index.mjs': "export * from './inner.mjs'; export { bus } from './bus.cjs';",
+    'inner.mjs': "import { word } from './word.mjs'; export { word };",
+  },
+  CommonJS: {
+    'index.mjs': "export { default } from './inner.cjs';",
+    'inner.cjs': "const { bus } = require('./bus.cjs'); module.exports = { bus, ...require('./word.cjs') };",
+  },
+})) {
+  t(
+    `an edit passes index modules of ${kind} that the main program imports, and their other exports stay shared`,
+    async () => {
+      const step = `import * as index from './index.mjs'; const { word, bus } = index.default ?? index;
+      export default ${pluginReplying("word + ' ' + bus.join()")};`;
+      const all = {
+        ...files,
+        ...wordFiles('one'),
+        'bus.cjs': 'exports.bus = [];',
+        'rc.mjs': rcWith("'./h.mjs'"),
+        'h.mjs': step,
+      };
+      const main = "import * as index from './index.mjs'; (index.default ?? index).bus.push('shared');";
+      assert.equal(await deploy(all, [wordFiles('two')], main), [{ reply: 'two shared', restart: [] }]);
+    },
+  );
+}
+
+for (const [when, waiting] of Object.entries({
+  'a timer': 'setTimeout(serve, 200)',
+  'reading a file': "require('node:fs/promises').readFile(__filename).then(() => setTimeout(serve, 200))",
+  'some turns of an interval':
+    'let turns = 0; const timer = setInterval(() => ++turns === 3 && (clearInterval(timer), serve()), 70)',
+  'a promise of the main program': 'globalThis.opened.then(serve)',
+})) {
+  t(`a module keeps its instance if a package starts its server after ${when}`, async () => {
+    const files = {
+      'node_modules/metrics/index.js': `exports.expose = () => new Promise((done) => {
+        const serve = () => require('node:net').createServer().listen('metrics.sock', done).unref(); ${waiting}; });`,
+      'slow.mjs': 'await new Promise(setImmediate);',
+      'late.mjs': `import './slow.mjs'; import { expose } from 'metrics'; ${passing()} export const ready = expose();`,
+      'rc.mjs': rcWith("'./h.mjs'"),
+      'h.mjs': `import { ready } from './late.mjs'; import { word } from './word.mjs';
+        export default ${pluginReplying('(setTimeout(globalThis.open, 200), await ready, word)').replace('handle: ', 'handle: async ')};`,
+    };
+    const main = 'globalThis.opened = new Promise((open) => { globalThis.open = open; });';
+    assert.equal(await deploy(files, [{}, { 'word.mjs': saying('two') }], main), [
+      { reply: 'one', restart: [] },
+      { reply: 'two', restart: ['the code of late.mjs (it has opened a socket)'] },
+    ]);
+  });
+}
+
+t('promises are no longer tracked once the work of a top level has ended', async () => {
+  // Only a tracked promise gives its callbacks an async id.
+  const files = {
+    'rc.mjs': rcWith("'./h.mjs'"),
+    'busy.mjs': `import { readFile } from 'node:fs/promises'; ${passing()}
+      export const done = readFile('word.mjs').then(() => new Promise((end) => setTimeout(end, 20)));`,
+    'h.mjs': `import { executionAsyncId } from 'node:async_hooks'; import { done } from './busy.mjs';
+      setInterval(() => {}, 1000).unref();
+      async function untracked() {
+        await done;
+        for (let turn = 0; turn < 300; turn += 1) {
+          await new Promise((end) => setTimeout(end, 20));
+          if (executionAsyncId() === 0) return true;
+        }
+        return false;
+      }
+      export default ${pluginReplying('await untracked()').replace('handle: ', 'handle: async ')};`,
+  };
+  assert.equal(await deploy(files, [{}]), [{ reply: true, restart: [] }]);
+});
 
 t('an edit that throws fails the reload, and edited servers keep their ports', async () => {
   const servers = (word: string) => ({

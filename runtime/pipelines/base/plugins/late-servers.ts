@@ -2,55 +2,121 @@
  * Finds the module whose top level has led to a server, if that listens only in a later callback, as Fastify's does.
  *
  * The stack no longer shows the module by then. So each promise, timer and socket that a top level creates is marked with its module,
- * and passes that on. This slows down all promises of the thread, so we look only if the code calls a `listen`, and not for long.
+ * and passes that on. This slows down all promises of the thread, so we look only while marked work is unfinished, and not for long.
  */
 
-import { createHook, executionAsyncResource } from 'node:async_hooks';
+import { createHook, executionAsyncId, executionAsyncResource } from 'node:async_hooks';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 
 const LOOK_MS = 30_000;
-const LISTEN_CALL = /\blisten\s*\(/;
+const CHECK_EVERY_MS = 50;
+/** Types of resources that have run before the next check, or call back only through a request. */
+const NEVER_AWAITED = /^(?:TickObject|Microtask|FILEHANDLE|DIRHANDLE)$/;
+/** Types of resources that call back once. */
+const REQUEST = /REQ/;
 
-export function mayListen(code: string): boolean {
-  return LISTEN_CALL.test(code);
+interface Origin {
+  hasOpenedSocket?: boolean;
+}
+
+interface Work {
+  readonly origin: Origin;
+  readonly type: string;
+  readonly resource: object;
 }
 
 /**
  * Settles like `load`.
- * @param evaluating  returns the module whose top level is running, if it matters
+ * @param evaluating  returns the notes of the module whose top level is running, if it matters
  */
-export async function watchingLateServers<Result, Module>(
+export async function watchingLateServers<Result>(
   load: () => Promise<Result>,
-  evaluating: () => Module | undefined,
-  onServer: (module: Module) => void,
+  evaluating: () => Origin | undefined,
 ): Promise<Result> {
-  const origins = new WeakMap<object, Module>();
-  let [isLoading, isLooking, hasOrigins] = [true, false, false];
-  // The look may itself create a timer, and an error in a hook would end the process.
-  const look = (): Module | undefined => {
-    isLooking = true;
+  const watch = new ServerWatch(evaluating);
+  try {
+    return await watch.begin(load);
+  } finally {
+    watch.endWhenIdle();
+  }
+}
+
+class ServerWatch {
+  readonly #evaluating: () => Origin | undefined;
+  /** Null: it belongs to the import, but to no module that matters. */
+  readonly #origins = new WeakMap<object, Origin | null>();
+  /** By async id. */
+  readonly #unfinished = new Map<number, Work>();
+  readonly #hook = createHook({
+    init: (id, type, _trigger, resource) => this.#onResource(id, type, resource),
+    after: (id) => this.#onCallback(id),
+    promiseResolve: (id) => void this.#unfinished.delete(id),
+  });
+  #phase: 'beginning' | 'loading' | 'loaded' = 'beginning';
+  #isLooking = false;
+  #hasMarked = false;
+
+  constructor(evaluating: () => Origin | undefined) {
+    this.#evaluating = evaluating;
+  }
+
+  begin<Result>(load: () => Promise<Result>): Promise<Result> {
+    this.#hook.enable();
+    const loading = load();
+    this.#phase = 'loading';
+    return loading;
+  }
+
+  endWhenIdle(): void {
+    this.#phase = 'loaded';
+    if (!this.#hasMarked) {
+      this.#hook.disable();
+      return;
+    }
+    const end = (): void => {
+      this.#hook.disable();
+      clearInterval(checks);
+      clearTimeout(limit);
+    };
+    const checks = setInterval(() => this.#isIdle() && end(), CHECK_EVERY_MS).unref();
+    const limit = setTimeout(end, LOOK_MS).unref();
+  }
+
+  #onResource(id: number, type: string, resource: object): void {
+    if (this.#isLooking) return;
+    const inherited = this.#phase === 'beginning' ? null : this.#origins.get(executionAsyncResource());
+    // Reading the stack is too slow for the events that flow meanwhile. After a top-level `await`, V8 may evaluate without a context.
+    const isOfImport = this.#phase !== 'loaded' && (inherited !== undefined || executionAsyncId() === 0);
+    const origin = (isOfImport ? this.#look() : undefined) ?? inherited;
+    if (origin === undefined) return;
+    this.#origins.set(resource, origin);
+    if (origin === null || origin.hasOpenedSocket === true) return;
+    this.#hasMarked = true;
+    if (type.endsWith('SERVERWRAP')) origin.hasOpenedSocket = true;
+    else if (!NEVER_AWAITED.test(type)) this.#unfinished.set(id, { origin, type, resource });
+  }
+
+  #onCallback(id: number): void {
+    const work = this.#unfinished.get(id);
+    if (work !== undefined && REQUEST.test(work.type)) this.#unfinished.delete(id);
+  }
+
+  /** The look may itself create a timer, and an error in a hook would end the process. */
+  #look(): Origin | undefined {
+    this.#isLooking = true;
     try {
-      return evaluating();
+      return this.#evaluating();
     } catch {
       return undefined;
     } finally {
-      isLooking = false;
+      this.#isLooking = false;
     }
-  };
-  const hook = createHook({
-    init(_id, type, _trigger, resource) {
-      if (isLooking) return;
-      const module = (isLoading ? look() : undefined) ?? origins.get(executionAsyncResource());
-      if (module === undefined) return;
-      hasOrigins = true;
-      origins.set(resource, module);
-      if (type.endsWith('SERVERWRAP')) onServer(module);
-    },
-  }).enable();
-  try {
-    return await load();
-  } finally {
-    isLoading = false;
-    if (hasOrigins) setTimeout(() => hook.disable(), LOOK_MS).unref();
-    else hook.disable();
+  }
+
+  /** A `destroy` hook would report the end of timers too, but it makes the collector track every promise. */
+  #isIdle(): boolean {
+    for (const [id, { origin, resource }] of this.#unfinished)
+      if (origin.hasOpenedSocket === true || propertiesOf(resource)._destroyed === true) this.#unfinished.delete(id);
+    return this.#unfinished.size === 0;
   }
 }

@@ -8,7 +8,7 @@ import { EventEmitter } from 'node:events';
 import { pathToFileURL } from 'node:url';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { callSites, evaluatingModule } from '../../../kit/call-sites.ts';
-import { mayListen, watchingLateServers } from './late-servers.ts';
+import { watchingLateServers } from './late-servers.ts';
 
 const CHANNELS = ['tracing:net.server.listen:asyncStart', 'net.client.socket', 'udp.socket'];
 /** A `listen` that has thrown never reports, and a UDP socket may never be bound. */
@@ -24,20 +24,16 @@ export interface SocketNotes {
 /**
  * Settles like `load`.
  * @param notesOf  gets a module's URL. `isAgain`: an earlier instance may have its port
- * @param texts  the code that `load` imports
+ * @param keepable  URLs of the modules that a server would keep through a reload
  */
 export async function watchingSockets<Result>(
   load: () => Promise<Result>,
   notesOf: (module: string) => { readonly notes: SocketNotes; readonly isAgain: boolean } | undefined,
-  texts: readonly string[],
+  keepable: ReadonlySet<string>,
 ): Promise<Result> {
   const listens: Promise<void>[] = [];
-  const evaluating = () => {
-    const path = evaluatingModule(callSites());
-    return path === undefined ? undefined : notesOf(pathToFileURL(path.replace(/\?.*/, '')).href);
-  };
   const onMessage = (message: unknown, channel: string | symbol): void => {
-    const module = evaluating();
+    const module = notesOf(evaluatingUrl());
     if (module === undefined) return;
     module.notes.hasOpenedSocket = true;
     const { server, socket = server } = propertiesOf(message);
@@ -46,12 +42,21 @@ export async function watchingSockets<Result>(
   };
   for (const channel of CHANNELS) subscribe(channel, onMessage);
   try {
-    if (!texts.some(mayListen)) return await load();
-    return await watchingLateServers(load, evaluating, ({ notes }) => (notes.hasOpenedSocket = true));
+    if (keepable.size === 0) return await load();
+    return await watchingLateServers(load, () => {
+      const url = evaluatingUrl();
+      return keepable.has(url) ? notesOf(url)?.notes : undefined;
+    });
   } finally {
     for (const channel of CHANNELS) unsubscribe(channel, onMessage);
     await Promise.all(listens);
   }
+}
+
+/** Empty if no top level is running. */
+function evaluatingUrl(): string {
+  const path = evaluatingModule(callSites());
+  return path === undefined ? '' : pathToFileURL(path.replace(/\?.*/, '')).href;
 }
 
 function untilListening(server: EventEmitter, notes: SocketNotes): Promise<void> {

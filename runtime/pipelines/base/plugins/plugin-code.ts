@@ -10,20 +10,23 @@
  *     the module             keeps its instance if
  *     a step's, by path      never, and neither does an rc file
  *     is edited              its port is in use
- *     a step's, inline       that, or its second evaluation throws
+ *     a step's, inline       that, or its second evaluation throws, with its old imports too
+ *     an index module        the same: it only exports others again, so it has no state to share
  *     any other              that, or the main program imports it too, or its first evaluation has opened a socket
  */
 
 import { relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
+import { isIndexModule } from '../../../../core/events/plan/index-modules.ts';
 import { codeOf } from '../../../../core/events/plan/plan.ts';
+import { isSameFailure } from '../../../../core/events/plan/same-failure.ts';
 import type { Plugin } from '../../../../core/hooks/define.ts';
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { importAll, importDefault } from '../../../kit/default-export.ts';
 import { EDIT_QUERY, installHooks } from './module-hooks.ts';
 import { type SocketNotes, watchingSockets } from './module-sockets.ts';
-import { isRequiredEsm, provideToRequire, replaceRequired, requiredAt } from './require-cache.ts';
+import { forgetRequests, isRequiredEsm, provideToRequire, replaceRequired, requiredAt } from './require-cache.ts';
 import {
   contentOf,
   digestOf,
@@ -73,8 +76,10 @@ export interface TrackedFile extends SourceFile {
 }
 
 interface ImportedFile extends SocketNotes {
-  /** The number of the edit that gave it its address, or 0. */
+  /** The number of the last edit that has reached it, or 0. */
   readonly edit: number;
+  /** The number of the edit that gave it its address, or 0. */
+  readonly since: number;
   readonly digest: string;
   readonly address: string;
   /** If the import failed, Node.js would repeat the failure at this address. */
@@ -140,8 +145,11 @@ export function trackCode(entry: string): readonly TrackedFile[] {
 export async function importCode({ address, fresh }: Pick<PluginCode, 'address' | 'fresh'>): Promise<unknown> {
   const entry = realUrl(address.replace(/\?.*/, ''));
   try {
-    const texts = Array.from(readFiles(entry).values(), ({ content }) => textOf(content));
-    const exported = await watchingSockets(() => importEntry(entry, address, fresh), socketNotesOf, texts);
+    const exported = await watchingSockets(
+      () => importEntry(entry, address, fresh),
+      socketNotesOf,
+      keepableFrom(entry),
+    );
     const listenError = fresh.map(listenErrorOf).find((one) => one !== undefined);
     if (listenError !== undefined) throw listenError;
     return exported;
@@ -150,8 +158,7 @@ export async function importCode({ address, fresh }: Pick<PluginCode, 'address' 
       const again = readCode(entry);
       return await importCode({ address: again.address, fresh: [...fresh, ...again.fresh] });
     }
-    for (const known of fresh.map((file) => imported.get(file)))
-      if (known !== undefined && known.keptBecause === undefined) known.hasFailed = true;
+    for (const url of fresh) giveUp(url);
     throw error;
   }
 }
@@ -217,7 +224,8 @@ function editedAmong(files: SourceFiles): ReadonlySet<string> {
 function addUnknown(files: SourceFiles): readonly string[] {
   const seen = digestsOf(files);
   const unknown = [...files].filter(([url]) => !imported.has(url));
-  for (const [url, { digest }] of unknown) imported.set(url, { digest, edit: 0, address: url, hasFailed: false, seen });
+  for (const [url, { digest }] of unknown)
+    imported.set(url, { digest, edit: 0, since: 0, address: url, hasFailed: false, seen });
   return unknown.map(([url]) => url);
 }
 
@@ -229,13 +237,28 @@ function digestsOf(files: SourceFiles): ReadonlyMap<string, string> {
 function renew(outdated: ReadonlySet<string>, files: SourceFiles): void {
   edits += 1;
   const [seen, ofProgram] = [digestsOf(files), programModules()];
-  for (const [url, { digest }] of files) {
+  for (const [url, file] of files) {
+    const { digest } = file;
     if (!outdated.has(url)) continue;
     const before = workingInstanceOf(url);
-    const reason = before?.digest === digest && !roles.has(url) ? whyKept(before, ofProgram.has(url)) : null;
+    const reason = before?.digest === digest && isKeepable(url, file) ? whyKept(before, ofProgram.has(url)) : null;
     if (before !== undefined && reason !== null) use(url, { ...before, edit: edits, keptBecause: reason });
-    else use(url, { digest, edit: edits, address: `${url}${EDIT_QUERY}${edits}`, hasFailed: false, seen, before });
+    else use(url, { digest, edit: edits, since: edits, address: newAddressOf(url), hasFailed: false, seen, before });
   }
+  for (const [url, { content }] of files) if (outdated.has(url)) forgetRequests(url, textOf(content));
+}
+
+function newAddressOf(url: string): string {
+  return `${url}${EDIT_QUERY}${edits}`;
+}
+
+/** Whether an edit of an import can reach the module, and it may then keep its instance without being evaluated. */
+function isKeepable(url: string, { imports, content }: SourceFile): boolean {
+  return imports.length > 0 && !roles.has(url) && !isIndexModule(textOf(content));
+}
+
+function keepableFrom(entry: string): ReadonlySet<string> {
+  return new Set([...readFiles(entry)].flatMap(([url, file]) => (isKeepable(url, file) ? url : [])));
 }
 
 function workingInstanceOf(url: string): ImportedFile | undefined {
@@ -254,18 +277,30 @@ function programModules(): ReadonlySet<string> {
   return new Set(programs.flatMap((program) => reachedBy(program, (url) => roles.has(url))));
 }
 
-/** Leads later imports of the file to this instance. */
 function use(url: string, instance: ImportedFile): void {
+  imported.set(url, instance);
+  leadTo(url, instance);
+}
+
+/** Leads later imports of the file to this instance. */
+function leadTo(url: string, instance: Pick<ImportedFile, 'address' | 'required'>): void {
   if (hook === null) {
     const { port1, port2 } = new MessageChannel();
     installHooks({ addresses: port2 });
     port1.unref();
     hook = port1;
   }
-  imported.set(url, instance);
   // Posted before the import that needs it, so that it is there in time.
   hook.postMessage([[url, instance.address]]);
   replaceRequired(url, instance.required);
+}
+
+function giveUp(url: string): void {
+  const known = imported.get(url);
+  if (known === undefined || known.keptBecause !== undefined) return;
+  known.hasFailed = true;
+  // The running code may load the file with each event, and must not get the refused edit.
+  if (known.before !== undefined) leadTo(url, known.before);
 }
 
 async function importEntry(entry: string, address: string, fresh: readonly string[]): Promise<unknown> {
@@ -292,11 +327,43 @@ async function keepCulprit(error: unknown, entry: string, fresh: readonly string
   if (url === undefined || roles.get(url) === 'entry') return false;
   const { before, digest } = imported.get(url) ?? {};
   if (before === undefined || digest === undefined) return false;
-  if (before.digest !== digest && !hasCode(error, 'EADDRINUSE')) return false;
+  const keptBecause = `a second evaluation has failed: ${messageOf(error)}`;
+  const cannotRunTwice =
+    hasCode(error, 'EADDRINUSE') ||
+    (before.digest === digest && (before.keptBecause === keptBecause || (await failsWithoutEdit(url, before, error))));
+  if (!cannotRunTwice) return false;
   // Its importers have failed with it. The newer edit gives them new addresses.
   edits += 1;
-  use(url, { ...before, digest, edit: edits, keptBecause: `a second evaluation has failed: ${messageOf(error)}` });
+  use(url, { ...before, digest, edit: edits, keptBecause });
   return true;
+}
+
+/** Evaluates an unedited module once more, with the imports that its working instance has. Nothing uses the result. */
+async function failsWithoutEdit(url: string, working: ImportedFile, error: unknown): Promise<boolean> {
+  const newer = [...imported].filter(([file, { since }]) => file === url || since > working.since);
+  const required = new Map(newer.map(([file]) => [file, requiredAt(file)]));
+  for (const [file, instance] of newer) leadTo(file, instanceAt(working.since, instance));
+  edits += 1;
+  const address = newAddressOf(url);
+  leadTo(url, { address });
+  try {
+    await watchingSockets(() => importAll(address), discardedNotes, new Set());
+    return false;
+  } catch (other) {
+    return isSameFailure(error, other);
+  } finally {
+    for (const [file, instance] of required) leadTo(file, { address: addressOf(file), required: instance });
+  }
+}
+
+/** The instance that was the newest after this edit. */
+function instanceAt(edit: number, instance: ImportedFile): ImportedFile {
+  return instance.since > edit && instance.before !== undefined ? instanceAt(edit, instance.before) : instance;
+}
+
+/** With these, a port in use does not end the process. */
+function discardedNotes() {
+  return { notes: {}, isAgain: true };
 }
 
 /** An error may have no stack, so we ask Node.js, which remembers how each import has ended. */

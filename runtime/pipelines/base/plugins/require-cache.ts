@@ -1,8 +1,11 @@
 /** Leads `require` to a module's current instance. CommonJS caches modules by path, so a new address means nothing to it. */
 
 import { createRequire, Module } from 'node:module';
+import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { types } from 'node:util';
+
+const RELATIVE_REQUIRE = /\brequire\s*\(\s*(['"])(\.{1,2}\/[^'"\n]*)\1/g;
 
 /** URLs of ES modules that CommonJS has required. Node.js would give it their first instance for ever. */
 const requiredEsm = new Set<string>();
@@ -21,6 +24,27 @@ export function replaceRequired(url: string, instance: NodeJS.Module | undefined
   if (old !== undefined && (url.endsWith('.mjs') || types.isModuleNamespaceObject(old.exports))) requiredEsm.add(url);
   if (instance === undefined) delete cache()[fileURLToPath(url)];
   else cache()[fileURLToPath(url)] = instance;
+}
+
+/**
+ * Call this for a module that will be evaluated again, once its imports have left the cache.
+ *
+ * When `import` meets a CommonJS module that exports another one again, it caches an empty instance of that one. `require` takes this
+ * for a cycle, and returns no exports, if it remembers the request from that folder. It forgets a request whose target is not cached.
+ */
+export function forgetRequests(url: string, code: string): void {
+  const path = fileURLToPath(url);
+  for (const [, , request = ''] of code.matchAll(RELATIVE_REQUIRE)) {
+    // Nothing can be found below a file, so this loads no module.
+    const filename = path + '/_'.repeat(request.length);
+    const parent = Object.assign(new Module(filename), { filename, path: dirname(path) });
+    const load = parent.require.bind(parent);
+    try {
+      load(request);
+    } catch {
+      // The request is forgotten.
+    }
+  }
 }
 
 /** Whether the module has to be imported, and passed to `provideToRequire`, before its importers run. */
