@@ -17,6 +17,7 @@ import type { KeyMatcher } from '../events/envelope/key-selection.ts';
 import { withTraceOf } from '../events/envelope/trace-context.ts';
 import type { AbsentParts } from '../events/notices/absent-parts.ts';
 import { newestMsIn } from '../events/operators/event-clock.ts';
+import { LentRows } from '../events/operators/lent-rows.ts';
 import type { PartitionState } from '../events/operators/partition-state.ts';
 import { loggedNames } from '../events/operators/state-log.ts';
 import { NO_STATE } from '../events/operators/state-table.ts';
@@ -97,6 +98,7 @@ export class OperatorChain {
   /** For the next calls. */
   checkResult: CheckResult | undefined;
   readonly movers = new TimeMovers();
+  readonly lentRows = new LentRows();
   readonly #setsAside: boolean;
   readonly #links: readonly ChainLink[];
   readonly #complete: (event: EventInit) => CloudEvent;
@@ -218,7 +220,7 @@ export class OperatorChain {
     if (link === undefined || (Array.isArray(made) && made.length === 0)) return;
     for (const output of attributedEach(link, made)) {
       const event = attributed(link, () =>
-        this.#wholeEvent(link.changesValues ? withOwnData(output) : output, step.event),
+        this.#wholeEvent(link.changesValues ? this.#withOwnData(output, step) : output, step.event),
       );
       if (output.failure !== undefined) {
         const error = new OperatorError(link, output.failure.error);
@@ -243,6 +245,34 @@ export class OperatorChain {
       else this.#pass({ event, at: at + 1, state, nowMs, outputs });
       if (isResult) markAsOfResult(outputs, first);
     }
+  }
+
+  /** An output keeps the value that it has now, although a table may have its data too. */
+  #withOwnData(output: OperatorOutput, step: Step): OperatorOutput {
+    const { event } = output;
+    // Reading `data` through a getter would parse it.
+    const data: unknown = event == null ? undefined : Object.getOwnPropertyDescriptor(event, 'data')?.value;
+    if (typeof data !== 'object' || data === null) return output;
+    const copy = this.#mayLend(output, step)
+      ? this.lentRows.copyOf(data, (value) => this.#snapshotOfRow(value, step))
+      : copyOf(data);
+    return { ...output, event: { ...event, data: copy } };
+  }
+
+  /** Whether only an operator gets the output that stores nothing, and whose own outputs are copied. */
+  #mayLend({ topic, discard, failure, isResult }: OperatorOutput, { at, event }: Step): boolean {
+    const next = this.#links[at + 1];
+    const isPassed = topic === null && discard === undefined && failure === undefined;
+    return isPassed && isResult !== true && event !== null && next?.isStateless === true && next.changesValues === true;
+  }
+
+  /** Only for the values of earlier operators that never change one themselves. */
+  #snapshotOfRow(value: object, { at, state }: Step) {
+    for (let earlier = 0; earlier < at; earlier += 1) {
+      const snapshot = this.#links[earlier]?.changesValues ? undefined : state.tables[earlier]?.snapshotOf(value);
+      if (snapshot !== undefined) return snapshot;
+    }
+    return undefined;
   }
 
   #discarder(
@@ -297,15 +327,6 @@ function outlinesOf(links: readonly ChainLink[]): readonly StepOutline[] {
     after: names.slice(Math.max(0, at - 1), at),
     hasState: isStateless !== true,
   }));
-}
-
-/** An output keeps the value that it has now, although a table may have its data too. */
-function withOwnData(output: OperatorOutput): OperatorOutput {
-  const { event } = output;
-  // Reading `data` through a getter would parse it.
-  const data: unknown = event == null ? undefined : Object.getOwnPropertyDescriptor(event, 'data')?.value;
-  if (typeof data !== 'object' || data === null) return output;
-  return { ...output, event: { ...event, data: copyOf(data) } };
 }
 
 function discarded(

@@ -6,7 +6,14 @@
  * Bound: a pass takes about `DUE_MAX` results from the state, or fewer if they emit or store much, and leaves the rest to the next one.
  */
 
-import { type CloudEvent, isError, messageOf, type OperatorOutput, type OperatorScope } from 'threadkeeper/plugin';
+import {
+  type CloudEvent,
+  isError,
+  messageOf,
+  type OperatorOutput,
+  type OperatorScope,
+  type UnavailableError,
+} from 'threadkeeper/plugin';
 import { StateFullError } from '../../core/events/operators/state-table.ts';
 import { copyOf } from '../../core/events/operators/state-values.ts';
 import type { StepCounts } from '../../core/events/operators/step-counts.ts';
@@ -66,7 +73,10 @@ export function inStep<Result>(name: string, call: () => Result): Result {
   } catch (cause) {
     if (cause instanceof StateFullError || cause instanceof InvariantViolation) throw cause;
     const error = new Error(`step ${name}: ${messageOf(cause)}`, { cause });
-    throw Object.assign(error, isError(cause) && { stack: cause.stack });
+    const { unavailable, retryAfterMs } = Object(cause) as Partial<UnavailableError>;
+    // A result waits for such a step (waiting-results.ts).
+    const outage = unavailable === true && { unavailable, retryAfterMs };
+    throw Object.assign(error, isError(cause) && { stack: cause.stack }, outage);
   }
 }
 

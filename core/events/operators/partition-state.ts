@@ -5,6 +5,7 @@
  * pipeline no longer has are ignored.
  */
 
+import { Doubts } from './kept-snapshots.ts';
 import type { LoggedChange } from './state-log.ts';
 import { type Savepoint, StateTable, type TableOptions } from './state-table.ts';
 
@@ -20,13 +21,14 @@ export class PartitionState {
   readonly partition: number;
   /** Indexed by the operator's position in the pipeline. */
   readonly tables: readonly StateTable[];
+  readonly doubts = new Doubts();
   readonly #operators: readonly string[];
 
   /** @param operators  their names in the change log, each unique */
   constructor(partition: number, operators: readonly string[], optionsOf?: (operator: string) => TableOptions) {
     this.partition = partition;
     this.#operators = operators;
-    this.tables = operators.map((operator) => new StateTable(optionsOf?.(operator)));
+    this.tables = operators.map((operator) => new StateTable(optionsOf?.(operator), this.doubts));
   }
 
   /** See `StateTable.failure`. */
@@ -68,6 +70,25 @@ export class PartitionState {
     } finally {
       for (const table of this.tables) table.isExact = false;
     }
+  }
+
+  /** Runs a call, and undoes all of it. */
+  tryOut(act: () => unknown): void {
+    const undo = this.savepoint();
+    try {
+      this.exactly(act);
+    } catch {
+      // The real call deals with it.
+    } finally {
+      undo();
+    }
+  }
+
+  /** After an undo: brings back what that has taken from earlier calls. @param undone  runs again only if there are `doubts` */
+  resolveDoubts(undone: () => unknown): void {
+    if (this.doubts.isEmpty) return;
+    this.tryOut(undone);
+    this.doubts.redo();
   }
 
   /** See `StateTable.endEvent`. */

@@ -6,6 +6,8 @@
  * Every uncommitted change can be undone, because its batch may fail and run again. A journal records the old values, so a savepoint
  * costs nothing, and an undo never reads the copy. `changes` returns what a change log needs to rebuild the table elsewhere.
  *
+ * A value that an operator may change in place gets a snapshot when it is read. kept-snapshots.ts says why, and what a large one costs.
+ *
  * The copy gets only committed values (E570). A table reads it only for the entries that memory lacks, so one that fits never does.
  * Bound: what `room` allows. Adding more throws.
  */
@@ -13,6 +15,7 @@
 import { invariant } from '../../kit/assert.ts';
 import { asError } from '../../kit/errors.ts';
 import { SortedKeys } from '../state/sorted-keys.ts';
+import { Doubts, KeptSnapshots } from './kept-snapshots.ts';
 import { bytesOf, copyOf, survivesJson } from './state-values.ts';
 import type { StateSize } from './stream-status.ts';
 import type { TableCopy } from './table-copy.ts';
@@ -127,6 +130,8 @@ interface Undo extends Readonly<Pick<Entry, 'value' | 'bytes' | 'step'>> {
 interface Read {
   readonly entry: Entry;
   readonly snapshot: ValueSnapshot;
+  /** Whether the snapshot is from an earlier read. */
+  readonly isKept: boolean;
 }
 
 interface FirstKey {
@@ -179,6 +184,10 @@ export class StateTable implements StateStore {
   #endedLength = 0;
   /** The snapshots that serve the whole batch. */
   readonly #guarded = new Map<Entry, ValueSnapshot>();
+  /** Those of them that are large, by value. */
+  readonly #large = new Map<object, ValueSnapshot>();
+  readonly #kept = new KeptSnapshots();
+  readonly #doubts: Doubts;
   /** The batches that wait for their commit, oldest first. */
   #sealed: SealedBatch[] = [];
   /** The committed values that the copy lacks. */
@@ -187,7 +196,9 @@ export class StateTable implements StateStore {
   #step = 1;
   #firstStep = 1;
 
-  constructor(options: TableOptions = {}) {
+  /** @param doubts  the tables of a partition share them, as they may share objects */
+  constructor(options: TableOptions = {}, doubts = new Doubts()) {
+    this.#doubts = doubts;
     this.#options = options;
     this.#sizeOnDisk = options.copy?.size ?? 0;
     this.#parts = options.hasParts ? new TableParts(options.copy?.parts?.entries()) : undefined;
@@ -197,7 +208,7 @@ export class StateTable implements StateStore {
   get bytes(): number {
     const copiesBytes = this.#options.guardsValues === true ? this.#unsaved.size * this.#meanBytes : 0;
     const changes = this.#unsaved.size + 3 * (this.#entries.size - this.#sizeInMemory);
-    return this.#bytes + copiesBytes + UNSAVED_BYTES * changes;
+    return this.#bytes + this.#kept.bytes + copiesBytes + UNSAVED_BYTES * changes;
   }
 
   /** An estimate of what its entries on disk would take in memory. */
@@ -233,6 +244,7 @@ export class StateTable implements StateStore {
     const bytes = isMeasuredLater ? known.bytes : entryBytes(key, value);
     if (known?.value === undefined || bytes > LARGE_BYTES) this.#requireRoom(bytes - (known?.bytes ?? 0));
     this.#change(key, known ?? this.#add(key), value, bytes);
+    this.#kept.onPut(value);
   }
 
   delete(key: string): void {
@@ -287,6 +299,11 @@ export class StateTable implements StateStore {
     return entry !== undefined || this.#sizeOnDisk === 0 ? entry?.value : this.#read((copy) => copy.get(key));
   }
 
+  /** The snapshot of a large value that an operator has got in this batch. */
+  snapshotOf(value: object): ValueSnapshot | undefined {
+    return this.#large.get(value);
+  }
+
   // Batches
 
   /** Sets a committed value, from a change log. @throws like `put` */
@@ -327,10 +344,16 @@ export class StateTable implements StateStore {
   undoTo({ length }: Savepoint): void {
     while (this.#journal.length > length) {
       const last = this.#journal.pop() as Undo | Read;
-      if ('snapshot' in last) last.snapshot.restore();
+      if ('snapshot' in last) this.#restore(last);
       else this.#undo(last);
     }
     this.#guardAnew(Math.min(this.#endedLength, length));
+  }
+
+  #restore({ snapshot, isKept }: Read): void {
+    const undone = snapshot.restore();
+    if (isKept) this.#doubts.add(undone, this.#kept);
+    else this.#doubts.explain(undone);
   }
 
   /** The event's savepoints end here. From then on, the journal needs only what restores the start of the batch. */
@@ -385,6 +408,7 @@ export class StateTable implements StateStore {
   }
 
   #beginBatch(): void {
+    this.#kept.followPuts();
     this.#changed.clear();
     this.#journal = [];
     this.#guardAnew(0);
@@ -395,6 +419,7 @@ export class StateTable implements StateStore {
   #guardAnew(endedLength: number): void {
     this.#endedLength = endedLength;
     this.#guarded.clear();
+    if (this.#large.size > 0) this.#large.clear();
     this.#rangeBytes = 0;
     this.#step += 1;
   }
@@ -424,10 +449,19 @@ export class StateTable implements StateStore {
     if (this.#unsaved.get(key) === value) this.#unsaved.set(key, copyOf(value));
     if (by === 'range' && this.#rangeBytes >= RANGE_SNAPSHOTS_BYTES) return;
     if (by === 'range') this.#rangeBytes += entry.bytes;
-    const snapshot = new ValueSnapshot(value);
-    this.#journal.push({ entry, snapshot });
+    const snapshot = this.#recordRead(entry, value);
     entry.readStep = this.#step;
-    if (earlier === undefined && (by === 'range' || snapshot.size > LARGE_ITEMS)) this.#guarded.set(entry, snapshot);
+    if (earlier !== undefined) return;
+    if (by === 'range' || snapshot.size > LARGE_ITEMS) this.#guarded.set(entry, snapshot);
+    if (snapshot.size > LARGE_ITEMS) this.#large.set(value, snapshot);
+  }
+
+  #recordRead(entry: Entry, value: object): ValueSnapshot {
+    const kept = this.isExact ? undefined : this.#kept.reuse(value);
+    const snapshot = kept ?? new ValueSnapshot(value);
+    this.#journal.push({ entry, snapshot, isKept: kept !== undefined });
+    if (kept === undefined && snapshot.size > LARGE_ITEMS) this.#kept.keep(value, snapshot, entry.bytes);
+    return snapshot;
   }
 
   #undo({ key, entry, value, bytes, step, isFirst }: Undo): void {
@@ -482,6 +516,7 @@ export class StateTable implements StateStore {
     }
     this.#bytes += bytes - entry.bytes;
     this.#peakBytes = Math.max(this.#peakBytes, this.#bytes);
+    this.#kept.forget(entry.value);
     entry.value = value;
     entry.bytes = bytes;
   }

@@ -52,10 +52,12 @@ export function survivesJson(value: unknown, depth = 0): boolean {
 /**
  * A deep copy. Two references to one object stay that. An instance of another class is shared, because a copy would lack its private
  * fields, and so is a frozen object.
+ * @param isShared  selects more objects to share
  */
-export function copyOf<Value>(value: Value): Value {
+export function copyOf<Value>(value: Value, isShared?: (object: object) => boolean): Value {
   if (typeof value !== 'object' || value === null) return value;
-  return (isFlat(value) ? shallowCopyOf(value) : copyAt(value, new Map(), 0)) as Value;
+  if (isShared?.(value)) return value;
+  return (isFlat(value) ? shallowCopyOf(value) : copyAt(value, { copies: new Map(), isShared }, 0)) as Value;
 }
 
 /** Most values have no object inside, and need no list of copies. */
@@ -65,18 +67,24 @@ function isFlat(value: object): boolean {
   return true;
 }
 
-function copyAt(value: unknown, copies: Map<object, unknown>, depth: number): unknown {
+interface Copying {
+  readonly copies: Map<object, unknown>;
+  readonly isShared: ((object: object) => boolean) | undefined;
+}
+
+function copyAt(value: unknown, copying: Copying, depth: number): unknown {
+  const { copies, isShared } = copying;
   if (typeof value !== 'object' || value === null || depth === DEPTH_MAX) return value;
   const known = copies.get(value);
   if (known !== undefined) return known;
-  const copy = shallowCopyOf(value);
+  const copy = isShared?.(value) ? value : shallowCopyOf(value);
   if (copy === value) return value;
   copies.set(value, copy);
-  if (Array.isArray(copy)) for (let at = 0; at < copy.length; at += 1) copy[at] = copyAt(copy[at], copies, depth + 1);
-  else if (copy instanceof Map) for (const [key, item] of copy) copy.set(key, copyAt(item, copies, depth + 1));
+  if (Array.isArray(copy)) for (let at = 0; at < copy.length; at += 1) copy[at] = copyAt(copy[at], copying, depth + 1);
+  else if (copy instanceof Map) for (const [key, item] of copy) copy.set(key, copyAt(item, copying, depth + 1));
   else {
     const members = copy as Record<string, unknown>;
-    for (const name in members) members[name] = copyAt(members[name], copies, depth + 1);
+    for (const name in members) members[name] = copyAt(members[name], copying, depth + 1);
   }
   return copy;
 }

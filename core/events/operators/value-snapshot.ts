@@ -7,6 +7,9 @@
 
 type Fields = Record<string, unknown>;
 
+/** The items of each object. */
+export type Contents = ReadonlyMap<object, readonly unknown[]>;
+
 export class ValueSnapshot {
   /** How many items it has recorded. */
   readonly size: number = 0;
@@ -24,13 +27,24 @@ export class ValueSnapshot {
     }
   }
 
+  get objects(): Iterable<object> {
+    return this.#items.keys();
+  }
+
   get isOutdated(): boolean {
     for (const [object, items] of this.#items) if (!hasItems(object, items)) return true;
     return false;
   }
 
-  restore(): void {
-    for (const [object, items] of this.#items) if (!hasItems(object, items)) setItems(object, items);
+  /** @returns what the objects contained that it has had to change */
+  restore(): Contents {
+    const undone = new Map<object, readonly unknown[]>();
+    for (const [object, items] of this.#items) {
+      if (hasItems(object, items)) continue;
+      undone.set(object, itemsOf(object) ?? items);
+      setContents(object, items);
+    }
+    return undone;
   }
 }
 
@@ -64,7 +78,7 @@ function hasItems(object: object, items: readonly unknown[]): boolean {
   return true;
 }
 
-function setItems(object: object, items: readonly unknown[]): void {
+export function setContents(object: object, items: readonly unknown[]): void {
   if (Array.isArray(object)) {
     Reflect.set(object, 'length', items.length);
     for (const [at, item] of items.entries()) Reflect.set(object, at, item);

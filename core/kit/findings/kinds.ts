@@ -133,7 +133,7 @@ export const FINDING_KINDS = {
   'target-away': {
     level: 'bad',
     label: 'Stalled',
-    means: 'The handler throws `UnavailableError`, or no thread can load it.',
+    means: 'The handler throws `UnavailableError`, an operator throws it on a result, or no thread can load it.',
     advice: 'Restore the service that it calls, or its files. The events wait, and lose no attempts.',
     lead: ' is not moving (target-away)',
   },

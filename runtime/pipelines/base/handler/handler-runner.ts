@@ -34,6 +34,8 @@ export interface HandlerRunner {
   /** The limits that its scheduler has to apply. */
   readonly limits: HandlingLimits;
   readonly load: RunnerLoad;
+  /** Why results of operators wait for an unavailable target; null if none does. */
+  readonly resultsOutage?: string | null;
   /** Whether it is working off a backlog, and its next outcome comes within moments, without waiting for any commit. */
   readonly hasMoreSoon?: boolean;
   /** Serves the handler's calls to the main thread. Operators have none. */

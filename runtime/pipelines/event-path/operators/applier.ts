@@ -5,6 +5,7 @@ import { addCounts } from '../../../../core/events/operators/discard-rate.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { StateFullError } from '../../../../core/events/operators/state-table.ts';
 import { UnclearStateError } from '../../../../core/events/operators/unclear-state.ts';
+import type { Failure } from '../../../../core/events/results/failure.ts';
 import { asRequest, type Reply } from '../../../../core/events/results/reply.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { type ChainOutput, OperatorError } from '../../../../core/hooks/operator-chain.ts';
@@ -23,7 +24,12 @@ interface ApplyOptions {
   readonly roomMax: number;
 }
 
-export type Applied = 'applied' | 'no room' | 'outage' | { readonly error: unknown };
+/** With `waitsFor`, it was undone, because its results wait for an unavailable target. */
+export type Applied = 'applied' | 'no room' | 'outage' | { readonly error: unknown } | { readonly waitsFor: Failure };
+
+export function hasThrown(applied: Applied): applied is { readonly error: unknown } {
+  return typeof applied !== 'string' && 'error' in applied;
+}
 
 export class Applier {
   readonly #parts: RunnerParts;
@@ -35,7 +41,14 @@ export class Applier {
   apply(act: () => readonly ChainOutput[], options: ApplyOptions): Applied {
     const { state, replyId, output, roomMax } = options;
     if (this.#parts.states.heldBecause !== null) return 'outage';
-    const undo = state.savepoint();
+    const by = options.offset < 0 ? 'tick' : 'event';
+    const toSavepoint = state.savepoint();
+    const undo = (): void => {
+      toSavepoint();
+      state.resolveDoubts(act);
+    };
+    // Only the undos of this call can be explained by it.
+    state.doubts.clear();
     const { changedKeys: changedBefore, sharedValues } = state;
     this.#parts.misses.count = 0;
     try {
@@ -45,11 +58,18 @@ export class Applier {
       const changedKeys = state.changedKeys - changedBefore;
       const size = sizeOf(output) + outputs.length + changedKeys;
       // A bad result may have changed a large value in place. So this runs again, as the first of a batch.
-      const runsAgain = state.sharedValues > sharedValues && outputs.some(({ failure }) => failure !== undefined);
+      const isInexact = state.sharedValues > sharedValues || !state.doubts.isEmpty;
+      const runsAgain = isInexact && outputs.some(({ failure }) => failure !== undefined);
       output.hasMoreDue ||= size > roomMax || runsAgain || this.#parts.chain.hasMoreDue;
       if (size > roomMax || runsAgain) {
         undo();
         return roomMax === Number.POSITIVE_INFINITY ? state.exactly(() => this.apply(act, options)) : 'no room';
+      }
+      const waitsFor = this.#parts.waitingResults.after(outputs, { partition: state.partition, by });
+      if (waitsFor !== null) {
+        undo();
+        if (by === 'tick') this.#parts.clocks?.onApplied(state, by, false);
+        return { waitsFor };
       }
       if (outputs.length > 0 || changedKeys > 0) this.#take(outputs, options);
       output.changedKeys += changedKeys;
@@ -57,12 +77,13 @@ export class Applier {
       output.withoutRow += this.#parts.misses.count;
       addCounts(output.inputs, this.#parts.chain.inputs);
       this.#parts.chain.counts.addTo(output.stepCounts);
-      this.#parts.clocks?.onApplied(state, options.offset < 0 ? 'tick' : 'event', this.#parts.chain.hasMoreDue);
+      this.#parts.clocks?.onApplied(state, by, this.#parts.chain.hasMoreDue);
       state.endEvent();
+      this.#parts.chain.lentRows.endEvent();
       return 'applied';
     } catch (error) {
       undo();
-      if (options.offset < 0) this.#parts.clocks?.onApplied(state, 'tick', false);
+      if (by === 'tick') this.#parts.clocks?.onApplied(state, by, false);
       const isFull = error instanceof OperatorError && error.cause instanceof StateFullError;
       if (isFull && this.#parts.clocks?.giveWay(state)) return this.apply(act, options);
       if (error instanceof OperatorError && error.cause instanceof UnclearStateError) {

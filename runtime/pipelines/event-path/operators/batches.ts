@@ -13,7 +13,7 @@ import { type ChainOutput, OperatorError } from '../../../../core/hooks/operator
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { causeOf, deriveId, withOwnIdentity } from '../../base/handler/causes.ts';
 import type { Outcome } from '../../base/handler/outcome.ts';
-import { Applier } from './applier.ts';
+import { type Applied, Applier, hasThrown } from './applier.ts';
 import type { BatchOutcomes } from './batch-outcomes.ts';
 import { type BatchOutput, emptyOutput } from './batch-output.ts';
 import { FAILED_MAX, failureIn, stepOf } from './failed-events.ts';
@@ -47,12 +47,26 @@ export class Batches {
     if (this.#parts.clocks !== null) await this.#parts.clocks.load(states, 'batch');
     prepareTime(this.#parts, states);
     this.#parts.clocks?.beforeBatch(batch);
-    const { done, left, failed, output } = await this.#applyAll(batch, states);
+    const { done, left, failed, output } = await this.#applyLending(batch, states);
     for (const state of states.values()) if (!output.states.has(state.partition)) state.skip();
     const outcomes = [...failed, { status: 'returned', events: left } as const];
     if (done.length === 0) return outcomes;
     const outcome = await this.#outcomes.of(done, output);
     return outcome === null ? [{ status: 'returned', events: batch }] : [outcome, ...outcomes];
+  }
+
+  /** See lent-rows.ts. */
+  async #applyLending(
+    batch: readonly PendingEvent[],
+    states: ReadonlyMap<number, PartitionState>,
+  ): Promise<AppliedBatch> {
+    const { lentRows } = this.#parts.chain;
+    const undos = Array.from(states.values(), (state) => state.savepoint());
+    lentRows.beginBatch();
+    const applied = await this.#applyAll(batch, states);
+    if (lentRows.endBatch() || applied.done.length === 0) return applied;
+    for (const undo of undos) undo();
+    return await this.#applyAll(batch, states);
   }
 
   /** Yields within the batch (E374). Ending the batch instead would write the same entries of the state many times. */
@@ -89,22 +103,34 @@ export class Batches {
         // The event may have changed a large value in place, which only the start of the batch has as it was.
         for (const undo of undos) undo();
         const at = batch.indexOf(pending);
+        for (const one of states.values()) one.resolveDoubts(() => this.#runAgain([...done, pending], one));
         const again = await this.#applyAll(batch.slice(0, at), states);
         return { ...again, left: [...again.left, ...batch.slice(at)] };
       }
-      const givenUp = typeof outcome === 'string' ? null : this.#parts.failedEvents.giveUp(pending, outcome.error);
+      const givenUp = hasThrown(outcome) ? this.#parts.failedEvents.giveUp(pending, outcome.error) : null;
       if (outcome === 'applied') applied += 1;
       if (givenUp !== null) output.failed.set(pending, givenUp);
       if (outcome === 'applied' || givenUp !== null) done.push(pending);
       else {
         halted.add(delivery.partition);
         if (typeof outcome === 'string') left.push(pending);
-        else failed.push(failedOutcome(pending, outcome.error));
+        else failed.push(failedOutcome(pending, outcome));
       }
       if (outcome === 'no room' || output.failed.size === FAILED_MAX)
         for (const partition of states.keys()) halted.add(partition);
     }
     return { done, left, failed, output };
+  }
+
+  /** Only to see what these events change in place. */
+  #runAgain(events: readonly PendingEvent[], state: PartitionState): void {
+    for (const { delivery } of events) {
+      try {
+        if (delivery.partition === state.partition) this.#outputsOf(delivery, state);
+      } catch {
+        // Its real call deals with that.
+      }
+    }
   }
 
   /** Lets the host run. @returns false if the batch has to start again, because the state that it builds on is gone */
@@ -135,7 +161,9 @@ export class Batches {
   }
 }
 
-function failedOutcome(event: PendingEvent, error: unknown): Outcome {
+function failedOutcome(event: PendingEvent, outcome: Exclude<Applied, string>): Outcome {
+  if (!hasThrown(outcome)) return { status: 'failed', events: [event], failure: outcome.waitsFor };
+  const { error } = outcome;
   const by = error instanceof OperatorError ? { by: stepOf(error) } : {};
   return { status: 'failed', events: [event], failure: failureIn(error), ...by };
 }

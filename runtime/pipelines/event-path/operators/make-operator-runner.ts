@@ -27,6 +27,7 @@ import { OperatorRunner } from './operator-runner.ts';
 import { RefusedResults } from './refused-results.ts';
 import type { ReplayClock } from './replay-clock.ts';
 import { TimeOrders } from './time-orders.ts';
+import { WaitingResults } from './waiting-results.ts';
 import { watchParts } from './watch-parts.ts';
 
 /** The maximum outputs and changed keys per transaction, unless a topic takes fewer events at once. */
@@ -91,6 +92,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     links,
     chain,
     badResults,
+    waitingResults: new WaitingResults(checked.config.handling, seams),
     failedEvents: new FailedEvents({ config: checked.config, topic: topics.named(topic), clock: seams.clock }),
     refused:
       chain.ticks && badResults.areGivenUp

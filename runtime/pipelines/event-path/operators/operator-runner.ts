@@ -79,6 +79,10 @@ export class OperatorRunner implements HandlerRunner {
     return this.#parts.stage?.load ?? { slots: 1, running, waitedMs: 0, restarts: 0, ...this.#times };
   }
 
+  get resultsOutage(): string | null {
+    return this.#parts.waitingResults.outage;
+  }
+
   /** A handler may take any time. */
   get hasMoreSoon(): boolean {
     const { length } = this.#batch;

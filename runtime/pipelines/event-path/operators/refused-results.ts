@@ -110,7 +110,7 @@ export class NotedResults {
     for (let known = -1; faults.size > known; ) {
       const passed = new Map<string, readonly OperatorOutput[]>();
       known = faults.size;
-      tryOut(() => run(passed), state);
+      state.tryOut(() => run(passed));
       for (const [name, outputs] of passed) {
         const fault = await this.#faultOf(outputs);
         if (fault !== null) faults.set(name, fault);
@@ -144,17 +144,6 @@ function checkAgainst(
     if (fault !== undefined) throw new RangeError(fault);
     passed.set(`${group}/${number}`, own);
   };
-}
-
-function tryOut(act: () => unknown, state: PartitionState): void {
-  const undo = state.savepoint();
-  try {
-    state.exactly(act);
-  } catch {
-    // The real call throws it again.
-  } finally {
-    undo();
-  }
 }
 
 function isSent({ topic, discard, failure }: OperatorOutput): boolean {

@@ -14,6 +14,7 @@ import type { HeldClocks } from './held-clocks.ts';
 import type { RefusedResults } from './refused-results.ts';
 import type { ReplayClock } from './replay-clock.ts';
 import type { TimeOrders } from './time-orders.ts';
+import type { WaitingResults } from './waiting-results.ts';
 
 export interface RunnerParts {
   readonly pipeline: string;
@@ -23,6 +24,7 @@ export interface RunnerParts {
   readonly links: readonly ChainLink[];
   readonly chain: OperatorChain;
   readonly badResults: BadResults;
+  readonly waitingResults: WaitingResults;
   readonly failedEvents: FailedEvents;
   /** Null unless there can be results, and they may fail alone. */
   readonly refused: RefusedResults | null;

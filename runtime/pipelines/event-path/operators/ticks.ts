@@ -8,7 +8,7 @@ import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { Ticker } from '../../../../core/hooks/steps.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import type { DoneOutcome } from '../../base/handler/outcome.ts';
-import { Applier } from './applier.ts';
+import { Applier, hasThrown } from './applier.ts';
 import type { BatchOutcomes } from './batch-outcomes.ts';
 import { emptyOutput, sizeOf } from './batch-output.ts';
 import { failureIn } from './failed-events.ts';
@@ -51,6 +51,10 @@ export class Ticks implements Ticker {
     for (const state of states.values()) {
       const isQuiet = !hasBacklog(state.partition);
       if (!isQuiet && !orders.isClosing(state)) continue;
+      if (this.#parts.waitingResults.holdsTick(state.partition)) {
+        mayRest = false;
+        continue;
+      }
       const isSilent = replayClock?.beforeTick(state, isQuiet) ?? isQuiet;
       setLimits(state, { suppliedMs: isSilent ? suppliedMs : 0 });
       const retry = this.#parts.clocks?.beforeTick(state);
@@ -66,7 +70,7 @@ export class Ticks implements Ticker {
         break;
       }
       if (outcome === 'applied' && !chain.hasMoreDue && sizeOf(output) - sizeBefore < DUE_MAX) orders.onTicked(state);
-      if (typeof outcome !== 'string') this.#reportTick(failureIn(outcome.error));
+      if (hasThrown(outcome)) this.#reportTick(failureIn(outcome.error));
       if (!output.states.has(state.partition)) state.skip();
     }
     const outcome = sizeOf(output) > 0 ? await this.#outcomes.of([], output) : null;
@@ -112,7 +116,7 @@ export class Ticks implements Ticker {
       if (output.results?.isCareful) tick = await output.results.withoutRefused(tick, state);
       const outcome = this.#applier.apply(tick, { state, offset: -1, output, roomMax });
       if (outcome === 'no room') retry();
-      if (typeof outcome !== 'string') this.#reportTick(failureIn(outcome.error));
+      if (hasThrown(outcome)) this.#reportTick(failureIn(outcome.error));
       if (!output.states.has(state.partition)) state.skip();
     }
     return sizeOf(output) === 0 ? null : await this.#outcomes.of([], output);

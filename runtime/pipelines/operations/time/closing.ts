@@ -48,8 +48,10 @@ export async function untilClosed(
     if (isDone) return;
     if (state === 'paused') throw pausedError(name);
     const wait = running.services.seams.clock.wait(backoffMs(LOOKS, looks), signal);
-    // Other processes don't announce their progress.
-    await (own.open.length > 0 ? Promise.race([stages.sink?.sink.untilTicked(), wait]) : wait);
+    // Other processes don't announce their progress, and ticks make none while results wait for their target.
+    await (own.open.length > 0 && !stages.sink?.sink.hasWaitingResults
+      ? Promise.race([stages.sink?.sink.untilTicked(), wait])
+      : wait);
   }
 }
 

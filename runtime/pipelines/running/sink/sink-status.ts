@@ -241,7 +241,10 @@ export class SinkReport {
       loadCause: this.#sink.growth?.holdUp ?? intake.homesHoldUp,
       committingMs: nowMs - (waitingSinceMs ?? nowMs),
       commitProblem: commitProblem ?? (mirror.problem && `its store of keys cannot be saved: ${mirror.problem}`),
-      outage: inner?.outage ?? (counts.retrying + counts.running + ready > 0 ? this.#parts.executor.outage : null),
+      outage:
+        inner?.outage ??
+        runner.resultsOutage ??
+        (counts.retrying + counts.running + ready > 0 ? this.#parts.executor.outage : null),
       crashHoldUp: intake.guard?.holdUp ?? this.#parts.tasks?.attempts.suspects.holdUp ?? null,
       quietMs: nowMs - this.#parts.executor.activeMs,
       unmovedMs: nowMs - index.movedMs,

@@ -94,6 +94,10 @@ export class Sink implements IntakeReader {
     return this.#options.runner.states?.heldBecause ?? null;
   }
 
+  get hasWaitingResults(): boolean {
+    return this.#options.runner.resultsOutage != null;
+  }
+
   get settling(): number {
     return this.parts.committer.settling;
   }
