@@ -197,6 +197,11 @@ const CAUSES: Readonly<Record<string, readonly [options: object, happen: () => P
     () => topology.publish('a', [at(-1, 'first'), ...many(10, -41), at(-START_MS / 1000)]),
     /key "first" has moved .* up to 40 seconds older.*`outOfOrderMs` to 60000\..*reprocess p --count-late/,
   ],
+  'an import of a year, whose last events are only a little late': [
+    {},
+    () => topology.publish('a', [at(-1, 'first'), ...Array.from({ length: 1460 }, (_, n) => at((n - 1460) * 21_600))]),
+    /up to 365 days older.*`outOfOrderMs` to 31622400000\. A single import needs neither\. [^1]*reprocess/,
+  ],
   'disorder in a forecast': [
     {},
     () => topology.publish('a', [at(86_400, 'first'), ...many(10, 86_000)]),

@@ -1,20 +1,21 @@
-/** Says why events are late, and what helps. It is a guess from the latest ones, so it only reports. */
+/** Says why events are late, and what helps. It is a guess, so it only reports. */
 
-import { spanText } from '../../kit/findings/finding.ts';
+import { countText, spanText } from '../../kit/findings/finding.ts';
 import { isoTime } from '../../kit/iso-time.ts';
 import type { InputLag } from './input-lags.ts';
 
 /** As long as a discard counts for the finding. */
 const RECENT_MS = 600_000;
-/** For each operator. */
-const SAMPLES_MAX = 32;
+const HALF_LIFE_MS = 60_000;
 const NAME_CHARS_MAX = 80;
-/** An event that is this many times as late as most is another story, such as a date of 1970. */
-const OUTLIER_FACTOR = 10;
+/** A few events that are this many times as late as all others are another story, such as a date of 1970. */
+const OUTLIERS = { factor: 10, shareMax: 0.1 };
 const DAY_MS = 86_400_000;
-const ROUND_MS = [1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 43_200].map(
-  (seconds) => seconds * 1000,
-);
+const ROUND_DAYS = [1, 2, 3, 7, 14, 31, 62, 92, 183];
+const YEAR_MS = 366 * DAY_MS;
+const ROUND_MS = [1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 43_200]
+  .map((seconds) => seconds * 1000)
+  .concat(ROUND_DAYS.map((days) => days * DAY_MS));
 
 export interface NamedEvent {
   readonly id: string;
@@ -43,6 +44,8 @@ interface Facts extends Lateness {
 }
 
 interface Reason {
+  /** Whether its advice is a value that has to cover the late events. */
+  readonly needsCover?: true;
   applies(facts: Facts): boolean;
   /** @param gapMs  how far such events are behind the newest one */
   cause(facts: Facts, gapMs: number): string;
@@ -71,6 +74,7 @@ const REASONS = {
       `Correct that sender's clock. Set \`aheadMs\` to ${roundedDown(aheadMsOf(facts) / 2)}, so that such an event is discarded, and makes no others late`,
   },
   input: {
+    needsCover: true,
     applies: ({ lag }) => lag !== undefined,
     cause: (facts, gapMs) =>
       `the input ${facts.lag?.topic} lags up to ${lengthText(gapMs)} behind ${facts.lag?.leader}, where ${moveText(facts)}`,
@@ -78,6 +82,7 @@ const REASONS = {
       `Find out why the producer of topic ${lag?.topic} is behind. If that is usual, raise \`outOfOrderMs\` to ${roundedUp(gapMs)}`,
   },
   order: {
+    needsCover: true,
     applies: () => true,
     cause: (facts, gapMs) => `${moveText(facts)}, and the late events are up to ${lengthText(gapMs)} older`,
     advice: (_, gapMs) =>
@@ -93,9 +98,88 @@ export interface JudgedLateness extends Facts {
   readonly atMs: number;
 }
 
+interface Explanation {
+  readonly cause: string;
+  readonly advice: string;
+}
+
+/** The late events that one value of `outOfOrderMs` is the first to cover. */
+interface Band {
+  count: number;
+  worst: JudgedLateness;
+}
+
+/** An operator's late events of one reason, since it last had none for `RECENT_MS`. */
+class Series {
+  last: JudgedLateness;
+  #weight = 0;
+  /** By that value. */
+  readonly #bands = new Map<number, Band>();
+  /** What the last line in the log has covered. */
+  #logged: { readonly usualMs: number; readonly allMs: number };
+
+  /** @param before  an earlier series, whose lines are still in the log */
+  constructor(first: JudgedLateness, before: Series | undefined) {
+    const coverMs = roundedUp(gapMsOf(first));
+    this.last = first;
+    this.#logged = before === undefined ? { usualMs: coverMs, allMs: coverMs } : before.#logged;
+  }
+
+  add(one: JudgedLateness): void {
+    const coverMs = roundedUp(gapMsOf(one));
+    const band = this.#bands.get(coverMs) ?? { count: 0, worst: one };
+    this.#bands.set(coverMs, band);
+    band.count += 1;
+    if (gapMsOf(one) >= gapMsOf(band.worst)) band.worst = one;
+    this.#weight = this.weightAt(one.atMs) + 1;
+    this.last = one;
+  }
+
+  /** Counts its events, the older ones for less, so that a new reason soon outweighs an old one. */
+  weightAt(nowMs: number): number {
+    return this.#weight * 0.5 ** ((nowMs - this.last.atMs) / HALF_LIFE_MS);
+  }
+
+  explain(): Explanation {
+    const { cause, advice, needsCover }: Reason = REASONS[this.last.reason];
+    const { usual, worst, outliers } = this.#split();
+    const [example, gapMs] = [needsCover ? usual : this.last, gapMsOf(usual)];
+    const further = `Another ${countText(outliers, 'event')} with a time up to ${lengthText(gapMsOf(worst))} older, which may be wrong, would need ${roundedUp(gapMsOf(worst))}: ${lateText(worst)}`;
+    return {
+      cause: `${cause(example, gapMs)}. For example, ${lateText(example)}`,
+      advice: advice(example, gapMs) + (needsCover && outliers > 0 ? `. ${further}` : ''),
+    };
+  }
+
+  /** @returns whether the log's advice has become too low. It then counts as replaced */
+  takeCorrection(): boolean {
+    const { needsCover }: Reason = REASONS[this.last.reason];
+    const { usual, worst } = this.#split();
+    const [usualMs, allMs] = [roundedUp(gapMsOf(usual)), roundedUp(gapMsOf(worst))];
+    if (!needsCover || (usualMs <= this.#logged.usualMs && allMs <= this.#logged.allMs)) return false;
+    this.#logged = { usualMs: Math.max(usualMs, this.#logged.usualMs), allMs: Math.max(allMs, this.#logged.allMs) };
+    return true;
+  }
+
+  /** Finds the worst event, and the worst that is no outlier. */
+  #split(): { readonly usual: JudgedLateness; readonly worst: JudgedLateness; readonly outliers: number } {
+    const bands = [...this.#bands.values()].sort((a, b) => gapMsOf(b.worst) - gapMsOf(a.worst));
+    const outliersMax = OUTLIERS.shareMax * bands.reduce((sum, { count }) => sum + count, 0);
+    const worst = bands[0]?.worst ?? this.last;
+    let [usual, outliers, above, before] = [worst, 0, 0, worst];
+    for (const band of bands) {
+      if (above > outliersMax) break;
+      if (gapMsOf(before) > OUTLIERS.factor * gapMsOf(band.worst)) [usual, outliers] = [band.worst, above];
+      above += band.count;
+      before = band.worst;
+    }
+    return { usual, worst, outliers };
+  }
+}
+
 export class LateEvents {
-  /** By the operator's position, the oldest first. */
-  readonly #samples: JudgedLateness[][] = [];
+  /** By the operator's position. */
+  readonly #series: Map<ReasonName, Series>[] = [];
   /** By topic. */
   readonly #lags = new Map<string, InputLag & { readonly atMs: number }>();
 
@@ -110,24 +194,24 @@ export class LateEvents {
     );
     const facts = { ...lateness, lag: fitting.toSorted((a, b) => a.lagMs - b.lagMs)[0] };
     const judged = { ...facts, atMs, reason: REASON_NAMES.find((name) => REASONS[name].applies(facts)) ?? 'order' };
-    const samples = this.#samples[at] ?? [];
-    this.#samples[at] = samples;
-    if (samples.push(judged) > SAMPLES_MAX) samples.shift();
+    const byReason = this.#series[at] ?? new Map<ReasonName, Series>();
+    const known = byReason.get(judged.reason);
+    const series = known !== undefined && atMs - known.last.atMs < RECENT_MS ? known : new Series(judged, known);
+    this.#series[at] = byReason.set(judged.reason, series);
+    series.add(judged);
     return judged;
   }
 
   /** Goes by the reason that most of the recent ones have. Null if there are none. */
-  explain(at: number, nowMs: number): { readonly cause: string; readonly advice: string } | null {
-    const recent = this.#samples[at]?.filter(({ atMs }) => nowMs - atMs < RECENT_MS) ?? [];
-    const groups = REASON_NAMES.map((name) => recent.filter(({ reason }) => reason === name));
-    const [most = []] = groups.sort((a, b) => b.length - a.length);
-    const usualMs = most.map(gapMsOf).sort((a, b) => a - b)[most.length >> 1] ?? 0;
-    const usual = most.filter((one) => gapMsOf(one) <= Math.max(usualMs, OUTLIER_FACTOR * usualMs));
-    const last = usual.at(-1);
-    if (last === undefined) return null;
-    const { cause, advice }: Reason = REASONS[last.reason];
-    const gapMs = Math.max(...usual.map(gapMsOf));
-    return { cause: `${cause(last, gapMs)}. For example, ${lateText(last)}`, advice: advice(last, gapMs) };
+  explain(at: number, nowMs: number): Explanation | null {
+    const recent = [...(this.#series[at]?.values() ?? [])].filter(({ last }) => nowMs - last.atMs < RECENT_MS);
+    return recent.sort((a, b) => b.weightAt(nowMs) - a.weightAt(nowMs))[0]?.explain() ?? null;
+  }
+
+  /** Lines for the log, where its advice does not cover the events that have come since. Each is returned once. */
+  takeCorrections(at: number): readonly string[] {
+    const outdated = [...(this.#series[at]?.values() ?? [])].filter((one) => one.takeCorrection());
+    return outdated.map((one) => one.explain()).map(({ cause, advice }) => `${cause}. ${advice}`);
   }
 }
 
@@ -165,12 +249,13 @@ function nameOf({ id, key }: NamedEvent): string {
 }
 
 function lengthText(ms: number): string {
+  if (ms >= 10 * DAY_MS) return countText(Math.round(ms / DAY_MS), 'day');
   return ms < 1000 ? `${Math.round(ms)} ms` : spanText(ms);
 }
 
-/** With some room, because the next events may be later still. */
+/** With some room, because the next events may be later still. There are few such values, because each may cost a line in the log. */
 function roundedUp(ms: number): number {
-  return ROUND_MS.find((one) => one > ms) ?? DAY_MS * (Math.floor(ms / DAY_MS) + 1);
+  return ROUND_MS.find((one) => one > ms) ?? YEAR_MS * 2 ** Math.max(0, Math.floor(Math.log2(ms / YEAR_MS)) + 1);
 }
 
 /** An event may be ahead by that much and still move the watermark, so it is at most a minute. */

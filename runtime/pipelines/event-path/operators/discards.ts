@@ -34,6 +34,8 @@ export class Discards {
   #withoutRow = 0;
   readonly #byCause = new Map<string, number>();
   readonly #logged = new Set<string>();
+  /** The same for late events. `#late` corrects these lines, so both are forgotten together. */
+  readonly #loggedLate = new Set<string>();
 
   /** Call it once the batch is committed: a batch that runs again must not count twice. */
   add({ inputs, stepCounts, discards, withoutRow }: BatchCounts, chain: OperatorChain, { log, clock }: Seams): void {
@@ -49,13 +51,17 @@ export class Discards {
       this.#discarders[at] = by;
       const late = lateness && this.#lateEvents.add(at, lateness, clock.elapsedMs());
       const subject = `${operator} ${name} ${late?.reason}`;
-      if (this.#logged.has(subject)) continue;
-      this.#logged.add(subject);
+      const logged = late ? this.#loggedLate : this.#logged;
+      if (logged.has(subject)) continue;
+      logged.add(subject);
       const text = late
         ? `${by} discards events (late): ${lineOf(late)}`
         : `operator ${operator} discards events (${cause}): ${detail}`;
       log.warn(`${text}. Further ones are only counted, in status`);
     }
+    for (const at of new Set(discards.flatMap(({ at, lateness }) => (lateness ? at : []))))
+      for (const line of this.#lateEvents.takeCorrections(at))
+        log.warn(`${this.#discarders[at]} discards events that are later still: ${line}`);
   }
 
   onInputLag(lag: InputLag, elapsedMs: number): void {
@@ -69,13 +75,18 @@ export class Discards {
 
   /** For an erase. The next late event names its cause again. */
   forgetKeys(): void {
-    this.#late = null;
+    this.#forgetLate();
   }
 
   /** A reprocess judges each event again, so the earlier discards are no finding any more. */
   onReprocess(): void {
     this.#rate = new DiscardRate();
+    this.#forgetLate();
+  }
+
+  #forgetLate(): void {
     this.#late = null;
+    this.#loggedLate.clear();
   }
 
   /** @param isStored  whether its topic keeps the events, so that a reprocess can count them */
