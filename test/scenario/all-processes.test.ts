@@ -2,6 +2,7 @@
 
 import { once } from 'node:events';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { NonRetryableError, RetryLaterError } from '../../core/events/results/failure.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
 import type { Dashboard } from '../../runtime/app/api/page-server/dashboard.ts';
@@ -25,6 +26,16 @@ const log = (): void => {};
 const running = new Set<string>();
 let [server, a, b]: [Runtime, App, App] = unchecked([]);
 let brokers = '';
+
+const busyKey = { isOpen: false, isFed: true, handled: 0 };
+
+/** Each event of the busy key is followed by a new one, so that key never runs out of work. */
+async function handleBusy({ type }: { readonly type: string }) {
+  await eventually(() => busyKey.isOpen);
+  await sleep(10);
+  busyKey.handled += 1;
+  return { events: busyKey.isFed ? [{ topic: 'busy', event: { type, partitionkey: 'k' } }] : [] };
+}
 
 function appOf(name: string): App {
   const chat = defineHandler({
@@ -58,7 +69,8 @@ function appOf(name: string): App {
     topic: 'parks',
     handler: { use: () => Promise.reject(new NonRetryableError('no')), onPoison: 'park' },
   };
-  const pipelines = [{ name: 'chat', handler: { concurrency: 20 } }, parks];
+  const busy = { name: 'busy', topic: 'busy', inFlightMax: 16, handler: { use: handleBusy, concurrency: 2 } };
+  const pipelines = [{ name: 'chat', handler: { concurrency: 20 } }, parks, busy];
   return defineApp({
     handlers: [chat],
     config: unchecked({ ...config, pipelines }),
@@ -195,6 +207,20 @@ t('each page shows and releases the parked events of both', async () => {
   assert.equal(await api(b, 'pipelines.release', { pipeline: 'parks', by: 'dead-letter', everywhere: true }), {
     released: 12,
   });
+});
+
+t('each waits for the stored queue of a busy key in catchUp, but not for what that key gets later', async () => {
+  const COUNT = 64;
+  await a.publish(
+    'busy',
+    Array.from({ length: COUNT }, () => ({ type: 'call', partitionkey: 'k' })),
+  );
+  const storedIn = async (app: App) => (await app.statusOf('busy')).stored ?? 0;
+  await eventually(async () => (await storedIn(a)) + (await storedIn(b)) >= COUNT - 16);
+  const handledThen = [a, b].map((app) => app.catchUp('busy').then(() => busyKey.handled));
+  busyKey.isOpen = true;
+  for (const handled of await Promise.all(handledThen)) assert.ok(handled >= COUNT, String(handled));
+  busyKey.isFed = false;
 });
 
 t('each lists the retries of both, also in a timeline', async () => {

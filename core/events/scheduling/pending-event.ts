@@ -106,6 +106,9 @@ for (const status of STATUSES) {
   for (const [input, to] of Object.entries(TRANSITIONS[status])) ROWS[status].next.set(input, ROWS[to]);
 }
 
+/** Backoffs that double reach a long one before they add up to this. Others may stay short for ever. */
+const BACKOFFS_MS_MAX = 3000;
+
 export class PendingEvent implements DueItem {
   readonly partition: number;
   readonly kind: WorkKind;
@@ -115,6 +118,8 @@ export class PendingEvent implements DueItem {
   attempt = 1;
   /** Its last failure. Null if it has not failed in this process. */
   failure: { readonly message: string; readonly outage: Outage | null } | null = null;
+  /** The sum of its backoffs. Infinity after a long one, and if an earlier process has stored one. */
+  backoffsMs = 0;
   /** Set from its last attempt until `onFailure` has returned: its next call goes there. */
   givenUp: GivenUp | null = null;
   /** It never starts again. */
@@ -182,6 +187,12 @@ export class PendingEvent implements DueItem {
   /** Whether the runner or the committer has it. */
   get isInProgress(): boolean {
     return this.status === 'running' || this.status === 'committing' || this.isDiscarded;
+  }
+
+  /** Whether it may hold up its key for ever. After a long backoff, that lasts through its next attempts, until it has a result. */
+  get isStuck(): boolean {
+    if (this.status === 'parked' || this.status === 'blocked') return true;
+    return this.backoffsMs > BACKOFFS_MS_MAX && this.status !== 'committing';
   }
 
   /** Whether its result must not be committed. */

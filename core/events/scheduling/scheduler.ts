@@ -49,6 +49,8 @@ const COMMITTING_MAX = 4096;
 const OUTAGE_BYTES_SHARE = 0.25;
 /** A larger step between the two clocks means that the wall clock was set. */
 const CLOCK_STEP_MS = 100;
+/** A shorter backoff counts as this long, so that retries without a delay add up too. */
+const BACKOFF_MS_MIN = 100;
 
 export interface SchedulerSettings {
   readonly topic: string;
@@ -273,6 +275,7 @@ export class Scheduler {
         continue;
       }
       event.attempt = stored.as;
+      if (stored.as > 1 || stored.dueMs !== 0) event.backoffsMs = Infinity;
       const queue = this.#join(event, now);
       queue.lastStored = event;
       const dueMs = stored.dueMs - this.gapOf(stored);
@@ -452,6 +455,7 @@ export class Scheduler {
     this.#followClock(now);
     this.#due.add(now.wallMs + atMs - now.elapsedMs, event);
     const isLong = atMs - (outage?.sinceMs ?? now.elapsedMs) > LONG_WAIT_MS;
+    event.backoffsMs += isLong ? Infinity : Math.max(BACKOFF_MS_MIN, atMs - now.elapsedMs);
     if (isLong && (outage === null || outage.sinceMs < this.index.succeededMs)) this.index.want(queue);
     this.#reschedule(queue);
   }
@@ -511,6 +515,7 @@ export class Scheduler {
     const selected = this.parked.select(selection);
     for (const { event } of selected) {
       event.attempt = 1;
+      event.backoffsMs = 0;
       event.failure = null;
       this.#unpark(event);
     }

@@ -2,6 +2,7 @@
 
 import type { Delivery } from '../contracts.ts';
 import type { Instant } from '../envelope/event-times.ts';
+import { AS_DELAYED } from '../state/record-format.ts';
 import type { DueQueue } from './due-queue.ts';
 import type { KeyQueue, KeyQueues } from './key-queue.ts';
 import type { PendingEvent, StatusCounts } from './pending-event.ts';
@@ -99,23 +100,35 @@ export class UnfinishedEvents {
     return this.#queues.all().reduce((sum, queue) => sum + queue.events().filter(counts).length, 0);
   }
 
-  /** The lowest offset of the partition's events in memory, without those that are parked or wait for a stored retry. Visits every queue. */
+  /** The lowest offset of the partition's events in memory, without those that are parked, or stored and stuck. Visits every queue. */
   firstOffsetIn(partition: number): number {
-    let first = Infinity;
-    const take = (event: PendingEvent): boolean => {
-      if (event.partition !== partition || !event.kind.isPublished || event.delivery.offset < 0) return false;
-      first = Math.min(first, event.delivery.offset);
-      return true;
-    };
+    let first = this.firstStoredOffsets().get(partition) ?? Infinity;
     for (let queue = this.#queues.newest; queue !== null; queue = queue.older) {
       if (queue.isBlocked) continue;
-      const unstored = queue.lastStored === null ? queue.first : queue.lastStored.next;
-      // Stored events have to be parsed, and the first one is the oldest.
-      let stored = queue.first?.status === 'retrying' ? unstored : queue.first;
-      while (stored !== null && stored !== unstored && !take(stored)) stored = stored.next;
-      for (let at = unstored; at !== null; at = at.next) take(at);
+      for (let at = queue.lastStored === null ? queue.first : queue.lastStored.next; at !== null; at = at.next)
+        if (at.partition === partition) first = Math.min(first, offsetOf(at));
     }
     return first;
+  }
+
+  /**
+   * For each partition, the lowest offset among the events that have moved to the index with their key's queue, and wait only for their
+   * turn. Their offsets are committed, although they are not handled. Visits every event in a queue.
+   */
+  firstStoredOffsets(): ReadonlyMap<number, number> {
+    const firsts = new Map<number, number>();
+    for (let queue = this.#queues.newest; queue !== null; queue = queue.older) {
+      let found: number | null = null;
+      for (let at = queue.first; at !== null && !at.isStuck; at = at.next) {
+        // Stored events have to be parsed, and the first one is the oldest.
+        if (at.partition === found || !isStoredInQueue(at)) continue;
+        const offset = offsetOf(at);
+        if (offset === Infinity) continue;
+        found = at.partition;
+        firsts.set(found, Math.min(offset, firsts.get(found) ?? offset));
+      }
+    }
+    return firsts;
   }
 
   /** Whether an event of the partition is running, or waits for anything but its turn. Visits every queue. */
@@ -169,6 +182,16 @@ export class UnfinishedEvents {
         if (at.partition === partition && at.status === status) found.push(at);
     return found;
   }
+}
+
+/** A move commits the offset before the scheduler hears of it. */
+function isStoredInQueue({ stored, isStoring }: PendingEvent): boolean {
+  return stored === null ? isStoring : stored.as !== AS_DELAYED;
+}
+
+/** Infinity for timers and redriven events, which have none. */
+function offsetOf(event: PendingEvent): number {
+  return event.kind.isPublished && event.delivery.offset >= 0 ? event.delivery.offset : Infinity;
 }
 
 /** A million events may be waiting, which is too many to sort. */

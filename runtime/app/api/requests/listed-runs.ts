@@ -12,7 +12,7 @@ import { hasPosition, isInTime, type RunFilter } from '../../../../plugins/runs/
 import { wallMs } from '../../../kit/clock.ts';
 import type { RunsToRemove } from '../../../pipelines/operations/keys/removal.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
-import { peeksOf, removeRuns } from '../../calls/operations/table.ts';
+import { peeksOf, removeRuns, untilCaughtUp } from '../../calls/operations/table.ts';
 
 export { isCancelledWithAll } from '../../../../plugins/runs/run-row.ts';
 export type { RunPhase, RunRow, WorkflowRun };
@@ -98,13 +98,18 @@ export class OperatorRuns {
     return false;
   }
 
+  /** A command joins its key's queue, so it need not wait for a busy key. */
+  async untilSettled(): Promise<void> {
+    await untilCaughtUp(this.pipeline, this.host, 'settled');
+  }
+
   async #decide(decision: Decision): Promise<Decided> {
     const { host, pipeline } = this;
     const { state, discarded } = await host.statusOf(pipeline);
     if (state === 'paused' && decision.command === 'retry')
       throw new RangeError(`pipeline ${pipeline} is paused: resume it first`);
     // Starts have to pass the operators first.
-    if (discarded !== undefined) await host.catchUp(pipeline);
+    if (discarded !== undefined) await this.untilSettled();
     return await host.pipelines.keys.commandRuns(pipeline, decision);
   }
 }

@@ -68,7 +68,7 @@ export const RUN_REQUESTS = {
       return { cancelled: 0, stored: chosen.length };
     }
     // A command passes a backlog, in which an event may wait that takes its run out of the filter.
-    if (chosen.length > 0 && (status ?? phase ?? step) !== null) await host.catchUp(pipeline);
+    if (chosen.length > 0 && (status ?? phase ?? step) !== null) await runs.untilSettled();
     const cancels = chosen.map((run) => runs.backend.command(run.key, 'cancel', conditionsOf(params, run.status)));
     return { cancelled: (await Promise.all(cancels)).filter(Boolean).length };
   }),

@@ -182,7 +182,7 @@ export abstract class Operations {
 
   /**
    * Resolves once the pipeline has handled the events that were stored before this call. It does not wait for tasks, nor for events
-   * that are delayed, parked or in a long backoff.
+   * that are delayed, parked or in a long backoff, nor for those of their keys that wait behind them.
    * @returns the offset at which each partition ended
    * @throws RangeError for an unknown pipeline, or a paused one with events left
    *

@@ -27,7 +27,7 @@ import {
   znodePath,
 } from '../../../../core/kit/fields.ts';
 import { observeLater } from '../../../kit/observe-later.ts';
-import type { Offsets } from '../../../pipelines/operations/keys/catch-up.ts';
+import type { Offsets, Reach } from '../../../pipelines/operations/keys/catch-up.ts';
 import type { Peeks } from '../../../pipelines/operations/keys/peeks.ts';
 import type { RemovalOptions, RunOwners, RunsToRemove } from '../../../pipelines/operations/keys/removal.ts';
 import {
@@ -155,12 +155,7 @@ const operations = {
       inStop: 'repeats',
       followsPublishes: true,
       hasStored: () => false,
-      async run({ pipeline }, host, signal) {
-        await host.pipelines.maintenance.time.untilCounted(pipeline, signal);
-        const ends = await catchUp(pipeline, host, signal);
-        await untilKept(pipeline, host, signal);
-        return ends;
-      },
+      run: ({ pipeline }, host, signal) => untilCaughtUp(pipeline, host, 'finished', signal),
     },
   ),
 
@@ -171,7 +166,7 @@ const operations = {
       followsPublishes: true,
       async run({ pipeline, ...options }, host, signal) {
         const report = await host.pipelines.maintenance.time.advance(pipeline, { ...options, signal });
-        if (options.dryRun !== true) await untilKept(pipeline, host, signal);
+        if (options.dryRun !== true) await untilKept(pipeline, host, 'finished', signal);
         return report;
       },
     },
@@ -285,7 +280,7 @@ const operations = {
       followsPublishes: true,
       async run({ pipeline, where, ...request }, host, signal) {
         const { keys } = host.pipelines;
-        if (keys.hidesStarts(pipeline)) await catchUp(pipeline, host, signal);
+        if (keys.hidesStarts(pipeline)) await catchUp(pipeline, host, 'settled', signal);
         return (await keys.commandRuns(pipeline, { ...request, where: where.map((one) => parseLabelFilter(one)) }))
           .count;
       },
@@ -399,7 +394,7 @@ const feeds = {
       subject: ({ pipeline }) => `a stream of pipeline ${pipeline}`,
       run({ pipeline, key, after, untilStatus, holds }, host) {
         // A paused pipeline shows what it has.
-        const handleAll = () => catchUp(pipeline, host).catch(() => {});
+        const handleAll = () => catchUp(pipeline, host, 'settled').catch(() => {});
         const whole = untilStatus && {
           untilStatus,
           holds,
@@ -474,21 +469,34 @@ export function removeRuns(
   return keys.removeRuns(pipeline, which, {
     ...options,
     owners,
-    catchUp: (name) => catchUp(name, host, options.signal),
+    catchUp: (name) => catchUp(name, host, 'settled', options.signal),
   });
 }
 
-function catchUp(pipeline: string, { pipelines, allProcesses }: OperationHost, signal?: AbortSignal): Promise<Offsets> {
-  const others = async () => (await allProcesses?.gather('settledOffsets', pipeline)) ?? [];
-  return pipelines.keys.catchUp(pipeline, { others, signal });
+function catchUp(pipeline: string, host: OperationHost, reach: Reach, signal?: AbortSignal): Promise<Offsets> {
+  const others = host.allProcesses?.reachedByOthers.bind(host.allProcesses);
+  return host.pipelines.keys.catchUp(pipeline, { reach, others, signal });
+}
+
+/** It also waits for a reprocess that counts late events. */
+export async function untilCaughtUp(
+  name: string,
+  host: OperationHost,
+  reach: Reach,
+  signal?: AbortSignal,
+): Promise<Offsets> {
+  await host.pipelines.maintenance.time.untilCounted(name, signal);
+  const ends = await catchUp(name, host, reach, signal);
+  await untilKept(name, host, reach, signal);
+  return ends;
 }
 
 /** A definition has one name, which includes the handler of its `keep`. */
-async function untilKept(name: string, host: OperationHost, signal?: AbortSignal): Promise<void> {
+async function untilKept(name: string, host: OperationHost, reach: Reach, signal?: AbortSignal): Promise<void> {
   const { pipelines } = host.pipelines.config;
   const keeper = pipelines.find(({ splitFrom }) => splitFrom === name);
   if (keeper !== undefined && definedSteps(pipelines.find((one) => one.name === name)) !== null)
-    await catchUp(keeper.name, host, signal);
+    await catchUp(keeper.name, host, reach, signal);
 }
 
 export type OperationName = keyof typeof operations;

@@ -20,6 +20,7 @@ import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
 import type { HeldRequest, HeldState } from '../../../pipelines/base/handler/handler-runner.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
+import type { Offsets, Reach } from '../../../pipelines/operations/keys/catch-up.ts';
 import type { KeyStage } from '../../../pipelines/operations/keys/peeks.ts';
 import type { RemovalPage, RunOwners } from '../../../pipelines/operations/keys/removal.ts';
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
@@ -83,7 +84,8 @@ function responsesOf(
     stages: ({ pipeline, key }: Of<{ readonly key: string | null }>) =>
       host.pipelines.keys.peeksOf(pipeline).ownStages(key),
     held: ({ pipeline, ...request }: Of<HeldRequest>) => host.pipelines.keys.held(pipeline, request),
-    settledOffsets: (pipeline: string) => host.pipelines.keys.settledOffsets(pipeline),
+    settledOffsets: (pipeline: string) => host.pipelines.keys.reachedOffsets(pipeline, 'settled'),
+    finishedOffsets: (pipeline: string) => host.pipelines.keys.reachedOffsets(pipeline, 'finished'),
     feeders: (_: null) => host.pipelines.services.feeders().describe(),
     feederReport: (request: FeederRequest) => host.pipelines.services.feeders().report(request),
     reprocess: (request: StopRequest) => host.pipelines.maintenance.hasStopped(request),
@@ -254,8 +256,16 @@ export class AllProcesses implements OtherProcesses {
     if (problems !== '') throw new Error(`${feature} needs all processes that run pipeline ${pipeline}: ${problems}`);
   }
 
-  settledByOthers(pipeline: string): ReturnType<OtherProcesses['settledByOthers']> {
-    return this.gather('settledOffsets', pipeline);
+  async reachedByOthers(pipeline: string, reach: Reach): Promise<readonly Offsets[]> {
+    if (reach === 'settled') return await this.gather('settledOffsets', pipeline);
+    const replies = await this.ask('others', 'finishedOffsets', pipeline).catch(() => []);
+    const older = replies
+      .filter((reply) => reply.type !== 'value' && lacksCall(reply))
+      .map(({ process }) => process.id);
+    if (older.length === 0) return valuesIn(replies);
+    // A process that lacks the call can tell only what it has settled.
+    const settled = await this.ask('others', 'settledOffsets', pipeline).catch(() => []);
+    return [...valuesIn(replies), ...valuesIn(settled.filter(({ process }) => older.includes(process.id)))];
   }
 
   closeInOthers(request: ClosingRequest): ReturnType<OtherProcesses['closeInOthers']> {

@@ -1,4 +1,4 @@
-/** Waits until a pipeline has handled the events that its topic has now, except delayed ones and those that it has set aside. */
+/** Waits until a pipeline has handled the events that its topic has now, except those that are delayed, parked or in a stored backoff. */
 
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -10,22 +10,30 @@ import type { RunningPipelines } from '../../running/lifecycle/running-pipelines
 const LOOKS = { delayMs: 5, maxDelayMs: 250 };
 /** Another process waits a little longer for a reply, and then asks again. */
 const RELEASE_MS = 2000;
+const OWN_OFFSETS = { settled: settledOffsets, finished: finishedOffsets } satisfies Record<Reach, unknown>;
 
 /** An offset for each partition. */
 export type Offsets = Readonly<Record<string, number>>;
 
+/**
+ * How far an event must have come.
+ *
+ * `settled`   it is handled, or it waits in its key's queue. That is enough for a command, which joins the same queue
+ * `finished`  it is handled, even if its key is so busy that the queue has moved to the index of waiting events
+ */
+export type Reach = 'settled' | 'finished';
+
 export interface CatchUpOptions {
-  /** What `ownOffsets` returns in the other processes. */
-  readonly others?: (() => Promise<readonly Offsets[]>) | undefined;
+  /** Default `finished`. */
+  readonly reach?: Reach;
+  /** What `reachedOffsets` returns in the other processes. */
+  readonly others?: ((pipeline: string, reach: Reach) => Promise<readonly Offsets[]>) | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
 /** @returns where the partitions ended @throws RangeError if the pipeline is paused before it gets there */
-export async function catchUp(
-  running: RunningPipelines,
-  pipeline: string,
-  { others, signal }: CatchUpOptions,
-): Promise<Offsets> {
+export async function catchUp(running: RunningPipelines, pipeline: string, options: CatchUpOptions): Promise<Offsets> {
+  const { signal } = options;
   // Until then, its offsets and the checkpoint of its merge may be those of the old round.
   while (running.named(pipeline).reprocess !== null) {
     signal?.throwIfAborted();
@@ -40,9 +48,8 @@ export async function catchUp(
   const ends = propagator.hasWrittenEnds
     ? Object.fromEntries(await propagator.writtenEnds())
     : await ownOffsets(running, pipeline, 'end');
-  await untilHandled(running, pipeline, ends, { others, signal });
-  const released = untilReleased(running, pipeline);
-  await (signal === undefined ? released : raceAbort(released, signal));
+  await untilHandled(running, pipeline, ends, options);
+  await raceAbort(untilReleased(running, pipeline), signal);
   return ends;
 }
 
@@ -51,15 +58,16 @@ export async function untilHandled(
   running: RunningPipelines,
   pipeline: string,
   ends: Offsets,
-  { others, signal }: CatchUpOptions,
+  { reach = 'finished', others, signal }: CatchUpOptions,
 ): Promise<void> {
   for (let looks = 1; ; looks += 1) {
     const { halted, store } = intakeOf(running, pipeline);
     if (halted !== null) throw halted;
     await store.reveal(null);
-    const settled = [await ownOffsets(running, pipeline, 'unsettled'), ...((await others?.()) ?? [])];
+    const own = await raceAbort(OWN_OFFSETS[reach](running, pipeline), signal);
+    const reached = [own, ...((await others?.(pipeline, reach)) ?? [])];
     const isRead = Object.entries(ends).every(([partition, end]) =>
-      settled.some((one) => (one[partition] ?? 0) >= end),
+      reached.some((one) => (one[partition] ?? 0) >= end),
     );
     if (isRead && !(await hasBacklog(intakeOf(running, pipeline), ends))) return;
     const held = running.named(pipeline).stages.sink?.sink.heldBecause;
@@ -72,13 +80,28 @@ export async function untilHandled(
 }
 
 /** For the `catchUp` of another process. They count only once the windows have closed that nothing holds. */
-export async function settledOffsets(running: RunningPipelines, pipeline: string): Promise<Offsets> {
-  const offsets = await ownOffsets(running, pipeline, 'unsettled');
+export async function reachedOffsets(running: RunningPipelines, pipeline: string, reach: Reach): Promise<Offsets> {
+  const offsets = await OWN_OFFSETS[reach](running, pipeline);
   if (running.named(pipeline).stages.sink?.sink.clocks == null) return offsets;
   return await withAnySignal([running.ended.signal], async (signal, end) => {
     const late = running.services.seams.clock.wait(RELEASE_MS, signal).then(() => ({}));
     return await Promise.race([untilReleased(running, pipeline).then(() => offsets), late]).finally(() => end(null));
   });
+}
+
+async function finishedOffsets(running: RunningPipelines, pipeline: string): Promise<Offsets> {
+  const intake = intakeOf(running, pipeline);
+  if (intake.store.kind !== 'durable') return await settledOffsets(running, pipeline);
+  // The scheduler gets the stored queues of a partition when that is loaded.
+  await intake.loaded();
+  const settled = Object.entries(await settledOffsets(running, pipeline));
+  const stored = intake.scheduler.unfinished.firstStoredOffsets();
+  const known = settled.filter(([partition]) => !intake.isStarted || intake.partitionOf(Number(partition)) !== null);
+  return Object.fromEntries(known.map(([one, offset]) => [one, Math.min(offset, stored.get(Number(one)) ?? offset)]));
+}
+
+function settledOffsets(running: RunningPipelines, pipeline: string): Promise<Offsets> {
+  return ownOffsets(running, pipeline, 'unsettled');
 }
 
 async function untilReleased(running: RunningPipelines, pipeline: string): Promise<void> {

@@ -29,7 +29,7 @@ import { countStates } from '../../key-features/count-states.ts';
 import { followStream, type Whole } from '../../key-features/streams/follow-stream.ts';
 import { logsFor, writerOf } from '../../running/lifecycle/make-pipeline.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
-import { type CatchUpOptions, catchUp, type Offsets, ownOffsets, settledOffsets } from './catch-up.ts';
+import { type CatchUpOptions, catchUp, type Offsets, ownOffsets, type Reach, reachedOffsets } from './catch-up.ts';
 import { commandRuns } from './command-runs.ts';
 import { ownerOfKey, ownersUnlessOwn } from './key-owners.ts';
 import { type OtherStages, Peeks } from './peeks.ts';
@@ -129,9 +129,9 @@ export class KeyOperations {
     return await catchUp(this.#running, pipeline, options);
   }
 
-  /** Up to where this process has settled its partitions. */
-  async settledOffsets(pipeline: string): Promise<Offsets> {
-    return await settledOffsets(this.#running, pipeline);
+  /** Up to where this process has come in its partitions. */
+  async reachedOffsets(pipeline: string, reach: Reach): Promise<Offsets> {
+    return await reachedOffsets(this.#running, pipeline, reach);
   }
 
   /** How far this process has read its partitions. */

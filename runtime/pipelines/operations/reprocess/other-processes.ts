@@ -40,7 +40,10 @@ export interface OtherProcesses {
   /** Whether none of those that respond has a running call of the paused pipeline. */
   areOthersAtRest(pipeline: string): Promise<boolean>;
   /** Up to where each has settled its partitions. */
-  settledByOthers(pipeline: string): Promise<readonly Readonly<Record<string, number>>[]>;
+  reachedByOthers(
+    pipeline: string,
+    reach: 'settled' | 'finished',
+  ): Promise<readonly Readonly<Record<string, number>>[]>;
   closeInOthers(request: ClosingRequest): Promise<readonly Closing[]>;
   dueInOthers(request: DueRequest): Promise<readonly (readonly DueCount[])[]>;
   /** @returns what keeps them from having ended their writes; empty once all have */
@@ -51,7 +54,7 @@ export const NO_OTHERS: OtherProcesses = {
   stopOthers: async () => '',
   requireOfOthers: async () => {},
   areOthersAtRest: async () => true,
-  settledByOthers: async () => [],
+  reachedByOthers: async () => [],
   closeInOthers: async () => [],
   dueInOthers: async () => [],
   pauseOthers: async () => '',

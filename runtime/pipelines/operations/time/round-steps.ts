@@ -111,10 +111,14 @@ export class RoundSteps {
   async #passGrowth(name: string, round: string, growth: InputPosition, signal: AbortSignal): Promise<void> {
     const { rounds, seams } = this.#running.services;
     const { storedName } = this.#running.configOf(name);
-    const others = () => this.#others.settledByOthers(name);
+    const others = this.#others.reachedByOthers.bind(this.#others);
     // After a move, its offsets mean nothing.
     if ((await this.#running.named(name).topic.propagator.bounds?.extent(signal))?.topicId === growth.topicId) {
-      await untilHandled(this.#running, name, Object.fromEntries(growth.offsets.entries()), { others, signal });
+      await untilHandled(this.#running, name, Object.fromEntries(growth.offsets.entries()), {
+        reach: 'settled',
+        others,
+        signal,
+      });
       while (await hasForwarded(this.#running.named(name).intake)) await seams.clock.wait(LOOK_MS, signal);
     }
     await this.#moveState(name, round, growth.offsets.length);
