@@ -30,7 +30,7 @@ export const MINUTES = {
 };
 
 /** What is not in the table: install, build, lint, fetches, builds of releases and the comparison. */
-const OTHER_STAGES_SECONDS = { usual: 360, all: 1000 };
+const OTHER_STAGES_SECONDS = { usual: 430, all: 1050 };
 /** On two cores. Tests also wait, and the table lacks the time of the processes that they kill. */
 const WALL_PER_PROCESSOR_SECOND = 0.66;
 

@@ -93,9 +93,9 @@ t('a hopping window continues what 0.1.1 has opened, and raises the format only 
   const operators = [{ use: 'window', options: { hopping: { sizeMs: 120_000, everyMs: 60_000 } } }];
   const pipelines = [{ name: 'counts', topic: 'in', operators, to: 'out' }];
   const options = { cwd, env: {}, signals: false, config: { topics: { in: { partitions: 1 }, out: {} }, pipelines } };
-  const startOld = async (more: object = {}): Promise<ThreadkeeperProcess> => {
+  const startOld = async (more: object = {}, build = root): Promise<ThreadkeeperProcess> => {
     const main = join(import.meta.dirname, 'mixed-pool.js');
-    const old = new ThreadkeeperProcess([root, JSON.stringify({ ...options, ...more })], { cwd, main });
+    const old = new ThreadkeeperProcess([build, JSON.stringify({ ...options, ...more })], { cwd, main });
     cleanUps.push(() => old.kill9());
     await eventually(() => old.stdout.includes('working') || old.stderr.includes('Error'), { withinMs: 60_000 });
     return old;
@@ -127,6 +127,8 @@ t('a hopping window continues what 0.1.1 has opened, and raises the format only 
   assert.equal(counts, [sent, sent]);
   await app.stop();
   assert.match((await startOld()).stderr, /format.15.*needs.a.newer/);
+  const later = await startOld({}, await builtRelease(RELEASES['0.1.2']));
+  assert.match(later.stdout, 'working', `release 0.1.2 does not take the data back: ${later.stderr}`);
 });
 
 t.run();

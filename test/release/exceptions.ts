@@ -3,6 +3,8 @@
 import type { Version } from '../support/releases.ts';
 import type { ProgramName } from './behaviour/programs.ts';
 import type { Lines } from './behaviour/trace.ts';
+import type { LiveName } from './promptness/programs.ts';
+import type { Reader } from './promptness/readers.ts';
 
 interface Exception {
   /** An old test as `suite: title`, or a line that the comparison of types prints. */
@@ -17,10 +19,35 @@ export interface Correction {
   correct(lines: Lines): Lines;
 }
 
+export interface IntendedDelay {
+  readonly live: readonly LiveName[];
+  readonly readers: readonly Reader[];
+  readonly reason: `an intended delay: ${string}`;
+}
+
+const UNFILTERED = ['tumbling', 'patient', 'hopping', 'session', 'join'] as const;
+const HELD = [...UNFILTERED, 'filtered', 'filtered-join'] as const;
+
 /** What has changed between a release and the next one. The comparison with an earlier release allows it too. */
-export const EXCEPTIONS: Readonly<Record<Version, readonly (Exception | Correction)[]>> = {
+export const EXCEPTIONS: Readonly<Record<Version, readonly (Exception | Correction | IntendedDelay)[]>> = {
   '0.1.2': [],
-  '0.1.1': [],
+  '0.1.1': [
+    {
+      live: ['beside-no-declared-mail-yet'],
+      readers: HELD,
+      reason: 'an intended delay: a handler that has not emitted yet may keep the times of its backlog',
+    },
+    {
+      live: ['beside-mails-that-keep-their-times'],
+      readers: HELD,
+      reason: "an intended delay: a window waits for a handler's backlog, which it used to discard as late",
+    },
+    {
+      live: ['beside-open-join', 'beside-open-join-behind-a-copy', 'beside-open-day-at-its-start'],
+      readers: UNFILTERED,
+      reason: 'an intended delay: a window waits for an open result that it will count',
+    },
+  ],
   '0.1.0': [
     {
       program: 'repeats',
@@ -48,6 +75,11 @@ export const EXCEPTIONS: Readonly<Record<Version, readonly (Exception | Correcti
     },
   ],
 };
+
+export function subjectOf(entry: Exception | Correction | IntendedDelay): string {
+  if ('live' in entry) return entry.live.map((name) => `promptness/${name}`).join(', ');
+  return 'what' in entry ? entry.what : `behaviour/${entry.program}`;
+}
 
 function withoutBookedCopies(lines: Lines): Lines {
   return lines.filter((line, at) => {

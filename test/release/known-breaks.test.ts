@@ -1,4 +1,4 @@
-/** The comparison of behaviour can fail: it finds what 0.1.0 broke in programs of the build before it. */
+/** The comparisons can fail: they find what 0.1.0 broke in programs of the build before it, and the windows that 0.1.2 held up. */
 
 import { builtRelease, builtUnnumbered, RELEASES } from '../support/releases.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -6,11 +6,15 @@ import { checkProgram } from './behaviour/check.ts';
 import { Comparison } from './behaviour/comparison.ts';
 import type { ProgramName } from './behaviour/programs.ts';
 import { EXCEPTIONS } from './exceptions.ts';
+import { checkLiveProgram } from './promptness/check.ts';
+import { LiveComparison } from './promptness/comparison.ts';
+import type { LiveName } from './promptness/programs.ts';
 
 const t = suite('release/known-breaks');
 const comparison = new Comparison(await builtUnnumbered(), await builtRelease(RELEASES['0.1.0']));
+const live = new LiveComparison(await builtRelease(RELEASES['0.1.1']), await builtRelease(RELEASES['0.1.2']));
 
-t.after(() => comparison.close());
+t.after(() => Promise.all([comparison.close(), live.close()]).then(() => {}));
 
 async function problemsOf(program: ProgramName): Promise<string> {
   const corrections = EXCEPTIONS['0.1.0'].filter((one) => 'program' in one);
@@ -26,6 +30,20 @@ t('it finds the event that counts twice because one publish has it twice', async
     await problemsOf('repeats'),
     /both +publish.* (\S+) (.* )?\1.*\n( +both +book.*\n)*( +release .*\n)+ +change +book \1\n/,
   );
+});
+
+async function delayedReadersOf(program: LiveName): Promise<readonly string[]> {
+  const intended = EXCEPTIONS['0.1.1'].filter((one) => 'live' in one);
+  const { problems } = await checkLiveProgram(live, program, intended);
+  return problems.map((problem) => problem.replace(/, \d+ delayed: .*/, '')).sort();
+}
+
+t('it finds the windows that wait for a handler whose one event had the current time', async () => {
+  assert.equal(await delayedReadersOf('beside-one-mail-with-current-time'), ['filtered', 'join', 'tumbling']);
+});
+
+t('it finds the windows that wait for an open join, but only those that filter its result out', async () => {
+  assert.equal(await delayedReadersOf('beside-open-join'), ['filtered', 'filtered-join']);
 });
 
 t.run();

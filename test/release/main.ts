@@ -8,6 +8,7 @@ import { createInterface } from 'node:readline';
 import { Command, InvalidArgumentError } from 'commander';
 import {
   builtRelease,
+  hasFeaturesOf,
   isAvailable,
   LAST_RELEASE,
   RELEASES,
@@ -21,10 +22,13 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { checkProgram } from './behaviour/check.ts';
 import { Comparison } from './behaviour/comparison.ts';
 import { PROGRAMS, type ProgramName } from './behaviour/programs.ts';
-import { EXCEPTIONS } from './exceptions.ts';
+import { EXCEPTIONS, subjectOf } from './exceptions.ts';
 import { chooseOldTests } from './old-test-choice.ts';
 import { OLD_TESTS, TOO_SLOW, WITH_ANY_RELEASE } from './old-tests.ts';
 import { checkOracle } from './oracle/check.ts';
+import { checkLiveProgram } from './promptness/check.ts';
+import { LiveComparison } from './promptness/comparison.ts';
+import { LIVE_NAMES, LIVE_PROGRAMS, type LiveName } from './promptness/programs.ts';
 import { findTypeBreaks } from './public-types.ts';
 import { redirectRelease } from './redirected-release.ts';
 
@@ -44,6 +48,8 @@ interface Pair {
   readonly release: string;
   readonly change: string;
   readonly version: Version;
+  /** With `--all`, a later and an earlier release are compared too. */
+  readonly isBetween: boolean;
   /** The command that compares these two. */
   readonly repeat: string;
 }
@@ -52,7 +58,7 @@ const command = new Command('node dist/test/release/main.js')
   .description('Check that what worked with a release still works. A build is a commit or a built checkout.')
   .argument(
     '[parts...]',
-    'run only "public-types", "oracle", "behaviour", "behaviour/jobs", or the tests with such a part in their path',
+    'run only "public-types", "oracle", "promptness", "behaviour", "behaviour/jobs", or the tests with such a part in their path',
   )
   .option('--release <build>', `the release (default: ${LAST_RELEASE})`)
   .option('--change <build>', 'the change (default: this checkout)')
@@ -78,7 +84,13 @@ function checkArguments(): void {
     if (build !== undefined && !isAvailable(build)) command.error(`${build} is neither a commit nor a checkout`);
   }
   const tests = filesOf([...Object.values(OLD_TESTS).flat(), ...WITH_ANY_RELEASE]);
-  const names = ['public-types', 'oracle', ...programs.map((name) => `behaviour/${name}`), ...tests];
+  const names = [
+    'public-types',
+    'oracle',
+    ...programs.map((name) => `behaviour/${name}`),
+    ...LIVE_NAMES.map((name) => `promptness/${name}`),
+    ...tests,
+  ];
   for (const part of command.args) {
     if (!names.some((name) => name.includes(part))) command.error(`no test of this stage has a path with ${part}`);
   }
@@ -86,6 +98,14 @@ function checkArguments(): void {
 
 function exceptionsOf(version: Version) {
   return versionsFrom(version).flatMap((one) => EXCEPTIONS[one]);
+}
+
+/**
+ * A program is compared with the last release, and with the oldest that can play it. So a further release adds little time.
+ * @param since  the release that it needs
+ */
+function isPlayedOn({ release, version, isBetween }: Pair, since: Version | undefined): boolean {
+  return isBetween ? since === version : hasFeaturesOf(release, since);
 }
 
 /** Old tests, and lines of the comparison of types. */
@@ -104,7 +124,7 @@ async function compareBehaviour(pair: Pair): Promise<void> {
   const comparison = new Comparison(pair.release, pair.change);
   for (const program of programs) {
     const settings = PROGRAMS[program];
-    const isPossible = !('since' in settings) || versionsFrom(settings.since).includes(pair.version);
+    const isPossible = isPlayedOn(pair, 'since' in settings ? settings.since : undefined);
     if (isPossible && isWanted(`behaviour/${program}`)) await compareProgram(comparison, program, pair);
   }
   await comparison.close();
@@ -133,6 +153,32 @@ async function compareProgram(comparison: Comparison, program: ProgramName, { ve
   console.log(`to repeat one: ${repeat} behaviour/${program} --seed NUMBER`);
 }
 
+async function comparePromptness(pair: Pair): Promise<void> {
+  const comparison = new LiveComparison(pair.release, pair.change);
+  for (const program of LIVE_NAMES.filter((name) => isWanted(`promptness/${name}`))) {
+    const { since } = LIVE_PROGRAMS[program];
+    if (isPlayedOn(pair, since)) await compareLiveProgram(comparison, program, pair);
+    else if (!hasFeaturesOf(pair.release, since)) console.log(`left out promptness/${program}: it needs ${since}`);
+  }
+  await comparison.close();
+}
+
+async function compareLiveProgram(comparison: LiveComparison, program: LiveName, pair: Pair): Promise<void> {
+  const intended = exceptionsOf(pair.version)
+    .filter((one) => 'live' in one)
+    .filter((one) => one.live.includes(program));
+  const { problems, used, count } = await checkLiveProgram(comparison, program, intended);
+  // Other builds may not need an entry.
+  const isUsual = (options.release ?? options.change) === undefined;
+  const unused = intended.filter((one) => isUsual && !used.includes(one));
+  const shown = [...problems, ...unused.map(({ reason }) => `it does not show ${reason}`)];
+  const title = `promptness/${program}  (${count} results, delayed readers: ${used.length} expected, ${problems.length} unexpected)`;
+  sum[shown.length === 0 ? 'passed' : 'failed'] += 1;
+  if (shown.length === 0) return console.log(`ok    ${title}`);
+  console.log([`FAIL  ${title}`, ...shown].join('\n').replaceAll('\n', '\n  | '));
+  console.log(`to repeat it: ${pair.repeat} promptness/${program}`);
+}
+
 /** @param compared  the folders of the releases whose tests have run */
 async function runOldTests(pair: Pair, compared: readonly string[]): Promise<void> {
   const { release, change, version } = pair;
@@ -152,7 +198,7 @@ async function runOldTests(pair: Pair, compared: readonly string[]): Promise<voi
 }
 
 async function runOwnTests(pair: Pair): Promise<void> {
-  const isRunElsewhere = pair.version === VERSIONS[0] && command.args.length === 0;
+  const isRunElsewhere = pair.isBetween || (pair.version === VERSIONS[0] && command.args.length === 0);
   const names = filesOf(WITH_ANY_RELEASE).filter(isWanted);
   // They always take this checkout as the newer build.
   if (names.length > 0 && !isRunElsewhere && options.change === undefined) await runTests(THIS_CHECKOUT, names, pair);
@@ -185,17 +231,18 @@ async function pairWith(build: string): Promise<Pair> {
   const flags = (['release', 'change', 'jobs'] as const).flatMap((name) =>
     given[name] ? `--${name} ${given[name]}` : [],
   );
-  return { release, change, version: versionOf(release), repeat: [command.name(), ...flags].join(' ') };
+  const version = versionOf(release);
+  const isBetween = options.release === undefined && build !== LAST_RELEASE && version !== VERSIONS.at(-1);
+  return { release, change, version, isBetween, repeat: [command.name(), ...flags].join(' ') };
 }
 
 async function compare(pair: Pair, compared: readonly string[]): Promise<void> {
   console.log(`\nrelease ${pair.version}`);
-  for (const one of exceptionsOf(pair.version))
-    console.log(`except "${'what' in one ? one.what : `behaviour/${one.program}`}", for ${one.reason}`);
+  for (const one of exceptionsOf(pair.version)) console.log(`except "${subjectOf(one)}", for ${one.reason}`);
   if (isWanted('public-types')) compareTypes(pair);
   await runOldTests(pair, compared);
   // Our own tests often wait for their processes, and the load does not affect the comparison.
-  await Promise.all([compareBehaviour(pair), runOwnTests(pair)]);
+  await Promise.all([compareBehaviour(pair).then(() => comparePromptness(pair)), runOwnTests(pair)]);
   if (isWanted('oracle') && versionsFrom('0.1.2').includes(pair.version))
     sum[(await checkOracle(pair, options)) ? 'passed' : 'failed'] += 1;
 }

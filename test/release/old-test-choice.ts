@@ -11,6 +11,8 @@ import { TestInputs } from './test-inputs.ts';
 const ROOM_SECONDS = 60;
 /** An edit of these must not change what CI runs. */
 const DOCS = /^docs\/|\.md$|^llms\.txt$/;
+/** A test of an earlier release has already passed on the next one with its own helpers. */
+const HELPERS = /^test\/support\//;
 
 interface Setting {
   readonly release: string;
@@ -22,8 +24,9 @@ interface Setting {
 /** Leaves out each file that equals today's or that of a compared release. Without `all`, also those that don't fit. */
 export function chooseOldTests(names: readonly string[], { release, compared, all }: Setting): readonly string[] {
   const inputs = new TestInputs(release);
+  const ignored = compared.length > 0 ? HELPERS : undefined;
   const changeIn = (name: string, root = THIS_CHECKOUT) =>
-    inputs.findChanged(root, `test/${name}`, COMPUTED_INPUTS[name], all ? undefined : DOCS);
+    inputs.findChanged(root, `test/${name}`, COMPUTED_INPUTS[name], all ? ignored : DOCS);
   const manual = all ? [] : names.filter((name) => MANUAL.includes(plainName(name)));
   const others = names.filter((name) => !manual.includes(name));
   const differing = others.filter((name) => [THIS_CHECKOUT, ...compared].every((root) => changeIn(name, root)));

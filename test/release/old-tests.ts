@@ -96,7 +96,7 @@ export const OLD_TESTS: Readonly<Record<Version, readonly string[]>> = {
   '0.1.0': [...MANUAL, ...EXAMPLES, ...BEHAVIOUR],
 };
 
-/** Our own tests that work with any release. .ci/run has them with the last one, and this stage with the earlier ones. */
+/** Our own tests that work with any release. .ci/run has them with the last one, and this stage with the oldest. */
 export const WITH_ANY_RELEASE = [
   'release/mixed-processes',
   'release/mixed-workers',

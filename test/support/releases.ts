@@ -3,6 +3,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { makeOnce } from './made-once.ts';
 import { buildPackage, buildPlainModules } from './old-builds.ts';
 
@@ -41,6 +42,11 @@ export function versionsFrom(version: Version): readonly Version[] {
   return VERSIONS.slice(0, VERSIONS.indexOf(version) + 1);
 }
 
+/** Whether the build has the features of that release. */
+export function hasFeaturesOf(root: string, version: Version | undefined): boolean {
+  return version === undefined || versionsFrom(version).includes(versionOf(root));
+}
+
 /** The entry points, as keys of `exports` such as `./workflow`. */
 export function entriesOf(root: string): string[] {
   return Object.keys(manifestOf(root).exports).filter((entry) => entry !== './package.json');
@@ -54,6 +60,11 @@ export function entryFile(root: string, entry: string, conditions: readonly stri
   }
   if (target === undefined) throw new Error(`the package in ${root} does not export ${entry}`);
   return join(root, target);
+}
+
+/** Imports an entry point of that build. */
+export function importEntry<Module>(root: string, entry: string): Promise<Module> {
+  return import(pathToFileURL(entryFile(root, entry)).href);
 }
 
 /** The program behind a command of `bin`. */

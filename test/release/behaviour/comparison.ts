@@ -1,14 +1,12 @@
 /** Plays the same seeds on two builds, each in its own process, and finds the subjects of which a user has seen something else. */
 
-import { type ChildProcess, fork } from 'node:child_process';
-import { once } from 'node:events';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import { BuildProcess } from '../../support/build-process.ts';
 import type { Play } from './programs.ts';
 import type { Lines, Subjects } from './trace.ts';
 
-/** For a seed that hangs. Most take a fraction of a second. */
-const PLAY_MAX_MS = 300_000;
+const PLAYER = join(import.meta.dirname, 'player.js');
 const SHOWN_LINES = 6;
 
 export interface Difference extends Play {
@@ -20,16 +18,16 @@ export interface Difference extends Play {
 export class Comparison {
   /** How many lines the release's traces have had. */
   lineCount = 0;
-  readonly #players: readonly Player[];
+  readonly #players: readonly BuildProcess<Play, Subjects>[];
 
   /** Both are folders of built packages. */
   constructor(release: string, change: string) {
-    this.#players = [new Player(release), new Player(change)];
+    this.#players = [new BuildProcess(PLAYER, release), new BuildProcess(PLAYER, change)];
   }
 
   /** Make one call at a time. @throws if the program throws or hangs on either build */
   async differencesIn(play: Play): Promise<Difference[]> {
-    const playing = this.#players.map((player) => player.traceOf(play));
+    const playing = this.#players.map((player) => player.ask(play, `seed ${play.seed}`));
     await Promise.allSettled(playing);
     const [old = {}, now = {}] = await Promise.all(playing);
     this.lineCount += Object.values(old).flat().length;
@@ -53,40 +51,4 @@ export function describe({ seed, subject, before, after }: Difference): string[]
     ...rest(before).map((line) => `  release  ${line}`),
     ...rest(after).map((line) => `  change   ${line}`),
   ];
-}
-
-class Player {
-  readonly #root: string;
-  #running: { readonly child: ChildProcess; readonly ended: Promise<unknown> } | undefined;
-  #errors = '';
-
-  constructor(root: string) {
-    this.#root = root;
-  }
-
-  async traceOf(play: Play): Promise<Subjects> {
-    this.#running ??= this.#start();
-    const { child, ended } = this.#running;
-    this.#errors = '';
-    child.send(play);
-    const answered = once(child, 'message', { signal: AbortSignal.timeout(PLAY_MAX_MS) });
-    const [answer] = await Promise.race([answered.catch(() => ['hangs']), ended.then(() => ['fails'])]);
-    if (typeof answer !== 'string') return answer;
-    await this.close();
-    throw new Error(`seed ${play.seed} ${answer} on ${this.#root}\n${this.#errors.slice(-2000)}`);
-  }
-
-  async close(): Promise<void> {
-    this.#running?.child.kill('SIGKILL');
-    await this.#running?.ended;
-    this.#running = undefined;
-  }
-
-  #start() {
-    const child = fork(join(import.meta.dirname, 'player.js'), [this.#root], {
-      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-    });
-    child.stderr?.on('data', (text) => (this.#errors += text));
-    return { child, ended: once(child, 'close') };
-  }
 }

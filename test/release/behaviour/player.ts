@@ -3,6 +3,7 @@
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import { Prng } from '../../simulation/prng.ts';
+import { answerOrders } from '../../support/build-process.ts';
 import { type Play, PROGRAMS } from './programs.ts';
 import { loadBuild, Scene } from './scene.ts';
 import type { Subjects } from './trace.ts';
@@ -27,6 +28,4 @@ async function traceOf({ program, seed }: Play): Promise<Subjects> {
   return scene.trace.subjects;
 }
 
-// A program that throws ends this process, which fails its comparison.
-process.on('message', async (play: Play) => process.send?.(await traceOf(play)));
-process.on('disconnect', () => process.exit());
+answerOrders(traceOf);
