@@ -26,6 +26,7 @@ import { operatorStateBench } from './operator-state-bench.ts';
 import { HELP, parseOptions, UsageError } from './options.ts';
 import { processesBench } from './processes-bench.ts';
 import { profileBench } from './profile-bench.ts';
+import { releaseCostBench } from './release-cost-bench.ts';
 import { scaleBench } from './scale-bench.ts';
 import { segmentsBench } from './segments-bench.ts';
 import { selectionsBench } from './selections-bench.ts';
@@ -50,6 +51,7 @@ const BENCHES = {
   handlers: handlersBench,
   jobs: jobsBench,
   'job-cost': jobCostBench,
+  'release-cost': releaseCostBench,
   host: hostBench,
   hashing: hashingBench,
   keys: keysBench,
@@ -104,4 +106,4 @@ try {
   );
   process.exit(error instanceof UsageError ? 2 : 1);
 }
-process.exit(0);
+process.exit();

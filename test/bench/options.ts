@@ -28,6 +28,8 @@ export interface BenchOptions {
   readonly thread: 'both' | 'main' | 'own';
   /** Another built checkout, which runs as a side. */
   readonly baseline: string | undefined;
+  /** What `release-cost` measures instead of this checkout. */
+  readonly change: string | undefined;
 }
 
 export class UsageError extends Error {}
@@ -52,6 +54,10 @@ export const HELP = `npm run bench -- <name> [options]
   jobs        six loads of jobs beside BullMQ (needs Debian's redis-server), with their aims; the records of each job and their floors.
               --only flowing, wide, paused, single, awaited or waiting, or several, separated by |
   job-cost    counts for one short job, with their floors: --only calls, heap, publishes, json, records, busy, step or code
+  release-cost
+              the same programs on the last release and on this checkout, with small and large values, live and with a backlog.
+              It ends with 1 if one costs twice the processor time. --baseline and --change each take a commit or a built checkout.
+              --only TEXT, or several, separated by |. --repeats sets the rounds (3, and three times as many in doubt)
   host        what a queue costs its web server, beside BullMQ: five counts with their floors, the route's p99, rates and memory.
               --only flowing, add, poll, drain, empty, large, awaited, single, expiry or types, or several, separated by |
   hashing     a job that only computes, on 0, 1 and 2 worker threads: jobs per second, and how long the host's requests wait meanwhile
@@ -149,6 +155,7 @@ export function parseOptions(args: readonly string[]): BenchOptions {
     sizes: (values.sizes ?? (isQuick ? '2000' : '20000,200000')).split(',').map((size) => positive('sizes', size, 0)),
     thread: oneOf('thread', values.thread ?? 'both', ['both', 'main', 'own'] as const),
     baseline: values.baseline,
+    change: values.change,
   };
 }
 
@@ -175,6 +182,7 @@ function parse(args: readonly string[]) {
         sizes: { type: 'string' },
         thread: { type: 'string' },
         baseline: { type: 'string' },
+        change: { type: 'string' },
       },
     });
   } catch (error) {
