@@ -177,7 +177,7 @@ for (const [name, outage] of Object.entries(OUTAGES)) {
       await playLive(3);
       await topology.catchUp('w');
       assert.equal(closedAt(), []);
-      assert.match((await topology.statusOf('w')).held?.[0]?.cause ?? '', /cannot look at the pipelines that feed it/);
+      assert.match((await topology.statusOf('w')).held?.[0]?.cause ?? '', /cannot look at .* feed it \(copy\)/);
       await topology.advance(62_000);
       assert.is(closedAt().length, 1);
       assert.is(topology.lines.filter((line) => line.includes('its time no longer waits')).length, 1);

@@ -59,6 +59,11 @@ export class HeldFeeders {
     return this.#isOrdered() ? 'in order' : 'in any order';
   }
 
+  /** Of the feeders that it knows. */
+  get names(): readonly string[] {
+    return [...new Set(this.#list.map(({ pipeline }) => pipeline.name))];
+  }
+
   /** Live pipelines of pools that have not described themselves. They may feed any durable topic. */
   get #unknown(): readonly string[] {
     const { host, feeders, config } = this.#options;

@@ -279,7 +279,8 @@ export class PipelineHold implements Hold {
       progress = lanes.map((lane) => lane.progress).join();
     } catch (error) {
       this.#options.signal.throwIfAborted();
-      this.#onBlind(`it cannot look at the pipelines that feed it: ${String(error)}`, startMs);
+      const names = this.#feeders.names.join(', ') || 'in other pools';
+      this.#onBlind(`it cannot look at the pipelines that feed it (${names}): ${String(error)}`, startMs);
     }
     this.#news.answered = Math.max(this.#news.answered, this.#opening === null ? opening.news : this.#news.seen);
     this.#pace.onLooked({
