@@ -197,10 +197,11 @@ export class OperatorStates {
       const assignment = assignments.get(slot.partition) ?? (needed?.includes(slot.partition) ? null : undefined);
       const hasMoved = subscription.hasAssignments && assignment !== slot.assignment;
       const failure = slot.copy?.failure ?? null;
+      // A fault comes first, or a growth would open the same damaged copy again at each attempt.
+      if (failure !== null && !(failure instanceof StateFullError)) this.#onFault(slot, failure);
       // The next owner of a fenced partition may still write, so its state is read as late as possible.
-      if (hasMoved || (slot.isFenced && needed !== null)) this.#drop(slot);
-      else if (failure instanceof StateFullError) this.#setWait(slot, this.#waitForRoom(slot, failure));
-      else if (failure !== null) this.#onFault(slot, failure);
+      else if (hasMoved || (slot.isFenced && needed !== null)) this.#drop(slot);
+      else if (failure !== null) this.#setWait(slot, this.#waitForRoom(slot, failure));
     }
     for (const partition of assignments.keys()) if (!this.#slots.has(partition) && isLoaded(partition)) add(partition);
     for (const partition of needed ?? []) add(partition);

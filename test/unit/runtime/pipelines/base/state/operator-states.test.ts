@@ -10,6 +10,7 @@ import type { CloudEvent } from '../../../../../../core/events/envelope/envelope
 import type { PartitionState } from '../../../../../../core/events/operators/partition-state.ts';
 import { readStateEvent, stateEvent } from '../../../../../../core/events/operators/state-log.ts';
 import type { StateTable } from '../../../../../../core/events/operators/state-table.ts';
+import { StoreDamageError } from '../../../../../../core/events/store/ordered-store.ts';
 import type { ScanStart } from '../../../../../../core/hooks/steps.ts';
 import { nodeFileSystem } from '../../../../../../runtime/ensemble/storage/file-system.ts';
 import { STORE_FILE } from '../../../../../../runtime/events/store/sqlite-engine.ts';
@@ -239,6 +240,15 @@ class Play {
         assert.equal(table.range('', END), entriesOf(this.#model, nameOf(partition, OPERATORS[at] ?? '', ''), '', END));
   }
 
+  /** A growth reads the tables of all partitions, also those of other members. After a failure, it loads them again. */
+  async meetDamageInGrowth(partition: number): Promise<void> {
+    const [table] = (await this.#states.all([partition])).get(partition)?.tables ?? [];
+    assert.ok(table);
+    table.failure = new StoreDamageError('record 1 is missing');
+    this.#states.reload();
+    await this.#states.all([partition]);
+  }
+
   close(): Promise<void> {
     return this.#states.close({ saves: false });
   }
@@ -277,5 +287,18 @@ t('a copy does not skip a commit that was stored, although its member was fenced
     directory.remove();
   }
 });
+
+for (const [whose, partition] of Object.entries({ 'its own': 0, "another member's": PARTITIONS.length }))
+  t(`a growth that finds the copy of ${whose} partition damaged has it rebuilt`, async () => {
+    const directory = makeTemporaryDirectory('operator-states');
+    const play = new Play(1, directory.path);
+    try {
+      await play.meetDamageInGrowth(partition);
+      assert.ok(play.seen.has('record'));
+    } finally {
+      await play.close();
+      directory.remove();
+    }
+  });
 
 t.run();
