@@ -3,6 +3,8 @@
 import type { Story } from './contracts.ts';
 import { storyOf } from './story.ts';
 import {
+  DEFINITION_KINDS,
+  definitionStoryOf,
   GRAPH_KINDS,
   GROWTH_KINDS,
   graphStoryOf,
@@ -25,6 +27,7 @@ export const FAMILIES = {
   streams: { flags: ['--streams'], kinds: STREAM_KINDS, storyOf: streamStoryOf },
   graphs: { flags: ['--graphs'], kinds: GRAPH_KINDS, storyOf: graphStoryOf },
   growths: { flags: ['--growths'], kinds: GROWTH_KINDS, storyOf: growthStoryOf },
+  definitions: { flags: ['--definitions'], kinds: DEFINITION_KINDS, storyOf: definitionStoryOf },
 } as const satisfies Record<string, Family>;
 
 /** The same stories, with `hold: false` in every window and join. Many have to fail, or they prove nothing about the hold. */

@@ -29,6 +29,7 @@ Both:
   --graphs       stories of random graphs of pipelines in front of a window or a join
   --no-hold      switch the hold off in those
   --growths      stories of topics that grow with open state, each beside a feed and a fault
+  --definitions  stories of pipelines from definePipeline, through all faults, operations and growths
   --trace        print all that happens
   --shrink N     play a failing story at most N times to shrink it. Default 100; 0 with one story or --go-on
   --twice        play each story twice, and fail if the two differ`;
@@ -38,7 +39,7 @@ const { values } = parseArgs({
   options: {
     ...{ seed: text, story: text, steps: text, save: text, from: text, count: text, seconds: text, site: text },
     ...{ seeds: text, shrink: text, trace: flag, 'go-on': flag, twice: flag, help: flag },
-    ...{ streams: flag, graphs: flag, growths: flag, 'no-hold': flag },
+    ...{ streams: flag, graphs: flag, growths: flag, definitions: flag, 'no-hold': flag },
   },
 });
 const { site, trace, twice, 'go-on': goesOn } = values;
@@ -58,7 +59,8 @@ if (
   process.exit(values.help ? 0 : 2);
 }
 
-const chosen = FAMILIES[(['streams', 'graphs', 'growths'] as const).find((name) => values[name]) ?? 'app'];
+const chosen =
+  FAMILIES[(['streams', 'graphs', 'growths', 'definitions'] as const).find((name) => values[name]) ?? 'app'];
 const family = values['no-hold'] ? withoutHold(chosen) : chosen;
 const runner = new Runner({ playsMax, family, trace, twice });
 const hasPassed = await (isOne ? runOne(values.story) : runner.runMany({ from, seeds, count, seconds, site, goesOn }));

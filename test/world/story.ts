@@ -7,6 +7,7 @@ import { Prng } from '../simulation/prng.ts';
 import { pipelinesOf } from './app/program.ts';
 import type { Mix, Step, StepKind, Story } from './contracts.ts';
 import { GROWTH_OPERATIONS } from './operations/data.ts';
+import { KEPT_STEPS } from './streams/kept.ts';
 import { STREAM_STEPS } from './streams/steps.ts';
 import { SITES, STEP_KINDS, WOVEN_GROUPS, WOVEN_KINDS } from './tables.ts';
 
@@ -20,7 +21,7 @@ const THREADS = [0, 0, 0, 0, 0, 0, 1, 2];
 const AMID_WORK = { work: 0, operation: 0.1, fault: 0.5 };
 
 export function kindOf(name: string): StepKind {
-  const kind = STEP_KINDS[name] ?? STREAM_STEPS[name] ?? GROWTH_OPERATIONS[name];
+  const kind = STEP_KINDS[name] ?? STREAM_STEPS[name] ?? GROWTH_OPERATIONS[name] ?? KEPT_STEPS[name];
   if (kind === undefined) throw new RangeError(`there is no step ${name}`);
   return kind;
 }

@@ -14,7 +14,7 @@ const GRAPH_SEEDS = [1, 2, 3, 4, 10, 34, 44];
 
 t('the seeds have every step, every operator with state and every kind of window', () => {
   const stories = STREAM_SEEDS.map(FAMILIES.streams.storyOf);
-  const stages = stories.flatMap(({ mix }) => mix.streams?.graph.pipelines ?? []).flatMap((one) => one.stages);
+  const stages = stories.flatMap(({ mix }) => mix.streams?.graph.pipelines ?? []).flatMap((one) => [...one.stages]);
   const operators = stages.flatMap((stage) => (stage.type === 'window' ? Object.keys(stage.kind) : stage.type));
   assert.equal(new Set(stories.flatMap(({ steps }) => steps.map(({ kind }) => kind))), new Set(FAMILIES.streams.kinds));
   assert.equal(

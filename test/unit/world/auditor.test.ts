@@ -2,7 +2,7 @@
 
 import { assert, suite } from '../../support/suite.ts';
 import { audit, RULES } from '../../world/auditor/audit.ts';
-import type { Graph } from '../../world/auditor/graph.ts';
+import { complaintOf, type Graph } from '../../world/auditor/graph.ts';
 import type {
   Attempt,
   Call,
@@ -31,6 +31,19 @@ const TALLY: Graph = {
   partitions: { in: 1, out: 1 },
   growable: [],
   disorderMs: 0,
+};
+
+const SCAN: Graph = {
+  ...TALLY,
+  pipelines: [
+    {
+      name: 'sums',
+      merges: [{ topic: 'in' }],
+      stages: [{ type: 'scan' }, { type: 'throw' }],
+      keep: 'results',
+      to: 'out',
+    },
+  ],
 };
 
 /** `a` is an event, `a!` its timer, and `a:done` the outcome of its task. */
@@ -153,7 +166,26 @@ class Script {
         };
       });
     const topics = { in: eventsOf(stored, () => ({})), out: eventsOf(results, (seq) => ({ total: seq, recent: seq })) };
-    this.rest({ streams: { graph: TALLY, topics, dueBeforeMs: Infinity } });
+    this.rest({ streams: { graph: TALLY, topics, dueBeforeMs: Infinity, views: [] } });
+  }
+
+  /**
+   * Publishes three events to a scan, whose second one fails. So the results have the numbers 1 and 3.
+   * @param dead  the numbers of the dead letters
+   * @param seen  the numbers of the results that a subscriber has got. The last one is kept
+   */
+  scan({ dead = [2], seen = [1, 3] }): void {
+    const eventOf = (seq: number, more = {}) => {
+      const data = { seq, n: seq === 2 ? 1 : 10, ...more };
+      return { type: 'order', key, timeMs: seq, data, partition: 0, round: '' };
+    };
+    const resultOf = (seq: number) => eventOf(seq, seq === 1 ? { count: 1, total: 10 } : { count: 2, total: 20 });
+    const topics = { in: [1, 2, 3].map((seq) => eventOf(seq)), out: [1, 3].map(resultOf) };
+    const earlier = seen.map(resultOf);
+    const values = Object.fromEntries(earlier.map(({ data }) => [key, data]));
+    const views = [{ pipeline: 'sums', reader: 'states$', values, earlier }];
+    const letters = dead.map((seq) => ({ pipeline: 'in', id: String(seq), cause: complaintOf('sums', eventOf(seq)) }));
+    this.rest({ letters, streams: { graph: SCAN, topics, dueBeforeMs: Infinity, views } });
   }
 
   addAndRemove(count: number): void {
@@ -986,10 +1018,19 @@ const CASES: Record<string, Record<string, Case>> = {
   'a source has each acknowledged event once': {
     'a lost event': (s, isWrong) => (isWrong ? s.tally('1', '1') : s.tally('1 2', '1 2')),
   },
-  'no event of a stream is discarded, or becomes a dead letter': {
+  'no event of a stream is discarded': {
     'a late event'(s, isWrong) {
       if (isWrong) s.warn('[in] operator window discards events (late)');
       s.tally('1 2', '1 2');
+    },
+  },
+  'each value on which a function throws becomes one dead letter, and no other does': {
+    'a lost letter': (s, isWrong) => s.scan(isWrong ? { dead: [] } : {}),
+    'a repeated letter': (s, isWrong) => s.scan(isWrong ? { dead: [2, 2] } : {}),
+    'a letter for a sound value': (s, isWrong) => s.scan(isWrong ? { dead: [2, 3] } : {}),
+    'more letters than reprocesses'(s, isWrong) {
+      s.call('reprocess', {}, { pipeline: 'sums', key: 'out', outcome: 'unknown' });
+      s.scan({ dead: isWrong ? [2, 2, 2] : [2, 2] });
     },
   },
   'the results of a stream equal a plain computation': {
@@ -998,6 +1039,11 @@ const CASES: Record<string, Record<string, Case>> = {
     'a false result': (s, isWrong) => s.tally('1 2', isWrong ? '1 2 3' : '1 2'),
     'a result that only an earlier round has': (s, isWrong) => s.tally('1 2', isWrong ? '1 2 2b' : '1 1b 2b'),
     'a false result of an earlier round': (s, isWrong) => s.tally('1 2', isWrong ? '3 1b 2b' : '1 1b 2b'),
+  },
+  'every process reads the latest result of each key from `keep`': {
+    'an older value': (s, isWrong) => s.scan(isWrong ? { seen: [1] } : {}),
+    'no value': (s, isWrong) => s.scan(isWrong ? { seen: [] } : {}),
+    'a false value on the way': (s, isWrong) => s.scan(isWrong ? { seen: [1, 2, 3] } : {}),
   },
   'a reprocess gives all results again': {
     'one without results'(s, isWrong) {

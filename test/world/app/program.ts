@@ -12,6 +12,7 @@ import { Prng } from '../../simulation/prng.ts';
 import type { Result } from '../auditor/history.ts';
 import { type Host, libraryOf, type Mix, type Program, type Release } from '../contracts.ts';
 import { APP_MODULE } from '../machine/contracts.ts';
+import { definitionsOf } from './definitions.ts';
 import { defineDigest } from './digests.ts';
 import { defineLedger, defineMirror } from './ledger.ts';
 import type { Perform } from './outside.ts';
@@ -182,8 +183,9 @@ export function defineShop(host: Host, mix: Mix, connect: (host: Host) => Perfor
     defineHandlers({ ...host, thread, library: libraryOf(thread) }, mix, connect),
   );
   const pipelines = pipelinesOf(mix, release.version).filter((name) => runsOn(host.thread.computer, mix, name));
+  const definitions = mix.streams ? definitionsOf(host, mix.streams.graph, (name) => nameIn(release, name)) : [];
   const app = library.threadkeeper.defineApp({
-    handlers: pipelines.flatMap((name) => plugins[name] ?? []),
+    handlers: [...pipelines.flatMap((name) => plugins[name] ?? []), ...definitions],
     config: configOf(host, mix, pipelines),
     ...(host.isWeb && { pipelines: false }),
     signals: false,

@@ -1,6 +1,6 @@
 /** The app's streams: the pipelines and topics of a graph, and the two plugins that a user would write for them. */
 
-import { type Relay, type Stage, type StreamPipeline, TALLY_COUNT } from '../auditor/graph.ts';
+import { isDefinition, type RcPipeline, type Relay, type Stage, TALLY_COUNT } from '../auditor/graph.ts';
 import { type Host, isOnLog, type Streams } from '../contracts.ts';
 
 const ORDERS = { part: 'type', is: 'order' };
@@ -32,7 +32,7 @@ function defineTally({ library }: Host, pipeline: string) {
   });
 }
 
-function defineRelay({ library, thread }: Host, { name, to: topic }: StreamPipeline, relay: Relay) {
+function defineRelay({ library, thread }: Host, { name, to: topic }: RcPipeline, relay: Relay) {
   const { above, key, keepsTime, waitMs } = relay;
   return library.plugin.defineHandler({
     name,
@@ -75,7 +75,7 @@ function operatorsOf(host: Host, pipeline: string, stage: Stage, timing: object)
   }
 }
 
-function stepsOf(host: Host, pipeline: StreamPipeline, timing: object): object {
+function stepsOf(host: Host, pipeline: RcPipeline, timing: object): object {
   const { name, merges, stages, relay, to } = pipeline;
   return {
     ...(merges.length > 0 && { generator: { use: 'merge', options: { inputs: merges } } }),
@@ -96,7 +96,10 @@ export function streamsOf(host: Host, { graph, holds = true }: Streams) {
       Object.entries(graph.partitions).map(([topic, partitions]) => [topic, { partitions, ...kept(topic) }]),
     ),
     pipelines: Object.fromEntries(
-      graph.pipelines.map((one) => [one.name, { topic: one.name, ...stepsOf(host, one, timing) }]),
+      graph.pipelines.map((one) => [
+        one.name,
+        isDefinition(one) ? {} : { topic: one.name, ...stepsOf(host, one, timing) },
+      ]),
     ),
   };
 }

@@ -57,6 +57,7 @@ const REJECTIONS: readonly Rejection[] = [
       'remove',
       'reprocess',
       'advance',
+      'watch',
     ],
     says: /no process runs pipelines/,
   },

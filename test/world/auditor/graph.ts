@@ -28,6 +28,39 @@ export type Stage =
 
 export const TALLY_COUNT = 3;
 
+/** One step of a definition, with the `map` that gives its result the form that the next step expects. */
+export type DefinedStage =
+  | Extract<Stage, { type: 'filter' | 'key' | 'window' | 'join' | 'dedupe' }>
+  /** Adds each key's `count` and `total`. */
+  | { readonly type: 'scan' }
+  /** Adds the `n` of the key's latest `order` and `payment`. */
+  | { readonly type: 'combineLatest' }
+  /** Unlike the operator, it finds the row by time. */
+  | { readonly type: 'lookup'; readonly idleMs: null }
+  /** Adds the `total` of a key's session. After `gapMs` without a value, a timer emits that as `closed`. */
+  | { readonly type: 'process'; readonly gapMs: number; readonly idleMs: null }
+  /** A function that throws on what `isPoison` accepts. A definition has one at most, and none after a join. */
+  | { readonly type: 'throw' };
+
+export function isPoison({ n }: StreamEvent['data']): boolean {
+  return typeof n === 'number' && n % 5 === 1;
+}
+
+/** Tells a key's values apart: a reading by its number, and a window by its start. */
+export function markOf({ seq, start }: StreamEvent['data']): string {
+  return String(seq ?? start);
+}
+
+/** What a function throws on a value. */
+export function complaintOf(pipeline: string, { key, data }: Pick<StreamEvent, 'key' | 'data'>): string {
+  return `<${pipeline} refuses ${key} ${markOf(data)}>`;
+}
+
+/** Whether a `keep` that deletes gets `null` in place of this value. */
+export function isDeletion({ tag }: StreamEvent['data']): boolean {
+  return tag === 0;
+}
+
 /** A handler that passes events on. Each takes its own time, up to `waitMs`, so they finish in any order. */
 export interface Relay {
   readonly concurrency: number;
@@ -44,13 +77,25 @@ export interface MergeInput {
 }
 
 /** It reads the topic of its own name, and has either stages or a relay. */
-export interface StreamPipeline {
+export interface RcPipeline {
   readonly name: string;
   readonly merges: readonly MergeInput[];
   readonly stages: readonly Stage[];
   readonly relay?: Relay;
   readonly to: string;
 }
+
+/** A pipeline from `definePipeline`. */
+export interface Definition {
+  readonly name: string;
+  /** One `from` for each. If their sources have a `type`, they are the two sides of the first stage. */
+  readonly merges: readonly MergeInput[];
+  readonly stages: readonly DefinedStage[];
+  readonly keep: 'nothing' | 'results' | 'results-and-deletions';
+  readonly to: string;
+}
+
+export type StreamPipeline = RcPipeline | Definition;
 
 /** A topic that the story publishes to. */
 export interface Source {
@@ -59,6 +104,10 @@ export interface Source {
   readonly hasTime: boolean;
   /** Some events are too old. One window reads the topic, so its order decides which of them are late. */
   readonly hasStragglers?: boolean;
+  /** Of all its events. Default: it has both orders and payments. */
+  readonly type?: 'order' | 'payment';
+  /** In one publish, all events of a user have the same key. So they keep their order if the user becomes the key. */
+  readonly hasOrderedUsers?: boolean;
 }
 
 /** Keys that begin with this are erased, at any point of their way. Their results are not compared. */
@@ -101,6 +150,16 @@ export interface StoredEvent extends StreamEvent {
   readonly round: string;
 }
 
+/** What one way of reading has shown of a definition's `keep`. */
+export interface KeptView {
+  readonly pipeline: string;
+  /** Names the call and its process. */
+  readonly reader: string;
+  readonly values: Readonly<Record<string, StreamEvent['data']>>;
+  /** All values that a subscription has emitted on the way. */
+  readonly earlier: readonly Pick<StreamEvent, 'key' | 'data'>[];
+}
+
 /** What the topics have once the pipelines have caught up. */
 export interface StreamSurvey {
   readonly graph: Graph;
@@ -108,6 +167,16 @@ export interface StreamSurvey {
   readonly topics: Readonly<Record<string, readonly StoredEvent[]>>;
   /** All results before this time are due. */
   readonly dueBeforeMs: number;
+  readonly views: readonly KeptView[];
+}
+
+export function isDefinition(pipeline: StreamPipeline): pipeline is Definition {
+  return 'keep' in pipeline;
+}
+
+/** The definitions that have a `keep`. */
+export function keepersOf({ pipelines }: Graph): Definition[] {
+  return pipelines.filter(isDefinition).filter(({ keep }) => keep !== 'nothing');
 }
 
 /** The pipelines whose results no other pipeline reads. */
@@ -119,9 +188,9 @@ export function inputsOf({ name, merges }: StreamPipeline): string[] {
   return merges.length === 0 ? [name] : merges.map(({ topic }) => topic);
 }
 
-/** The `idleMs` of each window and join. */
+/** The `idleMs` of each stage that waits for the time. */
 export function idleTimesOf({ pipelines }: Graph): (number | null)[] {
-  return pipelines.flatMap(({ stages }) => stages).flatMap((stage) => ('idleMs' in stage ? [stage.idleMs] : []));
+  return pipelines.flatMap(({ stages }) => stages.flatMap((stage) => ('idleMs' in stage ? [stage.idleMs] : [])));
 }
 
 /** A line for the topics, and one for each pipeline. */

@@ -186,6 +186,8 @@ export interface Calls {
   reprocess: [Nothing, unknown];
   /** `advanceTime` */
   advance: [Nothing, unknown];
+  /** A subscription to `states$` of a definition, until `onCaughtUp`. */
+  watch: [Nothing, unknown];
 }
 
 export interface Target {

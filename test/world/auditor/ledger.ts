@@ -150,8 +150,8 @@ export const LEDGER_RULES: Rules = {
   *'only what keeps failing is a dead letter, and only until its redrive'(history) {
     for (const survey of history.surveys)
       for (const { pipeline: where, id, cause } of survey.letters) {
-        // digests.ts judges these.
-        if (where === 'digest') continue;
+        // digests.ts and streams.ts judge these.
+        if (where === 'digest' || survey.streams !== undefined) continue;
         const post = postsOf(history).get(id);
         if (where !== pipeline || post === undefined || !isLasting(post.given) || survey.isRepaired) {
           yield `${where} has the dead letter ${id}: ${cause}`;

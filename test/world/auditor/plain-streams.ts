@@ -1,7 +1,11 @@
 /** Computes a graph's results as a query would: from all events at once, with no state. */
 
 import {
+  type DefinedStage,
+  type Definition,
   type Graph,
+  isDefinition,
+  isPoison,
   type KeyPart,
   type Relay,
   type Stage,
@@ -16,21 +20,49 @@ import {
 /** An event counts in no window that ends by its `watermarkMs`. */
 type Events = readonly (StreamEvent & { readonly watermarkMs?: number })[];
 type Topics = Readonly<Record<string, Events>>;
+type Outcome = { readonly output: Events; readonly failures?: Events };
 type Bounds = readonly [startMs: number, endMs: number];
 
 const HOUR_MS = 3_600_000;
 
-/** @returns the events of every topic */
-export function computePlainly(graph: Graph, stored: Readonly<Record<string, readonly StoredEvent[]>>): Topics {
+/** @returns the events of every topic, and for each definition the values on which its function throws */
+export function computePlainly(graph: Graph, stored: Readonly<Record<string, readonly StoredEvent[]>>) {
   const topics: Record<string, Events> = {};
+  const failed: Record<string, Events> = {};
   for (const { topic, hasStragglers } of graph.sources)
     topics[topic] = hasStragglers ? withWatermarks(stored[topic] ?? [], graph.disorderMs) : (stored[topic] ?? []);
   for (const pipeline of graph.pipelines) {
     const input = inputOf(pipeline, topics).toSorted((a, b) => Number(a.data.seq ?? 0) - Number(b.data.seq ?? 0));
-    const output = pipeline.relay ? relayed(input, pipeline.relay) : pipeline.stages.reduce(applyStage, input);
+    const { output, failures = [] } = outcomeOf(pipeline, input);
     topics[pipeline.to] = [...(topics[pipeline.to] ?? []), ...output];
+    failed[pipeline.name] = failures;
   }
-  return topics;
+  return { topics, failed };
+}
+
+function outcomeOf(pipeline: StreamPipeline, input: Events): Outcome {
+  if (isDefinition(pipeline)) return outcomeOfDefinition(pipeline, input);
+  return { output: pipeline.relay ? relayed(input, pipeline.relay) : pipeline.stages.reduce(applyStage, input) };
+}
+
+function outcomeOfDefinition({ stages }: Definition, input: Events): Outcome {
+  const at = stages.findIndex(({ type }) => type === 'throw');
+  const before = stages.slice(0, Math.max(at, 0));
+  const reaching = (events: Events): Events => before.reduce(applyDefinedStage, events);
+  const isSound = ({ data }: StreamEvent): boolean => at < 0 || !isPoison(data);
+  const poisonIn = (events: Events): Events => events.filter((one) => !isSound(one));
+  // A window's result fails alone, and its readings still count.
+  if (before.some(({ type }) => type === 'window'))
+    return { output: stages.reduce(applyDefinedStage, input), failures: poisonIn(reaching(input)) };
+  // A reading that fails leaves no trace in the steps before. A row never gets as far as the function.
+  const hasRows = before.some(({ type }) => type === 'lookup');
+  const counts = (one: StreamEvent): boolean => isSound(one) || (hasRows && one.type === 'payment');
+  return {
+    output: stages.reduce(applyDefinedStage, input.filter(counts)),
+    failures: input
+      .filter((one) => !counts(one))
+      .flatMap((suspect) => poisonIn(reaching(input.filter((one) => one === suspect || counts(one))))),
+  };
 }
 
 function withWatermarks(events: readonly StoredEvent[], disorderMs: number): Events {
@@ -68,6 +100,32 @@ function applyStage(events: Events, stage: Stage): Events {
       return forEachKey(events, (own) => withoutDuplicates(own, stage.withinMs));
     case 'tally':
       return forEachKey(events, withTallies);
+  }
+}
+
+function applyDefinedStage(events: Events, stage: DefinedStage): Events {
+  switch (stage.type) {
+    case 'filter':
+    case 'key':
+    case 'join':
+    case 'dedupe':
+      return applyStage(events, stage);
+    case 'window':
+      return applyStage(events, stage).map(({ timeMs, data, ...rest }) => ({
+        ...rest,
+        timeMs: timeMs - 1,
+        data: { ...data, n: data.n ?? 0, final: true },
+      }));
+    case 'scan':
+      return forEachKey(events, withTotals);
+    case 'combineLatest':
+      return forEachKey(events, withLatestOfBoth);
+    case 'lookup':
+      return forEachKey(events, withRowsOfTheirTimes);
+    case 'process':
+      return forEachKey(events, (own) => withSessions(own, stage.gapMs));
+    case 'throw':
+      return events.filter(({ data }) => !isPoison(data));
   }
 }
 
@@ -174,5 +232,49 @@ function withTallies(events: Events): Events {
   return events.map((one, at) => {
     const soFar = events.slice(0, at + 1);
     return { ...one, data: { ...one.data, total: sumOf(soFar), recent: sumOf(soFar.slice(-TALLY_COUNT)) } };
+  });
+}
+
+function newestMsOf(events: Events): number {
+  return Math.max(...events.map(({ timeMs }) => timeMs));
+}
+
+/** Those of equal times keep their order. */
+function byTime(events: Events): Events {
+  return events.toSorted((a, b) => a.timeMs - b.timeMs);
+}
+
+function withTotals(events: Events): Events {
+  return events.map((one, at) => {
+    const soFar = events.slice(0, at + 1);
+    return { ...one, timeMs: newestMsOf(soFar), data: { ...one.data, count: soFar.length, total: sumOf(soFar) } };
+  });
+}
+
+function withLatestOfBoth(events: Events): Events {
+  return events.flatMap((one, at) => {
+    const soFar = byTime(events.slice(0, at + 1));
+    const [order, payment] = ['order', 'payment'].map((side) => soFar.findLast(({ type }) => type === side));
+    if (one !== order && one !== payment) return [];
+    const data = { ...one.data, order: order?.data.n ?? null, payment: payment?.data.n ?? null };
+    return { ...one, timeMs: newestMsOf(soFar), data };
+  });
+}
+
+function withRowsOfTheirTimes(events: Events): Events {
+  const rows = byTime(events.filter(({ type }) => type === 'payment'));
+  return byTime(events.filter(({ type }) => type === 'order')).map((one) => {
+    const row = rows.findLast(({ timeMs }) => timeMs <= one.timeMs)?.data ?? null;
+    return { ...one, data: { ...one.data, row } };
+  });
+}
+
+function withSessions(events: Events, gapMs: number): Events {
+  const sorted = byTime(events);
+  const times = sorted.map(({ timeMs }) => timeMs);
+  return boundsOf(times, { session: { gapMs } }).flatMap(([startMs, endMs]) => {
+    const inside = sorted.filter(({ timeMs }) => timeMs >= startMs && timeMs < endMs);
+    const values = inside.map((one, at) => ({ ...one, data: { ...one.data, total: sumOf(inside.slice(0, at + 1)) } }));
+    return [...values, { type: 'timer', key: inside[0]?.key ?? '', timeMs: endMs, data: { closed: sumOf(inside) } }];
   });
 }

@@ -16,7 +16,7 @@ const FOREVER_MS = 1e12;
 const SIZES_MS = [2000, 4000, 8000];
 
 /** Collects a graph from its end to its sources. A pipeline is added after those that feed it. */
-class Draft {
+export class Draft {
   readonly chance: Prng;
   readonly sources: Source[] = [];
   readonly pipelines: StreamPipeline[] = [];
@@ -51,12 +51,12 @@ function pickWindowKind(chance: Prng): WindowKind {
   ]);
 }
 
-function pickJoin(chance: Prng, idleMs: number | null): Extract<Stage, { type: 'join' }> {
+export function pickJoin(chance: Prng, idleMs: number | null): Extract<Stage, { type: 'join' }> {
   const unmatched = chance.pick(['none', 'left', 'right', 'both'] as const);
   return { type: 'join', withinMs: chance.pick([0, 2000, 5000]), unmatched, idleMs };
 }
 
-function pickFilter(chance: Prng): Extract<Stage, { type: 'filter' }> {
+export function pickFilter(chance: Prng): Extract<Stage, { type: 'filter' }> {
   return { type: 'filter', above: chance.pick([0.1, 0.1, 0.5, 0.9]) * N_MAX };
 }
 
@@ -89,16 +89,19 @@ function addSource(draft: Draft, partitions?: number): string {
   return topic;
 }
 
-function pickAnyWindow(chance: Prng): Stage {
+export function pickAnyWindow(chance: Prng): Extract<Stage, { type: 'window' }> {
   const kind = chance.chance(0.2) ? { days: { timezone: 'Europe/Berlin' } } : pickWindowKind(chance);
   return { type: 'window', kind, idleMs: null };
 }
 
+export function pickDedupe({ chance, disorderMs }: Draft): Extract<Stage, { type: 'dedupe' }> {
+  // What a dedupe has forgotten depends on the newest event of its partition.
+  return { type: 'dedupe', withinMs: disorderMs > 0 ? FOREVER_MS : chance.pick([3000, 20_000, FOREVER_MS]) };
+}
+
 function pickChain(draft: Draft): { readonly stages: Stage[]; readonly needsOrder: boolean } {
   const { chance } = draft;
-  // What a dedupe has forgotten depends on the newest event of its partition.
-  const withinMs = draft.disorderMs > 0 ? FOREVER_MS : chance.pick([3000, 20_000, FOREVER_MS]);
-  const inOrder = chance.pick<Stage>([{ type: 'lookup' }, { type: 'dedupe', withinMs }, { type: 'tally' }]);
+  const inOrder = chance.pick<Stage>([{ type: 'lookup' }, pickDedupe(draft), { type: 'tally' }]);
   const timed = chance.chance(0.3) && inOrder.type !== 'lookup' ? pickJoin(chance, null) : pickAnyWindow(chance);
   // A window after a lookup would hide its rows.
   const stages = chance.pick([[inOrder], [timed], inOrder.type === 'lookup' ? [inOrder] : [inOrder, timed]]);

@@ -71,7 +71,8 @@ export class Sender {
         // Round times meet the edges of windows.
         afterMs: 500 * chance.between(0, this.#graph.disorderMs / 500) - behindMs(),
       }));
-      await this.#publish(via, source, drafts);
+      const isOrdered = source.hasOrderedUsers && onlyKey === undefined;
+      await this.#publish(via, source, isOrdered ? withOrderedUsers(drafts, chance.below(KEY_COUNT)) : drafts);
       await this.#recorder.world.clock.sleep(everyMs);
     }
   }
@@ -122,11 +123,11 @@ export class Sender {
     if ((await this.#send(via, source, drafts, this.#nextTime())) === 'unknown') await this.#outlastOutages();
   }
 
-  async #send(via: number, { topic, hasTime }: Source, drafts: readonly Draft[], timeMs: number) {
+  async #send(via: number, { topic, hasTime, type: onlyType }: Source, drafts: readonly Draft[], timeMs: number) {
     const [first, isErased] = [this.#seq + 1, drafts[0]?.key.startsWith(ERASED)];
     const events = drafts.map(({ type, key, afterMs, ...rest }) => {
       const data: Reading = { ...rest, seq: ++this.#seq, at: new Date(timeMs + afterMs).toISOString() };
-      return { type, partitionkey: key, data, ...(hasTime && { time: data.at }) };
+      return { type: onlyType ?? type, partitionkey: key, data, ...(hasTime && { time: data.at }) };
     });
     const request = {
       name: 'feed',
@@ -144,6 +145,11 @@ export class Sender {
     do await clock.sleep(LOOK_MS);
     while (this.#recorder.history.troubles.some(isOn));
   }
+}
+
+/** Gives each key one user. With another `shift`, that user's next events come from another partition. */
+function withOrderedUsers(drafts: readonly Draft[], shift: number): Draft[] {
+  return drafts.map((one) => ({ ...one, user: `user-${(Number(one.key.split('-')[1]) + shift) % KEY_COUNT}` }));
 }
 
 const senders = new WeakMap<Recorder, Sender>();

@@ -2,6 +2,7 @@
 
 import type { Prng } from '../../simulation/prng.ts';
 import { ERASED, type Graph, inputsOf, lastPipelinesOf, type StreamPipeline } from '../auditor/graph.ts';
+import { possible } from '../auditor/history.ts';
 import type { Mix, StepKinds } from '../contracts.ts';
 import { EVERY_KEY, inPause } from '../work/commands.ts';
 import { callStep } from '../work/picks.ts';
@@ -51,7 +52,13 @@ function headOf(graph: Graph, pipeline: StreamPipeline): StreamPipeline {
 export function reprocess(recorder: Recorder, via: number, last: StreamPipeline) {
   const { name } = headOf(graphOf(recorder), last);
   return recorder.call(via, { name: 'reprocess', pipeline: name, key: last.to, given: {} }, async ({ app, nameOf }) => {
-    await app.reprocess(nameOf(name), { downstream: name !== last.name });
+    const options = { downstream: name !== last.name };
+    await app.reprocess(nameOf(name), options).catch((error: unknown) => {
+      // An erase may have removed the first events of a partition. The operator then follows the refusal's advice.
+      const hasErased = possible(recorder.history, 'erase').length > 0;
+      if (!hasErased || !String(error).includes('no longer has its first events')) throw error;
+      return app.reprocess(nameOf(name), { ...options, from: 'start' });
+    });
   });
 }
 

@@ -1,8 +1,9 @@
 /** Picks the stories with streams. They have no other work, so they are cheap. */
 
 import { Prng } from '../../simulation/prng.ts';
-import type { Mix, Step, Story } from '../contracts.ts';
+import type { Mix, Step, Story, Streams } from '../contracts.ts';
 import { kindOf, kindsAt, pickByWeight } from '../story.ts';
+import { pickDefinedGraph } from './pick-definitions.ts';
 import { pickGrowingGraph, pickHeldGraph, pickOrderedGraph } from './pick-graph.ts';
 import { STREAM_STEPS } from './steps.ts';
 
@@ -24,6 +25,7 @@ export const GRAPH_KINDS = ['feed', 'feed-backlog', 'kill'];
 /** What may meet a growth. A move takes a story on the event log to Kafka. */
 const BESIDE_GROWTHS = ['kill', 'kill', 'power-cut', 'power-cut', 'freeze', 'deploy', 'reprocess', 'erase-key', 'move'];
 export const GROWTH_KINDS = [...new Set(['feed', 'grow', 'split-log', ...BESIDE_GROWTHS])];
+export const DEFINITION_KINDS = [...STREAM_KINDS, 'split-log', 'watch'];
 
 function pickClosing(chance: Prng): 'events' | 'advance' {
   return chance.pick(['events', 'events', 'advance'] as const);
@@ -33,11 +35,16 @@ function stepOf(chance: Prng, mix: Mix, kind: string, afterMs: number): Step {
   return { kind, afterMs, args: kindOf(kind).pick(chance, mix) };
 }
 
-/** Operators with state, through a few of all faults and operations. Each of those meets a feed. */
+/** Operators with state, through a few of all faults and operations. */
 export function streamStoryOf(seed: number): Story {
   const chance = new Prng(seed);
   const site = seed % 4 === 0 ? 'kafka' : 'log';
   const streams = { graph: pickOrderedGraph(chance), closesBy: pickClosing(chance), hasTinyCache: seed % 7 !== 0 };
+  return storyWithTroubles(seed, chance, site, streams);
+}
+
+/** Each trouble meets a feed. */
+function storyWithTroubles(seed: number, chance: Prng, site: string, streams: Streams): Story {
   // Without a move, a story on the event log has no backend to lose.
   const pickTrouble = (before: readonly string[]): string => {
     const hasBackend = site === 'kafka' || before.includes('move');
@@ -94,17 +101,23 @@ export function graphStoryOf(seed: number): Story {
   return { seed, mix, steps: order.flatMap(({ steps }) => steps) };
 }
 
-/** A topic with open state grows two or three times. Events keep coming, and a trouble meets each growth at any of its steps. */
+/** One chain of operators, whose topic grows with open state. */
 export function growthStoryOf(seed: number): Story {
   const chance = new Prng(seed);
   const site = seed % 2 === 0 ? 'kafka' : 'log';
   const graph = pickGrowingGraph(chance);
   const streams = { graph, closesBy: pickClosing(chance), hasTinyCache: seed % 3 !== 0 };
+  return storyWithGrowths(seed, chance, site, streams);
+}
+
+/** A topic grows two or three times. Events keep coming, and a trouble meets each growth at any of its steps. */
+function storyWithGrowths(seed: number, chance: Prng, site: string, streams: Streams): Story {
+  const { graph } = streams;
   const mix: Mix = { site, kinds: GROWTH_KINDS, settings: chance.next(), streams };
   const troubles = BESIDE_GROWTHS.filter((name) => kindOf(name).sites?.includes(site) ?? true);
   const [topic = ''] = graph.growable;
   const steps = [stepOf(chance, mix, 'feed', 0)];
-  const isMoved = seed % 8 === 1;
+  const isMoved = site === 'log' && seed % 8 === 1;
   if (isMoved) steps.push({ kind: 'move', afterMs: 1000, args: { aborts: false, backAfterMs: null } });
   let partitions = graph.partitions[topic] ?? 1;
   for (let count = chance.between(2, 3); count > 0; count -= 1) {
@@ -118,4 +131,21 @@ export function growthStoryOf(seed: number): Story {
     if (isMoved && count === 2) steps.push(stepOf(chance, mix, 'split-log', chance.pick([0, 500, 5000])));
   }
   return { seed, mix, steps };
+}
+
+/** Definitions, in a story of either kind above. A subscriber to what they keep comes before each feed, unless its process has one. */
+export function definitionStoryOf(seed: number): Story {
+  const chance = new Prng(seed);
+  const streams = {
+    graph: pickDefinedGraph(chance),
+    closesBy: pickClosing(chance),
+    hasTinyCache: seed % 7 !== 0,
+    endsWithReprocess: seed % 5 === 0,
+  };
+  const storyOf = seed % 4 === 1 ? storyWithGrowths : storyWithTroubles;
+  const { mix, steps } = storyOf(seed, chance, seed % 3 === 0 ? 'kafka' : 'log', streams);
+  const watched = steps.flatMap((step) =>
+    step.kind === 'feed' ? [stepOf(chance, mix, 'watch', step.afterMs), { ...step, afterMs: 0 }] : step,
+  );
+  return { seed, mix: { ...mix, kinds: [...mix.kinds, 'watch'] }, steps: watched };
 }

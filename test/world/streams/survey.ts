@@ -1,13 +1,14 @@
 /** The end of a story with streams: it closes the windows, lets the pipelines catch up, and reads the topics. */
 
 import { audit } from '../auditor/audit.ts';
-import { idleTimesOf, lastPipelinesOf, type StoredEvent, type StreamSurvey } from '../auditor/graph.ts';
-import { compareResults, wrongDiscardsIn } from '../auditor/streams.ts';
+import { idleTimesOf, lastPipelinesOf, markOf, type StoredEvent, type StreamSurvey } from '../auditor/graph.ts';
+import { compareResults, wrongDiscardsIn, wrongKeptValuesIn } from '../auditor/streams.ts';
 import { isOnLog, Violation } from '../contracts.ts';
 import { backendOf } from '../sites/backends.ts';
 import { ask, resumeAll } from '../work/finish.ts';
 import { fieldsOf } from '../work/reads.ts';
 import type { Recorder } from '../work/recorder.ts';
+import { readKept, watchedViews } from './kept.ts';
 import { graphOf, senderOf } from './sender.ts';
 import { reprocess } from './steps.ts';
 
@@ -18,6 +19,8 @@ type Closing = { readonly advances: boolean; readonly dueBeforeMs: number };
 
 /** For `idleMs` to close each window in a row. It is less than a minute, after which even a stuck hold gives way. */
 const IDLE_PATIENCE_MS = 50_000;
+/** For a subscription to connect again after the last outage. */
+const WATCH_PATIENCE_MS = 30_000;
 const POLL_MS = 4000;
 /** On Kafka, the readers of a topic see a commit a moment after its pipeline. */
 const VISIBLE_MS = 200;
@@ -67,7 +70,7 @@ async function untilComplete(recorder: Recorder, closing: Closing): Promise<Stre
       recorder,
       lastPipelinesOf(graph).map(({ to }) => to),
     );
-    const streams = { graph, topics: { ...sources, ...results }, dueBeforeMs: closing.dueBeforeMs };
+    const streams = { graph, topics: { ...sources, ...results }, dueBeforeMs: closing.dueBeforeMs, views: [] };
     if (clock.nowMs >= endMs || wrongDiscardsIn(recorder.history, graph).length > 0) return streams;
     const compared = compareResults(streams);
     if (compared.some(({ wrong }) => wrong.length > 0)) return streams;
@@ -76,12 +79,23 @@ async function untilComplete(recorder: Recorder, closing: Closing): Promise<Stre
   }
 }
 
+/** `stateOf` has to be right at once. A subscription may get the last changes a moment later. */
+async function withKeptValues(recorder: Recorder, streams: StreamSurvey): Promise<StreamSurvey> {
+  const views = await readKept(recorder);
+  const { clock } = recorder.world;
+  for (const endMs = clock.nowMs + WATCH_PATIENCE_MS; ; await clock.sleep(POLL_MS)) {
+    const watched = await watchedViews(recorder);
+    if (clock.nowMs >= endMs || wrongKeptValuesIn({ ...streams, views: watched }).length === 0)
+      return { ...streams, views: [...views, ...watched] };
+  }
+}
+
 async function survey(recorder: Recorder, closing: Closing): Promise<void> {
   const began = recorder.stamp();
-  const streams = await untilComplete(recorder, closing);
+  const streams = await withKeptValues(recorder, await untilComplete(recorder, closing));
   const letters = (await ask(recorder, 0, ({ app }) => app.deadLetters())).map(({ topic, event, cause }) => ({
     pipeline: topic,
-    id: String(fieldsOf(event).id),
+    id: markOf(fieldsOf(fieldsOf(event).data)),
     cause: cause.message,
   }));
   const nothingElse = { isRepaired: true, unfinished: [], ledger: {}, mirror: {}, runs: {}, written: 0 };
