@@ -26,7 +26,7 @@ export interface EventRules extends Input {
   readonly owner: string;
   readonly unitMs: number;
   readonly isInOrder: boolean;
-  /** No two keys have an event of the same time. */
+  /** No event has the time of another key's event, or of a window's result. */
   readonly avoidsTies: boolean;
   /** No event fails for good. */
   readonly isReadable: boolean;
@@ -69,7 +69,7 @@ function placed(dice: Prng, { partitions, avoidsTies }: EventRules, timeMs: numb
   const key = dice.pick([...KEYS, ...KEYS.slice(0, 2)]);
   // An event without a key may go to any partition.
   if (partitions === 1 && dice.chance(0.06)) return { key: null, timeMs };
-  return { key, timeMs: timeMs + (avoidsTies ? KEYS.indexOf(key) - 1 : dice.pick([0, 0, 0, 0, -1, 1])) };
+  return { key, timeMs: timeMs + (avoidsTies ? 10 * KEYS.indexOf(key) : dice.pick([0, 0, 0, 0, -1, 1])) };
 }
 
 function eventAt(dice: Prng, rules: EventRules, id: string, { key, timeMs }: Place): EventInit {
