@@ -43,6 +43,11 @@ export const EXCEPTIONS: Readonly<Record<Version, readonly (Exception | Correcti
       reason: "an intended delay: a window waits for a handler's backlog, which it used to discard as late",
     },
     {
+      live: ['beside-backfill'],
+      readers: HELD,
+      reason: 'an intended delay: a backfill that begins before the first live event is not behind the watermark yet',
+    },
+    {
       live: ['beside-open-join', 'beside-open-join-behind-a-copy', 'beside-open-day-at-its-start'],
       readers: UNFILTERED,
       reason: 'an intended delay: a window waits for an open result that it will count',
