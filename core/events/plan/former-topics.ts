@@ -8,6 +8,7 @@
 import type { ForgottenReplier } from '../task-requests/forgotten.ts';
 import { type CatalogEntry, type EarlierPlace, hasName } from './catalog.ts';
 import { type FlowShape, type PipelineShape, topicsOf } from './config-shape.ts';
+import { mergedTopicOf } from './outline.ts';
 
 export interface FormerTopic {
   readonly entry: CatalogEntry;
@@ -38,6 +39,8 @@ export function abandonedTopics(
     const wasForgotten = forgotten.some((one) => one.pipeline === entry.storedName && one.topic === topic);
     // Without its offsets, every old event would count.
     if (entry.place === null || (wasForgotten && left?.hasRead !== true)) return false;
+    // A definition whose deploy was held and taken back has left only copies of its input there.
+    if (topic === mergedTopicOf(entry.storedName) && left?.hasRead === false) return false;
     return isOldAddress(entry, topic) || !catalog.some((other) => other.place?.topic === topic);
   });
 }

@@ -34,6 +34,8 @@ export const ADVICE = {
   failedVersionedRuns: `${LIST_FAILED} Fix the cause, and start new runs with new keys. A failed run with a \`version\` is final.`,
   deadLetters: REDRIVE,
   timedDeadLetters: `${REDRIVE} A window that has closed discards a redriven event as late: count it with \`threadkeeper events reprocess PIPELINE --count-late\`.`,
+  heldDeploy:
+    'This does not end by itself. Deploy the change that the message names, take the deploy back, or run `threadkeeper events reprocess PIPELINE`.',
   slowMerge:
     'Its `merge` is behind. If a pipeline that writes to its inputs has a backlog, fix that. Otherwise split the inputs among several pipelines, because a merge runs in one process.',
   removedEvents: `${KEEP_UP} To repair its results, publish those events again from their source. Other readers of the topic get them too.`,
@@ -327,7 +329,8 @@ export const FINDING_KINDS = {
   loading: {
     level: 'warn',
     label: 'Stalled',
-    means: "Reading the pipeline's state fails, or has taken 5 seconds.",
+    means:
+      "Reading the pipeline's state fails, or has taken 5 seconds. Or a deploy has made the state of a definition unclear, and the finding says how to continue.",
     advice: 'Wait until the state is loaded, or fix the error.',
     lead: ' is not moving (loading)',
   },

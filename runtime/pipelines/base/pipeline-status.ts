@@ -127,6 +127,8 @@ export interface HealthSigns {
   readonly merge?: (Unmerged & { readonly group: string; readonly otherWork: WorkStatus }) | undefined;
   /** `isTimed`: one of its operators acts on event time. */
   readonly retentionLoss?: RetentionLoss & { readonly isTimed: boolean };
+  /** @internal Why its operators wait for a deploy or a reprocess. */
+  readonly heldBecause?: string;
   /** Which open state a growth of its topic has split lately. */
   readonly splitState?: string;
   readonly heldSchedules?: readonly HeldSchedule[];

@@ -110,6 +110,22 @@ t('a deploy that would merge state can be taken back, with the events that came 
   assert.is(await stateAfter(await deploy(separate), 'totals', 'a', 4), 10);
 });
 
+t('a held deploy is one finding, also in a pause, and none is left once it is taken back', async () => {
+  const separate = define((values) => values.scan(add, 0));
+  assert.is(await stateAfter(await deploy(separate), 'totals', 'a', 1), 1);
+  let app = await deploy(define(merged));
+  await assert.rejects(stateAfter(app, 'totals', 'a', 2), /held/);
+  const findings = async () => (await app.status()).findings?.map(({ code, advice }) => `${code}: ${advice}`) ?? [];
+  const only = /^loading: This does not end by itself\. [^:]* take the deploy back, .* reprocess totals`\.$/;
+  assert.match((await findings()).join('\n'), only);
+  await app.pause('totals');
+  assert.match((await findings()).join('\n'), only);
+  await app.resume('totals');
+  app = await deploy(separate);
+  assert.is(await stateAfter(app, 'totals', 'a', 3), 6);
+  assert.equal(await findings(), []);
+});
+
 t('a deploy that would separate merged state is refused, and each way out works', async () => {
   const separate = define((values) => values.scan(add, 0));
   assert.is(await stateAfter(await deploy(define(merged)), 'totals', 'a', 1, 2), 3);

@@ -99,7 +99,10 @@ function isPaused({ state, tasks }: PipelineStatus): boolean {
 }
 
 /** Busy slots alone are no finding. `ofCalls` finds out whether their calls hang. */
-function* ofStall({ stall }: PipelineStatus): Problems {
+function* ofStall({ stall, signs: { heldBecause } = {} }: PipelineStatus): Problems {
+  if (heldBecause !== undefined) yield ['loading', `it is held: ${heldBecause}`, { advice: ADVICE.heldDeploy }];
+  // A held pipeline reports that as its stall too.
+  if (heldBecause !== undefined && stall?.cause === 'loading') return;
   if (stall && stall.cause !== 'slots-busy') yield [stall.cause, stall.detail];
 }
 
@@ -183,9 +186,11 @@ function* ofLimits({
   partitions,
   readAheadProblem,
   limiters = [],
+  signs,
 }: PipelineStatus): Problems {
   const isSpare = partitions?.own === 0 && partitions.loadedShare === undefined;
-  if (partitionProblem !== undefined && !isSpare) yield ['partitions-wait', partitionProblem];
+  const isHeld = partitionProblem === signs?.heldBecause;
+  if (partitionProblem !== undefined && !isSpare && !isHeld) yield ['partitions-wait', partitionProblem];
   if (memoryProblem !== undefined) yield ['low-memory', memoryProblem];
   if (readAheadProblem !== undefined) yield ['no-read-ahead', `it cannot read ahead: ${readAheadProblem}`];
   for (const { name, heldBy, detail } of limiters)

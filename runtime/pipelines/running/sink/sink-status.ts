@@ -162,8 +162,10 @@ export class SinkReport {
     const waitingLetters = this.#parts.waitingLetters?.sign;
     const largeState = this.#parts.options.runner.states?.largeState ?? this.#largeKeys();
     const splitState = this.#sink.growth?.splitState;
+    const heldBecause = this.#parts.options.runner.states?.heldBecause;
     return {
       streaks,
+      ...(heldBecause && { heldBecause }),
       ...(largeState && { largeState }),
       ...(splitState && { splitState }),
       ...(waitingLetters && { waitingLetters }),
