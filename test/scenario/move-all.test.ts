@@ -11,6 +11,7 @@ import { apis } from '../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../core/events/kafka/error-code.ts';
 import { RecordBatchWriter } from '../../core/events/records/record-batch-writer.ts';
 import { defineGenerator, defineHandler, RetryLaterError } from '../../core/hooks/index.ts';
+import { definePipeline } from '../../plugins/streams/index.ts';
 import type { Configuration } from '../../runtime/app/config/configuration.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { AdminClient } from '../../runtime/ensemble/admin/admin-client.ts';
@@ -673,6 +674,46 @@ t('a move says how many processes it can feed, grows on request, and events grow
   for (const key of 'abcdefgh') await count(key, 1);
   await count('ada', 3);
 });
+
+for (const name of ['sums', 'renamed'])
+  t(
+    `a move with more partitions leaves the values of the definition ${name} in one, and a growth is refused`,
+    async () => {
+      const sums = (own: string) =>
+        definePipeline(own, (from) =>
+          from('orders')
+            .keyBy(() => 'all')
+            .window({ tumbling: { sizeMs: 1000 } })
+            .aggregate({ count: { by: 'count' } })
+            .keep(),
+        );
+      const listing = (...pipelines: readonly object[]) => ({ pipelines }) as Configuration;
+      const at = (second: number) => new Date(second * 1000).toISOString();
+      const countAt = async (second: number): Promise<unknown> => {
+        await app.publish(
+          'orders',
+          [...'abcdefgh'].map((key) => ({ ...event(key), time: at(second) })),
+        );
+        assert.match(await events('advance', name, '--to', at(second + 1)), /^0 /);
+        const kept = async () => (await app.stateOf(name, 'all')) as { start: string; count: number } | undefined;
+        await eventually(async () => (await kept())?.start === at(second));
+        return (await kept())?.count;
+      };
+      flow = listing(sums('sums'));
+      await restart('log');
+      if (name !== 'sums') flow = listing(sums(name), { name, formerly: 'sums' });
+      await restart('log');
+      assert.is(await countAt(10), 8);
+      assert.match(
+        await events('grow', 'sums.merged', '--partitions', '4'),
+        /^1 .*merges its inputs into one partition/,
+      );
+      assert.not.match(await moveAll('kafka', '--partitions', '4'), /events grow sums\.merged/);
+      await restart('kafka');
+      assert.is((await cluster.topics()).find(({ topic }) => topic === 'sums.merged')?.partitions.length, 1);
+      assert.is(await countAt(20), 8);
+    },
+  );
 
 for (const [how, from, to] of [
   ['cancel', 'log', 'kafka'],

@@ -36,7 +36,10 @@ export function definedSteps(pipeline: unknown): readonly string[] | null {
   return Array.isArray(pipelineSteps) ? pipelineSteps : null;
 }
 
-/** Whether the pipeline is from a definition, and reads its own merged topic. */
-export function isMergedDefinition(pipeline: { readonly name?: string; readonly topic?: string }): boolean {
-  return pipeline.topic === mergedTopicOf(pipeline.name ?? '') && definedSteps(pipeline) !== null;
+/** Whether the pipeline is from a definition, and reads its own merged topic. After a rename, that has its stored name. */
+export function isMergedDefinition(
+  pipeline: Partial<Readonly<Record<'name' | 'storedName' | 'topic', string>>>,
+): boolean {
+  const { name = '', storedName = name, topic } = pipeline;
+  return (topic === mergedTopicOf(name) || topic === mergedTopicOf(storedName)) && definedSteps(pipeline) !== null;
 }

@@ -19,6 +19,7 @@ import {
 } from '../../../../core/events/move/topic-moves.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
+import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { OWN_TOPICS_PATH, replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { type KafkaAddress, parseKafkaAddress } from '../../../events/move/kafka-address.ts';
 import {
@@ -191,8 +192,11 @@ class MoveOfAll {
       throw new RangeError('other processes run pipelines on this ensemble: stop them first');
   }
 
+  /** The values of a merged definition have to meet in one partition. */
   get #read(): readonly string[] {
-    return [...new Set(this.#context.pipelines.config.pipelines.filter(isReader).map(({ topic }) => topic))];
+    const readers = this.#context.pipelines.config.pipelines.filter(isReader);
+    const merged = readers.filter(isMergedDefinition).map(({ topic }) => topic);
+    return [...new Set(readers.map(({ topic }) => topic))].filter((topic) => !merged.includes(topic));
   }
 
   /** Here and not in Kafka, because the event log can pause its writers, and both sides stay the same. */
