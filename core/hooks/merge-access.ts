@@ -6,8 +6,12 @@ import type { CloudEvent } from '../events/envelope/envelope.ts';
 
 export interface MergedInput {
   readonly topic: string;
-  /** Gives an event the time by which it is sorted. Absent: it has that already. */
-  readonly retime?: ((event: CloudEvent) => CloudEvent) | undefined;
+  /** Its events are only rows of a `lookup`, so they are read ahead of the other inputs. */
+  readonly isTable?: boolean;
+  /** Gives an event the time by which it is sorted, or returns null if its reader will fail on it. Absent: it has that time already. */
+  readonly retime?: ((event: CloudEvent) => CloudEvent | null) | undefined;
+  /** For an input without `retime`, whose reader may fail on an event. */
+  readonly isReadable?: ((event: CloudEvent) => boolean) | undefined;
   /** @param storedMs  when it was first stored, if a reprocess merges it again */
   readonly convert: (event: CloudEvent, storedMs?: number) => CloudEvent;
   /** When the pipeline's last reprocess began. Absent before the first. */

@@ -189,6 +189,8 @@ export interface StepContext {
   readonly onMissingRow?: () => void;
   /** @internal For operators. */
   readonly followNotices?: FollowNotices | undefined;
+  /** @internal For operators: a pipeline that mixes the order of their input, by giving new keys to the events of several partitions. */
+  readonly mixedBy?: () => string | null;
   /** @internal For a generator whose flow has `merges`. */
   readonly mergeTopics?: (request: MergeRequest) => Generator;
   /**

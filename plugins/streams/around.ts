@@ -11,38 +11,47 @@ import {
 } from 'threadkeeper/plugin';
 import type { Graph, Source } from './graph.ts';
 import { rankOf } from './step.ts';
-import { INPUT_MARK, TIME_MARK, withoutRecord } from './steps/from.ts';
+import { INPUT_MARK, type SourcePlan, TIME_MARK, withoutRecord } from './steps/from.ts';
 
-export function mergeRecipe({ inputs, sources, clock }: Graph): StepRecipe<Generator> {
-  const firsts = inputs.map((topic) => sources.find(({ plan }) => plan.topic === topic) as Source);
+export function mergeRecipe({ inputs, tables, sources, clock }: Graph): StepRecipe<Generator> {
+  const plans = inputs.map((topic) => (sources.find(({ plan }) => plan.topic === topic) as Source).plan);
+  const merges = plans.map(({ topic, hasOwnTime }) => {
+    return { topic, key: null, time: hasOwnTime ? 'time' : null, isTable: tables.includes(topic) };
+  });
   return {
     instances: 'one',
     restart: true,
-    flow: () => ({
-      merges: firsts.map(({ plan }) => ({ topic: plan.topic, key: null, time: plan.hasOwnTime ? 'time' : null })),
-    }),
+    flow: () => ({ merges }),
     create(_, { mergeTopics, checkpoint, signal, clock: system }) {
       if (mergeTopics === undefined) throw new NonRetryableError('a definition runs only in a pipeline');
-      const merged = firsts.map(({ plan }) => ({
-        topic: plan.topic,
-        convert: (event: CloudEvent) => Object.assign(withoutRecord(event), { [INPUT_MARK]: plan.topic }),
-        retime: plan.hasOwnTime
-          ? (event: CloudEvent) => retimed(event, () => plan.read(event, system.now()))
-          : undefined,
-      }));
+      const merged = plans.map((plan) => {
+        const read = (event: CloudEvent) => tryRead(plan, event, system.now());
+        return {
+          topic: plan.topic,
+          isTable: tables.includes(plan.topic),
+          convert: (event: CloudEvent) => Object.assign(withoutRecord(event), { [INPUT_MARK]: plan.topic }),
+          retime: plan.hasOwnTime ? (event: CloudEvent) => retimed(event, read(event)) : undefined,
+          isReadable: plan.hasSchema ? (event: CloudEvent) => read(event) !== null : undefined,
+        };
+      });
       return mergeTopics({ inputs: merged, idleMs: clock?.idleMs ?? null, checkpoint, signal });
     },
   };
 }
 
-/** The step `from` reads the event again, and makes the dead letter if that throws. */
-function retimed(event: CloudEvent, read: () => CloudEvent): CloudEvent {
+/** Null if that throws. The step `from` reads the event again, and then makes the dead letter. */
+function tryRead(plan: SourcePlan, event: CloudEvent, nowMs: number): CloudEvent | null {
   try {
-    const times = { time: String(read().time), ...(event.time !== undefined && { [TIME_MARK]: event.time }) };
-    return Object.assign(withoutRecord(event), times);
+    return plan.read(event, nowMs);
   } catch {
-    return event;
+    return null;
   }
+}
+
+function retimed(event: CloudEvent, read: CloudEvent | null): CloudEvent | null {
+  if (read === null) return null;
+  const times = { time: String(read.time), ...(event.time !== undefined && { [TIME_MARK]: event.time }) };
+  return Object.assign(withoutRecord(event), times);
 }
 
 interface Kept {

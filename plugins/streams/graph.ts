@@ -26,6 +26,8 @@ export interface Graph {
   readonly sources: readonly Source[];
   /** The topics of the sources, each once. */
   readonly inputs: readonly string[];
+  /** The inputs that only fill the rows of a `lookup`, through steps without state. No result depends on how early they are read. */
+  readonly tables: readonly string[];
   readonly isMerged: boolean;
   readonly keeps: boolean;
   /** Null if no step depends on time. */
@@ -47,6 +49,9 @@ export function graphOf(calls: readonly Call[]): Graph {
     .map(({ at, plan }) => ({ at, plan: plan as SourcePlan, isTable: isTable(nodes, at) }))
     .sort((a, b) => Number(b.isTable) - Number(a.isTable));
   const inputs = [...new Set(sources.map(({ plan }) => plan.topic))];
+  const tables = inputs.filter((topic) =>
+    sources.every(({ at, plan }) => plan.topic !== topic || onlyFillsRows(nodes, at)),
+  );
   const stateful = nodes.filter(({ plan }) => plan.hasState);
   const rekeys = stateful.some((node) => before(nodes, node).some(({ kind }) => kind === 'keyBy'));
   const keeps = nodes.some(({ kind }) => kind === 'keep');
@@ -64,7 +69,16 @@ export function graphOf(calls: readonly Call[]): Graph {
   if (second !== undefined)
     throw new TypeError(`it has one topic for discarded values, not ${discarded} and ${second}`);
   const isMerged = inputs.length > 1 || rekeys;
-  return { nodes, sources, inputs, isMerged, keeps, clock: keeps || stateful.length > 0 ? clock : null, discarded };
+  return {
+    nodes,
+    sources,
+    inputs,
+    tables,
+    isMerged,
+    keeps,
+    clock: keeps || stateful.length > 0 ? clock : null,
+    discarded,
+  };
 }
 
 function nodesOf(calls: readonly Call[]): readonly Node[] {
@@ -145,6 +159,19 @@ function isTable(nodes: readonly Node[], source: number): boolean {
     }
   }
   return feedsRows;
+}
+
+function onlyFillsRows(nodes: readonly Node[], source: number): boolean {
+  const reached = new Set([source]);
+  for (const position of reached) {
+    for (const { at, side } of nodes[position]?.consumers ?? []) {
+      const { kind, plan } = nodes[at] as Node;
+      if (kind === 'lookup' && side === 1) continue;
+      if (plan.hasState || ENDS.includes(kind)) return false;
+      reached.add(at);
+    }
+  }
+  return true;
 }
 
 /** These pass a value on in the event that it came with. */

@@ -44,7 +44,13 @@ export interface StepFlow {
   /** For generators: the part of an event that becomes its key, such as `data.user`. Null: its events have no key. */
   readonly keyedBy?: string | null;
   /** @internal For `merge`: the topics that it reads, each with the parts that become the key and the time. */
-  readonly merges?: readonly { readonly topic: string; readonly key: string | null; readonly time?: string | null }[];
+  readonly merges?: readonly {
+    readonly topic: string;
+    readonly key: string | null;
+    readonly time?: string | null;
+    /** Its events are only rows of a `lookup`. */
+    readonly isTable?: boolean;
+  }[];
   /** For generators: where it takes requests. `config lint` warns of a port that is used twice. */
   readonly listens?: { readonly host: string; readonly port: number; readonly path?: string };
   /** For generators that tick like `interval`, with these options. A start warns if the ticks cannot start its handler's runs. */

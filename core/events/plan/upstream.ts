@@ -2,7 +2,7 @@
  * Finds the generators and the readers whose events reach a topic, directly or through other pipelines.
  */
 
-import { inputsOf, isReader, outputsOf, type PipelineShape, sideOutputsOf } from './config-shape.ts';
+import { flowOf, inputsOf, isReader, outputsOf, type PipelineShape, sideOutputsOf } from './config-shape.ts';
 import type { TypeFlow } from './type-flows.ts';
 
 /** One half of a pipeline. */
@@ -103,4 +103,19 @@ export function isOrdered<Pipeline>(
   if (second !== undefined || rules.hasOthers(topic) || !rules.keepsOrder(writer)) return false;
   const before = feeders.filter((one) => one !== writer);
   return writer.reads.every((input) => isOrdered(before, input, rules));
+}
+
+/** The pipeline that gives new keys to the events of several partitions, and writes them to an input of this reader. Null if none does. */
+export function mixerOf(
+  reader: PipelineShape,
+  pipelines: readonly PipelineShape[],
+  partitionCountOf: (topic: string) => number | null,
+): string | null {
+  const mixer = pipelines.find(
+    (one) =>
+      one.operators.some((step) => flowOf(step).rekeys) &&
+      (partitionCountOf(one.topic) ?? 1) > 1 &&
+      declaredTopicsOf(one).some((topic) => topic === reader.topic || inputsOf(reader).includes(topic)),
+  );
+  return mixer?.name ?? null;
 }

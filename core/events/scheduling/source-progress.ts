@@ -13,10 +13,18 @@ export class SourceProgress {
   /** Null once it has caught up. */
   #behind: { readonly beganWallMs: number; activeMs: number } | null = null;
   #storing = 0;
+  #merge: { readonly reachedTime: CloudEvent['time'] } | null = null;
 
   /** The time of its last stored event. Null before the first. */
   get reachedMs(): number | null {
-    return this.#last === undefined ? null : Date.parse(this.#last);
+    const time = this.#merge?.reachedTime ?? this.#last;
+    return time === undefined ? null : Date.parse(time);
+  }
+
+  /** A merge stores some events out of turn, so only it knows how far it has come. */
+  follow(merge: { readonly reachedTime: CloudEvent['time'] }): void {
+    this.#last = this.#merge?.reachedTime ?? this.#last;
+    this.#merge = merge;
   }
 
   /** It starts or continues. */
@@ -37,7 +45,7 @@ export class SourceProgress {
   /** @param stored  empty if storing has failed */
   onStored(stored: readonly CloudEvent[], elapsedMs: number): void {
     this.#storing -= 1;
-    this.#last = stored.at(-1)?.time ?? this.#last;
+    if (this.#merge === null) this.#last = stored.at(-1)?.time ?? this.#last;
     if (this.#behind === null || stored.length === 0) return;
     if ((this.reachedMs ?? -Infinity) >= this.#behind.beganWallMs) this.#behind = null;
     else this.#behind.activeMs = elapsedMs;

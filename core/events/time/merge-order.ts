@@ -10,11 +10,21 @@
  *
  * Whatever entered the app before the events of step 1 is then in the input, so those events may go. Only offsets tell that a feeder
  * has come far enough. The times of its waiting events don't, because a window emits earlier times than it gets.
+ *
+ * Two kinds of events go out of turn, and need no clearance:
+ *
+ * | event | because |
+ * |---|---|
+ * | one that cannot be read | it will fail, and its time may mean nothing. The events behind it would wait for that time |
+ * | a row of a table | a later row of one key must not hide an earlier one of another key. A `lookup` finds each row by its time |
+ *
+ * A partition's newest row leaves a *stand-in*, which waits for the row's turn. So values that are older than that row need no
+ * clearance from the table, and don't wait for the whole backlog of its feeders.
  */
 
 import type { CloudEvent } from '../envelope/envelope.ts';
 import { eventTimeMs } from '../operators/event-clock.ts';
-import { type MergeQueue, nextQueue } from './merge-queue.ts';
+import { MergeQueue, nextQueue } from './merge-queue.ts';
 
 export interface StoredInput {
   readonly offset: number;
@@ -22,19 +32,41 @@ export interface StoredInput {
   /** About the size of its record. */
   readonly bytes?: number | undefined;
   readonly schemaFault?: string | undefined;
+  /** The merge's reader will fail on it. */
+  readonly isUnreadable?: boolean;
   /** When it was first stored, if a reprocess merges it again. */
   readonly storedMs?: number | undefined;
 }
 
 export type InputQueue = MergeQueue<StoredInput>;
 
+function canBeRead({ schemaFault, isUnreadable }: StoredInput): boolean {
+  return schemaFault === undefined && isUnreadable !== true;
+}
+
+/** Marks the events that fail this check. It is dear, so only those get it that could hold up an earlier one behind them. */
+export function withUnreadable(
+  events: readonly StoredInput[],
+  isReadable: (event: CloudEvent) => boolean,
+): readonly StoredInput[] {
+  let followingMs = -Infinity;
+  const backwards = events.toReversed().map((one) => {
+    if (!canBeRead(one)) return one;
+    const timeMs = eventTimeMs(one.event, -Infinity);
+    if (timeMs > followingMs && !isReadable(one.event)) return { ...one, isUnreadable: true };
+    followingMs = timeMs;
+    return one;
+  });
+  return backwards.reverse();
+}
+
 /** @param aheadMs  later times may come from a wrong clock. Such an event must not hold up the present ones behind it */
 export function dueTimesOf(events: readonly StoredInput[], nowMs: number, aheadMs = 0): readonly number[] {
   let followingMs = Infinity;
-  const backwards = events.toReversed().map(({ event, storedMs = nowMs }) => {
-    const timeMs = eventTimeMs(event, Number.NaN);
-    if (Number.isNaN(timeMs)) return -Infinity;
-    if (timeMs <= storedMs + aheadMs) followingMs = timeMs;
+  const backwards = events.toReversed().map((one) => {
+    const timeMs = eventTimeMs(one.event, Number.NaN);
+    if (Number.isNaN(timeMs) || !canBeRead(one)) return -Infinity;
+    if (timeMs <= (one.storedMs ?? nowMs) + aheadMs) followingMs = timeMs;
     return Math.min(timeMs, followingMs);
   });
   return backwards.reverse();
@@ -49,28 +81,91 @@ export interface Clearance {
 
 export interface OrderedInput {
   readonly queues: readonly InputQueue[];
+  /** Null unless it is a table. By partition, each with one row at most. */
+  readonly standIns: readonly InputQueue[] | null;
   readonly clearance: Clearance | null;
 }
 
+interface Head<Input> {
+  readonly input: Input;
+  readonly queue: InputQueue;
+}
+
+/** `take` passes an event on in its turn, and `take ahead` before that. `drop` ends a stand-in, whose turn has come. */
 export type MergeStep<Input> =
-  | { readonly type: 'read' | 'take'; readonly input: Input; readonly queue: InputQueue }
-  | { readonly type: 'clear'; readonly inputs: readonly Input[]; readonly timeMs: number }
+  | ({ readonly type: 'read' | 'take' | 'take ahead' | 'drop' } & Head<Input>)
+  | {
+      readonly type: 'clear';
+      readonly inputs: readonly Input[];
+      readonly timeMs: number;
+      readonly holdsEvents: boolean;
+    }
   | { readonly type: 'rest' };
 
 export function nextStep<Input extends OrderedInput>(inputs: readonly Input[]): MergeStep<Input> {
-  const heads = inputs.map(({ queues }) => nextQueue(queues));
-  const queue = nextQueue(heads.filter((head) => head !== null));
-  const input = inputs[heads.indexOf(queue)];
-  if (queue === null || input === undefined) return { type: 'rest' };
-  if (queue.needsRead) return { type: 'read', input, queue };
+  const row = firstHead(inputs, rowsOf);
+  if (row !== null) return { type: row.queue.needsRead ? 'read' : 'take ahead', ...row };
+  const head = firstHead(inputs, waitingIn);
+  if (head === null) return { type: 'rest' };
+  const { input, queue } = head;
+  if (queue.head === undefined) return { type: 'read', input, queue };
+  if (!canBeRead(queue.head)) return { type: 'take ahead', input, queue };
   const unclear = inputs.filter((one) => mayGetEarlier(one, queue));
-  return unclear.length === 0
-    ? { type: 'take', input, queue }
-    : { type: 'clear', inputs: unclear, timeMs: queue.timeMs };
+  if (unclear.length === 0) return { type: input.standIns === null ? 'take' : 'drop', input, queue };
+  const holdsEvents = inputs.some(({ queues }) => queues.some(({ isEmpty }) => !isEmpty));
+  return { type: 'clear', inputs: unclear, timeMs: queue.timeMs, holdsEvents };
 }
 
-function mayGetEarlier({ queues, clearance }: OrderedInput, first: InputQueue): boolean {
+const NO_QUEUES: readonly InputQueue[] = [];
+
+function rowsOf({ queues, standIns }: OrderedInput): readonly InputQueue[] {
+  return standIns === null ? NO_QUEUES : queues;
+}
+
+/** The queues that wait for their turn. */
+function waitingIn({ queues, standIns }: OrderedInput): readonly InputQueue[] {
+  return standIns ?? queues;
+}
+
+/** As `nextQueue`, for several inputs. */
+function firstHead<Input extends OrderedInput>(
+  inputs: readonly Input[],
+  queuesOf: (input: Input) => readonly InputQueue[],
+): Head<Input> | null {
+  let first: Head<Input> | null = null;
+  for (const input of inputs) {
+    const queue = nextQueue(queuesOf(input));
+    if (queue?.needsRead) return { input, queue };
+    if (queue !== null && queue.timeMs < (first?.queue.timeMs ?? Infinity)) first = { input, queue };
+  }
+  return first;
+}
+
+function mayGetEarlier(input: OrderedInput, first: InputQueue): boolean {
+  const { clearance } = input;
   const isCleared =
     clearance !== null && first.next < (clearance.ends.get(first) ?? 0) && first.timeMs < clearance.beforeMs;
-  return !isCleared && queues.some(({ isEmpty }) => isEmpty);
+  return !isCleared && waitingIn(input).some(({ isEmpty }) => isEmpty);
+}
+
+/** Step 1 of a clearance. */
+export function endsOf(inputs: readonly OrderedInput[]): Clearance['ends'] {
+  return new Map(inputs.flatMap((input) => waitingIn(input).map((queue, at) => [queue, input.queues[at]?.end ?? 0])));
+}
+
+/** It is never read, so it has read everything. */
+export function emptyStandIn(partition: number): InputQueue {
+  return new MergeQueue(partition, Infinity);
+}
+
+/** Takes the first event of a queue out of turn. */
+export function takeAhead({ input, queue }: Head<OrderedInput>): StoredInput | undefined {
+  const { timeMs } = queue;
+  const [row, standIn] = [queue.take(), input.standIns?.[queue.partition]];
+  if (row === undefined || standIn === undefined || !canBeRead(row)) return row;
+  if (standIn.isEmpty || standIn.timeMs <= timeMs) {
+    standIn.seek(Infinity);
+    standIn.fill([row], [timeMs], Infinity);
+  }
+  return row;
 }

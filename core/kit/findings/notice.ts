@@ -58,6 +58,12 @@ export const NOTICE_KINDS = {
       'If you prefer a prompt result to an exact one, set "hold": false on the window or join. A definition and a merge have no such option: let that feeder catch up, or write to another topic.',
     isLogged: 'once',
   },
+  'out-of-order': {
+    label: 'Values out of order',
+    advice:
+      'If the order changes your totals, move the scan into the definition that has the keyBy, or replace it by process, which sorts by time. Then run: threadkeeper events reprocess PIPELINE',
+    isLogged: 'once',
+  },
   'dedupe-forgets': {
     label: 'Ids forgotten early',
     advice: 'Raise dedupeCount and restart, give the topic more partitions, or lower dedupeMs.',

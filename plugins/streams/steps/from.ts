@@ -34,6 +34,7 @@ export interface SourcePlan extends StepPlan {
   readonly topic: string;
   readonly options: ValuesOf<typeof shape>;
   readonly hasOwnTime: boolean;
+  readonly hasSchema: boolean;
   /** It leaves the given event as it is. @throws if the topic's schema or the function `time` does */
   read(event: CloudEvent, nowMs: number): CloudEvent;
 }
@@ -53,6 +54,7 @@ export function from(topic: TopicRef, given: { readonly time?: unknown } = {}): 
     topic: topicName(topic),
     options: validated(fields(shape), options),
     hasOwnTime: timeFor !== null,
+    hasSchema: isTopicDefinition(topic),
     read,
     create: () => ({ apply: passed }),
   };

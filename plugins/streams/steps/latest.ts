@@ -1,6 +1,6 @@
 /** The steps that hold one value for each key: `scan`, `combineLatest` and `keep`. */
 
-import { discardWithoutKey, fields, partitionCheck } from 'threadkeeper/plugin';
+import { type CloudEvent, discardWithoutKey, fields, partitionCheck } from 'threadkeeper/plugin';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import {
   asOf,
@@ -22,6 +22,7 @@ import {
 } from '../step.ts';
 import type { ValueContext } from '../types.ts';
 import { KeyTable, TTL_OPTION } from './key-table.ts';
+import { MixedOrder } from './mixed-order.ts';
 import { fromSide } from './stateless.ts';
 
 const OPTIONS = fields({ ...NAME_OPTION, ...TTL_OPTION });
@@ -34,8 +35,9 @@ export function scan(givenAdd: unknown, givenSeed: unknown, options: unknown): S
   return {
     name,
     hasState: true,
-    create({ context: { log } }) {
-      const checkPartition = partitionCheck(log, 'key', 'each partition has its own total');
+    create({ context: ofStep }) {
+      const checkPartition = partitionCheck(ofStep.log, 'key', 'each partition has its own total');
+      const order = new MixedOrder(ofStep);
       return {
         ...totals.members('total'),
         apply(event, { state, partition }) {
@@ -44,6 +46,7 @@ export function scan(givenAdd: unknown, givenSeed: unknown, options: unknown): S
           const before = totals.get(state, context.key, context.time);
           const total = add(copyOf(before === undefined ? seed : before), event.data, context);
           const newestMs = totals.put(state, context.key, storable(total, 'the total'), context.time);
+          if (newestMs > context.time) order.onOlderValue();
           return passed(asOf(withValue(event, total), newestMs));
         },
       };
@@ -87,7 +90,7 @@ export function keep(options: unknown): StepPlan {
       apply(event, { state }) {
         if (keyIn(event) === '') return [{ ...discardWithoutKey(event, 'key', discarded), event }];
         if (ttlMs !== null) times.put(state, keyIn(event), null, timeOf(event));
-        return [{ event: withValue(event, storable(event.data, 'the value')), topic: null, isKept: true }];
+        return [{ event: withValue(lasting(event), storable(event.data, 'the value')), topic: null, isKept: true }];
       },
       takeDue: (scope) =>
         times.expire(scope).map(({ key, atMs }): Output => {
@@ -96,4 +99,11 @@ export function keep(options: unknown): StepPlan {
         }),
     }),
   };
+}
+
+/** The steps have counted the event, so its result must not expire on its way to the handler. */
+function lasting(event: CloudEvent): CloudEvent {
+  if (event.expiresat === undefined) return event;
+  const { expiresat: _, ...attributes } = event;
+  return attributes as CloudEvent;
 }

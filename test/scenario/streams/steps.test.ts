@@ -323,4 +323,21 @@ t('a definition that cannot work is refused', () => {
   for (const [message, build] of BAD_DEFINITIONS) assert.throws(() => loosely(build), message);
 });
 
+t('an event expires only before its first step, so keep holds what the steps have counted', async () => {
+  const totals = definePipeline('totals', (from) =>
+    from(numbers, { outOfOrderMs: 5000, idleMs: 5000 })
+      .process({ handle: (value) => ({ emit: [value] }) })
+      .scan(add, 0)
+      .keep(),
+  );
+  const clock = new VirtualClock(START_MS);
+  topology = await testTopology({ handlers: [totals], clock });
+  await topology.publish(numbers, [
+    { ...at(0, 'a', 1), expiresat: timeAt(-1) },
+    { ...at(0, 'a', 2), expiresat: timeAt(1) },
+  ]);
+  await topology.advance(60_000);
+  assert.is(await topology.stateOf(totals, 'a'), 2);
+});
+
 t.run();

@@ -107,6 +107,10 @@ export function* laterWarnings(
       yield `pipeline ${name} runs in another pool, so it is not computed again. If it has state, it may count the results twice`;
 }
 
+export function emptiedTableWarning(topic: string): string {
+  return `it empties the table of topic ${topic}, so a lookup finds only the rows that arrive from now on. To keep the rows, give --from a time`;
+}
+
 export function countLateWarning(running: RunningPipelines, parts: Parts): string {
   const names = parts.flatMap(({ config: { name } }) => (actsOnTime(running, name) ? name : []));
   return names.length === 0

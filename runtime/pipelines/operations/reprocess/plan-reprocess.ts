@@ -1,7 +1,7 @@
 /** Checks a reprocess, and finds out where it begins and what it will do. It changes nothing. */
 
 import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
-import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import type { LaterPipelines } from '../../../../core/events/reprocess/later-pipelines.ts';
 import type { ReprocessOptions, ReprocessReport } from '../../../../core/events/reprocess/report.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
@@ -11,6 +11,7 @@ import {
   countLateWarning,
   type Downstream,
   downstreamOf,
+  emptiedTableWarning,
   laterWarnings,
   partsOf,
   reprocessWarnings,
@@ -57,11 +58,15 @@ export async function planReprocess(
   const topics = [...new Set([...starts, ...rereads])];
   const waits = options.from === 'end' && !options.dryRun;
   const unfinished = waits ? await untilFeedersRest(running, { topics, seen }, others) : [];
-  const reads = await Promise.all(topics.map((topic) => readOf(running, topic, options.from)));
+  const parts = [...first, ...later];
+  const tables = topics.filter((topic) => isTableOf(parts, topic));
+  // A row stays valid long after it was stored.
+  const keepsRows = options.from !== undefined && options.from !== 'end';
+  const fromIn = (topic: string) => (keepsRows && tables.includes(topic) ? 'start' : options.from);
+  const reads = await Promise.all(topics.map((topic) => readOf(running, topic, fromIn(topic))));
   const own = merge === null ? reads[0]?.position : undefined;
   const { growths = [], warnings = [] } = own === undefined ? {} : await growthsAfter(own, running.services);
   const downstream = downstreamOf(running, first, seen);
-  const parts = [...first, ...later];
   return {
     parts,
     from: reads.map(({ position }) => position),
@@ -75,6 +80,7 @@ export async function planReprocess(
       results: await resultsOf(running, first, downstream),
       warnings: [
         ...reads.flatMap(({ warnings }) => warnings),
+        ...(options.from === 'end' ? tables.map(emptiedTableWarning) : []),
         ...unfinished,
         ...warnings,
         ...(options.countLate ? [countLateWarning(running, parts)] : []),
@@ -92,6 +98,13 @@ function checkKind({ config, handler }: CheckedPipeline): void {
       'it has jobs or workflows, whose finished work would run again. Retry or start the runs that you need',
     );
   if (!isReader(config) && inputsOf(config).length === 0) throw refusal('it has no handler, operators or merge');
+}
+
+/** Whether all pipelines that read the topic take only the rows of a `lookup` from it. They begin at one position. */
+function isTableOf(parts: readonly CheckedPipeline[], topic: string): boolean {
+  const merged = parts.flatMap(({ config }) => flowOf(config.generator).merges ?? []);
+  const isOwnTopic = parts.some(({ config }) => config.topic === topic);
+  return !isOwnTopic && merged.every((input) => input.topic !== topic || input.isTable === true);
 }
 
 async function readOf({ services }: RunningPipelines, topic: string, from: ReprocessOptions['from']) {

@@ -8,9 +8,11 @@ import { SkippedRanges } from '../../../../core/events/progress/removed-offsets.
 import {
   type Clearance,
   dueTimesOf,
+  emptyStandIn,
   type InputQueue,
   type OrderedInput,
   type StoredInput,
+  withUnreadable,
 } from '../../../../core/events/time/merge-order.ts';
 import { MergeQueue } from '../../../../core/events/time/merge-queue.ts';
 import { DEFAULT_AHEAD_MS } from '../../../../core/hooks/keyed-operators.ts';
@@ -50,6 +52,7 @@ export function boundsOf({ name, propagator }: Topic): TopicBounds {
 export class MergeInput implements OrderedInput {
   readonly name: string;
   queues: InputQueue[];
+  readonly standIns: InputQueue[] | null;
   clearance: Clearance | null = null;
   readonly removed = new SkippedRanges();
   readonly #input: MergedInput;
@@ -69,6 +72,7 @@ export class MergeInput implements OrderedInput {
     this.#group = options.group;
     this.#topicId = options.stored?.topicId;
     this.queues = queuesAt(options.stored);
+    this.standIns = input.isTable ? [] : null;
   }
 
   get position(): InputPosition {
@@ -88,9 +92,11 @@ export class MergeInput implements OrderedInput {
         this.queues[partition] ?? new MergeQueue(partition, Math.min(end, await bounds.startOf(partition, signal)));
       this.queues[partition] = queue;
       queue.end = end;
+      if (this.standIns !== null) this.standIns[partition] ??= emptyStandIn(partition);
       if (queue.next <= end) continue;
       this.#warn(`partition ${partition} now ends at offset ${end}, before ${queue.next}, so it continues there`);
       queue.seek(end);
+      this.standIns?.[partition]?.take();
     }
   }
 
@@ -165,9 +171,12 @@ export class MergeInput implements OrderedInput {
   }
 
   #retimed(events: readonly StoredInput[]): readonly StoredInput[] {
-    const { retime } = this.#input;
-    if (retime === undefined) return events;
-    return events.map((one) => (one.schemaFault === undefined ? { ...one, event: retime(one.event) } : one));
+    const { retime, isReadable } = this.#input;
+    if (retime === undefined) return isReadable === undefined ? events : withUnreadable(events, isReadable);
+    return events.map((one) => {
+      const event = one.schemaFault === undefined ? retime(one.event) : null;
+      return event === null ? { ...one, isUnreadable: true } : { ...one, event };
+    });
   }
 
   async #switchTo(topicId: string): Promise<void> {
@@ -176,6 +185,7 @@ export class MergeInput implements OrderedInput {
     if (moved?.isOutdated)
       this.#warn('it continues where it was at the last events move, so later events may come twice');
     this.queues = queuesAt(moved?.position);
+    this.standIns?.splice(0);
     this.#topicId = topicId;
   }
 

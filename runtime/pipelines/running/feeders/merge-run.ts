@@ -17,7 +17,13 @@ import {
 import type { RemovedRange } from '../../../../core/events/progress/removed-offsets.ts';
 import type { PartitionProgress } from '../../../../core/events/progress/unmerged.ts';
 import { type InputLag, InputLags } from '../../../../core/events/time/input-lags.ts';
-import { type Clearance, type InputQueue, nextStep } from '../../../../core/events/time/merge-order.ts';
+import {
+  type Clearance,
+  endsOf,
+  type InputQueue,
+  nextStep,
+  takeAhead,
+} from '../../../../core/events/time/merge-order.ts';
 import type { MergePace } from '../../../../core/events/time/merge-pace.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { CheckpointedEvents } from '../../../../core/hooks/steps.ts';
@@ -78,6 +84,8 @@ export class MergeRun {
   readonly wakeups: Wakeups;
   /** Whether a batch is on its way to the topic. */
   isStoring = false;
+  /** The time of the last stored event that went in its turn. Undefined before the first. */
+  reachedTime: CloudEvent['time'];
   readonly #host: MergeHost;
   readonly #signal: AbortSignal;
   readonly #inputs: readonly MergeInput[];
@@ -161,10 +169,11 @@ export class MergeRun {
       const step = nextStep(this.#inputs);
       if (step.type === 'rest') break;
       if (step.type === 'clear') {
-        const { inputs, timeMs } = step;
-        return inputs.map((input) => ({ cause: this.#clear(input, timeMs).cause, timeMs }))[0] ?? null;
+        const { inputs, timeMs, holdsEvents } = step;
+        const [wait = null] = inputs.map((input) => ({ cause: this.#clear(input, timeMs).cause, timeMs }));
+        return holdsEvents ? wait : null;
       }
-      if (step.type === 'take') yield* this.#storeBatch();
+      if (step.type !== 'read') yield* this.#storeBatch();
       else if (!(await raceAbort(this.#read(step.input, step.queue), this.#signal)))
         return {
           cause: `topic ${step.input.name} has an open transaction in partition ${step.queue.partition}`,
@@ -200,11 +209,16 @@ export class MergeRun {
   *#storeBatch(): Generator<CheckpointedEvents> {
     const { pace, seams } = this.#host;
     const before = new Map(this.#queues.map((queue) => [queue, queue.bytes]));
-    const { events, bytes } = this.#takeBatch();
+    const { events, bytes, reachedTime } = this.#takeBatch();
+    if (events.length === 0) {
+      this.reachedTime = reachedTime;
+      return;
+    }
     const factor = AHEAD_BATCHES * Math.min(pace.limit.events / events.length, pace.limit.bytes / bytes);
     this.#readAhead((queue) => factor * ((before.get(queue) ?? 0) - queue.bytes));
     const fromMs = seams.clock.elapsedMs();
     yield* this.#store(events);
+    this.reachedTime = reachedTime;
     pace.onStored({ events: events.length, bytes }, seams.clock.elapsedMs() - fromMs);
   }
 
@@ -220,21 +234,27 @@ export class MergeRun {
     const { limit } = this.#host.pace;
     const events: (CloudEvent | UndecodedEvent)[] = [];
     let bytes = 0;
-    this.#beforeBatch = this.#positions;
+    let { reachedTime } = this;
+    const before = this.#positions;
     const nowMs = this.#host.seams.clock.now();
     while (events.length < limit.events && bytes < limit.bytes) {
       const step = nextStep(this.#inputs);
-      if (step.type !== 'take') break;
-      // One wrong clock would make all other inputs lag for good.
-      this.#lags.note(step.input.name, Math.min(step.queue.timeMs, nowMs));
-      const stored = step.queue.take();
-      if (stored !== undefined) events.push(step.input.outputOf(stored));
-      bytes += stored?.bytes ?? 0;
+      if (step.type === 'clear' || step.type === 'read' || step.type === 'rest') break;
+      if (step.type !== 'take ahead') {
+        // One wrong clock would make all other inputs lag for good.
+        this.#lags.note(step.input.name, Math.min(step.queue.timeMs, nowMs));
+        reachedTime = step.queue.head?.event.time ?? reachedTime;
+      }
+      const stored = step.type === 'take ahead' ? takeAhead(step) : step.queue.take();
+      if (stored === undefined || step.type === 'drop') continue;
+      events.push(step.input.outputOf(stored));
+      bytes += stored.bytes ?? 0;
     }
+    if (events.length > 0) this.#beforeBatch = before;
     for (const lag of this.#lags.take()) this.#host.onLag(lag);
     this.#sleeps = 0;
     this.#host.onWait(null);
-    return { events, bytes };
+    return { events, bytes, reachedTime };
   }
 
   /** The position also moves without events, as past the marker of a transaction. */
@@ -257,7 +277,7 @@ export class MergeRun {
   #clear(input: MergeInput, timeMs: number): Clearing {
     const known = this.#clearings.get(input);
     if (known !== undefined) return known;
-    const ends = new Map(this.#queues.map((queue) => [queue, queue.end]));
+    const ends = endsOf(this.#inputs);
     const state = { cause: `topic ${input.name} is being written`, isDone: false };
     const onWait = (cause: string): void => {
       state.cause = cause;

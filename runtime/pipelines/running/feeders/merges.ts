@@ -92,6 +92,7 @@ export class Merges {
     pipeline?.onResume.add(run.wakeups.wake);
     this.#runs.set(run, name);
     if (pipeline?.stages.source) this.#latest.set(pipeline.stages.source, run);
+    pipeline?.stages.source?.source.progress.follow(run);
     try {
       yield* run.batches();
     } finally {

@@ -9,6 +9,7 @@ import { wordForTasks } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import { mixerOf } from '../../../../core/events/plan/upstream.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import { abandonAfterMs } from '../../../../core/events/scheduling/generator-rules.ts';
 import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
@@ -653,13 +654,15 @@ async function makeRunner(
   if (operators.length > 0) {
     const { format, kind } = intake.store;
     format?.forgetAskers();
+    const all = () => services.pipelines().map((one) => one.config);
+    const mixedBy = () => mixerOf(config, all(), services.topics.partitionCountOf);
     const runner = await makeOperatorRunner(
       {
         checked,
         intake,
         countsLate: () => services.rounds.countsLate(config.storedName),
         replayClock: replayClockOf(config, services),
-        context: kind === 'durable' ? { ...context, newFormat: format?.ask } : context,
+        context: { ...context, mixedBy, ...(kind === 'durable' && { newFormat: format?.ask }) },
         states,
         // While a reprocess waits at a growth, a key's later events may be in another partition.
         isSourceDown: async () =>
