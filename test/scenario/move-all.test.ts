@@ -694,7 +694,7 @@ for (const name of ['sums', 'renamed'])
           'orders',
           [...'abcdefgh'].map((key) => ({ ...event(key), time: at(second) })),
         );
-        assert.match(await events('advance', name, '--to', at(second + 1)), /^0 /);
+        assert.match(await events('advance', name, '--to', at(second + 1), '--yes'), /^0 /);
         const kept = async () => (await app.stateOf(name, 'all')) as { start: string; count: number } | undefined;
         await eventually(async () => (await kept())?.start === at(second));
         return (await kept())?.count;

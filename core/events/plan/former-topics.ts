@@ -39,8 +39,11 @@ export function abandonedTopics(
     const wasForgotten = forgotten.some((one) => one.pipeline === entry.storedName && one.topic === topic);
     // Without its offsets, every old event would count.
     if (entry.place === null || (wasForgotten && left?.hasRead !== true)) return false;
-    // A definition whose deploy was held and taken back has left only copies of its input there.
-    if (topic === mergedTopicOf(entry.storedName) && left?.hasRead === false) return false;
+    const merged = mergedTopicOf(entry.storedName);
+    // A definition that has begun to merge still reads its input.
+    if (entry.place.topic === merged) return false;
+    // If that deploy was held and taken back, it has left only copies of its input.
+    if (topic === merged && left?.hasRead === false) return false;
     return isOldAddress(entry, topic) || !catalog.some((other) => other.place?.topic === topic);
   });
 }
