@@ -39,7 +39,7 @@ async function deploy(files: Files, deploys: readonly Files[], imports = ''): Pr
   const main = `${imports}
     import { writeFileSync } from 'node:fs';
     import { start } from '${import.meta.resolve('threadkeeper')}';
-    const [runtime, seen] = [await start({ file: 'rc.mjs', log() {} }), []];
+    const [runtime, seen] = [await start({ file: 'rc.mjs', log: (_, text) => globalThis.onLog?.(text) }), []];
     for (const files of JSON.parse(process.argv[2])) {
       for (const [name, text] of Object.entries(files)) writeFileSync(name, text);
       const outcome = await runtime.liveConfig.apply().then(({ restart }) => ({ restart }), (error) => ({ error: error.message }));
@@ -264,6 +264,66 @@ t('promises are no longer tracked once the work of a top level has ended', async
       export default ${pluginReplying('await untracked()').replace('handle: ', 'handle: async ')};`,
   };
   assert.equal(await deploy(files, [{}]), [{ reply: true, restart: [] }]);
+});
+
+const PROMISES = 'for (let turn = 0; turn < 100_000; turn += 1) await turn;';
+
+for (const [kind, [top, call]] of Object.entries({
+  'an interval that lasts': ['setInterval(() => {}, 1000).unref(); export const wasTracked = false;', PROMISES],
+  'many promises in a top level': [`${PROMISES} export const wasTracked = await isTracked();`, ''],
+})) {
+  t(`the look for a late server ends despite ${kind}`, async () => {
+    // Only tracked promises give each of their callbacks a new async id.
+    const hooks = `import { executionAsyncId as id } from 'node:async_hooks';
+      const isTracked = async () => (await 0, id()) !== (await 0, id());`;
+    const files = {
+      'rc.mjs': rcWith("'./h.mjs'"),
+      'busy.mjs': `${hooks} ${passing(top)}`,
+      'h.mjs': `${hooks} import { wasTracked } from './busy.mjs';
+        async function tracked() { ${call} return wasTracked || (await isTracked()); }
+        export default ${pluginReplying('await tracked()').replace('handle: ', 'handle: async ')};`,
+    };
+    assert.equal(await deploy(files, [{}]), [{ reply: false, restart: [] }]);
+  });
+}
+
+const SERVE =
+  "import { createServer } from 'node:net'; const serve = (done) => createServer().listen('late.sock', done).unref();";
+
+t("a late server in a step's own module asks for a restart, and the process lives on", async () => {
+  const files = {
+    'rc.mjs': rcWith("'./h.mjs'"),
+    'h.mjs': `${SERVE} ${passing()}
+      const started = () => new Promise((done) => { globalThis.onLog = (text) => /EADDRINUSE/.test(text) && done(text); serve(done); });
+      export default ${pluginReplying("word + ' ' + await started()").replace('handle: ', 'handle: async ')};`,
+  };
+  const [, after] = await deploy(files, [{}, { 'word.mjs': saying('two') }]);
+  assert.match(String(after?.reply), /^two .*cannot start again after a reload.*restart the process/);
+});
+
+t('a reload is refused if an edited module waits for a late server whose port is taken', async () => {
+  const serving = (word: string) => `${SERVE} await new Promise((done) => setTimeout(serve, 1, done)); ${saying(word)}`;
+  const files = {
+    'rc.mjs': rcWith("'./h.mjs'"),
+    'word.mjs': serving('one'),
+    'h.mjs': `${passing()} export default ${pluginReplying('word')};`,
+  };
+  const [refused, mended] = await deploy(files, [{ 'word.mjs': serving('two') }, { 'word.mjs': saying('three') }]);
+  assert.match(refused?.error ?? '', /EADDRINUSE.*restart the process/);
+  assert.equal([refused?.reply, mended?.reply], ['one', 'three']);
+});
+
+t('an index module keeps its instance if the main program has added to its exports', async () => {
+  const files = {
+    ...wordFiles('one'),
+    'rc.mjs': rcWith("'./h.cjs'"),
+    'services.cjs': "module.exports = { words: require('./word.cjs') };",
+    'h.cjs': `module.exports = ${pluginReplying("require('./services.cjs').db")};`,
+  };
+  const main = "import services from './services.cjs'; services.db = 'connected';";
+  assert.equal(await deploy(files, [wordFiles('two')], main), [
+    { reply: 'connected', restart: ['the code of services.cjs (the main program imports it too)'] },
+  ]);
 });
 
 t('an edit that throws fails the reload, and edited servers keep their ports', async () => {

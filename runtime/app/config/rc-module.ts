@@ -59,11 +59,12 @@ export async function importRcModule(path: string, reading: ConfigReadOptions): 
     // Node.js imports each URL only once, so the time of the last change is added to it.
     address.searchParams.set('changed', String(statSync(path).mtimeMs));
   }
-  const importing = importCode({ address: address.href, fresh }).finally(() => {
+  const warn = (text: string): void => log('warn', text);
+  const importing = importCode({ address: address.href, fresh }, warn).finally(() => {
     // A module that failed may have returned to its old instance, which gives its importers other addresses.
     if (fresh.length > 0) noteInUse(pathToFileURL(path).href);
   });
-  const content = await reportingImport(path, importing, (text) => log('warn', text));
+  const content = await reportingImport(path, importing, warn);
   contents.set(path, content);
   for (const kept of keptAmong(files.map(({ url }) => url))) reading.onKept?.(kept);
   return content;

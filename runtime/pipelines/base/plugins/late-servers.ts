@@ -3,6 +3,7 @@
  *
  * The stack no longer shows the module by then. So each promise, timer and socket that a top level creates is marked with its module,
  * and passes that on. This slows down all promises of the thread, so we look only while marked work is unfinished, and not for long.
+ * Code that shows no `listen` rarely has a server, so its watch also ends with a budget. taken-ports.ts covers a server that it misses.
  */
 
 import { createHook, executionAsyncId, executionAsyncResource } from 'node:async_hooks';
@@ -10,10 +11,16 @@ import { propertiesOf } from '../../../../core/kit/properties.ts';
 
 const LOOK_MS = 30_000;
 const CHECK_EVERY_MS = 50;
+const LISTEN_CALL = /\blisten\s*\(/;
+/** Reading the stack costs as much as following this many resources. */
+const LOOK_COST = 60;
 /** Types of resources that have run before the next check, or call back only through a request. */
 const NEVER_AWAITED = /^(?:TickObject|Microtask|FILEHANDLE|DIRHANDLE)$/;
 /** Types of resources that call back once. */
 const REQUEST = /REQ/;
+
+/** In resources, for all watches of the process. It is worth about a tenth of a second. */
+let budget = 60_000;
 
 interface Origin {
   hasOpenedSocket?: boolean;
@@ -28,12 +35,15 @@ interface Work {
 /**
  * Settles like `load`.
  * @param evaluating  returns the notes of the module whose top level is running, if it matters
+ * @param texts  the code that `load` imports
  */
 export async function watchingLateServers<Result>(
   load: () => Promise<Result>,
   evaluating: () => Origin | undefined,
+  texts: readonly string[],
 ): Promise<Result> {
-  const watch = new ServerWatch(evaluating);
+  const isOnBudget = !texts.some((text) => LISTEN_CALL.test(text));
+  const watch = new ServerWatch(evaluating, isOnBudget);
   try {
     return await watch.begin(load);
   } finally {
@@ -43,6 +53,7 @@ export async function watchingLateServers<Result>(
 
 class ServerWatch {
   readonly #evaluating: () => Origin | undefined;
+  readonly #isOnBudget: boolean;
   /** Null: it belongs to the import, but to no module that matters. */
   readonly #origins = new WeakMap<object, Origin | null>();
   /** By async id. */
@@ -55,9 +66,11 @@ class ServerWatch {
   #phase: 'beginning' | 'loading' | 'loaded' = 'beginning';
   #isLooking = false;
   #hasMarked = false;
+  #isSpent = false;
 
-  constructor(evaluating: () => Origin | undefined) {
+  constructor(evaluating: () => Origin | undefined, isOnBudget: boolean) {
     this.#evaluating = evaluating;
+    this.#isOnBudget = isOnBudget;
   }
 
   begin<Result>(load: () => Promise<Result>): Promise<Result> {
@@ -83,10 +96,11 @@ class ServerWatch {
   }
 
   #onResource(id: number, type: string, resource: object): void {
-    if (this.#isLooking) return;
+    if (this.#isLooking || this.#isSpent) return;
     const inherited = this.#phase === 'beginning' ? null : this.#origins.get(executionAsyncResource());
     // Reading the stack is too slow for the events that flow meanwhile. After a top-level `await`, V8 may evaluate without a context.
     const isOfImport = this.#phase !== 'loaded' && (inherited !== undefined || executionAsyncId() === 0);
+    if (!this.#spend(isOfImport ? LOOK_COST : 1)) return;
     const origin = (isOfImport ? this.#look() : undefined) ?? inherited;
     if (origin === undefined) return;
     this.#origins.set(resource, origin);
@@ -94,6 +108,18 @@ class ServerWatch {
     this.#hasMarked = true;
     if (type.endsWith('SERVERWRAP')) origin.hasOpenedSocket = true;
     else if (!NEVER_AWAITED.test(type)) this.#unfinished.set(id, { origin, type, resource });
+  }
+
+  /** @returns false if the watch has ended instead */
+  #spend(cost: number): boolean {
+    if (!this.#isOnBudget) return true;
+    budget -= cost;
+    if (budget > 0) return true;
+    this.#isSpent = true;
+    this.#unfinished.clear();
+    // Node.js would go on tracking promises for ever after a `disable` inside a hook.
+    queueMicrotask(() => this.#hook.disable());
+    return false;
   }
 
   #onCallback(id: number): void {

@@ -9,6 +9,7 @@ import { pathToFileURL } from 'node:url';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { callSites, evaluatingModule } from '../../../kit/call-sites.ts';
 import { watchingLateServers } from './late-servers.ts';
+import { unlessPortIsTaken } from './taken-ports.ts';
 
 const CHANNELS = ['tracing:net.server.listen:asyncStart', 'net.client.socket', 'udp.socket'];
 /** A `listen` that has thrown never reports, and a UDP socket may never be bound. */
@@ -25,11 +26,13 @@ export interface SocketNotes {
  * Settles like `load`.
  * @param notesOf  gets a module's URL. `isAgain`: an earlier instance may have its port
  * @param keepable  URLs of the modules that a server would keep through a reload
+ * @param texts  the code that `load` imports
  */
 export async function watchingSockets<Result>(
   load: () => Promise<Result>,
   notesOf: (module: string) => { readonly notes: SocketNotes; readonly isAgain: boolean } | undefined,
   keepable: ReadonlySet<string>,
+  texts: readonly string[],
 ): Promise<Result> {
   const listens: Promise<void>[] = [];
   const onMessage = (message: unknown, channel: string | symbol): void => {
@@ -41,12 +44,13 @@ export async function watchingSockets<Result>(
     if (mayCollide && socket instanceof EventEmitter) listens.push(untilListening(socket, module.notes));
   };
   for (const channel of CHANNELS) subscribe(channel, onMessage);
+  const evaluating = (): SocketNotes | undefined => {
+    const url = evaluatingUrl();
+    return keepable.has(url) ? notesOf(url)?.notes : undefined;
+  };
   try {
-    if (keepable.size === 0) return await load();
-    return await watchingLateServers(load, () => {
-      const url = evaluatingUrl();
-      return keepable.has(url) ? notesOf(url)?.notes : undefined;
-    });
+    const guarded = () => unlessPortIsTaken(load);
+    return await (keepable.size === 0 ? guarded() : watchingLateServers(guarded, evaluating, texts));
   } finally {
     for (const channel of CHANNELS) unsubscribe(channel, onMessage);
     await Promise.all(listens);

@@ -24,9 +24,17 @@ import { isSameFailure } from '../../../../core/events/plan/same-failure.ts';
 import type { Plugin } from '../../../../core/hooks/define.ts';
 import { hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { importAll, importDefault } from '../../../kit/default-export.ts';
+import { createLog } from '../../../kit/logger.ts';
 import { EDIT_QUERY, installHooks } from './module-hooks.ts';
 import { type SocketNotes, watchingSockets } from './module-sockets.ts';
-import { forgetRequests, isRequiredEsm, provideToRequire, replaceRequired, requiredAt } from './require-cache.ts';
+import {
+  forgetRequests,
+  hasOwnExports,
+  isRequiredEsm,
+  provideToRequire,
+  replaceRequired,
+  requiredAt,
+} from './require-cache.ts';
 import {
   contentOf,
   digestOf,
@@ -40,6 +48,7 @@ import {
   type SourceFiles,
   textOf,
 } from './source-files.ts';
+import { guardTakenPorts, PortTakenError } from './taken-ports.ts';
 
 /** Where a plugin came from: everything needed to load it again on another thread. */
 export interface PluginSource {
@@ -142,13 +151,19 @@ export function trackCode(entry: string): readonly TrackedFile[] {
 }
 
 /** @returns the default export. Rejects as `import` does; after the next `readCode` it can be tried again. */
-export async function importCode({ address, fresh }: Pick<PluginCode, 'address' | 'fresh'>): Promise<unknown> {
+export async function importCode(
+  { address, fresh }: Pick<PluginCode, 'address' | 'fresh'>,
+  warn = (text: string): void => createLog('runtime')('warn', text),
+): Promise<unknown> {
   const entry = realUrl(address.replace(/\?.*/, ''));
+  const files = readFiles(entry);
+  if (address.includes('?')) guardTakenPorts(warn);
   try {
     const exported = await watchingSockets(
       () => importEntry(entry, address, fresh),
       socketNotesOf,
-      keepableFrom(entry),
+      keepableAmong(files),
+      Array.from(files.values(), ({ content }) => textOf(content)),
     );
     const listenError = fresh.map(listenErrorOf).find((one) => one !== undefined);
     if (listenError !== undefined) throw listenError;
@@ -156,7 +171,7 @@ export async function importCode({ address, fresh }: Pick<PluginCode, 'address' 
   } catch (error) {
     if (await keepCulprit(error, entry, fresh)) {
       const again = readCode(entry);
-      return await importCode({ address: again.address, fresh: [...fresh, ...again.fresh] });
+      return await importCode({ address: again.address, fresh: [...fresh, ...again.fresh] }, warn);
     }
     for (const url of fresh) giveUp(url);
     throw error;
@@ -254,11 +269,11 @@ function newAddressOf(url: string): string {
 
 /** Whether an edit of an import can reach the module, and it may then keep its instance without being evaluated. */
 function isKeepable(url: string, { imports, content }: SourceFile): boolean {
-  return imports.length > 0 && !roles.has(url) && !isIndexModule(textOf(content));
+  return imports.length > 0 && !roles.has(url) && (!isIndexModule(textOf(content)) || hasOwnExports(url));
 }
 
-function keepableFrom(entry: string): ReadonlySet<string> {
-  return new Set([...readFiles(entry)].flatMap(([url, file]) => (isKeepable(url, file) ? url : [])));
+function keepableAmong(files: SourceFiles): ReadonlySet<string> {
+  return new Set([...files].flatMap(([url, file]) => (isKeepable(url, file) ? url : [])));
 }
 
 function workingInstanceOf(url: string): ImportedFile | undefined {
@@ -322,6 +337,8 @@ function listenErrorOf(url: string): Error | undefined {
 /** Returns the module that has failed an import to its earlier instance. @returns false if the edit is at fault */
 async function keepCulprit(error: unknown, entry: string, fresh: readonly string[]): Promise<boolean> {
   const isLinkError = error instanceof SyntaxError || hasCode(error, 'ERR_MODULE_NOT_FOUND');
+  // The import that met a taken port may never end, so `firstFailing` must not wait for it.
+  if (error instanceof PortTakenError) return false;
   if (isLinkError || fresh.every((url) => imported.get(url)?.before === undefined)) return false;
   const url = fresh.find((one) => listenErrorOf(one) === error) ?? (await firstFailing(entry, fresh));
   if (url === undefined || roles.get(url) === 'entry') return false;
@@ -347,7 +364,7 @@ async function failsWithoutEdit(url: string, working: ImportedFile, error: unkno
   const address = newAddressOf(url);
   leadTo(url, { address });
   try {
-    await watchingSockets(() => importAll(address), discardedNotes, new Set());
+    await watchingSockets(() => importAll(address), discardedNotes, new Set(), []);
     return false;
   } catch (other) {
     return isSameFailure(error, other);

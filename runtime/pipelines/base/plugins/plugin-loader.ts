@@ -173,12 +173,9 @@ export class PluginLoader {
     as?: string,
   ): Promise<string> {
     const onSecrets = (secrets: readonly Path[]): void => this.declareSecrets(specifier, secrets);
-    const importing = importPlugin(specifier, source, {
-      place,
-      thread: this.#options.thread,
-      onSecrets,
-    });
-    const { imported, options } = await reportingImport(specifier, importing, (text) => this.#options.log.warn(text));
+    const warn = (text: string): void => this.#options.log.warn(text);
+    const importing = importPlugin(specifier, source, { place, thread: this.#options.thread, onSecrets, warn });
+    const { imported, options } = await reportingImport(specifier, importing, warn);
     const plugin = as === undefined ? imported : { ...imported, name: as };
     const { name, version = null } = plugin;
     const other = this.#plugins.get(name);
@@ -313,17 +310,18 @@ interface Importing {
   readonly place: OptionsLocation;
   readonly thread: LoaderOptions['thread'];
   readonly onSecrets: (secrets: readonly Path[]) => void;
+  readonly warn: (text: string) => void;
 }
 
 /** @returns the plugin, and its options as handler threads need them */
 async function importPlugin(
   specifier: string,
   source: PluginSource,
-  { place, thread, onSecrets }: Importing,
+  { place, thread, onSecrets, warn }: Importing,
 ): Promise<{ readonly imported: Plugin; readonly options: unknown }> {
   const { options, inline } = source;
   try {
-    const exported = inline ?? (await importModule(source, thread));
+    const exported = inline ?? (await importModule(source, thread, warn));
     const plugin = parsePlugin(typeof exported === 'function' ? exported(options) : exported);
     const secrets = isConfigured(plugin) ? secretsOf(plugin.options) : [];
     if (options !== undefined) onSecrets(secrets);
@@ -341,8 +339,9 @@ async function importPlugin(
 async function importModule(
   { url, code, pluginName, importer }: PluginSource,
   thread: LoaderOptions['thread'],
+  warn: Importing['warn'],
 ): Promise<unknown> {
-  if (thread === 'main') return await (code === undefined ? importDefault(url) : importCode(code));
+  if (thread === 'main') return await (code === undefined ? importDefault(url) : importCode(code, warn));
   if (code !== undefined) holdCode(code);
   return await importingHandler(() =>
     pluginName === undefined ? importDefault(url) : importByName(url, pluginName, importer),

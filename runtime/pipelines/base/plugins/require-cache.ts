@@ -4,6 +4,7 @@ import { createRequire, Module } from 'node:module';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { types } from 'node:util';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 
 const RELATIVE_REQUIRE = /\brequire\s*\(\s*(['"])(\.{1,2}\/[^'"\n]*)\1/g;
 
@@ -16,6 +17,25 @@ function cache(): NodeJS.Dict<NodeJS.Module> {
 
 export function requiredAt(url: string): NodeJS.Module | undefined {
   return cache()[fileURLToPath(url)];
+}
+
+/** Whether a CommonJS module exports a value that none of its imports has. Other code may have set it, as in `services.db = pool`. */
+export function hasOwnExports(url: string): boolean {
+  const { exports, children = [] } = requiredAt(url) ?? {};
+  const imports: readonly unknown[] = children.map((child) => child.exports);
+  if (types.isModuleNamespaceObject(exports) || imports.includes(exports)) return false;
+  const passed = new Set([...imports, ...imports.flatMap((one) => valuesOf(one).map(([, value]) => value))]);
+  return valuesOf(exports).some(
+    ([name, value]) => !passed.has(value) && !imports.some((one) => propertiesOf(one)[name] === value),
+  );
+}
+
+/** Calls no getter. */
+function valuesOf(exported: unknown): readonly (readonly [name: string, value: unknown])[] {
+  const properties = Object.entries(Object.getOwnPropertyDescriptors(propertiesOf(exported)));
+  return properties.flatMap(([name, { enumerable, value }]) =>
+    enumerable && value !== undefined ? [[name, value] as const] : [],
+  );
 }
 
 /** @param instance  undefined: the next `require` evaluates the file */
