@@ -1,9 +1,11 @@
 /** A later operator or step throws `UnavailableError` on a result: it waits visibly, and arrives once (E540). */
 
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
+import { DUE_MAX } from '../../core/events/operators/time-index.ts';
 import { defineOperator, UnavailableError } from '../../core/hooks/index.ts';
 import { definePipeline } from '../../plugins/streams/index.ts';
 import { defineApp } from '../../runtime/app/index.ts';
+import { testTopology } from '../../runtime/testing/test-topology.ts';
 import { eventually } from '../support/eventually.ts';
 import { second } from '../support/operator-bench.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -12,19 +14,21 @@ import { unchecked } from '../support/unchecked.ts';
 const t = suite('scenario/waiting-results');
 
 let app: ReturnType<typeof defineApp>;
+let retryAfterMs: number;
+let end: () => Promise<unknown>;
 let [isDown, refusals] = [true, 0];
 let arrived: string[];
 let lines: string[];
 
 t.before.each(() => {
-  [isDown, refusals, arrived, lines] = [true, 0, [], []];
+  [isDown, refusals, retryAfterMs, arrived, lines] = [true, 0, 0, [], []];
 });
-t.after.each(async () => void (await app.stop()));
+t.after.each(async () => void (await end()));
 
 function callService(key: unknown): void {
   if (!isDown || key !== 'b') return;
   refusals += 1;
-  throw new UnavailableError('the rates are away');
+  throw new UnavailableError('the rates are away', { retryAfterMs });
 }
 
 const pricing = defineOperator({
@@ -86,6 +90,7 @@ async function begin({ pipelines = [], handlers = [] }: { pipelines?: object[]; 
     pipelines: [...pipelines, watch],
   };
   app = defineApp(unchecked({ handlers, config, log: (...line: unknown[]) => lines.push(JSON.stringify(line)) }));
+  end = () => app.stop();
   await app.start();
   await app.publish(
     'in',
@@ -148,5 +153,50 @@ for (const by of ['an event', 'advanceTime'] as const) {
     assert.ok(refusals >= 2);
   });
 }
+
+/** @returns a function that closes a window with the keys a and b, lets that much time pass, and counts */
+async function onVirtualClock(unavailableMs: number) {
+  const topics = { in: { partitions: 1 }, out: {} };
+  const topology = await testTopology(unchecked({ ...chainOf(WINDOW, { unavailableMs }), topics, log() {} }));
+  end = () => topology.close();
+  let seconds = 0;
+  return async (ms: number) => {
+    seconds += 60;
+    await topology.publish('in', [sale('a', seconds), sale('b', seconds), sale('a', seconds + 60)]);
+    await topology.advance(ms);
+    return { results: topology.events('out').length, deadLetters: topology.deadLetters('p').length };
+  };
+}
+
+t('with an unavailableMs of 0, no result waits', async () => {
+  const close = await onVirtualClock(0);
+  assert.equal(await close(0), { results: 1, deadLetters: 1 });
+});
+
+t('a longer retryAfterMs ends with unavailableMs', async () => {
+  retryAfterMs = 600_000;
+  const close = await onVirtualClock(5000);
+  assert.equal([await close(5100), refusals], [{ results: 1, deadLetters: 1 }, 2]);
+});
+
+t('a target that stays away holds up only one window, and a later outage is waited for again', async () => {
+  const close = await onVirtualClock(5000);
+  assert.equal(await close(5100), { results: 1, deadLetters: 1 });
+  assert.equal(await close(4000), { results: 2, deadLetters: 2 });
+  assert.equal(await close(5100), { results: 3, deadLetters: 3 });
+  assert.equal(await close(1000), { results: 3, deadLetters: 3 });
+});
+
+t('catchUp waits for the results that an event has left to a tick', async () => {
+  await begin(chainOf(WINDOW));
+  const earlier = Array.from({ length: DUE_MAX }, (_, at) => `a${at}`);
+  await app.publish('in', [...earlier.map((key) => sale(key, 1)), sale('z', 100)]);
+  const wasDownAtTheEnd = app.catchUp('p').then(() => isDown);
+  await eventually(() => refusals >= 3);
+  isDown = false;
+  assert.is(await wasDownAtTheEnd, false);
+  await app.catchUp('watch');
+  assert.ok(arrived.includes('b'));
+});
 
 t.run();

@@ -24,7 +24,7 @@ import { ATTEMPT_KINDS, type AttemptKind, HOLD_UP_MS_MAX } from './attempt-kinds
 export const POISON_POLICIES = ['dead-letter', 'skip', 'park', 'stop'] as const;
 type PoisonPolicy = (typeof POISON_POLICIES)[number];
 
-const UNAVAILABLE_MS = 3_600_000;
+export const UNAVAILABLE_MS = 3_600_000;
 /**
  * During an outage, delays grow to at least this, even if the retry policy has none: an hour of back-to-back calls
  * helps no one.

@@ -109,6 +109,7 @@ export interface HoldView {
   readonly keepsTime: boolean;
   readonly hasBackdated: boolean;
   readonly isTicking: boolean;
+  readonly isOverdue: boolean;
   readonly count: number;
   readonly outlooks: ReadonlyMap<number, Outlooks>;
   onDue: () => void;

@@ -129,6 +129,11 @@ export class HeldClocks {
     return this.isTicking || [...this.#loaded.values()].some(({ state }) => this.isDue(state));
   }
 
+  /** Whether a watermark has passed something that is still in the state, even if a tick has tried it. */
+  get isOverdue(): boolean {
+    return this.readings().some(({ outlook, watermarkMs }) => outlook !== null && outlook.dueMs <= watermarkMs);
+  }
+
   isDue({ partition }: PartitionState): boolean {
     const loaded = this.#loaded.get(partition);
     if (loaded === undefined) return false;

@@ -2,11 +2,14 @@
  * Results that a later operator or step has thrown an `UnavailableError` on (E540). They stay in the state: the event or tick that has
  * released them is undone, and runs again after a backoff. After `retry.unavailableMs`, they fail alone like other bad results.
  *
+ * A wait holds up its whole partition. If each window waited anew for a target that stays away, the partition would fall behind for ever.
+ * So once a wait has run out, the partition's results fail at once, until none has met an outage for `unavailableMs`.
+ *
  * The chain and a definition's pass both mark a failed result in their outputs, so this one rule serves both.
  */
 
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
-import { decideAfterFailure, type Outage } from '../../../../core/events/scheduling/poison.ts';
+import { decideAfterFailure, type Outage, UNAVAILABLE_MS } from '../../../../core/events/scheduling/poison.ts';
 import type { ChainOutput } from '../../../../core/hooks/operator-chain.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
@@ -23,21 +26,24 @@ export interface Call {
 }
 
 interface Wait {
-  readonly outage: Outage | null;
+  readonly outage: Outage;
   /** The elapsed time of the next try. */
   readonly atMs: number;
-  /** Null once the time is over. The rest of a large window then fails at once, and not a piece in each `unavailableMs`. */
-  readonly message: string | null;
+  readonly message: string;
 }
 
 export class WaitingResults {
   readonly #handling: Pick<HandlingConfig, 'retry' | 'onPoison'>;
+  readonly #unavailableMs: number;
   readonly #seams: Seams;
   /** By partition. A tick with nothing to do says nothing of the results that an event releases. */
   readonly #waits = { event: new Map<number, Wait>(), tick: new Map<number, Wait>() };
+  /** By partition: the elapsed time until which its results don't wait. */
+  readonly #givenUpUntilMs = new Map<number, number>();
 
   constructor(handling: Pick<HandlingConfig, 'retry' | 'onPoison'>, seams: Seams) {
     this.#handling = handling;
+    this.#unavailableMs = handling.retry.unavailableMs ?? UNAVAILABLE_MS;
     this.#seams = seams;
   }
 
@@ -45,10 +51,7 @@ export class WaitingResults {
   get outage(): string | null {
     const { event, tick } = this.#waits;
     if (event.size + tick.size === 0) return null;
-    return (
-      [...event.values(), ...tick.values()].find((wait) => wait.message !== null && this.#isCurrent(wait))?.message ??
-      null
-    );
+    return [...event.values(), ...tick.values()].find((wait) => this.#isCurrent(wait))?.message ?? null;
   }
 
   /** The executor keeps the backoff of an event. */
@@ -66,15 +69,23 @@ export class WaitingResults {
       return null;
     }
     const wait = this.#nextWait(failure, call);
+    if (wait === null) return this.#giveUp(call.partition);
     waits.set(call.partition, wait);
-    if (wait.message === null) return null;
     const text = `results in partition ${call.partition} wait for an unavailable target`;
-    if (wait.outage?.tries === 1) logFailure(this.#seams.log, { kind: 'waiting results', text }, failure);
+    if (wait.outage.tries === 1) logFailure(this.#seams.log, { kind: 'waiting results', text }, failure);
     return { ...failure, usesAttempt: false, retryAfterMs: Math.max(0, wait.atMs - this.#seams.clock.elapsedMs()) };
   }
 
-  #nextWait(failure: Failure, { partition, by }: Call): Wait {
+  #giveUp(partition: number): null {
+    for (const waits of Object.values(this.#waits)) waits.delete(partition);
+    this.#givenUpUntilMs.set(partition, this.#seams.clock.elapsedMs() + this.#unavailableMs);
+    return null;
+  }
+
+  /** Null if the results fail now. */
+  #nextWait(failure: Failure, { partition, by }: Call): Wait | null {
     const nowMs = this.#seams.clock.elapsedMs();
+    if (nowMs < (this.#givenUpUntilMs.get(partition) ?? nowMs)) return null;
     const { event, tick } = this.#waits;
     const earlier = [event.get(partition), tick.get(partition)].find((wait) => wait && this.#isCurrent(wait));
     const { retry, onPoison } = this.#handling;
@@ -91,8 +102,10 @@ export class WaitingResults {
       },
       { retry: { ...retry, maxDelayMs }, onPoison },
     );
-    if (next.type !== 'retry') return { outage: earlier?.outage ?? null, atMs: nowMs, message: null };
-    return { outage: next.outage, atMs: next.atMs, message: failure.message };
+    if (next.type !== 'retry' || next.outage === null) return null;
+    const { outage } = next;
+    // The error's `retryAfterMs` may be longer.
+    return { outage, atMs: Math.min(next.atMs, outage.sinceMs + this.#unavailableMs), message: failure.message };
   }
 
   #isCurrent({ atMs }: Wait): boolean {

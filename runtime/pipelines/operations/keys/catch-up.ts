@@ -49,7 +49,7 @@ export async function catchUp(running: RunningPipelines, pipeline: string, optio
     ? Object.fromEntries(await propagator.writtenEnds())
     : await ownOffsets(running, pipeline, 'end');
   await untilHandled(running, pipeline, ends, options);
-  await raceAbort(untilReleased(running, pipeline), signal);
+  await raceAbort(untilReleased(running, pipeline, signal), signal);
   return ends;
 }
 
@@ -85,7 +85,8 @@ export async function reachedOffsets(running: RunningPipelines, pipeline: string
   if (running.named(pipeline).stages.sink?.sink.clocks == null) return offsets;
   return await withAnySignal([running.ended.signal], async (signal, end) => {
     const late = running.services.seams.clock.wait(RELEASE_MS, signal).then(() => ({}));
-    return await Promise.race([untilReleased(running, pipeline).then(() => offsets), late]).finally(() => end(null));
+    const released = untilReleased(running, pipeline, signal).then(() => offsets);
+    return await Promise.race([released, late]).finally(() => end(null));
   });
 }
 
@@ -104,8 +105,15 @@ function settledOffsets(running: RunningPipelines, pipeline: string): Promise<Of
   return ownOffsets(running, pipeline, 'unsettled');
 }
 
-async function untilReleased(running: RunningPipelines, pipeline: string): Promise<void> {
-  await running.named(pipeline).stages.sink?.sink.clocks?.untilReleased();
+/** It also waits for the due results that wait for their target, unless a pause keeps them from it. */
+async function untilReleased(running: RunningPipelines, pipeline: string, signal?: AbortSignal): Promise<void> {
+  for (let looks = 1; ; looks += 1) {
+    const sink = running.named(pipeline).stages.sink?.sink;
+    await sink?.clocks?.untilReleased();
+    if (!sink?.hasWaitingResults || !sink.clocks?.isOverdue || running.named(pipeline).state === 'paused') return;
+    signal?.throwIfAborted();
+    await running.services.seams.clock.wait(backoffMs(LOOKS, looks), running.ended.signal);
+  }
 }
 
 async function untilMerged(running: RunningPipelines, pipeline: string, signal?: AbortSignal): Promise<void> {
