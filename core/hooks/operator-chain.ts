@@ -219,8 +219,10 @@ export class OperatorChain {
     // Most events of a window have no output.
     if (link === undefined || (Array.isArray(made) && made.length === 0)) return;
     for (const output of attributedEach(link, made)) {
+      const mayChange = link.changesValues === true || (step.sharesData === true && output.isResult !== true);
+      const sharesData = mayChange && onlyReads(this.#takerOf(output, step));
       const event = attributed(link, () =>
-        this.#wholeEvent(link.changesValues ? this.#withOwnData(output, step) : output, step.event),
+        this.#wholeEvent(mayChange && !sharesData ? this.#withOwnData(output, step) : output, step.event),
       );
       if (output.failure !== undefined) {
         const error = new OperatorError(link, output.failure.error);
@@ -242,7 +244,7 @@ export class OperatorChain {
         );
       else if (standsAlone) this.#passResult(event, output, link, step);
       else if (output.topic !== null) outputs.push({ event, topic: output.topic });
-      else this.#pass({ event, at: at + 1, state, nowMs, outputs });
+      else this.#pass({ event, at: at + 1, state, nowMs, outputs, sharesData });
       if (isResult) markAsOfResult(outputs, first);
     }
   }
@@ -253,17 +255,16 @@ export class OperatorChain {
     // Reading `data` through a getter would parse it.
     const data: unknown = event == null ? undefined : Object.getOwnPropertyDescriptor(event, 'data')?.value;
     if (typeof data !== 'object' || data === null) return output;
-    const copy = this.#mayLend(output, step)
+    const copy = mayBorrow(this.#takerOf(output, step))
       ? this.lentRows.copyOf(data, (value) => this.#snapshotOfRow(value, step))
       : copyOf(data);
     return { ...output, event: { ...event, data: copy } };
   }
 
-  /** Whether only an operator gets the output that stores nothing, and whose own outputs are copied. */
-  #mayLend({ topic, discard, failure, isResult }: OperatorOutput, { at, event }: Step): boolean {
-    const next = this.#links[at + 1];
+  /** The next operator, if nothing else gets the output. A result may also become a dead letter. */
+  #takerOf({ topic, discard, failure, isResult }: OperatorOutput, { at, event }: Step): ChainLink | undefined {
     const isPassed = topic === null && discard === undefined && failure === undefined;
-    return isPassed && isResult !== true && event !== null && next?.isStateless === true && next.changesValues === true;
+    return isPassed && isResult !== true && event !== null ? this.#links[at + 1] : undefined;
   }
 
   /** Only for the values of earlier operators that never change one themselves. */
@@ -319,6 +320,16 @@ export class OperatorChain {
   }
 }
 
+/** The copy of its input can wait for its output, which often has far less. */
+function onlyReads(link: ChainLink | undefined): boolean {
+  return link?.operator.onlyReads === true && link.changesValues !== true;
+}
+
+/** It stores nothing, and its own outputs are copied. */
+function mayBorrow(link: ChainLink | undefined): boolean {
+  return link?.isStateless === true && link.changesValues === true;
+}
+
 function outlinesOf(links: readonly ChainLink[]): readonly StepOutline[] {
   const names = loggedNames(links);
   return links.map(({ name: kind, isStateless }, at) => ({
@@ -365,6 +376,8 @@ interface Step {
   readonly state: PartitionState;
   readonly nowMs: number;
   readonly outputs: ChainOutput[];
+  /** Set if the event's data still lack the copy that an earlier operator's output needs. */
+  readonly sharesData?: boolean;
 }
 
 function attributed<Result>(link: ChainLink, call: () => Result): Result {

@@ -37,6 +37,8 @@ export interface Operator {
   readonly moves?: EntryMoves | undefined;
   /** @internal How many of its windows or waiting events a watermark would end, up to `max`. It changes nothing. */
   countDue?(state: StateStore, watermarkMs: number, max: number): number;
+  /** @internal It neither changes nor stores an object of an event's data, and passes the data on at most once. */
+  readonly onlyReads?: boolean;
   /** @internal For `window` and `join`. */
   readonly timed?: TimedOperator;
   /** @internal For a definition, whose steps are one operator. */

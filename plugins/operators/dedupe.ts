@@ -89,6 +89,7 @@ export default defineOperator({
       ...(keyIndex <= 0 && { inspect }),
       onErase: uncount,
       moves: MOVES,
+      onlyReads: true,
       apply(event, { state, partition, nowMs }) {
         const absent = by.find((part) => keyAt(event, part) === null);
         if (absent !== undefined) {

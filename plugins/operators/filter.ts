@@ -18,6 +18,7 @@ export default defineOperator({
   options,
   stateless: true,
   create: ({ where, otherwise }) => ({
+    onlyReads: true,
     apply(event) {
       if (where(event)) return [{ event, topic: null }];
       return otherwise === null ? [] : [{ event, topic: otherwise }];

@@ -47,6 +47,7 @@ export default defineOperator({
   options,
   stateless: true,
   create: ({ type, subject, key, time, data }) => ({
+    onlyReads: true,
     apply: (event) => [
       {
         topic: null,

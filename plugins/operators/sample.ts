@@ -18,6 +18,7 @@ export default defineOperator({
   options,
   stateless: true,
   create: ({ rate, by }) => ({
+    onlyReads: true,
     apply(event) {
       const value = keyAt(event, by) === null ? event.id : partOf(event, by);
       const decides = typeof value === 'object' ? JSON.stringify(value) : String(value);

@@ -18,6 +18,7 @@ interface List {
 
 let runtime: Runtime;
 let seen: unknown[];
+let walks = 0;
 /** Each needs its own name. */
 let operatorCount = 0;
 t.after.each(() => runtime.close());
@@ -53,14 +54,19 @@ function listIn(state: StateStore, make = newList): List {
   return state.get('list') as List;
 }
 
-t('live events that read a large entry neither walk it each time nor run twice', async () => {
-  let [walks, calls] = [0, 0];
-  const watched = () => Object.defineProperty(newList(), 'probe', { enumerable: true, get: () => void walks++ });
+/** Each snapshot, comparison and copy of it counts as a walk. */
+function watched<Value extends object>(value: Value): Value {
+  return Object.defineProperty(value, 'probe', { enumerable: true, get: () => void walks++ });
+}
+
+t('live events that read a large entry, and store a part of it, neither walk it each time nor run twice', async () => {
+  let calls = 0;
   await begin([
     operatorOf((_, state) => {
       calls += 1;
-      state.put('last', { calls });
-      return listIn(state, watched).first.cents;
+      const { first } = listIn(state, () => watched(newList()));
+      state.put('last', { calls, first });
+      return first.cents;
     }),
   ]);
   await send(...reads(10));
@@ -69,15 +75,42 @@ t('live events that read a large entry neither walk it each time nor run twice',
   assert.equal({ walks, calls, outputs: seen.length }, { walks: 0, calls: 40, outputs: 40 });
 });
 
+const mediumList = (): List => ({ ...newList(), rest: Array(100).fill(0) });
+
+t('a backlog that reads an entry of medium size walks it once for each event', async () => {
+  await begin([operatorOf((_, state) => listIn(state, () => watched(mediumList())).first.cents)]);
+  await send('read');
+  walks = 0;
+  await send(reads(100));
+  assert.ok(walks < 120, `${walks} walks`);
+});
+
 /** What it does depends on the words in the event's type. */
-const editor = operatorOf(({ type }, state) => {
-  const list = listIn(state);
+function edit({ type }: CloudEvent, state: StateStore, make = newList): string {
+  const list = listIn(state, make);
   if (type.includes('first')) list.first.cents += 1;
   if (type.includes('second')) list.second.cents += 1;
   if (type.includes('put')) state.put('list', list);
   if (type.includes('part')) state.put('part', list.first);
   if (type.includes('throw')) throw new Error('no price for this one');
   return `${list.first.cents} ${list.second.cents}`;
+}
+
+const editor = operatorOf(edit);
+
+t('an undo in a backlog takes back only its own change of an entry of medium size', async () => {
+  await begin([operatorOf((event, state) => edit(event, state, mediumList))]);
+  await send('read', ['read', 'read', 'first', 'read', 'first second throw', 'read']);
+  assert.equal(seen.slice(-2), ['2 1', '2 1']);
+});
+
+t('a bad event after a change does not make its whole batch walk a large entry', async () => {
+  await begin([operatorOf((event, state) => edit(event, state, () => watched(newList())))]);
+  await send(...reads(3));
+  walks = 0;
+  await send(['first put', ...reads(100), 'throw'], 'read');
+  assert.is(seen.at(-1), '2 1');
+  assert.ok(walks < 50, `${walks} walks`);
 });
 
 const UNDOS: Record<string, readonly [change: string, failing: string | string[], expected: string]> = {
@@ -139,6 +172,45 @@ t('a rare change of the stored row by the first operator stays', async () => {
   await begin([LOOKUP, operatorOf(raise, true), operatorOf((event) => rowOf(event).first.cents, true)]);
   await send('row', ...reads(3), 'raise', 'read');
   assert.equal(seen, [1, 1, 1, 2, 2]);
+});
+
+const FILTER = { use: 'filter', options: { where: { part: 'type', is: 'read' } } };
+const windowOf = (value: object) => ({ use: 'window', options: { tumbling: { sizeMs: 1e9 }, aggregates: { value } } });
+const READERS = {
+  map: [
+    FILTER,
+    { use: 'dedupe', options: { withinMs: 1000 } },
+    { use: 'map', options: { data: { first: 'data.first' } } },
+  ],
+  window: [windowOf({ by: 'sum', of: 'data.first.cents' })],
+};
+
+for (const [name, readers] of Object.entries(READERS)) {
+  t(`a stored value is not copied on its way into a ${name}`, async () => {
+    await begin([operatorOf((_, state) => listIn(state, () => watched(newList()))), ...readers]);
+    await send(...reads(3));
+    walks = 0;
+    await send(reads(50));
+    assert.ok(walks < 10, `${walks} walks`);
+  });
+}
+
+const raising = operatorOf((event, state) => edit({ ...event, type: 'first put' }, state) && listIn(state));
+
+t('what built-in operators pass on of a stored value keeps its content', async () => {
+  await begin([raising, ...READERS.map]);
+  await send(reads(3));
+  assert.equal(
+    seen,
+    [2, 3, 4].map((cents) => ({ first: { cents } })),
+  );
+});
+
+t('what a window stores of a stored value keeps its content', async () => {
+  await begin([raising, windowOf({ by: 'collect', of: 'data.first' })]);
+  await send(reads(2));
+  await runtime.advanceTime('p', Date.now() + 2e9);
+  assert.match(JSON.stringify(seen), '[{"cents":2},{"cents":3}]');
 });
 
 t.run();

@@ -3,7 +3,7 @@
  *
  * Nothing tells us of a change in place. A proxy would, but it is another object than the stored one, and `structuredClone` refuses it.
  * A copy is another object too, and a frozen value cannot be thawed. A snapshot at `put` comes too late. So we keep the snapshot
- * until the value, or a part that it shares with another entry, is put again.
+ * until the value is put again, or another entry is put with a changed part of it.
  *
  * An operator may also change a value and never put it. The change log lacks that change, but an undo should not take it back:
  * - A snapshot is compared with its value ever more rarely. After one difference, the table keeps no more snapshots.
@@ -12,7 +12,7 @@
  * Bound: the values of `BYTES_MAX`, or a single one. The oldest snapshot goes first.
  */
 
-import { type Contents, setContents, ValueSnapshot } from './value-snapshot.ts';
+import { type Contents, hasItems, setContents, ValueSnapshot } from './value-snapshot.ts';
 
 const BYTES_MAX = 8 << 20;
 /** A snapshot is compared at its first reuse, and again whenever it has been used so many times as often. */
@@ -29,8 +29,8 @@ export class KeptSnapshots {
   /** Of the values. */
   bytes = 0;
   readonly #kept = new Map<unknown, Kept>();
-  /** The objects of all snapshots that may be used without a comparison. Null if there is no such snapshot. */
-  #objects: WeakSet<object> | null = null;
+  /** The contents of all snapshots that may be used without a comparison. Null if there is no such snapshot. */
+  #objects: WeakMap<object, readonly unknown[]> | null = null;
   /** The values that were put, and may share one of those objects. */
   readonly #puts = new Set<object>();
   #isOn = true;
@@ -56,8 +56,8 @@ export class KeptSnapshots {
     if (kept.uses < kept.checkAt) return kept.snapshot;
     if (kept.snapshot.isOutdated) return void this.turnOff();
     kept.checkAt *= CHECK_FACTOR;
-    this.#objects ??= new WeakSet();
-    if (kept.uses === 1) for (const object of kept.snapshot.objects) this.#objects.add(object);
+    this.#objects ??= new WeakMap();
+    if (kept.uses === 1) for (const [object, items] of kept.snapshot.contents) this.#objects.set(object, items);
     return kept.snapshot;
   }
 
@@ -70,8 +70,12 @@ export class KeptSnapshots {
   followPuts(): void {
     const known = this.#objects;
     if (known === null) return;
-    for (const value of this.#puts)
-      for (const object of new ValueSnapshot(value).objects) if (known.has(object)) return this.#forgetAll();
+    for (const value of this.#puts) {
+      for (const object of new ValueSnapshot(value).contents.keys()) {
+        const items = known.get(object);
+        if (items !== undefined && !hasItems(object, items)) return this.#forgetAll();
+      }
+    }
     this.#puts.clear();
   }
 
@@ -99,6 +103,8 @@ export class KeptSnapshots {
 
 /** What undos have taken back with kept snapshots. Either the undone calls have made these changes, or earlier ones that count. */
 export class Doubts {
+  /** While the undone calls run again. Only a new snapshot can show what they change. */
+  isResolving = false;
   readonly #changes = new Map<object, { readonly items: readonly unknown[]; readonly by: KeptSnapshots }>();
 
   get isEmpty(): boolean {

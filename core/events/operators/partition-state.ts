@@ -76,7 +76,7 @@ export class PartitionState {
   tryOut(act: () => unknown): void {
     const undo = this.savepoint();
     try {
-      this.exactly(act);
+      act();
     } catch {
       // The real call deals with it.
     } finally {
@@ -87,7 +87,9 @@ export class PartitionState {
   /** After an undo: brings back what that has taken from earlier calls. @param undone  runs again only if there are `doubts` */
   resolveDoubts(undone: () => unknown): void {
     if (this.doubts.isEmpty) return;
+    this.doubts.isResolving = true;
     this.tryOut(undone);
+    this.doubts.isResolving = false;
     this.doubts.redo();
   }
 

@@ -97,6 +97,9 @@ const UNSAVED_BYTES = 64;
 const LARGE_BYTES = 4096;
 /** The same for its snapshot. */
 const LARGE_ITEMS = 512;
+/** From this size on, the next event of the batch compares a snapshot with its value, and takes no new one. */
+const RECENT_ITEMS = 32;
+const RECENT_MAX = 1024;
 const RANGE_SNAPSHOTS_BYTES = 2 << 20;
 /** `save` and `evict` pause after so many entries. */
 const PIECE_ENTRIES = 64;
@@ -130,8 +133,8 @@ interface Undo extends Readonly<Pick<Entry, 'value' | 'bytes' | 'step'>> {
 interface Read {
   readonly entry: Entry;
   readonly snapshot: ValueSnapshot;
-  /** Whether the snapshot is from an earlier read. */
-  readonly isKept: boolean;
+  /** A `recent` one is from an earlier read, and has been compared. A `kept` one has not. */
+  readonly origin: 'new' | 'recent' | 'kept';
 }
 
 interface FirstKey {
@@ -186,6 +189,8 @@ export class StateTable implements StateStore {
   readonly #guarded = new Map<Entry, ValueSnapshot>();
   /** Those of them that are large, by value. */
   readonly #large = new Map<object, ValueSnapshot>();
+  /** This batch's snapshots of values that are neither small nor large, until they are put. */
+  readonly #recent = new Map<unknown, ValueSnapshot>();
   readonly #kept = new KeptSnapshots();
   readonly #doubts: Doubts;
   /** The batches that wait for their commit, oldest first. */
@@ -245,6 +250,7 @@ export class StateTable implements StateStore {
     if (known?.value === undefined || bytes > LARGE_BYTES) this.#requireRoom(bytes - (known?.bytes ?? 0));
     this.#change(key, known ?? this.#add(key), value, bytes);
     this.#kept.onPut(value);
+    if (this.#recent.size > 0) this.#recent.delete(value);
   }
 
   delete(key: string): void {
@@ -350,9 +356,9 @@ export class StateTable implements StateStore {
     this.#guardAnew(Math.min(this.#endedLength, length));
   }
 
-  #restore({ snapshot, isKept }: Read): void {
+  #restore({ snapshot, origin }: Read): void {
     const undone = snapshot.restore();
-    if (isKept) this.#doubts.add(undone, this.#kept);
+    if (origin === 'kept') this.#doubts.add(undone, this.#kept);
     else this.#doubts.explain(undone);
   }
 
@@ -370,7 +376,7 @@ export class StateTable implements StateStore {
 
   #outlastsEvent(one: Undo | Read): boolean {
     if (!('snapshot' in one)) return one.isFirst;
-    return this.#guarded.get(one.entry) === one.snapshot || one.snapshot.isOutdated;
+    return one.origin === 'recent' || this.#guarded.get(one.entry) === one.snapshot || one.snapshot.isOutdated;
   }
 
   /** Ends a batch: its changes wait for their commit, and the next batch builds on them. */
@@ -420,6 +426,7 @@ export class StateTable implements StateStore {
     this.#endedLength = endedLength;
     this.#guarded.clear();
     if (this.#large.size > 0) this.#large.clear();
+    if (this.#recent.size > 0) this.#recent.clear();
     this.#rangeBytes = 0;
     this.#step += 1;
   }
@@ -430,7 +437,9 @@ export class StateTable implements StateStore {
     this.#journal.push({ key, entry, value: entry.value, bytes: entry.bytes, step: entry.step, isFirst });
     if (isFirst) entry.wasAbsent = entry.value === undefined;
     entry.step = this.#step;
-    if (this.#guarded.size > 0 && value !== entry.value && bytes <= LARGE_BYTES) this.#guarded.delete(entry);
+    // A snapshot of each large replacement would be too dear. But a call that only resolves doubts must leave no trace in one.
+    if (this.#guarded.size > 0 && value !== entry.value && (bytes <= LARGE_BYTES || this.#doubts.isResolving))
+      this.#guarded.delete(entry);
     this.#set(key, entry, value, bytes);
   }
 
@@ -449,19 +458,25 @@ export class StateTable implements StateStore {
     if (this.#unsaved.get(key) === value) this.#unsaved.set(key, copyOf(value));
     if (by === 'range' && this.#rangeBytes >= RANGE_SNAPSHOTS_BYTES) return;
     if (by === 'range') this.#rangeBytes += entry.bytes;
-    const snapshot = this.#recordRead(entry, value);
+    const read = this.#readOf(entry, value);
+    const { snapshot } = read;
+    this.#journal.push(read);
     entry.readStep = this.#step;
     if (earlier !== undefined) return;
     if (by === 'range' || snapshot.size > LARGE_ITEMS) this.#guarded.set(entry, snapshot);
     if (snapshot.size > LARGE_ITEMS) this.#large.set(value, snapshot);
   }
 
-  #recordRead(entry: Entry, value: object): ValueSnapshot {
+  #readOf(entry: Entry, value: object): Read {
+    if (this.#doubts.isResolving) return { entry, snapshot: new ValueSnapshot(value), origin: 'new' };
     const kept = this.isExact ? undefined : this.#kept.reuse(value);
-    const snapshot = kept ?? new ValueSnapshot(value);
-    this.#journal.push({ entry, snapshot, isKept: kept !== undefined });
-    if (kept === undefined && snapshot.size > LARGE_ITEMS) this.#kept.keep(value, snapshot, entry.bytes);
-    return snapshot;
+    if (kept !== undefined) return { entry, snapshot: kept, origin: 'kept' };
+    const recent = this.#recent.size === 0 ? undefined : this.#recent.get(value);
+    if (recent?.isOutdated === false) return { entry, snapshot: recent, origin: 'recent' };
+    const snapshot = new ValueSnapshot(value);
+    if (snapshot.size > LARGE_ITEMS) this.#kept.keep(value, snapshot, entry.bytes);
+    else if (snapshot.size > RECENT_ITEMS && this.#recent.size < RECENT_MAX) this.#recent.set(value, snapshot);
+    return { entry, snapshot, origin: 'new' };
   }
 
   #undo({ key, entry, value, bytes, step, isFirst }: Undo): void {

@@ -27,8 +27,8 @@ export class ValueSnapshot {
     }
   }
 
-  get objects(): Iterable<object> {
-    return this.#items.keys();
+  get contents(): Contents {
+    return this.#items;
   }
 
   get isOutdated(): boolean {
@@ -71,11 +71,22 @@ function itemsOf(object: object): readonly unknown[] | null {
   }
 }
 
-function hasItems(object: object, items: readonly unknown[]): boolean {
+export function hasItems(object: object, items: readonly unknown[]): boolean {
+  if (Object.getPrototypeOf(object) === Object.prototype) return hasFields(object as Fields, items);
   const now = Array.isArray(object) ? object : itemsOf(object);
   if (now?.length !== items.length) return false;
   for (let at = 0; at < items.length; at += 1) if (!Object.is(now[at], items[at])) return false;
   return true;
+}
+
+/** It allocates nothing, so a comparison is much cheaper than a snapshot. */
+function hasFields(object: Fields, items: readonly unknown[]): boolean {
+  let at = 0;
+  for (const name in object) {
+    if (name !== items[at] || !Object.is(object[name], items[at + 1])) return false;
+    at += 2;
+  }
+  return at === items.length;
 }
 
 export function setContents(object: object, items: readonly unknown[]): void {

@@ -147,6 +147,14 @@ function aggregateOf({ by, max, p, take, [OWN_AGGREGATE]: own }: AggregateRule):
 
 const NEED_NUMBERS = new Set<AggregateRule['by']>(['sum', 'min', 'max', 'mean', 'percentile']);
 
+/** Whether no object of an event's data gets into the state. */
+export function keepsOnlyNumbers(rules: AggregateRules): boolean {
+  return Object.values(rules).every(
+    ({ by, take, [OWN_AGGREGATE]: own }) =>
+      own === undefined && take === null && (by === 'count' || NEED_NUMBERS.has(by)),
+  );
+}
+
 export function hasPieces(rules: AggregateRules): boolean {
   return Object.values(rules).some(({ by }) => by === 'distinct' || by === 'percentile');
 }

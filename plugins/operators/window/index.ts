@@ -138,6 +138,7 @@ export default defineOperator({
       apply: (event, scope) => operator.apply(event, scope),
       tick: (scope) => operator.tick(scope),
       timed: operator.timed,
+      onlyReads: operator.onlyReads,
       countDue: (state, ms, max) => countDueWindows(state, ms, max) + ENDS.countDue(state, ms, max),
       keyOfEntry: (name) => groupOfFixed(name) ?? groupOfSession(name) ?? groupOfPiece(name),
       moves: WINDOW_MOVES,

@@ -19,7 +19,7 @@ import { DUE_MAX } from '../../../core/events/operators/time-index.ts';
 import type { TimedOperator } from '../../../core/events/operators/timed-operator.ts';
 import type { HeldItem } from '../../../core/hooks/operator.ts';
 import { type ChangeEffects, StateDefinition } from '../../../core/hooks/state-definition.ts';
-import { type AggregateRules, hasPieces } from './aggregates.ts';
+import { type AggregateRules, hasPieces, keepsOnlyNumbers } from './aggregates.ts';
 import { CHANGE_ENTRY, type Change, changeIn, type Layout, nextChange } from './changes.ts';
 import { overlapOf } from './grids.ts';
 import { holdsOf, timedWindows } from './outlook.ts';
@@ -50,6 +50,7 @@ export function layoutOf(options: WindowOptions): Layout {
 
 export class WindowOperator {
   readonly timed: TimedOperator;
+  readonly onlyReads: boolean;
   readonly #options: WindowOptions;
   readonly #layout: Layout;
   readonly #clock: EventClock;
@@ -74,6 +75,7 @@ export class WindowOperator {
     this.#storesPieces = hasPieces(layout.aggregates);
     // An event deletes more pieces than it can add, so a backlog frees them too.
     this.#sweepMax = DUE_MAX + (this.#storesPieces ? 3 * overlapOf(layout) * Object.keys(layout.aggregates).length : 0);
+    this.onlyReads = keepsOnlyNumbers(layout.aggregates);
     this.timed = timedWindows(this.#clock, layout, holds);
   }
 

@@ -110,7 +110,7 @@ export class NotedResults {
     for (let known = -1; faults.size > known; ) {
       const passed = new Map<string, readonly OperatorOutput[]>();
       known = faults.size;
-      state.tryOut(() => run(passed));
+      state.tryOut(() => state.exactly(() => run(passed)));
       for (const [name, outputs] of passed) {
         const fault = await this.#faultOf(outputs);
         if (fault !== null) faults.set(name, fault);
