@@ -73,7 +73,7 @@ export function inStep<Result>(name: string, call: () => Result): Result {
   } catch (cause) {
     if (cause instanceof StateFullError || cause instanceof InvariantViolation) throw cause;
     const error = new Error(`step ${name}: ${messageOf(cause)}`, { cause });
-    const { unavailable, retryAfterMs } = Object(cause) as Partial<UnavailableError>;
+    const { unavailable, retryAfterMs } = (cause ?? {}) as Partial<UnavailableError>;
     // A result waits for such a step (waiting-results.ts).
     const outage = unavailable === true && { unavailable, retryAfterMs };
     throw Object.assign(error, isError(cause) && { stack: cause.stack }, outage);
