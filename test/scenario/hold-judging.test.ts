@@ -102,6 +102,24 @@ t('a handler that reads the clock as its calls begin makes nothing late', async 
   assert.equal([closed(), await late()], [3, 0]);
 });
 
+for (const [place, operators] of Object.entries({ alone: [], 'behind an operator': [keeping({ all: [] })] })) {
+  t(`the first slow call of a handler that reads the clock before it waits is not late, ${place}`, async () => {
+    const callMs = ({ data }: CloudEvent) => Number(data);
+    const pipelines = [{ ...sender({ timeOf: (_, startedMs) => timeAt(startedMs), callMs }), operators }, counting()];
+    const call = async (data: number, seconds: number): Promise<void> => {
+      await topology.publish('raw', { type: 'rare', data, time: timeAt(clock.now() - 5) });
+      await playLive(seconds);
+    };
+    await open(pipelines);
+    await call(50, 2);
+    await call(6000, 9);
+    assert.equal([closed(), await late()], [5, 0]);
+    await restart(pipelines);
+    await call(20_000, 22);
+    assert.is(await late(), 0);
+  });
+}
+
 t('a backlog still holds if one time has only happened to be within its call', async () => {
   const timeOf = ({ time }: CloudEvent) => timeAt(Date.parse(time ?? '') + 100);
   await open([sender({ timeOf }), counting()]);

@@ -138,6 +138,8 @@ export class PendingEvent implements DueItem {
   joinedMs = 0;
   /** When its last attempt was handed to the runner. */
   started: Instant | null = null;
+  /** When a call for it has returned events, by the system clock. */
+  returnedMs: number | null = null;
   /** Increases along a queue. */
   sequence = 0;
   /** Null unless tenants or priorities decide the order. */

@@ -28,6 +28,9 @@ const SIGNS = [
   // An event had a time from within its call that no input had; had a time from outside its call.
   'own call',
   'outside call',
+  // A call has waited after it read the clock; has waited only before that.
+  'waits after',
+  'waits before',
   // A handler has given an event an earlier time than the results that it got, such as the start of a window.
   'backdated',
 ] as const;
@@ -36,6 +39,8 @@ export type Sign = (typeof SIGNS)[number];
 
 /** A time that was read from the clock is usually committed within this time. */
 const PRESENT_MS = 1000;
+/** A shorter part of a call may be only work, so it does not show where the call waits. */
+const WAIT_MS = 10;
 
 /** It is JSON. */
 export interface Learned {
@@ -52,6 +57,7 @@ export interface InputSpan {
 
 export interface Call {
   readonly startedMs: number;
+  readonly endedMs: number;
   isInputTime(timeMs: number): boolean;
 }
 
@@ -62,6 +68,8 @@ export class TimeHabits {
   #ageMs = 0;
   /** Whether the last telling event of this run had the present time. Null before the first one. */
   #isPresent: boolean | null = null;
+  /** Likewise, whether the last telling call has waited after it read the clock. */
+  #waitsAfter: boolean | null = null;
 
   get learned(): Learned {
     return { signs: SIGNS.filter((sign) => this.has(sign)), ageMs: this.#ageMs };
@@ -86,6 +94,11 @@ export class TimeHabits {
     if (this.has('outside call')) return false;
     const isUntimed = this.has('stamped') && !this.has('kept') && !this.has('changed');
     return this.has('own call') || isUntimed ? true : null;
+  }
+
+  /** Whether a running call may have read the clock long ago, because its slow work comes after that. */
+  get readsClockFirst(): boolean {
+    return this.#waitsAfter ?? (this.has('waits after') && !this.has('waits before'));
   }
 
   has(sign: Sign): boolean {
@@ -123,9 +136,13 @@ export class TimeHabits {
     if (!isWithin) return this.note('outside call');
     this.#noteAge(Math.floor((nowMs - timeMs) / 1000) * 1000);
     if (!this.has('own call') && !call.isInputTime(timeMs)) this.note('own call');
+    const waitsAfter = call.endedMs - timeMs >= WAIT_MS;
+    if (!waitsAfter && timeMs - call.startedMs < WAIT_MS) return;
+    this.#waitsAfter = waitsAfter;
+    this.note(waitsAfter ? 'waits after' : 'waits before');
   }
 
-  /** The earliest time that a running call is expected to emit. A call that hangs therefore holds little. */
+  /** The earliest time that a running call is expected to emit, unless it reads the clock first. So one that hangs holds little. */
   earliestOfCallMs(startedMs: number, nowMs: number): number {
     return Math.max(startedMs, nowMs - this.#ageMs - PRESENT_MS);
   }

@@ -448,6 +448,8 @@ export class Executor implements RunSource, CommitListener {
 
   /** Commits what a call has returned. An operator's tick has no events, so it learns of its commit through `onSettled`. */
   commitResult({ events, result, record, batch }: DoneOutcome, onSettled?: Commit['onSettled']): void {
+    const returnedMs = result.events?.length ? this.#options.seams.clock.now() : null;
+    for (const event of events) event.returnedMs = returnedMs;
     if (events[0]?.kind.isRetried === false && result.replies?.[0]?.error !== undefined)
       return this.#drop(events, 'rejected', result);
     const { unit, order } = this.#options.runner;

@@ -89,5 +89,6 @@ export function joined(results: readonly RepliedResult[]): RepliedResult {
 
 export interface HandlerCall {
   readonly startedMs: number;
+  readonly endedMs: number;
   readonly inputs: readonly { readonly event: { readonly time?: string | undefined } }[];
 }

@@ -84,13 +84,14 @@ function callOf(commit: Commit, causes: readonly PendingEvent[]): Call | null {
   const afterOperators = batchOf(commit)?.call;
   const startedMs = afterOperators?.startedMs ?? causes[0]?.started?.wallMs;
   if (startedMs === undefined) return null;
+  const endedMs = afterOperators?.endedMs ?? causes[0]?.returnedMs ?? startedMs;
   const inputs = () => afterOperators?.inputs ?? causes.map(({ delivery }) => delivery);
   let inputTimes: ReadonlySet<number> | undefined;
   const isInputTime = (timeMs: number): boolean => {
     inputTimes ??= new Set(inputs().map(({ event }) => Date.parse(event.time ?? '')));
     return inputTimes.has(timeMs);
   };
-  return { startedMs, isInputTime };
+  return { startedMs, endedMs, isInputTime };
 }
 
 function spanOf(inputs: readonly PendingEvent[], nowMs: number) {

@@ -34,6 +34,7 @@ export class BatchOutcomes {
     const startedMs = this.#parts.seams.clock.now();
     const handled = stage === null || passed.length === 0 ? nothing : await stage.run(passed);
     if (handled === null) return null;
+    const call = { startedMs, endedMs: this.#parts.seams.clock.now(), inputs: passed };
     const { result, letters, skipped, givenUp } = handled;
     this.#parts.clocks?.onHandled(passed, result.events ?? []);
     const bad = this.#parts.badResults.giveUp(output.badResults);
@@ -53,7 +54,7 @@ export class BatchOutcomes {
       },
       batch: {
         ...this.#blameOf(output),
-        call: result.events?.length ? { startedMs, inputs: passed } : undefined,
+        call: result.events?.length ? call : undefined,
         discarded: output.discarded,
         staged: this.#staged(output, tables, held, {
           inputs: output.inputs,

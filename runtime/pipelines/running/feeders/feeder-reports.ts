@@ -145,8 +145,10 @@ function callsMember(sink: Sink, partition: number, habits: TimeHabits): Pick<La
     sink.intake.scheduler.unfinished
       .eventsIn(partition, status)
       .reduce((first, { started }) => Math.min(first, started?.wallMs ?? Infinity), Infinity);
+  const startedMs = firstStartMs('running');
   // A tick may call the handler too, and has no event that says since when.
-  const runningMs = habits.earliestOfCallMs(sink.clocks?.isTicking ? -Infinity : firstStartMs('running'), nowMs);
+  const usualMs = habits.earliestOfCallMs(sink.clocks?.isTicking ? -Infinity : startedMs, nowMs);
+  const runningMs = habits.readsClockFirst ? Math.min(startedMs, usualMs) : usualMs;
   const earliestMs = Math.min(nowMs, runningMs, firstStartMs('committing'));
   return { calls: { nowMs, earliestMs, isProven: readsClock === true } };
 }
