@@ -37,9 +37,9 @@ const overdue = () => (topology.status().notices ?? []).filter(({ code }) => cod
 const late = async () => (await topology.statusOf('w')).discarded?.late ?? 0;
 
 /** Another writer publishes each second. */
-async function playLive(seconds: number, topic = 'a'): Promise<void> {
+async function playLive(seconds: number, topic = 'a', lagMs = 0): Promise<void> {
   for (let second = 0; second < seconds; second += 1) {
-    await topology.publish(topic, { type: 'live' });
+    await topology.publish(topic, { type: 'live', time: timeAt(clock.now() - lagMs) });
     await topology.advance(1000);
   }
 }
@@ -319,6 +319,28 @@ t('the notice comes if live events wait in the merge of a definition', async () 
   await topology.publish('raw', backlog(100));
   await playLive(13, 'b');
   assert.match(overdue()[0]?.detail ?? '', /in its merge, because pipeline sender has events left/);
+});
+
+for (const [waiter, pipelines, more] of [
+  ['hold', [counting()], {}],
+  ['merge', [], TWO_INPUTS],
+] as const) {
+  t(`the notice of the ${waiter} comes for a live source whose events are all a minute old`, async () => {
+    await open([sender(NOW), ...pipelines], more);
+    await topology.publish('raw', backlog(100));
+    await playLive(15, waiter === 'hold' ? 'a' : 'b', 60_000);
+    assert.match(overdue()[0]?.detail ?? '', 'pipeline sender has events left');
+  });
+}
+
+t('the notice comes once if old events keep passing the live ones in a merge, and ends with them', async () => {
+  await open([sender(KEPT)], TWO_INPUTS);
+  const old = backlog(60).map((event, n) => ({ ...event, type: 'rare', time: timeAt(clock.now() - 3_600_000 + n) }));
+  await topology.publish('raw', old);
+  await playLive(13, 'b');
+  assert.match(overdue()[0]?.detail ?? '', /in its merge, because pipeline sender has events left/);
+  await playLive(7, 'b');
+  assert.equal([overdue(), topology.lines.filter((line) => line.includes('in its merge')).length], [[], 1]);
 });
 
 const BACKLOGS = {

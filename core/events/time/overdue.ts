@@ -1,8 +1,8 @@
 /**
- * Decides whether the hold has kept a live result back for so long that the user has to hear of it. It changes no result.
+ * Decides whether the hold or a merge has kept a live result back for so long that the user has to hear of it. It changes no result.
  *
- * It compares a partition with what it was ten seconds ago. Old events are no live traffic, and a backlog that makes progress needs
- * no advice.
+ * It compares a partition with what it was ten seconds ago. Old events are no live traffic unless their delay is steady, and a
+ * backlog that makes progress needs no advice.
  */
 
 import type { Outlook } from '../operators/timed-operator.ts';
@@ -10,6 +10,8 @@ import type { Outlook } from '../operators/timed-operator.ts';
 export const OVERDUE_MS = 10_000;
 /** An event is live if it is no older than this when it arrives. */
 const LIVE_MS = 10_000;
+/** Older events are live too, if their delay varies by no more than this. */
+const STEADY_MS = 2000;
 /** A watermark that moves this many times as fast as the clock is catching up. */
 const CATCH_UP_FACTOR = 2;
 
@@ -30,7 +32,7 @@ export interface PartitionReading {
   readonly elapsedMs: number;
 }
 
-export function isLive(timeMs: number, arrivedMs: number): boolean {
+function isLive(timeMs: number, arrivedMs: number): boolean {
   return arrivedMs - timeMs <= LIVE_MS;
 }
 
@@ -49,9 +51,15 @@ export class OverdueWatch {
     this.#readings.push(reading);
     while (isOld(this.#readings[1])) this.#readings.shift();
     const [then = reading] = this.#readings;
-    if (!this.#isLive || !isOld(then) || getsOnlyBacklog(then, reading)) return false;
-    return reading.held.some((_, at) => isOverdue(then, reading, at));
+    const getsLive = (this.#isLive && !getsOnlyBacklog(then, reading)) || hasSteadyDelay(this.#readings);
+    return getsLive && isOld(then) && reading.held.some((_, at) => isOverdue(then, reading, at));
   }
+}
+
+/** A live source may deliver all its events with the same delay. */
+function hasSteadyDelay(readings: readonly PartitionReading[]): boolean {
+  const delays = readings.map(({ first, nowMs }) => nowMs - (first?.newestMs ?? -Infinity));
+  return Math.max(...delays) - Math.min(...delays) <= STEADY_MS;
 }
 
 /** Events come, but all of them are from before the wait. */
@@ -76,6 +84,41 @@ export function resultDueMs({ next, heldDueMs, pending }: Outlook): number {
 function unheldMs({ freeMs, idleMs, atMs, newestMs, outOfOrderMs }: Outlook, nowMs: number): number {
   const silentMs = nowMs - atMs;
   return silentMs >= (idleMs ?? Infinity) ? Math.max(freeMs, newestMs + silentMs - outOfOrderMs) : freeMs;
+}
+
+/** A partition of a merge's input. */
+interface WaitingQueue {
+  readonly next: number;
+  readonly end: number;
+  /** Of its first event. Infinity if it has none. */
+  readonly timeMs: number;
+}
+
+/** Finds live events that wait in a merge. The event whose turn it is may be old, and older ones may pass them all the time. */
+export class MergeWatch {
+  /** An event that was live when the merge first waited with it. */
+  #live: { readonly queue: WaitingQueue; readonly offset: number; readonly sinceMs: number } | null = null;
+  /** The sums of the offsets when the merge last moved. Events that arrive while it stands are live, whatever waits before them. */
+  #stand: { readonly next: number; readonly end: number; readonly sinceMs: number } | null = null;
+
+  /** Call it whenever the merge waits. @returns whether a live event has waited for long */
+  take(queues: readonly WaitingQueue[], { nowMs, elapsedMs: sinceMs }: Record<'nowMs' | 'elapsedMs', number>): boolean {
+    const sumOf = (offset: 'next' | 'end') => queues.reduce((sum, queue) => sum + queue[offset], 0);
+    const [next, end] = [sumOf('next'), sumOf('end')];
+    if (this.#stand?.next !== next) this.#stand = { next, end, sinceMs };
+    if (this.#live === null || this.#live.queue.next !== this.#live.offset) {
+      // An event of the future is not overdue, however long it waits.
+      const queue = queues.find(({ timeMs }) => timeMs <= nowMs && isLive(timeMs, nowMs));
+      this.#live = queue === undefined ? null : { queue, offset: queue.next, sinceMs };
+    }
+    const firstMs = Math.min(this.#live?.sinceMs ?? Infinity, end > this.#stand.end ? this.#stand.sinceMs : Infinity);
+    return sinceMs - firstMs >= OVERDUE_MS;
+  }
+
+  /** It has nothing to wait for, or is paused. */
+  onRest(): void {
+    this.#live = this.#stand = null;
+  }
 }
 
 /** For a clock that gets no events, because a merge keeps them: whether none of its open results is overdue by the system clock. */

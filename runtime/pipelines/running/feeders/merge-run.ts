@@ -25,6 +25,7 @@ import {
   takeAhead,
 } from '../../../../core/events/time/merge-order.ts';
 import type { MergePace } from '../../../../core/events/time/merge-pace.ts';
+import { MergeWatch } from '../../../../core/events/time/overdue.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { CheckpointedEvents } from '../../../../core/hooks/steps.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
@@ -47,12 +48,6 @@ export interface FeederWait {
   readonly signal: AbortSignal;
 }
 
-interface MergeWait {
-  readonly cause: string;
-  /** The time of the event that waits. -Infinity if the merge could not read it. */
-  readonly timeMs: number;
-}
-
 /** What a merge needs to know of the other pipelines. */
 export interface MergeHost {
   readonly topics: Topics;
@@ -67,7 +62,9 @@ export interface MergeHost {
   /** During a pause or an erase. */
   isSuspended(): boolean;
   /** Null: it waits no longer. */
-  onWait(wait: MergeWait | null): void;
+  onWait(cause: string | null): void;
+  /** After each pass: why live events have waited for long. Null if none has. */
+  onOverdue(cause: string | null): void;
   onStored(): void;
   /** The batch that is about to be stored has events of this input that come after later ones of another. */
   onLag(lag: InputLag): void;
@@ -93,9 +90,12 @@ export class MergeRun {
   readonly #removed: MergePosition['merged'];
   readonly #clearings = new Map<MergeInput, Clearing>();
   readonly #lags = new InputLags();
+  readonly #watch = new MergeWatch();
   #storedText: string;
   /** The positions without the batch that is on its way. Null if none is. */
   #beforeBatch: MergePosition['merged'] | null = null;
+  /** A new clearance shows it until it has found its own, so that the log does not get a second notice. */
+  #overdueCause: string | null = null;
   #isStale = false;
   #sleeps = 0;
 
@@ -141,11 +141,20 @@ export class MergeRun {
       await raceAbort(this.#look(), this.#signal);
       const wait = yield* this.#mergeAll();
       if (!this.#host.isSuspended()) yield* this.#store([]);
-      this.#host.onWait(wait);
+      this.#noteWait(wait);
       this.#sleeps += 1;
       const needsNoLook = wait === null && this.#host.seams.clock.isVirtual === true;
       await this.wakeups.after(count, needsNoLook ? Infinity : backoffMs(LOOKS, this.#sleeps), this.#signal);
     }
+  }
+
+  #noteWait(cause: string | null): void {
+    const { clock } = this.#host.seams;
+    const now = { nowMs: clock.now(), elapsedMs: clock.elapsedMs() };
+    if (cause === null) this.#watch.onRest();
+    this.#host.onWait(cause);
+    this.#overdueCause = cause !== null && this.#watch.take(this.#queues, now) ? cause : null;
+    this.#host.onOverdue(this.#overdueCause);
   }
 
   /** Step 3 of the clearances whose feeders are done. */
@@ -159,7 +168,7 @@ export class MergeRun {
   }
 
   /** @returns what its next event waits for, or null */
-  async *#mergeAll(): AsyncGenerator<CheckpointedEvents, MergeWait | null> {
+  async *#mergeAll(): AsyncGenerator<CheckpointedEvents, string | null> {
     const { clock } = this.#host.seams;
     while (!this.#host.isSuspended()) {
       if (this.#isStale) {
@@ -170,15 +179,12 @@ export class MergeRun {
       if (step.type === 'rest') break;
       if (step.type === 'clear') {
         const { inputs, timeMs, holdsEvents } = step;
-        const [wait = null] = inputs.map((input) => ({ cause: this.#clear(input, timeMs).cause, timeMs }));
+        const [wait = null] = inputs.map((input) => this.#clear(input, timeMs).cause);
         return holdsEvents ? wait : null;
       }
       if (step.type !== 'read') yield* this.#storeBatch();
       else if (!(await raceAbort(this.#read(step.input, step.queue), this.#signal)))
-        return {
-          cause: `topic ${step.input.name} has an open transaction in partition ${step.queue.partition}`,
-          timeMs: -Infinity,
-        };
+        return `topic ${step.input.name} has an open transaction in partition ${step.queue.partition}`;
       if (isTurnOver(clock)) await takeTurn(clock);
     }
     return null;
@@ -278,7 +284,7 @@ export class MergeRun {
     const known = this.#clearings.get(input);
     if (known !== undefined) return known;
     const ends = endsOf(this.#inputs);
-    const state = { cause: `topic ${input.name} is being written`, isDone: false };
+    const state = { cause: this.#overdueCause ?? `topic ${input.name} is being written`, isDone: false };
     const onWait = (cause: string): void => {
       state.cause = cause;
     };

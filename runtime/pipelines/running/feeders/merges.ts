@@ -13,7 +13,7 @@ import { notFedBy, type PoolFeeder, upstreamOf } from '../../../../core/events/p
 import { judgeFeeder, judgeSource, PASSED, type Verdict } from '../../../../core/events/time/feeder-verdict.ts';
 import type { InputLag } from '../../../../core/events/time/input-lags.ts';
 import { MergePace } from '../../../../core/events/time/merge-pace.ts';
-import { hasTimeLeft, isLive, OVERDUE_MS } from '../../../../core/events/time/overdue.ts';
+import { hasTimeLeft } from '../../../../core/events/time/overdue.ts';
 import { restampedFrom } from '../../../../core/events/time/survey.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { Generator } from '../../../../core/hooks/steps.ts';
@@ -73,7 +73,6 @@ export class Merges {
     await raceAbort(this.#feeders.askPools(), request.signal);
     let { seen } = mergePositionIn(request.checkpoint);
     const ended = new AbortController();
-    const onWait = this.#waitListener(config, ended.signal);
     const run: MergeRun = new MergeRun(request, {
       group: isMergedDefinition(config) ? config.storedName : null,
       topics: this.#host.services.topics,
@@ -84,7 +83,8 @@ export class Merges {
       readMoved: async () => movedInputsIn(await readCheckpoint(moved)),
       seenOutputs: () => (seen = this.#seenOutputs(config, seen)),
       isSuspended: () => this.#isSuspended || this.#host.byName.get(name)?.state !== 'running',
-      onWait,
+      onWait: (cause) => this.#feeders.waits.note(name, 'merge', cause),
+      onOverdue: this.#overdueListener(config, ended.signal),
       onStored: this.#progress.wake,
       onLag: (lag) => this.#tellReaders(config, lag),
     });
@@ -134,22 +134,15 @@ export class Merges {
     await this.#untilPassed(merge, isGone, { ...wait, timeMs: Infinity, idleMs: Infinity });
   }
 
-  /** It notes each wait, and raises a notice if that keeps live events from a window for long. */
-  #waitListener(config: PipelineConfig, signal: AbortSignal): MergeHost['onWait'] {
-    const { name } = config;
-    const { notices, seams } = this.#host.services;
-    const { waits } = this.#feeders;
-    /** Null while it does not wait. */
-    let isOfLiveEvent: boolean | null = null;
-    const notice = new OverdueNotice('merge', name, notices.until(signal), () => {
-      const pipeline = this.#host.byName.get(name);
-      const cause = isOfLiveEvent && pipeline ? waits.causeAfter(OVERDUE_MS, pipeline, 'merge') : null;
-      return cause !== null && this.#hasStarvedClock(config) ? cause : null;
-    });
-    return (wait) => {
-      waits.note(name, 'merge', wait?.cause ?? null);
-      isOfLiveEvent = wait && (isOfLiveEvent ?? isLive(wait.timeMs, seams.clock.now()));
-      if (wait !== null) notice.update();
+  /** It raises a notice if the merge keeps live events from a window for long. */
+  #overdueListener(config: PipelineConfig, signal: AbortSignal): MergeHost['onOverdue'] {
+    let lastCause: string | null = null;
+    const notice = new OverdueNotice('merge', config.name, this.#host.services.notices.until(signal), () =>
+      lastCause !== null && this.#hasStarvedClock(config) ? lastCause : null,
+    );
+    return (cause) => {
+      lastCause = cause;
+      if (cause !== null) notice.update();
     };
   }
 
