@@ -2,10 +2,12 @@
 
 import { pathToFileURL } from 'node:url';
 import { BUILT_IN_TYPES, type StepTypes, type TypeFlow } from '../../../../core/events/plan/type-flows.ts';
+import type { Clock } from '../../../../core/hooks/steps.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { builtInUrl } from '../plugins/built-in.ts';
-import { codeFiles, digestsFrom, type PluginSource } from '../plugins/plugin-code.ts';
-import { digestOf, programFiles } from '../plugins/source-files.ts';
+import { codeFiles, type PluginSource } from '../plugins/plugin-code.ts';
+import { digestOf, eachFile, programFiles, realUrl } from '../plugins/source-files.ts';
 import type { CheckedPipeline, CheckedStep } from './check-pipelines.ts';
 
 type LoadedStep = Pick<CheckedStep<unknown>, 'name' | 'options' | 'flow' | 'source'>;
@@ -26,39 +28,44 @@ function isBuiltIn(kind: 'operator' | 'handler', { name, source }: LoadedStep): 
 }
 
 /** It changes with the code and the options of the operators and the handler, but not with their folder. It may read files. */
-export function codeDigestOf({ config, operators, handler }: CheckedPipeline): string {
-  const code = [
-    ...operators.map((step) => (isBuiltIn('operator', step) ? [] : codeOf(step.source))),
-    handler === null || isBuiltIn('handler', handler.step) ? [] : codeOf(handler.step.source),
-  ];
+export async function codeDigestOf({ config, operators, handler }: CheckedPipeline, clock: Clock): Promise<string> {
+  const code = await Promise.all([
+    ...operators.map((step) => (isBuiltIn('operator', step) ? [] : codeOf(step.source, clock))),
+    handler === null || isBuiltIn('handler', handler.step) ? [] : codeOf(handler.step.source, clock),
+  ]);
   const settings = [...config.operators, config.handler].map((step) => [step?.use, textOf(step?.options)]);
   return digestOf(JSON.stringify([code, settings]));
 }
 
-function codeOf(source: PluginSource | undefined): readonly string[] {
+async function codeOf(source: PluginSource | undefined, clock: Clock): Promise<readonly string[]> {
   if (source === undefined) return [];
   const { code, inline, url } = source;
   if (code !== undefined) return Array.from(code.files.values(), digestOf).sort();
-  if (inline === undefined) return filesFrom(url);
+  if (inline === undefined) return await filesFrom(url, clock);
   const functions = (inline.functions ?? []).map(String);
   const { handlerFile: file } = inline;
   if (file !== undefined)
-    return [...functions, ...filesFrom(file.startsWith('file:') ? file : pathToFileURL(file).href)];
+    return [...functions, ...(await filesFrom(file.startsWith('file:') ? file : pathToFileURL(file).href, clock))];
   // Nothing says which module has defined it, or what its functions call.
-  return [...functions, ...programDigests(), ...[...codeFiles().values()].sort()];
+  const ofPlugins = [...codeFiles().values()].sort();
+  return [...functions, ...(await programDigests(clock)).flat(), ...ofPlugins];
 }
 
-let ofProgram: readonly string[] | undefined;
+let ofProgram: Promise<readonly (readonly string[])[]> | undefined;
 
-function programDigests(): readonly string[] {
-  ofProgram ??= programFiles().flatMap((path) => filesFrom(pathToFileURL(path).href));
+function programDigests(clock: Clock): Promise<readonly (readonly string[])[]> {
+  ofProgram ??= Promise.all(programFiles().map((path) => filesFrom(pathToFileURL(path).href, clock)));
   return ofProgram;
 }
 
-function filesFrom(url: string): readonly string[] {
-  return digestsFrom(url)
-    .map(([, digest]) => digest)
-    .sort();
+/** A program may have thousands of files, and already serves requests. */
+async function filesFrom(url: string, clock: Clock): Promise<readonly string[]> {
+  const digests: string[] = [];
+  for (const [, { digest }] of eachFile(realUrl(url))) {
+    digests.push(digest);
+    if (isTurnOver(clock)) await takeTurn(clock);
+  }
+  return digests.sort();
 }
 
 function textOf(options: unknown): string {

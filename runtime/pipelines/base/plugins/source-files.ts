@@ -26,18 +26,23 @@ const DYNAMIC_IMPORT = /\bimport\s*\(/g;
 const SCRIPT = /\.(?:[cm]?[jt]s|[jt]sx)$/;
 
 export function readFiles(entry: string): SourceFiles {
-  const files = new Map<string, SourceFile>();
+  return new Map(eachFile(entry));
+}
+
+/** Reads one file for each step, so a caller can pause between them. */
+export function* eachFile(entry: string): Generator<readonly [url: string, file: SourceFile]> {
+  const seen = new Set<string>();
   // Most files are imported by several others.
   const real = new Map<string, string>();
   const waiting = [entry];
   for (let url = waiting.pop(); url !== undefined; url = waiting.pop()) {
-    if (files.has(url)) continue;
+    if (seen.has(url)) continue;
+    seen.add(url);
     const content = contentOf(url);
     const imports = SCRIPT.test(url) ? importsIn(textOf(content), url, real) : [];
-    files.set(url, { content: shared(content), digest: digestOf(content), imports });
+    yield [url, { content: shared(content), digest: digestOf(content), imports }];
     waiting.push(...imports);
   }
-  return files;
 }
 
 /** The files that a module may load, itself last. It leaves out those that `isSkipped` selects, and what only they import. */

@@ -14,7 +14,7 @@ import type { FeedersHost } from './host.ts';
 interface LearnedTimesOptions {
   readonly storedName: string;
   readonly emissions: Emissions;
-  readonly codeDigest: () => string;
+  readonly codeDigest: () => Promise<string>;
   readonly services: FeedersHost['services'];
   readonly warn: (text: string) => void;
 }
@@ -23,7 +23,7 @@ export class LearnedTimes {
   readonly #options: LearnedTimesOptions;
   readonly #path: string;
   #loading: Promise<void> | null = null;
-  #digest: string | null = null;
+  #code: string | null = null;
   /** The version of the emissions that needs no write. */
   #savedVersion = 0;
   #isSaving = false;
@@ -43,7 +43,9 @@ export class LearnedTimes {
   }
 
   async #load(): Promise<void> {
-    const { emissions, services } = this.#options;
+    const { emissions, services, codeDigest } = this.#options;
+    // Not at the first write, which may be days later: a deploy may have replaced the files by then.
+    this.#code ??= await codeDigest();
     const stored = this.#topicsIn(jsonIn((await services.znodes.read(this.#path))?.data ?? null));
     const known = Object.entries(stored).map(([topic, learned]) => ({ habits: emissions.to(topic).habits, learned }));
     const hasOwn = emissions.version > 0;
@@ -82,11 +84,6 @@ export class LearnedTimes {
   /** Empty if it is about other code. */
   #topicsIn(stored: unknown): Readonly<Record<string, unknown>> {
     const { code, topics } = propertiesOf(stored);
-    return code !== undefined && code === this.#code ? propertiesOf(topics) : {};
-  }
-
-  get #code(): string {
-    this.#digest ??= this.#options.codeDigest();
-    return this.#digest;
+    return code === this.#code ? propertiesOf(topics) : {};
   }
 }

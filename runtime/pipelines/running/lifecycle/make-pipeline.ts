@@ -502,7 +502,7 @@ async function makeSink(
     areTasksPaused: () => services.pauses.has(storedName, { only: 'tasks' }),
     timeline: new TimelineWriter(services.timeline, store),
     limiters: services.limiters,
-    codeDigest: checked.handler === null ? undefined : () => codeDigestOf(checked),
+    codeDigest: checked.handler === null ? undefined : () => codeDigestOf(checked, seams.clock),
     hooks,
     seams,
   });

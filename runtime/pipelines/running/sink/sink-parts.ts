@@ -61,7 +61,7 @@ export interface SinkOptions extends StartGateOptions {
   readonly timeline: TimelineWriter;
   readonly hooks: HookTable;
   /** Absent without a handler. */
-  readonly codeDigest?: (() => string) | undefined;
+  readonly codeDigest?: (() => Promise<string>) | undefined;
 }
 
 /** What most parts of a sink need. */
