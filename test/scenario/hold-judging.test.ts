@@ -115,10 +115,23 @@ for (const [place, operators] of Object.entries({ alone: [], 'behind an operator
     await call(6000, 9);
     assert.equal([closed(), await late()], [5, 0]);
     await restart(pipelines);
+    await call(7000, 9);
+    for (const ms of [50, 50]) await call(ms, 1);
     await call(20_000, 22);
     assert.is(await late(), 0);
   });
 }
+
+t('a call that hangs does not hold for long, if only one has seemed to wait after it read the clock', async () => {
+  const callMs = ({ type }: CloudEvent) => (type === 'rare' ? 50 : 1_000_000);
+  await open([sender({ timeOf: (_, startedMs) => timeAt(startedMs), callMs }), counting()]);
+  await topology.publish(
+    'raw',
+    [{ type: 'rare' }, ...backlog(1)].map((event) => ({ ...event, time: timeAt(clock.now() - 5) })),
+  );
+  await playLive(20);
+  assert.ok(closed() >= 2);
+});
 
 t('a backlog still holds if one time has only happened to be within its call', async () => {
   const timeOf = ({ time }: CloudEvent) => timeAt(Date.parse(time ?? '') + 100);

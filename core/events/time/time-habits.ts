@@ -41,6 +41,9 @@ export type Sign = (typeof SIGNS)[number];
 const PRESENT_MS = 1000;
 /** A shorter part of a call may be only work, so it does not show where the call waits. */
 const WAIT_MS = 10;
+/** On a busy machine, any call may seem to wait. So a running call holds only briefly until this many in a row have waited. */
+const SURE_CALLS = 3;
+const UNSURE_PATIENCE_MS = 8000;
 
 /** It is JSON. */
 export interface Learned {
@@ -70,6 +73,8 @@ export class TimeHabits {
   #isPresent: boolean | null = null;
   /** Likewise, whether the last telling call has waited after it read the clock. */
   #waitsAfter: boolean | null = null;
+  /** How many of the last calls have, and when the last one ended. Calls that end together may share one pause of the process. */
+  #inRow = { count: 0, endedMs: -Infinity };
 
   get learned(): Learned {
     return { signs: SIGNS.filter((sign) => this.has(sign)), ageMs: this.#ageMs };
@@ -96,9 +101,10 @@ export class TimeHabits {
     return this.has('own call') || isUntimed ? true : null;
   }
 
-  /** Whether a running call may have read the clock long ago, because its slow work comes after that. */
-  get readsClockFirst(): boolean {
-    return this.#waitsAfter ?? (this.has('waits after') && !this.has('waits before'));
+  /** For how long a running call holds, if the handler reads the clock before its slow work. Otherwise 0. */
+  get patienceMs(): number {
+    if (this.#inRow.count >= SURE_CALLS) return Infinity;
+    return (this.#waitsAfter ?? (this.has('waits after') && !this.has('waits before'))) ? UNSURE_PATIENCE_MS : 0;
   }
 
   has(sign: Sign): boolean {
@@ -136,15 +142,21 @@ export class TimeHabits {
     if (!isWithin) return this.note('outside call');
     this.#noteAge(Math.floor((nowMs - timeMs) / 1000) * 1000);
     if (!this.has('own call') && !call.isInputTime(timeMs)) this.note('own call');
-    const waitsAfter = call.endedMs - timeMs >= WAIT_MS;
-    if (!waitsAfter && timeMs - call.startedMs < WAIT_MS) return;
-    this.#waitsAfter = waitsAfter;
-    this.note(waitsAfter ? 'waits after' : 'waits before');
+    this.#noteWait(timeMs, call);
   }
 
-  /** The earliest time that a running call is expected to emit, unless it reads the clock first. So one that hangs holds little. */
+  /** The earliest time that a running call is expected to emit, apart from `patienceMs`. So one that hangs holds little. */
   earliestOfCallMs(startedMs: number, nowMs: number): number {
     return Math.max(startedMs, nowMs - this.#ageMs - PRESENT_MS);
+  }
+
+  #noteWait(timeMs: number, { startedMs, endedMs }: Call): void {
+    const waitsAfter = endedMs - timeMs >= WAIT_MS;
+    if (!waitsAfter) this.#inRow.count = 0;
+    else if (endedMs - this.#inRow.endedMs >= WAIT_MS) this.#inRow = { count: this.#inRow.count + 1, endedMs };
+    if (!waitsAfter && timeMs - startedMs < WAIT_MS) return;
+    this.#waitsAfter = waitsAfter;
+    this.note(waitsAfter ? 'waits after' : 'waits before');
   }
 
   #noteAge(ageMs: number): void {

@@ -148,7 +148,7 @@ function callsMember(sink: Sink, partition: number, habits: TimeHabits): Pick<La
   const startedMs = firstStartMs('running');
   // A tick may call the handler too, and has no event that says since when.
   const usualMs = habits.earliestOfCallMs(sink.clocks?.isTicking ? -Infinity : startedMs, nowMs);
-  const runningMs = habits.readsClockFirst ? Math.min(startedMs, usualMs) : usualMs;
+  const runningMs = Math.min(usualMs, Math.max(startedMs, nowMs - habits.patienceMs));
   const earliestMs = Math.min(nowMs, runningMs, firstStartMs('committing'));
   return { calls: { nowMs, earliestMs, isProven: readsClock === true } };
 }
