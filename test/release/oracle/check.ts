@@ -7,6 +7,8 @@ const USUAL_SEEDS = 4;
 /** Further failures get only their command. */
 const DESCRIBED_FAILURES = 3;
 const PROGRESS_SEEDS = 20;
+/** A seed waits for its apps for half of its time, so a long run plays two at once. */
+const AT_ONCE = 2;
 
 interface Builds {
   readonly release: string;
@@ -26,19 +28,31 @@ export async function checkOracle(
   { seeds: length = USUAL_SEEDS, seed: only }: Seeds,
 ): Promise<boolean> {
   const seeds = only === undefined ? Array.from({ length }, (_, at) => at + 1) : [only];
-  const oracle = new Oracle(builds);
-  let failed = 0;
-  for (const seed of seeds) {
-    const problem = await oracle.check(seed);
-    if (problem.length > 0) {
-      failed += 1;
-      console.log([`FAIL  oracle, seed ${seed}`, ...(failed <= DESCRIBED_FAILURES ? problem : [])].join('\n  | '));
-      console.log(`to repeat it: ${builds.repeat} oracle --seed ${seed}`);
+  const oracles = Array.from({ length: seeds.length > USUAL_SEEDS ? AT_ONCE : 1 }, () => new Oracle(builds));
+  const unplayed = seeds.values();
+  let [played, failed] = [0, 0];
+  const play = async (oracle: Oracle): Promise<void> => {
+    for (const seed of unplayed) {
+      const problem = await oracle.check(seed);
+      played += 1;
+      if (problem.length > 0) {
+        failed += 1;
+        console.log([`FAIL  oracle, seed ${seed}`, ...(failed <= DESCRIBED_FAILURES ? problem : [])].join('\n  | '));
+        console.log(`to repeat it: ${builds.repeat} oracle --seed ${seed}`);
+      }
+      if (played % PROGRESS_SEEDS === 0 && played < length) console.log(`      oracle: ${played} of ${length} seeds`);
     }
-    if (seed % PROGRESS_SEEDS === 0 && seed < seeds.length) console.log(`      oracle: ${seed} of ${length} seeds`);
-  }
-  await oracle.close();
-  const counts = Array.from(oracle.counts, ([kind, count]) => `, ${count} ${kind}s`).join('');
+    await oracle.close();
+  };
+  await Promise.all(oracles.map(play));
+  const counts = countsText(oracles);
   console.log(`${failed === 0 ? 'ok  ' : 'FAIL'}  oracle  (${seeds.length} seeds, ${failed} failed${counts})`);
   return failed === 0;
+}
+
+function countsText(oracles: readonly Oracle[]): string {
+  const sums = new Map<string, number>();
+  for (const [kind, count] of oracles.flatMap(({ counts }) => [...counts]))
+    sums.set(kind, count + (sums.get(kind) ?? 0));
+  return Array.from(sums, ([kind, count]) => `, ${count} ${kind}s`).join('');
 }

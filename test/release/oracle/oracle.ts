@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { cpSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
-import { describe, describeDefinition, differencesIn, type Seen } from './differences.ts';
+import { describe, describeDefinition, differencesIn, type Seen } from './comparison.ts';
 import { INTENDED } from './intended.ts';
 import type { Observation } from './observations.ts';
 import { type Plan, planOf } from './plan.ts';

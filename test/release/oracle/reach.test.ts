@@ -14,7 +14,7 @@ import type {
   WindowOptions,
 } from '../../../plugins/streams/types.ts';
 import { assert, suite } from '../../support/suite.ts';
-import { describe, differencesIn } from './differences.ts';
+import { describe, differencesIn } from './comparison.ts';
 import { FAILURES, functionsFor } from './functions.ts';
 import { INTENDED, type Intended } from './intended.ts';
 import type { Observation } from './observations.ts';
