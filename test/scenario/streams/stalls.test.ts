@@ -1,5 +1,6 @@
 /** No single value or burst of results jams a definition, and no result is lost to another with its id. */
 
+import { definePlugin } from '../../../core/hooks/index.ts';
 import { definePipeline, type Stream } from '../../../plugins/streams/index.ts';
 import { type TestTopology, testTopology } from '../../../runtime/app/testing.ts';
 import { assert, suite } from '../../support/suite.ts';
@@ -123,6 +124,30 @@ t('timers that set each other for the same time end in a dead letter', async () 
   await topology.publish(numbers, [at(0, 'a', 1001), at(0, 'b', 600), at(0, 'b', 600), at(1, 'a', 1)]);
   assert.equal(values(), [0, 0, 0]);
   assert.match(failures().join(), /^step process: timer ping sets timer pong to no later time, as 1000 [^,]*$/);
+});
+
+t('a batch ends early if its outputs are large, so that a backlog of totals does not fill the heap', async () => {
+  const sizes: number[] = [];
+  const batches = definePlugin({
+    name: 'batches',
+    apply: ({ hooks }) => hooks.handled.tap((events) => void sizes.push(events.length)),
+  });
+  const totals = definePipeline('totals', (from) =>
+    from(numbers)
+      .scan((total, value) => ({ ...total, sum: total.sum + value }), { sum: 0, text: 'x'.repeat(500_000) })
+      .to('out'),
+  );
+  topology = await testTopology({ handlers: [totals], plugins: [batches] });
+  await topology.publish(
+    numbers,
+    Array.from({ length: 40 }, (_, second) => at(second, 'a', 1)),
+  );
+  assert.equal(
+    values().map((total) => (total as { sum: number }).sum),
+    Array.from({ length: 40 }, (_, count) => count + 1),
+  );
+  // The later ones may share a commit.
+  assert.is(sizes[0], 17);
 });
 
 t.run();

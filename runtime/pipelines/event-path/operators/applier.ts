@@ -4,6 +4,7 @@ import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { addCounts } from '../../../../core/events/operators/discard-rate.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { StateFullError } from '../../../../core/events/operators/state-table.ts';
+import { bytesOf } from '../../../../core/events/operators/state-values.ts';
 import { UnclearStateError } from '../../../../core/events/operators/unclear-state.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import { asRequest, type Reply } from '../../../../core/events/results/reply.ts';
@@ -73,6 +74,7 @@ export class Applier {
       }
       if (outputs.length > 0 || changedKeys > 0) this.#take(outputs, options);
       output.changedKeys += changedKeys;
+      if (this.#parts.chain.inner !== undefined) for (const { event } of outputs) output.bytes += bytesOf(event.data);
       if (replyId !== undefined && !outputs.some(isPassed)) output.replies.push(filtered(replyId, outputs));
       output.withoutRow += this.#parts.misses.count;
       addCounts(output.inputs, this.#parts.chain.inputs);

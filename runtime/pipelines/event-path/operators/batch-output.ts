@@ -21,6 +21,8 @@ export interface BatchOutput {
   readonly states: Map<number, PartitionState>;
   /** In all of those states. */
   changedKeys: number;
+  /** The memory that a definition's outputs take. Each has its own copy of its value, such as a total. */
+  bytes: number;
   readonly emitted: EmittedEvent[];
   /** Events for the handler. */
   readonly passed: Delivery[];
@@ -37,6 +39,7 @@ export function emptyOutput(results?: NotedResults): BatchOutput {
     results,
     states: new Map(),
     changedKeys: 0,
+    bytes: 0,
     emitted: [],
     passed: [],
     replies: [],

@@ -3,7 +3,8 @@
  *
  * An event that makes an operator throw is not retried. Usually its batch gives it up (failed-events.ts). Otherwise the later events of its
  * partition move to the next batch, so that none overtakes it.
- * Bound: a batch ends before the event that would bring it above `changesMax` outputs and changed keys.
+ * Bound: a batch ends before the event that would bring it above `changesMax` outputs and changed keys, and after the one that brings
+ * its outputs to `BYTES_MAX`.
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
@@ -19,6 +20,8 @@ import { type BatchOutput, emptyOutput } from './batch-output.ts';
 import { FAILED_MAX, failureIn, stepOf } from './failed-events.ts';
 import { pastOperators } from './handler-stage.ts';
 import { prepareTime, type RunnerParts, statesOf } from './runner-parts.ts';
+
+const BYTES_MAX = 8 << 20;
 
 interface AppliedBatch {
   readonly done: readonly PendingEvent[];
@@ -116,7 +119,7 @@ export class Batches {
         if (typeof outcome === 'string') left.push(pending);
         else failed.push(failedOutcome(pending, outcome));
       }
-      if (outcome === 'no room' || output.failed.size === FAILED_MAX)
+      if (outcome === 'no room' || output.failed.size === FAILED_MAX || output.bytes >= BYTES_MAX)
         for (const partition of states.keys()) halted.add(partition);
     }
     return { done, left, failed, output };
