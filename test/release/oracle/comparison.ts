@@ -63,7 +63,7 @@ function linesOf(plan: Plan, seen: readonly Observation[], intended: readonly In
     const lines = subjects.get(name) ?? [];
     lines.push({ move: one.move, text: JSON.stringify(Object.fromEntries(fields.sort(([a], [b]) => order(a, b)))) });
     subjects.set(name, lines);
-    if (one.isUnordered) unordered.add(lines);
+    if (one.isUnordered || free.includes('order')) unordered.add(lines);
   }
   for (const lines of unordered) lines.sort((a, b) => a.move - b.move || order(a.text, b.text));
   return subjects;

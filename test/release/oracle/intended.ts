@@ -5,8 +5,8 @@ import type { Definition } from './plan.ts';
 
 export type Intended = readonly [
   where: (definition: Definition, observation: Observation) => boolean,
-  /** The fields that may differ there. With `all`, such observations are not compared. */
-  fields: readonly string[] | 'all',
+  /** The fields that may differ there. With `all`, such observations are not compared, and with `order`, only that may differ. */
+  fields: readonly string[] | 'all' | 'order',
   reason: string,
 ];
 
@@ -19,6 +19,8 @@ const mergedLetters: Where = ({ isMerged }, { kind }) => isMerged && kind === 'd
 const retimedLetters: Where = (definition, seen) =>
   mergedLetters(definition, seen) &&
   definition.inputs.some(({ topic, hasOwnTime }) => hasOwnTime && String(seen.fields.id).startsWith(`${topic}.`));
+const keylessBesideRows: Where = ({ steps }, { kind, fields }) =>
+  kind === 'discard' && fields.discardcause === 'no-key' && steps.some(({ calls: [[method]] }) => method === 'lookup');
 
 export const INTENDED: readonly Intended[] = [
   [events, ['emitid'], 'it names a commit, which depends on the batches'],
@@ -26,4 +28,5 @@ export const INTENDED: readonly Intended[] = [
   [letters, ['streaminput', 'streamtime', 'streamrank', 'streamresume', 'streamtimer'], "the engine's own notes"],
   [mergedLetters, ['place'], 'a letter may name the input, and not the merged copy'],
   [retimedLetters, ['time'], "the merged copy has the value's time in place of the event's"],
+  [keylessBesideRows, 'order', "a table's rows are read ahead of the other inputs"],
 ];

@@ -90,7 +90,13 @@ function drawDefinition(dice: Prng, name: string): Definition {
   });
   const definition = { name, unitMs, inputs, steps, settings, keeps, isMerged, isSpread, blocks };
   const hasClock = keeps || steps.some(({ calls: [[method]] }) => WITH_STATE.includes(method));
-  return { ...definition, ...(idles ? idleStory(rounds) : drawStory(dice, { ...definition, hasClock }, rounds)) };
+  const story = idles ? idleStory(rounds) : drawStory(dice, { ...definition, hasClock }, rounds);
+  return { ...definition, ...story, settings: story.backlog?.isBegun ? withoutLettersTopic(settings) : settings };
+}
+
+/** With such a topic, `deadLetters` lists only those since the start. The list would show when the restart has cut the backlog. */
+function withoutLettersTopic({ handling: { deadLetter: _, ...handling }, ...others }: Definition['settings']) {
+  return { ...others, handling };
 }
 
 const WITH_STATE = ['scan', 'dedupe', 'window', 'join', 'lookup', 'combineLatest', 'process'];
