@@ -54,7 +54,8 @@ function kept<Event extends Pick<StreamEvent, 'key'>>(events: readonly Event[] =
 /** The log names the first event of each cause that an operator discards. A pipeline's later names begin with its first one. */
 export function wrongDiscardsIn({ warnings }: History, { sources }: Graph): string[] {
   const mayBeLate = (text: string): boolean =>
-    text.includes('(late)') && sources.some((one) => one.hasStragglers && text.startsWith(`[${one.topic}`));
+    /discards events (\(late\)|that are later still)/.test(text) &&
+    sources.some((one) => one.hasStragglers && text.startsWith(`[${one.topic}`));
   return warnings.map(({ text }) => text).filter((text) => text.includes('discards events') && !mayBeLate(text));
 }
 
