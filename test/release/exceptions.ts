@@ -28,9 +28,21 @@ export interface IntendedDelay {
 const UNFILTERED = ['tumbling', 'patient', 'hopping', 'session', 'join'] as const;
 const HELD = [...UNFILTERED, 'filtered', 'filtered-join'] as const;
 
+/** The module that they share with the main program has no state. Today's versions give it some. */
+const WITH_SHARED_INDEX = [
+  'a module keeps its instance if the main program imports it by a subpath import',
+  'a module keeps its instance if the main program imports it through a linked package',
+  'a module keeps its instance if the main program imports it with a dynamic import',
+  'imports of a step that must not run twice keep their instances, and all others get the edit',
+  'imports of an rc file that must not run twice keep their instances, and all others get the edit',
+];
+
 /** What has changed between a release and the next one. The comparison with an earlier release allows it too. */
 export const EXCEPTIONS: Readonly<Record<Version, readonly (Exception | Correction | IntendedDelay)[]>> = {
-  '0.1.2': [],
+  '0.1.2': WITH_SHARED_INDEX.map((title) => ({
+    what: `programs/reload of modules: ${title}`,
+    reason: 'a corrected wrong result: an edit passes through a module that only exports another one again',
+  })),
   '0.1.1': [
     {
       live: ['beside-no-declared-mail-yet'],
