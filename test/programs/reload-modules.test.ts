@@ -308,9 +308,9 @@ t('a reload is refused if an edited module waits for a late server whose port is
     'word.mjs': serving('one'),
     'h.mjs': `${passing()} export default ${pluginReplying('word')};`,
   };
-  const [refused, mended] = await deploy(files, [{ 'word.mjs': serving('two') }, { 'word.mjs': saying('three') }]);
+  const [refused, fixed] = await deploy(files, [{ 'word.mjs': serving('two') }, { 'word.mjs': saying('three') }]);
   assert.match(refused?.error ?? '', /EADDRINUSE.*restart the process/);
-  assert.equal([refused?.reply, mended?.reply], ['one', 'three']);
+  assert.equal([refused?.reply, fixed?.reply], ['one', 'three']);
 });
 
 t('an index module keeps its instance if the main program has added to its exports', async () => {
