@@ -9,6 +9,7 @@ import {
   NonRetryableError,
   type StepRecipe,
 } from 'threadkeeper/plugin';
+import { DELETION_MS, type KeptState, wins } from '../../core/events/state/kept-values.ts';
 import type { Graph, Source } from './graph.ts';
 import { rankOf } from './step.ts';
 import { INPUT_MARK, type SourcePlan, TIME_MARK, withoutRecord } from './steps/from.ts';
@@ -54,15 +55,8 @@ function retimed(event: CloudEvent, read: CloudEvent | null): CloudEvent | null 
   return Object.assign(withoutRecord(event), times);
 }
 
-interface Kept {
-  readonly value: unknown;
-  /** Null: `setState` has written it, and any value replaces it. */
-  readonly rankMs: number | null;
-}
-
 /** The entry with the rank of a key's last `null`, and the timer that removes it. */
 const DELETED = 'deleted';
-const DELETED_MS = 86_400_000;
 
 export const KEEP_RECIPE: StepRecipe<Handler> = {
   state: true,
@@ -71,12 +65,12 @@ export const KEEP_RECIPE: StepRecipe<Handler> = {
   defaults: { threads: 0 },
   view: {
     listsOnlyStates: true,
-    show: (state) => (state as Kept).value,
+    show: (state) => (state as KeptState).value,
     store: (value) => ({ state: value === null ? null : { value, rankMs: null } }),
   },
   create: () => ({
     handle(event, { state, entries }: Handling & KeyAccess) {
-      if (state !== undefined) return changeOf(event, (state as Kept).rankMs);
+      if (state !== undefined) return changeOf(event, (state as KeptState).rankMs);
       return entries.get<number>(DELETED).then((deletedMs) => changeOf(event, deletedMs ?? null));
     },
     onTimer: () => ({ entries: { [DELETED]: null } }),
@@ -86,9 +80,9 @@ export const KEEP_RECIPE: StepRecipe<Handler> = {
 /** @param latestMs  the rank of the key's value, or of its deletion */
 function changeOf(event: CloudEvent, latestMs: number | null) {
   const [value = null, rankMs] = [event.data, rankOf(event)];
-  if (rankMs < (latestMs ?? rankMs)) return {};
-  if (value !== null) return { state: { value, rankMs } satisfies Kept };
+  if (!wins(rankMs, latestMs)) return {};
+  if (value !== null) return { state: { value, rankMs } satisfies KeptState };
   // An expiry outranks all values, also those to come.
   if (rankMs === Infinity) return { state: null };
-  return { state: null, entries: { [DELETED]: rankMs }, timers: { [DELETED]: { afterMs: DELETED_MS } } };
+  return { state: null, entries: { [DELETED]: rankMs }, timers: { [DELETED]: { afterMs: DELETION_MS } } };
 }

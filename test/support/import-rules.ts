@@ -144,6 +144,7 @@ const OF_OPERATORS = [
 
 /** A definition is one operator that runs others, so it needs more of the engine than they do. */
 const OF_STREAMS = [
+  'core/events/state/kept-values.ts',
   'core/events/envelope/carried-record.ts',
   'core/events/envelope/json-change.ts',
   'core/events/notices/remarks.ts',

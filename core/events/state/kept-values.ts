@@ -1,0 +1,70 @@
+/**
+ * What `keep` stores in its pipeline's store of keys, and the rule that says which value wins.
+ *
+ *     key record   <stored key>            its state is { value, rankMs }
+ *     note         d/<JSON stored key>/    the rank of the key's last deletion, for a day
+ *     note         e/<JSON stored key>/…   the key's entries are its results of earlier windows
+ *
+ * The stored key of the unnamed table is the user's key. That of a named table is `<lead><table>/<key>`, where the lead sorts after
+ * every page of keys. A user's key that begins with the lead is stored as one of the table '', so no two keys collide.
+ */
+
+import { keyRecordText } from './key-record.ts';
+import { keyNoteRange, type StoreRecord } from './record-format.ts';
+
+/** For so long, a deletion keeps older values out. */
+export const DELETION_MS = 86_400_000;
+/** The rank of a deletion by `ttlMs`. It outranks every value, and keeps out none of those that follow. */
+export const EXPIRY_RANK = Infinity;
+
+const TABLE_LEAD = '\uffff'.repeat(4);
+const BEFORE_RANK = ',"rankMs":';
+
+export interface KeptState {
+  readonly value: unknown;
+  /** Null: `setState` has written it, and any value replaces it. */
+  readonly rankMs: number | null;
+}
+
+/** @param table  '' for the unnamed one */
+export function storedKeyOf(table: string, key: string): string {
+  return table === '' && !key.startsWith(TABLE_LEAD) ? key : `${TABLE_LEAD}${table}/${key}`;
+}
+
+/** Undoes `storedKeyOf`. */
+export function placeOfKey(stored: string): { readonly table: string; readonly key: string } {
+  if (!stored.startsWith(TABLE_LEAD)) return { table: '', key: stored };
+  const slash = stored.indexOf('/');
+  return { table: stored.slice(TABLE_LEAD.length, slash), key: stored.slice(slash + 1) };
+}
+
+/** The text of a key record. Null deletes it. @throws RangeError if it is too large */
+export function keptText({ value, rankMs }: KeptState): string | null {
+  return value === null ? null : keyRecordText({ state: { value, rankMs }, timers: [], dead: [] });
+}
+
+/** The rank in such a text, without parsing its value. */
+export function rankIn(text: string): number | null {
+  const rankMs = Number.parseFloat(text.slice(text.lastIndexOf(BEFORE_RANK) + BEFORE_RANK.length));
+  return Number.isNaN(rankMs) ? null : rankMs;
+}
+
+export function deletionNameOf(storedKey: string): string {
+  return keyNoteRange('d', storedKey).from;
+}
+
+/** @param expiresMs  in wall time */
+export function deletionNote(
+  { partition, key }: { readonly partition: number; readonly key: string },
+  { rankMs, expiresMs }: { readonly rankMs: number; readonly expiresMs: number },
+): StoreRecord {
+  return { type: 'note', partition, name: deletionNameOf(key), text: String(rankMs), expiresMs };
+}
+
+/**
+ * Whether a value or a deletion takes effect. Of equal ranks, the later one wins.
+ * @param latestMs  the rank of the key's value, or else of its deletion. Null if it has neither, or `setState` has written the value
+ */
+export function wins(rankMs: number, latestMs: number | null): boolean {
+  return latestMs === null || rankMs >= latestMs;
+}
