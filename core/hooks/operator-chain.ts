@@ -297,7 +297,9 @@ export class OperatorChain {
     try {
       if (topic === null) this.#pass({ event, at: at + 1, state, nowMs, outputs });
       else outputs.push({ event, topic });
-      attributed(link, () => this.checkResult?.(at, event, topic === null ? outputs.slice(length) : [output]));
+      attributed(link, () =>
+        this.checkResult?.(at, event.partitionkey ?? '', topic === null ? outputs.slice(length) : [output]),
+      );
     } catch (error) {
       // An outage of a table is not the result's fault.
       if (!(error instanceof OperatorError) || state.failure !== null) throw error;

@@ -120,5 +120,5 @@ export interface OperatorScope {
   readonly checkResult?: CheckResult | undefined;
 }
 
-/** @internal Gets each result, with the operator or step that has made it and all that it has led to. @throws if a topic refuses that */
-export type CheckResult = (place: number | string, result: CloudEvent, outputs: readonly OperatorOutput[]) => void;
+/** @internal Gets the operator or step that has made a result, its key, and all that it has led to. @throws if a topic refuses that */
+export type CheckResult = (place: number | string, key: string, outputs: readonly OperatorOutput[]) => void;

@@ -2,6 +2,7 @@
 
 import {
   type CloudEvent,
+  eventTimeMs,
   type Generator,
   type Handler,
   type Handling,
@@ -11,8 +12,9 @@ import {
 } from 'threadkeeper/plugin';
 import { DELETION_MS, type KeptState, wins } from '../../core/events/state/kept-values.ts';
 import type { Graph, Source } from './graph.ts';
-import { rankOf } from './step.ts';
-import { INPUT_MARK, type SourcePlan, TIME_MARK, withoutRecord } from './steps/from.ts';
+import { type Item, timeTextOf, withoutRecord } from './item.ts';
+import { RANK_MARK } from './letters.ts';
+import { INPUT_MARK, type SourcePlan, TIME_MARK } from './steps/from.ts';
 
 export function mergeRecipe({ inputs, tables, sources, clock }: Graph): StepRecipe<Generator> {
   const plans = inputs.map((topic) => (sources.find(({ plan }) => plan.topic === topic) as Source).plan);
@@ -41,7 +43,7 @@ export function mergeRecipe({ inputs, tables, sources, clock }: Graph): StepReci
 }
 
 /** Null if that throws. The step `from` reads the event again, and then makes the dead letter. */
-function tryRead(plan: SourcePlan, event: CloudEvent, nowMs: number): CloudEvent | null {
+function tryRead(plan: SourcePlan, event: CloudEvent, nowMs: number): Item | null {
   try {
     return plan.read(event, nowMs);
   } catch {
@@ -49,9 +51,9 @@ function tryRead(plan: SourcePlan, event: CloudEvent, nowMs: number): CloudEvent
   }
 }
 
-function retimed(event: CloudEvent, read: CloudEvent | null): CloudEvent | null {
+function retimed(event: CloudEvent, read: Item | null): CloudEvent | null {
   if (read === null) return null;
-  const times = { time: String(read.time), ...(event.time !== undefined && { [TIME_MARK]: event.time }) };
+  const times = { time: timeTextOf(read), ...(event.time !== undefined && { [TIME_MARK]: event.time }) };
   return Object.assign(withoutRecord(event), times);
 }
 
@@ -79,7 +81,7 @@ export const KEEP_RECIPE: StepRecipe<Handler> = {
 
 /** @param latestMs  the rank of the key's value, or of its deletion */
 function changeOf(event: CloudEvent, latestMs: number | null) {
-  const [value = null, rankMs] = [event.data, rankOf(event)];
+  const [value = null, rankMs] = [event.data, Number(event[RANK_MARK] ?? eventTimeMs(event, Number.NaN))];
   if (!wins(rankMs, latestMs)) return {};
   if (value !== null) return { state: { value, rankMs } satisfies KeptState };
   // An expiry outranks all values, also those to come.

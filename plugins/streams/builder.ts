@@ -2,17 +2,10 @@
 
 import { messageOf, type TopicRef } from 'threadkeeper/plugin';
 import { topicName } from '../../core/hooks/topic-definition.ts';
+import { KINDS, type Kind } from './kinds.ts';
 import type { StepPlan } from './step.ts';
-import { from } from './steps/from.ts';
-import { combineLatest, keep, scan } from './steps/latest.ts';
-import { lookup } from './steps/lookup.ts';
-import { dedupe, join } from './steps/matching.ts';
-import { processStep } from './steps/process.ts';
-import { filter, flatMap, keyBy, map, merge, to } from './steps/stateless.ts';
-import { aggregate, reduce } from './steps/window.ts';
-import type { From, Stream } from './types.ts';
-
-export type Kind = Exclude<keyof Stream<unknown>, '~types'> | 'from';
+import { aggregating, reducing } from './steps/rules.ts';
+import type { From } from './types.ts';
 
 export interface Call {
   readonly kind: Kind;
@@ -27,7 +20,7 @@ export interface Call {
 export function callsOf(build: (from: From) => unknown): readonly Call[] {
   const builder = new Builder();
   const read = (topic: TopicRef, options?: object) =>
-    builder.add({ kind: 'from', inputs: [], args: [topicName(topic)] }, () => from(topic, options));
+    builder.add({ kind: 'from', inputs: [], args: [topicName(topic)] }, () => KINDS.from.plan(topic, options));
   // The public types are checked by the compiler, and the same rules by the plans.
   const result = build(read as unknown as From);
   builder.isOpen = false;
@@ -68,65 +61,67 @@ class Chain implements Record<Exclude<Kind, 'from'>, unknown> {
   }
 
   filter(accepts: unknown): Chain {
-    return this.#next('filter', [accepts], () => filter(accepts));
+    return this.#next('filter', [accepts], () => KINDS.filter.plan(accepts));
   }
 
   map(change: unknown): Chain {
-    return this.#next('map', [change], () => map(change));
+    return this.#next('map', [change], () => KINDS.map.plan(change));
   }
 
   flatMap(expand: unknown): Chain {
-    return this.#next('flatMap', [expand], () => flatMap(expand));
+    return this.#next('flatMap', [expand], () => KINDS.flatMap.plan(expand));
   }
 
   keyBy(key: unknown): Chain {
-    return this.#next('keyBy', [key], () => keyBy(key));
+    return this.#next('keyBy', [key], () => KINDS.keyBy.plan(key));
   }
 
   scan(add: unknown, seed: unknown, options?: unknown): Chain {
-    return this.#next('scan', [add, seed], () => scan(add, seed, options));
+    return this.#next('scan', [add, seed], () => KINDS.scan.plan(add, seed, options));
   }
 
   dedupe(options?: object): Chain {
-    return this.#next('dedupe', [options], () => dedupe(options));
+    return this.#next('dedupe', [options], () => KINDS.dedupe.plan(options));
   }
 
   merge(...others: unknown[]): Chain {
-    return this.#next('merge', [], merge, others);
+    return this.#next('merge', [], KINDS.merge.plan, others);
   }
 
   window(kind: unknown, options?: unknown) {
     return {
-      aggregate: (rules: unknown) => this.#next('window', [kind, rules], () => aggregate(kind, options, rules)),
-      reduce: (...args: unknown[]) => this.#next('window', [kind, args], () => reduce(kind, options, args)),
+      aggregate: (rules: unknown) =>
+        this.#next('window', [kind, rules], () => KINDS.window.plan(kind, options, aggregating(rules))),
+      reduce: (...args: unknown[]) =>
+        this.#next('window', [kind, args], () => KINDS.window.plan(kind, options, reducing(kind, args))),
     };
   }
 
   join(other: unknown, options: unknown): Chain {
-    return this.#next('join', [options], () => join(options), [other]);
+    return this.#next('join', [options], () => KINDS.join.plan(options), [other]);
   }
 
   lookup(table: unknown, options?: unknown): Chain {
-    return this.#next('lookup', [], () => lookup(options), [table]);
+    return this.#next('lookup', [], () => KINDS.lookup.plan(options), [table]);
   }
 
   combineLatest(other: unknown, options?: unknown): Chain {
-    return this.#next('combineLatest', [], () => combineLatest(options), [other]);
+    return this.#next('combineLatest', [], () => KINDS.combineLatest.plan(options), [other]);
   }
 
   process(processor: { handle?: unknown; onTimer?: unknown }): Chain {
-    return this.#next('process', [processor?.handle, processor?.onTimer], () => processStep(processor));
+    return this.#next('process', [processor?.handle, processor?.onTimer], () => KINDS.process.plan(processor));
   }
 
   to(topic: TopicRef, options?: unknown): Chain {
     const earlier = () =>
       this.#builder.calls.filter(({ kind, plan }) => kind === 'to' && plan.topic === topicName(topic));
-    this.#next('to', [], () => to(topic, options, earlier().length));
+    this.#next('to', [], () => KINDS.to.plan(topic, options, earlier().length));
     return this;
   }
 
   keep(options?: unknown): Chain {
-    this.#next('keep', [], () => keep(options));
+    this.#next('keep', [], () => KINDS.keep.plan(options));
     return this;
   }
 

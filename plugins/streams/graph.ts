@@ -2,7 +2,8 @@
 
 import { ringHash } from 'threadkeeper/plugin';
 import type { StepOutline } from '../../core/events/operators/step-counts.ts';
-import type { Call, Kind } from './builder.ts';
+import type { Call } from './builder.ts';
+import { type Kind, kindOf } from './kinds.ts';
 import type { StepIdentity } from './step-state.ts';
 import type { SourcePlan } from './steps/from.ts';
 
@@ -36,9 +37,6 @@ export interface Graph {
 }
 
 const AHEAD_MS = 60_000;
-const ENDS: readonly Kind[] = ['to', 'keep'];
-/** These emit nothing unless the time moves. */
-const TIMED: readonly Kind[] = ['window', 'join', 'process', 'lookup'];
 
 /** @throws TypeError */
 export function graphOf(calls: readonly Call[]): Graph {
@@ -109,7 +107,7 @@ function endsAfter(calls: readonly Call[], position: number): readonly string[] 
   const reached = new Set([position]);
   for (const [at, { inputs }] of calls.entries()) if (inputs.some((input) => reached.has(input))) reached.add(at);
   return calls
-    .flatMap(({ kind, plan }, at) => (reached.has(at) && ENDS.includes(kind) ? (plan.topic ?? '') : []))
+    .flatMap(({ kind, plan }, at) => (reached.has(at) && kindOf(kind).isEnd ? (plan.topic ?? '') : []))
     .sort();
 }
 
@@ -125,7 +123,7 @@ function freeName(kind: Kind, taken: ReadonlySet<string>): string {
 
 function check(nodes: readonly Node[]): void {
   if (nodes.length === 0) throw new TypeError('it has no steps: begin with from(topic)');
-  const open = nodes.find(({ kind, consumers }) => consumers.length === 0 && !ENDS.includes(kind));
+  const open = nodes.find(({ kind, consumers }) => consumers.length === 0 && !kindOf(kind).isEnd);
   if (open !== undefined)
     throw new TypeError(`the values of step ${open.name} go nowhere: end it with to(topic) or keep()`);
   if (nodes.filter(({ kind }) => kind === 'keep').length > 1)
@@ -154,7 +152,7 @@ function isTable(nodes: readonly Node[], source: number): boolean {
     for (const { at, side } of nodes[position]?.consumers ?? []) {
       const kind = nodes[at]?.kind ?? 'to';
       if (kind === 'lookup' && side === 1) feedsRows = true;
-      else if (TIMED.includes(kind)) return false;
+      else if (kindOf(kind).waitsForTime) return false;
       else reached.add(at);
     }
   }
@@ -167,21 +165,18 @@ function onlyFillsRows(nodes: readonly Node[], source: number): boolean {
     for (const { at, side } of nodes[position]?.consumers ?? []) {
       const { kind, plan } = nodes[at] as Node;
       if (kind === 'lookup' && side === 1) continue;
-      if (plan.hasState || ENDS.includes(kind)) return false;
+      if (plan.hasState || kindOf(kind).isEnd) return false;
       reached.add(at);
     }
   }
   return true;
 }
 
-/** These pass a value on in the event that it came with. */
-const KEEP_TYPE: readonly Kind[] = ['filter', 'map', 'flatMap', 'keyBy', 'merge', 'dedupe', 'to'];
-
 /** The types that the events of a step can have. Null: any. */
 export function typesOf(nodes: readonly Node[], { kind, plan, inputs }: Node): readonly string[] | null {
   if (plan.type != null) return [plan.type];
-  if (kind === 'window' || kind === 'join') return [kind];
-  if (!KEEP_TYPE.includes(kind)) return null;
+  const { keepsType, ownType } = kindOf(kind);
+  if (!keepsType) return ownType === undefined ? null : [ownType];
   const all = nodes.filter(({ at }) => inputs.includes(at)).map((input) => typesOf(nodes, input));
   return all.includes(null) ? null : all.flatMap((types) => types ?? []);
 }

@@ -20,48 +20,19 @@ import type { StateSize } from '../../core/events/operators/stream-status.ts';
 import { earlier, NOT_PENDING, type Outlook } from '../../core/events/operators/timed-operator.ts';
 import { UnclearStateError } from '../../core/events/operators/unclear-state.ts';
 import type { HeldItem } from '../../core/hooks/operator.ts';
+import { ENTRIES } from './entries.ts';
 import { type Graph, outlinesOf, type Source } from './graph.ts';
-import { stepMoves } from './moves.ts';
+import { eventOf } from './item.ts';
+import { RESUME_MARK, resultIn } from './letters.ts';
 import { dueMsOf, inStep, Pass, type RunningStep, timesOf } from './pass.ts';
-import { type StepState, timeOf } from './step.ts';
-import { partOfState, placeOfEntry, StepStates } from './step-state.ts';
-import { INPUT_MARK, RESUME_MARK, unmarked } from './steps/from.ts';
-import { keyInTable } from './steps/key-table.ts';
-import { keyOfLookupEntry } from './steps/lookup.ts';
-import { DEDUPE, JOIN, KEY_LEAD } from './steps/matching.ts';
-import { keyOfProcessEntry } from './steps/process.ts';
-import { keyOfWaiting } from './steps/waiting.ts';
-import { WINDOW } from './steps/window.ts';
-
-type Eraser = Pick<Operator, 'keyOfEntry' | 'onErase' | 'moves'>;
-
-/** By the kind of step. */
-function erasersOf(context: StepContext): Readonly<Record<string, Eraser>> {
-  const ofTable = { keyOfEntry: keyInTable };
-  return {
-    scan: ofTable,
-    combineLatest: ofTable,
-    keep: ofTable,
-    process: { keyOfEntry: keyOfProcessEntry },
-    lookup: { keyOfEntry: (name) => keyOfLookupEntry(name, context) },
-    window: withWaiting(WINDOW.eraser(context)),
-    join: withWaiting(JOIN.eraser(context)),
-    dedupe: {
-      keyOfEntry: (name) => DEDUPE.eraser(context).keyOfEntry?.(name)?.slice(KEY_LEAD.length) ?? null,
-      moves: DEDUPE.eraser(context).moves,
-    },
-  };
-}
-
-function withWaiting(eraser: Eraser): Eraser {
-  return { ...eraser, keyOfEntry: (name) => keyOfWaiting(name) ?? eraser.keyOfEntry?.(name) ?? null };
-}
+import type { StepState } from './step.ts';
+import { StepStates } from './step-state.ts';
+import { INPUT_MARK, MERGE_MARKS } from './steps/from.ts';
 
 export function operatorOf(graph: Graph, context: StepContext): Operator {
   const steps = new Steps(graph, context);
   const apply: Operator['apply'] = (event, scope) => steps.apply(event, scope);
   if (graph.clock === null) return { apply, steps };
-  const erasers = erasersOf(context);
   return {
     apply,
     steps,
@@ -69,15 +40,7 @@ export function operatorOf(graph: Graph, context: StepContext): Operator {
     timed: { holds: 'watermark', outlook: (table) => steps.outlook(table) },
     countDue: (table, watermarkMs, max) => steps.countDue(table, watermarkMs, max),
     inspect: (key, table, max) => steps.inspect(key, table, max),
-    keyOfEntry(entry) {
-      const place = placeOfEntry(entry);
-      return (place && erasers[place.kind]?.keyOfEntry?.(place.name)) ?? null;
-    },
-    onErase(entry, table) {
-      const place = placeOfEntry(entry);
-      if (place !== null) erasers[place.kind]?.onErase?.(place.name, partOfState(table, place.prefix));
-    },
-    moves: stepMoves((kind) => erasers[kind]?.moves),
+    ...ENTRIES,
   };
 }
 
@@ -196,14 +159,14 @@ class Steps implements InnerSteps {
   }
 
   #read({ at, plan, isTable }: Source, stored: CloudEvent, { state, nowMs }: OperatorScope, pass: Pass): void {
-    const event = inStep(`from ${plan.topic}`, () => plan.read(stored, nowMs));
-    const watermarkMs = isTable ? undefined : this.#observe(state, timeOf(event), nowMs);
+    const item = inStep(`from ${plan.topic}`, () => plan.read(stored, nowMs));
+    const watermarkMs = isTable ? undefined : this.#observe(state, item.timeMs, nowMs);
     if (watermarkMs === null) {
-      pass.refuse(at, discardTooEarly({ ...event, data: stored.data }, this.#graph.discarded));
+      pass.refuse(at, discardTooEarly({ ...eventOf(item), data: stored.data }, this.#graph.discarded));
       return;
     }
     if (watermarkMs !== undefined) pass.restartIfAfter(watermarkMs);
-    pass.push(at, event);
+    pass.push(at, item);
   }
 
   /** Null if the value is too early. The clock would take a first one for a forecast, and its key would stay in the future. */
@@ -219,7 +182,7 @@ class Steps implements InnerSteps {
     const running = this.#steps.find(({ node }) => node.name === name);
     if (running === undefined)
       throw new RangeError(`it is a result of step ${name}, which the definition no longer has: discard it`);
-    pass.release(running, { ...unmarked(event), data: structuredClone(event.data) });
+    pass.release(running, resultIn(event, MERGE_MARKS));
   }
 }
 

@@ -7,7 +7,6 @@
  */
 
 import {
-  type CloudEvent,
   isError,
   messageOf,
   type OperatorOutput,
@@ -21,8 +20,17 @@ import { DUE_MAX } from '../../core/events/operators/time-index.ts';
 import type { Discard } from '../../core/hooks/operator.ts';
 import { InvariantViolation } from '../../core/kit/assert.ts';
 import type { Node } from './graph.ts';
-import type { Output, Step, StepOutlook, StepScope, StepState } from './step.ts';
-import { RESUME_MARK } from './steps/from.ts';
+import type { Item } from './item.ts';
+import { letterOf } from './letters.ts';
+import {
+  type Output,
+  passed,
+  type Result,
+  type Step,
+  type StepOutlook,
+  type StepScope,
+  type StepState,
+} from './step.ts';
 import { putWaiting, WAITING } from './steps/waiting.ts';
 
 /** The most outputs that fit into a transaction, and the most changes of the state. */
@@ -118,14 +126,14 @@ export class Pass {
     for (const { step, stateAt } of steps) step.onRestart?.(states[stateAt] as StepState);
   }
 
-  /** Gives a value to a step, and what that returns to the later ones. */
-  push(at: number, event: CloudEvent, side = 0): void {
+  /** Gives an item to a step, and what that returns to the later ones. */
+  push(at: number, item: Item, side = 0): void {
     const running = this.#parts.steps[at] as RunningStep;
     this.#parts.counts.onIn(at);
     const scope = this.#scopeOf(running);
     this.#route(
       running,
-      inStep(running.node.name, () => running.step.apply(event, scope, side)),
+      inStep(running.node.name, () => running.step.apply(item, scope, side)),
     );
   }
 
@@ -136,10 +144,10 @@ export class Pass {
   }
 
   /** Continues with a result of this step. */
-  release(running: RunningStep, result: CloudEvent): void {
+  release(running: RunningStep, result: Result): void {
     const { node, step } = running;
     const scope = this.#scopeOf(running);
-    this.#route(running, inStep(node.name, () => step.release?.(result, scope)) ?? [{ event: result, topic: null }]);
+    this.#route(running, inStep(node.name, () => step.release?.(result, scope)) ?? passed(result.item));
   }
 
   /** Does what is due at this time. @returns the latest time for which it has done something, and whether more is due */
@@ -186,53 +194,54 @@ export class Pass {
   }
 
   #route(running: RunningStep, outputs: readonly Output[]): void {
-    for (const { event, topic, discard, isResult, isKept, canWait } of outputs) {
-      if (discard !== undefined)
-        this.#emit({ event, topic, discard: discardIn(running.node, discard, this.#isInResult) });
-      else if (topic !== null || isKept) this.#send(running.node, { event, topic });
-      else if (canWait) this.#attemptOrWait(running, event);
-      else if (isResult) this.#attempt(running, event);
-      else this.#forward(running.node, event);
+    for (const output of outputs) {
+      if (output.type === 'next') this.#forward(running.node, output.item);
+      else if (output.type === 'leaving') this.#leave(running.node, output.output);
+      else if (output.canWait) this.#attemptOrWait(running, output);
+      else this.#attempt(running, output);
     }
   }
 
-  #send({ at }: Node, output: OperatorOutput): void {
-    this.#parts.counts.onOut(at);
-    this.#emit(output);
+  #leave(node: Node, output: OperatorOutput): void {
+    if (this.outputs.length >= CHANGES_MAX) throw new RangeError(`more than ${CHANGES_MAX} events at once`);
+    const { discard } = output;
+    if (discard === undefined) this.#parts.counts.onOut(node.at);
+    this.outputs.push(
+      discard === undefined ? output : { ...output, discard: discardIn(node, discard, this.#isInResult) },
+    );
   }
 
   /** A function may change its value in place, so each branch gets its own. */
-  #forward({ at: from, consumers }: Node, event: CloudEvent): void {
+  #forward({ at: from, consumers }: Node, item: Item): void {
     this.#parts.counts.onOut(from);
     let left = consumers.length;
-    for (const { at, side } of consumers)
-      this.push(at, --left === 0 ? event : { ...event, data: copyOf(event.data) }, side);
+    for (const { at, side } of consumers) this.push(at, --left === 0 ? item : withOwnValue(item), side);
   }
 
   /** No result overtakes one that waits. */
-  #attemptOrWait(running: RunningStep, result: CloudEvent): void {
+  #attemptOrWait(running: RunningStep, result: Result): void {
     const state = this.#parts.states[running.stateAt] as StepState;
-    if (this.#isFull() || WAITING.firstMs(state) < Infinity) putWaiting(state, result);
+    if (this.#isFull() || WAITING.firstMs(state) < Infinity) putWaiting(state, result.item);
     else this.#attempt(running, result);
   }
 
   /** A result comes from the state, so failing the event at hand would only leave it for the next one. It fails by itself. */
-  #attempt(running: RunningStep, result: CloudEvent): void {
+  #attempt(running: RunningStep, result: Result): void {
     const { scope, pipeline, counts } = this.#parts;
     const counted = counts.savepoint();
     const savepoint = scope.state.savepoint?.();
     const [{ length }, wasInResult] = [this.outputs, this.#isInResult];
     this.#isInResult = true;
     try {
-      this.release(running, { ...result, data: copyOf(result.data) });
+      this.release(running, { ...result, item: withOwnValue(result.item) });
       if (this.#changed() > CHANGES_MAX) throw new RangeError(`more than ${CHANGES_MAX} changes of the state at once`);
-      scope.checkResult?.(`step ${running.node.name}`, result, this.outputs.slice(length));
+      scope.checkResult?.(`step ${running.node.name}`, result.item.key, this.outputs.slice(length));
     } catch (error) {
       if (savepoint === undefined || error instanceof InvariantViolation) throw error;
       scope.state.undoTo?.(savepoint);
       counts.undoTo(counted);
       this.outputs.length = length;
-      const event = { ...result, [RESUME_MARK]: `${pipeline}/${running.node.name}` };
+      const event = letterOf(result, `${pipeline}/${running.node.name}`);
       this.outputs.push({ event, topic: null, failure: { error } });
     }
     this.#isInResult = wasInResult;
@@ -246,9 +255,8 @@ export class Pass {
   #isFull(): boolean {
     return this.outputs.length + this.#changed() >= CHANGES_ENOUGH;
   }
+}
 
-  #emit(output: OperatorOutput): void {
-    if (this.outputs.length >= CHANGES_MAX) throw new RangeError(`more than ${CHANGES_MAX} events at once`);
-    this.outputs.push(output);
-  }
+function withOwnValue(item: Item): Item {
+  return { ...item, value: copyOf(item.value) };
 }

@@ -101,13 +101,17 @@ export interface WindowResult {
 type Numeric<Value> = Of<Value, number | null | undefined>;
 
 /** One field of a window's result. A value for which `of` returns `undefined` is left out, and for numbers also `null`. */
-export type AggregateRule<Value> =
+export type AggregateRule<Value> = {
+  /** The rule takes only the values that this function accepts. Default: all. */
+  readonly where?: Of<Value, boolean>;
+} & (
   | { readonly by: 'count'; readonly of?: Of<Value, unknown> }
   | { readonly by: 'sum' | 'mean'; readonly of: Numeric<Value> }
   | { readonly by: 'min' | 'max'; readonly of: Numeric<Value>; readonly take?: Of<Value, unknown> }
   | { readonly by: 'percentile'; readonly of: Numeric<Value>; readonly p: number }
   | { readonly by: 'distinct' | 'first' | 'last'; readonly of: Of<Value, unknown> }
-  | { readonly by: 'collect'; readonly of: Of<Value, unknown>; readonly max?: number };
+  | { readonly by: 'collect'; readonly of: Of<Value, unknown>; readonly max?: number }
+);
 
 type Returns<Rule, Name extends string> = Rule extends { readonly [_ in Name]: (...args: never) => infer Result }
   ? Result
@@ -116,13 +120,19 @@ type Returns<Rule, Name extends string> = Rule extends { readonly [_ in Name]: (
 type NullFor<Result> = Result extends null | undefined ? null : never;
 type Present<Result> = Exclude<Result, undefined> | NullFor<Result>;
 
+/** Null if the rule may take no value. */
+type NullIfWhere<Rule> = Rule extends { readonly where: object } ? null : never;
+
 type Aggregated<Rule, Part = Returns<Rule, 'of'>> = Rule extends { readonly by: 'count' | 'sum' | 'distinct' }
   ? number
   : Rule extends { readonly by: 'collect' }
     ? Exclude<Part, undefined>[]
     : Rule extends { readonly by: 'first' | 'last' }
-      ? Present<Part>
-      : (Rule extends { readonly take: object } ? Present<Returns<Rule, 'take'>> : number) | NullFor<Part>;
+      ? Present<Part> | NullIfWhere<Rule>
+      :
+          | (Rule extends { readonly take: object } ? Present<Returns<Rule, 'take'>> : number)
+          | NullFor<Part>
+          | NullIfWhere<Rule>;
 
 /** A stream that is divided into windows. Say what each window computes. */
 export interface WindowedStream<Value, Kept = never> {

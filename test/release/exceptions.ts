@@ -39,10 +39,20 @@ const WITH_SHARED_INDEX = [
 
 /** What has changed between a release and the next one. The comparison with an earlier release allows it too. */
 export const EXCEPTIONS: Readonly<Record<Version, readonly (Exception | Correction | IntendedDelay)[]>> = {
-  '0.1.2': WITH_SHARED_INDEX.map((title) => ({
-    what: `programs/reload of modules: ${title}`,
-    reason: 'a corrected wrong result: an edit passes through a module that only exports another one again',
-  })),
+  '0.1.2': [
+    ...WITH_SHARED_INDEX.map(
+      (title): Exception => ({
+        what: `programs/reload of modules: ${title}`,
+        reason: 'a corrected wrong result: an edit passes through a module that only exports another one again',
+      }),
+    ),
+    ...[
+      'plugins/operators/window: an open window keeps its extreme value if a deploy adds or removes take',
+      'plugins/operators/window (calendar): a zone is created once, until too many others have come',
+    ].map(
+      (what): Exception => ({ what, reason: "a moved internal path: a window's parts take a value, not an event" }),
+    ),
+  ],
   '0.1.1': [
     {
       live: ['beside-no-declared-mail-yet'],

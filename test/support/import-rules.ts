@@ -130,6 +130,7 @@ const RUNS = [
 
 /** What the operators with state share, and the plugin API does not offer. */
 const OF_OPERATORS = [
+  'core/events/envelope/parts.ts',
   'core/events/notices/join-sides.ts',
   'core/events/operators/moved-entries.ts',
   'core/events/operators/state-log.ts',

@@ -86,6 +86,8 @@ const MISTAKES = [
   "hours.aggregate({ sum: { by: 'sum' } });",
   "hours.aggregate({ p: { by: 'percentile', of: (call) => call.units } });",
   "hours.aggregate({ end: { by: 'count' } });",
+  "hours.aggregate({ big: { by: 'count', where: (call) => call.units } });",
+  "hours.aggregate({ top: { by: 'max', of: (call) => call.units, where: (call) => call.units > 1 } }).map(({ top }) => top.toFixed());",
   "hours.aggregate({ tip: { by: 'max', of: (call) => call.tip } }).map(({ tip }) => tip.toFixed());",
   'hours.reduce((sum, call) => call.user, 0);',
   'calls.join(calls, {});',

@@ -48,7 +48,11 @@ function partBelow(value: unknown, branches: readonly Branch[]): unknown {
 
 /** Returns a part as a key, or null if it is absent, null or empty. An object becomes JSON with its fields sorted. */
 export function keyAt(event: CloudEvent | EventInit, path: string): string | null {
-  const value = partOf(event, path);
+  return asKey(partOf(event, path));
+}
+
+/** The rule of `keyAt`, for any value. */
+export function asKey(value: unknown): string | null {
   if (value === undefined || value === null) return null;
   const isFlat = Array.isArray(value) ? !value.some(isObject) : !isObject(value);
   return (isFlat ? String(value) : canonicalJson(value)) || null;
@@ -69,7 +73,11 @@ export function isMissing(value: unknown): boolean {
 
 /** Returns a part as a number, or null if it is missing. @throws TypeError for any other value */
 export function numberAt(event: CloudEvent, path: string): number | null {
-  const value = partOf(event, path);
+  return asNumber(partOf(event, path), event, path);
+}
+
+/** The rule of `numberAt`, for a part that is already read. */
+export function asNumber(value: unknown, event: Pick<CloudEvent, 'id'>, path: string): number | null {
   if (typeof value === 'number' && Number.isFinite(value)) return value;
   if (isMissing(value)) return null;
   const found = typeof value === 'number' ? value : JSON.stringify(value);

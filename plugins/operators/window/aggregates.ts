@@ -7,24 +7,13 @@
  * with a part. Any other value that is not a number fails the event. `distinct` and `percentile` also store pieces beside the window.
  */
 
-import {
-  type CloudEvent,
-  checked,
-  isMissing,
-  number,
-  numberAt,
-  object,
-  oneOf,
-  optional,
-  partOf,
-  text,
-  type ValuesOf,
-} from 'threadkeeper/plugin';
+import { checked, isMissing, number, object, oneOf, optional, text, type ValuesOf } from 'threadkeeper/plugin';
+import { asNumber } from '../../../core/events/envelope/parts.ts';
 import { DISTINCT, distinctPiece } from './distinct.ts';
 import { percentile } from './percentile.ts';
 import type { Pieces } from './pieces.ts';
 import type { Aggregate } from './spilling.ts';
-import type { TimedEvent } from './windows.ts';
+import type { TimedValue } from './windows.ts';
 
 const shape = {
   by: oneOf(['count', 'sum', 'min', 'max', 'mean', 'first', 'last', 'collect', 'distinct', 'percentile']),
@@ -163,15 +152,15 @@ export function hasPieces(rules: AggregateRules): boolean {
 export function accumulate(
   rules: AggregateRules,
   before: Accumulator | null,
-  { event, timeMs }: TimedEvent,
+  timed: TimedValue,
   pieces: Pieces,
 ): Accumulator {
   const after: Record<string, unknown> = {};
   for (const name of Object.keys(rules)) {
     const rule = rules[name] as AggregateRule;
     const state = stateFor(rule, before?.[name]);
-    const value = valueFor(rule, event, timeMs);
-    after[name] = value === undefined ? state : aggregateOf(rule).add(state, value, timeMs, pieces);
+    const value = valueFor(rule, timed);
+    after[name] = value === undefined ? state : aggregateOf(rule).add(state, value, timed.timeMs, pieces);
   }
   return after;
 }
@@ -183,14 +172,14 @@ function stateFor({ by, take }: AggregateRule, stored: unknown = null): unknown 
 }
 
 /** Undefined: the aggregate leaves this event out. */
-function valueFor({ by, of, take }: AggregateRule, event: CloudEvent, timeMs: number): unknown {
+function valueFor({ by, of, take }: AggregateRule, timed: TimedValue): unknown {
   if (of === null) return 1;
+  const value = timed.part(of);
   if (take !== null) {
-    const value = numberAt(event, of);
-    return value === null ? undefined : ([value, timeMs, partOf(event, take) ?? null] satisfies Extreme);
+    const number = asNumber(value, timed, of);
+    return number === null ? undefined : ([number, timed.timeMs, timed.part(take) ?? null] satisfies Extreme);
   }
-  if (NEED_NUMBERS.has(by)) return numberAt(event, of) ?? undefined;
-  const value = partOf(event, of);
+  if (NEED_NUMBERS.has(by)) return asNumber(value, timed, of) ?? undefined;
   if (by === 'distinct') return distinctPiece(value);
   return by === 'count' && isMissing(value) ? undefined : value;
 }

@@ -6,7 +6,7 @@
  * windows as panes instead (panes.ts). A result merges both, because an upgrade or a change of the options leaves both.
  */
 
-import type { CloudEvent, StateStore } from 'threadkeeper/plugin';
+import type { StateStore } from 'threadkeeper/plugin';
 import { TimeIndex } from '../../../core/events/operators/time-index.ts';
 import { accumulate, mergeAccumulators } from './aggregates.ts';
 import type { Reader, StoredWindow } from './changes.ts';
@@ -21,7 +21,7 @@ import {
   type Closing,
   type HeldWindow,
   SEPARATOR,
-  type TimedEvent,
+  type TimedValue,
   type WindowResult,
   type Windows,
 } from './windows.ts';
@@ -58,7 +58,7 @@ function releaseFixed(state: StateStore, entry: unknown): void {
 
 /** An event in one of its windows. */
 interface Placed {
-  readonly timed: TimedEvent;
+  readonly timed: TimedValue;
   readonly grid: Grid;
   readonly endMs: number;
   readonly isClosed: boolean;
@@ -66,7 +66,7 @@ interface Placed {
 
 export interface FixedWindowRules {
   /** Null: the operator has sessions now, and only closes these windows. */
-  readonly gridOf: ((event: CloudEvent) => Grid) | null;
+  readonly gridOf: ((timed: TimedValue) => Grid) | null;
   /** The windows whose events may go into panes now; null if each needs its own entry. */
   readonly paned: () => Hopping | null;
   /** How long a closed window is amended. */
@@ -84,12 +84,12 @@ export class FixedWindows implements Windows {
     this.#panes = new PaneWindows(rules.reader);
   }
 
-  add(state: StateStore, timed: TimedEvent, watermarkMs: number, finalMs: number): Added {
+  add(state: StateStore, timed: TimedValue, watermarkMs: number, finalMs: number): Added {
     const { gridOf, paned, lateMs, reader } = this.#rules;
     const { key, timeMs } = timed;
     const [amended, early]: [WindowResult[], WindowResult[]] = [[], []];
     if (gridOf === null) return { isLate: true, amended, early };
-    const [grid, hopping, overMs] = [gridOf(timed.event), paned(), finalMs - lateMs];
+    const [grid, hopping, overMs] = [gridOf(timed), paned(), finalMs - lateMs];
     const ends = hopping === null ? grid.endsAround(timeMs) : endsBetween(hopping, timeMs, overMs, watermarkMs);
     let isLate = true;
     for (const endMs of ends) {

@@ -1,6 +1,7 @@
 /** Where fixed windows begin and end: at multiples of a length, or at midnight in a time zone. */
 
-import { type CloudEvent, localTimeIn } from 'threadkeeper/plugin';
+import { localTimeIn } from 'threadkeeper/plugin';
+import type { TimedValue } from './windows.ts';
 import { byZoneAt, type Zone } from './zones.ts';
 
 export interface Grid {
@@ -38,7 +39,7 @@ export function gridOf(options: GridOptions): Grid | null {
 }
 
 /** Returns a function that gives an event's grid, and throws if the event lacks its time zone. Null for sessions. */
-export function gridsOf(options: GridOptions): ((event: CloudEvent) => Grid) | null {
+export function gridsOf(options: GridOptions): ((timed: TimedValue) => Grid) | null {
   const [grid, calendar] = [gridOf(options), calendarOf(options)];
   if (grid !== null) return () => grid;
   if (typeof calendar?.timezone !== 'object') return null;

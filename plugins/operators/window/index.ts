@@ -36,61 +36,31 @@
  */
 
 import {
-  checked,
+  type CloudEvent,
   DEFAULT_AHEAD_MS,
   defineOperator,
+  discardLate,
+  discardTooEarly,
+  eventTimeMs,
   fields,
   flag,
   number,
-  object,
+  type OperatorOutput,
   optional,
-  record,
+  partOf,
   text,
+  type ValuesOf,
 } from 'threadkeeper/plugin';
 import type { ChangeEffects } from '../../../core/hooks/state-definition.ts';
-import { aggregateField, hasPieces } from './aggregates.ts';
-import { countDueWindows } from './due-windows.ts';
-import { groupOfFixed, onFixedErased } from './fixed-windows.ts';
-import { overlapOf } from './grids.ts';
-import { WINDOW_MOVES } from './moves.ts';
-import { layoutOf, WindowOperator, type WindowOptions } from './operator.ts';
-import { groupOfPiece } from './pieces.ts';
-import { ENDS, groupOfSession, releaseSession } from './sessions.ts';
-import { zoneField } from './zones.ts';
-
-const size = number({ min: 1, max: 1e12, whole: true });
-
-/** The maximum number of hopping windows per event. */
-const OVERLAP_MAX = 100_000;
-/** The same if each of them emits an early result, or stores pieces. */
-const COSTLY_OVERLAP_MAX = 1000;
+import { keepsOnlyNumbers } from './aggregates.ts';
+import { faultOf, LAYOUT_EFFECTS, LAYOUT_FIELDS, layoutOf } from './layout.ts';
+import { holdsOf } from './outlook.ts';
+import { eventOf } from './results.ts';
+import { countDue, WINDOW_ENTRIES, Windowing } from './windowing.ts';
+import type { TimedValue, WindowResult } from './windows.ts';
 
 const shape = {
-  /** Consecutive windows: `{ "sizeMs": 60000 }`. */
-  tumbling: optional(object({ sizeMs: size })),
-  /** Overlapping windows: `{ "sizeMs": 60000, "everyMs": 10000 }`. An event counts in every window that covers it. */
-  hopping: optional(
-    checked(object({ sizeMs: size, everyMs: size }), ({ sizeMs, everyMs }) => {
-      if (everyMs > sizeMs) return 'everyMs of at most sizeMs: events between two windows would count in none';
-      return sizeMs / everyMs > OVERLAP_MAX ? `a larger everyMs: an event may count in ${OVERLAP_MAX} windows` : null;
-    }),
-  ),
-  /** Calendar days: `{ "timezone": "Europe/Berlin" }`, by default in UTC. With `"count": 7`, weeks that start on Monday. */
-  days: optional(object({ timezone: zoneField(), count: number({ min: 1, max: 366, whole: true, otherwise: 1 }) })),
-  /** Calendar months: `{ "timezone": "Europe/Berlin" }`, by default in UTC. With `"count": 3`, quarters, and with 12, years. */
-  months: optional(object({ timezone: zoneField(), count: number({ min: 1, max: 12, whole: true, otherwise: 1 }) })),
-  /** Windows that close after a gap in a key's events: `{ "gapMs": 30000 }`. */
-  session: optional(object({ gapMs: size })),
-  /** Part of the event to group by. By default, the event's key. */
-  by: optional(text()),
-  /** A rule for each result field, as above. By default, `count` is the number of events. */
-  aggregates: optional(record(aggregateField)),
-  /** Whether to emit the results so far after each event, too. */
-  early: flag(false),
-  /** How far an event may be behind the newest one in its partition and still be on time. */
-  outOfOrderMs: number({ min: 0, max: 1e12, whole: true, otherwise: 0 }),
-  /** How long late events can still update a closed window. Does not apply to sessions. */
-  lateMs: number({ min: 0, max: 1e12, whole: true, otherwise: 0 }),
+  ...LAYOUT_FIELDS,
   /** How far an event may be ahead of the system clock. */
   aheadMs: number({ min: 0, max: 1e15, whole: true, otherwise: DEFAULT_AHEAD_MS }),
   /** Topic for discarded events. By default, they are only counted. */
@@ -105,21 +75,10 @@ const shape = {
   type: text('window'),
 };
 
-const PARTIAL = 'Results that the change may have touched have the attribute partial';
-const KEEP_BOUNDS = `Open windows keep their start and end, and new events count in the new windows. ${PARTIAL}`;
-const REOPENS = `If it is larger, late events can open windows again that were emitted. ${PARTIAL}`;
+type WindowOptions = ValuesOf<typeof shape>;
 
 const changeEffects: ChangeEffects<WindowOptions> = {
-  tumbling: KEEP_BOUNDS,
-  hopping: KEEP_BOUNDS,
-  days: KEEP_BOUNDS,
-  months: KEEP_BOUNDS,
-  session: `Open sessions continue under the new gap, or end without one. ${PARTIAL}`,
-  by: `Open windows keep their groups. ${PARTIAL}`,
-  aggregates: `In open windows, an aggregate with a new name or a new "by" begins empty, and the others continue. ${PARTIAL}`,
-  early: null,
-  outOfOrderMs: REOPENS,
-  lateMs: REOPENS,
+  ...LAYOUT_EFFECTS,
   aheadMs: null,
   discarded: null,
   late: null,
@@ -133,32 +92,50 @@ export default defineOperator({
   options: fields(shape, faultOf),
   changeEffects,
   create(options, context) {
-    const operator = new WindowOperator(options, changeEffects, context);
+    const { by, type, early, discarded } = options;
+    const windowing = new Windowing({ options, effects: changeEffects, holds: holdsOf(options) }, context);
+    const form = { type, round: context.round, hasFinal: early };
+    const emitted = (results: readonly WindowResult[], timeMs?: number): readonly OperatorOutput[] =>
+      results.map((result) => ({ event: eventOf(result, form, timeMs), topic: null, isResult: true }));
     return {
-      apply: (event, scope) => operator.apply(event, scope),
-      tick: (scope) => operator.tick(scope),
-      timed: operator.timed,
-      onlyReads: operator.onlyReads,
-      countDue: (state, ms, max) => countDueWindows(state, ms, max) + ENDS.countDue(state, ms, max),
-      keyOfEntry: (name) => groupOfFixed(name) ?? groupOfSession(name) ?? groupOfPiece(name),
-      moves: WINDOW_MOVES,
-      onErase: (name, state) =>
-        groupOfFixed(name) === null ? releaseSession(state, name) : onFixedErased(state, name),
-      inspect: (key, state, max) => operator.inspect(key, state, max),
+      ...WINDOW_ENTRIES,
+      apply(event, scope) {
+        const value = timedValueOf(event, by, scope.nowMs);
+        const counted = windowing.add(value, scope);
+        if (counted === null) return [discardTooEarly(event, discarded)];
+        const outputs = emitted(counted.results, value.timeMs);
+        return counted.isLate ? [...outputs, lateOutput(event, counted.watermarkMs, options)] : outputs;
+      },
+      tick: (scope) => emitted(windowing.tick(scope)),
+      timed: windowing.timed,
+      onlyReads: keepsOnlyNumbers(layoutOf(options).aggregates),
+      countDue,
+      inspect: (key, state, max) => windowing.inspect(key, state, max),
     };
   },
 });
 
-function faultOf(options: WindowOptions): string | null {
-  const { tumbling, hopping, days, months, session, lateMs, early } = options;
-  const { aggregates } = layoutOf(options);
-  if ([tumbling, hopping, days, months, session].filter((kind) => kind !== null).length !== 1) {
-    return 'one of tumbling, hopping, session, days, months';
-  }
-  if (early && Object.hasOwn(aggregates, 'final'))
-    return 'another name for the aggregate "final": early sets that field';
-  if ((early || hasPieces(aggregates)) && overlapOf(options) > COSTLY_OVERLAP_MAX) {
-    return `a larger everyMs: with early, distinct or percentile, an event may count in ${COSTLY_OVERLAP_MAX} windows`;
-  }
-  return session === null || lateMs === 0 ? null : 'outOfOrderMs instead of lateMs: closed sessions are not amended';
+function timedValueOf(event: CloudEvent, by: string | null, nowMs: number): TimedValue {
+  return {
+    key: groupOf(event, by),
+    timeMs: eventTimeMs(event, nowMs),
+    id: event.id,
+    part: (path) => partOf(event, path),
+  };
+}
+
+/** With a topic of their own, late events are part of the design, however many there are. */
+function lateOutput(
+  event: CloudEvent,
+  watermarkMs: number,
+  { late, discarded }: Pick<WindowOptions, 'late' | 'discarded'>,
+): OperatorOutput {
+  const { discard, ...output } = discardLate(event, watermarkMs, late ?? discarded);
+  return { ...output, ...(discard && { discard: { ...discard, isExpected: late !== null } }) };
+}
+
+function groupOf(event: CloudEvent, by: string | null): string {
+  const value = partOf(event, by ?? 'partitionkey');
+  if (value === undefined || value === null) return '';
+  return typeof value === 'object' ? JSON.stringify(value) : String(value);
 }

@@ -6,7 +6,7 @@ import type { Layout, Reader } from './changes.ts';
 import { firstWindowAfter, type Hopping, lastWindowAround } from './grids.ts';
 import { type Chunk, type Pane, type Share, seriesFor } from './panes.ts';
 import type { Pieces } from './pieces.ts';
-import type { TimedEvent } from './windows.ts';
+import type { TimedValue } from './windows.ts';
 
 /** Merging their states gives what adding each event gives. `collect` goes by arrival, and a merge uses up the pieces of the others. */
 const MERGEABLE = new Set(['count', 'sum', 'min', 'max', 'mean', 'first', 'last']);
@@ -29,7 +29,7 @@ export class PaneWindows {
   }
 
   /** Counts an event in those of its windows that end after `closedMs`. @returns whether there are any */
-  add(state: StateStore, timed: TimedEvent, hopping: Hopping, closedMs: number, pieces: Pieces): boolean {
+  add(state: StateStore, timed: TimedValue, hopping: Hopping, closedMs: number, pieces: Pieces): boolean {
     const first = firstWindowAfter(hopping, Math.max(timed.timeMs, closedMs));
     const last = lastWindowAround(hopping, timed.timeMs);
     if (!(first <= last)) return false;

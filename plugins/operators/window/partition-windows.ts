@@ -5,7 +5,7 @@ import { CHANGE_ENTRY, type Change, type Layout, Reader } from './changes.ts';
 import { type FixedWindowRules, FixedWindows } from './fixed-windows.ts';
 import { gridsOf } from './grids.ts';
 import { SessionWindows } from './sessions.ts';
-import type { Added, Closing, HeldWindow, TimedEvent, Windows } from './windows.ts';
+import type { Added, Closing, HeldWindow, TimedValue, Windows } from './windows.ts';
 
 /** Creates the `Windows` for a partition's change, and keeps them while partitions use them. */
 export function windowsUnder(layout: Layout, mayWritePanes: () => boolean): (change: Change | null) => Windows {
@@ -48,8 +48,8 @@ class BothKinds implements Windows {
     this.#former = former;
   }
 
-  add(state: StateStore, event: TimedEvent, watermarkMs: number, finalMs: number): Added {
-    return this.#current.add(state, event, watermarkMs, finalMs);
+  add(state: StateStore, timed: TimedValue, watermarkMs: number, finalMs: number): Added {
+    return this.#current.add(state, timed, watermarkMs, finalMs);
   }
 
   close(state: StateStore, watermarkMs: number, finalMs: number): Closing {

@@ -26,16 +26,27 @@ export interface ResultForm {
 }
 
 /** A window that is emitted again has the same id after a crash, and a new one after a reprocess. */
+export function idOf({ key, startMs, endMs, revision, early }: WindowResult, round: string | undefined): string {
+  const version = early === undefined ? (revision === 0 ? '' : `~${revision}`) : `~e${early}`;
+  return `${key}@${startText(startMs)}/${endText(endMs)}${version}${round === undefined ? '' : `~p${round}`}`;
+}
+
+/** Without the field `final`. */
+export function dataOf({ key, startMs, endMs, revision, results }: WindowResult): Record<string, unknown> {
+  return { key, start: startText(startMs), end: endText(endMs), ...results, ...(revision > 0 && { revision }) };
+}
+
+/** @param timeMs  for an early result, that of its event */
 export function eventOf(window: WindowResult, { type, round, hasFinal }: ResultForm, timeMs = window.endMs) {
-  const { key, startMs, endMs, revision, results, isPartial, early } = window;
-  const [start, end] = [startText(startMs), endText(endMs)];
-  const isFinal = early === undefined;
-  const version = isFinal ? (revision === 0 ? '' : `~${revision}`) : `~e${early}`;
+  const { key, endMs, isPartial } = window;
+  const isFinal = window.early === undefined;
+  const data = dataOf(window);
+  if (hasFinal) data.final = isFinal;
   return {
     type,
-    id: `${key}@${start}/${end}${version}${round === undefined ? '' : `~p${round}`}`,
-    time: isFinal ? end : new Date(timeMs).toISOString(),
-    data: { key, start, end, ...results, ...(revision > 0 && { revision }), ...(hasFinal && { final: isFinal }) },
+    id: idOf(window, round),
+    time: isFinal ? endText(endMs) : new Date(timeMs).toISOString(),
+    data,
     ...(key === '' ? {} : { partitionkey: key }),
     ...(isPartial ? { partial: true } : {}),
   };

@@ -16,7 +16,7 @@ import {
   type Closing,
   type HeldWindow,
   SEPARATOR,
-  type TimedEvent,
+  type TimedValue,
   type WindowResult,
   type Windows,
 } from './windows.ts';
@@ -57,7 +57,7 @@ export class SessionWindows implements Windows {
     this.#reader = reader;
   }
 
-  add(state: StateStore, timed: TimedEvent, watermarkMs: number): Added {
+  add(state: StateStore, timed: TimedValue, watermarkMs: number): Added {
     const { key, timeMs } = timed;
     const around = this.#around(state, key, timeMs);
     const touched = around.filter(({ lastMs }) => lastMs + this.#gapMs > watermarkMs);

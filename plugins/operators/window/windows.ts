@@ -1,15 +1,18 @@
 /** What fixed windows and sessions have in common. Both live in the state of one partition. */
 
-import type { CloudEvent, StateStore } from 'threadkeeper/plugin';
+import type { StateStore } from 'threadkeeper/plugin';
 
 /** Separates the parts of a name in the state. It sorts before every character of a group's name. */
 export const SEPARATOR = '\u0000';
 
-export interface TimedEvent {
-  readonly event: CloudEvent;
+export interface TimedValue {
   /** Its group. */
   readonly key: string;
   readonly timeMs: number;
+  /** For errors. */
+  readonly id: string;
+  /** The part that a rule or the time zone names. Undefined if the value has none. */
+  part(name: string): unknown;
 }
 
 export interface WindowResult {
@@ -54,7 +57,7 @@ export interface Windows {
    * @param watermarkMs  windows that end at this time or earlier are closed
    * @param finalMs  `lateMs` counts up to this time, which a hold may keep behind the watermark
    */
-  add(state: StateStore, event: TimedEvent, watermarkMs: number, finalMs: number): Added;
+  add(state: StateStore, timed: TimedValue, watermarkMs: number, finalMs: number): Added;
   /**
    * Closes windows that end at the watermark or earlier, ordered by their ends, and forgets those that can no longer be amended. It does
    * one step of a `TimeIndex`. No late events are added to the windows that it leaves for later.

@@ -1,6 +1,7 @@
 /** The option `timezone` of calendar windows: the name of a zone, or the part of each event that has it. */
 
-import { type CloudEvent, type Field, object, partOf, text, timeZone } from 'threadkeeper/plugin';
+import { type Field, object, text, timeZone } from 'threadkeeper/plugin';
+import type { TimedValue } from './windows.ts';
 
 export type Zone = string | { readonly part: string };
 
@@ -24,11 +25,11 @@ const NAME_CHARS_MAX = 64;
  * It throws a TypeError if the event has no valid zone: a guess would count the event in a wrong window.
  * @param create  throws for an unknown zone
  */
-export function byZoneAt<Made>(part: string, create: (zone: string) => Made): (event: CloudEvent) => Made {
+export function byZoneAt<Made>(part: string, create: (zone: string) => Made): (timed: TimedValue) => Made {
   const cache = new Map<string, Made>();
-  return (event) => {
-    const zone = partOf(event, part);
-    if (typeof zone !== 'string' || zone.length > NAME_CHARS_MAX) throw notAZone(event, part, zone);
+  return (timed) => {
+    const zone = timed.part(part);
+    if (typeof zone !== 'string' || zone.length > NAME_CHARS_MAX) throw notAZone(timed, part, zone);
     // Case does not matter in a zone's name.
     const name = zone.toLowerCase();
     const known = cache.get(name);
@@ -39,12 +40,12 @@ export function byZoneAt<Made>(part: string, create: (zone: string) => Made): (e
       cache.set(name, made);
       return made;
     } catch {
-      throw notAZone(event, part, zone);
+      throw notAZone(timed, part, zone);
     }
   };
 }
 
-function notAZone({ id }: CloudEvent, part: string, zone: unknown): TypeError {
+function notAZone({ id }: TimedValue, part: string, zone: unknown): TypeError {
   const found = JSON.stringify(zone)?.slice(0, NAME_CHARS_MAX) ?? 'missing';
   return new TypeError(`event ${id}: ${part} is ${found}, not an IANA time zone such as Europe/Berlin`);
 }

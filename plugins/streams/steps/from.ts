@@ -1,4 +1,4 @@
-/** The step `from`: turns a topic's event into a value with a time. */
+/** The step `from`: turns a topic's event into an item. */
 
 import {
   type CloudEvent,
@@ -10,18 +10,16 @@ import {
   text,
   type ValuesOf,
 } from 'threadkeeper/plugin';
-import { RECORD } from '../../../core/events/envelope/carried-record.ts';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { isTopicDefinition, topicName } from '../../../core/hooks/topic-definition.ts';
-import { contextOf, isoOf, LAST_MS, passed, SPAN, type StepPlan, userFunction, validated } from '../step.ts';
+import { contextOf, type Item, itemOf, LAST_MS, withoutRecord, withTime } from '../item.ts';
+import { passed, SPAN, type StepKind, type StepPlan, userFunction, validated } from '../step.ts';
 
 /** The attribute in which the merge notes an event's topic. */
 export const INPUT_MARK = 'streaminput';
 /** The attribute in which the merge notes the time that it has replaced. */
 export const TIME_MARK = 'streamtime';
-/** The attribute with which a dead letter says where its redrive continues. */
-export const RESUME_MARK = 'streamresume';
-const MARKS = [INPUT_MARK, TIME_MARK, RESUME_MARK];
+export const MERGE_MARKS = [INPUT_MARK, TIME_MARK];
 
 const shape = {
   outOfOrderMs: number({ ...SPAN, min: 0, otherwise: 0 }),
@@ -36,43 +34,34 @@ export interface SourcePlan extends StepPlan {
   readonly hasOwnTime: boolean;
   readonly hasSchema: boolean;
   /** It leaves the given event as it is. @throws if the topic's schema or the function `time` does */
-  read(event: CloudEvent, nowMs: number): CloudEvent;
+  read(event: CloudEvent, nowMs: number): Item;
 }
 
-export function from(topic: TopicRef, given: { readonly time?: unknown } = {}): SourcePlan {
-  const { time, ...options } = given;
-  const timeFor = time === undefined ? null : userFunction(time, 'time');
-  const read = (stored: CloudEvent, nowMs: number): CloudEvent => {
-    const event = unmarked(stored);
-    event.data = valueIn(topic, copyOf(stored.data));
-    const ownTime = timeFor === null ? undefined : stored[TIME_MARK];
-    event.time = typeof ownTime === 'string' ? ownTime : (stored.time ?? isoOf(nowMs));
-    if (timeFor !== null) event.time = isoOf(timeMsOf(timeFor(event.data, contextOf(event))));
-    return event;
-  };
-  return {
-    topic: topicName(topic),
-    options: validated(fields(shape), options),
-    hasOwnTime: timeFor !== null,
-    hasSchema: isTopicDefinition(topic),
-    read,
-    create: () => ({ apply: passed }),
-  };
-}
+export const from = {
+  plan(topic: TopicRef, given: { readonly time?: unknown } = {}): SourcePlan {
+    const { time, ...options } = given;
+    const timeFor = time === undefined ? null : userFunction(time, 'time');
+    const read = (stored: CloudEvent, nowMs: number): Item => {
+      const item = itemOf(unmarked(stored, timeFor !== null), valueIn(topic, copyOf(stored.data)), nowMs);
+      return timeFor === null ? item : withTime(item, timeMsOf(timeFor(item.value, contextOf(item))));
+    };
+    return {
+      topic: topicName(topic),
+      options: validated(fields(shape), options),
+      hasOwnTime: timeFor !== null,
+      hasSchema: isTopicDefinition(topic),
+      read,
+      create: () => ({ apply: passed }),
+    };
+  },
+} satisfies StepKind;
 
-type OpenEvent = { -readonly [Name in keyof CloudEvent]: CloudEvent[Name] };
-
-/** A copy without the Kafka record that the event may carry. With that, a topic would store the record and not our changes. */
-export function withoutRecord(event: CloudEvent, omitted: readonly string[] = []): OpenEvent {
-  const copy: Record<string, unknown> = {};
-  for (const name in event) if (!omitted.includes(name)) copy[name] = event[name];
-  return copy as OpenEvent;
-}
-
-export function unmarked(event: CloudEvent): OpenEvent {
-  const isBare = !(RECORD in event || INPUT_MARK in event || TIME_MARK in event || RESUME_MARK in event);
-  // A spread is several times faster than a loop.
-  return isBare ? { ...event } : withoutRecord(event, MARKS);
+/** The event as it was before the merge. */
+function unmarked(stored: CloudEvent, hasOwnTime: boolean): CloudEvent {
+  if (!(INPUT_MARK in stored || TIME_MARK in stored)) return stored;
+  const [event, time] = [withoutRecord(stored, MERGE_MARKS), stored[TIME_MARK]];
+  if (hasOwnTime && typeof time === 'string') event.time = time;
+  return event;
 }
 
 /** An event without data, such as a tombstone, has the value null. */

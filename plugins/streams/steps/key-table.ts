@@ -8,7 +8,8 @@
 import { number, optional, type StateStore } from 'threadkeeper/plugin';
 import { TimeIndex } from '../../../core/events/operators/time-index.ts';
 import { NOT_PENDING } from '../../../core/events/operators/timed-operator.ts';
-import { isoOf, SPAN, type Step, type StepScope } from '../step.ts';
+import { isoOf } from '../item.ts';
+import { NOTHING, SPAN, type Step, type StepEntries, type StepScope } from '../step.ts';
 
 export const TTL_OPTION = { ttlMs: optional(number(SPAN)) };
 
@@ -21,9 +22,9 @@ interface Entry {
   readonly hintMs?: number;
 }
 
-export function keyInTable(name: string): string | null {
-  return name.startsWith(VALUE) ? name.slice(VALUE.length) : HINTS.restOf(name);
-}
+export const KEY_TABLE_ENTRIES: StepEntries = {
+  keyOfEntry: (name) => (name.startsWith(VALUE) ? name.slice(VALUE.length) : HINTS.restOf(name)),
+};
 
 export class KeyTable {
   readonly #ttlMs: number | null;
@@ -79,7 +80,7 @@ export class KeyTable {
       outlook: (state) => ({ dueMs: HINTS.firstMs(state) + ttlMs, pending: NOT_PENDING, spanMs: 0 }),
       takeDue: (scope) => {
         this.expire(scope);
-        return [];
+        return NOTHING;
       },
     };
   }

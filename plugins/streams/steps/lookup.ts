@@ -1,117 +1,147 @@
 /**
- * The step `lookup`. Rows go into the operator of that name at once, with its history. Values wait for their time, so that no row
- * which is still on time comes after them.
+ * The step `lookup`. Rows go into their history at once. Values wait for their time, so that no row which is still on time comes after
+ * them.
  *
- * State: the operator's entries after `r`, the waiting values, and with a `ttlMs`, `x <time> <key>` for each row.
+ * State: the history's entries after `r`, the waiting values, and with a `ttlMs`, `x <time> <key>` for each row.
  */
 
-import {
-  type CloudEvent,
-  discardWithoutKey,
-  fields,
-  number,
-  type Operator,
-  type StepContext,
-} from 'threadkeeper/plugin';
+import { fields, number, partitionCheck, type StepContext } from 'threadkeeper/plugin';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { TimeIndex } from '../../../core/events/operators/time-index.ts';
-import lookupOperator from '../../operators/lookup.ts';
+import type { HeldItem } from '../../../core/hooks/operator.ts';
+import { StateDefinition } from '../../../core/hooks/state-definition.ts';
 import {
-  isoOf,
-  keyIn,
+  inspectRows,
+  type KeyAtTime,
+  keyOfRowEntry,
+  MissedRows,
+  ROW_EFFECTS,
+  RowHistory,
+} from '../../operators/shared/rows.ts';
+import { type Item, withValue } from '../item.ts';
+import {
   NAME_OPTION,
-  ownEvent,
+  NOTHING,
   passed,
   SPAN,
-  type StepPlan,
+  type Step,
+  type StepKind,
   type StepScope,
-  storable,
-  timeOf,
+  type StepSetup,
+  type StepState,
   validated,
-  withValue,
+  withoutKey,
 } from '../step.ts';
 import { partOfState } from '../step-state.ts';
-import { BuiltIn } from './built-in.ts';
+import { type StoredValue, storedValue, valueIn } from '../stored.ts';
 import { TTL_OPTION } from './key-table.ts';
-import { addWaiting, keyOfWaiting, takeWaiting, WAITING, waitingOf } from './waiting.ts';
+import { addWaiting, takeWaiting, WAITING, waitingOf, withWaitingEntries } from './waiting.ts';
 
-const TABLE = { table: { part: 'type', is: 'row' } };
-const LOOKUP = new BuiltIn(lookupOperator, TABLE);
 const ROWS = 'r';
 const EXPIRIES = new TimeIndex({ prefix: 'x' });
 const OPTIONS = fields({ ...NAME_OPTION, ...TTL_OPTION, historyMs: number({ ...SPAN, otherwise: 86_400_000 }) });
 
-interface Row {
-  readonly value: unknown;
+interface Row extends StoredValue {
   readonly timeMs: number;
 }
 
-export function keyOfLookupEntry(name: string, context: StepContext): string | null {
-  if (name.startsWith(ROWS)) return LOOKUP.eraser(context).keyOfEntry?.(name.slice(ROWS.length)) ?? null;
-  return EXPIRIES.restOf(name) ?? keyOfWaiting(name);
+interface TableRules {
+  readonly historyMs: number;
+  readonly ttlMs: number;
 }
 
-export function lookup(options: unknown): StepPlan {
-  const { name, ttlMs: givenTtlMs, historyMs } = validated(OPTIONS, options);
-  const ttlMs = givenTtlMs ?? Infinity;
-  const checked = LOOKUP.check({ ...TABLE, historyMs });
+export const lookup = {
+  waitsForTime: true,
+  entries: withWaitingEntries({
+    keyOfEntry: (name) => (name.startsWith(ROWS) ? keyOfRowEntry(name.slice(ROWS.length)) : EXPIRIES.restOf(name)),
+  }),
+  plan(options: unknown) {
+    const { name, ttlMs, historyMs } = validated(OPTIONS, options);
+    return { name, hasState: true, create: (setup) => lookupStep({ historyMs, ttlMs: ttlMs ?? Infinity }, setup) };
+  },
+} satisfies StepKind;
+
+function lookupStep(rules: TableRules, { context, discarded }: StepSetup): Step {
+  const table = new Table(rules, context);
   return {
-    name,
-    hasState: true,
-    create({ context: { onMissingRow, ...context }, discarded }) {
-      const operator = LOOKUP.create(checked, context);
-      const expire = (scope: StepScope): void => {
-        for (const { rest: key, timeMs } of EXPIRIES.takeDue(scope.state, scope.watermarkMs - ttlMs).entries) {
-          const expiry = ownEvent(context, key, { id: 'expiry', time: isoOf(timeMs + ttlMs) });
-          if (rowFor(operator, expiry, scope)?.timeMs === timeMs) setRow(operator, expiry, null, scope);
-        }
-      };
-      return {
-        apply(event, scope, side) {
-          const [key, timeMs] = [keyIn(event), timeOf(event)];
-          if (side === 0) addWaiting(scope.state, event);
-          else if (key === '') return [{ ...discardWithoutKey(event, 'key', discarded), event }];
-          else if (event.data === null) setRow(operator, event, null, scope);
-          else {
-            setRow(operator, event, { value: storable(event.data, 'the row'), timeMs }, scope);
-            if (ttlMs < Infinity) scope.state.put(EXPIRIES.nameOf(timeMs, key), 0);
-          }
-          return [];
-        },
-        outlook(state) {
-          const timeMs = WAITING.firstMs(state);
-          const dueMs = ttlMs < Infinity ? Math.min(timeMs, EXPIRIES.firstMs(state) + ttlMs) : timeMs;
-          return { dueMs, pending: { timeMs, fromMs: timeMs }, spanMs: 0 };
-        },
-        takeDue(scope) {
-          if (ttlMs < Infinity) expire(scope);
-          return takeWaiting(scope.state, scope.watermarkMs);
-        },
-        release(event, scope) {
-          const row = rowFor(operator, event, scope);
-          const right = row === null || row.timeMs + ttlMs <= timeOf(event) ? null : copyOf(row.value);
-          if (right === null) onMissingRow?.();
-          return passed(withValue(event, { left: event.data, right }));
-        },
-        countDue: (state, ms, max) => WAITING.countDue(state, ms, max),
-        inspect(key, state, max) {
-          const rows = operator.inspect?.(key, partOfState(state, ROWS), max) ?? [];
-          return [...rows.map((row) => ({ ...row, value: (row.value as Row).value })), ...waitingOf(key, state)];
-        },
-      };
+    apply(item, scope, side) {
+      if (side === 0) addWaiting(scope.state, item);
+      else if (item.key === '') return withoutKey(item, discarded);
+      else table.set(item, scope);
+      return NOTHING;
     },
+    outlook(state) {
+      const timeMs = WAITING.firstMs(state);
+      return { dueMs: Math.min(timeMs, table.expiryMs(state)), pending: { timeMs, fromMs: timeMs }, spanMs: 0 };
+    },
+    takeDue(scope) {
+      table.expire(scope);
+      return takeWaiting(scope.state, scope.watermarkMs);
+    },
+    release({ item }, scope) {
+      const right = item.key === '' ? null : table.valueFor(item, scope);
+      if (right === null) context.onMissingRow?.();
+      return passed(withValue(item, { left: item.value, right }));
+    },
+    countDue: (state, ms, max) => WAITING.countDue(state, ms, max),
+    inspect: (key, state, max) => [...table.inspect(key, state, max), ...waitingOf(key, state)],
   };
 }
 
-function apply(operator: Operator, event: CloudEvent, scope: StepScope) {
-  return operator.apply(event, { ...scope, state: partOfState(scope.state, ROWS) });
-}
+/** A history of rows, in which a row also ends `ttlMs` after its time. */
+class Table {
+  readonly #ttlMs: number;
+  readonly #history: RowHistory;
+  readonly #missed: MissedRows;
+  readonly #definition: StateDefinition<{ historyMs: number }>;
+  readonly #checkPartition: (key: string, partition: number) => void;
 
-function setRow(operator: Operator, event: CloudEvent, row: Row | null, scope: StepScope): void {
-  apply(operator, { ...withValue(event, row), type: 'row' }, scope);
-}
+  constructor({ historyMs, ttlMs }: TableRules, { log }: StepContext) {
+    this.#ttlMs = ttlMs;
+    this.#history = new RowHistory(historyMs, log);
+    this.#missed = new MissedRows(log);
+    this.#definition = new StateDefinition({ options: { historyMs }, effects: ROW_EFFECTS, log });
+    this.#checkPartition = partitionCheck(log, 'key', 'values miss their rows');
+  }
 
-function rowFor(operator: Operator, event: CloudEvent, scope: StepScope): Row | null {
-  const [found] = apply(operator, { ...withValue(event, {}), type: 'value' }, scope);
-  return (found?.event.data as { readonly row: Row | null } | undefined)?.row ?? null;
+  /** The value null deletes the row. */
+  set(item: Item, scope: StepScope): void {
+    const { key, timeMs, value } = item;
+    const row: Row | null = value === null ? null : { ...storedValue(value, 'the row'), timeMs };
+    this.#history.set(item, row, this.#open(key, scope));
+    if (row === null) return;
+    this.#missed.onRow(item);
+    if (this.#ttlMs < Infinity) scope.state.put(EXPIRIES.nameOf(timeMs, key), 0);
+  }
+
+  /** A copy of the row at that time, or null. */
+  valueFor(at: KeyAtTime, scope: StepScope): unknown {
+    const row = this.#history.validAt(at, this.#open(at.key, scope)) as Row | null;
+    if (row === null) this.#missed.onMiss(at);
+    return row === null || row.timeMs + this.#ttlMs <= at.timeMs ? null : copyOf(valueIn(row));
+  }
+
+  expiryMs(state: StepState): number {
+    return this.#ttlMs < Infinity ? EXPIRIES.firstMs(state) + this.#ttlMs : Infinity;
+  }
+
+  expire(scope: StepScope): void {
+    if (this.#ttlMs === Infinity) return;
+    for (const { rest: key, timeMs } of EXPIRIES.takeDue(scope.state, scope.watermarkMs - this.#ttlMs).entries) {
+      const [end, rows] = [{ key, timeMs: timeMs + this.#ttlMs, id: 'expiry' }, this.#open(key, scope)];
+      if ((this.#history.validAt(end, rows) as Row | null)?.timeMs === timeMs) this.#history.set(end, null, rows);
+    }
+  }
+
+  inspect(key: string, state: StepState, max: number): readonly HeldItem[] {
+    return inspectRows(key, partOfState(state, ROWS), max).map((row) => ({ ...row, value: (row.value as Row).value }));
+  }
+
+  /** The scope in which the history may read and change this key's rows. */
+  #open(key: string, { state, partition, nowMs }: StepScope) {
+    const rows = partOfState(state, ROWS);
+    this.#checkPartition(key, partition);
+    this.#definition.record(rows);
+    return { state: rows, nowMs };
+  }
 }

@@ -5,7 +5,6 @@
  */
 
 import {
-  type CloudEvent,
   fields,
   partitionCheck,
   ringHash,
@@ -14,82 +13,88 @@ import {
   type StepContext,
   type Timer,
 } from 'threadkeeper/plugin';
+import { adoptEntry } from '../../../core/events/operators/moved-entries.ts';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { TimeIndex } from '../../../core/events/operators/time-index.ts';
 import type { HeldItem } from '../../../core/hooks/operator.ts';
 import { isSchema } from '../../../core/hooks/topic-definition.ts';
+import { contextOf, isoOf, ownItem } from '../item.ts';
 import {
-  contextOf,
-  isoOf,
   NAME_OPTION,
+  NOTHING,
   type Output,
-  ownEvent,
-  type StepPlan,
+  type Result,
+  type Step,
+  type StepKind,
   type StepScope,
-  storable,
   userFunction,
   validated,
-  withRank,
 } from '../step.ts';
+import { storable } from '../stored.ts';
 import type { ProcessResult, ValueContext } from '../types.ts';
 import { timeMsOf } from './from.ts';
 import { numbered } from './stateless.ts';
-import { addWaiting, keyOfWaiting, takeWaiting, WAITING, waitingOf } from './waiting.ts';
+import { addWaiting, adoptHighest, takeWaiting, WAITING, waitingOf, withWaitingEntries } from './waiting.ts';
 
 const STATE = 's';
 const TIMER = 'n';
 /** The newest time that has been handled. What a late value emits is as recent as that. */
-export const REACHED = '!reached';
+const REACHED = '!reached';
 /** How many timers in a row have set another for their own time. A key's timers of one time fire together, so one entry serves all keys. */
 const REPEATS = '!repeats';
 const REPEATS_MAX = 1000;
 const TIMERS = new TimeIndex({ prefix: 't' });
-/** The attribute that makes an event a timer, and has its name. As an event, it can become a dead letter. */
-const TIMER_MARK = 'streamtimer';
 
-type Result = ProcessResult<unknown, unknown>;
-type Call = (given: unknown, context: ValueContext & { readonly state: unknown }) => Result | undefined;
+type Returned = ProcessResult<unknown, unknown>;
+type Call = (given: unknown, context: ValueContext & { readonly state: unknown }) => Returned | undefined;
 
 interface StoredTimer extends Pick<Timer, 'atMs' | 'data'> {
   /** A checksum of the id of the event that has set it. A timer may fire twice at one time, and then needs two ids. */
   readonly cause: number;
 }
 
-export function keyOfProcessEntry(name: string): string | null {
-  if (name.startsWith(STATE)) return name.slice(STATE.length);
-  const id = name.startsWith(TIMER) ? name.slice(TIMER.length) : TIMERS.restOf(name);
-  return id === null ? keyOfWaiting(name) : JSON.parse(id)[0];
-}
-
-export function processStep(given: { state?: unknown; handle?: unknown; onTimer?: unknown } = {}): StepPlan {
-  const { state = true, handle, onTimer, ...options } = given;
-  if (state !== true && !isSchema(state)) throw new TypeError('expected a Standard Schema or true as state');
-  const calls: Calls = {
-    schema: state === true ? null : (state as StandardSchema),
-    handle: userFunction<Call>(handle, 'handle'),
-    onTimer: onTimer === undefined ? null : userFunction<Call>(onTimer, 'onTimer'),
-  };
-  return {
-    ...validated(fields(NAME_OPTION), options),
-    hasState: true,
-    create({ context }) {
-      const checkPartition = partitionCheck(context.log, 'key', 'each partition has its own state for it');
-      return {
-        apply(event, { state, partition }) {
-          checkPartition(contextOf(event).key, partition);
-          addWaiting(state, event);
-          return [];
-        },
-        outlook(state) {
-          const dueMs = Math.min(WAITING.firstMs(state), TIMERS.firstMs(state));
-          return { dueMs, pending: { timeMs: dueMs, fromMs: dueMs }, spanMs: 0 };
-        },
-        takeDue: (scope) => takeTimer(scope, context) ?? takeWaiting(scope.state, scope.watermarkMs),
-        release: (event, { state }) => run(calls, event, state),
-        countDue: (state, ms, max) => WAITING.countDue(state, ms, max) + TIMERS.countDue(state, ms, max),
-        inspect,
-      };
+export const processStep = {
+  waitsForTime: true,
+  entries: withWaitingEntries({
+    keyOfEntry(name) {
+      if (name.startsWith(STATE)) return name.slice(STATE.length);
+      const id = name.startsWith(TIMER) ? name.slice(TIMER.length) : TIMERS.restOf(name);
+      return id === null ? null : JSON.parse(id)[0];
     },
+    moves: { adopt: (entry, state) => (entry.name === REACHED ? adoptHighest : adoptEntry)(entry, state) },
+  }),
+  plan(given: { state?: unknown; handle?: unknown; onTimer?: unknown } = {}) {
+    const { state = true, handle, onTimer, ...options } = given;
+    if (state !== true && !isSchema(state)) throw new TypeError('expected a Standard Schema or true as state');
+    const calls: Calls = {
+      schema: state === true ? null : (state as StandardSchema),
+      handle: userFunction<Call>(handle, 'handle'),
+      onTimer: onTimer === undefined ? null : userFunction<Call>(onTimer, 'onTimer'),
+    };
+    return {
+      ...validated(fields(NAME_OPTION), options),
+      hasState: true,
+      create: ({ context }) => stepOf(calls, context),
+    };
+  },
+} satisfies StepKind;
+
+function stepOf(calls: Calls, context: StepContext): Step {
+  const checkPartition = partitionCheck(context.log, 'key', 'each partition has its own state for it');
+  return {
+    apply(item, { state, partition }) {
+      checkPartition(item.key, partition);
+      addWaiting(state, item);
+      return NOTHING;
+    },
+    outlook(state) {
+      const dueMs = Math.min(WAITING.firstMs(state), TIMERS.firstMs(state));
+      return { dueMs, pending: { timeMs: dueMs, fromMs: dueMs }, spanMs: 0 };
+    },
+    takeDue: (scope) => takeTimer(scope, context) ?? takeWaiting(scope.state, scope.watermarkMs),
+    release: (result, { state }) => run(calls, result, state),
+    countDue: (state, ms, max) => WAITING.countDue(state, ms, max) + TIMERS.countDue(state, ms, max),
+    inspect,
   };
 }
 
@@ -100,27 +105,27 @@ interface Calls {
 }
 
 function takeTimer({ state, watermarkMs }: StepScope, context: StepContext): readonly Output[] | null {
+  if (TIMERS.firstMs(state) > watermarkMs) return null;
   const [due] = TIMERS.takeDue(state, watermarkMs, 1).entries;
   if (due === undefined) return null;
   const [key, name]: [string, string] = JSON.parse(due.rest);
   const { data = null, cause } = (state.get(TIMER + due.rest) ?? {}) as Partial<StoredTimer>;
   state.delete(TIMER + due.rest);
-  const time = isoOf(due.timeMs);
-  const timer = { type: 'timer', id: `${key}@${time}/${name}~${cause}`, time, data: copyOf(data), [TIMER_MARK]: name };
-  return [{ event: ownEvent(context, key, timer), topic: null, isResult: true }];
+  const id = `${key}@${isoOf(due.timeMs)}/${name}~${cause}`;
+  return [
+    { type: 'result', item: ownItem(context, 'timer', { value: data, key, timeMs: due.timeMs, id }), timer: name },
+  ];
 }
 
-function run(calls: Calls, marked: CloudEvent, table: StateStore): readonly Output[] {
-  const { [TIMER_MARK]: name, ...attributes } = marked;
-  const event = attributes as CloudEvent;
-  const { key, time } = contextOf(event);
+function run(calls: Calls, { item, timer: name }: Result, table: StateStore): readonly Output[] {
+  const { key, timeMs: time } = item;
   const stored = copyOf(table.get(STATE + key));
   const state = stored === undefined || calls.schema === null ? stored : validated(calls.schema, stored, 'state');
-  const context = { key, time, event, state };
+  const context = Object.assign(contextOf(item), { state });
   const isTimer = typeof name === 'string';
   if (isTimer && calls.onTimer === null) throw new TypeError(`timer ${name} is due, and there is no onTimer`);
-  const timer = { name, key, atMs: time, data: event.data ?? undefined };
-  const returned = isTimer ? calls.onTimer?.(timer, context) : calls.handle(event.data, context);
+  const timer = { name, key, atMs: time, data: item.value ?? undefined };
+  const returned = isTimer ? calls.onTimer?.(timer, context) : calls.handle(item.value, context);
   const result = checkedResult(returned);
   if (result.state === null) table.delete(STATE + key);
   else if (result.state !== undefined) {
@@ -131,7 +136,7 @@ function run(calls: Calls, marked: CloudEvent, table: StateStore): readonly Outp
   for (const [own, setting] of Object.entries(result.timers ?? {})) {
     if (setting === undefined) continue;
     if (setting !== null && calls.onTimer === null) throw new TypeError(`it sets timer ${own}, and has no onTimer`);
-    const next = setting === null ? null : { ...timerOf(own, setting, time), cause: ringHash(event.id) };
+    const next = setting === null ? null : { ...timerOf(own, setting, time), cause: ringHash(item.id) };
     if (isTimer && next?.atMs === time && atOnce !== name) atOnce = own;
     setTimer(table, JSON.stringify([key, own]), next);
   }
@@ -139,7 +144,7 @@ function run(calls: Calls, marked: CloudEvent, table: StateStore): readonly Outp
   else if (!isTimer && table.get(REPEATS) !== undefined) table.delete(REPEATS);
   const reachedMs = Math.max(time, Number(table.get(REACHED) ?? time));
   table.put(REACHED, reachedMs);
-  return numbered(withRank(event, reachedMs > time ? reachedMs : null), result.emit ?? [], 'emit');
+  return numbered({ ...item, rankMs: reachedMs }, result.emit ?? [], 'emit');
 }
 
 /** For a timer that sets another for its own time. @throws RangeError if the time may never move on */
@@ -156,7 +161,7 @@ function countRepeat(table: StateStore, { name, key, atMs }: Timer, next: string
   table.put(REPEATS, { moment, count: count + 1 });
 }
 
-function checkedResult(returned: unknown): Result {
+function checkedResult(returned: unknown): Returned {
   if (returned === undefined || returned === null) return {};
   const other = typeof returned === 'object' ? Object.keys(returned).find((name) => !RESULT_FIELDS.includes(name)) : '';
   if (other === undefined) return returned;
@@ -168,7 +173,7 @@ const RESULT_FIELDS = ['state', 'timers', 'emit'];
 /** A time that has passed counts as the present one. */
 function timerOf(
   name: string,
-  setting: NonNullable<NonNullable<Result['timers']>[string]>,
+  setting: NonNullable<NonNullable<Returned['timers']>[string]>,
   nowMs: number,
 ): Omit<StoredTimer, 'cause'> {
   const { at, afterMs, data } = setting as { at?: unknown; afterMs?: unknown; data?: unknown };

@@ -45,7 +45,7 @@ const KINDS = {
   months: { timezone: true, count: true },
 } satisfies { [Kind in Keys<WindowKind<0>>]: Layout<Kind> };
 
-const OF = { of: true };
+const OF = { of: true, where: false };
 const PUBLIC = {
   from: { time: true, outOfOrderMs: true, idleMs: true, aheadMs: true, discarded: true } satisfies Each<
     keyof FromOptions<0>

@@ -5,7 +5,6 @@
  *                                                 └─▶ each call is tried first, and its refused results then fail as if on a throw
  */
 
-import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { CheckResult, OperatorOutput } from '../../../../core/hooks/operator.ts';
 import type { OperatorChain } from '../../../../core/hooks/operator-chain.ts';
@@ -35,7 +34,7 @@ export class RefusedResults {
   /** Notes the chain's results from now on. Only one batch or tick runs at a time. */
   begin(kind: RunKind): NotedResults {
     const results = new NotedResults(kind, this.#careful.has(kind), (outputs) => this.#faultOf(outputs));
-    this.#options.chain.checkResult = (place, result, outputs) => results.check(place, result, outputs);
+    this.#options.chain.checkResult = (place, key, outputs) => results.check(place, key, outputs);
     return results;
   }
 
@@ -84,7 +83,7 @@ export class NotedResults {
   readonly outputs: OperatorOutput[] = [];
   isBlamed = false;
   /** For the operators. */
-  check: CheckResult = (_place, _result, outputs) => {
+  check: CheckResult = (_place, _key, outputs) => {
     for (const output of outputs) if (isSent(output)) this.outputs.push(output);
   };
   readonly #faultOf: (outputs: readonly OperatorOutput[]) => Promise<string | null>;
@@ -132,12 +131,12 @@ function checkAgainst(
 ): CheckResult {
   const counts = new Map<string, number>();
   const claimed = new Set<OperatorOutput>();
-  return (place, result, outputs) => {
+  return (place, key, outputs) => {
     // One result may release another, which then answers for its own outputs.
     const own = outputs.filter((output) => isSent(output) && !claimed.has(output));
     for (const output of own) claimed.add(output);
     if (own.length === 0) return;
-    const group = `${place}/${keyOf(result)}`;
+    const group = `${place}/${key}`;
     const number = (counts.get(group) ?? 0) + 1;
     counts.set(group, number);
     const fault = faults.get(`${group}/${number}`);

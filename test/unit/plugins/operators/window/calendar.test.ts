@@ -100,7 +100,7 @@ t('an event without a valid zone fails, and the error names the part and the val
 t('a zone is created once, until too many others have come', () => {
   const created: string[] = [];
   const zoneOf = byZoneAt('data', (zone) => created.push(zone));
-  const use = (data: string) => zoneOf({ specversion: '1.0', id: '1', source: '/', type: 't', data });
+  const use = (zone: string) => zoneOf({ key: '', timeMs: 0, id: '1', part: () => zone });
   for (let n = 0; n < ZONES_MAX; n += 1) assert.is(use(`zone-${n}`), use(`ZONE-${n}`));
   assert.is(use('zone-0'), 1);
   use('one more');

@@ -176,10 +176,10 @@ windows('take gives a part of the extreme event, whatever the order of arrival',
 
 windows('an open window keeps its extreme value if a deploy adds or removes take', () => {
   const rules = (take: string | null) => ({ top: { by: 'max', of: 'data', take, max: 1, p: null } }) as const;
-  const event = (data: number) => ({ specversion: '1.0', source: '/', type: 't', id: `e${data}`, data }) as const;
+  const partsOf = (data: number) => (name: string) => (name === 'id' ? `e${data}` : data);
   const pieces = new Pieces(NO_STATE, '');
   const add = (take: string | null, sum: Accumulator | null, value: number, timeMs: number) =>
-    accumulate(rules(take), sum, { event: event(value), key: '', timeMs }, pieces);
+    accumulate(rules(take), sum, { key: '', timeMs, id: '', part: partsOf(value) }, pieces);
   const result = (before: string | null, after: string | null, value: number) =>
     resultsOf(rules(after), add(after, add(before, null, 5, 0), value, 1), pieces).top;
   assert.equal([result('id', null, 3), result(null, 'id', 3), result(null, 'id', 7)], [5, null, 'e7']);

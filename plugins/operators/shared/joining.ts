@@ -1,0 +1,243 @@
+/**
+ * Pairs the values of two sides that have the same key and are close in time, for the operator and the step `join`.
+ *
+ * The caller says what to hold of a value, as `Held`, and gets that back when the value finds a partner or expires without one.
+ */
+
+import {
+  EventClock,
+  type OperatorScope,
+  type PluginLog,
+  type StateStore,
+  type TickScope,
+  timeKey,
+  warnOnce,
+} from 'threadkeeper/plugin';
+import { TimeIndex } from '../../../core/events/operators/time-index.ts';
+import type { Holds, TimedOperator } from '../../../core/events/operators/timed-operator.ts';
+import type { HeldItem } from '../../../core/hooks/operator.ts';
+
+export const JOIN_EFFECTS = {
+  withinMs: 'Waiting events match and expire by the new span. Those that have expired stay gone',
+  unmatched: 'It applies to the waiting events too',
+};
+
+export type Side = 'left' | 'right';
+
+/** The options of the operator explain them. */
+interface JoinRules {
+  readonly withinMs: number;
+  readonly unmatched: Side | 'none' | 'both';
+  readonly perKeyMax: number;
+  readonly outOfOrderMs: number;
+  readonly idleMs: number | null;
+  readonly aheadMs: number;
+  readonly holds: Holds;
+}
+
+interface Arrival<Held> {
+  readonly side: Side;
+  readonly key: string;
+  readonly timeMs: number;
+  /** These two tell apart the values of one key and time. */
+  readonly source: string;
+  readonly id: string;
+  readonly held: Held;
+}
+
+export type Buffered<Held> = Held & { readonly side: Side; readonly isMatched: boolean };
+
+interface Joined<Held> {
+  /** The values that have expired without a partner, and are emitted on their own. They go first. */
+  readonly alone: readonly Buffered<Held>[];
+  /** By time. Null: the value is late. */
+  readonly partners: readonly Buffered<Held>[] | null;
+  readonly watermarkMs: number;
+}
+
+interface Expired<Held> {
+  /** By time. */
+  readonly events: readonly Buffered<Held>[];
+  /** The lowest watermark at which they all expire; -Infinity if nothing waits. */
+  readonly reachedMs: number;
+  readonly hasMore: boolean;
+}
+
+export class Joining<Held> {
+  readonly timed: TimedOperator;
+  readonly #rules: JoinRules;
+  readonly #clock: EventClock;
+  readonly #buffer: JoinBuffer<Held>;
+
+  constructor(rules: JoinRules, log: PluginLog) {
+    const { outOfOrderMs, idleMs, aheadMs, holds } = rules;
+    this.#rules = rules;
+    this.#clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log), holds });
+    this.#buffer = new JoinBuffer(rules, this.#clock);
+    this.timed = { holds, outlook: (state) => this.#outlook(state) };
+  }
+
+  /** Whether a value of this side is emitted if it has no partner. */
+  readonly goesAlone = (side: Side): boolean => this.#rules.unmatched === 'both' || this.#rules.unmatched === side;
+
+  /** Null if the value is too early. @throws RangeError at the bound of its key */
+  add(arrival: Arrival<Held>, { state, nowMs, tickAgain }: OperatorScope): Joined<Held> | null {
+    const watermarkMs = this.#clock.observe(state, arrival.timeMs, nowMs);
+    if (watermarkMs === null) return null;
+    const expired = this.#buffer.expire(state, watermarkMs);
+    if (expired.hasMore) tickAgain?.();
+    return { alone: this.#aloneIn(expired), partners: this.#buffer.add(state, arrival, watermarkMs), watermarkMs };
+  }
+
+  /** @returns the values that have expired without a partner, and are emitted on their own */
+  tick(scope: TickScope): readonly Buffered<Held>[] {
+    const expired = this.#buffer.expire(scope.state, this.#clock.atTick(scope));
+    this.#clock.keep(scope.state, expired.reachedMs);
+    if (expired.hasMore) scope.tickAgain?.();
+    return this.#aloneIn(expired);
+  }
+
+  /** False before the partition's first value. */
+  hasBegun(state: StateStore): boolean {
+    return this.#clock.progress(state) !== null;
+  }
+
+  countDue(state: StateStore, watermarkMs: number, max: number): number {
+    return EXPIRIES.countDue(state, watermarkMs - this.#rules.withinMs - 1, max);
+  }
+
+  /** A key's waiting values. It changes nothing. */
+  inspect(
+    key: string,
+    state: StateStore,
+    max: number,
+    show: (held: Held) => Omit<HeldItem, 'kind'>,
+  ): readonly HeldItem[] {
+    return (['left', 'right'] as const)
+      .flatMap((side) => state.range(keyPlace(side, key) + SEPARATOR, keyPlace(side, key) + AFTER, max))
+      .map(([, value]) => {
+        const waiting = value as Buffered<Held>;
+        return { kind: `${waiting.side} event, ${waiting.isMatched ? 'matched' : 'waiting'}`, ...show(waiting) };
+      });
+  }
+
+  #aloneIn({ events }: Expired<Held>): readonly Buffered<Held>[] {
+    return events.filter(({ side, isMatched }) => !isMatched && this.goesAlone(side));
+  }
+
+  #outlook(state: StateStore): ReturnType<TimedOperator['outlook']> {
+    const { withinMs, unmatched } = this.#rules;
+    const reading = this.#clock.progress(state);
+    if (reading === null) return null;
+    const dueMs = EXPIRIES.firstMs(state) + withinMs + 1;
+    const timeMs = unmatched === 'none' ? Infinity : this.#buffer.firstAloneMs(state, this.goesAlone);
+    const pending = { timeMs, fromMs: timeMs };
+    return Object.assign(reading, { dueMs, heldDueMs: dueMs, pending, spanMs: withinMs });
+  }
+}
+
+/** A missing side has no id. */
+export function idOfPair(left: { readonly id: string } | null, right: { readonly id: string } | null): string {
+  return `${left?.id ?? ''}+${right?.id ?? ''}`;
+}
+
+const SEPARATOR = '\u0000';
+const AFTER = '\u0001';
+const EXPIRIES = new TimeIndex({ prefix: `x${SEPARATOR}` });
+/** Each batch looks at so many of the oldest events at most. */
+const PEEK_MAX = 32;
+const LETTER: Readonly<Record<Side, string>> = { left: 'l', right: 'r' };
+const OTHER: Readonly<Record<Side, Side>> = { left: 'right', right: 'left' };
+
+/**
+ * The values of both sides that wait for a partner, by key and time.
+ *
+ * State: `l|r <key> <time> <id>` holds a value and whether it had a partner; `x <time> …` lists them by time, to find expired ones.
+ * Bounds: `perKeyMax` events of one key and side that are near each other in time; another one fails.
+ */
+class JoinBuffer<Held> {
+  readonly #withinMs: number;
+  /** Without a hold, the events that wait are no further from a new one. With one, far more may wait. */
+  readonly #nearMs: number;
+  readonly #perKeyMax: number;
+  readonly #clock: EventClock;
+
+  constructor(
+    { withinMs, outOfOrderMs, perKeyMax }: Record<'withinMs' | 'outOfOrderMs' | 'perKeyMax', number>,
+    clock: EventClock,
+  ) {
+    this.#clock = clock;
+    this.#nearMs = withinMs + outOfOrderMs;
+    this.#withinMs = withinMs;
+    this.#perKeyMax = perKeyMax;
+  }
+
+  /**
+   * Stores an event, unless it has already expired.
+   * @returns its partners so far, by time; null if it has expired without any, which may be because they are gone
+   * @throws RangeError at the bound of its key
+   */
+  add(
+    state: StateStore,
+    { side, key, timeMs, source, id, held }: Arrival<Held>,
+    watermarkMs: number,
+  ): readonly Buffered<Held>[] | null {
+    // Older events may still be stored because much was due at once. The result must not depend on that.
+    const oldestMs = watermarkMs - this.#withinMs;
+    const own = keyPlace(side, key);
+    // Events that only a hold has kept count only against others of their kind.
+    const unheldMs = (this.#clock.progress(state)?.freeMs ?? watermarkMs) - this.#withinMs;
+    const nearFromMs = Math.max(oldestMs, timeMs >= unheldMs ? unheldMs : timeMs - this.#nearMs);
+    const nearToMs = timeMs + this.#nearMs;
+    const waiting = countIn(state, own + SEPARATOR + timeKey(nearFromMs), own + SEPARATOR + timeKey(nearToMs) + AFTER);
+    if (timeMs >= oldestMs && waiting >= this.#perKeyMax) {
+      throw new RangeError(`${this.#perKeyMax} events of ${JSON.stringify(key)} already wait on the ${side}`);
+    }
+    const others = keyPlace(OTHER[side], key);
+    const from = others + SEPARATOR + timeKey(Math.max(oldestMs, timeMs - this.#withinMs));
+    const below = others + SEPARATOR + timeKey(timeMs + this.#withinMs) + AFTER;
+    const partners = state.range(from, below).map(([place, value]) => {
+      const partner = value as Buffered<Held>;
+      if (!partner.isMatched) state.put(place, { ...partner, isMatched: true });
+      return partner;
+    });
+    if (timeMs < oldestMs) return partners.length === 0 ? null : partners;
+    const place = own + SEPARATOR + timeKey(timeMs) + SEPARATOR + source + SEPARATOR + id;
+    state.put(place, { side, ...held, isMatched: partners.length > 0 });
+    state.put(EXPIRIES.nameOf(timeMs, place), place);
+    return partners;
+  }
+
+  /** No event that may be emitted without a partner is earlier. */
+  firstAloneMs(state: StateStore, goesAlone: (side: Side) => boolean): number {
+    const oldest = EXPIRIES.peek(state, PEEK_MAX);
+    const first = oldest.find(({ rest: place }) => {
+      const waiting = state.get(place) as Buffered<Held> | undefined;
+      return waiting?.isMatched === false && goesAlone(waiting.side);
+    });
+    return (first ?? oldest[PEEK_MAX - 1])?.timeMs ?? Infinity;
+  }
+
+  /** Removes events that can no longer find a partner. */
+  expire(state: StateStore, watermarkMs: number): Expired<Held> {
+    const { entries, reachedMs, hasMore } = EXPIRIES.takeDue(state, watermarkMs - this.#withinMs - 1);
+    const events = entries.flatMap(({ rest: place }) => {
+      const waiting = state.get(place) as Buffered<Held> | undefined;
+      state.delete(place);
+      return waiting ?? [];
+    });
+    return { events, reachedMs: reachedMs + this.#withinMs + 1, hasMore };
+  }
+}
+
+function countIn(state: StateStore, from: string, below: string): number {
+  return state.countRange?.(from, below) ?? state.range(from, below).length;
+}
+
+export function keyOfJoinEntry(name: string): string | null {
+  return (EXPIRIES.restOf(name) ?? name).split(SEPARATOR)[1] ?? null;
+}
+
+function keyPlace(side: Side, key: string): string {
+  return LETTER[side] + SEPARATOR + key;
+}

@@ -1,0 +1,158 @@
+/**
+ * What travels between the steps: a value, its key and its time.
+ *
+ *     event ──itemOf──▶ item ─▶ steps ─▶ item ──eventOf──▶ event
+ *
+ * An item only points to the event that has caused it. An event is built for a topic, for a dead letter, and if a function asks for one.
+ */
+
+import { type CloudEvent, eventTimeMs, type StepContext } from 'threadkeeper/plugin';
+import { RECORD } from '../../core/events/envelope/carried-record.ts';
+import { isoTime } from '../../core/kit/iso-time.ts';
+import { merged } from '../../core/kit/merged.ts';
+import type { ValueContext } from './types.ts';
+
+export interface Item {
+  /** Never undefined. */
+  readonly value: unknown;
+  /** Empty if it has none. */
+  readonly key: string;
+  readonly timeMs: number;
+  /** The time as its event has spelt it. Null if a step has set the time. */
+  readonly timeText: string | null;
+  /**
+   * How recent it is, for `keep` and `combineLatest`. That is after its time if it comes from a state that has seen later values.
+   * Otherwise one value out of order would leave those steps with an outdated result.
+   */
+  readonly rankMs: number;
+  /** The id that its event gets. */
+  readonly id: string;
+  /** Its event gets all other attributes from this one. Never change it. */
+  readonly cause: CloudEvent;
+  /** No step has replaced the value that came with `cause`. A function may still have changed it in place. */
+  readonly isOriginal: boolean;
+}
+
+/** RFC 3339 ends with the year 9999. */
+export const LAST_MS = 253_402_300_799_999;
+
+/** These describe the bytes of the value that came with an event. */
+const OF_BYTES = ['data_base64', 'datacontenttype', 'dataschema'];
+
+/** @param nowMs  for an event without a time */
+export function itemOf(cause: CloudEvent, value: unknown, nowMs = Number.NaN): Item {
+  const { id, partitionkey: key = '', time: timeText = null } = cause;
+  const timeMs = eventTimeMs(cause, Math.floor(nowMs));
+  return { value, key, timeMs, timeText, rankMs: timeMs, id, cause, isOriginal: true };
+}
+
+/** An item that a step makes from its state. */
+export function ownItem(
+  { pipeline }: Pick<StepContext, 'pipeline'>,
+  type: string,
+  { value, key, timeMs, id }: Pick<Item, 'value' | 'key' | 'timeMs' | 'id'>,
+): Item {
+  const cause = { specversion: '1.0', id, source: `/pipelines/${pipeline}`, type } as const;
+  return { value, key, timeMs, timeText: null, rankMs: timeMs, id, cause, isOriginal: false };
+}
+
+export function withValue(item: Item, value: unknown): Item {
+  if (value === undefined) throw new TypeError('its function has returned undefined. For no value, return null');
+  return { ...item, value, isOriginal: false };
+}
+
+export function withTime(item: Item, timeMs: number): Item {
+  return { ...item, timeMs, timeText: null, rankMs: timeMs };
+}
+
+/** A result of a key's state has the newest time that went into it. */
+export function asOf(item: Item, newestMs: number): Item {
+  if (newestMs > item.timeMs) return withTime(item, newestMs);
+  return item.rankMs === item.timeMs ? item : { ...item, rankMs: item.timeMs };
+}
+
+/**
+ * Two inputs may carry the same event, and a later step or topic must not take one for a duplicate. The first gets a suffix too, because
+ * it may come from another merge.
+ */
+export function fromSide(item: Item, side: number): Item {
+  return { ...item, id: `${item.id}~${side + 1}` };
+}
+
+/** A new event. Its `data` is the item's value itself, and no copy. */
+export function eventOf(item: Item): CloudEvent {
+  const { id, key, value: data } = item;
+  const time = timeTextOf(item);
+  return merged(inheritedBy(item), key === '' ? { id, time, data } : { id, time, data, partitionkey: key });
+}
+
+/** The cause, without what no longer holds for the item. */
+export function inheritedBy({ cause, key, isOriginal }: Item): CloudEvent {
+  const losesBytes = !isOriginal && (cause.data_base64 !== undefined || cause.dataschema !== undefined);
+  const losesKey = key === '' && cause.partitionkey !== undefined;
+  if (!losesBytes && !losesKey && !(RECORD in cause)) return cause;
+  return withoutRecord(cause, [...(losesBytes ? OF_BYTES : []), ...(losesKey ? ['partitionkey'] : [])]);
+}
+
+type OpenEvent = { -readonly [Name in keyof CloudEvent]: CloudEvent[Name] };
+
+/** A copy without the Kafka record that the event may carry. With that, a topic would store the record and not our changes. */
+export function withoutRecord(event: CloudEvent, omitted: readonly string[] = []): OpenEvent {
+  const copy: Record<string, unknown> = {};
+  for (const name in event) if (!omitted.includes(name)) copy[name] = event[name];
+  return copy as OpenEvent;
+}
+
+export function timeTextOf({ timeText, timeMs }: Pick<Item, 'timeText' | 'timeMs'>): string {
+  return timeText ?? isoOf(timeMs);
+}
+
+export function isoOf(timeMs: number): string {
+  // `isoTime` is faster, but it would clamp the others.
+  return timeMs >= 0 && timeMs <= LAST_MS ? isoTime(timeMs) : new Date(timeMs).toISOString();
+}
+
+export function contextOf(item: Item): ValueContext {
+  return new ItemContext(item);
+}
+
+/** It builds its `event` only if a function asks for it. */
+export class ItemContext implements ValueContext {
+  /** An own member, so that a spread of the context has it too. */
+  static readonly #EVENT: PropertyDescriptor = {
+    enumerable: true,
+    get(this: ItemContext): CloudEvent {
+      this.#built ??= eventOf(this.#item);
+      this.#shown ??= { ...this.#built };
+      return this.#shown;
+    },
+  };
+
+  readonly key: string;
+  readonly time: number;
+  declare readonly event: CloudEvent;
+  readonly #item: Item;
+  #built: CloudEvent | null = null;
+  #shown: CloudEvent | null = null;
+
+  constructor(item: Item) {
+    this.key = item.key;
+    this.time = item.timeMs;
+    this.#item = item;
+    Object.defineProperty(this, 'event', ItemContext.#EVENT);
+  }
+
+  /** For the end of a function's call. If that has changed the event in place, such as its `subject`, the item follows. */
+  settle(): void {
+    const [item, built, shown] = [this.#item, this.#built, this.#shown];
+    if (built === null || shown === null || hasSameAttributes(built, shown)) return;
+    const changed = itemOf(shown, shown.data ?? null, item.timeMs);
+    Object.assign(item, changed, changed.timeMs === item.timeMs && { rankMs: item.rankMs });
+  }
+}
+
+function hasSameAttributes(one: CloudEvent, other: CloudEvent): boolean {
+  for (const name in one) if (one[name] !== other[name]) return false;
+  for (const name in other) if (!(name in one)) return false;
+  return true;
+}

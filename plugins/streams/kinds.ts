@@ -1,0 +1,38 @@
+/** Each kind of step, by the name of its method. That name also begins its entries in the state. */
+
+import type { StepKind } from './step.ts';
+import { dedupe } from './steps/dedupe.ts';
+import { from } from './steps/from.ts';
+import { join } from './steps/join.ts';
+import { combineLatest, keep } from './steps/latest.ts';
+import { lookup } from './steps/lookup.ts';
+import { processStep } from './steps/process.ts';
+import { scan } from './steps/scan.ts';
+import { filter, flatMap, keyBy, map, merge } from './steps/stateless.ts';
+import { to } from './steps/to.ts';
+import { window } from './steps/window.ts';
+import type { Stream } from './types.ts';
+
+export type Kind = Exclude<keyof Stream<unknown>, '~types'> | 'from';
+
+export const KINDS = {
+  from,
+  filter,
+  map,
+  flatMap,
+  keyBy,
+  merge,
+  scan,
+  dedupe,
+  window,
+  join,
+  lookup,
+  combineLatest,
+  process: processStep,
+  to,
+  keep,
+} satisfies Record<Kind, StepKind>;
+
+export function kindOf(name: Kind): StepKind {
+  return KINDS[name];
+}

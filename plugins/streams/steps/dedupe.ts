@@ -1,0 +1,49 @@
+/** The step `dedupe`. A value's identity is its key, and what `by` returns. */
+
+import { fields, number, partitionCheck, warnOnce } from 'threadkeeper/plugin';
+import { asKey } from '../../../core/events/envelope/parts.ts';
+import { StateDefinition } from '../../../core/hooks/state-definition.ts';
+import { DEDUPE_EFFECTS, DEDUPE_MOVES, Duplicates, identityOfEntry } from '../../operators/shared/duplicates.ts';
+import { contextOf } from '../item.ts';
+import { NAME_OPTION, NOTHING, passed, SPAN, type StepKind, userFunction, validated } from '../step.ts';
+import { checkStorable } from '../stored.ts';
+
+/** It goes before the key in each stored identity. */
+const KEY_LEAD = '/';
+
+const OPTIONS = fields({ ...NAME_OPTION, withinMs: number({ ...SPAN, otherwise: 3_600_000 }) });
+
+export const dedupe = {
+  keepsType: true,
+  entries: { keyOfEntry: (name) => identityOfEntry(name)?.[0]?.slice(KEY_LEAD.length) ?? null, moves: DEDUPE_MOVES },
+  plan({ by, ...options }: { readonly by?: unknown } = {}) {
+    const { name, withinMs } = validated(OPTIONS, options);
+    const identityOf = by === undefined ? null : userFunction(by, 'by');
+    return {
+      name,
+      hasState: true,
+      create({ context: { log } }) {
+        const definition = new StateDefinition({ options: { withinMs }, effects: DEDUPE_EFFECTS, log });
+        const duplicates = new Duplicates({ withinMs, keysMax: Infinity }, log);
+        const checkPartition = partitionCheck(log, 'key and identity', 'duplicates pass');
+        const warnAbsent = warnOnce(log);
+        return {
+          apply(item, scope) {
+            const own = identityOf === null ? [item.cause.source, item.id] : identityOf(item.value, contextOf(item));
+            checkStorable(own ?? null, 'by');
+            if (asKey(own) === null) {
+              warnAbsent(
+                `by has returned nothing for event ${item.id}: such values pass without a check for duplicates`,
+              );
+              return passed(item);
+            }
+            const identity = JSON.stringify([KEY_LEAD + item.key, own]);
+            checkPartition(identity, scope.partition);
+            definition.record(scope.state);
+            return duplicates.add(identity, item.timeMs, scope) ? passed(item) : NOTHING;
+          },
+        };
+      },
+    };
+  },
+} satisfies StepKind;

@@ -1,0 +1,120 @@
+/** The step `join`. A pair inherits nothing from its events, so a value waits with only its id and its time. */
+
+import { type CloudEvent, fields, number, oneOf, partitionCheck, type ValuesOf } from 'threadkeeper/plugin';
+import { JoinSides } from '../../../core/events/notices/join-sides.ts';
+import { resetClock } from '../../../core/events/operators/event-clock.ts';
+import { copyOf } from '../../../core/events/operators/state-values.ts';
+import { StateDefinition } from '../../../core/hooks/state-definition.ts';
+import { invariant } from '../../../core/kit/assert.ts';
+import { parseIsoTime } from '../../../core/kit/iso-time.ts';
+import {
+  type Buffered,
+  idOfPair,
+  JOIN_EFFECTS,
+  Joining,
+  keyOfJoinEntry,
+  type Side,
+} from '../../operators/shared/joining.ts';
+import { type Item, ownItem, timeTextOf } from '../item.ts';
+import {
+  late,
+  NAME_OPTION,
+  type Output,
+  passed,
+  SPAN,
+  type Step,
+  type StepKind,
+  type StepSetup,
+  validated,
+  withoutKey,
+} from '../step.ts';
+import { type StoredValue, storedValue, valueIn } from '../stored.ts';
+import { advanced, advancedTick, PINNED_TIME } from './step-time.ts';
+import { withBacklog, withWaitingEntries } from './waiting.ts';
+
+const TYPE = 'join';
+const PER_KEY_MAX = 100_000;
+
+const RULES = { withinMs: number({ ...SPAN, min: 0 }), unmatched: oneOf(['none', 'left', 'right', 'both'], 'none') };
+const OPTIONS = fields({ ...NAME_OPTION, ...RULES });
+
+interface Half extends StoredValue {
+  readonly id: string;
+  readonly key: string;
+  readonly time: string;
+}
+
+/** Release 0.1.2 has stored the whole event. */
+type Held = Half | { readonly event: CloudEvent };
+
+export const join = {
+  ownType: TYPE,
+  waitsForTime: true,
+  entries: withWaitingEntries({ keyOfEntry: keyOfJoinEntry }),
+  plan(options: unknown) {
+    const { name, ...rules } = validated(OPTIONS, options);
+    return { name, hasState: true, create: (setup) => withBacklog(joinStep(rules, setup)) };
+  },
+} satisfies StepKind;
+
+function joinStep(rules: ValuesOf<typeof RULES>, { context, discarded }: StepSetup): Step {
+  const { log, followNotices } = context;
+  const definition = new StateDefinition({ options: rules, effects: JOIN_EFFECTS, log });
+  const joining = new Joining<Held>({ ...rules, ...PINNED_TIME, perKeyMax: PER_KEY_MAX }, log);
+  const checkPartition = partitionCheck(log, 'key', 'they are not joined');
+  const sides = followNotices && new JoinSides({ ...rules, left: {}, right: {} }, followNotices);
+  const paired = (side: Side, own: Half, other: Half | null): Item =>
+    side === 'left' ? pairOf(context, own, other) : pairOf(context, other, own);
+  const alone = (held: Buffered<Held>): Output => ({
+    type: 'result',
+    item: paired(held.side, halfIn(held), null),
+    canWait: true,
+  });
+  return {
+    apply(item, scope, position) {
+      const { id, key, timeMs } = item;
+      const side = position === 0 ? 'left' : 'right';
+      const held: Half = { id, key, time: timeTextOf(item), ...storedValue(item.value, 'the value') };
+      sides?.see(side, side, timeMs);
+      if (key === '') return joining.goesAlone(side) ? passed(paired(side, held, null)) : withoutKey(item, discarded);
+      definition.record(scope.state);
+      checkPartition(key, scope.partition);
+      const joined = joining.add({ side, key, timeMs, source: item.cause.source, id, held }, advanced(scope));
+      invariant(joined !== null, 'E544: only the step from finds a value too early');
+      const expired = joined.alone.map(alone);
+      if (joined.partners === null) return [...expired, ...late(item, joined.watermarkMs, discarded)];
+      return [...expired, ...joined.partners.flatMap((other) => passed(paired(side, held, halfIn(other))))];
+    },
+    takeDue(scope) {
+      if (joining.hasBegun(scope.state)) definition.record(scope.state);
+      return joining.tick(advancedTick(scope)).map(alone);
+    },
+    onRestart: resetClock,
+    outlook: joining.timed.outlook,
+    countDue: (state, watermarkMs, max) => joining.countDue(state, watermarkMs, max),
+    inspect: (key, state, max) =>
+      joining.inspect(key, state, max, (held) => {
+        const { id, time, value } = halfIn(held);
+        return { name: id, start: time, value };
+      }),
+  };
+}
+
+function halfIn(held: Held): Half {
+  if (!('event' in held)) return held;
+  const { id, partitionkey: key = '', time = '', data: value = null } = held.event;
+  return { id, key, time, value };
+}
+
+/** It has the time of the later value. */
+function pairOf(context: StepSetup['context'], left: Half | null, right: Half | null): Item {
+  const [leftMs, rightMs] = [timeMsOf(left), timeMsOf(right)];
+  const { key, time } = (leftMs > rightMs ? left : right) as Half;
+  const value = copyOf({ left: left && valueIn(left), right: right && valueIn(right) });
+  const pair = ownItem(context, TYPE, { value, key, timeMs: Math.max(leftMs, rightMs), id: idOfPair(left, right) });
+  return { ...pair, timeText: time };
+}
+
+function timeMsOf(half: Half | null): number {
+  return half === null ? -Infinity : parseIsoTime(half.time);
+}

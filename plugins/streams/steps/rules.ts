@@ -1,0 +1,129 @@
+/** What a window computes: the rules of `aggregate`, or the functions of `reduce`. */
+
+import { copyOf } from '../../../core/events/operators/state-values.ts';
+import type { Aggregate } from '../../operators/window/aggregates.ts';
+import type { TimedValue } from '../../operators/window/windows.ts';
+import { contextOf, type Item } from '../item.ts';
+import { type StepState, type UserFunction, userFunction } from '../step.ts';
+import { storable } from '../stored.ts';
+import type { ValueContext } from '../types.ts';
+
+const RESULT_FIELDS = ['key', 'start', 'end', 'final', 'revision'];
+/** A file's column of numbers has these where it has none. In a program they are words, such as Namibia's code. */
+const COUNTED_WORDS = /^\s*(?:na|none|nan)\s*$/i;
+
+type Options = Readonly<Record<string, unknown>>;
+
+export interface Computation {
+  readonly parts: Parts;
+  /** As a window's layout has them, with the names of parts for the functions. */
+  readonly aggregates: Options;
+  /** The fields that are 0 without values. */
+  readonly sums: readonly string[];
+  /** Replaces the aggregate `value`. */
+  readonly own?: Aggregate;
+}
+
+/** @param known  the value's parts so far */
+type Fill = (value: unknown, context: ValueContext, known: readonly unknown[], state: StepState) => unknown;
+
+/** The user's functions, by the names under which a window asks for their results. Each runs once for a value, in this order. */
+export class Parts {
+  readonly #positions = new Map<string, number>();
+  readonly #fills: Fill[] = [];
+
+  /** @returns the part's name. The state records it with the layout, so another name would count as a change of the window */
+  add(field: string, fill: Fill): string {
+    this.#positions.set(`data.${field}`, this.#fills.push(fill) - 1);
+    return `data.${field}`;
+  }
+
+  /** The same for a user's function whose result the window may store. */
+  addStored(field: string, given: unknown): string {
+    return this.add(field, storing(field, given));
+  }
+
+  /** @returns a function that makes a part undefined unless this function accepts the value */
+  addCondition(field: string, given: unknown): (fill: Fill) => Fill {
+    const accepts = userFunction(given, field);
+    const at = this.#fills.push((value, context) => accepts(value, context)) - 1;
+    return (fill) => (value, context, known, state) => (known[at] ? fill(value, context, known, state) : undefined);
+  }
+
+  of(item: Item, state: StepState): TimedValue {
+    const known: unknown[] = [];
+    if (this.#fills.length > 0) {
+      const context = contextOf(item);
+      for (const fill of this.#fills) known.push(fill(item.value, context, known, state));
+    }
+    const { key, timeMs, id } = item;
+    return { key, timeMs, id, part: (name) => known[this.#positions.get(name) ?? -1] };
+  }
+}
+
+function storing(field: string, given: unknown): UserFunction {
+  const fill = userFunction(given, field);
+  return (value, context) => {
+    const part = fill(value, context);
+    return part === undefined ? part : storable(part, field);
+  };
+}
+
+export function aggregating(rules: unknown): Computation {
+  const parts = new Parts();
+  const aggregates = Object.entries(objectIn(rules, 'the rules')).map(([name, rule]) => {
+    if (RESULT_FIELDS.includes(name)) throw new TypeError(`every result has the field ${name}: choose another name`);
+    return [name, ruleOf(name, objectIn(rule, name), parts)] as const;
+  });
+  const sums = aggregates.flatMap(([name, { by }]) => (by === 'sum' ? name : []));
+  return { parts, aggregates: Object.fromEntries(aggregates), sums };
+}
+
+function ruleOf(name: string, { of, take, where, ...rule }: Options, parts: Parts): Options {
+  const only = where === undefined ? (fill: Fill) => fill : parts.addCondition(`${name}.where`, where);
+  const read = of === undefined ? null : storing(`${name}.of`, of);
+  const fill = rule.by === 'count' ? counting(read, where !== undefined) : read;
+  // With its own name, a deploy that adds or removes `where` marks the open windows as partial.
+  const field = where === undefined ? `${name}.of` : `${name}.where.of`;
+  return {
+    ...rule,
+    ...(fill !== null && { of: parts.add(field, only(fill)) }),
+    ...(take !== undefined && { take: parts.add(`${name}.take`, only(storing(`${name}.take`, take))) }),
+  };
+}
+
+/** The part of a `count`. Null if each value counts. */
+function counting(read: UserFunction | null, hasCondition: boolean): UserFunction | null {
+  if (read === null) return hasCondition ? () => true : null;
+  return (value, context) => {
+    const part = read(value, context);
+    return (typeof part === 'string' && COUNTED_WORDS.test(part)) || part;
+  };
+}
+
+export function reducing(kind: unknown, [givenAdd, givenSeed, givenMerge]: readonly unknown[]): Computation {
+  if (givenMerge === undefined && 'session' in objectIn(kind, 'the kind'))
+    throw new TypeError('reduce needs a third argument that merges two totals, because a value can join two sessions');
+  const add = userFunction<(total: unknown, value: unknown, context: ValueContext) => unknown>(givenAdd, 'add');
+  const merge = userFunction<(a: unknown, b: unknown) => unknown>(givenMerge ?? (() => null), 'merge');
+  const seed = storable(givenSeed, 'the seed');
+  const parts = new Parts();
+  const aggregates = { value: { by: 'last', of: parts.add('value', (value, context) => ({ value, context })) } };
+  // Its state is a list of one total, because a window takes null for no state.
+  const totalOf = (state: unknown): unknown => copyOf(Array.isArray(state) ? state[0] : seed);
+  const own: Aggregate = {
+    add(before, part) {
+      const { value, context } = part as { readonly value: unknown; readonly context: ValueContext };
+      // Overlapping windows get the same value.
+      return [storable(add(totalOf(before), copyOf(value), context), 'the total')];
+    },
+    merge: (a, b) => (a === null || b === null ? (a ?? b) : [storable(merge(totalOf(a), totalOf(b)), 'the total')]),
+    result: totalOf,
+  };
+  return { parts, aggregates, sums: [], own };
+}
+
+export function objectIn(given: unknown, what: string): Options {
+  if (typeof given === 'object' && given !== null) return given as Options;
+  throw new TypeError(`expected an object as ${what}, found ${String(given)}`);
+}

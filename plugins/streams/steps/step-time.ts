@@ -1,0 +1,21 @@
+/**
+ * A definition has one clock. A window and a join have their own too, but that is pinned (step-state.ts): it only remembers how far the
+ * step's time has come.
+ */
+
+import type { TickScope } from 'threadkeeper/plugin';
+import type { StepScope } from '../step.ts';
+
+/** With these rules, a pinned clock judges no value's time. */
+export const PINNED_TIME = { outOfOrderMs: 0, aheadMs: 1e15, idleMs: null, holds: 'watermark' } as const;
+
+/** Lets the pinned clock move to the step's time. */
+export function advanced(scope: StepScope): StepScope {
+  scope.state.limits.advancedMs = scope.watermarkMs;
+  return scope;
+}
+
+/** The same for a tick. The definition's clock has already counted the idle time. */
+export function advancedTick(scope: StepScope): TickScope {
+  return { ...advanced(scope), runningMs: 0 };
+}

@@ -1,0 +1,72 @@
+/** What a step may store of a value, and how it gets that back. An entry of the state is JSON, and never changes in place. */
+
+import { jsonChangeIn } from '../../core/events/envelope/json-change.ts';
+import { copyOf } from '../../core/events/operators/state-values.ts';
+
+/** The names and indexes that lead to a part of a value. */
+type Path = readonly string[];
+
+/** A value that waits. */
+export interface StoredValue {
+  readonly value: unknown;
+  /** Where it had a `Date`, which is now a string. */
+  readonly dates?: readonly Path[];
+}
+
+/** A cycle ends here, and is then refused. */
+const DEPTH_MAX = 200;
+
+/** A copy for the state. @throws TypeError if the step would get another value after a restart */
+export function storable<Value>(value: Value, what: string): Value {
+  checkStorable(value, what);
+  return copyOf(value);
+}
+
+/** @throws like `storable` */
+export function checkStorable(value: unknown, what: string): void {
+  if (value === undefined) throw new TypeError(`${what} is undefined. For no value, use null`);
+  const change = jsonChangeIn(value, what);
+  if (change === null) return;
+  const problem = change.text.replace(/ is stored in its JSON form.*/, ' would not come back from JSON');
+  throw new TypeError(`${problem}. What a step stores has to be plain JSON`);
+}
+
+/** Like `storable`, but the value may have a `Date`, as a topic's schema may give it. */
+export function storedValue(given: unknown, what: string): StoredValue {
+  // Only a value with a JSON form of its own is a change and no loss.
+  if (jsonChangeIn(given, what)?.isLoss !== false) return { value: storable(given, what) };
+  const { value, dates } = withoutDates(given);
+  return { value: storable(value, what), dates };
+}
+
+/** It checks nothing, and shares all that has no `Date` with the given value. */
+export function withoutDates(given: unknown): Required<StoredValue> {
+  const dates = datesIn(given, [], new Set());
+  return {
+    value: dates.reduce((whole, path) => replaced(whole, path, (date) => (date as Date).toISOString()), given),
+    dates,
+  };
+}
+
+/** It shares objects with the entry, so copy it before a function gets it. */
+export function valueIn({ value, dates }: StoredValue): unknown {
+  return dates?.reduce((whole, path) => replaced(whole, path, (text) => new Date(text as string)), value) ?? value;
+}
+
+function datesIn(value: unknown, path: Path, above: Set<object>): readonly Path[] {
+  if (typeof value !== 'object' || value === null || path.length === DEPTH_MAX || above.has(value)) return [];
+  // A subclass would not come back.
+  if (Object.getPrototypeOf(value) === Date.prototype) return Number.isNaN(Number(value)) ? [] : [path];
+  if ('toJSON' in value) return [];
+  above.add(value);
+  const found = Object.entries(value).flatMap(([name, part]) => datesIn(part, [...path, name], above));
+  above.delete(value);
+  return found;
+}
+
+/** It copies only the objects on the path. */
+function replaced(whole: unknown, [name, ...rest]: Path, replace: (part: unknown) => unknown): unknown {
+  if (name === undefined) return replace(whole);
+  const part = replaced((whole as Record<string, unknown>)[name], rest, replace);
+  return Array.isArray(whole) ? whole.with(Number(name), part) : { ...(whole as object), [name]: part };
+}
