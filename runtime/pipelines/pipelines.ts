@@ -62,6 +62,7 @@ import { type HoldOptions, Maintenance, type MaintenanceOptions } from './operat
 import type { ReloadOptions, ReloadOutcome } from './operations/reload/reload.ts';
 import { type Admission, admitted, NO_CATALOG } from './running/lifecycle/catalog-access.ts';
 import { Lifecycle } from './running/lifecycle/lifecycle.ts';
+import { sourceWaits } from './running/lifecycle/make-pipeline.ts';
 import { needsChangeLog } from './running/lifecycle/open-topics.ts';
 import type { MapIndex, PauseOptions } from './running/lifecycle/pauses.ts';
 import type { Pipeline } from './running/lifecycle/pipeline.ts';
@@ -268,7 +269,8 @@ export class Pipelines {
     const nowMs = services.seams.clock.elapsedMs();
     const watched = own === undefined ? counted : pipeline.progress.applyTo(counted, own, pipeline.stages, nowMs);
     const status = services.discards.get(name)?.applyTo(watched, nowMs, pipeline.keepsBacklog) ?? watched;
-    if (lock.heldFor !== null) return { ...status, stall: { cause: 'commit-waits', detail: lock.heldFor } };
+    const detail = lock.heldFor ?? services.conversions.get(own?.config.storedName ?? name)?.problem ?? null;
+    if (detail !== null) return { ...status, stall: { cause: 'commit-waits', detail } };
     const isElsewhere = own !== undefined && own.generator !== null && !runsHere(own, services.sharing);
     return status.generator === 'no generator' && isElsewhere ? { ...status, generator: 'standby' } : status;
   }
@@ -513,8 +515,10 @@ export class Pipelines {
   /** The generators that any of the sharing processes can run, and how many instances of each should run, by stored name. @internal */
   get sharedGenerators(): ReadonlyMap<string, Exclude<GeneratorInstances, 'one-per-process'>> {
     return new Map(
-      this.#running.checked.pipelines.flatMap(({ config, generator }) => {
+      this.#running.checked.pipelines.flatMap((checked) => {
+        const { config, generator } = checked;
         const { instances = 'one' } = generator?.recipe ?? {};
+        if (sourceWaits(checked, this.services)) return [];
         return generator === null || instances === 'one-per-process' ? [] : [[config.storedName, instances] as const];
       }),
     );

@@ -202,6 +202,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     ...rule,
     from: rule.from.replace('/', '/compat/'),
   })),
+  { ...runtime('app'), from: 'runtime/compat/streams/', areas: [...runtime('app').areas, 'runtime/compat/streams/'] },
   { from: 'plugins/compat/', areas: [...RUNS, 'plugins/'], packages: ['rxjs'], node: true },
   ...inOrder(PIPELINES, PIPELINE_FOLDERS),
   events('registry', ['shared']),
@@ -307,6 +308,7 @@ function layerServedBy(path: string): string | undefined {
   const [top, folder, layer] = path.split('/');
   if (folder !== 'compat') return undefined;
   if (top === 'plugins') return layer === 'job' || layer === 'workflow' ? 'plugins/runs/' : `plugins/${layer}/`;
+  if (layer === 'streams') return 'runtime/app/';
   return top === 'core' ? 'core/events/' : `runtime/${layer}/`;
 }
 

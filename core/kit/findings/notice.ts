@@ -74,6 +74,16 @@ export const NOTICE_KINDS = {
     advice: 'If you need results that include them, publish those events again. Otherwise ignore the first results.',
     isLogged: 'once',
   },
+  'older-workers': {
+    label: 'Deploy under way',
+    advice: 'Finish the deploy. This process then converts the data, and takes part in the work.',
+    isLogged: 'each time',
+  },
+  converting: {
+    label: 'Conversion',
+    advice: 'Its events wait in their topics until that is done.',
+    isLogged: 'never',
+  },
   reprocessing: {
     label: 'Reprocess',
     advice: 'Its state and its results are incomplete until it has caught up.',

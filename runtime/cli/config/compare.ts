@@ -14,6 +14,7 @@ import type { CatalogReader } from '../../app/services/catalog/catalog-znodes.ts
 import { type Comparison, compareWithStored, wantedBy } from '../../app/services/catalog/comparison.ts';
 import { readPartitionCounts } from '../../app/services/catalog/partition-counts.ts';
 import { openQuietly } from '../../app/start/open-quietly.ts';
+import { currentComparison } from '../../compat/app/older-comparison.ts';
 import { AdminClient, RefusedError } from '../../ensemble/admin/admin-client.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import { refuseIfInUse } from '../../ensemble/storage/directory-lock.ts';
@@ -32,7 +33,7 @@ export async function compareConfig(loaded: LoadedConfig, flags: ProcessFlags): 
   const client = named === null ? await connectIfRunning(ensemble) : await AdminClient.connect(named);
   try {
     const params = { pipelines: wantedBy(config), dataDir: named === null ? ensemble.dataDir : undefined };
-    if (client !== null) return await ask(client, 'config.compare', params);
+    if (client !== null) return currentComparison(await ask(client, 'config.compare', params));
   } catch (error) {
     if (!(error instanceof RefusedError && error.code === 'OTHER_DATA')) throw error;
   } finally {

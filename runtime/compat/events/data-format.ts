@@ -7,7 +7,8 @@
  * Format 11 stores a job as one record, which format 10 cannot read. Format 12 shortens that record, and lets runs remember ids.
  * Format 13 adds the rounds of a run, and decisions about many runs, which format 12 would ignore. Format 14 adds events that
  * carry a start, which format 13 would drop after a run's end. Format 15 adds the panes of hopping windows, and change logs
- * on Kafka with several partitions. Format 14 would miss the entries of both.
+ * on Kafka with several partitions. Format 14 would miss the entries of both. Format 16 stores a definition as one pipeline, and format 15
+ * would miss its kept values, and merge its inputs again.
  *
  * A start by itself never writes a later format than 13, so that an upgrade can be rolled back (E122). A later one is for the feature that needs it
  * to write, just before its first record: see "Change what is stored" in docs/contributing.md.
@@ -17,7 +18,9 @@ import { wholeNumber } from '../../../core/events/topics/json-znode.ts';
 import { PRODUCER_IDS_PATH } from '../../../core/events/topics/names.ts';
 
 /** The latest format that this release can open. */
-export const READABLE_FORMAT = 15;
+export const READABLE_FORMAT = 16;
+/** Of an app that runs a definition on a durable topic: see streams/converter.ts. */
+export const DEFINITIONS_FORMAT = 16;
 /** What a worker's start writes. It does not rise with `READABLE_FORMAT`. */
 const START_FORMAT = 13;
 /** A stand-in runs no pipeline, and writes nothing that this format lacks. So an upgraded web process does not lock its worker out. */

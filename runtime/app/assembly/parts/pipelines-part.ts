@@ -134,11 +134,13 @@ export class PipelinesPart implements Part {
       // A stop needs this module; loading it then could fail for lack of file descriptors.
       import('../../../kit/bus/control.ts'),
     ]);
+    const catalog = await this.#openCatalog(loaded);
     return await startPipelines({
       ...(role.runsPipelines && { localTopics: await this.#localTopics(config.ensemble) }),
       config,
       apps,
-      catalog: await this.#openCatalog(loaded),
+      catalog,
+      converterOf: (running) => catalog.converterOf(running, () => processes.membership?.update()),
       directory: loaded.directory,
       storeDirectory: storeDirectoryOf(config.ensemble),
       ...(loaded.file !== null && { origin: loaded.file }),

@@ -6,6 +6,7 @@ import { jsonBytes, parseJsonZnode } from '../../../../core/events/topics/json-z
 import { type Report, readSetting } from '../../../../core/kit/config-problems.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import { flag, list, number, object, optional, text } from '../../../../core/kit/fields.ts';
+import { guardNameOf, isGuardName, withHiddenNames, withRealNames } from '../../../compat/app/guarded-names.ts';
 import { fromHistory } from '../../../compat/app/old-history.ts';
 import { checkFormat, FORMAT_NAME, formatAmong } from '../../../compat/events/data-format.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
@@ -37,32 +38,38 @@ export interface StoredCatalog {
   /** By stored name. An entry without a version comes from the history. */
   readonly versions: ReadonlyMap<string, number>;
   readonly isComplete: boolean;
+  /** 0 unless a feature has raised the data format. */
+  readonly format: number;
+  /** The children that are no entries: see guarded-names.ts. */
+  readonly guards: ReadonlySet<string>;
 }
 
 /** @throws EventZnodeError or ConfigError for a znode that is not an entry */
 export async function readCatalog(znodes: CatalogReader): Promise<StoredCatalog> {
   const root = await znodes.read(CATALOG_PATH);
   const names = root === null ? [] : await znodes.children(CATALOG_PATH);
-  checkFormat(formatAmong(names));
-  const pipelines = names.filter((name) => !FORMAT_NAME.test(name));
+  const [format, guards] = [formatAmong(names), new Set(names.filter(isGuardName))];
+  checkFormat(format);
+  const pipelines = names.filter((name) => !FORMAT_NAME.test(name) && !guards.has(name));
   const found = await readChildren(znodes, CATALOG_PATH, pipelines);
   const stored = found.map(({ path, data, version }) => ({ entry: parseCatalogEntry(path, data), version }));
   const versions = new Map(stored.map(({ entry, version }) => [entry.storedName, version]));
   const isComplete = root !== null && root.data.length > 0;
   const older = isComplete ? [] : (await fromHistory(znodes)).filter(({ storedName }) => !versions.has(storedName));
-  return { entries: [...stored.map(({ entry }) => entry), ...older], versions, isComplete };
+  return { entries: [...stored.map(({ entry }) => entry), ...older], versions, isComplete, format, guards };
 }
 
 /** Writes the entries that differ. @returns false if another process has changed one of them: read the catalog again */
 export async function writeCatalog(
   znodes: EventZnodes,
-  { versions, isComplete }: StoredCatalog,
+  { versions, isComplete, guards }: StoredCatalog,
   changes: readonly Pick<CatalogChange, 'before' | 'after'>[],
 ): Promise<boolean> {
   const ops = changes.flatMap(({ before, after }) => {
     const [path, version] = [`${CATALOG_PATH}/${after.storedName}`, versions.get(after.storedName)];
-    if (version === undefined) return { type: 'create', path, data: jsonBytes({ ...after }) } as const;
-    return isSame(before, after) ? [] : ({ type: 'set', path, data: jsonBytes({ ...after }), version } as const);
+    const data = jsonBytes({ ...(guards.has(guardNameOf(after.storedName)) ? withHiddenNames(after) : after) });
+    if (version === undefined) return { type: 'create', path, data } as const;
+    return isSame(before, after) ? [] : ({ type: 'set', path, data, version } as const);
   });
   if (ops.length === 0 && (isComplete || changes.length === 0)) return true;
   const { version } = await znodes.ensure(CATALOG_PATH);
@@ -76,7 +83,7 @@ function parseCatalogEntry(path: string, data: Uint8Array): CatalogEntry {
   const report: Report = { problems: [], originOf: () => path };
   const entry = readSetting(ENTRY, parseJsonZnode(path, data), { key: '', report });
   if (entry === undefined || report.problems.length > 0) throw new ConfigError(report.problems);
-  return entry;
+  return withRealNames(entry);
 }
 
 async function readChildren(znodes: CatalogReader, parent: string, names: readonly string[]) {

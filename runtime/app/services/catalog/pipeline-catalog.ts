@@ -34,6 +34,7 @@ import {
 } from '../../../../core/events/task-requests/forgotten.ts';
 import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { ConfigError, hasCode, messageOf } from '../../../../core/kit/errors.ts';
+import { guardNameOf } from '../../../compat/app/guarded-names.ts';
 import { pipelinesIn } from '../../../compat/app/old-history.ts';
 import type { FormatRequest } from '../../../compat/app/raise-format.ts';
 import { changeMoves } from '../../../events/move/stored-moves.ts';
@@ -45,8 +46,14 @@ import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import { type Config, withStoredNames } from '../../../pipelines/base/config/pipeline-config.ts';
 import type { Pipelines } from '../../../pipelines/pipelines.ts';
-import { ADMITTED, type Admission, type CatalogAccess } from '../../../pipelines/running/lifecycle/catalog-access.ts';
+import {
+  ADMITTED,
+  type Admission,
+  type CatalogAccess,
+  type Converter,
+} from '../../../pipelines/running/lifecycle/catalog-access.ts';
 import { Pauses } from '../../../pipelines/running/lifecycle/pauses.ts';
+import type { RunningPipelines } from '../../../pipelines/running/lifecycle/running-pipelines.ts';
 import { type ConfigSections, isEntryOf } from '../../config/live/config-entry.ts';
 import { APPLIED_PATH, ConfigHistory } from '../../config/live/config-history.ts';
 import { storeDirectoryOf } from '../../data/directory/data-directories.ts';
@@ -224,6 +231,15 @@ export class PipelineCatalog implements CatalogAccess {
     const znodes = new EventZnodes(this.#options.znodes, seams, this.#closing.signal);
     const dataDir = eventLog === null || config.ensemble.inMemory ? null : config.ensemble.dataDir;
     await raiseFormat(request, { znodes, log: seams.log, hasWorkersData, dataDir });
+  }
+
+  /** @param onConverted  a pipeline that has waited for its conversion runs now */
+  async converterOf(running: RunningPipelines, onConverted: () => void): Promise<Converter> {
+    const { DefinitionConverter } = await import('../../../compat/streams/converter.ts');
+    const { znodes, seams } = this.#options;
+    const { draining } = running.services;
+    const topics = () => this.#topics(running.config, draining);
+    return new DefinitionConverter(running, { znodes: new EventZnodes(znodes, seams, draining), topics, onConverted });
   }
 
   absentTopicsOnKafka(): Promise<readonly string[]> {
@@ -498,7 +514,7 @@ export class PipelineCatalog implements CatalogAccess {
   }
 
   /** The entry goes last, so that an interrupted call can be repeated. */
-  async #removeEntry({ storedName }: CatalogEntry, deleted: readonly string[]): Promise<void> {
+  async #removeEntry({ storedName, name, formerNames }: CatalogEntry, deleted: readonly string[]): Promise<void> {
     const znodes = this.#znodes;
     // Otherwise a new pipeline of this name would be held for topics that no longer exist.
     const moves = await changeMoves(znodes, (all) => new Map([...all].filter(([topic]) => !deleted.includes(topic))));
@@ -507,7 +523,8 @@ export class PipelineCatalog implements CatalogAccess {
     const pauses = new Pauses({ ...this.#options, time: this.#options.seams });
     await pauses.load();
     await pauses.change(storedName, false);
-    await znodes.removeTree(`${CATALOG_PATH}/${storedName}`);
+    for (const child of [...[name, ...formerNames].map(guardNameOf), storedName])
+      await znodes.removeTree(`${CATALOG_PATH}/${child}`);
   }
 
   /** Where its state follows the pipeline, the place stays: the next comparison needs its partitions. */

@@ -2,6 +2,7 @@
 
 import { judge, refusalOf } from '../../../../core/events/plan/mismatches.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
+import { currentComparison } from '../../../compat/app/older-comparison.ts';
 import { skipIfTooLarge, ZnodeTooLarge } from '../../../compat/app/older-owner.ts';
 import { ensemblePorts } from '../../../ensemble/replica/ensemble-ports.ts';
 import { readSecurity } from '../../../ensemble/security/read-security.ts';
@@ -34,7 +35,8 @@ export async function checkPlugins({ config, directory, file }: LoadedConfig, lo
 /** Asks the owner whether the stored pipelines allow this configuration. @throws ConfigError, RuntimeConnectionError */
 export async function checkAgainstOwner({ config, file }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
   const body = JSON.stringify({ pipelines: wantedBy(config) });
-  const { problems, mismatches, partitionCounts } = await link.call<Comparison>('config.compare', body, { signal });
+  const found = await link.call<Comparison>('config.compare', body, { signal });
+  const { problems, mismatches, partitionCounts } = currentComparison(found);
   const refused = judge(mismatches, config).refused.map(refusalOf);
   const all = [...problems, ...partitionProblems(config, partitionCounts), ...refused].map((problem) => ({
     origin: file ?? 'configuration',

@@ -34,6 +34,7 @@ export interface CatchUpOptions {
 /** @returns where the partitions ended @throws RangeError if the pipeline is paused before it gets there */
 export async function catchUp(running: RunningPipelines, pipeline: string, options: CatchUpOptions): Promise<Offsets> {
   const { signal } = options;
+  if (running.conversionOf(pipeline) !== undefined) await running.untilConverted(pipeline, signal);
   // Until then, its offsets and the checkpoint of its merge may be those of the old round.
   while (running.named(pipeline).reprocess !== null) {
     signal?.throwIfAborted();

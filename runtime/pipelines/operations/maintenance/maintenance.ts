@@ -83,6 +83,7 @@ export class Maintenance {
 
   /** Lets events flow, and takes up what the last run has left: an unfinished erase or reprocess, and dead letters. */
   async start(): Promise<void> {
+    await Promise.all(await this.#startConversions());
     await this.#startAndFinishErase(() => {
       for (const pipeline of this.#running.all()) pipeline.start();
     });
@@ -91,8 +92,19 @@ export class Maintenance {
     void this.#running.services.notices.measure();
   }
 
+  async #startConversions(): Promise<readonly Promise<void>[]> {
+    const onResumed = (pipeline: Pipeline): void => {
+      // Otherwise `start` is about to do this for all pipelines.
+      if (this.#recalling === undefined) return;
+      this.#recalling = this.#recalling.then(() => this.#recall(pipeline));
+      this.#continueReprocess();
+    };
+    return (await this.#running.converter?.start(onResumed)) ?? [];
+  }
+
   async reprocess(pipeline: string, options: ReprocessOptions): Promise<ReprocessReport> {
     await this.#recalling;
+    this.#checkNoConversion();
     return await (await this.#loadReprocessing()).run(pipeline, options);
   }
 
@@ -137,6 +149,16 @@ export class Maintenance {
       throw new Error(`pipeline ${stopped.name} is being reprocessed: wait until it runs again`);
   }
 
+  /** Until a conversion is done, a pipeline's data is in places that only the conversion knows. */
+  #checkNoConversion(only?: string): void {
+    const names = only === undefined ? [...this.#running.byName.keys()] : [only];
+    const waiting = names.find((name) => this.#running.conversionOf(name) !== undefined);
+    if (waiting !== undefined)
+      throw new RangeError(
+        `pipeline ${waiting} is being upgraded: wait until it runs here. "threadkeeper status" says why`,
+      );
+  }
+
   #follow(seen?: StoredRounds): void {
     const { log } = this.#running.services.seams;
     this.#loadReprocessing().then(
@@ -164,7 +186,8 @@ export class Maintenance {
       await services.pauses.load();
       const { origin = this.#running.origin } = options;
       const wanted = await catalog.withStoredNames(options.wanted, origin);
-      const outcome = await inEmptyContext(() => new Reload({ ...options, wanted, origin }, this.#running).run());
+      const reload = new Reload({ ...options, wanted, origin }, this.#running);
+      const outcome = await inEmptyContext(() => reload.run()).finally(() => this.#startConversions());
       this.#continueReprocess();
       void services.notices.measure();
       return outcome;
@@ -199,6 +222,7 @@ export class Maintenance {
     const { name } = this.#running.named(options.pipeline);
     await this.#recalling;
     if (options.dryRun !== true) this.#running.lock.checkNotHeld();
+    if (options.dryRun !== true) this.#checkNoConversion(name);
     const report = await this.#running.lock.redrive(name, () => this.#redrive(options, selection));
     const isSentAgain = report.matched > report.unfit && options.discards !== true && options.to == null;
     const warnings = isSentAgain ? redriveWarnings(this.#running, name) : [];
@@ -280,6 +304,7 @@ export class Maintenance {
       await this.#recalling;
       lock.checkNotHeld();
       this.#checkNoReprocess();
+      this.#checkNoConversion();
       const unfinished = local.readIntent();
       if (unfinished !== null) await new Erasure({ ...place, intent: unfinished }).run().catch(explainFullDisk);
       return await erasure.run().catch(explainFullDisk);
@@ -310,9 +335,10 @@ export class Maintenance {
     const { Erasure } = await import('./erase.ts');
     const { log } = this.#running.services.seams;
     log.info('finishing the erase that the last run began');
-    const finish = (): Promise<EraseResult> => {
+    const finish = async (): Promise<EraseResult> => {
       start();
-      return new Erasure({ ...this.#erasePlace(local), intent }).run();
+      this.#checkNoConversion();
+      return await new Erasure({ ...this.#erasePlace(local), intent }).run();
     };
     await this.#running.lock.run('an erase', finish).then(
       ({ left }) => {
@@ -330,6 +356,8 @@ export class Maintenance {
     const within = (ms: number): AbortSignal => sharedSignal(AbortSignal.timeout(ms), this.#running.services.closing);
     await this.#running.lock.run('a move', async () => {
       this.#checkNoReprocess();
+      // A start that is held drains nothing, and its conversions wait for the end of the move.
+      if (drainMs > 0) this.#checkNoConversion();
       const all = inFlowOrder(this.#running.checked.pipelines.map(({ config }) => config)).map(({ name }) =>
         this.#running.named(name),
       );

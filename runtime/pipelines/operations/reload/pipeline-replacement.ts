@@ -122,7 +122,7 @@ export class PipelineReplacement {
     this.#topic = topic;
     if (this.#setsLimits && this.pipeline.intake !== null)
       checkLimits(wanted, this.pipeline.intake, logsFor(wanted.config.name, services));
-    const isFresh = this.#moves || this.#oldIntake === null;
+    const isFresh = this.#moves || this.#oldIntake === null || services.conversions.has(wanted.config.storedName);
     const wantsSink = this.#stages.includes('sink') && isReader(wanted.config);
     this.#intake = !wantsSink ? null : isFresh ? joinGroup(wanted, topic, services) : this.#oldIntake;
     if (isFresh && this.#oldIntake !== null) this.#intake?.store.mirror.openAfter(this.#oldIntake.store.mirror);

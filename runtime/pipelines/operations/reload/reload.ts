@@ -112,6 +112,7 @@ export class Reload {
       const admission = admitted(await catalog.check(wanted, 'reload'), origin);
       await this.#changeTopics(todo.steps, checked);
       await openTopics(checked, services, this.#opened);
+      await this.#running.checkConversions(checked);
       replacements.push(...this.#replacementsOfNew(todo.steps, checked));
       for (const replacement of replacements) await replacement.createNew(services);
       await loader.hooks.run('start', info);

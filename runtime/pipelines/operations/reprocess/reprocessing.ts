@@ -84,6 +84,7 @@ export class Reprocessing {
 
   hasStopped({ storedName, round }: StopRequest): boolean {
     const runsHere = this.#running.config.pipelines.some((one) => one.storedName === storedName);
+    if (this.#running.services.conversions.has(storedName)) return true;
     return !runsHere || (this.#stoppedFor.get(storedName) ?? FIRST_ROUND) >= round;
   }
 
@@ -147,9 +148,11 @@ export class Reprocessing {
     for (const part of this.#parts) await this.#restart(part);
   }
 
-  /** The pipelines that wait for their new round. */
+  /** The pipelines that wait for their new round. A conversion goes first. */
   get #parts(): readonly CheckedPipeline[] {
-    return this.#running.checked.pipelines.filter(({ config }) => this.#running.named(config.name).reprocess !== null);
+    const running = this.#running;
+    const waits = (name: string) => running.named(name).reprocess !== null && running.conversionOf(name) === undefined;
+    return running.checked.pipelines.filter(({ config }) => waits(config.name));
   }
 
   #show(step: string): void {

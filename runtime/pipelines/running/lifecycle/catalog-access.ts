@@ -5,9 +5,11 @@ import type { RunExpiry } from '../../../../core/events/entries/run-kind.ts';
 import type { NameProblem } from '../../../../core/events/plan/catalog.ts';
 import type { Replier } from '../../../../core/events/plan/pools.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
+import type { CheckedConfig } from '../../base/config/check-pipelines.ts';
 import type { Config } from '../../base/config/pipeline-config.ts';
 import type { RaiseFormat } from '../../base/state/format-gate.ts';
 import type { PoolFeederAccess } from '../feeders/host.ts';
+import type { Pipeline } from './pipeline.ts';
 
 export interface CatalogAccess {
   /** @throws ConfigError for a name that is in use */
@@ -22,6 +24,28 @@ export interface CatalogAccess {
   readonly raiseFormat?: RaiseFormat;
   /** @internal Only for an app's worker on an external ensemble. */
   readonly pools?: PoolAccess | undefined;
+}
+
+/** Brings the stored data of definitions into today's form (runtime/compat/streams). */
+export interface Converter {
+  /** Call it before the stages are created. It notes in `services.conversions` which pipelines have to wait, and writes nothing. */
+  check(config: CheckedConfig): Promise<void>;
+  /**
+   * Call it once the configuration is in the catalog, and before events flow.
+   * @param onResumed  gets each pipeline that has waited, once it has its stages
+   * @returns what a start should wait for. That needs the lock, takes a few seconds at most, and never rejects
+   */
+  start(onResumed: (pipeline: Pipeline) => void): Promise<readonly Promise<void>[]>;
+  /** Resolves once it has noticed the stop. */
+  close(): Promise<void>;
+}
+
+/** A pipeline that waits for its conversion has no sink, and reads no input. */
+export interface PendingConversion {
+  /** Why the last attempt has failed, or null. */
+  readonly problem: string | null;
+  /** Whether other processes still run it in their way. */
+  readonly isLeftToOthers: boolean;
 }
 
 /** The pipelines that the app has, whichever pool runs them. */

@@ -59,6 +59,7 @@ export class Lifecycle {
       await openTopics(checked, services);
       for (const topic of services.topics.all()) topic.setSchema(schemas.get(topic.name) ?? null);
       await openStateTopics(checked, services);
+      await this.#running.checkConversions(checked);
       for (const pipeline of checked.pipelines) {
         const made = await makePipeline(pipeline, services);
         this.#running.byName.set(made.name, made);
@@ -146,6 +147,10 @@ export class Lifecycle {
     if (pipeline === undefined) return await this.end('handle', withinMs);
     this.#running.lock.checkNotHeld();
     const late = sharedSignal(AbortSignal.timeout(withinMs ?? DRAIN_TIMEOUT_MS), this.#running.services.closing);
+    if (this.#running.conversionOf(pipeline) !== undefined) {
+      await this.#running.untilConverted(pipeline, late).catch(() => {}); // too late
+      if (late.aborted) return false;
+    }
     const [isInTime] = await Promise.all([
       this.#running.named(pipeline).drain(late),
       this.#storePause(pipeline, false),
@@ -197,6 +202,7 @@ export class Lifecycle {
     await services.pauses.untilWritten();
     closing.abort(reason);
     await lock.untilReleased();
+    await this.#running.converter?.close();
     for (const keys of services.keyStates.values()) keys.close();
     for (const pipeline of this.#running.all()) await pipeline.close();
     await this.#running.otherPools?.close();

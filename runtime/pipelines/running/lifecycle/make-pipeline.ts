@@ -73,6 +73,7 @@ import { batchWarnings } from '../sink/batch-settings.ts';
 import type { BlockWatch } from '../sink/block-watch.ts';
 import { Sink } from '../sink/sink.ts';
 import type { Advances } from './advances.ts';
+import type { PendingConversion } from './catalog-access.ts';
 import type { Pauses } from './pauses.ts';
 import { Pipeline, type SinkStage, type SourceStage } from './pipeline.ts';
 import { replayClockOf } from './round-time.ts';
@@ -119,6 +120,8 @@ export interface PipelineServices {
   readonly otherPools: RequestPeers['otherPools'];
   /** The key states of the pipelines whose handler has state, by name. */
   readonly keyStates: Map<string, KeyStates>;
+  /** By stored name. */
+  readonly conversions: Map<string, PendingConversion>;
   readonly pauses: Pauses;
   readonly rounds: Rounds;
   readonly advances: Advances;
@@ -207,10 +210,10 @@ function ownTopic(
   });
 }
 
-/** Joins the pipeline's consumer group; null if the pipeline does not read its topic. */
+/** Joins the pipeline's consumer group; null if the pipeline does not read its topic, or not yet. */
 export function joinGroup(checked: CheckedPipeline, topic: Topic, shared: PipelineServices): Intake | null {
   const { name, storedName: pipeline } = checked.config;
-  if (!isReader(checked.config)) return null;
+  if (!isReader(checked.config) || shared.conversions.has(pipeline)) return null;
   const services = logsFor(name, shared);
   const { znodes, seams, watch, sharing, crashGuard } = services;
   const subscription = topic.propagator.subscribe(pipeline);
@@ -252,7 +255,10 @@ export async function makeStages(
   const { generator, config } = checked;
   const services = logsFor(config.name, shared);
   const source =
-    generator === null || !stages.includes('source') || !runsHere(checked, shared.sharing)
+    generator === null ||
+    !stages.includes('source') ||
+    !runsHere(checked, shared.sharing) ||
+    sourceWaits(checked, shared)
       ? null
       : await makeSource({ checked, generator, topic, letters }, services);
   try {
@@ -266,6 +272,11 @@ export async function makeStages(
     source?.release();
     throw error;
   }
+}
+
+/** During a conversion, only a generator that reads the inputs waits. The events of any other just stay in the topic. */
+export function sourceWaits({ config }: CheckedPipeline, { conversions }: PipelineServices): boolean {
+  return conversions.has(config.storedName) && inputsOf(config).length > 0;
 }
 
 /** The services with a log that names the pipeline. */

@@ -17,6 +17,7 @@ type Holder =
   | 'a growth'
   | 'a seek'
   | 'a reprocess'
+  | 'a conversion'
   | 'a change of the catalog'
   | 'a handover of a generator';
 

@@ -5,6 +5,7 @@
 
 import type { InputPosition } from '../../../../core/events/groups/merge-position.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { unfenced } from '../../../compat/pipelines/fenced-rounds.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { jsonIn, updateJson, type Znodes } from '../../../events/shared/znodes.ts';
 import { untilAborted } from '../../../kit/race-abort.ts';
@@ -34,7 +35,8 @@ export interface StoredRound {
 export type StoredRounds = ReadonlyMap<string, StoredRound>;
 
 export function roundsIn(json: unknown): StoredRounds {
-  return new Map(Object.entries(propertiesOf(json)) as [string, StoredRound][]);
+  const all = Object.entries(propertiesOf(json)).map(([name, entry]) => [name, unfenced(entry)]);
+  return new Map(all.filter(([, entry]) => entry !== undefined) as [string, StoredRound][]);
 }
 
 interface RoundsOptions {

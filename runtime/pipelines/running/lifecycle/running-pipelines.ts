@@ -38,7 +38,7 @@ import { Requests, type RunningEvents } from '../requests.ts';
 import { BlockWatch } from '../sink/block-watch.ts';
 import { Advances } from './advances.ts';
 import { attributeHints } from './attribute-hints.ts';
-import { type CatalogAccess, NO_CATALOG } from './catalog-access.ts';
+import { type CatalogAccess, type Converter, NO_CATALOG, type PendingConversion } from './catalog-access.ts';
 import { hasCalls } from './end-pipelines.ts';
 import { InputWatch } from './input-watch.ts';
 import type { PipelineServices } from './make-pipeline.ts';
@@ -54,6 +54,7 @@ type OpenBrokerGroups = (seams: Seams, signal: AbortSignal) => Promise<BrokerGro
 
 /** A healthy merge waits for a moment all the time. */
 const NOTED_WAIT_MS = 1000;
+const CONVERSION_LOOK_MS = 50;
 
 export interface RunningOptions {
   readonly config: Config;
@@ -81,6 +82,8 @@ export interface RunningOptions {
   readonly seams?: Seams;
   /** Default: nothing was stored before. */
   readonly catalog?: CatalogAccess;
+  /** @internal Called for the first configuration with a definition. Default: nothing was stored before. */
+  readonly converterOf?: (running: RunningPipelines) => Promise<Converter>;
   /** This process's names among the processes that share the configuration. Default: not shared. */
   readonly sharing?: SharingNames | null;
   /** @internal Asks those processes how far a pipeline has come. */
@@ -113,6 +116,8 @@ export class RunningPipelines {
   readonly ended = sharedAbort();
   /** Ends all waiting. */
   readonly closing = sharedAbort();
+  /** Undefined until a configuration has a definition. */
+  converter: Converter | undefined;
   /** Calls of `publish` and `request` whose events are not in their durable topic yet. */
   publishing = 0;
   /** The elapsed time at which the final drain or stop began. */
@@ -121,6 +126,7 @@ export class RunningPipelines {
   readonly #joined = new JoinedPublishes(this.ended.signal, () => this.lock.checkNotHeld());
   #runs = 0;
   readonly #askOthers: AskOthers | null;
+  readonly #converterOf: RunningOptions['converterOf'];
   #feeders: Feeders | undefined;
   #merges: Merges | undefined;
   readonly #inputWatches = new WeakMap<Pipeline, { readonly round: string | undefined; readonly watch: InputWatch }>();
@@ -133,6 +139,7 @@ export class RunningPipelines {
   ) {
     this.loader = loader;
     this.#askOthers = options.askOthers ?? null;
+    this.#converterOf = options.converterOf;
     this.catalog = options.catalog ?? NO_CATALOG;
     this.origin = options.origin ?? 'configuration';
     this.wrapHandler = options.wrapHandler;
@@ -185,6 +192,7 @@ export class RunningPipelines {
       feeders: () => (this.#feeders ??= new Feeders(this, this.#askOthers)),
       merges: () => (this.#merges ??= new Merges(this, this.services.feeders())),
       keyStates: new Map(),
+      conversions: new Map(),
       pauses: new Pauses({ znodes, time: seams, signal: this.closing.signal }),
       rounds: new Rounds({ znodes, time: seams, signal: this.closing.signal }),
       pipelines: () => this.checked.pipelines,
@@ -215,6 +223,26 @@ export class RunningPipelines {
     const config = this.config.pipelines.find((one) => one.name === name);
     if (config === undefined) throw this.#unknown(name);
     return config;
+  }
+
+  /** See `Converter.check`. */
+  async checkConversions(checked: CheckedConfig): Promise<void> {
+    if (checked.pipelines.some(({ config }) => definedSteps(config) !== null))
+      this.converter ??= await this.#converterOf?.(this);
+    await this.converter?.check(checked);
+  }
+
+  conversionOf(name: string): PendingConversion | undefined {
+    const { conversions } = this.services;
+    return conversions.size === 0 ? undefined : conversions.get(this.configOf(name).storedName);
+  }
+
+  /** Resolves at once unless the pipeline waits for its conversion. */
+  async untilConverted(name: string, signal?: AbortSignal): Promise<void> {
+    while (this.conversionOf(name) !== undefined) {
+      signal?.throwIfAborted();
+      await this.services.seams.clock.wait(CONVERSION_LOOK_MS, this.draining.signal);
+    }
   }
 
   /** The pipeline's configuration if its generator is `merge`, and otherwise null. */

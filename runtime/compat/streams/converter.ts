@@ -1,0 +1,280 @@
+/**
+ * Takes definitions to data format 16 (E126). Release 0.1.2 ran a definition as up to three pipelines, and must never run one beside us.
+ *
+ *     no older worker runs it ─▶ lock those out ─▶ each step that is needed ─▶ the pipeline starts ─▶ delete what is unused
+ *
+ * Until then the pipeline has no sink, and is in no group. Nothing is written before the configuration is in the catalog, so a start
+ * that fails can be rolled back. A definition without old data only locks older workers out.
+ *
+ * A data directory gets the format once no older process shares it. An external ensemble never does: its older web processes cannot be
+ * seen, and would stop finding workers. In both cases, guarded-names.ts refuses older workers instead.
+ */
+
+import type { Remark } from '../../../core/events/notices/remarks.ts';
+import { inputsOf } from '../../../core/events/plan/config-shape.ts';
+import { definedSteps } from '../../../core/events/plan/outline.ts';
+import { hasCode, messageOf } from '../../../core/kit/errors.ts';
+import { readCatalog } from '../../app/services/catalog/catalog-znodes.ts';
+import type { StoredTopics } from '../../app/services/catalog/stored-topics.ts';
+import type { EventZnodes } from '../../events/shared/event-znodes.ts';
+import { inEmptyContext } from '../../kit/empty-context.ts';
+import { retry } from '../../kit/retry.ts';
+import { withAnySignal } from '../../kit/shared-abort.ts';
+import type { CheckedConfig, CheckedPipeline } from '../../pipelines/base/config/check-pipelines.ts';
+import type { Converter, PendingConversion } from '../../pipelines/running/lifecycle/catalog-access.ts';
+import { joinGroup, logsFor, makeStages } from '../../pipelines/running/lifecycle/make-pipeline.ts';
+import type { Pipeline } from '../../pipelines/running/lifecycle/pipeline.ts';
+import type { RunningPipelines } from '../../pipelines/running/lifecycle/running-pipelines.ts';
+import { guardNameOf } from '../app/guarded-names.ts';
+import { DEFINITIONS_FORMAT } from '../events/data-format.ts';
+import { FENCE_STEP, guardNames, olderWorkersOf } from './older-workers.ts';
+import { Claim, progressPath, readProgress } from './progress.ts';
+import type { ConversionStep, StoredDefinition } from './step.ts';
+
+/** In their order. */
+const STEPS: readonly ConversionStep[] = [FENCE_STEP];
+
+const LOOK_MS = 250;
+const RAISE_AGAIN_MS = 5000;
+/** A start waits this long, so that it usually resolves with its pipelines running. */
+const START_WAIT_MS = 3000;
+
+export interface ConverterHost {
+  readonly znodes: EventZnodes;
+  readonly topics: () => Promise<StoredTopics>;
+  /** A pipeline has got its stages. */
+  readonly onConverted: () => void;
+}
+
+class Pending implements PendingConversion {
+  problem: string | null = null;
+  /** What it does, or waits for. */
+  step = 'its data of release 0.1.2 is about to be converted';
+  isLeftToOthers = false;
+  converting: Promise<void> | null = null;
+}
+
+export class DefinitionConverter implements Converter {
+  readonly #running: RunningPipelines;
+  readonly #host: ConverterHost;
+  /** Both by stored name. `services.conversions` has the same entries as the first. */
+  readonly #pending = new Map<string, Pending>();
+  readonly #finishing = new Map<string, Promise<void>>();
+  readonly #logNotices: () => void;
+
+  constructor(running: RunningPipelines, host: ConverterHost) {
+    this.#running = running;
+    this.#host = host;
+    this.#logNotices = running.services.notices.until(running.services.closing)({ list: () => this.#remarks() });
+  }
+
+  async check(config: CheckedConfig): Promise<void> {
+    for (const checked of this.#definitionsIn(config)) {
+      const { storedName } = checked.config;
+      if (this.#pending.has(storedName) || (await this.#look(checked)).due.length === 0) continue;
+      const pending = new Pending();
+      this.#pending.set(storedName, pending);
+      this.#running.services.conversions.set(storedName, pending);
+    }
+  }
+
+  async start(onResumed: (pipeline: Pipeline) => void): Promise<readonly Promise<void>[]> {
+    for (const checked of this.#definitionsIn(this.#running.checked)) {
+      const { storedName } = checked.config;
+      if (this.#pending.has(storedName)) continue;
+      const { stored } = await this.#look(checked);
+      if (!(await this.#lockOut(stored)) || stored.hasBegun) this.#finishSoon(storedName);
+    }
+    return Array.from(this.#pending, ([storedName, pending]) => {
+      pending.converting ??= inEmptyContext(() => this.#convertPatiently(storedName, pending, onResumed));
+      return this.#untilConvertedOrLate(pending);
+    });
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...Array.from(this.#pending.values(), (one) => one.converting), ...this.#finishing.values()]);
+  }
+
+  /** One in memory stores nothing, so it leaves the format alone. */
+  #definitionsIn({ pipelines }: CheckedConfig): readonly CheckedPipeline[] {
+    const { topics } = this.#running.services;
+    return pipelines.filter(({ config }) => definedSteps(config) !== null && topics.get(config.topic)?.canPrepare);
+  }
+
+  #checkedOf(storedName: string): CheckedPipeline | undefined {
+    return this.#definitionsIn(this.#running.checked).find(({ config }) => config.storedName === storedName);
+  }
+
+  /** The progress is read first, because a clean-up removes it last. */
+  async #look(checked: CheckedPipeline): Promise<{ stored: StoredDefinition; due: readonly ConversionStep[] }> {
+    const { config } = checked;
+    const { znodes } = this.#host;
+    const progress = await readProgress(config.storedName, znodes);
+    const { entries, format, guards } = await readCatalog(znodes);
+    const isCurrent = format >= DEFINITIONS_FORMAT || guards.has(guardNameOf(config.storedName));
+    const services = logsFor(config.name, this.#running.nextServices());
+    const topics = await this.#host.topics();
+    const stored = { checked, config, services, znodes, topics, entries, isCurrent, hasBegun: progress !== null };
+    const due: ConversionStep[] = [];
+    for (const step of STEPS) if (!progress?.done.includes(step.name) && (await step.isNeeded(stored))) due.push(step);
+    return { stored, due };
+  }
+
+  /** @returns false if the format has yet to be raised */
+  async #lockOut({ config, services, znodes }: StoredDefinition): Promise<boolean> {
+    if (services.sharing === null && (await this.#tryToRaise())) return true;
+    await guardNames(config.storedName, znodes);
+    return services.sharing !== null;
+  }
+
+  async #tryToRaise(): Promise<boolean> {
+    try {
+      await this.#running.services.raiseFormat({ format: DEFINITIONS_FORMAT, feature: 'definePipeline' });
+      return true;
+    } catch (error) {
+      if (hasCode(error, 'WORKER_TOO_OLD')) return false;
+      throw error;
+    }
+  }
+
+  async #untilConvertedOrLate(pending: Pending): Promise<void> {
+    const { seams, draining } = this.#running.services;
+    await withAnySignal([draining], async (signal, end) => {
+      const untilLate = async (): Promise<void> => {
+        for (let ms = 0; ms < START_WAIT_MS && !pending.isLeftToOthers; ms += LOOK_MS)
+          await seams.clock.wait(LOOK_MS, signal);
+      };
+      await Promise.race([pending.converting, untilLate().catch(() => {})]).finally(() => end(null)); // ended, or stopped
+    });
+  }
+
+  /** Tries again until it succeeds or the process stops. Never rejects. */
+  async #convertPatiently(storedName: string, pending: Pending, onResumed: (pipeline: Pipeline) => void) {
+    const { seams, draining: signal } = this.#running.services;
+    const attempt = async (): Promise<void> => {
+      while (!(await this.#convert(storedName, pending))) await seams.clock.wait(LOOK_MS, signal);
+      const pipeline = await this.#running.lock.run('a conversion', () => this.#resume(storedName));
+      if (pipeline === null) return;
+      onResumed(pipeline);
+      this.#host.onConverted();
+      this.#finishSoon(storedName);
+    };
+    const onFailure = (error: unknown): void => {
+      const problem = `its data of release 0.1.2 cannot be converted yet: ${messageOf(error)}`;
+      if (pending.problem === null) seams.log.warn(`${this.#checkedOf(storedName)?.config.name}: ${problem}`);
+      pending.problem = problem;
+    };
+    await retry(attempt, { time: seams, signal, passes: () => true, onFailure }).catch(() => {}); // the next start continues
+  }
+
+  /** @returns false if it has to wait */
+  async #convert(storedName: string, pending: Pending): Promise<boolean> {
+    const checked = this.#checkedOf(storedName);
+    if (checked === undefined) return true;
+    const { stored, due } = await this.#look(checked);
+    if (due.length === 0) return true;
+    if ((await this.#isLeftToOthers(stored, pending)) || this.#running.lock.heldFor !== null) return false;
+    pending.step = 'another process converts its data of release 0.1.2';
+    const claim = await Claim.take(stored);
+    if (claim === null) return false;
+    try {
+      return await this.#runSteps(checked, claim, pending);
+    } finally {
+      await claim.close();
+    }
+  }
+
+  async #runSteps(checked: CheckedPipeline, claim: Claim, pending: Pending): Promise<boolean> {
+    // Another process may have finished just before the claim.
+    const { stored, due } = await this.#look(checked);
+    if (due.length === 0) return true;
+    if (!stored.hasBegun) await claim.store({ done: [] });
+    await this.#lockOut(stored);
+    // An older worker that has started meanwhile is either refused, or listed by now.
+    if (await this.#isLeftToOthers(stored, pending)) return false;
+    for (const step of due) {
+      pending.step = `its data of release 0.1.2 is being converted: ${step.doing}`;
+      await claim.run(step, stored);
+      pending.problem = null;
+    }
+    stored.services.seams.log.info(
+      `its data has format ${DEFINITIONS_FORMAT} now, so release 0.1.2 cannot run it again`,
+    );
+    return true;
+  }
+
+  async #isLeftToOthers({ config, znodes }: StoredDefinition, pending: Pending): Promise<boolean> {
+    const older = await olderWorkersOf(config, znodes);
+    pending.isLeftToOthers = older.length > 0;
+    if (!pending.isLeftToOthers) return false;
+    pending.step = `it is left to the workers of an older release, until these have stopped: ${older.toSorted().join(', ')}`;
+    pending.problem = null;
+    this.#logNotices();
+    return true;
+  }
+
+  /** Gives the pipeline its stages. @returns null if a reload has removed it */
+  async #resume(storedName: string): Promise<Pipeline | null> {
+    // For all others it is pending until it has its sink.
+    const services = { ...this.#running.nextServices(), conversions: new Map() };
+    const checked = this.#checkedOf(storedName);
+    services.draining.throwIfAborted();
+    const pipeline = checked === undefined ? null : this.#running.named(checked.config.name);
+    if (checked !== undefined && pipeline !== null) {
+      const { topic, letters } = pipeline;
+      const intake = joinGroup(checked, topic, services);
+      const stages = inputsOf(checked.config).length > 0 ? (['source', 'sink'] as const) : (['sink'] as const);
+      const made = await makeStages(checked, { topic, letters, intake, stages }, services).catch(async (error) => {
+        await intake?.close();
+        throw error;
+      });
+      pipeline.take(made);
+      pipeline.start();
+    }
+    this.#pending.delete(storedName);
+    this.#running.services.conversions.delete(storedName);
+    return pipeline;
+  }
+
+  #finishSoon(storedName: string): void {
+    if (this.#finishing.has(storedName)) return;
+    const { seams, draining } = this.#running.services;
+    const finishing = inEmptyContext(() => this.#finish(storedName)).catch((error: unknown) => {
+      const what = `${storedName}: what release 0.1.2 has left is not deleted, so the next start tries again`;
+      if (!draining.aborted) seams.log.warn(`${what}: ${messageOf(error)}`);
+    });
+    this.#finishing.set(
+      storedName,
+      finishing.finally(() => this.#finishing.delete(storedName)),
+    );
+  }
+
+  async #finish(storedName: string): Promise<void> {
+    const { sharing, seams, draining } = this.#running.services;
+    await this.#cleanUp(storedName);
+    if (sharing === null && !(await this.#tryToRaise())) {
+      seams.log.info(`the data format stays for now, because an older process shares the data directory`);
+      do await seams.clock.wait(RAISE_AGAIN_MS, draining);
+      while (!(await this.#tryToRaise()));
+      // As a stand-in, that process creates its topics again.
+      await this.#cleanUp(storedName);
+    }
+    await this.#host.znodes.removeTree(progressPath(storedName));
+  }
+
+  async #cleanUp(storedName: string): Promise<void> {
+    const checked = this.#checkedOf(storedName);
+    const progress = await readProgress(storedName, this.#host.znodes);
+    if (checked === undefined || progress === null) return;
+    const { stored } = await this.#look(checked);
+    for (const step of STEPS) if (progress.done.includes(step.name)) await step.cleanUp?.(stored);
+  }
+
+  *#remarks(): Iterable<Remark> {
+    for (const [storedName, { step, isLeftToOthers }] of this.#pending) {
+      const pipeline = this.#checkedOf(storedName)?.config.name;
+      if (pipeline !== undefined)
+        yield { code: isLeftToOthers ? 'older-workers' : 'converting', pipeline, detail: step };
+    }
+  }
+}

@@ -1,0 +1,88 @@
+// timeout: 900s
+/** Definitions continue from release 0.1.2, beside its processes, which can then no longer run them (E126). */
+
+import { join } from 'node:path';
+import { eventually } from '../support/eventually.ts';
+import { openKafkaSite } from '../support/kafka-site.ts';
+import { builtRelease, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { Sales, type ShopOptions, ShopProcess } from './definitions/shop-process.ts';
+
+const t = suite('release/definitions', { timeoutMs: 400_000 });
+const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease(RELEASES['0.1.2']) };
+const PATIENCE = { withinMs: 90_000, everyMs: 200 };
+const REFUSAL = /data format 16 needs a newer Threadkeeper/;
+const cleanUps: (() => unknown)[] = [];
+
+t.after.each(async () => {
+  for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp();
+});
+
+async function started(age: keyof typeof ROOTS, options: ShopOptions): Promise<ShopProcess> {
+  const shop = new ShopProcess(ROOTS[age], options);
+  cleanUps.push(() => shop.kill());
+  await shop.call('start');
+  return shop;
+}
+
+t(
+  'an older web process of a data directory reads and stores throughout, and the format waits for its end',
+  async () => {
+    const { path, remove } = makeTemporaryDirectory('definitions');
+    cleanUps.push(remove);
+    const worker = { cwd: join(path, 'shop'), config: { topics: { sales: { partitions: 2 } } } };
+    const sales = new Sales();
+    const old = await started('old', worker);
+    const web = await started('old', { ...worker, pipelines: false });
+    await sales.check(web);
+    const upgraded = await started('new', worker);
+    await sales.check(upgraded, web);
+    await old.stop();
+    await sales.check(web, upgraded);
+
+    await upgraded.stop();
+    await sales.send(web);
+    await assert.rejects(started('old', worker), REFUSAL);
+    const again = await started('new', worker);
+    await sales.check(web, again);
+    assert.not.match(upgraded.output + again.output, 'has raised the data format');
+    await web.stop();
+    await eventually(() => again.output.includes('has raised the data format to 16'), PATIENCE);
+    await again.stop();
+    await assert.rejects(started('old', { ...worker, pipelines: false }), /format.16.*needs.a.newer/);
+  },
+);
+
+t(
+  'on an external ensemble, a definition is left to older workers, which cannot return once it is converted',
+  async () => {
+    const site = await openKafkaSite(2);
+    cleanUps.push(() => site.close());
+    const optionsOf = (name: string) => site.optionsOf(name);
+    const sales = new Sales();
+    const old = await started('old', optionsOf('old'));
+    const web = await started('old', { ...optionsOf('web'), pipelines: false });
+    await sales.check(web);
+    const upgraded = await started('new', optionsOf('new'));
+    await sales.check(web, upgraded);
+    const { notices = [], findings = [] } = await upgraded.status();
+    assert.match(
+      notices.find(({ pipeline }) => pipeline === 'totals')?.detail ?? '',
+      /left to .* older release.*: old$/,
+    );
+    assert.equal(findings, []);
+    assert.match(upgraded.output, /\[totals\] it is left to/);
+
+    // Until the conversion, the deploy can be taken back.
+    const second = await started('old', optionsOf('second'));
+    await old.stop();
+    await sales.check(web, upgraded, second);
+    await second.stop();
+    await sales.check(web, upgraded);
+    await assert.rejects(started('old', optionsOf('back')), REFUSAL);
+    await sales.check(await started('old', { ...optionsOf('late'), pipelines: false }), web, upgraded);
+  },
+);
+
+t.run();
