@@ -97,6 +97,7 @@ export class OperatorChain {
   hasMoreDue = false;
   /** For the next calls. */
   checkResult: CheckResult | undefined;
+  isTimeUp: OperatorScope['isTimeUp'];
   readonly movers = new TimeMovers();
   readonly lentRows = new LentRows();
   readonly #setsAside: boolean;
@@ -314,7 +315,8 @@ export class OperatorChain {
     const { tables, partition } = state;
     const own = isStateless === true ? NO_STATE : tables[at];
     if (own === undefined) throw new RangeError(`partition ${partition} has no state for operator ${at + 1}`);
-    return { state: own, partition, nowMs, tickAgain: this.#tickAgain, checkResult: this.checkResult };
+    const { checkResult, isTimeUp } = this;
+    return { state: own, partition, nowMs, tickAgain: this.#tickAgain, checkResult, isTimeUp };
   }
 
   #wholeEvent({ event }: OperatorOutput, cause: CloudEvent | null): CloudEvent {

@@ -118,6 +118,8 @@ export interface OperatorScope {
   tickAgain?(): void;
   /** @internal For an operator that sets its own bad results aside. */
   readonly checkResult?: CheckResult | undefined;
+  /** @internal Whether to leave further results in the state, and ask for a tick. The time counts from the first call. */
+  readonly isTimeUp?: (() => boolean) | undefined;
 }
 
 /** @internal Gets the operator or step that has made a result, its key, and all that it has led to. @throws if a topic refuses that */

@@ -3,7 +3,8 @@
  *
  * Values go depth first. The time follows them: each step has the lower of the definition's time and the earliest time that a step before
  * it may still emit. What is due goes in pieces, from the last step to the first, so no step gets more while it has a backlog of its own.
- * Bound: a pass takes about `DUE_MAX` results from the state, or fewer if they emit or store much, and leaves the rest to the next one.
+ * Bound: a pass takes about `DUE_MAX` results from the state, or fewer if they emit or store much or take long. It leaves the rest to the
+ * next one.
  */
 
 import {
@@ -111,6 +112,7 @@ export class Pass {
   #limits: readonly number[] | null = null;
   /** Whether the value on its way has come from the state. */
   #isInResult = false;
+  #hasResults = false;
 
   constructor(parts: PassParts) {
     this.#parts = parts;
@@ -245,6 +247,7 @@ export class Pass {
       this.outputs.push({ event, topic: null, failure: { error } });
     }
     this.#isInResult = wasInResult;
+    this.#hasResults = true;
   }
 
   /** How many entries of the state this pass has added to the transaction. */
@@ -253,7 +256,8 @@ export class Pass {
   }
 
   #isFull(): boolean {
-    return this.outputs.length + this.#changed() >= CHANGES_ENOUGH;
+    if (this.outputs.length + this.#changed() >= CHANGES_ENOUGH) return true;
+    return this.#hasResults && this.#parts.scope.isTimeUp?.() === true;
   }
 }
 

@@ -52,6 +52,15 @@ export const EXCEPTIONS: Readonly<Record<Version, readonly (Exception | Correcti
     ].map(
       (what): Exception => ({ what, reason: "a moved internal path: a window's parts take a value, not an event" }),
     ),
+    ...[
+      'tables with a tiny cache equal plain maps, through undos, ranges, kills and damaged copies',
+      'a copy does not skip a commit that was stored, although its member was fenced',
+    ].map(
+      (title): Exception => ({
+        what: `runtime/pipelines/operator-states: ${title}`,
+        reason: 'a moved internal path: the changes of a batch become records only at their commit',
+      }),
+    ),
   ],
   '0.1.1': [
     {

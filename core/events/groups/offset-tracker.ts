@@ -67,6 +67,11 @@ export class OffsetTracker {
     return this.#unsettledCount > 0;
   }
 
+  /** Whether some later offsets were settled before a restart. */
+  get hasSettledAhead(): boolean {
+    return this.#ahead.length > 0;
+  }
+
   /** Records that the event at `offset` is next. @returns false if it was settled before a restart: do not deliver it */
   deliver(offset: number): boolean {
     if (offset < this.#position)
@@ -99,11 +104,7 @@ export class OffsetTracker {
 
   /** What could be committed if these offsets were settled too. Changes nothing. */
   placeWith(offsets: readonly number[] = []): GroupPosition {
-    const coming = new Map<Run, number>();
-    for (const offset of offsets) {
-      const run = this.#find(offset);
-      if (run !== undefined) coming.set(run, (coming.get(run) ?? 0) | bitOf(run, offset));
-    }
+    const coming = this.#bitsOf(offsets);
     let first: number | null = null;
     /** The offset after the last unsettled one. */
     let next = 0;
@@ -120,6 +121,19 @@ export class OffsetTracker {
     if (first !== null && next < this.#position) ahead.push([next, this.#position]);
     for (const [begin, end] of this.#ahead) join(ahead, Math.max(begin, this.#position), end);
     return { offset: first ?? this.#position, ahead };
+  }
+
+  #bitsOf(offsets: readonly number[]): ReadonlyMap<Run, number> {
+    const byRun = new Map<Run, number>();
+    for (let at = 0; at < offsets.length; at += 1) {
+      const run = this.#find(offsets[at] as number);
+      if (run === undefined) continue;
+      let bits = (byRun.get(run) ?? 0) | bitOf(run, offsets[at] as number);
+      while (at + 1 < offsets.length && has(run, offsets[at + 1] as number))
+        bits |= bitOf(run, offsets[++at] as number);
+      byRun.set(run, bits);
+    }
+    return byRun;
   }
 
   /** The number of unsettled events below `end`. From the position on, offsets without an event count too. */

@@ -5,6 +5,7 @@
  * pipeline no longer has are ignored.
  */
 
+import type { ChangedTable } from './joined-changes.ts';
 import { Doubts } from './kept-snapshots.ts';
 import type { LoggedChange } from './state-log.ts';
 import { type Savepoint, StateTable, type TableOptions } from './state-table.ts';
@@ -100,11 +101,17 @@ export class PartitionState {
 
   /** Changes since the last commit. */
   changes(): readonly LoggedChange[] {
+    return this.changedTables().flatMap(({ partition, operator, changes }) =>
+      changes.map(({ key, value }) => ({ partition, operator, key, value })),
+    );
+  }
+
+  /** The same, by table. */
+  changedTables(): readonly ChangedTable[] {
     const { partition } = this;
-    return this.tables.flatMap((table, index) => {
-      const operator = this.#operators[index] ?? '';
-      return table.changes().map(({ key, value }) => ({ partition, operator, key, value }));
-    });
+    return this.tables
+      .map((table, index) => ({ partition, operator: this.#operators[index] ?? '', changes: table.changes() }))
+      .filter(({ changes }) => changes.length > 0);
   }
 
   /** All entries from this place on, as they are now. It adds nothing to memory. Never change their values. */

@@ -5,7 +5,6 @@
  * the key. So the last event of each key, in any order of the keys, is the state.
  */
 
-import type { EmittedEvent } from '../contracts.ts';
 import type { CloudEvent, EventInit } from '../envelope/envelope.ts';
 
 export interface LoggedChange {
@@ -17,7 +16,7 @@ export interface LoggedChange {
   readonly value: unknown;
 }
 
-const TYPE = 'threadkeeper.state';
+export const STATE_TYPE = 'threadkeeper.state';
 
 /** The entry in which an operator records its options. */
 export const DEFINITION_ENTRY = '\u0001definition';
@@ -47,24 +46,13 @@ export function removalNotice(operator: string): string {
 
 export function stateEvent({ partition, operator, key, value }: LoggedChange, id?: string): EventInit {
   const partitionkey = JSON.stringify([partition, operator, key]);
-  const event = id === undefined ? { type: TYPE, partitionkey } : { type: TYPE, partitionkey, id };
+  const event = id === undefined ? { type: STATE_TYPE, partitionkey } : { type: STATE_TYPE, partitionkey, id };
   return value === undefined ? event : Object.assign(event, { data: value });
-}
-
-/** For batches that share a transaction: leaves out each change of this change log that a later one replaces. */
-export function withoutReplaced(emitted: readonly EmittedEvent[], changeLog: string): readonly EmittedEvent[] {
-  const later = new Set<unknown>();
-  const backwards = emitted.toReversed().filter(({ topic, event }) => {
-    if (topic !== changeLog || event.type !== TYPE) return true;
-    const { size } = later;
-    return later.add(event.partitionkey).size > size;
-  });
-  return backwards.reverse();
 }
 
 /** Null for an event that does not belong to a change log. */
 export function readStateEvent({ type, partitionkey, data }: CloudEvent): LoggedChange | null {
-  if (type !== TYPE || partitionkey === undefined) return null;
+  if (type !== STATE_TYPE || partitionkey === undefined) return null;
   const parts = partsOf(partitionkey);
   if (!Array.isArray(parts) || parts.length !== 3) return null;
   const [partition, operator, key]: readonly unknown[] = parts;

@@ -76,6 +76,11 @@ interface StateChange {
   readonly value: unknown;
 }
 
+export interface TableChange extends StateChange {
+  /** Set if the key had no value before the batch. */
+  readonly isNew?: true;
+}
+
 /** With `full`, the event fails. With `outage`, it waits, because a copy should have made room. */
 export type Room = 'free' | 'full' | 'outage';
 
@@ -332,12 +337,22 @@ export class StateTable implements StateStore {
    * The changes of this batch, in the order in which the keys were first changed. No later batch alters their values. A key that has come
    * and gone within the batch is left out.
    */
-  changes(): readonly StateChange[] {
+  changes(): readonly TableChange[] {
     const copies = this.#options.guardsValues === true;
-    const changes: StateChange[] = [];
-    for (const [key, { value, wasAbsent }] of this.#changed)
-      if (value !== undefined || !wasAbsent) changes.push({ key, value: copies ? copyOf(value) : value });
+    const changes: TableChange[] = [];
+    for (const [key, entry] of this.#changed) {
+      const value = copies ? copyOf(entry.value) : entry.value;
+      if (!entry.wasAbsent) changes.push({ key, value });
+      else if (value !== undefined) changes.push({ key, value, isNew: true });
+    }
     return changes;
+  }
+
+  /** An estimate of the memory that those take. */
+  get changedBytes(): number {
+    let sum = 0;
+    for (const { bytes } of this.#changed.values()) sum += bytes;
+    return sum;
   }
 
   /** Marks the current state, for `undoTo`. */

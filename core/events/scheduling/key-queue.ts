@@ -59,8 +59,16 @@ export class KeyQueue {
     this.last = event;
     this.cursor ??= event;
     this.mayHaveOvertaker ||= event.kind.overtakes;
-    this.length += 1;
-    if (event.hasCredit) this.credits += 1;
+    this.length += event.count;
+    if (event.hasCredit) this.credits += event.count;
+  }
+
+  /** Links a part that was cut off a range. Its events are counted already. */
+  insertPart(before: PendingEvent, part: PendingEvent): void {
+    part.queue = this;
+    part.next = before.next;
+    before.next = part;
+    if (this.last === before) this.last = part;
   }
 
   /** Moves its first work that overtakes to the front. Nothing may be in progress. @returns false if it has none */
@@ -118,8 +126,8 @@ export class KeyQueue {
     if (this.lastStored === event) this.lastStored = before;
     event.next = null;
     event.queue = null;
-    this.length -= 1;
-    if (event.hasCredit) this.credits -= 1;
+    this.length -= event.count;
+    if (event.hasCredit) this.credits -= event.count;
   }
 }
 

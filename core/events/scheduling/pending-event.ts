@@ -9,11 +9,14 @@
  *     armed ──▶ overdue ───┘  throttled, blocked
  *
  * Apart from that, it is in one place: in its topic, where it holds a credit, or in the index of waiting events (`stored`).
+ *
+ * For operators, it may be a range of events, which counts as all of them: see ranges.ts.
  */
 
 import { InvariantViolation, invariant } from '../../kit/assert.ts';
 import type { Delivery } from '../contracts.ts';
 import type { Instant } from '../envelope/event-times.ts';
+import { EventRange } from '../records/event-range.ts';
 import { deliveryIn, type StoredEvent } from '../state/record-format.ts';
 import type { Rank } from '../tenants/lane.ts';
 import type { DueItem } from './due-queue.ts';
@@ -112,6 +115,8 @@ const BACKOFFS_MS_MAX = 3000;
 export class PendingEvent implements DueItem {
   readonly partition: number;
   readonly kind: WorkKind;
+  /** How many events it stands for. */
+  count: number;
   /** Only `StatusCounts.move` changes it. */
   row = ROWS.new;
   /** The number of its current or next attempt, starting at 1. */
@@ -158,6 +163,11 @@ export class PendingEvent implements DueItem {
     this.partition = partition;
     this.kind = kind;
     this.#delivery = delivery;
+    this.count = delivery instanceof EventRange ? delivery.count : 1;
+  }
+
+  get isRange(): boolean {
+    return this.#delivery instanceof EventRange;
   }
 
   get status(): Status {
@@ -209,6 +219,13 @@ export class PendingEvent implements DueItem {
   }
 }
 
+/** How many events these stand for. */
+export function eventCount(all: readonly PendingEvent[]): number {
+  let sum = 0;
+  for (const { count } of all) sum += count;
+  return sum;
+}
+
 /** A number for each status, which you read by its name. */
 class Tally {
   readonly byRow = new Float64Array(STATUSES.length);
@@ -246,11 +263,12 @@ export class StatusCounts {
     const to = from.next.get(input);
     if (to === undefined) throw this.#violation({ from: from.status, input });
     event.row = to;
-    this.events.add(from, -1);
-    this.events.add(to, 1);
+    const { count } = event;
+    this.events.add(from, -count);
+    this.events.add(to, count);
     if (event.hasCredit) {
-      this.withCredit.add(from, -1);
-      this.withCredit.add(to, 1);
+      this.withCredit.add(from, -count);
+      this.withCredit.add(to, count);
     } else if (to === ROWS.done) this.#countStored(event, -1);
   }
 

@@ -5,7 +5,7 @@
 
 import { invariant } from '../../kit/assert.ts';
 import type { KeyQueue, KeyQueues } from './key-queue.ts';
-import type { PendingEvent, Status, StatusCounts } from './pending-event.ts';
+import { eventCount, type PendingEvent, type Status, type StatusCounts } from './pending-event.ts';
 
 interface SchedulerState {
   readonly counts: StatusCounts;
@@ -51,7 +51,9 @@ export function checkScheduler(state: SchedulerState): number {
 function checkOrder(queue: KeyQueue): void {
   const { key, cursor } = queue;
   const events = queue.events();
-  const isAscending = events.every(({ next, sequence }) => next === null || next.sequence > sequence);
+  const isAscending = events.every(
+    ({ next, sequence, count }) => next === null || next.sequence > sequence + count - 1,
+  );
   invariant(isAscending, "E23: a key's queue keeps the order in which its events joined", { key });
   // The cursor may also be at an event that is on its way back.
   const passed = cursor === null ? events : events.slice(0, events.indexOf(cursor));
@@ -62,9 +64,9 @@ function checkOrder(queue: KeyQueue): void {
 function checkCountsOf(queue: KeyQueue): void {
   const events = queue.events();
   const found = {
-    length: events.length,
-    credits: events.filter(({ hasCredit }) => hasCredit).length,
-    active: events.filter(({ status, isDiscarded }) => status === 'running' || isDiscarded).length,
+    length: eventCount(events),
+    credits: eventCount(events.filter(({ hasCredit }) => hasCredit)),
+    active: eventCount(events.filter(({ status, isDiscarded }) => status === 'running' || isDiscarded)),
   };
   for (const name of ['length', 'credits', 'active'] as const) {
     const seen = { key: queue.key, name, counted: queue[name], found: found[name] };
@@ -97,12 +99,16 @@ function checkCounts(events: readonly PendingEvent[], counts: StatusCounts): voi
   for (const status of Object.keys(PLACES) as Status[]) {
     if (PLACES[status] === null) continue;
     const withStatus = events.filter((event) => event.status === status);
-    compare(status, counts.events[status], withStatus.length);
-    compare(`${status} with credit`, counts.withCredit[status], withStatus.filter(({ hasCredit }) => hasCredit).length);
+    compare(status, counts.events[status], eventCount(withStatus));
+    compare(
+      `${status} with credit`,
+      counts.withCredit[status],
+      eventCount(withStatus.filter(({ hasCredit }) => hasCredit)),
+    );
   }
   const stored = events.flatMap((event) => event.stored ?? []);
   const storedBytes = stored.reduce((sum, { bytes }) => sum + bytes, 0);
-  compare('credits', counts.credits, events.filter(({ hasCredit }) => hasCredit).length);
+  compare('credits', counts.credits, eventCount(events.filter(({ hasCredit }) => hasCredit)));
   compare('stored', counts.stored, stored.length);
   compare('storedBytes', counts.storedBytes, storedBytes);
 }

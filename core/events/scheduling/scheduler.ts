@@ -8,7 +8,8 @@
  *
  * Whatever waits for a time in memory is in one due queue: delayed events, timers, retries and throttled keys.
  * Ready queues start first come, first served, unless tenants or priorities decide: see fair/fair-queues.ts.
- * The rules are E1, E23 to E27 and E80 to E86 in core/SPEC.md.
+ * For operators, a run of ordinary events is one entry of its queue, and counts as all of them: see ranges.ts.
+ * The rules are E1, E23 to E27, E80 to E86, E640 and E641 in core/SPEC.md.
  *
  * A *credit* is room for one event whose offset is not committed. The intake pulls no more events than there are free credits.
  */
@@ -33,6 +34,7 @@ import { type KeyQueue, KeyQueues, queueOf } from './key-queue.ts';
 import { ParkedEvents, type ParkedSelection, type Poison } from './parked-events.ts';
 import { PendingEvent, type Status, StatusCounts, type Totals } from './pending-event.ts';
 import type { Retry } from './poison.ts';
+import { Ranges } from './ranges.ts';
 import { checkScheduler } from './scheduler-invariants.ts';
 import type { LimiterMember } from './shared-limiter.ts';
 import { type KeyAddress, PendingTimer, Timers } from './timers.ts';
@@ -124,6 +126,7 @@ export class Scheduler {
   readonly totals: Totals = this.#counts;
   readonly timers = new Timers(this.#counts, this.#due);
   readonly unfinished = new UnfinishedEvents(this.#counts, this.#queues, this.#due);
+  readonly ranges = new Ranges(this.#queues, this.cancelled);
   /** Has, for each partition that is about to move, the functions that end the holds of its queues. */
   readonly #leaving = new Map<number, (() => void)[]>();
   #fair: FairQueues | null = null;
@@ -196,6 +199,7 @@ export class Scheduler {
       out: this.#counts.out,
     });
     const { by } = this.#settings;
+    this.ranges.isOn = false;
     this.#settings = { ...DEFAULTS, ...settings };
     this.#limiter = new AttemptLimiter(this.#settings.limits);
     this.unfinished.by = this.#settings.by;
@@ -220,6 +224,11 @@ export class Scheduler {
     this.#endThrottling();
     if (before && after) this.#fair?.setLimits(after, elapsedMs);
     else if (before || after) this.#chooseOrder();
+  }
+
+  /** Without ranges, each event waits and starts by itself. Only queues of partitions, in their plain order, can have them. */
+  allowRanges(areAllowed: boolean): void {
+    this.ranges.isOn = areAllowed && this.#settings.by === 'partition' && this.#fair === null;
   }
 
   #endThrottling(): void {
@@ -250,6 +259,10 @@ export class Scheduler {
       this.onOffering?.(delivery);
       if (hasTimers) this.#admitTimersBefore(delivery, now);
       const event = new PendingEvent(delivery.partition, delivery);
+      if (event.isRange) {
+        this.#joinRange(event, now);
+        continue;
+      }
       const times = timesOf(delivery.event);
       event.expiresAtMs = times.expiresAtMs;
       if (this.#cancelIfMarked(event, now)) continue;
@@ -258,6 +271,12 @@ export class Scheduler {
       else if (hasTimes && (times.notBeforeMs ?? 0) > now.wallMs) this.#delay(event, times.notBeforeMs ?? 0, now);
       else this.#join(event, now);
     }
+  }
+
+  #joinRange(range: PendingEvent, now: Instant): void {
+    invariant(this.ranges.isOn, 'E641: a range joins only while no event needs its own fate');
+    range.expiresAtMs = null;
+    this.#join(range, now);
   }
 
   /** Takes events from the index, by ascending id, before any delivery or timer of their partitions. */
@@ -387,7 +406,7 @@ export class Scheduler {
   /** The event has its result, or is given up. The key's next event may start. */
   end(event: PendingEvent): void {
     const queue = queueOf(event);
-    if (event.status === 'running') queue.active -= 1;
+    if (event.status === 'running') queue.active -= event.count;
     this.#counts.move(event, 'end');
     event.failure = null;
     this.#reschedule(queue);
@@ -440,8 +459,10 @@ export class Scheduler {
 
   /** The event starts again as the same attempt: it was not started, or its result was discarded. */
   putBack(event: PendingEvent): void {
-    if (event.status === 'revoked') this.finish(event);
-    else this.#reschedule(this.#requeue(event, 'putBack'));
+    if (event.status === 'revoked') return this.finish(event);
+    const queue = this.#requeue(event, 'putBack');
+    if (event.isRange) this.ranges.onBack(event);
+    this.#reschedule(queue);
   }
 
   /** The event has failed, and its key waits for the next attempt. */
@@ -549,8 +570,9 @@ export class Scheduler {
     now: Instant,
   ): readonly PendingEvent[] {
     const stopped: PendingEvent[] = [];
+    this.ranges.onCancel(matches);
     for (const event of this.unfinished.all()) {
-      const isMatch = event.kind.isCancellable && !event.isCancelled && matches(event);
+      const isMatch = event.kind.isCancellable && !event.isCancelled && !event.isRange && matches(event);
       event.shrink();
       if (!isMatch) continue;
       event.isCancelled = true;
@@ -633,10 +655,11 @@ export class Scheduler {
    * @returns what it has dropped, and whether others have to come back from the runner or the committer first
    */
   dropKeys(keys: KeyMatcher): { readonly dropped: readonly DroppedEvent[]; readonly isBusy: boolean } {
+    const hasRanges = this.ranges.unpackWaiting().some(({ status }) => status !== 'revoked');
     const theirs = this.unfinished.all().filter((event) => {
       const { key } = event.delivery;
       event.shrink();
-      return event.status !== 'revoked' && keys.has(key);
+      return event.status !== 'revoked' && !event.isRange && keys.has(key);
     });
     const mayDrop = (event: PendingEvent): boolean => !event.isStoring && event.status !== 'committing';
     const events = new Set(theirs.filter(mayDrop));
@@ -660,7 +683,7 @@ export class Scheduler {
     for (const queue of queues) this.#reschedule(queue);
     this.timers.dropOutcomes(({ key }) => keys.has(key));
     for (const mark of this.marks.all()) if (keys.has(mark.key)) this.marks.remove(mark);
-    return { dropped, isBusy: events.size < theirs.length };
+    return { dropped, isBusy: hasRanges || events.size < theirs.length };
   }
 
   /** Checks the whole state, in tests: see scheduler-invariants.ts. @returns how many events it has visited */
@@ -682,6 +705,7 @@ export class Scheduler {
 
   #useOrder(fairness: Fairness | null): void {
     const { backlog, by, storedBytesMax } = this.#settings;
+    if (fairness !== null) this.ranges.isOn = false;
     this.#ready.drain();
     this.#fair =
       fairness &&
@@ -848,8 +872,9 @@ export class Scheduler {
   }
 
   #append(queue: KeyQueue, event: PendingEvent, { elapsedMs }: Instant): void {
-    this.#sequence += 1;
-    event.sequence = this.#sequence;
+    // The parts of a range get the numbers in between.
+    event.sequence = this.#sequence + 1;
+    this.#sequence += event.count;
     event.joinedMs = elapsedMs;
     queue.add(event);
   }
@@ -946,8 +971,8 @@ export class Scheduler {
     invariant(queue.active === 0, 'E23: a key starts nothing while one of its events runs');
     invariant(queue.cursor === first, "E23: a key's events start in their order");
     const { elapsedMs } = now;
-    let count = 1;
-    let { next } = first;
+    if (first.count > max) this.ranges.split(first, max);
+    let { count, next } = first;
     if (next !== null && !first.isSolitary) {
       const limiter = this.#limiter;
       const room = Math.min(
@@ -958,9 +983,10 @@ export class Scheduler {
       );
       for (; next?.status === 'queued' && count < room; next = next.next) {
         if (next.isSolitary || next.partition !== first.partition || this.#isExpired(next, now)) break;
+        if (next.count > room - count) this.ranges.split(next, room - count);
         this.#counts.move(next, 'start');
         taken.push(next);
-        count += 1;
+        count += next.count;
       }
     }
     this.#counts.move(first, 'start');
@@ -978,7 +1004,7 @@ export class Scheduler {
 
   /** Marks an event's result as unwanted. Its key waits until the runner or the committer has returned the event. */
   #discard(event: PendingEvent, input: 'invalidate' | 'drop'): void {
-    if (event.status === 'committing') queueOf(event).active += 1;
+    if (event.status === 'committing') queueOf(event).active += event.count;
     this.#counts.move(event, input);
   }
 
@@ -986,12 +1012,13 @@ export class Scheduler {
     const wasActive = event.status !== 'committing';
     this.#counts.move(event, input);
     const queue = queueOf(event);
-    if (wasActive) queue.active -= 1;
+    if (wasActive) queue.active -= event.count;
     invariant(queue.active >= 0, 'E1: an attempt ends once');
     return queue;
   }
 
   #requeue(event: PendingEvent, input: 'putBack' | 'retry' | 'park'): KeyQueue {
+    invariant(input === 'putBack' || !event.isRange, 'E641: an event leaves its range before it fails');
     const queue = this.#comeBack(event, input);
     queue.rewindTo(event);
     event.shrink();

@@ -2,10 +2,12 @@
 
 import type { Delivery } from '../contracts.ts';
 import type { Instant } from '../envelope/event-times.ts';
+import { firstIn } from '../records/event-range.ts';
 import { AS_DELAYED } from '../state/record-format.ts';
 import type { DueQueue } from './due-queue.ts';
 import type { KeyQueue, KeyQueues } from './key-queue.ts';
 import type { PendingEvent, StatusCounts } from './pending-event.ts';
+import { viewsOf } from './ranges.ts';
 
 export const UNFINISHED_KINDS = ['running', 'retrying', 'delayed'] as const;
 export type UnfinishedKind = (typeof UNFINISHED_KINDS)[number];
@@ -68,7 +70,11 @@ export class UnfinishedEvents {
     const found: PendingEvent[] = [];
     for (const queue of this.by === 'key' ? [this.#queues.find(key)] : this.#queues.all()) {
       for (let at = queue?.first ?? null; at !== null && found.length < limit; at = at.next)
-        if (isOfKey(at)) found.push(at);
+        found.push(
+          ...viewsOf(at)
+            .filter(isOfKey)
+            .slice(0, limit - found.length),
+        );
     }
     const delayed = this.#due.items.filter((event) => event.status === 'delayed' && isOfKey(event));
     return [...found, ...earliest(delayed, ({ dueMs }) => dueMs, limit - found.length)];
@@ -97,7 +103,7 @@ export class UnfinishedEvents {
   countCredits(matches: (delivery: Delivery) => boolean): number {
     const counts = (event: PendingEvent): boolean =>
       event.hasCredit && event.status !== 'parked' && event.status !== 'blocked' && matches(event.delivery);
-    return this.#queues.all().reduce((sum, queue) => sum + queue.events().filter(counts).length, 0);
+    return this.#queues.all().reduce((sum, queue) => sum + queue.events().flatMap(viewsOf).filter(counts).length, 0);
   }
 
   /** The lowest offset of the partition's events in memory, without those that are parked, or stored and stuck. Visits every queue. */
@@ -206,7 +212,7 @@ function earliest<Item>(items: readonly Item[], timeOf: (item: Item) => number, 
 }
 
 function describe(pending: PendingEvent, atMs: number): UnfinishedEvent {
-  const { event, key, partition, offset } = pending.delivery;
+  const { event, key, partition, offset } = firstIn(pending.delivery);
   const { attempt, failure } = pending;
   pending.shrink();
   const place = { key, partition, offset: offset < 0 ? null : offset };

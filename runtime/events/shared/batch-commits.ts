@@ -42,6 +42,12 @@ export interface NotingSubscription extends Subscription {
   stopAt?(ends: readonly number[] | null): void;
   /** See `GroupMember`. */
   letGo?(deliveries: readonly Delivery[]): void;
+  /**
+   * A `pull` that leaves stored events undecoded: a `StoredRange` then stands for several deliveries, also in `settle` and `progress`.
+   * Null if a plugin has wrapped one of those three, because it has to see each event.
+   * @param given  the subscription as its propagator has returned it
+   */
+  pullRangesFor?(given: Subscription): Subscription['pull'] | null;
   readonly positions?: Positions;
 }
 

@@ -9,6 +9,7 @@ import { dataTextOf } from '../../../core/events/envelope/text-data.ts';
 import { EventBatchWriter } from '../../../core/events/records/event-batch-writer.ts';
 import { eventIn, type RecordOrigin, rawRecordIn } from '../../../core/events/records/event-reader.ts';
 import { type RecordView, recordsIn } from '../../../core/events/records/record-view.ts';
+import { RangeCutter } from '../../../core/events/records/stored-range.ts';
 import { readMarker } from '../../../core/events/records/transaction-marker.ts';
 import { EVENT_LEVELS_MAX } from '../../../core/kit/deep-data.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
@@ -107,6 +108,8 @@ export interface LoggedBatch {
   readonly isPacked: boolean;
   /** The first step unpacks the batch. */
   readonly events: IterableIterator<LoggedEvent>;
+  /** Null if it is packed. */
+  cutter(): RangeCutter | null;
 }
 
 /** Committed events, ascending, from `from` on. Skips batches that do not decode. */
@@ -119,7 +122,10 @@ export function* readBatches({ bytes, aborted }: ReadBatches, place: BatchReadOp
   const isVisible = committedOnly(bytes, aborted);
   for (const { at, header } of batchesIn(bytes)) {
     if (!isVisible(at, header) || nextOffsetOf(header) <= place.from) continue;
-    yield { isPacked: header.codec !== 'none', events: eventsOf(bytes.subarray(at, at + header.bytes), header, place) };
+    const batch = bytes.subarray(at, at + header.bytes);
+    const isPacked = header.codec !== 'none';
+    const cutter = () => (isPacked ? null : new RangeCutter(batch, header));
+    yield { isPacked, events: eventsOf(batch, header, place), cutter };
   }
 }
 

@@ -10,6 +10,7 @@
  * The scheduler says which event may start, the runner calls the handler and checks its result (results/handler-result.ts), and the
  * committer writes. scheduling/poison.ts chooses between a retry and the poison policy. An event that waits for long moves to the
  * pipeline's index of waiting events, on disk. A key that is held starts nothing until its hold is released.
+ * A range of events has the same life as long as it succeeds. Its events fail one by one.
  * Every event that starts comes back to the scheduler once. Nothing here outlives a reload.
  */
 
@@ -17,13 +18,14 @@ import type { DeadLetter, Delivery } from '../../../core/events/contracts.ts';
 import type { StateView } from '../../../core/events/entries/state-view.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { Instant } from '../../../core/events/envelope/event-times.ts';
+import { countIn, firstIn, withoutRanges } from '../../../core/events/records/event-range.ts';
 import { type Failure, FencedError, failureOf } from '../../../core/events/results/failure.ts';
 import { type RefusalReason, refusal } from '../../../core/events/results/reply.ts';
 import type { BatchWait } from '../../../core/events/scheduling/batch-wait.ts';
 import { FailureStreaks } from '../../../core/events/scheduling/failure-streaks.ts';
 import { LONG_WAIT_MS } from '../../../core/events/scheduling/index-plan.ts';
 import type { ParkedSelection } from '../../../core/events/scheduling/parked-events.ts';
-import type { PendingEvent } from '../../../core/events/scheduling/pending-event.ts';
+import { eventCount, type PendingEvent } from '../../../core/events/scheduling/pending-event.ts';
 import {
   causeOfGivenUp,
   decideAfterFailure,
@@ -179,8 +181,16 @@ export class Executor implements RunSource, CommitListener {
     const { runner, observers } = this.#options;
     this.#now = now;
     this.#starting = observers?.starting() ? [] : null;
+    if (runner.order === 'partition') this.#scheduler.allowRanges(!this.#isEachWatched);
     runner.feed(this);
     this.announce();
+  }
+
+  /** Whether something has to see each event by itself (E641). */
+  get #isEachWatched(): boolean {
+    const { observers, timeline, guard } = this.#options;
+    if (observers?.starting() || observers?.handled() || this.#scheduler.onFinished !== null) return true;
+    return timeline?.isOn === true || guard?.looksAtEach === true;
   }
 
   peek(): PendingEvent | null {
@@ -258,10 +268,12 @@ export class Executor implements RunSource, CommitListener {
   /** Takes events of several keys. An event that has failed before comes alone, so that it cannot fail its neighbors again. */
   takeBatch(max: number): readonly PendingEvent[] {
     const batch: PendingEvent[] = [];
-    while (batch.length < max) {
+    for (let room = max; room > 0; ) {
       const next = this.#peekAny();
       if (next === null || (next.isSolitary && batch.length > 0)) break;
-      this.#takeRun(max - batch.length, batch);
+      const first = batch.length;
+      this.#takeRun(room, batch);
+      for (let at = first; at < batch.length; at += 1) room -= batch[at]?.count ?? 0;
       if (next.isSolitary) break;
     }
     return this.#noteStart(batch);
@@ -508,8 +520,9 @@ export class Executor implements RunSource, CommitListener {
   }
 
   #countHandled(deliveries: readonly Delivery[]): void {
-    this.counts.handled += deliveries.length;
-    if (deliveries.length > 0) this.#options.observers?.handled()?.(deliveries.map(({ event }) => event));
+    this.counts.handled += countIn(deliveries);
+    if (deliveries.length > 0)
+      this.#options.observers?.handled()?.(withoutRanges(deliveries).map(({ event }) => event));
   }
 
   /** A result that cannot be committed fails its event, like an error that the handler throws. */
@@ -517,10 +530,10 @@ export class Executor implements RunSource, CommitListener {
     const isFenced = error instanceof FencedError;
     this.#undo(commit, isFenced ? 'fenced' : 'refused');
     const failure = failureOf(error);
-    if (isFenced) this.#onFenced(commit.events);
+    if (isFenced) this.#onFenced(this.#eachOf(commit));
     else if (error instanceof NoLettersTopicError) this.#awaitLettersTopic(commit, error);
     else if ('givenUp' in commit) this.#onFailureFailed(commit.events, commit.givenUp, failure);
-    else if (commit.events.length > 0) this.#fail(commit.events, failure);
+    else if (commit.events.length > 0) this.#fail(this.#eachOf(commit), failure);
     else
       this.#options.seams.log.warn(
         `the result of ${commit.type === 'records' ? commit.what : 'a timed action'} was refused: ${failure.message}`,
@@ -529,9 +542,13 @@ export class Executor implements RunSource, CommitListener {
     commit.onSettled?.(false);
   }
 
+  #eachOf({ events }: Commit): readonly PendingEvent[] {
+    return events.flatMap((one) => this.#scheduler.ranges.unpack(one));
+  }
+
   /** The result builds on one that was refused, or its partition has moved. Its events run again, here or there. */
   onDiscarded(commit: Commit): void {
-    const revoked = commit.events.filter(({ status }) => status === 'revoked').length;
+    const revoked = eventCount(commit.events.filter(({ status }) => status === 'revoked'));
     this.#undo(commit, revoked > 0 ? 'fenced' : 'refused');
     if (commit.type === 'handled') this.counts.fenced += revoked;
     this.#putBack(commit.events);
@@ -688,7 +705,11 @@ export class Executor implements RunSource, CommitListener {
     const waiting = this.#options.waitingLetters?.();
     const [event] = commit.events;
     const text = 'a failed event and those behind it wait until its dead letter can be stored';
-    logFailure(this.#options.seams.log, { kind: 'waiting letter', key: event?.delivery.key, text }, { message });
+    logFailure(
+      this.#options.seams.log,
+      { kind: 'waiting letter', key: event && firstIn(event.delivery).key, text },
+      { message },
+    );
     if (commit.type !== 'given-up' || event === undefined) {
       waiting?.addBatch(this.#hold(commit.events));
       return this.#putBack(commit.events);

@@ -65,8 +65,7 @@ export class TimelineWriter implements CommitPart {
     if (events === undefined) return [];
     const next = this.#emitted.get(draft) ?? emittedIn(draft.emission);
     this.#emitted.set(draft, next);
-    // Operators write their state as emitted events.
-    return events.flatMap(({ topic }) => (topic === this.#store.topic.name ? [] : next(topic)));
+    return events.flatMap(({ topic }) => next(topic));
   }
 
   /** Null if nothing has happened to the key. */

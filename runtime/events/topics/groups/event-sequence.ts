@@ -1,6 +1,7 @@
 /** The events that a cursor has fetched, one after the other: copies of those that this process wrote, or decoded from their batches. */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import type { RangeCutter, StoredRecords } from '../../../../core/events/records/stored-range.ts';
 import type { LoggedBatch, LoggedEvent } from '../batches.ts';
 
 export interface EventSequence {
@@ -21,6 +22,8 @@ export interface EventSequence {
   open(): void;
   /** Moves on within the open batch. */
   advance(): void;
+  /** Takes records without decoding them: see `RangeCutter`. Opening their batch afterwards gives them again. */
+  cut?(from: number, max: number): StoredRecords | null;
 }
 
 interface CopiedBatch {
@@ -70,6 +73,8 @@ export class DecodedEvents implements EventSequence {
   #nextBatch: LoggedBatch | null;
   #open: LoggedBatch | null = null;
   #current: LoggedEvent | null = null;
+  /** For the next batch. */
+  #cutter: RangeCutter | null = null;
 
   constructor(batches: Iterator<LoggedBatch, void>) {
     this.#batches = batches;
@@ -107,8 +112,21 @@ export class DecodedEvents implements EventSequence {
   open(): void {
     if (this.#open !== null) return;
     this.#open = this.#nextBatch;
-    this.#nextBatch = this.#batches.next().value ?? null;
+    this.#passBatch();
     this.advance();
+  }
+
+  cut(from: number, max: number): StoredRecords | null {
+    if (this.#open !== null) return null;
+    this.#cutter ??= this.#nextBatch?.cutter() ?? null;
+    const records = this.#cutter?.cut(from, max) ?? null;
+    if (records !== null && this.#cutter?.isDone) this.#passBatch();
+    return records;
+  }
+
+  #passBatch(): void {
+    this.#nextBatch = this.#batches.next().value ?? null;
+    this.#cutter = null;
   }
 
   advance(): void {

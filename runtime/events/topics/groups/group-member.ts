@@ -10,6 +10,7 @@ import { LARGE_RECORD_BYTES } from '../../../../core/events/envelope/carried-rec
 import type { GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import type { SeeksBack } from '../../../../core/events/groups/seeks-back.ts';
 import { type RemovedRange, SkippedRanges } from '../../../../core/events/progress/removed-offsets.ts';
+import { StoredRange, type StoredRecords } from '../../../../core/events/records/stored-range.ts';
 import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
 import type { HeldOffsets } from '../../shared/batch-commits.ts';
 import { type OffsetCommits, type OffsetHolder, offsetsOf, type SettledOffsets } from './offset-commits.ts';
@@ -25,20 +26,28 @@ interface Cursor {
   readonly readTo: number;
   /** The next event that is not settled yet; null if all are. */
   next(): PulledEvent | null;
+  /** Takes the next events undecoded, if it can. */
+  nextRecords?(max: number): StoredRecords | null;
   /** Delivers nothing more. */
   revoke(): void;
 }
 
-interface Pull {
+/** What a pull asks for. */
+export interface Wanted {
   readonly max: number;
+  /** Whether a `StoredRange` may stand for several deliveries. */
+  readonly takesRanges: boolean;
+}
+
+interface Pull extends Wanted {
   readonly resolve: (deliveries: readonly Delivery[] | null) => void;
   readonly reject: (error: unknown) => void;
 }
 
 /** What a pull has got so far. */
-interface Taken {
+interface Taken extends Wanted {
   readonly deliveries: Delivery[];
-  readonly max: number;
+  count: number;
   bytes: number;
 }
 
@@ -200,17 +209,21 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   }
 
   pull(max: number): Promise<readonly Delivery[] | null> {
-    const deliveries = this.#take(max);
+    return this.pullWanted({ max, takesRanges: false });
+  }
+
+  protected pullWanted(wanted: Wanted): Promise<readonly Delivery[] | null> {
+    const deliveries = this.#take(wanted);
     if (deliveries.length > 0) return Promise.resolve(deliveries);
     return new Promise((resolve, reject) => {
-      this.#pending = { max, resolve, reject };
+      this.#pending = { max: wanted.max, takesRanges: wanted.takesRanges, resolve, reject };
     });
   }
 
   /** Passes new events to the waiting pull. @returns whether it took any */
   serve(): boolean {
     const pending = this.#pending;
-    const deliveries = pending === null ? [] : this.#take(pending.max);
+    const deliveries = pending === null ? [] : this.#take(pending);
     if (pending === null || deliveries.length === 0) return false;
     this.#pending = null;
     pending.resolve(deliveries);
@@ -265,8 +278,8 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     return assignment !== undefined && assignment !== this.#grants.get(partition);
   }
 
-  #take(max: number): readonly Delivery[] {
-    const taken: Taken = { deliveries: [], max, bytes: 0 };
+  #take({ max, takesRanges }: Wanted): readonly Delivery[] {
+    const taken: Taken = { deliveries: [], max, takesRanges, count: 0, bytes: 0 };
     const cursors = [...this.#cursors];
     // One partition after the other. Each time, the next one is first.
     for (let index = 0; index < cursors.length && this.#hasRoom(taken); index += 1) {
@@ -279,8 +292,8 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     return taken.deliveries;
   }
 
-  #hasRoom({ deliveries, max, bytes }: Taken): boolean {
-    return deliveries.length < max && bytes < PULL_BYTES_MAX && this.#unsettled?.isFull !== true;
+  #hasRoom({ count, max, bytes }: Taken): boolean {
+    return count < max && bytes < PULL_BYTES_MAX && this.#unsettled?.isFull !== true;
   }
 
   #takeFrom(partition: number, cursor: Held, taken: Taken): void {
@@ -289,15 +302,30 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     const assignment = this.#grants.get(partition);
     if (this.#paused.has(partition)) return;
     while (this.#hasRoom(taken)) {
-      const pulled =
-        this.#stops === null && this.#beyondStop.size === 0 ? cursor.next() : this.#nextBeforeStop(partition, cursor);
+      const hasStops = this.#stops !== null || this.#beyondStop.size > 0;
+      const records = taken.takesRanges && !hasStops ? cursor.nextRecords?.(taken.max - taken.count) : null;
+      if (records != null) {
+        this.#addRange(new StoredRange({ topic, partition, assignment, topicId }, records), taken);
+        continue;
+      }
+      const pulled = hasStops ? this.#nextBeforeStop(partition, cursor) : cursor.next();
       if (pulled === null) return;
       const { offset, key, event, timeMs, bytes } = pulled;
       taken.deliveries.push({ topic, partition, offset, key, event, timeMs, assignment, topicId });
+      taken.count += 1;
       taken.bytes += bytes;
       this.#unsettled?.add(partition, offset, bytes);
       if (bytes >= LARGE_RECORD_BYTES) noteLargeGarbage(bytes);
     }
+  }
+
+  #addRange(range: StoredRange, taken: Taken): void {
+    const { partition, offset, count, records } = range;
+    taken.deliveries.push(range);
+    taken.count += count;
+    taken.bytes += records.bytes.length;
+    const meanBytes = Math.ceil(records.bytes.length / count);
+    for (let at = 0; at < count; at += 1) this.#unsettled?.add(partition, offset + at, meanBytes);
   }
 
   #nextBeforeStop(partition: number, cursor: Held): PulledEvent | null {

@@ -6,13 +6,13 @@
 import { clearImmediate, setImmediate } from 'node:timers';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { GroupPosition } from '../../../../core/events/groups/offset-tracker.ts';
-import type { PartitionOffsets } from '../../../../core/hooks/steps.ts';
+import type { PartitionOffsets, Subscription } from '../../../../core/hooks/steps.ts';
 import { threadBudget } from '../../../kit/thread-memory.ts';
 import type { NotingSubscription, Positions } from '../../shared/batch-commits.ts';
 import { systemTimer } from '../../shared/seams.ts';
 import type { Partition } from '../partition.ts';
 import { FetchMemory, FetchTurns } from './fetch-memory.ts';
-import { GroupMember } from './group-member.ts';
+import { GroupMember, type Wanted } from './group-member.ts';
 import type { OffsetCommits } from './offset-commits.ts';
 import { type CursorEvents, PartitionCursor } from './partition-cursor.ts';
 import type { PositionNotes } from './position-notes.ts';
@@ -125,9 +125,15 @@ export class LogMember extends GroupMember<PartitionCursor> implements NotingSub
     return cursor;
   }
 
-  override pull(max: number): Promise<readonly Delivery[] | null> {
+  protected override pullWanted(wanted: Wanted): Promise<readonly Delivery[] | null> {
     if (this.#memory.isShort) this.#onChange();
-    return this.#closing === null ? super.pull(max) : Promise.resolve(null);
+    return this.#closing === null ? super.pullWanted(wanted) : Promise.resolve(null);
+  }
+
+  pullRangesFor({ pull, settle, progress }: Subscription): Subscription['pull'] | null {
+    const own = LogMember.prototype;
+    if (pull !== own.pull || settle !== own.settle || progress !== own.progress) return null;
+    return (max) => this.pullWanted({ max, takesRanges: true });
   }
 
   override revoke(partition: number): void {

@@ -13,6 +13,7 @@ import type { CommittedOffset } from '../../../../core/events/groups/group-state
 import type { GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import type { PositionNote } from '../../../../core/events/groups/position-note.ts';
 import type { SeeksBack } from '../../../../core/events/groups/seeks-back.ts';
+import { countOf } from '../../../../core/events/records/event-range.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { HeldOffsets } from '../../shared/batch-commits.ts';
@@ -260,13 +261,15 @@ export function offsetsOf(deliveries: readonly Delivery[], guarded: readonly num
   const offsets = new Map<number, number[]>(guarded.map((partition) => [partition, []]));
   // Deliveries mostly come partition by partition.
   let [last, ofLast] = [-1, [] as number[]];
-  for (const { partition, offset } of deliveries) {
+  for (const delivery of deliveries) {
+    const { partition, offset } = delivery;
     if (partition !== last) {
       last = partition;
       ofLast = offsets.get(partition) ?? [];
       offsets.set(partition, ofLast);
     }
-    ofLast.push(offset);
+    // A stored range has no gap.
+    for (let at = 0, count = countOf(delivery); at < count; at += 1) ofLast.push(offset + at);
   }
   return offsets;
 }

@@ -9,6 +9,7 @@
 import { readBatchHeader } from '../../../../core/events/batch-bytes/batch-header.ts';
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { type GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import type { StoredRecords } from '../../../../core/events/records/stored-range.ts';
 import { firstOffsetIn, type ReadBatches, readBatches } from '../batches.ts';
 import type { CommittedBatch, Partition } from '../partition.ts';
 import { CopiedEvents, DecodedEvents, type EventSequence } from './event-sequence.ts';
@@ -144,6 +145,18 @@ export class PartitionCursor {
       if (pulled !== null) return pulled;
     }
     return null;
+  }
+
+  /** The next unsettled events, undecoded. Null if `next` has to take the first of them. */
+  nextRecords(max: number): StoredRecords | null {
+    const { tracker } = this;
+    const chunk = this.#chunks[0];
+    if (chunk === undefined || tracker.hasSettledAhead) return null;
+    const records = chunk.events.cut?.(tracker.position, max) ?? null;
+    if (records === null) return null;
+    for (let at = 0; at < records.count; at += 1) tracker.deliver(records.offset + at);
+    if (chunk.events.isDone) this.#finish(chunk);
+    return records;
   }
 
   #countUnpacked(bytes: number): void {

@@ -36,8 +36,10 @@ export interface HandlerRunner {
   readonly load: RunnerLoad;
   /** Why results of operators wait for an unavailable target; null if none does. */
   readonly resultsOutage?: string | null;
-  /** Whether it is working off a backlog, and its next outcome comes within moments, without waiting for any commit. */
-  readonly hasMoreSoon?: boolean;
+  /** How many results a commit should wait for. It is above 1 only while the next one comes within moments, without any commit. */
+  readonly batchesPerCommit?: number;
+  /** How many events that wait for their commit need no credit. Default 0. */
+  readonly freeEvents?: number;
   /** Serves the handler's calls to the main thread. Operators have none. */
   readonly main?: MainServices;
   /** Only operators have it. */

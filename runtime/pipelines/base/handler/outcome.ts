@@ -1,11 +1,13 @@
 /** What comes back from a handler: plain facts about events, never a throw. The outcomes of one key come in order. */
 
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
+import type { ChangedTable } from '../../../../core/events/operators/joined-changes.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { RepliedResult } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
 import type { ChainDiscard } from '../../../../core/hooks/operator-chain.ts';
+import type { OwnRecords } from '../topics/topics.ts';
 
 export type Outcome =
   /** These succeeded without effects. Settling costs more than most handlers, so they are reported together. */
@@ -33,6 +35,7 @@ export interface OperatorBatch {
   readonly call?: HandlerCall | undefined;
   /** Their state, which is committed or rolled back with the result. */
   readonly staged?: StagedState;
+  readonly changes?: BatchChanges;
   /** Those of its events that an operator has thrown on. `letters` and `skipped` include them. */
   readonly failed?: ReadonlyMap<PendingEvent, GivenUp>;
   /** Dead letters of events that operators derived from these; written in the same transaction. */
@@ -49,6 +52,14 @@ export interface OperatorBatch {
   readonly blameResult?: () => Promise<boolean>;
   /** Whether `blameResult` has returned true. */
   readonly isBlamed?: () => boolean;
+}
+
+/** What a batch has changed in the state of its operators. */
+export interface BatchChanges {
+  /** Only those with changes. */
+  readonly tables: readonly ChangedTable[];
+  /** Null without a change log. It turns the batches of one transaction into records. */
+  readonly log: { recordsOf(batches: readonly BatchChanges[]): OwnRecords } | null;
 }
 
 /** Several events share a failure when their batch threw or their thread died. */

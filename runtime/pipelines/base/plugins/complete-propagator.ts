@@ -68,6 +68,7 @@ export function completeSubscription(given: NotingSubscription) {
     hasOffsets: given.offsetsOf !== undefined,
     positions: given.positions ?? null,
     pull: (max: number) => given.pull(max),
+    pullRanges: (max: number) => given.pullRangesFor?.(given)?.(max) ?? given.pull(max),
     settle: (deliveries: readonly Delivery[]) => given.settle(deliveries),
     progress: (deliveries: readonly Delivery[], guarded: readonly number[]) =>
       given.progress?.(deliveries, guarded) ?? missing('progress'),

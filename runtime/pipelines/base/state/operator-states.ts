@@ -22,13 +22,13 @@ import type { LargeState } from '../pipeline-status.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 import { PartitionCopy, type TablesOptions } from './partition-copy.ts';
 import type { PipelineStore } from './pipeline-store.ts';
-import { type BatchChanges, Checkpoints } from './table-checkpoints.ts';
+import { Checkpoints, type LoggedChanges } from './table-checkpoints.ts';
 import { tableMemory } from './table-memory.ts';
 import { describeRestores, openCopy, Restore, type RestoreOptions, restoreAll } from './table-restore.ts';
 
 /** Faults of a copy with less time between them count as one lasting problem. */
 const FAULTS_MS = 60_000;
-const NO_CHANGES: BatchChanges = { events: [], lastNumbers: new Map() };
+const NO_CHANGES: LoggedChanges = { tables: [], log: null, page: null };
 
 interface OperatorStatesOptions extends TablesOptions {
   readonly subscription: CompleteSubscription;
@@ -324,13 +324,13 @@ export class OperatorStates {
     void work.then(() => this.#busy.delete(work));
   }
 
-  /** The changes of the running batch, as events for the change log. */
-  changesOf(states: Iterable<PartitionState>): BatchChanges {
+  /** The changes of the running batch, for the change log. */
+  changesOf(states: Iterable<PartitionState>): LoggedChanges {
     return this.#checkpoints?.changesOf(states) ?? NO_CHANGES;
   }
 
   /** Ends the running batch. The next one builds on it. */
-  stage(states: readonly PartitionState[], changes: BatchChanges): StagedTables {
+  stage(states: readonly PartitionState[], changes: LoggedChanges): StagedTables {
     const slots = states.flatMap(({ partition }) => this.#slots.get(partition) ?? []);
     const onSettled = this.#checkpoints?.onStaged(
       slots.flatMap(({ copy }) => copy ?? []),

@@ -8,17 +8,19 @@
  * last change in its partition: nobody else can have written before that without fencing it.
  */
 
-import type { EmittedEvent } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { type ChangedTable, countChanges, JoinedChanges } from '../../../../core/events/operators/joined-changes.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
-import { type LoggedChange, readStateEvent, stateEvent } from '../../../../core/events/operators/state-log.ts';
+import { readStateEvent } from '../../../../core/events/operators/state-log.ts';
 import { anchorOf, type StorePosition, TAIL_OFFSETS } from '../../../../core/events/state/store-trust.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { type Seams, systemTimer } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
+import type { BatchChanges } from '../handler/outcome.ts';
+import type { OwnRecords } from '../topics/topics.ts';
 import type { PartitionCopy, TablesOptions } from './partition-copy.ts';
 import type { PipelineStore } from './pipeline-store.ts';
-import { Rewrites, type Written } from './table-rewrites.ts';
+import { type RewritePage, Rewrites } from './table-rewrites.ts';
 
 /** After a kill, a start reads this much of the log again, and what was written during the last save. */
 const SAVE_MS = 4000;
@@ -26,10 +28,16 @@ const SAVE_MS = 4000;
 const CLOSE_MS = 1000;
 
 /** What one batch writes to the change log. */
-export interface BatchChanges extends Written {
-  readonly events: readonly EmittedEvent[];
-  /** For each state that has changed, the number of its last event. */
-  readonly lastNumbers: ReadonlyMap<PartitionState, number>;
+export interface LoggedChanges extends BatchChanges {
+  /** Live entries that are among them. */
+  readonly page: RewritePage | null;
+}
+
+/** What a transaction writes for one partition. */
+interface Written {
+  records: number;
+  /** The number of the last one. */
+  last: number;
 }
 
 type LogEnd = Pick<StorePosition, 'anchor' | 'next'>;
@@ -51,6 +59,8 @@ export class Checkpoints {
   /** The highest number that was given out, is committed, and is known to be before the end that was found last. */
   readonly #numbers = { given: 0, committed: 0, read: 0 };
   readonly #batches = { staged: 0, settled: 0 };
+  /** By batch: what its transaction writes for each partition. */
+  readonly #written = new WeakMap<BatchChanges, Map<number, Written>>();
   #waiting: (() => void)[] = [];
   /** By partition, the last change that the mirror has seen from somebody else. */
   readonly #foreignOffsets = new Map<number, number>();
@@ -65,45 +75,55 @@ export class Checkpoints {
     options.store.mirror.onEvent = this.#onEvent;
   }
 
-  changesOf(states: Iterable<PartitionState>): BatchChanges {
-    const { name: topic, batchMax } = this.#options.store.topic;
-    const events: EmittedEvent[] = [];
-    const lastNumbers = new Map<PartitionState, number>();
-    const counts = new Map<PartitionState, number>();
-    const add = (state: PartitionState, changes: readonly LoggedChange[]): void => {
-      for (const change of changes)
-        events.push({ topic, event: stateEvent(change, this.#idPrefix + ++this.#numbers.given) });
-      if (changes.length === 0) return;
-      counts.set(state, (counts.get(state) ?? 0) + changes.length);
-      // The last one has the highest number.
-      lastNumbers.delete(state);
-      lastNumbers.set(state, this.#numbers.given);
-    };
+  changesOf(states: Iterable<PartitionState>): LoggedChanges {
     const all = [...states];
-    for (const state of all) add(state, state.changes());
-    const page = this.#rewrites.pageOf(all, batchMax - events.length);
-    if (page !== null) add(page.state, page.entries);
-    return { events, lastNumbers, counts, page };
+    const tables = all.flatMap((state) => state.changedTables());
+    const page = this.#rewrites.pageOf(all, this.#options.store.topic.batchMax - countChanges(tables));
+    return { tables: page === null ? tables : [...tables, ...tablesOf(page)], log: this, page };
+  }
+
+  /** For the batches of one transaction. If that is refused and halved, each half asks again. */
+  recordsOf(batches: readonly BatchChanges[]): OwnRecords {
+    const joined = new JoinedChanges();
+    const byPartition = new Map<number, Written>();
+    for (const batch of batches) {
+      joined.add(batch.tables);
+      this.#written.set(batch, byPartition);
+    }
+    const nextId = (partition: number): string => {
+      const last = ++this.#numbers.given;
+      const written = byPartition.get(partition);
+      if (written === undefined) byPartition.set(partition, { records: 1, last });
+      else {
+        written.records += 1;
+        written.last = last;
+      }
+      return this.#idPrefix + last;
+    };
+    return { topic: this.#options.store.topic.name, build: (stamp) => joined.records(stamp, nextId) };
   }
 
   /** A batch is on its way to its commit. @returns what to call once it is committed or refused */
-  onStaged(copies: readonly PartitionCopy[], changes: BatchChanges): (isCommitted: boolean) => void {
-    const onRewritten = this.#rewrites.onStaged(copies, changes);
+  onStaged(copies: readonly PartitionCopy[], changes: LoggedChanges): (isCommitted: boolean) => void {
+    const onRewritten = this.#rewrites.onStaged(changes.page);
     this.#batches.staged += 1;
     return (isCommitted) => {
-      if (isCommitted && changes.events.length > 0) this.#onCommitted(changes, copies);
+      if (isCommitted) for (const copy of copies) this.#onCommitted(copy, this.#written.get(changes));
       onRewritten(isCommitted);
       this.#batches.settled += 1;
       for (const wake of this.#waiting.splice(0)) wake();
     };
   }
 
-  #onCommitted({ lastNumbers }: BatchChanges, copies: readonly PartitionCopy[]): void {
-    for (const number of lastNumbers.values()) this.#numbers.committed = number;
-    for (const copy of copies) {
-      const number = lastNumbers.get(copy.state);
-      if (number !== undefined) copy.onCommitted(this.#idPrefix + number);
-    }
+  /** The batches of a transaction are committed in one go, so the first that has a partition reports all of its records. */
+  #onCommitted(copy: PartitionCopy, unreported: Map<number, Written> | undefined): void {
+    const { partition } = copy.state;
+    const written = unreported?.get(partition);
+    if (written === undefined) return;
+    unreported?.delete(partition);
+    this.#numbers.committed = Math.max(this.#numbers.committed, written.last);
+    copy.onCommitted(this.#idPrefix + written.last);
+    this.#rewrites.onWritten(copy, written.records);
     this.saveSoon();
   }
 
@@ -218,4 +238,12 @@ export class Checkpoints {
   #numberOf(id: string): number {
     return id.startsWith(this.#idPrefix) ? Number(id.slice(this.#idPrefix.length)) : 0;
   }
+}
+
+function tablesOf({ state: { partition }, entries }: RewritePage): readonly ChangedTable[] {
+  return Array.from(new Set(entries.map(({ operator }) => operator)), (operator) => ({
+    partition,
+    operator,
+    changes: entries.filter((one) => one.operator === operator),
+  }));
 }

@@ -18,21 +18,13 @@ const DUE = { timesLive: 3, recordsMin: 2000 };
 const PAGE = { entriesMax: 2000, bytesMax: 1 << 20 };
 const FIRST: EntryPlace = { table: 0, key: '' };
 
-interface RewritePage {
+export interface RewritePage {
   readonly state: PartitionState;
   readonly entries: readonly LoggedChange[];
   readonly rewrite: Rewrite;
   readonly from: EntryPlace;
   /** Null after the last one. */
   readonly next: EntryPlace | null;
-}
-
-/** What a batch writes. */
-export interface Written {
-  /** How many records each state has. */
-  readonly counts?: ReadonlyMap<PartitionState, number>;
-  /** Live entries that are among them. */
-  readonly page?: RewritePage | null;
 }
 
 interface Rewrite {
@@ -95,12 +87,11 @@ export class Rewrites {
   }
 
   /** @returns what to call once the batch is committed or refused */
-  onStaged(copies: readonly PartitionCopy[], { counts, page: given }: Written): (isCommitted: boolean) => void {
+  onStaged(given: RewritePage | null): (isCommitted: boolean) => void {
     // An earlier batch may have been refused since the page was read.
-    const page = given != null && given.from === given.rewrite.staged ? given : null;
+    const page = given !== null && given.from === given.rewrite.staged ? given : null;
     if (page !== null) page.rewrite.staged = page.next;
     return (isCommitted) => {
-      for (const copy of copies) if (isCommitted && copy.home > 0) this.#onWritten(copy, counts?.get(copy.state) ?? 0);
       if (page === null) return;
       if (!isCommitted) page.rewrite.staged = page.rewrite.committed;
       else if (page.from !== page.rewrite.committed) return;
@@ -109,7 +100,9 @@ export class Rewrites {
     };
   }
 
-  #onWritten(copy: PartitionCopy, records: number): void {
+  /** A commit has added so many records to the partition's log. */
+  onWritten(copy: PartitionCopy, records: number): void {
+    if (copy.home === 0) return;
     const { state, reached, firstOffset } = copy;
     const log = this.#logs.get(state) ?? { records: (reached?.next ?? 0) - firstOffset, rewrite: null };
     this.#logs.set(state, log);

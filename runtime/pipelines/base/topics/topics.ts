@@ -12,6 +12,7 @@ import {
   type EventInit,
 } from '../../../../core/events/envelope/envelope.ts';
 import { type IsForRun, markEmitted, type NumberedEvent } from '../../../../core/events/envelope/shared-ids.ts';
+import type { RecordStamp } from '../../../../core/events/operators/joined-changes.ts';
 import type { Clock, PluginLog } from '../../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../../core/kit/counted-ids.ts';
 import { messageOf, unknownTopic } from '../../../../core/kit/errors.ts';
@@ -29,6 +30,12 @@ const OUTAGE_RETRY_MS = 1000;
 export interface DurableEvents {
   readonly topic: Topic;
   readonly events: readonly CloudEvent[];
+}
+
+/** Events that the runtime builds for a topic of its own. They are complete, and need no check. */
+export interface OwnRecords {
+  readonly topic: string;
+  build(stamp: RecordStamp): CloudEvent[];
 }
 
 export interface Emission {
@@ -168,6 +175,7 @@ export class Topics {
     emitted: readonly NumberedEvent[],
     pipeline: string,
     from: Topic | null,
+    own?: OwnRecords,
   ): Promise<Emission | string> {
     const byTopic = new Map<Topic, CloudEvent[]>();
     const later: TopicEvent[] = [];
@@ -180,6 +188,11 @@ export class Topics {
         if (others === undefined) byTopic.set(topic, [event]);
         else others.push(event);
         if (!topic.isDurable || this.#closesCycle(from, topic)) later.push({ topic, event });
+      }
+      const records = own?.build({ source, time }) ?? [];
+      if (own !== undefined && records.length > 0) {
+        const topic = this.addressed(own.topic);
+        byTopic.set(topic, byTopic.get(topic)?.concat(records) ?? records);
       }
     } catch (error) {
       return messageOf(error);

@@ -1,6 +1,7 @@
 /** The kinds of commits, and the interface through which a feature adds its records to them. */
 
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
+import { EventRange } from '../../../../core/events/records/event-range.ts';
 import type { RefusalReason, RepliedResult } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
@@ -143,6 +144,12 @@ export function lettersOf(commit: Commit): readonly DeadLetter[] {
   if (commit.type === 'given-up' && commit.givenUp.fate === 'dead-letter')
     return [commit.givenUp.letter, ...(commit.unread ?? [])];
   return commit.unread ?? batchOf(commit)?.letters ?? [];
+}
+
+/** Adds what the subscription needs to settle the event, or the range. */
+export function addSettles({ delivery }: PendingEvent, settles: Delivery[]): void {
+  if (!(delivery instanceof EventRange)) settles.push(delivery);
+  else for (const one of delivery.toSettle()) settles.push(one);
 }
 
 export function isDiscarded({ events }: Commit): boolean {

@@ -18,10 +18,12 @@
 import type { DeadLetter, Delivery, EmittedEvent, ZnodeEffect } from '../../../../core/events/contracts.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
-import { withoutReplaced } from '../../../../core/events/operators/state-log.ts';
+import { JoinedChanges } from '../../../../core/events/operators/joined-changes.ts';
+import { countIn } from '../../../../core/events/records/event-range.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { type Reply, replyEvent } from '../../../../core/events/results/reply.ts';
 import { queueOf } from '../../../../core/events/scheduling/key-queue.ts';
+import { eventCount } from '../../../../core/events/scheduling/pending-event.ts';
 import { keyBytes } from '../../../../core/events/state/key-store.ts';
 import { NEVER, type StoreRecord } from '../../../../core/events/state/record-format.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
@@ -36,16 +38,18 @@ import { TURN_MS } from '../../../kit/take-turn.ts';
 import { runsExpensiveChecks } from '../../../kit/test-checks.ts';
 import type { TopicEvents } from '../../base/effects/transaction.ts';
 import type { TransactionWriter } from '../../base/effects/transaction-writer.ts';
+import type { BatchChanges } from '../../base/handler/outcome.ts';
 import type { SinkContext } from '../../base/handler/sink-context.ts';
 import { whyNoStore } from '../../base/plugins/propagator-features.ts';
 import { type LostEvent, logRepeat, type TopicEvent } from '../../base/topics/emitted-publish.ts';
 import { Patience, type ResultPatience } from '../../base/topics/patience.ts';
 import { publishWithRetries, type Topic } from '../../base/topics/topic.ts';
-import { type DurableEvents, NO_EMISSION, type Topics } from '../../base/topics/topics.ts';
+import { type DurableEvents, NO_EMISSION, type OwnRecords, type Topics } from '../../base/topics/topics.ts';
 import { type DeadLetters, NoLettersTopicError } from '../dead-letters/dead-letters.ts';
 import type { Intake } from '../intake/intake.ts';
 import {
   addressOf,
+  addSettles,
   batchOf,
   type Commit,
   type CommitListener,
@@ -67,8 +71,6 @@ import { LeftError, Outbox } from './outbox.ts';
 const GROUP_ZNODES_MAX = 500;
 /** Between these bounds, the time that a transaction takes of this thread decides how many commits it has. */
 const GROUP_COMMITS = { min: 64, max: 4096 };
-/** Half of what operators may have in flight, so that they keep running during the transaction. */
-const GATHERED_BATCHES = 4;
 
 export interface Replies {
   /** The name by which requests address this pipeline. */
@@ -132,8 +134,8 @@ export class Committer implements Commits, HeldCommits {
   retrying = 0;
   /** While this is true, no transaction begins, and the committer counts as idle even if commits wait. */
   isSuspended = false;
-  /** While this is true, a few results wait for the next. Batches that share a transaction write each entry of their state once. */
-  isGathering = false;
+  /** No transaction begins until so many results wait. Batches that share one write each entry of their state once. */
+  gathers = 1;
   readonly #options: CommitterOptions;
   readonly #parts: CommitParts;
   readonly #queue = new CommitQueue((commit) => this.#keysOf(commit));
@@ -202,7 +204,8 @@ export class Committer implements Commits, HeldCommits {
   settle(deliveries: readonly Delivery[]): void {
     const { intake, pipeline, seams, onChange } = this.#options;
     if (deliveries.length === 0) return;
-    this.settling += deliveries.length;
+    const count = countIn(deliveries);
+    this.settling += count;
     this.#settlingSinceMs ??= seams.clock.elapsedMs();
     const settle = async (): Promise<void> => await intake.subscription.settle(deliveries);
     void settle()
@@ -211,7 +214,7 @@ export class Committer implements Commits, HeldCommits {
         if (!intake.haltIfBug(error)) seams.log.warn(new PluginError(pipeline, 'propagator settle', error).message);
       })
       .then(() => {
-        this.settling -= deliveries.length;
+        this.settling -= count;
         this.#settlingSinceMs = this.settling === 0 ? null : seams.clock.elapsedMs();
         onChange();
       });
@@ -233,8 +236,9 @@ export class Committer implements Commits, HeldCommits {
   }
 
   get #hasWork(): boolean {
-    const least = this.isGathering ? GATHERED_BATCHES : 1;
-    return (this.#queue.has(least) || this.index.waitMs() === 0) && !this.isSuspended && !this.#options.signal.aborted;
+    return (
+      (this.#queue.has(this.gathers) || this.index.waitMs() === 0) && !this.isSuspended && !this.#options.signal.aborted
+    );
   }
 
   /** Results and moves to the index alternate, so an event is never stored and finished at the same time. */
@@ -266,11 +270,17 @@ export class Committer implements Commits, HeldCommits {
       return room >= 0;
     };
     const paths = new Set<string>();
+    let joined: JoinedChanges | undefined;
     this.#queue.takeBack();
     for (let next = this.#queue.peek(); next !== undefined; next = this.#queue.peek()) {
       const { result } = next;
       if (result.znodes !== undefined) for (const { path } of result.znodes) paths.add(path);
-      const records = this.#parts.countOf(next);
+      let records = this.#parts.countOf(next);
+      const tables = batchOf(next)?.changes?.tables;
+      if (tables !== undefined) {
+        joined ??= new JoinedChanges();
+        records += joined.add(tables);
+      }
       let isFitting = paths.size <= GROUP_ZNODES_MAX && fits(intake.store.topic.name, records);
       if (result.events !== undefined) for (const { topic } of result.events) isFitting &&= fits(topic, 1);
       if (letters.place !== null) isFitting &&= fits(letters.place.name, lettersOf(next).length);
@@ -497,8 +507,9 @@ export class Committer implements Commits, HeldCommits {
       append(lost, lettersOf(commit));
     }
     const from = intake.subscription.isTransactional ? null : intake.topic;
-    const needed = group.length > 1 && emitted.length > 1 ? withoutReplaced(emitted, intake.store.topic.name) : emitted;
-    const emission = needed.length === 0 ? NO_EMISSION : await topics.emissionOf(needed, pipeline, from);
+    const changes = changeRecordsOf(group);
+    const isEmpty = emitted.length === 0 && changes === undefined;
+    const emission = isEmpty ? NO_EMISSION : await topics.emissionOf(emitted, pipeline, from, changes);
     if (typeof emission === 'string') throw new Error(emission);
     const publishes = [...emission.publishes];
     if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost, this.#options.signal)));
@@ -598,7 +609,7 @@ export class Committer implements Commits, HeldCommits {
     const { listener, replies } = this.#options;
     if (!hasOffsets) {
       const unsettled: Delivery[] = [];
-      for (const { events } of commits) for (const one of events) if (one.hasCredit) unsettled.push(one.delivery);
+      for (const { events } of commits) for (const one of events) if (one.hasCredit) addSettles(one, unsettled);
       this.settle(unsettled);
     }
     listener().onCommitted(commits);
@@ -636,9 +647,21 @@ function addOffsets(commit: Commit, { settles, guards }: Draft): void {
   const partitions = batchOf(commit)?.staged?.partitions;
   if (partitions !== undefined) for (const partition of partitions) guards.add(partition);
   for (const event of commit.events) {
-    if (event.hasCredit) settles.push(event.delivery);
+    if (event.hasCredit) addSettles(event, settles);
     else guards.add(event.partition);
   }
+}
+
+/** What the group's batches write to the change log of their operators. */
+function changeRecordsOf(group: readonly Commit[]): OwnRecords | undefined {
+  let batches: BatchChanges[] | undefined;
+  for (const commit of group) {
+    const changes = batchOf(commit)?.changes;
+    if (changes === undefined || changes.tables.length === 0) continue;
+    batches ??= [];
+    batches.push(changes);
+  }
+  return batches?.[0]?.log?.recordsOf(batches);
 }
 
 function append<Item>(list: Item[], more: readonly Item[] | undefined): void {
@@ -669,7 +692,7 @@ function hasReplies({ result }: Commit): boolean {
 function replyEventsOf({ events, result }: Commit, target: Replies): EventInit[] {
   const replies = result.replies?.filter((reply) => isFinal(reply) && target.needsTopic(reply)) ?? [];
   if (replies.length === 0) return [];
-  const keys = events.length > 1 ? new Map(events.map(({ delivery }) => [delivery.replyId, delivery.key])) : null;
+  const keys = eventCount(events) > 1 ? new Map(events.map(({ delivery }) => [delivery.replyId, delivery.key])) : null;
   return replies.map((reply) =>
     replyEvent(reply, (keys === null ? events[0]?.delivery.key : keys.get(reply.id)) ?? null),
   );

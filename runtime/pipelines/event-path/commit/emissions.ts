@@ -1,7 +1,8 @@
 /** Notes the times of the events that a pipeline commits, for the topics whose readers have asked. */
 
-import type { EmittedEvent } from '../../../../core/events/contracts.ts';
+import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import { eventTimeMs } from '../../../../core/events/operators/event-clock.ts';
+import { withoutRanges } from '../../../../core/events/records/event-range.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import { EmittedTimes } from '../../../../core/events/time/emitted-times.ts';
 import type { Call, TimeHabits } from '../../../../core/events/time/time-habits.ts';
@@ -54,8 +55,9 @@ export class Emissions implements CommitPart {
     const causes = events.filter(({ kind, delivery }) => kind.isPublished && delivery.offset >= 0);
     const nowMs = this.#clock.now();
     const present = { nowMs, futureMs: nowMs + DEFAULT_AHEAD_MS };
-    const [inputs, originOf] = [spanOf(causes, nowMs), originsIn(causes)];
-    const call = callOf(commit, causes);
+    const deliveries = withoutRanges(causes.map(({ delivery }) => delivery));
+    const [inputs, originOf] = [spanOf(deliveries, nowMs), originsIn(deliveries)];
+    const call = callOf(commit, causes[0], deliveries);
     for (const emitted of noted) {
       const times = this.#timesOf(this.#currentName(emitted.topic));
       const { time } = emitted.event;
@@ -80,23 +82,23 @@ export class Emissions implements CommitPart {
 }
 
 /** Null for a timer or a task. What those emit says nothing about the handler's events. */
-function callOf(commit: Commit, causes: readonly PendingEvent[]): Call | null {
+function callOf(commit: Commit, first: PendingEvent | undefined, causes: readonly Delivery[]): Call | null {
   const afterOperators = batchOf(commit)?.call;
-  const startedMs = afterOperators?.startedMs ?? causes[0]?.started?.wallMs;
+  const startedMs = afterOperators?.startedMs ?? first?.started?.wallMs;
   if (startedMs === undefined) return null;
-  const endedMs = afterOperators?.endedMs ?? causes[0]?.returnedMs ?? startedMs;
-  const inputs = () => afterOperators?.inputs ?? causes.map(({ delivery }) => delivery);
+  const endedMs = afterOperators?.endedMs ?? first?.returnedMs ?? startedMs;
+  const inputs = afterOperators?.inputs ?? causes;
   let inputTimes: ReadonlySet<number> | undefined;
   const isInputTime = (timeMs: number): boolean => {
-    inputTimes ??= new Set(inputs().map(({ event }) => Date.parse(event.time ?? '')));
+    inputTimes ??= new Set(inputs.map(({ event }) => Date.parse(event.time ?? '')));
     return inputTimes.has(timeMs);
   };
   return { startedMs, endedMs, isInputTime };
 }
 
-function spanOf(inputs: readonly PendingEvent[], nowMs: number) {
+function spanOf(inputs: readonly Delivery[], nowMs: number) {
   const span = { firstMs: Infinity, lastMs: -Infinity };
-  for (const { delivery } of inputs) {
+  for (const delivery of inputs) {
     const timeMs = eventTimeMs(delivery.event, nowMs);
     span.firstMs = Math.min(span.firstMs, timeMs);
     span.lastMs = Math.max(span.lastMs, timeMs);
@@ -105,9 +107,9 @@ function spanOf(inputs: readonly PendingEvent[], nowMs: number) {
 }
 
 /** The last input of the partition that an event comes from. */
-function originsIn(inputs: readonly PendingEvent[]) {
-  const last = new Map<number, PendingEvent['delivery']>();
-  for (const { delivery } of inputs)
+function originsIn(inputs: readonly Delivery[]) {
+  const last = new Map<number, Delivery>();
+  for (const delivery of inputs)
     if (delivery.offset >= (last.get(delivery.partition)?.offset ?? 0)) last.set(delivery.partition, delivery);
   const [only] = last.size === 1 ? last.values() : [];
   return ({ inputPartition }: EmittedEvent) => only ?? last.get(inputPartition ?? -1) ?? null;

@@ -139,6 +139,16 @@ export class EventSuspects {
     return this.#suspects.size + this.#causes.size > 0 || this.#solo !== null;
   }
 
+  /** Whether `check` or `mayHaveRunEagerly` has to see each event by itself. */
+  get looksAtEach(): boolean {
+    return this.isActive || this.#uncertain.size > 0;
+  }
+
+  /** Whether this process has found work left over, and has not run for long since. */
+  get hasLeftovers(): boolean {
+    return this.#leftovers.size > 0;
+  }
+
   /** Why events wait; null if none does. */
   get holdUp(): string | null {
     if (this.#awaitingBackup?.length) return WAITS_FOR_BACKUP;

@@ -6,6 +6,7 @@
  * Tasks are not interrupted: their calls keep running here (E357).
  */
 
+import { eventCount } from '../../../../core/events/scheduling/pending-event.ts';
 import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 
@@ -44,7 +45,8 @@ export async function finishPartition(partition: number, options: HandoverOption
     for (const endMs = seams.clock.elapsedMs() + ms; isOurs() && holds() && seams.clock.elapsedMs() < endMs; )
       await seams.clock.wait(LOOK_MS, signal);
   };
-  const countOf = (status: 'running' | 'committing'): number => scheduler.unfinished.eventsIn(partition, status).length;
+  const countOf = (status: 'running' | 'committing'): number =>
+    eventCount(scheduler.unfinished.eventsIn(partition, status));
   const reason = `partition ${partition} moves, and stopTimeoutMs has passed`;
   await waitWhile(() => countOf('running'), stopTimeoutMs);
   await waitWhile(() => tasks()?.runningIn(partition), SHORT_TASK_MS);

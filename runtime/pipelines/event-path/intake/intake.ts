@@ -9,6 +9,8 @@
  * Credits bound it: at most `inFlightMax` deliveries have uncommitted offsets, plus `setAsideMax` that are parked or delayed.
  * So a slow handler, or an unavailable ensemble, stops the pulling; the propagator fills up, and the generator waits.
  *
+ * For operators, it joins ordinary events into ranges, and leaves those of the event log undecoded while nothing has to see them (E641).
+ *
  * A *credit* is room for one such delivery. A key's *home* is the partition that has its records, and a *note* is a named record there.
  */
 
@@ -19,6 +21,7 @@ import type { Instant } from '../../../../core/events/envelope/event-times.ts';
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { ERASE_NOTES } from '../../../../core/events/erase/erase-marks.ts';
+import { countIn, EventRange, inRanges, withoutRanges } from '../../../../core/events/records/event-range.ts';
 import { deliveryFor } from '../../../../core/events/results/redrive.ts';
 import { takeRequest } from '../../../../core/events/results/reply.ts';
 import { CANCEL_NOTES } from '../../../../core/events/scheduling/cancel-marks.ts';
@@ -97,6 +100,8 @@ export interface IntakeReader {
   readonly isPaused: boolean;
   /** Finished events whose offsets are not committed yet. */
   readonly settling: number;
+  /** How many events that wait for their commit need no credit. */
+  readonly freeEvents: number;
   readonly tasks: (LeavingTasks & { readonly leavesStartsUnread: boolean }) | null;
   readonly parts: { readonly lingering: LeavingEvents };
   /** A partition is about to move. */
@@ -327,7 +332,7 @@ export class Intake {
 
   /** Events that are pulled and not in the scheduler yet. */
   get arriving(): number {
-    return this.#arriving.length;
+    return countIn(this.#arriving);
   }
 
   /** The memory that waiting events take, and keys too unless their store is on disk. */
@@ -737,7 +742,8 @@ export class Intake {
     const { inFlightMax, setAsideMax } = this.settings;
     const { credits, creditsAside } = this.scheduler.totals;
     const settling = Math.max(0, (this.#reader?.settling ?? 0) - inFlightMax);
-    return Math.max(0, inFlightMax - credits + Math.min(creditsAside, setAsideMax) - settling);
+    const gathered = Math.min(this.scheduler.counts.committing, this.#reader?.freeEvents ?? 0);
+    return Math.max(0, inFlightMax - credits + Math.min(creditsAside, setAsideMax) + gathered - settling);
   }
 
   get #mayPull(): boolean {
@@ -776,8 +782,10 @@ export class Intake {
     if (deliveries === null) return false;
     this.#arriving = deliveries;
     // Nothing may come between the last check and the offer.
-    const next = () =>
-      this.#homes === null ? (this.#load() ?? this.gate.waitFor(deliveries)) : this.#sendHome(this.#homes);
+    const next = () => {
+      if (!this.#keepsBytes) this.#arriving = withoutRanges(this.#arriving);
+      return this.#homes === null ? (this.#load() ?? this.gate.waitFor(this.#arriving)) : this.#sendHome(this.#homes);
+    };
     let now: Instant | undefined;
     while (now === undefined && !this.#closing.signal.aborted) {
       for (let wait = next(); wait !== null; wait = next()) await wait;
@@ -786,13 +794,24 @@ export class Intake {
     const arrived = this.#arriving;
     this.#arriving = [];
     if (now === undefined || this.#closing.signal.aborted) return false;
-    this.scheduler.offer(this.#admit(arrived), now);
+    this.scheduler.offer(this.#inRanges(this.#admit(arrived)), now);
     if (this.#dropped.length > 0) this.#passDropped();
     this.#marks.onRead();
     const tookMs = this.#pullMs + this.#options.seams.clock.elapsedMs() - now.elapsedMs;
-    this.#pullSize.onDone(arrived.length, { tookMs, allowedMs: TURN_MS });
+    this.#pullSize.onDone(countIn(arrived), { tookMs, allowedMs: TURN_MS });
     this.#reader?.onChange();
     return true;
+  }
+
+  /** Whether stored events may stay undecoded, because nothing here has to see their keys or their data. */
+  get #keepsBytes(): boolean {
+    const { ranges, marks } = this.scheduler;
+    return ranges.isOn && marks.size === 0 && this.gate.isClear && this.topic.schema === null;
+  }
+
+  #inRanges(deliveries: readonly Delivery[]): readonly Delivery[] {
+    const { ranges, marks } = this.scheduler;
+    return ranges.isOn ? inRanges(deliveries, (one) => marks.size > 0 && marks.cover(one)) : deliveries;
   }
 
   /** Forwards arriving deliveries that belong to another partition. @returns what to wait for; null once the rest can run here in order */
@@ -841,7 +860,7 @@ export class Intake {
       const pulled = await this.#pullPiece();
       if (pulled === null) return null;
       this.#arriving = pulled;
-      return this.topic.schema === null ? pulled : await this.topic.read(pulled);
+      return this.topic.schema === null ? pulled : await this.topic.read(withoutRanges(pulled));
     } catch (error) {
       if (this.haltIfBug(error) || this.#closing.signal.aborted) return null;
       this.#pullProblem = new PluginError(pipeline, 'propagator', error).message;
@@ -857,7 +876,8 @@ export class Intake {
   #pullPiece(): ReturnType<CompleteSubscription['pull']> {
     const { clock } = this.#options.seams;
     const beganMs = clock.elapsedMs();
-    const pulling = this.subscription.pull(Math.min(this.#room, this.#pullSize.max));
+    const max = Math.min(this.#room, this.#pullSize.max);
+    const pulling = this.#keepsBytes ? this.subscription.pullRanges(max) : this.subscription.pull(max);
     this.#pullMs = clock.elapsedMs() - beganMs;
     return pulling;
   }
@@ -893,11 +913,19 @@ export class Intake {
 
   /** Settles deliveries that were redriven for other pipelines, and returns the rest, with their requests noted. */
   #forThisPipeline(deliveries: readonly Delivery[]): readonly Delivery[] {
-    if (deliveries.every(({ event }) => event.redrivefor === undefined && event.replytopic === undefined))
-      return deliveries;
+    if (!deliveries.some(isAddressed)) return deliveries;
     const { pipeline } = this.#options;
-    const others = deliveries.filter((delivery) => deliveryFor(pipeline, delivery) === null);
+    const others = deliveries.filter((one) => isAddressed(one) && deliveryFor(pipeline, one) === null);
     if (others.length > 0) this.#settleUnhandled(others);
-    return deliveries.flatMap((one) => deliveryFor(pipeline, takeRequest(one, this.settings.replyTopic)) ?? []);
+    const { replyTopic } = this.settings;
+    return deliveries.flatMap((one) =>
+      isAddressed(one) ? (deliveryFor(pipeline, takeRequest(one, replyTopic)) ?? []) : one,
+    );
   }
+}
+
+/** Whether it is a request or a redrive, which may name a pipeline. */
+function isAddressed(delivery: Delivery): boolean {
+  if (delivery instanceof EventRange) return false;
+  return delivery.event.redrivefor !== undefined || delivery.event.replytopic !== undefined;
 }

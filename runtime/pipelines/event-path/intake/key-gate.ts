@@ -29,6 +29,11 @@ export class KeyGate {
   readonly #passing = new Set<Promise<void>>();
   #backlogs: readonly Backlog[] = [];
 
+  /** Whether any key may pass, so that events need not be decoded for it. */
+  get isClear(): boolean {
+    return this.#closed === null && this.#backlogs.length === 0 && this.marks.isEmpty;
+  }
+
   close(keys: KeyMatcher): void {
     let open = (): void => {};
     const opened = new Promise<void>((resolve) => (open = resolve));

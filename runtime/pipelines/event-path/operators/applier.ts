@@ -13,7 +13,7 @@ import { type ChainOutput, OperatorError } from '../../../../core/hooks/operator
 import { type BatchOutput, sizeOf } from './batch-output.ts';
 import type { RunnerParts } from './runner-parts.ts';
 
-interface ApplyOptions {
+export interface ApplyOptions {
   /** The timestamp of the input's record. */
   readonly timeMs?: number | undefined;
   readonly topicId?: string | undefined;

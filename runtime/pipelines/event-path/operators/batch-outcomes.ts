@@ -4,6 +4,7 @@
  */
 
 import type { EmittedEvent } from '../../../../core/events/contracts.ts';
+import { countChanges } from '../../../../core/events/operators/joined-changes.ts';
 import { DUE_MAX } from '../../../../core/events/operators/time-index.ts';
 import { inRound } from '../../../../core/events/reprocess/round.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
@@ -11,10 +12,22 @@ import type { DoneOutcome, OperatorBatch } from '../../base/handler/outcome.ts';
 import type { StagedTables } from '../../base/state/operator-states.ts';
 import type { BatchOutput } from './batch-output.ts';
 import type { BatchCounts } from './discards.ts';
-import { effectsOf, runAlone } from './failed-events.ts';
+import { effectsOf, type GivenUpEvents, runAlone } from './failed-events.ts';
+import type { BatchSize } from './gathering.ts';
 import type { StageResult } from './handler-stage.ts';
 import type { HeldClocks } from './held-clocks.ts';
 import type { RunnerParts } from './runner-parts.ts';
+
+type EventFates = Required<Pick<OperatorBatch, 'failed' | 'discarded'>>;
+
+/** What has to learn whether a batch is committed. */
+interface StagedParts {
+  readonly tables: StagedTables;
+  readonly held: ReturnType<HeldClocks['stage']> | undefined;
+  readonly onSettled: () => void;
+}
+
+const NO_FATES: EventFates = { failed: new Map(), discarded: new Map() };
 
 export class BatchOutcomes {
   /** How many batches were refused, and have taken the state back to the last commit. */
@@ -26,7 +39,11 @@ export class BatchOutcomes {
   }
 
   /** Null if the handler was aborted. */
-  async of(events: readonly PendingEvent[], output: BatchOutput): Promise<DoneOutcome | null> {
+  async of(
+    events: readonly PendingEvent[],
+    output: BatchOutput,
+    { failed, discarded } = NO_FATES,
+  ): Promise<DoneOutcome | null> {
     const { states, emitted, passed } = output;
     const { stage } = this.#parts;
     const nothing: StageResult = { result: {}, letters: [], skipped: 0, givenUp: [] };
@@ -39,11 +56,12 @@ export class BatchOutcomes {
     this.#parts.clocks?.onHandled(passed, result.events ?? []);
     const bad = this.#parts.badResults.giveUp(output.badResults);
     const ofHandler = letters.map((letter) => ({ offset: letter.offset ?? -1, letter }));
-    const lost = effectsOf(output.failed, [...bad.letters, ...ofHandler]);
+    const lost = effectsOf(failed, [...bad.letters, ...ofHandler]);
     for (const { partition, offset } of givenUp) if (offset >= 0) output.unhandled.add(`${partition}/${offset}`);
-    const held = this.#parts.clocks?.stage([...states.values()], events);
+    const held = this.#parts.clocks?.stage([...states.values()], output.events);
+    const onSettled = this.#parts.gathering.onStaged(batchSizeOf(output));
     const tables = this.#parts.states.stage([...states.values()], changes);
-    const published = [...this.#inRound(emitted), ...(result.events ?? []), ...changes.events];
+    const published = [...this.#inRound(emitted), ...(result.events ?? [])];
     return {
       status: 'done',
       events,
@@ -53,26 +71,31 @@ export class BatchOutcomes {
         replies: [...output.replies, ...lost.replies, ...(result.replies ?? [])],
       },
       batch: {
-        ...this.#blameOf(output),
+        ...this.#blameOf(output, failed),
         call: result.events?.length ? call : undefined,
-        discarded: output.discarded,
-        staged: this.#staged(output, tables, held, {
-          inputs: output.inputs,
-          stepCounts: output.stepCounts,
-          discards: output.discards,
-          withoutRow: output.withoutRow,
-        }),
+        discarded,
+        changes,
+        staged: this.#staged(
+          output,
+          { tables, held, onSettled },
+          {
+            inputs: output.inputs,
+            stepCounts: output.stepCounts,
+            discards: output.discards,
+            withoutRow: output.withoutRow,
+          },
+        ),
         unhandled: output.unhandled.size,
-        failed: output.failed,
+        failed,
         letters: lost.letters,
         skipped: lost.skipped + bad.skipped + skipped,
         // A user's operator cannot ask, so a large tick counts as asking.
-        hasMoreDue: output.hasMoreDue || published.length >= DUE_MAX,
+        hasMoreDue: output.hasMoreDue || published.length + countChanges(changes.tables) >= DUE_MAX,
       },
     };
   }
 
-  #blameOf({ results, failed }: BatchOutput): Pick<OperatorBatch, 'blameResult' | 'isBlamed'> {
+  #blameOf({ results }: BatchOutput, failed: GivenUpEvents): Pick<OperatorBatch, 'blameResult' | 'isBlamed'> {
     const { refused } = this.#parts;
     if (failed.size > 0) return { blameResult: async () => runAlone(failed) };
     if (refused === null || results === undefined || results.outputs.length === 0) return {};
@@ -86,15 +109,11 @@ export class BatchOutcomes {
     return emitted.map((one) => ({ ...one, event: inRound(one.event, round) }));
   }
 
-  #staged(
-    { states, results }: BatchOutput,
-    tables: StagedTables,
-    held: ReturnType<HeldClocks['stage']> | undefined,
-    counts: BatchCounts,
-  ) {
+  #staged({ states, results }: BatchOutput, { tables, held, onSettled }: StagedParts, counts: BatchCounts) {
     return {
       partitions: [...states.keys()],
       committed: () => {
+        onSettled();
         if (results !== undefined) this.#parts.refused?.onCommitted(results);
         tables.committed();
         held?.committed();
@@ -102,6 +121,7 @@ export class BatchOutcomes {
         this.#parts.discards.add(counts, this.#parts.chain, this.#parts.seams);
       },
       aborted: (why: 'refused' | 'fenced') => {
+        onSettled();
         this.rollbacks += 1;
         tables.aborted(why);
         held?.aborted(results?.kind === 'tick' && results.isBlamed);
@@ -109,4 +129,10 @@ export class BatchOutcomes {
       },
     };
   }
+}
+
+function batchSizeOf({ events, bytes, states }: BatchOutput): BatchSize {
+  const tables = [...states.values()].flatMap((state) => state.tables);
+  const changes = tables.reduce((sum, { changedBytes }) => sum + changedBytes, 0);
+  return { events: events.length, outputs: bytes, changes };
 }

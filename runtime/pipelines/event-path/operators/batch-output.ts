@@ -3,16 +3,14 @@
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { Reply } from '../../../../core/events/results/reply.ts';
-import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
-import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
 import type { ChainDiscard } from '../../../../core/hooks/operator-chain.ts';
 import type { PlacedResult } from './bad-results.ts';
 import type { NotedResults } from './refused-results.ts';
 
 export interface BatchOutput {
   readonly discards: ChainDiscard[];
-  /** The first discard that each event has led to. */
-  readonly discarded: Map<PendingEvent, ChainDiscard>;
+  /** The events that are applied or given up. */
+  readonly events: Delivery[];
   readonly inputs: number[];
   readonly stepCounts: number[];
   withoutRow: number;
@@ -29,7 +27,6 @@ export interface BatchOutput {
   /** For requests that no operator output carries on. */
   readonly replies: Reply[];
   readonly badResults: PlacedResult[];
-  readonly failed: Map<PendingEvent, GivenUp>;
   readonly results: NotedResults | undefined;
   hasMoreDue: boolean;
 }
@@ -44,10 +41,9 @@ export function emptyOutput(results?: NotedResults): BatchOutput {
     passed: [],
     replies: [],
     badResults: [],
-    failed: new Map(),
     hasMoreDue: false,
     discards: [],
-    discarded: new Map(),
+    events: [],
     inputs: [],
     stepCounts: [],
     withoutRow: 0,

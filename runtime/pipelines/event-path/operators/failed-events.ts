@@ -7,7 +7,6 @@
  */
 
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
-import { StateFullError } from '../../../../core/events/operators/state-table.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import { type Reply, refusal } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
@@ -37,19 +36,20 @@ export class FailedEvents {
     this.#options = options;
   }
 
-  /** Null if the executor has to decide. The rest of its partition then waits for that. */
-  giveUp(event: PendingEvent, error: unknown): GivenUp | null {
+  /** False if the executor has to decide. The rest of its partition then waits for that. */
+  mayGiveUp(event: PendingEvent): boolean {
+    const { onPoison } = this.#options.config.handling;
+    return onPoison !== 'park' && onPoison !== 'stop' && !event.isSolitary && !event.isCancelled;
+  }
+
+  giveUp(event: PendingEvent, failure: Failure, by: StepName): GivenUp {
     const { config, topic, clock } = this.#options;
-    const { onPoison } = config.handling;
-    if (onPoison === 'park' || onPoison === 'stop' || event.isSolitary || event.isCancelled) return null;
-    // The state may have room again for the next batch.
-    if (!(error instanceof OperatorError) || error.cause instanceof StateFullError) return null;
-    const failure = failureIn(error);
+    const onPoison = config.handling.onPoison === 'skip' ? 'skip' : 'dead-letter';
     const letter = letterOf(event.delivery, {
       pipeline: config.name,
       attempts: event.attempt,
       failure,
-      by: stepOf(error),
+      by,
       partitions: topic.propagator.partitionCount() ?? undefined,
       nowMs: clock.now(),
     });

@@ -5,12 +5,13 @@
  * same limits (E600).
  */
 
+import type { Delivery } from '../../../../core/events/contracts.ts';
 import { type SeenOutput, seenOutputsIn } from '../../../../core/events/groups/merge-position.ts';
 import { eventTimeMs } from '../../../../core/events/operators/event-clock.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { FEEDERS_ENTRY } from '../../../../core/events/operators/state-log.ts';
 import type { TimedOperator } from '../../../../core/events/operators/timed-operator.ts';
-import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import { nextOf } from '../../../../core/events/records/event-range.ts';
 import {
   FREE,
   HeldPartition,
@@ -206,13 +207,13 @@ export class HeldClocks {
     if (this.#isActive && (added.length > 0 || !wasActive)) this.hold.onNews();
   }
 
-  beforeBatch(batch: readonly PendingEvent[]): void {
+  beforeBatch(batch: readonly Delivery[]): void {
     const first = new Map<number, number>();
-    for (const { delivery } of this.#isActive ? batch : []) {
+    for (const delivery of this.#isActive ? batch : []) {
       const held = this.#loaded.get(delivery.partition)?.held;
       if (held === undefined) continue;
       if (!first.has(delivery.partition)) first.set(delivery.partition, delivery.offset);
-      held.read = Math.max(held.read, delivery.offset + 1);
+      held.read = Math.max(held.read, nextOf(delivery));
     }
     for (const [partition, offset] of first) this.#loaded.get(partition)?.held.pass(offset);
     for (const loaded of this.#loaded.values()) this.#setLimits(loaded);
@@ -271,7 +272,7 @@ export class HeldClocks {
   /** Call it before the states are sealed. @param events  those that have changed them */
   stage(
     states: readonly PartitionState[],
-    events: readonly PendingEvent[],
+    events: readonly Delivery[],
   ): { committed(): void; aborted(runsAgain: boolean): void } {
     const changed = states.flatMap(({ partition }) => this.#loaded.get(partition) ?? []);
     for (const loaded of changed) {
@@ -335,11 +336,10 @@ export class HeldClocks {
   }
 
   /** A user's operator may change the time without declaring it. */
-  #observeTime([before]: Outlooks, [after]: Outlooks, events: readonly PendingEvent[]): void {
+  #observeTime([before]: Outlooks, [after]: Outlooks, events: readonly Delivery[]): void {
     if (this.#keepsTime === false || this.#links[0]?.at === 0 || after == null) return;
     if (after.newestMs !== before?.newestMs)
-      this.#keepsTime =
-        events.findLastIndex(({ delivery }) => eventTimeMs(delivery.event, Number.NaN) === after.newestMs) >= 0;
+      this.#keepsTime = events.findLastIndex(({ event }) => eventTimeMs(event, Number.NaN) === after.newestMs) >= 0;
   }
 }
 

@@ -21,6 +21,7 @@ import type { Limiters } from '../limiters.ts';
 import { BadResults } from './bad-results.ts';
 import { Discards, type DiscardsByPipeline } from './discards.ts';
 import { FailedEvents } from './failed-events.ts';
+import { Gathering } from './gathering.ts';
 import { HandlerStage } from './handler-stage.ts';
 import { HeldClocks, type Hold } from './held-clocks.ts';
 import { OperatorRunner } from './operator-runner.ts';
@@ -35,7 +36,7 @@ const CHANGES_MAX = 2000;
 
 interface OperatorParts {
   readonly checked: CheckedPipeline;
-  readonly intake: Pick<Intake, 'subscription' | 'store' | 'partitionOf' | 'haltIfBug'>;
+  readonly intake: Pick<Intake, 'subscription' | 'store' | 'partitionOf' | 'haltIfBug' | 'scheduler' | 'guard'>;
   readonly context: StepContext;
   readonly isSourceDown: () => Promise<boolean>;
   /** Default: nothing holds the time. */
@@ -101,6 +102,11 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     haltIfBug: (error) => intake.haltIfBug(error),
     entryKeyFinders: entryKeyFindersOf(links),
     subscription,
+    ranges: intake.scheduler.ranges,
+    gathering: new Gathering({
+      grows: chain.inner !== undefined && checked.config.inFlightMax === null,
+      hasLeftovers: () => intake.guard?.hasLeftovers === true,
+    }),
     states: makeStates(parts, links, services),
     discards,
     misses,

@@ -8,13 +8,14 @@
  * One batch runs at a time, and the next starts from its state without waiting for its commit. If that is refused, the state
  * returns to the last commit, and the later batches run again.
  *
- * `batches.ts` and `ticks.ts` run the chain, one step at a time through `applier.ts`. `batch-outcomes.ts` hands the output over.
+ * `batches.ts` turns the scheduler's ranges and events into a batch. `batch-run.ts` and `ticks.ts` run the chain, one step at a time through
+ * `applier.ts`. `batch-outcomes.ts` hands the output over, and `gathering.ts` says how many batches share a commit.
  */
 
 import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
 import { loggedNames } from '../../../../core/events/operators/state-log.ts';
 import { NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
-import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import { eventCount, type PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type {
   EntryKeyFinders,
   HandlerRunner,
@@ -40,9 +41,6 @@ import { TickGate } from './tick-gate.ts';
 import { Ticks } from './ticks.ts';
 import type { TimeOrders } from './time-orders.ts';
 
-/** Such a batch comes from a backlog, and is quick enough for earlier results to wait for it. */
-const QUICK_BATCH = { eventsMin: 250, msMax: 100 };
-
 export class OperatorRunner implements HandlerRunner {
   readonly unit = 'batch';
   readonly order = 'partition';
@@ -58,6 +56,8 @@ export class OperatorRunner implements HandlerRunner {
   readonly #batches: Batches;
   #onOutcomes: (outcomes: readonly Outcome[]) => void = () => {};
   #batch: readonly PendingEvent[] = [];
+  /** How many events it has. */
+  #running = 0;
   readonly #erases = new WeakMap<KeyMatcher, EntryErase>();
   readonly #times = { meanMs: null as number | null, calls: 0, totalMs: 0 };
 
@@ -84,10 +84,13 @@ export class OperatorRunner implements HandlerRunner {
   }
 
   /** A handler may take any time. */
-  get hasMoreSoon(): boolean {
-    const { length } = this.#batch;
-    if (this.#parts.stage !== null || length < QUICK_BATCH.eventsMin) return false;
-    return length * (this.#times.meanMs ?? Infinity) <= QUICK_BATCH.msMax;
+  get batchesPerCommit(): number {
+    const { stage, gathering } = this.#parts;
+    return stage === null ? gathering.batchesPerCommit(this.#running, this.#times.meanMs ?? Infinity) : 1;
+  }
+
+  get freeEvents(): number {
+    return this.#parts.gathering.freeEvents;
   }
 
   /** The operators' state. The next runner of the same operators takes it over if there is no change log. */
@@ -134,9 +137,12 @@ export class OperatorRunner implements HandlerRunner {
     const { stage, batchMax, seams } = this.#parts;
     if (this.#batch.length > 0) return;
     this.states.follow();
+    if (this.#parts.gathering.isFull) return;
     const batch = source.takeBatch(stage?.batchMax ?? batchMax);
     if (batch.length === 0) return;
+    const count = eventCount(batch);
     this.#batch = batch;
+    this.#running = count;
     const startedMs = seams.clock.elapsedMs();
     void this.#gate
       .during(() => this.#batches.run(batch))
@@ -144,11 +150,12 @@ export class OperatorRunner implements HandlerRunner {
         const tookMs = seams.clock.elapsedMs() - startedMs;
         const { calls, totalMs } = this.#times;
         Object.assign(this.#times, {
-          meanMs: tookMs / batch.length,
-          calls: calls + batch.length,
+          meanMs: tookMs / count,
+          calls: calls + count,
           totalMs: totalMs + tookMs,
         });
         this.#batch = [];
+        this.#running = 0;
         this.#onOutcomes(outcomes);
       });
   }

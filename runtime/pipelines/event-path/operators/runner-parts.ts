@@ -1,6 +1,7 @@
 /** What the batches, ticks and outcomes of one operator runner share. */
 
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import type { Ranges } from '../../../../core/events/scheduling/ranges.ts';
 import type { ChainLink, OperatorChain } from '../../../../core/hooks/operator-chain.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { EntryKeyFinders } from '../../base/handler/handler-runner.ts';
@@ -9,6 +10,7 @@ import type { OperatorStates } from '../../base/state/operator-states.ts';
 import type { BadResults } from './bad-results.ts';
 import type { Discards } from './discards.ts';
 import type { FailedEvents } from './failed-events.ts';
+import type { Gathering } from './gathering.ts';
 import type { HandlerStage } from './handler-stage.ts';
 import type { HeldClocks } from './held-clocks.ts';
 import type { RefusedResults } from './refused-results.ts';
@@ -32,6 +34,8 @@ export interface RunnerParts {
   readonly haltIfBug: (error: unknown) => boolean;
   readonly entryKeyFinders: EntryKeyFinders;
   readonly subscription: CompleteSubscription;
+  readonly ranges: Ranges;
+  readonly gathering: Gathering;
   readonly states: OperatorStates;
   readonly discards: Discards;
   /** How often `lookup` has found no row for the event that is being applied. */

@@ -8,16 +8,17 @@ import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { Ticker } from '../../../../core/hooks/steps.ts';
 import { logFailure } from '../../../events/shared/pipeline-log.ts';
 import type { DoneOutcome } from '../../base/handler/outcome.ts';
-import { Applier, hasThrown } from './applier.ts';
+import { hasThrown } from './applier.ts';
 import type { BatchOutcomes } from './batch-outcomes.ts';
 import { emptyOutput, sizeOf } from './batch-output.ts';
 import { failureIn } from './failed-events.ts';
+import { LongPasses } from './long-passes.ts';
 import { prepareTime, type RunnerParts, statesOf } from './runner-parts.ts';
 import type { TickGate } from './tick-gate.ts';
 
 export class Ticks implements Ticker {
   readonly #parts: RunnerParts;
-  readonly #applier: Applier;
+  readonly #passes: LongPasses;
   readonly #outcomes: BatchOutcomes;
   readonly #gate: TickGate;
   /** The states of the last regular tick, if that has done nothing. */
@@ -25,7 +26,7 @@ export class Ticks implements Ticker {
 
   constructor(parts: RunnerParts, outcomes: BatchOutcomes, gate: TickGate) {
     this.#parts = parts;
-    this.#applier = new Applier(parts);
+    this.#passes = new LongPasses(parts);
     this.#outcomes = outcomes;
     this.#gate = gate;
   }
@@ -62,7 +63,9 @@ export class Ticks implements Ticker {
       const roomMax = sizeBefore === 0 ? Number.POSITIVE_INFINITY : this.#parts.changesMax;
       let tick = () => chain.tick(state, nowMs, runningMs);
       if (output.results?.isCareful) tick = await output.results.withoutRefused(tick, state);
-      const outcome = this.#applier.apply(tick, { state, offset: -1, output, roomMax });
+      const options = { state, offset: -1, output, roomMax };
+      const outcome = this.#passes.apply(tick, options);
+      if (this.#passes.isCut) await this.#passes.finish(tick, options, this.#isClosed);
       mayRest &&= outcome === 'applied' && !chain.hasMoreDue && !orders.isClosing(state);
       // The next tick does the rest.
       if (outcome === 'no room') {
@@ -114,13 +117,17 @@ export class Ticks implements Ticker {
       this.#parts.replayClock?.beforeTick(state, true);
       const retry = clocks.beforeTick(state);
       if (output.results?.isCareful) tick = await output.results.withoutRefused(tick, state);
-      const outcome = this.#applier.apply(tick, { state, offset: -1, output, roomMax });
+      const options = { state, offset: -1, output, roomMax };
+      const outcome = this.#passes.apply(tick, options);
+      if (this.#passes.isCut) await this.#passes.finish(tick, options, this.#isClosed);
       if (outcome === 'no room') retry();
       if (hasThrown(outcome)) this.#reportTick(failureIn(outcome.error));
       if (!output.states.has(state.partition)) state.skip();
     }
     return sizeOf(output) === 0 ? null : await this.#outcomes.of([], output);
   }
+
+  readonly #isClosed = (): boolean => this.#parts.closing.signal.aborted;
 
   #reportTick({ message, stack }: Failure): void {
     this.#parts.orders.onTickFailed(message);

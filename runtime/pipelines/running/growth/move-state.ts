@@ -60,8 +60,8 @@ async function commit(parts: GrowthParts, all: readonly PartitionState[], assign
   // An operator may have caught it.
   for (const { failure } of all) if (failure !== null) throw failure;
   const changes = states.changesOf(all);
-  const changed = changes.events.map(({ event }) => event);
-  const events = services.topics.completeAll(changed, `/pipelines/${config.storedName}`);
+  const stamp = { source: `/pipelines/${config.storedName}`, time: new Date(services.seams.clock.now()).toISOString() };
+  const events = changes.log?.recordsOf([changes]).build(stamp) ?? [];
   const publishes = events.length === 0 ? [] : [{ topic: services.topics.named(store.topic.name), events }];
   const isCurrent = (): boolean => subscription.assignments().get(0) === assignment;
   const staged = states.stage(all, changes);

@@ -186,7 +186,7 @@ export class SinkLoop {
   #commit(pass: Pass): void {
     // Before `run`: a wait that ends right after it would neither start a commit nor set the alarm.
     pass.indexMs = this.#parts.committer.index.waitMs();
-    this.#parts.committer.isGathering = this.#parts.options.runner.hasMoreSoon === true;
+    this.#parts.committer.gathers = this.#parts.options.runner.batchesPerCommit ?? 1;
     this.#parts.committer.run();
   }
 

@@ -102,6 +102,10 @@ export class Sink implements IntakeReader {
     return this.parts.committer.settling;
   }
 
+  get freeEvents(): number {
+    return this.#options.runner.freeEvents ?? 0;
+  }
+
   get counts(): SinkCounts {
     const { counts } = this.parts.executor;
     const { restarts, calls, totalMs, inner } = this.#options.runner.load;

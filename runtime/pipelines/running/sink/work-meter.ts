@@ -7,6 +7,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Instant, timesOf } from '../../../../core/events/envelope/event-times.ts';
+import { firstIn } from '../../../../core/events/records/event-range.ts';
 import type { WorkStatus } from '../../../../core/events/scheduling/work.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
@@ -150,7 +151,7 @@ export class WorkMeter {
   #heldSinceMs({ wallMs, elapsedMs }: Instant): number {
     const first = this.#options.sink.intake.scheduler.unfinished.firstWaiting();
     if (first === null) return Infinity;
-    const { event, offset, timeMs } = first.delivery;
+    const { event, offset, timeMs } = firstIn(first.delivery);
     first.shrink();
     const joinedMs = wallMs - (elapsedMs - first.joinedMs);
     // A redriven event keeps its original time, so its wait counts from when it was queued again.

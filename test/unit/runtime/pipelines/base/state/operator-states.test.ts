@@ -138,7 +138,7 @@ class Play {
       this.#model = before;
     }
     const changes = this.#states.changesOf(states);
-    const events = changes.events.map(({ event }) => event as CloudEvent);
+    const events = changes.log?.recordsOf([changes]).build({ source: '/test', time: '2027-01-01T00:00:00Z' }) ?? [];
     this.#staged.push({ tables: this.#states.stage(states, changes), events });
   }
 

@@ -1,0 +1,69 @@
+/**
+ * What the batches of one commit change in the state of operators, taken together (E644). An entry has only its last value, and one that
+ * comes and goes within the commit is left out.
+ */
+
+import type { CloudEvent } from '../envelope/envelope.ts';
+import { STATE_TYPE } from './state-log.ts';
+import type { TableChange } from './state-table.ts';
+
+/** What one batch has changed in one table. */
+export interface ChangedTable {
+  readonly partition: number;
+  readonly operator: string;
+  readonly changes: readonly TableChange[];
+}
+
+interface JoinedTable {
+  readonly partition: number;
+  readonly changes: Map<string, TableChange>;
+}
+
+export interface RecordStamp {
+  readonly source: string;
+  readonly time: string;
+}
+
+export class JoinedChanges {
+  /** By the beginning that the keys of their records share. */
+  readonly #tables = new Map<string, JoinedTable>();
+
+  /** Call it for each batch, in their order. @returns how many more records they need now, which may be negative */
+  add(tables: readonly ChangedTable[]): number {
+    let more = 0;
+    for (const { partition, operator, changes } of tables) {
+      const lead = `[${partition},${JSON.stringify(operator)},`;
+      const table = this.#tables.get(lead) ?? { partition, changes: new Map() };
+      this.#tables.set(lead, table);
+      more -= table.changes.size;
+      for (const change of changes) join(table.changes, change);
+      more += table.changes.size;
+    }
+    return more;
+  }
+
+  /** The same as `stateEvent` gives, but complete, so that nothing has to copy or check them. */
+  records({ source, time }: RecordStamp, nextId: (partition: number) => string): CloudEvent[] {
+    const records: CloudEvent[] = [];
+    for (const [lead, { partition, changes }] of this.#tables) {
+      for (const { key, value: data } of changes.values()) {
+        const [id, partitionkey] = [nextId(partition), `${lead}${JSON.stringify(key)}]`];
+        if (data === undefined) records.push({ specversion: '1.0', id, source, time, type: STATE_TYPE, partitionkey });
+        else records.push({ specversion: '1.0', id, source, time, type: STATE_TYPE, partitionkey, data });
+      }
+    }
+    return records;
+  }
+}
+
+function join(changes: Map<string, TableChange>, change: TableChange): void {
+  const { key, value } = change;
+  const { isNew } = changes.get(key) ?? change;
+  if (isNew && value === undefined) changes.delete(key);
+  else if (isNew === change.isNew) changes.set(key, change);
+  else changes.set(key, isNew ? { key, value, isNew } : { key, value });
+}
+
+export function countChanges(tables: readonly ChangedTable[]): number {
+  return tables.reduce((count, { changes }) => count + changes.length, 0);
+}

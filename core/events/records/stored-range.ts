@@ -1,0 +1,161 @@
+/**
+ * A range of events as the event log has stored them. It stays undecoded until its batch runs, so it can cross to a thread as bytes.
+ *
+ * `RangeCutter` finds such ranges in a record batch. It reads only sizes, offsets and the names of headers. From the first record that
+ * may not be ordinary, or that is damaged, it leaves the batch to the usual reader.
+ */
+
+import { BATCH_HEADER_SIZE, type BatchHeader, CorruptBatchError } from '../batch-bytes/batch-header.ts';
+import { VarintReader } from '../batch-bytes/varint-reader.ts';
+import type { Delivery } from '../contracts.ts';
+import { keyOf } from '../envelope/envelope.ts';
+import { ATTRIBUTE_PREFIX, CONTENT_TYPE, STRUCTURED } from '../envelope/kafka-binding.ts';
+import { EventRange, FATE_ATTRIBUTES, type RangePlace } from './event-range.ts';
+import { eventIn } from './event-reader.ts';
+import { KnownHeaders } from './known-headers.ts';
+import { RecordView } from './record-view.ts';
+
+/** A range is decoded in one piece, while the host's requests wait. */
+const RANGE_BYTES_MAX = 256 << 10;
+const FATE_HEADERS = FATE_ATTRIBUTES.map((name) => Buffer.from(ATTRIBUTE_PREFIX + name));
+const CONTENT_TYPE_HEADER = Buffer.from(CONTENT_TYPE);
+
+/** Records of one batch whose offsets have no gap. It is plain data. */
+export interface StoredRecords {
+  readonly header: BatchHeader;
+  /** Whole records, and nothing else. */
+  readonly bytes: Buffer;
+  readonly offset: number;
+  readonly count: number;
+}
+
+export class StoredRange extends EventRange {
+  readonly records: StoredRecords;
+
+  constructor(place: RangePlace, records: StoredRecords) {
+    super(place, records.offset, records.count);
+    this.records = records;
+  }
+
+  get next(): number {
+    return this.offset + this.count;
+  }
+
+  open(): readonly Delivery[] {
+    const { topic, partition, assignment, topicId } = this;
+    const { bytes, header } = this.records;
+    const body = { bytes, header, known: new KnownHeaders(bytes) };
+    const reader = new VarintReader(bytes, 0, bytes.length);
+    const deliveries: Delivery[] = [];
+    while (reader.at < bytes.length) {
+      const record = new RecordView(body, reader);
+      const { offset, timeMs } = record;
+      const event = eventIn(record, this);
+      deliveries.push({ topic, partition, offset, key: keyOf(event), event, timeMs, assignment, topicId });
+    }
+    return deliveries;
+  }
+
+  slice(from: number, to: number): StoredRange {
+    const { bytes, header } = this.records;
+    const begin = skipRecords(bytes, 0, from);
+    const end = to === this.count ? bytes.length : skipRecords(bytes, begin, to - from);
+    const [offset, count] = [this.offset + from, to - from];
+    return new StoredRange(this, { header, bytes: bytes.subarray(begin, end), offset, count });
+  }
+
+  /** Only the event log delivers it, which settles it as a whole. */
+  toSettle(): readonly Delivery[] {
+    return [this];
+  }
+}
+
+/** @returns where the next record begins */
+function skipRecords(bytes: Buffer, at: number, count: number): number {
+  const reader = new VarintReader(bytes, at, bytes.length);
+  for (let left = count; left > 0; left -= 1) reader.skipBytes();
+  return reader.at;
+}
+
+export class RangeCutter {
+  readonly #header: BatchHeader;
+  readonly #bytes: Buffer;
+  readonly #reader: VarintReader;
+  /** Where the next record begins, and how many are left. */
+  #at = 0;
+  #left: number;
+
+  /** @param batch  begins with its header, and is not compressed */
+  constructor(batch: Buffer, header: BatchHeader) {
+    this.#header = header;
+    this.#bytes = batch.subarray(BATCH_HEADER_SIZE, header.bytes);
+    this.#reader = new VarintReader(this.#bytes, 0, 0);
+    this.#left = header.recordCount;
+  }
+
+  /** Whether ranges have taken all of the batch. */
+  get isDone(): boolean {
+    return this.#left === 0 && this.#at === this.#bytes.length;
+  }
+
+  /** The next records from this offset on, at most `max`. Null if the first of them cannot be in a range. */
+  cut(from: number, max: number): StoredRecords | null {
+    let offset = this.#peek();
+    for (; offset !== null && offset < from; offset = this.#peek()) this.#pass();
+    if (offset === null) return null;
+    const begin = this.#at;
+    let count = 0;
+    do {
+      if (this.#reader.end - begin > RANGE_BYTES_MAX) break;
+      this.#pass();
+      count += 1;
+    } while (count < max && this.#peek() === offset + count);
+    return count === 0 ? null : { header: this.#header, bytes: this.#bytes.subarray(begin, this.#at), offset, count };
+  }
+
+  #pass(): void {
+    this.#at = this.#reader.end;
+    this.#left -= 1;
+  }
+
+  /** The offset of the next record, if that is whole and ordinary. The reader then ends where the record does. */
+  #peek(): number | null {
+    if (this.#left === 0) return null;
+    const reader = this.#reader;
+    reader.at = this.#at;
+    reader.end = this.#bytes.length;
+    try {
+      const size = reader.skipBytes();
+      reader.end = reader.at;
+      reader.at -= size - 1;
+      reader.readVarint(); // its time
+      const delta = reader.readVarint();
+      reader.skipBytes(); // its key
+      reader.skipBytes(); // its value
+      const isInBatch = delta >= 0 && delta <= this.#header.lastOffsetDelta;
+      return isInBatch && hasOrdinaryHeaders(reader) ? this.#header.baseOffset + delta : null;
+    } catch (error) {
+      if (error instanceof CorruptBatchError) return null;
+      throw error;
+    }
+  }
+}
+
+/** A structured record has its attributes in its value, so its headers say nothing. */
+function hasOrdinaryHeaders(reader: VarintReader): boolean {
+  const { bytes } = reader;
+  for (let left = reader.readVarint(); left > 0; left -= 1) {
+    const nameSize = reader.skipBytes();
+    const nameAt = reader.at - nameSize;
+    const size = reader.skipBytes();
+    for (const name of FATE_HEADERS) if (name.length === nameSize && isAt(bytes, nameAt, name)) return false;
+    const isContentType = nameSize === CONTENT_TYPE_HEADER.length && isAt(bytes, nameAt, CONTENT_TYPE_HEADER);
+    if (isContentType && STRUCTURED.test(bytes.toString(undefined, reader.at - size, reader.at))) return false;
+  }
+  return reader.at === reader.end;
+}
+
+function isAt(bytes: Buffer, at: number, name: Buffer): boolean {
+  for (let index = name.length - 1; index >= 0; index -= 1) if (bytes[at + index] !== name[index]) return false;
+  return true;
+}

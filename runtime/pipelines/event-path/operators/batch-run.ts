@@ -1,0 +1,252 @@
+/**
+ * Runs one batch through the operators, in the order of its offsets. It knows no scheduler, subscription or commit: events and limits
+ * go in, and what comes out names each event by its position.
+ *
+ * An event that makes an operator throw is not retried. Usually its batch gives it up. Otherwise the later events of its partition are
+ * left for the next batch, so that none overtakes it.
+ * Bound (E642): a batch ends before the event that would bring it above `changesMax` outputs and changed keys. It also ends once its
+ * outputs take `BYTES_MAX`, or it has run for `msMax`.
+ */
+
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import { StateFullError } from '../../../../core/events/operators/state-table.ts';
+import { eventsIn } from '../../../../core/events/records/event-range.ts';
+import type { Failure } from '../../../../core/events/results/failure.ts';
+import { type ChainDiscard, type ChainOutput, OperatorError } from '../../../../core/hooks/operator-chain.ts';
+import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
+import { causeOf, deriveId, withOwnIdentity } from '../../base/handler/causes.ts';
+import type { StepName } from '../../base/handler/outcome.ts';
+import { type Applied, hasThrown } from './applier.ts';
+import { type BatchOutput, emptyOutput } from './batch-output.ts';
+import { FAILED_MAX, failureIn, stepOf } from './failed-events.ts';
+import { pastOperators } from './handler-stage.ts';
+import type { LongPasses } from './long-passes.ts';
+import type { RunnerParts } from './runner-parts.ts';
+
+const BYTES_MAX = 8 << 20;
+
+export interface BatchInput {
+  /** One event, or a range of them. */
+  readonly events: Delivery;
+  /** Whether the batch continues after an operator has thrown on one of them. */
+  readonly mayGiveUp: boolean;
+}
+
+export interface Batch {
+  readonly inputs: readonly BatchInput[];
+  readonly states: ReadonlyMap<number, PartitionState>;
+  readonly msMax: number;
+  /** Whether the state that it builds on is gone, so that it has to start again. */
+  readonly isVoid: () => boolean;
+}
+
+/** An event, by the index of its input and its index in there. */
+interface Position {
+  readonly input: number;
+  readonly at: number;
+}
+
+export interface FailedEvent extends Position {
+  readonly delivery: Delivery;
+  readonly failure: Failure;
+  /** The operator that has thrown. */
+  readonly by?: StepName;
+  /** If not, it is the first event of its partition that is not done. */
+  readonly isGivenUp: boolean;
+}
+
+export interface BatchResult {
+  /** By input: so many of its first events are applied or given up. */
+  readonly done: readonly number[];
+  /** In their order. */
+  readonly failed: readonly FailedEvent[];
+  /** By input: the first discard that it has led to. */
+  readonly discarded: ReadonlyMap<number, ChainDiscard>;
+  readonly output: BatchOutput;
+}
+
+/** What the steps of a batch use. */
+export type RunParts = Pick<
+  RunnerParts,
+  'chain' | 'refused' | 'clocks' | 'replayClock' | 'badResults' | 'changesMax' | 'seams'
+> &
+  Pick<RunnerParts, 'stage' | 'to' | 'round' | 'storedName'>;
+
+/** Null if the batch has become void. Nothing of it is left in the states then. */
+export async function runBatch(batch: Batch, parts: RunParts, passes: LongPasses): Promise<BatchResult | null> {
+  const { lentRows } = parts.chain;
+  const opened: Opened = [];
+  const run = (end?: Position) => new BatchRun(batch, opened, parts, passes).run(run, end);
+  const undo = savepointOf(batch);
+  lentRows.beginBatch();
+  const result = await run();
+  // See lent-rows.ts.
+  if (lentRows.endBatch() || result === null || result.output.events.length === 0) return result;
+  undo();
+  return await run();
+}
+
+/** The events of each input that the batch has reached. */
+type Opened = (readonly Delivery[] | undefined)[];
+
+/** What an event means for the rest of its batch. */
+type Sequel = 'next event' | 'next partition' | 'end' | 'again without it';
+
+/** One try of a batch. */
+class BatchRun implements BatchResult {
+  readonly done: number[];
+  readonly failed: FailedEvent[] = [];
+  readonly discarded = new Map<number, ChainDiscard>();
+  readonly output: BatchOutput;
+  readonly #batch: Batch;
+  readonly #opened: Opened;
+  readonly #parts: RunParts;
+  readonly #passes: LongPasses;
+  readonly #undo: () => void;
+  readonly #endMs: number;
+  #applied = 0;
+  #givenUp = 0;
+
+  constructor(batch: Batch, opened: Opened, parts: RunParts, passes: LongPasses) {
+    this.#batch = batch;
+    this.#opened = opened;
+    this.#parts = parts;
+    this.#passes = passes;
+    this.done = batch.inputs.map(() => 0);
+    this.output = emptyOutput(parts.refused?.begin('batch'));
+    this.#undo = savepointOf(batch);
+    this.#endMs = parts.seams.clock.elapsedMs() + batch.msMax;
+  }
+
+  /**
+   * Yields within the batch (E374). Ending the batch instead would write the same entries of the state many times.
+   * @param end  the first event that it leaves out
+   */
+  async run(again: (end: Position) => Promise<BatchResult | null>, end?: Position): Promise<BatchResult | null> {
+    const { inputs, states, isVoid } = this.#batch;
+    const { clock } = this.#parts.seams;
+    const { results, events: earlier } = this.output;
+    const halted = new Set<number>();
+    for (const [input, { events }] of inputs.entries()) {
+      const state = states.get(events.partition);
+      if (state === undefined || halted.has(events.partition)) continue;
+      this.#opened[input] ??= eventsIn(events);
+      for (const delivery of this.#opened[input]) {
+        const at = this.done[input] as number;
+        if (input === end?.input && at === end.at) return this;
+        let act = () => this.#outputsOf(delivery, state);
+        if (results?.isCareful) act = await results.withoutRefused(act, state);
+        const yields = earlier.length > 0 && isTurnOver(clock);
+        if (yields) await takeTurn(clock);
+        if (isVoid()) return this.#giveBack();
+        if (yields && clock.elapsedMs() >= this.#endMs) return this;
+        const sequel = this.#apply(act, delivery, state, input);
+        if (this.#passes.isCut && !(await this.#finishPass(state))) return this.#giveBack();
+        if (sequel === 'next event') continue;
+        if (sequel === 'end') return this;
+        if (sequel === 'again without it') return await again({ input, at });
+        halted.add(events.partition);
+        break;
+      }
+    }
+    return this;
+  }
+
+  /** @returns false if the batch has become void */
+  async #finishPass(state: PartitionState): Promise<boolean> {
+    const { chain, seams } = this.#parts;
+    const { isVoid } = this.#batch;
+    await this.#passes.finish(() => chain.tick(state, seams.clock.now(), 0), { state, output: this.output }, isVoid);
+    return !isVoid();
+  }
+
+  #giveBack(): null {
+    this.#undo();
+    return null;
+  }
+
+  #apply(act: () => readonly ChainOutput[], delivery: Delivery, state: PartitionState, input: number): Sequel {
+    const { output } = this;
+    const { offset, timeMs, topicId, replyId } = delivery;
+    const roomMax = this.#applied === 0 ? Number.POSITIVE_INFINITY : this.#parts.changesMax;
+    const { sharedValues } = state;
+    const discardsBefore = output.discards.length;
+    const outcome = this.#passes.apply(act, { state, offset, timeMs, topicId, replyId, output, roomMax });
+    if (output.discards.length > discardsBefore) this.#noteDiscard(input, discardsBefore);
+    if (outcome === 'applied') this.#applied += 1;
+    else if (state.sharedValues > sharedValues && this.#applied > 0) return this.#undoAll(delivery);
+    else if (typeof outcome === 'string') return outcome === 'no room' ? 'end' : 'next partition';
+    else if (!this.#fail(outcome, delivery, input)) return 'next partition';
+    this.done[input] = (this.done[input] as number) + 1;
+    output.events.push(delivery);
+    return this.#givenUp === FAILED_MAX || output.bytes >= BYTES_MAX ? 'end' : 'next event';
+  }
+
+  /** @returns whether the event is given up */
+  #fail(outcome: Exclude<Applied, string>, delivery: Delivery, input: number): boolean {
+    const event = { input, at: this.done[input] as number, delivery, isGivenUp: false };
+    if (!hasThrown(outcome)) this.failed.push({ ...event, failure: outcome.waitsFor });
+    else if (!(outcome.error instanceof OperatorError))
+      this.failed.push({ ...event, failure: failureIn(outcome.error) });
+    else {
+      // The state may have room again for the next batch.
+      event.isGivenUp =
+        this.#batch.inputs[input]?.mayGiveUp === true && !(outcome.error.cause instanceof StateFullError);
+      this.failed.push({ ...event, failure: failureIn(outcome.error), by: stepOf(outcome.error) });
+    }
+    if (event.isGivenUp) this.#givenUp += 1;
+    return event.isGivenUp;
+  }
+
+  /** The event may have changed a large value in place, which only the start of the batch has as it was. */
+  #undoAll(last: Delivery): Sequel {
+    const events = [...this.output.events, last];
+    this.#undo();
+    for (const state of this.#batch.states.values()) state.resolveDoubts(() => this.#runAgain(events, state));
+    return 'again without it';
+  }
+
+  /** Only to see what these events change in place. */
+  #runAgain(events: readonly Delivery[], state: PartitionState): void {
+    for (const delivery of events) {
+      try {
+        if (delivery.partition === state.partition) this.#outputsOf(delivery, state);
+      } catch {
+        // Its real call deals with that.
+      }
+    }
+  }
+
+  /** A result that the event has only released may belong to another key, which an erase would not find in this key's timeline. */
+  #noteDiscard(input: number, first: number): void {
+    const own = this.output.discards.slice(first).find(({ isOfResult }) => !isOfResult);
+    if (own !== undefined) this.discarded.set(input, own);
+  }
+
+  #outputsOf(delivery: Delivery, state: PartitionState): readonly ChainOutput[] {
+    const { chain, seams, stage, to, round, storedName: pipeline, replayClock } = this.#parts;
+    const { event } = delivery;
+    const handled = stage === null ? null : pastOperators(event);
+    if (handled !== null) return chain.bypass(handled);
+    const nowMs = seams.clock.now();
+    this.#parts.clocks?.beforeEvent(state);
+    replayClock?.beforeEvent(delivery, state);
+    const entry = this.#parts.badResults.entryOf(event);
+    const outputs = chain.apply(entry.event, state, nowMs, entry.at);
+    return outputs.map((output, index) => {
+      if (output.failure !== undefined) return output;
+      const topic = output.topic ?? (stage === null ? to : null) ?? delivery.topic;
+      const cause = (): string => deriveId(causeOf(delivery, null), index);
+      const own = withOwnIdentity(output.event, topic, { pipeline, round, cause });
+      return own === output.event ? output : { ...output, event: own };
+    });
+  }
+}
+
+function savepointOf({ states }: Batch): () => void {
+  const undos = Array.from(states.values(), (state) => state.savepoint());
+  return () => {
+    for (const undo of undos) undo();
+  };
+}
