@@ -82,10 +82,10 @@ export const HELP = `npm run bench -- <name> [options]
   kafka       Kafka's own performance tools against three replicas of ours and against Apache Kafka: records per second, latency, memory
   topics      durable topics of 8 partitions, each with a pipeline: first start, second start, status and metrics, end; files and memory
   segments    the log of one partition, on one thread: append, append and sync, read, decode; sizes and compressions
-  streams     windows beside Kafka Streams (fetched by Maven; needs a JDK), Nexmark's queries, a trickle of events, and the delay of merge.
-              --only tumbling, hopping or rekeyed, the same with -steps (definePipeline), chain, nexmark, trickle or delay, or several,
-              separated by |. --only backlog: the memory of merge over ten million events.
-              The sides of a window stay warm, and take turns for --repeats rounds. --sizes N sets their bids.
+  streams     definePipeline beside Kafka Streams (fetched by Maven; needs a JDK), Nexmark's queries, a trickle of events, and the delay of merge.
+              --only scan, tumbling, hopping, rekeyed, lookup, early, filter, process or join; the three windows with -rc (an rc file);
+              large, chain, nexmark, trickle or delay; or several, separated by |. --only backlog: the memory of merge over ten million events.
+              The sides of a query stay warm, and take turns for --repeats rounds. --sizes N sets their bids. --quick counts no bytes.
               --baseline takes several, with commas
   hold        the windows that a backlog keeps open, and the time that the hold adds to a live result (--only backlog|live|pools)
   operator-state

@@ -1,4 +1,4 @@
-/** Windows beside Kafka Streams, Nexmark's queries, and what a single event and `merge` cost. */
+/** `definePipeline` beside Kafka Streams, the windows of an rc file, Nexmark's queries, and what a single event and `merge` cost. */
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
@@ -7,7 +7,7 @@ import { type BenchOptions, UsageError } from './options.ts';
 import { recordSection, writeSamples } from './record.ts';
 import { measureKafkaStreams } from './rivals/kafka-streams.ts';
 import { markdownTable, showSpread, spreadOf } from './spread.ts';
-import { type Figures, LOADS, type Task } from './streams/contracts.ts';
+import { type Figures, LOADS, type Task, WINDOW_MS } from './streams/contracts.ts';
 import { inTurns, type NextTurn, runSide } from './streams/turns.ts';
 
 interface Side {
@@ -16,19 +16,22 @@ interface Side {
   readonly figures: Figures;
 }
 
-const AIMS = `Aims: tumbling 0.6× and hopping 0.5× the time of Kafka Streams, and a new key 1× its tumbling windows; definePipeline 1.2× the rc file;
-3 syncs and 100 KB in a trickle; at most 50 ms in a merge.`;
+const AIMS = `Aims: 0.5× the time of Kafka Streams for scan, tumbling, rekeyed and early, and 1× for lookup, filter, process and join;
+100 µs with large totals; a peak of 400 MiB; 3 syncs and 100 KB in a trickle; at most 50 ms in a merge.
+Floors, as shares of the bytes that release 0.1.2 writes: scan 1/3, rekeyed and early 1/5, lookup 2/3, process and join 1/2, tumbling and filter 1.`;
 
 export async function streamsBench(options: BenchOptions): Promise<void> {
   const taken = conditions(options.directory);
   const { only, isQuick, sizes, repeats: rounds } = options;
   const loads = LOADS.filter((load) => (only === '' ? load !== 'backlog' : only.split('|').includes(load)));
   if (loads.length === 0) throw new UsageError(`--only expects some of ${LOADS.join('|')}, not "${only}"`);
-  const bids = isQuick ? 10_000 : Math.max(...sizes);
+  const bids = Math.ceil(Math.max(...sizes) / WINDOW_MS) * WINDOW_MS;
   const sides = sidesOf(options);
   // A query from an rc file takes turns with the same from `definePipeline`, too.
   for (const query of new Set(loads.map(queryOf))) {
-    const tasks = loads.flatMap((load) => (queryOf(load) === query ? { load, bids, rounds } : []));
+    const tasks = loads.flatMap((load) =>
+      queryOf(load) === query ? { load, bids, rounds, countsBytes: !isQuick } : [],
+    );
     await inTurns(tasks.flatMap((task) => sides.map((side) => measuring(side, task, options.directory))));
   }
   const title = only === '' ? 'Streams' : `Streams: ${loads.join(', ')}`;
@@ -39,7 +42,7 @@ export async function streamsBench(options: BenchOptions): Promise<void> {
 }
 
 function queryOf(load: string): string {
-  return load.replace(/-steps$/, '');
+  return load.replace(/-rc$/, '');
 }
 
 function measuring({ measure, figures }: Side, task: Omit<Task, 'directory'>, parent: string) {

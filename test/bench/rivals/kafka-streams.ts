@@ -7,8 +7,8 @@ import { fetchKafkaJars, startApacheKafka } from '../../support/apache-kafka.ts'
 import {
   checkTotals,
   costFigures,
-  expectedTotals,
   type Figures,
+  HOP_MS,
   isQuery,
   PARTITIONS,
   QUERIES,
@@ -17,7 +17,7 @@ import {
 } from '../streams/contracts.ts';
 import { type NextTurn, runSide } from '../streams/turns.ts';
 
-const SOURCE = resolve(import.meta.dirname, '../../../../test/bench/rivals/WindowCounts.java');
+const SOURCE = resolve(import.meta.dirname, '../../../../test/bench/rivals/BidQueries.java');
 const WARM_UP_ROUNDS = 5;
 /** The bids have old times, so retention would delete them. */
 const BROKER_CONFIG = { 'log.initial.task.delay.ms': 3_600_000 };
@@ -28,7 +28,6 @@ export async function measureKafkaStreams(
   nextTurn: NextTurn,
 ): Promise<Figures> {
   if (!isQuery(load)) return {};
-  const { title, everyMs, by } = QUERIES[load];
   const classPath = ['-cp', `${join(fetchKafkaJars(), '*')}:${directory}`];
   // In a process of its own, so that the compiler's memory does not count.
   await run('javac', [...classPath, '-proc:none', '-d', directory, SOURCE]);
@@ -36,28 +35,17 @@ export async function measureKafkaStreams(
   try {
     const allRounds = WARM_UP_ROUNDS + rounds;
     const flags = ['-Xmx1g', '-Dorg.slf4j.simpleLogger.defaultLogLevel=error', ...classPath];
-    const args = [
-      broker.address,
-      broker.pid,
-      directory,
-      WINDOW_MS,
-      everyMs,
-      bids,
-      allRounds,
-      PARTITIONS,
-      by,
-      WARM_UP_ROUNDS,
-    ];
-    const stdout = await runSide('java', [...flags, 'WindowCounts', ...args.map(String)], nextTurn);
+    // A new key mixes the times of the old partitions. With a grace of one round, no bid is late.
+    const graceMs = load === 'rekeyed' || load === 'early' ? bids : 0;
+    const settings = {
+      ...{ query: load, address: broker.address, brokerPid: broker.pid, directory, partitions: PARTITIONS },
+      ...{ windowMs: WINDOW_MS, hopMs: HOP_MS, graceMs, bids, rounds: allRounds, warmUpRounds: WARM_UP_ROUNDS },
+    };
+    const stdout = await runSide('java', [...flags, 'BidQueries', JSON.stringify(settings)], nextTurn);
     const { micros, peakMib, ...totals } = JSON.parse(stdout);
-    const figures = costFigures(title, micros.slice(WARM_UP_ROUNDS), peakMib);
-    // Its new partitions mix the times of the old ones, so it drops many bids as late.
-    if (by !== 'auction') {
-      const share = totals.count / expectedTotals(load, allRounds * bids).count;
-      return { ...figures, [`${title}: bids dropped as late, %`]: [100 * (1 - share)] };
-    }
-    checkTotals(load, allRounds * bids, totals);
-    return figures;
+    // Its final results come that much later.
+    checkTotals(load, allRounds * bids - (load === 'rekeyed' ? graceMs : 0), totals);
+    return costFigures(QUERIES[load].title, micros.slice(WARM_UP_ROUNDS), peakMib);
   } finally {
     await broker.stop();
   }

@@ -2,67 +2,134 @@
 
 export const PARTITIONS = 4;
 export const WINDOW_MS = 10_000;
+export const HOP_MS = WINDOW_MS / 5;
 
-/** Each counts bids and adds up their prices. `everyMs` is how often a window begins. */
+/** The sums of all results: of the emitted events, or of the kept values. */
+export interface Totals {
+  count: number;
+  price: number;
+}
+
+interface QueryFacts {
+  readonly title: string;
+  /** Its results are kept values, and not events. */
+  readonly keeps?: true;
+  /** Its second input. */
+  readonly reads?: 'auctions' | 'payments';
+  /** The totals after so many events. */
+  readonly expected: (events: number) => Totals;
+}
+
+/** queries.ts and BidQueries.java have the code of each. */
 export const QUERIES = {
-  tumbling: { title: 'tumbling windows', everyMs: WINDOW_MS, by: 'auction' },
-  hopping: { title: 'hopping windows, five deep', everyMs: WINDOW_MS / 5, by: 'auction' },
-  rekeyed: { title: 'tumbling windows under a new key', everyMs: WINDOW_MS, by: 'bidder' },
-} as const;
+  scan: { title: 'scan, keep', keeps: true, expected: (events) => sumOf(0, events) },
+  tumbling: { title: 'tumbling windows', expected: (events) => closedWindows(events, WINDOW_MS) },
+  hopping: { title: 'hopping windows, five deep', expected: (events) => closedWindows(events, HOP_MS) },
+  rekeyed: { title: 'tumbling windows under a new key', expected: (events) => closedWindows(events, WINDOW_MS) },
+  lookup: {
+    title: 'lookup',
+    reads: 'auctions',
+    expected: (events) => sumOf(0, events, (bid) => bid.price + auctionAt(bid.auction).fee),
+  },
+  early: {
+    title: 'a new key, early windows, keep',
+    keeps: true,
+    expected: (events) => sumOf(events - WINDOW_MS, events),
+  },
+  filter: {
+    title: 'filter, map, to',
+    expected: (events) => sumOf(0, events, (bid) => (isAccepted(bid) ? bid.price : null)),
+  },
+  process: { title: 'process', expected: runningNumbers },
+  join: { title: 'join', reads: 'payments', expected: (events) => ({ ...sumOf(0, events), count: events / 2 }) },
+} as const satisfies Record<string, QueryFacts>;
 export type Query = keyof typeof QUERIES;
 
-/** A query with `-steps` is the same with `definePipeline`. */
+/** These windows come from an rc file. Each of `QUERIES` is a load too, with `definePipeline`. */
+const RC_LOADS = ['tumbling-rc', 'hopping-rc', 'rekeyed-rc'] as const;
 export const LOADS = [
-  ...(['tumbling', 'tumbling-steps', 'hopping', 'hopping-steps', 'rekeyed', 'rekeyed-steps', 'chain'] as const),
-  ...(['nexmark', 'trickle', 'delay', 'backlog'] as const),
+  ...(Object.keys(QUERIES) as Query[]),
+  ...RC_LOADS,
+  ...(['large', 'chain', 'nexmark', 'trickle', 'delay', 'backlog'] as const),
 ];
 export type LoadName = (typeof LOADS)[number];
 
 export interface Task {
   readonly load: LoadName;
   readonly directory: string;
-  /** In each round of a window. The other loads grow with it. */
+  /** In each round of a query, a multiple of `WINDOW_MS`. The other loads grow with it. */
   readonly bids: number;
   readonly rounds: number;
+  /** Whether to count the bytes written, which takes two waits for the local copies of the state. */
+  readonly countsBytes: boolean;
 }
 
 /** The samples of each row, by its title. */
 export type Figures = Readonly<Record<string, readonly number[]>>;
 
-/** The sums of all emitted windows. */
-export interface Totals {
-  count: number;
-  price: number;
-}
-
 export function isQuery(load: string): load is Query {
   return Object.hasOwn(QUERIES, load);
+}
+
+export function factsOf(query: Query): QueryFacts {
+  return QUERIES[query];
 }
 
 export function costFigures(title: string, micros: readonly number[], peakMib: number): Figures {
   return { [`${title}: processor time for each event, µs`]: micros, [`${title}: peak MiB`]: [peakMib] };
 }
 
-/** WindowCounts.java makes the same bids. A hundred auctions are open at any time, and there is one bid in each millisecond. */
+export type Bid = ReturnType<typeof bidAt>;
+
+/** BidQueries.java makes the same bids. A hundred auctions are open at any time, and there is one bid in each millisecond. */
 export function bidAt(ms: number) {
   return { auction: Math.floor(ms / 100) + ((ms * 37) % 100), bidder: ms % 1000, price: ms % 9973 };
 }
 
-/** The last windows stay open. */
-export function expectedTotals(query: Query, bids: number): Totals {
-  const { everyMs } = QUERIES[query];
+/** A row of the table. */
+export function auctionAt(auction: number) {
+  return { fee: 1 + (auction % 7) };
+}
+
+export function isAccepted({ price }: Bid): boolean {
+  return price % 10 !== 0;
+}
+
+/** @param priceOf  null leaves the bid out */
+function sumOf(fromMs: number, toMs: number, priceOf = (bid: Bid): number | null => bid.price): Totals {
   const totals = { count: 0, price: 0 };
-  for (let endMs = everyMs; endMs < bids; endMs += everyMs) {
-    for (let ms = Math.max(0, endMs - WINDOW_MS); ms < endMs; ms += 1) {
-      totals.count += 1;
-      totals.price += bidAt(ms).price;
-    }
+  for (let ms = Math.max(0, fromMs); ms < toMs; ms += 1) {
+    const price = priceOf(bidAt(ms));
+    totals.count += Number(price !== null);
+    totals.price += price ?? 0;
   }
   return totals;
 }
 
-export function checkTotals(query: Query, bids: number, { count, price }: Totals): void {
-  const expected = expectedTotals(query, bids);
+/** The last windows stay open. */
+function closedWindows(events: number, everyMs: number): Totals {
+  const totals = { count: 0, price: 0 };
+  for (let endMs = everyMs; endMs < events; endMs += everyMs) add(totals, sumOf(endMs - WINDOW_MS, endMs));
+  return totals;
+}
+
+/** Each bid's price counts as often as its auction has had bids. */
+function runningNumbers(events: number): Totals {
+  const counts: number[] = [];
+  return sumOf(0, events, ({ auction, price }) => {
+    counts[auction] = (counts[auction] ?? 0) + 1;
+    return counts[auction] * price;
+  });
+}
+
+export function add(totals: Totals, { count, price }: Totals): Totals {
+  totals.count += count;
+  totals.price += price;
+  return totals;
+}
+
+export function checkTotals(query: Query, events: number, { count, price }: Totals): void {
+  const expected = QUERIES[query].expected(events);
   if (count === expected.count && price === expected.price) return;
   throw new Error(`${query}: expected ${JSON.stringify(expected)}, found ${JSON.stringify({ count, price })}`);
 }

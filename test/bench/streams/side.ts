@@ -2,9 +2,9 @@
 
 import { importEntry } from '../jobs/ours.ts';
 import { mergeMemory, nexmark, type StartApp } from './backlogs.ts';
-import { type Figures, type LoadName, type Task, WINDOW_MS } from './contracts.ts';
+import { type Figures, isQuery, type LoadName, type Query, type Task, WINDOW_MS } from './contracts.ts';
 import { mergeDelay, trickle } from './live.ts';
-import { chain, fromRcFile, fromSteps, windows } from './windows.ts';
+import { chain, fromRcFile, fromSteps, largeTotals, measure } from './queries.ts';
 
 const [checkout = '', taskText = ''] = process.argv.slice(2);
 const task: Task = JSON.parse(taskText);
@@ -20,19 +20,19 @@ const startApp: StartApp = async (config) => {
   return app;
 };
 
-const RUNS: Record<LoadName, () => Promise<Figures>> = {
-  tumbling: () => windows(fromRcFile('tumbling'), startApp, task),
-  'tumbling-steps': async () => windows(fromSteps('tumbling', await define()), startApp, task),
-  hopping: () => windows(fromRcFile('hopping'), startApp, task),
-  'hopping-steps': async () => windows(fromSteps('hopping', await define()), startApp, task),
-  rekeyed: () => windows(fromRcFile('rekeyed'), startApp, task),
-  'rekeyed-steps': async () => windows(fromSteps('rekeyed', await define()), startApp, task),
-  chain: async () => windows(chain(await define()), startApp, { ...task, bids: Math.max(WINDOW_MS, task.bids / 10) }),
+const RUNS: Record<Exclude<LoadName, Query>, () => Promise<Figures>> = {
+  'tumbling-rc': () => measure(fromRcFile('tumbling'), startApp, task),
+  'hopping-rc': () => measure(fromRcFile('hopping'), startApp, task),
+  'rekeyed-rc': () => measure(fromRcFile('rekeyed'), startApp, task),
+  large: async () => measure(largeTotals(await define()), startApp, { ...task, bids: task.bids / 100 }),
+  chain: async () => measure(chain(await define()), startApp, { ...task, bids: Math.max(WINDOW_MS, task.bids / 10) }),
   nexmark: () => nexmark(startApp, task),
   trickle: () => trickle(startApp, task),
   delay: () => mergeDelay(startApp, task),
   backlog: () => mergeMemory(startApp, task),
 };
 
-console.log(`\n${JSON.stringify(await RUNS[task.load]())}`);
+const { load } = task;
+const figures = await (isQuery(load) ? measure(fromSteps(load, await define()), startApp, task) : RUNS[load]());
+console.log(`\n${JSON.stringify(figures)}`);
 process.exit(0);
