@@ -23,6 +23,7 @@ import { loggedNames } from '../events/operators/state-log.ts';
 import { NO_STATE } from '../events/operators/state-table.ts';
 import { copyOf } from '../events/operators/state-values.ts';
 import { type InnerSteps, StepCounts, type StepOutline } from '../events/operators/step-counts.ts';
+import type { KeptValue } from '../events/state/kept-values.ts';
 import type { Lateness } from '../events/time/late-events.ts';
 import { TimeMovers } from '../events/time/time-movers.ts';
 import { InvariantViolation } from '../kit/assert.ts';
@@ -52,6 +53,8 @@ export interface ChainOutput {
   readonly discard?: ChainDiscard;
   /** Set if it is a result that a later operator has thrown on. It goes nowhere. */
   readonly failure?: ResultFailure;
+  /** With it, `event` is as its operator has made it. */
+  readonly kept?: KeptValue;
 }
 
 export interface ChainDiscard extends Discard {
@@ -220,6 +223,10 @@ export class OperatorChain {
     // Most events of a window have no output.
     if (link === undefined || (Array.isArray(made) && made.length === 0)) return;
     for (const output of attributedEach(link, made)) {
+      if (output.kept !== undefined) {
+        outputs.push(output as ChainOutput);
+        continue;
+      }
       const mayChange = link.changesValues === true || (step.sharesData === true && output.isResult !== true);
       const sharesData = mayChange && onlyReads(this.#takerOf(output, step));
       const event = attributed(link, () =>

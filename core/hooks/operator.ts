@@ -11,6 +11,7 @@ import type { EntryMoves } from '../events/operators/moved-entries.ts';
 import type { StateStore } from '../events/operators/state-table.ts';
 import type { InnerSteps } from '../events/operators/step-counts.ts';
 import type { TimedOperator } from '../events/operators/timed-operator.ts';
+import type { KeptValue } from '../events/state/kept-values.ts';
 
 /** Turns each event into zero or more outputs, and can keep state. */
 export interface Operator {
@@ -82,6 +83,8 @@ export interface OperatorOutput {
   readonly isResult?: boolean;
   /** @internal The operator has failed on this result of its own, and undone that. It becomes a dead letter, whose redrive the operator gets. */
   readonly failure?: { readonly error: unknown };
+  /** @internal It goes to the pipeline's store of keys, and `event` goes to `topic` if there is one. */
+  readonly kept?: KeptValue;
 }
 
 /** Why an operator has dropped an event. */

@@ -803,6 +803,8 @@ export interface StepRecipe<Step> extends KeyDeclarations {
   readonly storedName?: string;
   /** @internal For operators: it never changes a stored or emitted value in place, so nothing has to be copied for it. */
   readonly keepsValues?: boolean;
+  /** @internal For operators: the tables of its outputs with `kept`. The unnamed one is ''. */
+  readonly keptTables?: readonly string[];
   /** @internal For operators: see `ChangeEffects`. */
   readonly changeEffects?: Readonly<Record<string, string | null>> | undefined;
   /** For propagators: see `PropagatorDefinition.inMemory`. */

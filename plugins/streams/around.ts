@@ -1,19 +1,8 @@
-/** What a definition may have around its operator: a merge of its inputs before it, and the handler of `keep` after it. */
+/** What a definition may have before its operator: a merge of its inputs. */
 
-import {
-  type CloudEvent,
-  eventTimeMs,
-  type Generator,
-  type Handler,
-  type Handling,
-  type KeyAccess,
-  NonRetryableError,
-  type StepRecipe,
-} from 'threadkeeper/plugin';
-import { DELETION_MS, type KeptState, wins } from '../../core/events/state/kept-values.ts';
+import { type CloudEvent, type Generator, NonRetryableError, type StepRecipe } from 'threadkeeper/plugin';
 import type { Graph, Source } from './graph.ts';
 import { type Item, timeTextOf, withoutRecord } from './item.ts';
-import { RANK_MARK } from './letters.ts';
 import { INPUT_MARK, type SourcePlan, TIME_MARK } from './steps/from.ts';
 
 export function mergeRecipe({ inputs, tables, sources, clock }: Graph): StepRecipe<Generator> {
@@ -55,36 +44,4 @@ function retimed(event: CloudEvent, read: Item | null): CloudEvent | null {
   if (read === null) return null;
   const times = { time: timeTextOf(read), ...(event.time !== undefined && { [TIME_MARK]: event.time }) };
   return Object.assign(withoutRecord(event), times);
-}
-
-/** The entry with the rank of a key's last `null`, and the timer that removes it. */
-const DELETED = 'deleted';
-
-export const KEEP_RECIPE: StepRecipe<Handler> = {
-  state: true,
-  entries: true,
-  concurrency: 100,
-  defaults: { threads: 0 },
-  view: {
-    listsOnlyStates: true,
-    show: (state) => (state as KeptState).value,
-    store: (value) => ({ state: value === null ? null : { value, rankMs: null } }),
-  },
-  create: () => ({
-    handle(event, { state, entries }: Handling & KeyAccess) {
-      if (state !== undefined) return changeOf(event, (state as KeptState).rankMs);
-      return entries.get<number>(DELETED).then((deletedMs) => changeOf(event, deletedMs ?? null));
-    },
-    onTimer: () => ({ entries: { [DELETED]: null } }),
-  }),
-};
-
-/** @param latestMs  the rank of the key's value, or of its deletion */
-function changeOf(event: CloudEvent, latestMs: number | null) {
-  const [value = null, rankMs] = [event.data, Number(event[RANK_MARK] ?? eventTimeMs(event, Number.NaN))];
-  if (!wins(rankMs, latestMs)) return {};
-  if (value !== null) return { state: { value, rankMs } satisfies KeptState };
-  // An expiry outranks all values, also those to come.
-  if (rankMs === Infinity) return { state: null };
-  return { state: null, entries: { [DELETED]: rankMs }, timers: { [DELETED]: { afterMs: DELETION_MS } } };
 }

@@ -2,7 +2,7 @@
 
 import { messageOf, type StepFlow } from 'threadkeeper/plugin';
 import { STEPS_OPERATOR, STEPS_OPTIONS } from '../../core/events/plan/outline.ts';
-import { KEEP_RECIPE, mergeRecipe } from './around.ts';
+import { mergeRecipe } from './around.ts';
 import { callsOf } from './builder.ts';
 import { describeSteps, type Graph, graphOf, typesOf } from './graph.ts';
 import { operatorOf } from './operator.ts';
@@ -44,12 +44,12 @@ export function definePipeline<Streams extends Built>(
         options: STEPS_OPTIONS,
         storedName: STEPS_OPERATOR,
         keepsValues: true,
+        keptTables: keeps ? [''] : [],
         stateless: graph.clock === null,
         flow: () => flow,
         create: (_, context) => operatorOf(graph, context),
       }));
       if (isMerged) hooks.generator.for(name).tap(() => mergeRecipe(graph));
-      if (keeps) hooks.handler.for(name).tap(() => KEEP_RECIPE);
     },
   };
 }
@@ -67,7 +67,6 @@ function flowOf({ nodes, sources, clock, discarded, isMerged }: Graph): StepFlow
     kind === 'to' ? { topic: plan.topic ?? null, option: name, gets: 'some' as const } : [],
   );
   const ends = nodes.filter(({ kind }) => kind === 'to');
-  // The next step is the handler of `keep`.
   const untyped = [null, discarded].map((topic) => ({ topic, own: null }));
   const typed = ends.map((node) => ({ topic: node.plan.topic ?? null, own: typesOf(nodes, node) }));
   const retimes = !isMerged && sources.some(({ plan }) => plan.hasOwnTime);

@@ -66,7 +66,7 @@ class Steps implements InnerSteps {
     this.#isTest = context.clock.isVirtual === true;
     this.#steps = nodes.map((node) => ({
       node,
-      step: node.plan.create({ context: contextOfStep(node.name, context), discarded }),
+      step: node.plan.create({ name: node.name, context: contextOfStep(node.name, context), discarded }),
       stateAt: stateful.indexOf(node),
     }));
     this.#states = new StepStates({ isMerged, steps: identities }, context.log);

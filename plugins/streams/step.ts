@@ -72,6 +72,7 @@ export interface Step {
 }
 
 export interface StepSetup {
+  readonly name: string;
   /** Its log names the step. */
   readonly context: StepContext;
   readonly discarded: string | null;

@@ -15,8 +15,8 @@ import {
   queueOf,
 } from '../app/services/health/combined-flows.ts';
 import type { ProcessStatus } from '../app/services/health/process-reports.ts';
-import { combineStreams, foldKeepers, type Stream } from '../app/services/health/stream-flows.ts';
-import { currentStatus, UNKNOWN_WORK } from '../compat/app/status.ts';
+import { combineStreams, type Stream } from '../app/services/health/stream-flows.ts';
+import { currentStatus, foldKeepers, UNKNOWN_WORK } from '../compat/app/status.ts';
 import { settlesWithin } from '../events/topics/consume/open-consumers.ts';
 import type { MemoryStatus, PipelineStatus } from '../pipelines/base/pipeline-status.ts';
 import { type AskFlags, ask, asking, printAnswer } from './base/asking.ts';

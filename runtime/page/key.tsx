@@ -79,9 +79,7 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
         <Erase name={key} all={names} />
       </Heading>
       <p class="subtitle">
-        {own.length === 0
-          ? 'No pipeline knows this key.'
-          : `A key in ${countText(new Set(own.map((part) => shownNameOf(part, cards))).size, 'pipeline')}`}
+        {own.length === 0 ? 'No pipeline knows this key.' : `A key in ${countText(own.length, 'pipeline')}`}
         {last !== undefined && ` · last active ${distanceText(last.atMs)}`}
       </p>
       {problem}
@@ -144,7 +142,7 @@ function CurrentState({ name: key, own, holding, cards }: CurrentStateProps): JS
               key={part.pipeline}
               name={key}
               part={part}
-              title={shownNameOf(part, cards)}
+              title={part.pipeline}
               hasStream={streaming.includes(part)}
             />
           ),
@@ -155,11 +153,6 @@ function CurrentState({ name: key, own, holding, cards }: CurrentStateProps): JS
       {holding.length === 0 && !own.some(({ hasState }) => hasState) && <p class="card empty">No state or timers.</p>}
     </section>
   );
-}
-
-/** The values of a definition's `keep` go by the definition's name. */
-function shownNameOf({ pipeline }: KeyPart, cards: readonly PipelineCard[]): string {
-  return cards.find(({ name, outline }) => outline.isDefined && `${name}.handler` === pipeline)?.name ?? pipeline;
 }
 
 function streamingParts(parts: readonly KeyPart[], cards: readonly PipelineCard[]): readonly KeyPart[] {

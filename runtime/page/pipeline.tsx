@@ -39,9 +39,7 @@ export function PipelineView({ dashboard, ...props }: ViewProps): JSX.Element {
 }
 
 function OnePipeline({ dashboard, refresh, params }: ViewProps & { readonly dashboard: Dashboard }): JSX.Element {
-  const named = (wanted?: string) => dashboard.pipelines.find(({ name }) => name === wanted);
-  // The handler of a definition's `keep` has no screen of its own while it is healthy.
-  const pipeline = named(params.name) ?? named(params.name?.replace(/\.handler$/, ''));
+  const pipeline = dashboard.pipelines.find(({ name }) => name === params.name);
   const withRuns = useAnswer<readonly string[]>('runs.pipelines', {}, { everyMs: 5000 }).answer;
   if (pipeline === undefined) {
     return (
@@ -51,7 +49,7 @@ function OnePipeline({ dashboard, refresh, params }: ViewProps & { readonly dash
       </>
     );
   }
-  const { name, state, steps, eventTime, partOf } = pipeline;
+  const { name, state, steps, eventTime } = pipeline;
   const hasRuns = isQueue(pipeline) || withRuns?.includes(name) === true;
   const findings = [...dashboard.findings, ...pipeline.findings];
   // A spare process is no finding, because nobody must act on it.
@@ -66,12 +64,7 @@ function OnePipeline({ dashboard, refresh, params }: ViewProps & { readonly dash
         {steps !== undefined && <Reprocess pipeline={name} onDone={refresh} />}
         <Action act={toggle}>{isRunning ? 'Pause' : 'Resume'}</Action>
       </Heading>
-      {steps === undefined && partOf === undefined && <Steps pipeline={pipeline} />}
-      {partOf !== undefined && (
-        <p class="subtitle">
-          It stores the values that <a href={linkTo('pipelines', { name: partOf })}>{partOf}</a> keeps.
-        </p>
-      )}
+      {steps === undefined && <Steps pipeline={pipeline} />}
       {findings.length > 0 && (
         <div class="card summary">
           <Findings findings={findings} />

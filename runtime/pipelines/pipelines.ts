@@ -40,6 +40,7 @@ import type { ExternalTopic, GeneratorInstances } from '../../core/hooks/steps.t
 import { noticesMember } from '../../core/kit/findings/notice.ts';
 import type { RegistryApi } from '../events/registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../events/shared/seams.ts';
+import { observeLater } from '../kit/observe-later.ts';
 import { raceAbort } from '../kit/race-abort.ts';
 import { type CheckedConfig, checkPipelines } from './base/config/check-pipelines.ts';
 import type { Config, RunningConfig } from './base/config/pipeline-config.ts';
@@ -172,12 +173,18 @@ export class Pipelines {
    * @throws RangeError for an unknown topic
    */
   events(topic: string): Observable<CloudEvent> {
-    return observeFeed(this.#running.services.topics.named(topic).feed);
+    return this.#observe(topic, observeFeed);
   }
 
   /** @internal Like `events`, for a subscriber in another process or thread. */
   eventsWithPositions(topic: string, onPosition: (position: string) => void): Observable<CloudEvent> {
-    return observeWithPositions(this.#running.services.topics.named(topic).feed, onPosition);
+    return this.#observe(topic, (feed) => observeWithPositions(feed, onPosition));
+  }
+
+  #observe(topic: string, observe: (feed: Topic['feed']) => Observable<CloudEvent>): Observable<CloudEvent> {
+    const { topics, keepTopics } = this.#running.services;
+    const [opening, follow] = [keepTopics.demand(topic), () => observe(topics.named(topic).feed)];
+    return opening === null ? follow() : observeLater(() => opening, follow);
   }
 
   /**
@@ -244,7 +251,7 @@ export class Pipelines {
   knownStatus(): PipelinesStatus {
     const { services } = this.#running;
     return {
-      pipelines: this.#running.all().map(({ name }) => this.statusOf(name)),
+      pipelines: this.#running.keepHandlers.withEntries(this.#running.all().map(({ name }) => this.statusOf(name))),
       topics: services.topics.all().map(topicStatusOf),
       ...services.memory.status,
       ...noticesMember(services.notices.current()),
@@ -258,7 +265,8 @@ export class Pipelines {
 
   /** @internal @throws RangeError for an unknown pipeline */
   statusOf(name: string): PipelineStatus {
-    const { checked, services, lock } = this.#running;
+    const { checked, services, lock, keepHandlers } = this.#running;
+    if (keepHandlers.ownerOf(name) !== name) return keepHandlers.entryFor(this.statusOf(keepHandlers.ownerOf(name)));
     const pipeline = this.#running.named(name);
     const own = checked.pipelines.find(({ config }) => config.name === name);
     const signs = own?.generator ? scheduleSigns(pipeline, own.config, services.seams.clock.now()) : {};
@@ -312,6 +320,7 @@ export class Pipelines {
    * @throws RangeError for an unknown pipeline, like every method that takes a pipeline's name
    */
   async lag(pipeline: string): Promise<number | null> {
+    if (this.#running.keepHandlers.ownerOf(pipeline) !== pipeline) return 0;
     const merge = this.#running.mergeOf(pipeline);
     // Only the process that runs the merge counts its inputs, so that the lags of all processes add up.
     if (merge === null || this.#running.named(pipeline).stages.source === null)
@@ -330,7 +339,9 @@ export class Pipelines {
 
   /** The dead letters in memory, oldest first: the last 1000 of one pipeline or of each pipeline. */
   deadLetters(pipeline?: string): readonly DeadLetter[] {
-    return this.#chosen(pipeline).flatMap(({ letters }) => letters.list());
+    const { keepHandlers } = this.#running;
+    const all = this.#chosen(pipeline && keepHandlers.ownerOf(pipeline)).flatMap(({ letters }) => letters.list());
+    return all.filter(keepHandlers.lettersOf(pipeline ?? '') ?? (() => true));
   }
 
   /**
@@ -556,7 +567,7 @@ export class Pipelines {
 
   /** @internal */
   hasState(pipeline: string): boolean {
-    return this.services.keyStates.has(pipeline);
+    return this.services.keyStates.has(this.#running.keepHandlers.ownerOf(pipeline));
   }
 
   /** @internal */

@@ -1,5 +1,6 @@
 /** What an erase is asked, which pipelines and topics that covers, and what it reports. */
 
+import { keepTopicsOf } from '../../compat/keep-names.ts';
 import { isRecord } from '../envelope/envelope.ts';
 import type { SelectedKeys } from '../envelope/key-selection.ts';
 import { stateTopicOf } from '../operators/state-log.ts';
@@ -95,7 +96,12 @@ export function topicsToErase(
     topics.set(replyTopicOf(storedName), { type: 'events' });
   }
   const merged = pipelines.flatMap((one) => (inputsOf(one).length > 0 ? [one.topic, ...inputsOf(one)] : []));
-  for (const topic of [...pipelines.filter(isReader).map(({ topic }) => topic), ...merged, ...others])
+  for (const topic of [
+    ...pipelines.filter(isReader).map(({ topic }) => topic),
+    ...merged,
+    ...keepTopicsOf(pipelines),
+    ...others,
+  ])
     topics.set(topic, { type: 'events' });
   for (const { storedName } of pipelines) topics.set(stateTopicOf(storedName), { type: 'state', entries: [] });
   return topics;

@@ -20,6 +20,7 @@ import {
   topicsOf,
 } from './config-shape.ts';
 import { type OrderWarning, orderWarnings } from './order-warnings.ts';
+import { definedSteps } from './outline.ts';
 
 type WarningCode =
   | 'unfed-topic'
@@ -130,6 +131,8 @@ function unknown(
 function withoutOutput(pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
   return pipelines.flatMap((pipeline, index): ConfigWarning[] => {
     if (pipeline.operators.length === 0 || pipeline.handler !== null || outputsOf(pipeline).length > 0) return [];
+    // Each of its branches ends in `to` or `keep`.
+    if (definedSteps(pipeline) !== null) return [];
     const message = 'the output of these operators has no destination: set a topic in `to`, or add a handler';
     return [{ code: 'no-output', key: `pipelines[${index}].operators`, message }];
   });

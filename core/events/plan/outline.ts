@@ -1,8 +1,8 @@
 /**
  * What the configuration knows of a pipeline from `definePipeline`.
  *
- *     inputs ─▶ merge ─▶ <name>.merged ─▶ its steps, as one operator ─▶ <name>.handler ─▶ the handler of `keep`
- *               └─ only if `isMerged` ─┘                                └──────────── only if it `keeps` ───────┘
+ *     inputs ─▶ merge ─▶ <name>.merged ─▶ its steps, as one operator
+ *               └─ only if `isMerged` ─┘
  */
 
 import { fields, list, text } from '../../kit/fields.ts';

@@ -3,12 +3,14 @@
  *
  *     key record   <stored key>            its state is { value, rankMs }
  *     note         d/<JSON stored key>/    the rank of the key's last deletion, for a day
+ *     note         f/<JSON stored key>/…   a change that another process has forwarded to the key's home
  *     note         e/<JSON stored key>/…   the key's entries are its results of earlier windows
  *
  * The stored key of the unnamed table is the user's key. That of a named table is `<lead><table>/<key>`, where the lead sorts after
  * every page of keys. A user's key that begins with the lead is stored as one of the table '', so no two keys collide.
  */
 
+import type { CloudEvent } from '../envelope/envelope.ts';
 import { keyRecordText } from './key-record.ts';
 import { keyNoteRange, type StoreRecord } from './record-format.ts';
 
@@ -17,8 +19,25 @@ export const DELETION_MS = 86_400_000;
 /** The rank of a deletion by `ttlMs`. It outranks every value, and keeps out none of those that follow. */
 export const EXPIRY_RANK = Infinity;
 
+export const FORWARDED_NOTES = { from: 'f/', before: 'f0', limit: Infinity } as const;
+/** Where processes share the pipeline: the number of partitions among which a new key finds its home. */
+export const HOMES_NOTE = 'kept-homes';
+
+const NUMBER_DIGITS = 8;
 const TABLE_LEAD = '\uffff'.repeat(4);
 const BEFORE_RANK = ',"rankMs":';
+
+/** What a step gives to the store. */
+export interface KeptValue {
+  /** '' for the unnamed one. */
+  readonly table: string;
+  readonly key: string;
+  /** Plain JSON, which is encoded at the end of the batch. Null deletes the key. */
+  readonly value: unknown;
+  readonly rankMs: number;
+  /** For a dead letter, whose redrive continues at its step, and for the timeline. */
+  toEvent(): CloudEvent;
+}
 
 export interface KeptState {
   readonly value: unknown;
@@ -59,6 +78,13 @@ export function deletionNote(
   { rankMs, expiresMs }: { readonly rankMs: number; readonly expiresMs: number },
 ): StoreRecord {
   return { type: 'note', partition, name: deletionNameOf(key), text: String(rankMs), expiresMs };
+}
+
+/** A name that sorts after the key's last forwarded change. */
+export function forwardedName(storedKey: string, last: string | undefined, sender: string): string {
+  const { from } = keyNoteRange('f', storedKey);
+  const number = last === undefined ? 0 : Number.parseInt(last.slice(from.length), 36) + 1;
+  return `${from}${number.toString(36).padStart(NUMBER_DIGITS, '0')}/${sender}`;
 }
 
 /**

@@ -91,9 +91,9 @@ export interface Note {
 export const NEVER = Infinity;
 
 /** The kinds of notes that belong to a key, and are erased with it in this order: tasks, their values, their calls in
- * other processes, their stream, entries, their generation, large changes of `setState`, deletions of
- * kept values, cancels and the timeline. */
-export const KEY_NOTE_KINDS = ['j', 'u', 'o', 's', 'g', 'h', 'e', 'x', 'v', 'd', 'c', 't'] as const;
+ * other processes, their stream, entries, their generation, large changes of `setState`, deletions and
+ * forwarded changes of kept values, cancels and the timeline. */
+export const KEY_NOTE_KINDS = ['j', 'u', 'o', 's', 'g', 'h', 'e', 'x', 'v', 'd', 'f', 'c', 't'] as const;
 const KEY_IN_NAME = /^(?:\+[\d.]+\/)?\w+\/("(?:[^"\\]|\\.)*")\//s;
 
 /** The names of a key's notes of one kind. Each begins with `from`. Such a note may be large: see large-notes.ts. */

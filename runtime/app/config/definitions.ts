@@ -10,6 +10,7 @@ import { definedSteps, mergedTopicOf, type PipelineOutline } from '../../../core
 import type { Plugin } from '../../../core/hooks/define.ts';
 import { ConfigError, type ConfigProblem, messageOf } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
+import { handlingWithKeep, withoutKeepHandler } from '../../compat/app/keep-settings.ts';
 import { isPlugin } from '../../pipelines/base/plugins/is-plugin.ts';
 import { type Environment, fillVariables } from './variables.ts';
 
@@ -54,20 +55,16 @@ function entryOf({ name, use, outline }: Definition, { handling, ...settings }: 
     topic: isMerged ? mergedTopicOf(name) : inputs[0],
     ...(isMerged && { generator: { use } }),
     operators: [{ use, options: { pipelineSteps: steps } }],
-    ...(keeps
-      ? { handler: { ...propertiesOf(handling), use, order: 'key', threads: 0 } }
-      : handling !== undefined && { handling }),
+    ...(handling !== undefined && { handling: keeps ? handlingWithKeep(handling) : handling }),
   };
 }
 
 /** Undoes `entryOf`. */
 function settingsIn(entry: Entry): Entry {
   if (definedSteps(entry) === null) return entry;
-  const { topic, operators: _, generator, handler, ...settings } = entry;
-  const { use: __, order: ___, threads: ____, ...handling } = propertiesOf(handler);
+  const { topic, operators: _, generator, ...settings } = withoutKeepHandler(entry);
   const isOwnGenerator = topic === mergedTopicOf(String(entry.name));
   return {
-    ...(Object.keys(handling).length > 0 && { handling }),
     ...(generator !== undefined && !isOwnGenerator && { generator }),
     ...settings,
   };

@@ -7,6 +7,7 @@
 
 import { existsSync } from 'node:fs';
 import { dirname, isAbsolute, resolve } from 'node:path';
+import { keepTopicsOf } from '../../../core/compat/keep-names.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
 import { shownInProblem } from '../../../core/events/plan/redaction.ts';
 import { type Report, readSetting } from '../../../core/kit/config-problems.ts';
@@ -119,7 +120,11 @@ export async function inspectConfig(options: LoadOptions): Promise<{
   problems.push(...ensembleProblems(ensemble, (key) => origins[key] ?? 'default'));
   const flow = completePipelines(sections, fileOrigin, problems);
   if (ensemble.connect !== null) problems.push(...eventLogProblems(flow, fileOrigin));
-  const topics = new Set([...flow.pipelines.map(({ topic }) => topic), ...Object.keys(flow.topics)]);
+  const topics = new Set([
+    ...flow.pipelines.map(({ topic }) => topic),
+    ...Object.keys(flow.topics),
+    ...keepTopicsOf(flow.pipelines),
+  ]);
   const schemas = completeSchemas(sections.schemas ?? {}, topics, { origin: fileOrigin, problems });
   for (const section of LIVE_SECTIONS) {
     origins[section] = sections[section] === undefined ? 'default' : fileOrigin;

@@ -8,7 +8,7 @@
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { flowOf, handlerPipelineOf, topicsOf } from '../../../core/events/plan/config-shape.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
-import { definedSteps, isMergedDefinition } from '../../../core/events/plan/outline.ts';
+import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
 import { NO_LIMITS } from '../../../core/events/scheduling/handling-limits.ts';
 import { EVENT_RETRY_SETTINGS } from '../../../core/events/scheduling/poison.ts';
 import { replyTopicOf } from '../../../core/events/topics/names.ts';
@@ -139,17 +139,10 @@ function splitForKeyOrder(pipeline: PipelineConfig): readonly [PipelineConfig, P
       splitFrom: pipeline.name,
       topic: storedName,
       generator: null,
-      propagator: keepingAll(definedSteps(pipeline) === null ? propagator : withAnyPartitions(propagator)),
+      propagator: keepingAll(propagator),
       operators: [],
     },
   ];
-}
-
-/** A deploy that begins or ceases to merge changes the partitions that a definition reads. The log would refuse another count for `keep`. */
-function withAnyPartitions(propagator: StepConfig): StepConfig {
-  if (propagator.use !== 'log' || !isPlain(propagator.options)) return propagator;
-  const { partitions: _, ...options } = propagator.options;
-  return { ...propagator, options };
 }
 
 /** Operators may give one key and one id to several outputs, and the handler has to get them all, from the first on. */

@@ -235,7 +235,7 @@ export interface PipelineStatus extends SinkStatus {
   readonly steps?: readonly StepStatus[];
   /** For each partition that this process has loaded. Absent without `window`, `join`, or a definition with state. */
   readonly eventTime?: readonly PartitionTime[];
-  /** If this is the handler that stores the values of a definition's `keep`: the name of that definition. */
+  /** In the entry `<name>.handler` of a definition with `keep`: the name of that definition, which does the work. */
   readonly partOf?: string;
   /** Poison events dropped without a dead letter. */
   readonly skipped: number;

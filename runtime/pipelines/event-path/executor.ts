@@ -530,7 +530,7 @@ export class Executor implements RunSource, CommitListener {
     const isFenced = error instanceof FencedError;
     this.#undo(commit, isFenced ? 'fenced' : 'refused');
     const failure = failureOf(error);
-    if (isFenced) this.#onFenced(this.#eachOf(commit));
+    if (isFenced) this.#onFenced(commit);
     else if (error instanceof NoLettersTopicError) this.#awaitLettersTopic(commit, error);
     else if ('givenUp' in commit) this.#onFailureFailed(commit.events, commit.givenUp, failure);
     else if (commit.events.length > 0) this.#fail(this.#eachOf(commit), failure);
@@ -610,18 +610,21 @@ export class Executor implements RunSource, CommitListener {
   }
 
   /** Another member now owns one of these events. It is unknown which, so each runs again by itself. */
-  #onFenced(events: readonly PendingEvent[]): void {
+  #onFenced(commit: Commit): void {
+    const events = this.#eachOf(commit);
     for (const event of events) this.#reports?.end(event, 'aborted');
     const [only] = events;
+    // The home of a kept key may have moved instead. A solitary event depends on no such partition.
+    const isUnclear = events.length > 1 || (batchOf(commit)?.kept !== undefined && only?.isSolitary === false);
     // The topic delivers its events again. Stored events and timers don't come again, so we keep them until the partition is dropped.
-    if (only !== undefined && events.length === 1 && (only.hasCredit || only.status === 'revoked')) {
+    if (only !== undefined && events.length === 1 && ((only.hasCredit && !isUnclear) || only.status === 'revoked')) {
       this.counts.fenced += 1;
       return this.#scheduler.finish(only);
     }
     const now = instantOf(this.#options.seams.clock);
     for (const event of events) {
       const atMs = now.elapsedMs + (event.hasCredit ? 0 : LONG_WAIT_MS);
-      this.#scheduler.retry(event, { atMs, attempt: event.attempt, isAlone: events.length > 1, outage: null }, now);
+      this.#scheduler.retry(event, { atMs, attempt: event.attempt, isAlone: isUnclear, outage: null }, now);
     }
   }
 

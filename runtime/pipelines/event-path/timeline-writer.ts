@@ -44,21 +44,25 @@ export class TimelineWriter implements CommitPart {
 
   addRecords(commit: Commit, draft: Draft): void {
     if (!this.isOn) return;
-    const shared = this.#shared;
-    const atMs = Math.floor(draft.nowMs);
-    const expiresMs = atMs + shared.keepMs();
     const emittedBy = causesOf(this.#emittedOf(commit, draft), commit);
     for (const pending of commit.events) {
       const { partition, key } = pending.delivery;
-      const ended = key === null ? null : this.#endOf(pending, commit, { atMs, emitted: emittedBy(pending) });
-      if (key === null || ended === null) continue;
-      // The clock of the next process may be behind this one.
-      const name = clockName(partition);
-      const stamp = stampAfter(Math.max(shared.lastStamp, Number(draft.noteOf(name)?.text ?? 0)), atMs);
-      shared.lastStamp = stamp;
-      draft.add({ type: 'note', partition, name: entryName(key, stamp), text: entryText(ended), expiresMs });
-      draft.add({ type: 'note', partition, name, text: String(stamp), expiresMs });
+      const ended = key === null ? null : this.#endOf(pending, commit, emittedBy(pending));
+      if (key !== null && ended !== null) this.add(key, partition, ended, draft);
     }
+  }
+
+  add(key: string, partition: number, ended: Omit<Ended, 'atMs'>, draft: Draft): void {
+    if (!this.isOn) return;
+    const shared = this.#shared;
+    const atMs = Math.floor(draft.nowMs);
+    const expiresMs = atMs + shared.keepMs();
+    // The clock of the next process may be behind this one.
+    const name = clockName(partition);
+    const stamp = stampAfter(Math.max(shared.lastStamp, Number(draft.noteOf(name)?.text ?? 0)), atMs);
+    shared.lastStamp = stamp;
+    draft.add({ type: 'note', partition, name: entryName(key, stamp), text: entryText({ atMs, ...ended }), expiresMs });
+    draft.add({ type: 'note', partition, name, text: String(stamp), expiresMs });
   }
 
   #emittedOf({ result: { events } }: Commit, draft: Draft): Ended['emitted'] {
@@ -69,7 +73,7 @@ export class TimelineWriter implements CommitPart {
   }
 
   /** Null if nothing has happened to the key. */
-  #endOf(pending: PendingEvent, commit: Commit, { atMs, emitted }: Pick<Ended, 'atMs' | 'emitted'>): Ended | null {
+  #endOf(pending: PendingEvent, commit: Commit, emitted: Ended['emitted']): Omit<Ended, 'atMs'> | null {
     const { delivery } = pending;
     const outcome = outcomeOf(commit, pending);
     if (outcome === null) return null;
@@ -80,7 +84,6 @@ export class TimelineWriter implements CommitPart {
     );
     const hasStarted = outcome === 'handled' || outcome === 'skipped';
     return {
-      atMs,
       event: timelineEventOf(delivery),
       outcome: letter === undefined ? outcome : 'dead-letter',
       attempts: letter?.attempts ?? (hasStarted ? pending.attempt : pending.attempt - 1),

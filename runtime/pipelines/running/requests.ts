@@ -37,7 +37,7 @@ import type { TopicCursor } from '../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../core/kit/counted-ids.ts';
 import { canonicalJson } from '../../../core/kit/json-text.ts';
 import { type Seams, systemTimer } from '../../events/shared/seams.ts';
-import type { CheckedPipeline } from '../base/config/check-pipelines.ts';
+import { type CheckedPipeline, hasKeyState } from '../base/config/check-pipelines.ts';
 import type { Topic } from '../base/topics/topic.ts';
 import type { Topics } from '../base/topics/topics.ts';
 import type { Sink } from './sink/sink.ts';
@@ -135,8 +135,9 @@ export class Requests {
   handling(topic: string): readonly CheckedPipeline[] {
     const all = this.#options.pipelines();
     return all.filter(
-      ({ config: { storedName, topic: own, to }, handler }) =>
-        own === topic && (handler !== null || to === handlerPipelineOf(storedName)),
+      ({ config: { storedName, topic: own, to }, operators, handler }) =>
+        own === topic &&
+        (handler !== null || to === handlerPipelineOf(storedName) || hasKeyState({ operators, handler })),
     );
   }
 

@@ -12,7 +12,7 @@ import type { Runtime, RuntimeStatus } from '../../assembly/runtime.ts';
 import type { FlowSeries } from '../../services/health/flow-history.ts';
 import type { FlowSampler } from '../../services/health/flow-sampler.ts';
 import { linked, ownCards, type PipelineCard } from '../../services/health/pipeline-cards.ts';
-import { mergeCard, withoutKeepers } from './shared-cards.ts';
+import { mergeCard } from './shared-cards.ts';
 
 export type { PipelineCard };
 
@@ -66,15 +66,14 @@ async function dashboardOf(host: Runtime, sampler: FlowSampler): Promise<Dashboa
       notices: notices.filter(({ pipeline }) => pipeline === card.name),
     };
   });
-  const listed = withoutKeepers(cards, findings);
   const serving = status.replicas.filter(({ role }) => role.active).length;
   return {
     version: status.version,
     timeMs: wallMs(),
-    pipelines: listed,
+    pipelines: cards,
     topics: status.pipelines.topics,
     findings: findings.filter(({ pipeline }) => !cards.some(({ name }) => name === pipeline)),
-    notices: notices.filter(({ pipeline }) => !listed.some(({ name }) => name === pipeline)),
+    notices: notices.filter(({ pipeline }) => !cards.some(({ name }) => name === pipeline)),
     damaged: status.damaged ?? [],
     replicas: status.connection === undefined ? { serving, total: host.state.replicas.length } : null,
     processes: Math.max(1, processes.length),

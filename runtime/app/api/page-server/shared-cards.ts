@@ -1,9 +1,8 @@
 /** Adds up what several processes show of the same pipeline. */
 
-import type { Finding } from '../../../../core/kit/findings/finding.ts';
 import { sumCounts } from '../../services/health/combined-flows.ts';
 import type { PipelineCard } from '../../services/health/pipeline-cards.ts';
-import { combineStreams, foldKeepers } from '../../services/health/stream-flows.ts';
+import { combineStreams } from '../../services/health/stream-flows.ts';
 
 export function mergeCard(own: PipelineCard, others: readonly PipelineCard[]): PipelineCard {
   const all = [own, ...others.filter(({ name }) => name === own.name)];
@@ -23,18 +22,6 @@ export function mergeCard(own: PipelineCard, others: readonly PipelineCard[]): P
     }),
     outputs: [...new Set(all.flatMap(({ outputs }) => outputs))].sort(),
   };
-}
-
-/** A definition's card takes over the keys of its `keep`, and hides the topic in between. */
-export function withoutKeepers(cards: readonly PipelineCard[], findings: readonly Finding[]): readonly PipelineCard[] {
-  const listed = foldKeepers(cards, findings);
-  return listed.map((card) => {
-    const keeper = cards.find(({ partOf }) => partOf === card.name);
-    if (keeper === undefined) return card;
-    const isListed = listed.includes(keeper);
-    const outputs = card.outputs.filter((topic) => isListed || topic !== keeper.topic);
-    return { ...card, hasState: true, keys: keeper.keys, outputs };
-  });
 }
 
 /** Null if no process knows it. */

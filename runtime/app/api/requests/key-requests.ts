@@ -96,8 +96,7 @@ export const KEY_REQUESTS = {
     { ...ofKey, limit: number({ min: 1, max: 100_000, whole: true, otherwise: 100 }) },
     async ({ pipeline, ...request }, { host }) => {
       const held = await heldIn(host, pipeline, { ...request, charsMax: HELD_CHARS_MAX, searchMax: null });
-      const { keyStates } = host.pipelines.services;
-      return { ...held, hasState: keyStates.has(pipeline) || keyStates.has(handlerPipelineOf(pipeline)) };
+      return { ...held, hasState: [pipeline, handlerPipelineOf(pipeline)].some((one) => host.pipelines.hasState(one)) };
     },
   ),
   'keys.problems': answered('read', { pipeline: text(), ...page }, async ({ pipeline, ...range }, { host }) => {

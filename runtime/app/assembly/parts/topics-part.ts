@@ -113,6 +113,7 @@ export class TopicsPart implements Part {
 
   async joinGroup(topic: string, options: ConsumerOptions): Promise<DeliverySource> {
     this.#checkGroup(topic, options.group);
+    await this.#context.pipelines()?.services.keepTopics.demand(topic);
     const member = await this.#joinAsMember(topic, options).catch((error: unknown) => {
       this.#requireGroups(topic);
       throw error;

@@ -9,7 +9,6 @@
 import { ENDED_STATUSES } from '../../../../core/events/entries/run-kind.ts';
 import { PHASES } from '../../../../core/events/entries/run-listing.ts';
 import { parseLabelFilter } from '../../../../core/events/labels/labels.ts';
-import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import { ADVANCE_MS_MAX } from '../../../../core/events/reprocess/advance.ts';
 import { TIMEOUT_MAX_MS } from '../../../../core/events/results/reply.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
@@ -166,7 +165,7 @@ const operations = {
       followsPublishes: true,
       async run({ pipeline, ...options }, host, signal) {
         const report = await host.pipelines.maintenance.time.advance(pipeline, { ...options, signal });
-        if (options.dryRun !== true) await untilKept(pipeline, host, 'finished', signal);
+        if (options.dryRun !== true) await host.pipelines.keys.untilKept(pipeline, signal);
         return report;
       },
     },
@@ -487,16 +486,8 @@ export async function untilCaughtUp(
 ): Promise<Offsets> {
   await host.pipelines.maintenance.time.untilCounted(name, signal);
   const ends = await catchUp(name, host, reach, signal);
-  await untilKept(name, host, reach, signal);
+  await host.pipelines.keys.untilKept(name, signal);
   return ends;
-}
-
-/** A definition has one name, which includes the handler of its `keep`. */
-async function untilKept(name: string, host: OperationHost, reach: Reach, signal?: AbortSignal): Promise<void> {
-  const { pipelines } = host.pipelines.config;
-  const keeper = pipelines.find(({ splitFrom }) => splitFrom === name);
-  if (keeper !== undefined && definedSteps(pipelines.find((one) => one.name === name)) !== null)
-    await catchUp(keeper.name, host, reach, signal);
 }
 
 export type OperationName = keyof typeof operations;

@@ -7,6 +7,7 @@
  */
 
 import type { Observable } from 'rxjs';
+import { definitionOfKeep } from '../../../../core/compat/keep-names.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { recordJsonOf } from '../../../../core/events/envelope/record-json.ts';
@@ -78,7 +79,7 @@ export class LiveWorkers implements Workers {
 
   isNeededFor(pipeline: unknown): boolean {
     const own = this.#options.pipelines()?.config.pipelines;
-    if (typeof pipeline !== 'string' || own === undefined) return false;
+    if (typeof pipeline !== 'string' || own === undefined || definitionOfKeep(own, pipeline)) return false;
     return !own.some(({ name, formerNames }) => name === pipeline || formerNames.includes(pipeline));
   }
 

@@ -53,7 +53,7 @@ export class FlowSampler {
       const readers =
         pipelinesOf(host)
           ?.status()
-          .pipelines.filter(({ slots, partOf }) => slots > 0 && partOf === undefined) ?? [];
+          .pipelines.filter(({ slots }) => slots > 0) ?? [];
       const flows = readers.map((flow) => ({ ...flow, waiting: this.workOf(flow).waiting }));
       const nowMs = monotonicMs();
       this.history.add(flows, nowMs);

@@ -1,7 +1,6 @@
-/** Makes one pipeline of a stream's parts, for `status` and the page: of its shares in several processes, and of the handler of its `keep`. */
+/** Makes one pipeline of a stream's shares in several processes, for `status` and the page. */
 
 import type { StateSize, StepStatus } from '../../../../core/events/operators/stream-status.ts';
-import { sumWork } from '../../../../core/events/scheduling/work.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
 
 export type Stream = Pick<PipelineStatus, 'steps' | 'eventTime' | 'discarded' | 'partOf'>;
@@ -39,28 +38,4 @@ function addCauses(one: StepStatus['discarded'], other: StepStatus['discarded'])
   const sums = new Map(Object.entries(one));
   for (const [cause, count] of Object.entries(other)) sums.set(cause, (sums.get(cause) ?? 0) + count);
   return Object.fromEntries(sums);
-}
-
-type Foldable = Pick<PipelineStatus, 'name' | 'partOf' | 'work' | 'keys' | 'timers'>;
-
-/**
- * A definition has one name, so the handler of its `keep` is shown as a part of it. A handler with a finding or with failed work stays
- * listed, because its events are repaired under its own name.
- */
-export function foldKeepers<Flow extends Foldable>(
-  flows: readonly Flow[],
-  findings: readonly { readonly pipeline?: string | undefined }[],
-): readonly Flow[] {
-  const keepers = flows.filter(
-    ({ name, partOf, work }) =>
-      flows.some((one) => one.name === partOf) &&
-      work.failed === 0 &&
-      findings.every(({ pipeline }) => pipeline !== name),
-  );
-  return flows.flatMap((flow) => {
-    const keeper = keepers.find(({ partOf }) => partOf === flow.name);
-    if (keeper === undefined) return keepers.includes(flow) ? [] : flow;
-    const { keys, timers, work } = keeper;
-    return { ...flow, keys, timers, work: { ...flow.work, ...sumWork([flow.work, { ...work, running: 0 }]) } };
-  });
 }

@@ -19,6 +19,7 @@ import type { Generator, Handler, Propagator, StepContext, StepRecipe } from '..
 import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/kit/errors.ts';
 import { nearestName } from '../../../../core/kit/nearest-name.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { readKeepTopics } from '../../../compat/pipelines/keep-topic-settings.ts';
 import { completeOlderView } from '../../../compat/pipelines/older-runs.ts';
 import { loadCallContexts } from '../../../events/shared/call-contexts.ts';
 import { namedLog } from '../../../events/shared/pipeline-log.ts';
@@ -72,6 +73,16 @@ export interface CheckedPipeline {
   readonly propagator: CheckedStep<Propagator>;
   readonly operators: readonly CheckedStep<Operator>[];
   readonly handler: HandlerFactory | null;
+}
+
+/** The tables of a definition's `keep`. */
+export function keptTablesOf({ operators }: Pick<CheckedPipeline, 'operators'>): readonly string[] {
+  return operators[0]?.recipe.keptTables ?? [];
+}
+
+/** Whether programs can read the state of its keys. */
+export function hasKeyState(pipeline: Pick<CheckedPipeline, 'operators' | 'handler'>): boolean {
+  return pipeline.handler?.hasState === true || keptTablesOf(pipeline).length > 0;
 }
 
 export interface CheckedConfig {
@@ -167,7 +178,8 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
   const distinct = new Map(problems.map((problem) => [JSON.stringify(problem), problem]));
   if (distinct.size > 0) throw new ConfigError([...distinct.values()]);
   const pipelines = checked.map(withFlows).map((one, _, all) => withScheduleWarnings(withSiblings(one, all), all));
-  const topics = checkedTopics(appliedConfig(config, { pipelines }), checked, propagators);
+  const named = checkedTopics(appliedConfig(config, { pipelines }), checked, propagators);
+  const topics = [...named, ...readKeepTopics(pipelines, named, Object.keys(config.schemas ?? {}))];
   checkMerges(options, { pipelines, topics });
   return { pipelines, topics, ...(topLevel && { common: { use: common.use, propagator: topLevel } }) };
 }
@@ -214,7 +226,12 @@ async function checkPipeline(
     const expected = '"key": after operators, a handler with state needs the order of its keys';
     problems.push({ origin: options.origin, key: `${key}.handler.order`, expected, found: '"partition"' });
   }
-  if (config.strict && !config.ensemble.inMemory && handler?.hasState === true && propagator?.recipe.inMemory) {
+  if (
+    config.strict &&
+    !config.ensemble.inMemory &&
+    hasKeyState({ operators, handler }) &&
+    propagator?.recipe.inMemory
+  ) {
     const expected = 'log or kafka, because the handler has state, which a restart would lose (strict)';
     problems.push({ origin: options.origin, key: `${key}.propagator`, expected, found: by.use });
   }

@@ -16,7 +16,13 @@ import { allPorts } from '../../../ensemble/replica/ensemble-ports.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { mainThreadLoader } from '../plugins/plugin-loader.ts';
 import { schemasOf } from '../schemas/schemas.ts';
-import { type CheckedPipeline, checkPipelines, lostStateWarning, perKeyWarning } from './check-pipelines.ts';
+import {
+  type CheckedPipeline,
+  checkPipelines,
+  hasKeyState,
+  lostStateWarning,
+  perKeyWarning,
+} from './check-pipelines.ts';
 import { observableProblems } from './generator-problems.ts';
 import type { Config, TopicConfig } from './pipeline-config.ts';
 
@@ -98,16 +104,15 @@ function handlerWarnings(
   { pipelines }: Config,
   origin: string,
 ): readonly Finding[] {
-  return checked.flatMap(({ config, handler, propagator }): Finding[] => {
-    if (handler === null) return [];
+  return checked.flatMap(({ config, operators, handler, propagator }): Finding[] => {
     const index = pipelines.findIndex(({ name }) => name === config.name || handlerPipelineOf(name) === config.name);
     const warn = (code: string, key: string, message: string | null): Finding[] =>
       message === null ? [] : [{ level: 'warning', code, origin, key: `pipelines[${index}].${key}`, message }];
-    const losesState = handler.hasState && propagator.recipe.inMemory === true;
+    const losesState = hasKeyState({ operators, handler }) && propagator.recipe.inMemory === true;
     return [
       ...warn('state-in-memory', 'propagator', losesState ? lostStateWarning(config.topic) : null),
-      ...handler.warnings.flatMap((message) => warn('ignored-option', 'handler', message)),
-      ...warn('one-per-key', 'handler.limits.perKey.concurrent', perKeyWarning(handler)),
+      ...(handler?.warnings ?? []).flatMap((message) => warn('ignored-option', 'handler', message)),
+      ...warn('one-per-key', 'handler.limits.perKey.concurrent', handler && perKeyWarning(handler)),
     ];
   });
 }

@@ -98,8 +98,8 @@ export interface StreamFacts {
   /** Why its merge waits, and why its silence does not count. Null if that is not so. */
   readonly mergeWait: string | null;
   readonly idleWait: string | null;
-  /** The values of a definition's `keep`, which a handler stores. */
-  readonly kept: StateSize | null;
+  /** The values of a definition's `keep`, which are in the store of keys. */
+  readonly kept: StateSize;
 }
 
 /** A tick is for `all` operators, or only for what the hold has `released`. */

@@ -3,6 +3,7 @@
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { ChangedTable } from '../../../../core/events/operators/joined-changes.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
+import type { KeptChanges } from '../../../../core/events/results/kept-changes.ts';
 import type { RepliedResult } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
@@ -36,6 +37,8 @@ export interface OperatorBatch {
   /** Their state, which is committed or rolled back with the result. */
   readonly staged?: StagedState;
   readonly changes?: BatchChanges;
+  /** The values of `keep`. */
+  readonly kept?: KeptChanges | undefined;
   /** Those of its events that an operator has thrown on. `letters` and `skipped` include them. */
   readonly failed?: ReadonlyMap<PendingEvent, GivenUp>;
   /** Dead letters of events that operators derived from these; written in the same transaction. */

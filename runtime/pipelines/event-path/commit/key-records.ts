@@ -1,7 +1,9 @@
 /** The part of a commit that writes its key's state and timers, and removes its events from the index. */
 
+import { keyBytes } from '../../../../core/events/state/key-store.ts';
 import type { StartGate } from '../../base/memory/start-gate.ts';
 import { type PipelineStore, removalOf } from '../../base/state/pipeline-store.ts';
+import type { StoreView } from '../intake/intake.ts';
 import { addressOf, type CommitPart, recordOf } from './commit.ts';
 
 export function keyRecords(
@@ -34,5 +36,18 @@ export function keyRecords(
     onUndone({ events }) {
       if (events.length > 0) keys.discard(addressOf(events).key);
     },
+  };
+}
+
+/** @returns a function for the key records of one commit, which throws for each that does not fit into a store in memory */
+export function roomCheckOf(view: StoreView): (key: string, text: string | null) => void {
+  const { mirror, keys } = view.store;
+  if (mirror.isOnDisk) return () => {};
+  let room = view.storeRoom;
+  return (key, text) => {
+    const growth = mirror.attempt(() => keyBytes(key, text) - keyBytes(key, keys.committed(key))) ?? 0;
+    if (growth > 0 && growth > room)
+      throw new RangeError(`state and waiting events have reached ${view.storeLimit}: raise it, or delete state`);
+    room -= growth;
   };
 }

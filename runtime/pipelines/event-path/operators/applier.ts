@@ -2,6 +2,7 @@
 
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { addCounts } from '../../../../core/events/operators/discard-rate.ts';
+import { KeptBatch } from '../../../../core/events/operators/kept-batch.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { StateFullError } from '../../../../core/events/operators/state-table.ts';
 import { bytesOf } from '../../../../core/events/operators/state-values.ts';
@@ -12,6 +13,8 @@ import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { type ChainOutput, OperatorError } from '../../../../core/hooks/operator-chain.ts';
 import { type BatchOutput, sizeOf } from './batch-output.ts';
 import type { RunnerParts } from './runner-parts.ts';
+
+const NOT_KEPT = { reason: 'dead-letter', message: 'its value cannot be kept' } as const;
 
 export interface ApplyOptions {
   /** The timestamp of the input's record. */
@@ -74,8 +77,10 @@ export class Applier {
       }
       if (outputs.length > 0 || changedKeys > 0) this.#take(outputs, options);
       output.changedKeys += changedKeys;
-      if (this.#parts.chain.inner !== undefined) for (const { event } of outputs) output.bytes += bytesOf(event.data);
-      if (replyId !== undefined && !outputs.some(isPassed)) output.replies.push(filtered(replyId, outputs));
+      if (this.#parts.chain.inner !== undefined)
+        for (const one of outputs) if (!isOnlyKept(one)) output.bytes += bytesOf(one.event.data);
+      if (replyId !== undefined && !outputs.some((one) => isPassed(one) || one.kept))
+        output.replies.push(filtered(replyId, outputs));
       output.withoutRow += this.#parts.misses.count;
       addCounts(output.inputs, this.#parts.chain.inputs);
       this.#parts.chain.counts.addTo(output.stepCounts);
@@ -109,7 +114,14 @@ export class Applier {
       output.unhandled.add(`${state.partition}/${offset}`);
     // The first output that reaches the handler gets the reply.
     const request = replyId === undefined ? undefined : outputs.find(isPassed);
+    const keptRequest = replyId === undefined ? undefined : outputs.find(({ kept }) => kept !== undefined);
     for (const one of outputs) {
+      if (one.kept !== undefined) {
+        output.kept ??= new KeptBatch(this.#parts.hasTimeline() ? 'all' : 'winners');
+        const isKept = output.kept.add({ kept: one.kept, partition: state.partition, offset });
+        if (one === keptRequest) output.replies.push({ id: replyId ?? '', ...(!isKept && { error: NOT_KEPT }) });
+        if (one.topic === null) continue;
+      }
       const { event, topic, discard, failure } = one;
       if (failure !== undefined) {
         output.badResults.push({ ...failure, event, partition: state.partition, offset });
@@ -135,8 +147,12 @@ export class Applier {
   }
 }
 
-function isPassed({ topic, discard, failure }: ChainOutput): boolean {
-  return topic === null && discard === undefined && failure === undefined;
+function isPassed({ topic, discard, failure, kept }: ChainOutput): boolean {
+  return topic === null && discard === undefined && failure === undefined && kept === undefined;
+}
+
+export function isOnlyKept({ topic, kept }: ChainOutput): boolean {
+  return topic === null && kept !== undefined;
 }
 
 function filtered(id: string, outputs: readonly ChainOutput[]): Reply {

@@ -8,6 +8,8 @@ import { countChanges } from '../../../../core/events/operators/joined-changes.t
 import { DUE_MAX } from '../../../../core/events/operators/time-index.ts';
 import { inRound } from '../../../../core/events/reprocess/round.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import { OperatorError } from '../../../../core/hooks/operator-chain.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
 import type { DoneOutcome, OperatorBatch } from '../../base/handler/outcome.ts';
 import type { StagedTables } from '../../base/state/operator-states.ts';
 import type { BatchOutput } from './batch-output.ts';
@@ -48,6 +50,7 @@ export class BatchOutcomes {
     const { stage } = this.#parts;
     const nothing: StageResult = { result: {}, letters: [], skipped: 0, givenUp: [] };
     const changes = this.#parts.states.changesOf(states.values());
+    const kept = this.#encodeKept(output);
     const startedMs = this.#parts.seams.clock.now();
     const handled = stage === null || passed.length === 0 ? nothing : await stage.run(passed);
     if (handled === null) return null;
@@ -75,6 +78,7 @@ export class BatchOutcomes {
         call: result.events?.length ? call : undefined,
         discarded,
         changes,
+        kept,
         staged: this.#staged(
           output,
           { tables, held, onSettled },
@@ -93,6 +97,18 @@ export class BatchOutcomes {
         hasMoreDue: output.hasMoreDue || published.length + countChanges(changes.tables) >= DUE_MAX,
       },
     };
+  }
+
+  /** A value that cannot be kept fails alone. */
+  #encodeKept({ kept, badResults }: BatchOutput): OperatorBatch['kept'] {
+    const [link] = this.#parts.links;
+    if (kept === null || link === undefined) return undefined;
+    const changes = kept.encode(this.#parts.newRoomCheck(), this.#parts.topic);
+    for (const { kept: value, error, partition, offset } of kept.failed) {
+      const cause = new Error(`its value cannot be kept: ${messageOf(error)}`, { cause: error });
+      badResults.push({ partition, offset, event: value.toEvent(), at: null, error: new OperatorError(link, cause) });
+    }
+    return changes;
   }
 
   #blameOf({ results }: BatchOutput, failed: GivenUpEvents): Pick<OperatorBatch, 'blameResult' | 'isBlamed'> {
@@ -131,8 +147,8 @@ export class BatchOutcomes {
   }
 }
 
-function batchSizeOf({ events, bytes, states }: BatchOutput): BatchSize {
+function batchSizeOf({ events, bytes, states, kept }: BatchOutput): BatchSize {
   const tables = [...states.values()].flatMap((state) => state.tables);
   const changes = tables.reduce((sum, { changedBytes }) => sum + changedBytes, 0);
-  return { events: events.length, outputs: bytes, changes };
+  return { events: events.length, outputs: bytes + (kept?.chars ?? 0), changes };
 }

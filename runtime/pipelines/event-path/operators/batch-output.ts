@@ -1,6 +1,7 @@
 /** What one batch or tick has produced so far. */
 
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
+import type { KeptBatch } from '../../../../core/events/operators/kept-batch.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { Reply } from '../../../../core/events/results/reply.ts';
 import type { ChainDiscard } from '../../../../core/hooks/operator-chain.ts';
@@ -22,6 +23,8 @@ export interface BatchOutput {
   /** The memory that a definition's outputs take. Each has its own copy of its value, such as a total. */
   bytes: number;
   readonly emitted: EmittedEvent[];
+  /** Null until a step keeps a value. */
+  kept: KeptBatch | null;
   /** Events for the handler. */
   readonly passed: Delivery[];
   /** For requests that no operator output carries on. */
@@ -38,6 +41,7 @@ export function emptyOutput(results?: NotedResults): BatchOutput {
     changedKeys: 0,
     bytes: 0,
     emitted: [],
+    kept: null,
     passed: [],
     replies: [],
     badResults: [],
@@ -52,6 +56,6 @@ export function emptyOutput(results?: NotedResults): BatchOutput {
 }
 
 /** Its outputs and changed keys, which `changesMax` bounds. */
-export function sizeOf({ changedKeys, emitted, passed, discards, badResults }: BatchOutput): number {
-  return changedKeys + emitted.length + passed.length + discards.length + badResults.length;
+export function sizeOf({ changedKeys, emitted, kept, passed, discards, badResults }: BatchOutput): number {
+  return changedKeys + (kept?.records ?? 0) + emitted.length + passed.length + discards.length + badResults.length;
 }

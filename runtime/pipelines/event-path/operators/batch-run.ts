@@ -17,7 +17,7 @@ import { type ChainDiscard, type ChainOutput, OperatorError } from '../../../../
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { causeOf, deriveId, withOwnIdentity } from '../../base/handler/causes.ts';
 import type { StepName } from '../../base/handler/outcome.ts';
-import { type Applied, hasThrown } from './applier.ts';
+import { type Applied, hasThrown, isOnlyKept } from './applier.ts';
 import { type BatchOutput, emptyOutput } from './batch-output.ts';
 import { FAILED_MAX, failureIn, stepOf } from './failed-events.ts';
 import { pastOperators } from './handler-stage.ts';
@@ -180,7 +180,7 @@ class BatchRun implements BatchResult {
     else if (!this.#fail(outcome, delivery, input)) return 'next partition';
     this.done[input] = (this.done[input] as number) + 1;
     output.events.push(delivery);
-    return this.#givenUp === FAILED_MAX || output.bytes >= BYTES_MAX ? 'end' : 'next event';
+    return this.#givenUp === FAILED_MAX || output.bytes + (output.kept?.chars ?? 0) >= BYTES_MAX ? 'end' : 'next event';
   }
 
   /** @returns whether the event is given up */
@@ -235,7 +235,7 @@ class BatchRun implements BatchResult {
     const entry = this.#parts.badResults.entryOf(event);
     const outputs = chain.apply(entry.event, state, nowMs, entry.at);
     return outputs.map((output, index) => {
-      if (output.failure !== undefined) return output;
+      if (output.failure !== undefined || isOnlyKept(output)) return output;
       const topic = output.topic ?? (stage === null ? to : null) ?? delivery.topic;
       const cause = (): string => deriveId(causeOf(delivery, null), index);
       const own = withOwnIdentity(output.event, topic, { pipeline, round, cause });

@@ -5,6 +5,7 @@ import { completing, type FollowNotices, ofStep } from '../../../../core/events/
 import { loggedNames, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { flowOf } from '../../../../core/events/plan/config-shape.ts';
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
+import type { Operator } from '../../../../core/hooks/operator.ts';
 import { type ChainLink, OperatorChain } from '../../../../core/hooks/operator-chain.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { StepContext } from '../../../../core/hooks/steps.ts';
@@ -16,8 +17,10 @@ import type { EntryKeyFinders } from '../../base/handler/handler-runner.ts';
 import { builtInUrl } from '../../base/plugins/built-in.ts';
 import { OperatorStates } from '../../base/state/operator-states.ts';
 import type { Topics } from '../../base/topics/topics.ts';
-import type { Intake } from '../intake/intake.ts';
+import { roomCheckOf } from '../commit/key-records.ts';
+import type { Intake, StoreView } from '../intake/intake.ts';
 import type { Limiters } from '../limiters.ts';
+import type { TimelineClock } from '../timeline-writer.ts';
 import { BadResults } from './bad-results.ts';
 import { Discards, type DiscardsByPipeline } from './discards.ts';
 import { FailedEvents } from './failed-events.ts';
@@ -36,13 +39,15 @@ const CHANGES_MAX = 2000;
 
 interface OperatorParts {
   readonly checked: CheckedPipeline;
-  readonly intake: Pick<Intake, 'subscription' | 'store' | 'partitionOf' | 'haltIfBug' | 'scheduler' | 'guard'>;
+  readonly intake: Pick<Intake, 'subscription' | 'store' | 'partitionOf' | 'haltIfBug' | 'scheduler' | 'guard'> &
+    StoreView;
   readonly context: StepContext;
   readonly isSourceDown: () => Promise<boolean>;
   /** Default: nothing holds the time. */
   readonly holdOf?: (clocks: HeldClocks, signal: AbortSignal) => Hold;
   /** Whether a reprocess pins the watermarks. Default: never. */
   readonly countsLate?: () => boolean;
+  readonly wrap?: (operator: Operator) => Operator;
   /** Default: the pipeline was never reprocessed. */
   readonly replayClock?: ReplayClock | null;
   /** State of the previous runner of the same operators: used if there is no change log. */
@@ -55,6 +60,8 @@ interface OperatorServices {
   readonly seams: Seams;
   readonly topics: Topics;
   readonly notices: NoticeBoard;
+  /** Default: it is off. */
+  readonly timeline?: TimelineClock;
   /** Where `status` finds the counts. */
   readonly discards?: DiscardsByPipeline;
 }
@@ -73,7 +80,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
   const onMissingRow = (): void => {
     misses.count += 1;
   };
-  const links = await makeLinks(checked, { ...context, onMissingRow }, services.notices.until(closing.signal));
+  const links = await makeLinks(parts, { ...context, onMissingRow }, services.notices.until(closing.signal));
   const stage = await makeStage(parts, services, closing.signal);
   const discards = services.discards?.get(pipeline) ?? new Discards();
   services.discards?.set(pipeline, discards);
@@ -110,6 +117,8 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     states: makeStates(parts, links, services),
     discards,
     misses,
+    hasTimeline: () => (services.timeline?.keepMs() ?? 0) > 0,
+    newRoomCheck: () => roomCheckOf(intake),
     isSourceDown: parts.isSourceDown,
     clocks: clocksOf(parts, links, closing.signal),
     orders: new TimeOrders({ links, countsLate: parts.countsLate ?? (() => false) }),
@@ -124,7 +133,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
 }
 
 async function makeLinks(
-  { config, operators }: CheckedPipeline,
+  { checked: { config, operators }, wrap = (operator) => operator }: OperatorParts,
   context: StepContext,
   follow: FollowNotices,
 ): Promise<readonly ChainLink[]> {
@@ -135,7 +144,7 @@ async function makeLinks(
     const { name, plugin, recipe } = step;
     // A definition is one operator, and names its steps itself.
     const followNotices = definedSteps(config) === null ? ofStep(ofPipeline, `operator ${names[at]}`) : ofPipeline;
-    const operator = await makeStep(step, 'operator', { ...context, followNotices });
+    const operator = wrap(await makeStep(step, 'operator', { ...context, followNotices }));
     const isStateless = recipe.stateless === true;
     // One without state may get a stored value from an earlier one, such as the row of a `lookup`.
     const meetsState = !isStateless || links.some((earlier) => earlier.isStateless !== true);

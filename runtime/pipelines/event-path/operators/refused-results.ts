@@ -145,6 +145,6 @@ function checkAgainst(
   };
 }
 
-function isSent({ topic, discard, failure }: OperatorOutput): boolean {
-  return failure === undefined && (topic !== null || discard === undefined);
+function isSent({ topic, discard, failure, kept }: OperatorOutput): boolean {
+  return failure === undefined && (topic !== null || (discard === undefined && kept === undefined));
 }

@@ -40,6 +40,9 @@ export interface RunnerParts {
   readonly discards: Discards;
   /** How often `lookup` has found no row for the event that is being applied. */
   readonly misses: { count: number };
+  readonly hasTimeline: () => boolean;
+  /** See `roomCheckOf`. */
+  readonly newRoomCheck: () => (key: string, text: string | null) => void;
   readonly isSourceDown: () => Promise<boolean>;
   /** Null without `window` and `join`. */
   readonly clocks: HeldClocks | null;

@@ -20,7 +20,7 @@ function stepsOf({ chain, states, discards }: RunnerParts, { kept }: StreamFacts
   return chain.steps.map(({ hasState, ...outline }, at) => {
     const step = { ...outline, ...discards.steps.of(outline.name) };
     const sizes = hasState ? loaded.map(({ tables }) => sizeOf(at, tables)) : [];
-    if (outline.kind === 'keep' && kept !== null) return { ...step, state: sum([kept, ...sizes]) };
+    if (outline.kind === 'keep') return { ...step, state: sum([kept, ...sizes]) };
     return hasState ? { ...step, state: sizes.length === 0 ? null : sum(sizes) } : step;
   });
 }

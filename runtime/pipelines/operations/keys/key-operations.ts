@@ -7,6 +7,7 @@ import type { Observable } from 'rxjs';
 import type { Decided, DecisionRequest } from '../../../../core/events/entries/run-kind.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import { KEPT_VIEW } from '../../../../core/events/results/kept-changes.ts';
 import { type TaskPage, type TaskPageRequest, taskPageOf } from '../../../../core/events/results/key-tasks.ts';
 import { RequestError } from '../../../../core/events/results/reply.ts';
 import { stateChangeOf } from '../../../../core/events/results/state-change.ts';
@@ -34,6 +35,7 @@ import { commandRuns } from './command-runs.ts';
 import { ownerOfKey, ownersUnlessOwn } from './key-owners.ts';
 import { type OtherStages, Peeks } from './peeks.ts';
 import { Removal, type RemovalOptions, type RemovalPage, type RunsToRemove } from './removal.ts';
+import { setKept } from './set-kept.ts';
 import { StateSetter } from './state-setter.ts';
 import { keysWithTimeline, type TimelineOptions, timelineOf } from './timelines.ts';
 
@@ -50,7 +52,7 @@ export class KeyOperations {
   }
 
   statesOf(pipeline: string): KeyStates {
-    const { name } = this.#running.named(pipeline);
+    const { name } = this.#running.named(this.#running.keepHandlers.ownerOf(pipeline));
     const { keyStates } = this.#running.services;
     const found = keyStates.get(name) ?? keyStates.get(handlerPipelineOf(name));
     if (found !== undefined) return found;
@@ -126,7 +128,12 @@ export class KeyOperations {
 
   /** See `Runtime.catchUp`. */
   async catchUp(pipeline: string, options: CatchUpOptions): Promise<Offsets> {
-    return await catchUp(this.#running, pipeline, options);
+    return await catchUp(this.#running, this.#running.keepHandlers.ownerOf(pipeline), options);
+  }
+
+  /** See `RunningPipelines.untilKept`. */
+  async untilKept(pipeline: string, signal?: AbortSignal): Promise<void> {
+    await this.#running.untilKept(pipeline, signal);
   }
 
   /** Up to where this process has come in its partitions. */
@@ -143,9 +150,13 @@ export class KeyOperations {
 
   /** See `Runtime.timeline`. */
   async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
-    if (options.pipeline !== undefined) this.#running.named(options.pipeline);
+    const pipeline = options.pipeline && this.#running.named(this.#running.keepHandlers.ownerOf(options.pipeline)).name;
     const { timeline, seams } = this.#running.services;
-    return await timelineOf(key, options, { pipelines: this.#running.all(), timeline, clock: seams.clock });
+    return await timelineOf(
+      key,
+      { ...options, pipeline },
+      { pipelines: this.#running.all(), timeline, clock: seams.clock },
+    );
   }
 
   /** Keys that begin with `start` and have timeline entries: up to `limit` of each pipeline. */
@@ -155,7 +166,9 @@ export class KeyOperations {
 
   /** See `Runtime.setState`. */
   async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
-    await this.#ask(pipeline, key, setEventOf(key, stateChangeOf(key, change, options)));
+    const checked = stateChangeOf(key, change, options);
+    if (this.statesOf(pipeline).view === KEPT_VIEW) await setKept(this.#running, pipeline, key, checked);
+    else await this.#ask(pipeline, key, setEventOf(key, checked));
   }
 
   /** See `Runtime.commandRun`. */
@@ -248,6 +261,7 @@ export class KeyOperations {
   /** See `Runtime.cancel`. */
   async cancel(pipeline: string, selection: CancelSelection): Promise<number> {
     checkSelection(selection);
+    if (this.#running.keepHandlers.ownerOf(pipeline) !== pipeline) return 0;
     this.#running.lock.checkNotHeld();
     const handling = this.#running.services.requests.handlerNameOf(this.#running.configOf(pipeline));
     let count = 0;

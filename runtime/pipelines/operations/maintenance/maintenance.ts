@@ -219,7 +219,10 @@ export class Maintenance {
   }
 
   async redrive(options: RedriveOptions, selection?: OwnSelection): Promise<RedriveReport> {
-    const { name } = this.#running.named(options.pipeline);
+    const { keepHandlers } = this.#running;
+    const [pipeline, only] = [keepHandlers.ownerOf(options.pipeline), keepHandlers.lettersOf(options.pipeline)];
+    if (only !== undefined) return await this.redrive({ ...options, pipeline }, { ...selection, only });
+    const { name } = this.#running.named(pipeline);
     await this.#recalling;
     if (options.dryRun !== true) this.#running.lock.checkNotHeld();
     if (options.dryRun !== true) this.#checkNoConversion(name);
@@ -298,7 +301,9 @@ export class Maintenance {
     return await lock.run(options.dryRun === true ? 'a dry run' : 'an erase', async () => {
       services.closing.throwIfAborted();
       const place = this.#erasePlace(local);
-      const intent = await intentOf(keys, options, place, (name) => this.#running.configOf(name));
+      const intent = await intentOf(keys, options, place, (name) =>
+        this.#running.configOf(this.#running.keepHandlers.ownerOf(name)),
+      );
       const erasure = new Erasure({ ...place, intent, role });
       if (options.dryRun === true) return await erasure.preview();
       await this.#recalling;

@@ -21,6 +21,7 @@ import {
   type CheckedConfig,
   type CheckedPipeline,
   checkPipelines,
+  hasKeyState,
 } from '../../base/config/check-pipelines.ts';
 import type { Config } from '../../base/config/pipeline-config.ts';
 import { schemasOf } from '../../base/schemas/schemas.ts';
@@ -85,7 +86,8 @@ export class Reload {
     const { services, byName, checked } = this.#running;
     for (const name of services.discards.keys()) if (!byName.has(name)) services.discards.delete(name);
     for (const [name, keys] of services.keyStates) {
-      if (named(checked, name)?.handler?.hasState === true) continue;
+      const pipeline = named(checked, name);
+      if (pipeline !== null && hasKeyState(pipeline)) continue;
       services.keyStates.delete(name);
       if (![...services.keyStates.values()].includes(keys)) keys.close();
     }
@@ -237,6 +239,7 @@ export class Reload {
     const wanted = new Set([
       ...checked.topics.map(({ name }) => name),
       ...(services.otherPools?.topics ?? []),
+      ...services.keepTopics.names,
       ...checked.pipelines.flatMap(({ config }) => [
         stateTopicOf(config.storedName),
         deadLetterTopicOf(config.storedName),

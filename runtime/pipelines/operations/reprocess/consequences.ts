@@ -3,7 +3,6 @@
 import type { SeenOutput } from '../../../../core/events/groups/merge-position.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
-import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
@@ -78,11 +77,9 @@ export function* reprocessWarnings(
 }
 
 function* ownWarnings(running: RunningPipelines, part: CheckedPipeline, handler: string): Generator<string> {
-  const { name, topic, splitFrom } = part.config;
+  const { name, topic } = part.config;
   const { state, letters } = running.named(name);
-  // The handler of a definition's `keep` only stores values.
-  const isKeeper = splitFrom !== null && definedSteps(running.configOf(splitFrom)) !== null;
-  if (part.handler !== null && !writesRows(part) && !isKeeper) {
+  if (part.handler !== null && !writesRows(part)) {
     yield `${handler} repeats its external calls, and may emit to topics that are not listed`;
     yield `an id that ${handler} sets stays the same, so dedupeMs or a reader may drop that event as a duplicate`;
   }

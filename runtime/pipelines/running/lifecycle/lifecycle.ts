@@ -70,7 +70,7 @@ export class Lifecycle {
     // If a handler could not be loaded, events would use up their attempts.
     await Promise.all(this.#running.all().map((pipeline) => pipeline.stages.sink?.ready()));
     await inStartHooks(config.ensemble.dataDir, () => hooks.run('start', info));
-    const withTimers = this.#running.all().filter(({ name }) => services.keyStates.has(name));
+    const withTimers = this.#running.all().filter(({ stages }) => stages.sink?.sink.parts.options.hasState);
     await Promise.all([admission.record(), ...withTimers.map(({ intake }) => intake?.markStart())]);
     for (const name of admission.added) this.#running.added.add(name);
   }
@@ -81,6 +81,7 @@ export class Lifecycle {
     else if (only !== 'tasks') throw new RangeError(`only: expected "tasks", found ${JSON.stringify(only)}`);
     else if (named.stages.sink?.sink.tasks === null)
       throw new RangeError(`pipeline ${pipeline} has no tasks to pause: leave out the option only`);
+    this.#running.keepHandlers.onPause(pipeline);
     return this.#storePause(pipeline, true, { only });
   }
 

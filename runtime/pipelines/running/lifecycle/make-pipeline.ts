@@ -10,6 +10,7 @@ import type { CloudEvent, EventInit } from '../../../../core/events/envelope/env
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import { mixerOf } from '../../../../core/events/plan/upstream.ts';
+import { KEPT_VIEW } from '../../../../core/events/results/kept-changes.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import { abandonAfterMs } from '../../../../core/events/scheduling/generator-rules.ts';
 import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
@@ -20,6 +21,7 @@ import type { TreeAccess, WatchZnode } from '../../../../core/hooks/tree-access.
 import type { ZnodeSource } from '../../../../core/hooks/znode-definition.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { merged } from '../../../../core/kit/merged.ts';
+import type { KeepTopics } from '../../../compat/pipelines/keep-topics.ts';
 import { backedUpReply } from '../../../events/shared/backed-up-reply.ts';
 import type { NoticeBoard } from '../../../events/shared/notice-board.ts';
 import { pipelineLog } from '../../../events/shared/pipeline-log.ts';
@@ -30,7 +32,13 @@ import { LogThrottle } from '../../../kit/log-throttle.ts';
 import { reportingWait } from '../../../kit/plugin-phases.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import { threadBudget, workerLimitOf } from '../../../kit/thread-memory.ts';
-import { type CheckedPipeline, lostStateWarning, perKeyWarning } from '../../base/config/check-pipelines.ts';
+import {
+  type CheckedPipeline,
+  hasKeyState,
+  keptTablesOf,
+  lostStateWarning,
+  perKeyWarning,
+} from '../../base/config/check-pipelines.ts';
 import { fenceOf, type GeneratorLease, placeOf, runsHere, type Sharing } from '../../base/config/sharing.ts';
 import { codeDigestOf } from '../../base/config/step-facts.ts';
 import { TransactionWriter } from '../../base/effects/transaction-writer.ts';
@@ -118,10 +126,11 @@ export interface PipelineServices {
   readonly requests: Requests;
   readonly redriveRequests: RequestPeers['redrive'];
   readonly otherPools: RequestPeers['otherPools'];
-  /** The key states of the pipelines whose handler has state, by name. */
+  /** The key states of the pipelines that have a handler with state or `keep`, by name. */
   readonly keyStates: Map<string, KeyStates>;
   /** By stored name. */
   readonly conversions: Map<string, PendingConversion>;
+  readonly keepTopics: KeepTopics;
   readonly pauses: Pauses;
   readonly rounds: Rounds;
   readonly advances: Advances;
@@ -482,7 +491,7 @@ async function makeSink(
   const { subscription, store } = intake;
   const { plugin, hook } = stepOf(checked);
   const hasState = checked.handler?.hasState === true;
-  if (hasState) {
+  if (hasKeyState(checked)) {
     await requireStore(intake).catch((cause: unknown) => {
       throw new PluginError(plugin, hook, cause);
     });
@@ -496,6 +505,7 @@ async function makeSink(
     step: { plugin, hook },
     handler: handling,
     hasState,
+    keeps: keptTablesOf(checked).length > 0,
     memory: services.memory,
     poolBytes: threads === 0 ? Infinity : threads * workerLimitOf(memoryMiB),
     blocks: services.blocks,
@@ -509,6 +519,7 @@ async function makeSink(
     letters,
     replies: repliesOf(checked, topic, services),
     peers: peersOf(services),
+    topicsOpening: () => services.keepTopics.opening,
     hasStreamReader: (key) => services.keyStates.get(pipeline)?.hasStreamReader(key) === true,
     areTasksPaused: () => services.pauses.has(storedName, { only: 'tasks' }),
     timeline: new TimelineWriter(services.timeline, store),
@@ -526,7 +537,7 @@ async function makeSink(
     await sink.close();
     throw new PluginError(plugin, hook, cause);
   });
-  if (hasState) showKeys(checked, sink, services);
+  if (hasKeyState(checked)) showKeys(checked, sink, services);
   const ready = async (): Promise<void> => {
     const report = (seconds: number): void =>
       seams.log.warn(`still waiting for the module and the create of ${hook} on its threads after ${seconds} s`);
@@ -616,8 +627,9 @@ function showKeys(
 ): void {
   // Readers follow a rename. Both names stay until the reload ends, because it may fail.
   const known = keyStates.get(pipeline) ?? [...keyStates.values()].find((keys) => keys.storedName === storedName);
-  keyStates.set(pipeline, known ?? new KeyStates(storedName, sink.intake.store, handler?.view));
-  if (known !== undefined) return known.attach(sink.intake.store, handler?.view);
+  const view = handler === null ? KEPT_VIEW : handler.view;
+  keyStates.set(pipeline, known ?? new KeyStates(storedName, sink.intake.store, view));
+  if (known !== undefined) return known.attach(sink.intake.store, view);
   if (sink.intake.store.kind === 'memory') seams.log.warn(lostStateWarning(sink.intake.topic.name));
 }
 
@@ -672,6 +684,7 @@ async function makeRunner(
         checked,
         intake,
         countsLate: () => services.rounds.countsLate(config.storedName),
+        wrap: (operator) => services.keepTopics.copying(checked, operator),
         replayClock: replayClockOf(config, services),
         context: { ...context, mixedBy, ...(kind === 'durable' && { newFormat: format?.ask }) },
         states,

@@ -5,7 +5,7 @@
 
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { type IsForRun, markPublished } from '../../../../core/events/envelope/shared-ids.ts';
-import { handlerPipelineOf, inputsOf } from '../../../../core/events/plan/config-shape.ts';
+import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import { RequestError, type RequestOptions } from '../../../../core/events/results/reply.ts';
 import { noSuchPipeline } from '../../../../core/events/results/unknown-pipeline.ts';
@@ -13,11 +13,14 @@ import type { BrokerGroups, EventLogAccess, Restore } from '../../../../core/hoo
 import type { TreeAccess, WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import type { ZnodeSource } from '../../../../core/hooks/znode-definition.ts';
 import { merged } from '../../../../core/kit/merged.ts';
+import { KeepHandlers } from '../../../compat/pipelines/keep-handlers.ts';
+import { KeepTopics } from '../../../compat/pipelines/keep-topics.ts';
 import { NoticeBoard } from '../../../events/shared/notice-board.ts';
 import { namedLog } from '../../../events/shared/pipeline-log.ts';
 import { instantOf, type Seams, systemClock } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
 import { periodicChecks } from '../../../kit/periodic-checks.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { CheckedConfig, WrapHandler } from '../../base/config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../../base/config/pipeline-config.ts';
@@ -32,6 +35,7 @@ import type { RestoredBackup } from '../../event-path/crashes/backup-wait.ts';
 import { CrashGuard } from '../../event-path/crashes/crash-guard.ts';
 import { Limiters } from '../../event-path/limiters.ts';
 import type { DiscardsByPipeline } from '../../event-path/operators/discards.ts';
+import { untilHome } from '../../key-features/kept-records.ts';
 import { type AskOthers, Feeders } from '../feeders/feeders.ts';
 import { Merges } from '../feeders/merges.ts';
 import { Requests, type RunningEvents } from '../requests.ts';
@@ -42,7 +46,7 @@ import { type CatalogAccess, type Converter, NO_CATALOG, type PendingConversion 
 import { hasCalls } from './end-pipelines.ts';
 import { InputWatch } from './input-watch.ts';
 import type { PipelineServices } from './make-pipeline.ts';
-import { openOwnTopic } from './open-topics.ts';
+import { openOnDemand, openOwnTopic } from './open-topics.ts';
 import { OtherPools } from './other-pools.ts';
 import { Pauses } from './pauses.ts';
 import type { Pipeline } from './pipeline.ts';
@@ -102,6 +106,7 @@ export class RunningPipelines {
   readonly services: PipelineServices & { readonly discards: DiscardsByPipeline };
   readonly lock: PipelineLock;
   readonly otherPools: OtherPools | null;
+  readonly keepHandlers = new KeepHandlers(this);
   /** A reload changes these three together. */
   config: Config;
   checked: CheckedConfig = { pipelines: [], topics: [] };
@@ -193,6 +198,10 @@ export class RunningPipelines {
       merges: () => (this.#merges ??= new Merges(this, this.services.feeders())),
       keyStates: new Map(),
       conversions: new Map(),
+      keepTopics: new KeepTopics(
+        () => this.services,
+        (topic) => openOnDemand(topic, this.services),
+      ),
       pauses: new Pauses({ znodes, time: seams, signal: this.closing.signal }),
       rounds: new Rounds({ znodes, time: seams, signal: this.closing.signal }),
       pipelines: () => this.checked.pipelines,
@@ -214,13 +223,13 @@ export class RunningPipelines {
   }
 
   named(name: string): Pipeline {
-    const pipeline = this.byName.get(name);
+    const pipeline = this.byName.get(name) ?? this.keepHandlers.named(name);
     if (pipeline !== undefined) return pipeline;
     throw this.#unknown(name);
   }
 
   configOf(name: string): PipelineConfig {
-    const config = this.config.pipelines.find((one) => one.name === name);
+    const config = this.config.pipelines.find((one) => one.name === name) ?? this.keepHandlers.configOf(name);
     if (config === undefined) throw this.#unknown(name);
     return config;
   }
@@ -252,19 +261,21 @@ export class RunningPipelines {
     );
   }
 
+  /** Resolves once the values that were forwarded to their keys' homes have arrived. */
+  async untilKept(name: string, signal?: AbortSignal): Promise<void> {
+    const { parts, intake } = this.byName.get(this.keepHandlers.ownerOf(name))?.stages.sink?.sink ?? {};
+    if (parts?.kept == null || intake?.store.isShared !== true) return;
+    await raceAbort(untilHome(intake.store, this.ended.signal), signal);
+  }
+
   longWaitOf(pipeline: Pipeline): string | null {
     return this.#feeders?.waits.longWaitOf(pipeline) ?? null;
   }
 
-  /** What `status` adds for a pipeline with operators, and for the handler of a definition's `keep`. */
-  streamStatusOf(pipeline: Pipeline, { state }: PipelineStatus): Partial<PipelineStatus> {
+  /** What `status` adds for a pipeline with operators. */
+  streamStatusOf(pipeline: Pipeline, { state, keys, storeBytes }: PipelineStatus): Partial<PipelineStatus> {
     const runner = pipeline.stages.sink?.sink.parts.options.runner;
-    if (runner?.report === undefined) {
-      const partOf = pipeline.name.endsWith(handlerPipelineOf('')) ? this.#definitionOf(pipeline.name) : undefined;
-      return partOf === undefined ? {} : { partOf };
-    }
-    const keeperName = handlerPipelineOf(pipeline.name);
-    const keeper = this.#definitionOf(keeperName) === undefined ? undefined : this.byName.get(keeperName)?.status();
+    if (runner?.report === undefined) return {};
     const waitOf = (waiter: 'merge' | 'idle') =>
       this.#feeders?.waits.causeAfter(NOTED_WAIT_MS, pipeline, waiter) ?? null;
     return runner.report({
@@ -272,14 +283,8 @@ export class RunningPipelines {
       parkedPartitions: pipeline.parked().map(({ partition }) => partition),
       mergeWait: waitOf('merge'),
       idleWait: waitOf('idle'),
-      kept: keeper === undefined ? null : { entries: keeper.keys, bytes: keeper.storeBytes },
+      kept: { entries: keys, bytes: storeBytes },
     });
-  }
-
-  #definitionOf(keeper: string): string | undefined {
-    const { pipelines } = this.config;
-    const splitFrom = pipelines.find(({ name }) => name === keeper)?.splitFrom;
-    return pipelines.find((one) => one.name === splitFrom && definedSteps(one) !== null)?.name;
   }
 
   /** A reprocess reads everything again, so each round has its own. */
@@ -324,7 +329,10 @@ export class RunningPipelines {
       sent = this.#complete(target.name, [request]);
       await this.#publish(target, sent);
     };
-    return await requests.ask(event, merged(options, { topic, send, sent: () => sent[0] }));
+    const reply = await requests.ask(event, merged(options, { topic, send, sent: () => sent[0] }));
+    if (this.services.sharing !== null)
+      for (const { config } of requests.handling(topic)) await this.untilKept(config.name, options.signal);
+    return reply;
   }
 
   /**

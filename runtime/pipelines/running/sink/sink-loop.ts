@@ -147,6 +147,7 @@ export class SinkLoop {
       { step: () => this.#followLoads() },
       cancels,
       erasedUnread,
+      this.#parts.kept,
       ...(runs?.steps ?? []),
       { step: (now, pass) => this.#makeRoom(now, pass), waitMs: (_, pass) => (pass.isBlocked ? STUCK_MS : null) },
       // Commit, and pull. At an `indexMs` of 0, the committer is already working on it.

@@ -11,6 +11,7 @@ import type { StepName } from '../../base/handler/outcome.ts';
 import type { SinkContext } from '../../base/handler/sink-context.ts';
 import { StartGate, type StartGateOptions } from '../../base/memory/start-gate.ts';
 import type { Topics } from '../../base/topics/topics.ts';
+import type { Commit } from '../../event-path/commit/commit.ts';
 import { Committer, type Replies } from '../../event-path/commit/committer.ts';
 import { Emissions } from '../../event-path/commit/emissions.ts';
 import { keyRecords } from '../../event-path/commit/key-records.ts';
@@ -23,6 +24,7 @@ import type { Limiters } from '../../event-path/limiters.ts';
 import type { TimelineWriter } from '../../event-path/timeline-writer.ts';
 import { Cancels } from '../../key-features/cancels.ts';
 import { ErasedUnread } from '../../key-features/erased-unread.ts';
+import { KeptRecords } from '../../key-features/kept-records.ts';
 import { KeyEntries } from '../../key-features/key-entries.ts';
 import { problemLabels } from '../../key-features/problem-labels.ts';
 import { RunEngine } from '../../key-features/run-engine.ts';
@@ -42,6 +44,8 @@ export interface SinkOptions extends StartGateOptions {
   readonly pipeline: string;
   /** Whether the handler has state and timers. */
   readonly hasState: boolean;
+  /** Whether its operators keep values in the store of keys. */
+  readonly keeps?: boolean;
   readonly runner: HandlerRunner;
   readonly limiters: Limiters;
   readonly blocks: BlockWatch | null;
@@ -56,6 +60,8 @@ export interface SinkOptions extends StartGateOptions {
   readonly letters: DeadLetters;
   readonly replies: Replies;
   readonly peers: RequestPeers;
+  /** What a commit with kept values waits for. */
+  readonly topicsOpening?: () => Promise<unknown> | null;
   readonly hasStreamReader: (key: string) => boolean;
   readonly areTasksPaused: () => boolean;
   readonly timeline: TimelineWriter;
@@ -114,6 +120,8 @@ export class SinkParts {
   readonly emissions: Emissions;
   readonly cancels: Cancels;
   readonly entries: KeyEntries;
+  /** It is null without `keep`. */
+  readonly kept: KeptRecords | null;
   readonly gate: StartGate;
   readonly disk: DiskHold;
   /** Returns this sink's share of a named limiter. The default is the handler's limiter, if it has one. */
@@ -155,6 +163,7 @@ export class SinkParts {
     this.requests = tasks && new TaskRequests({ ...common, tasks, replies: this.replies });
     this.runs = tasks && view?.runs ? new RunEngine({ ...common, kind: view.runs, tasks, ends, nextChange }) : null;
     this.disk = new DiskHold({ ...common, tasks });
+    this.kept = options.keeps ? new KeptRecords(common) : null;
     this.committer = this.#newCommitter();
     this.cancels = new Cancels({ ...common, commits: this.committer });
     this.erasedUnread = new ErasedUnread({ ...common, commits: this.committer });
@@ -176,15 +185,20 @@ export class SinkParts {
       this.duplicates,
       this.replies,
       timeline,
+      ...(this.kept === null ? [] : [this.kept]),
       this.emissions,
     ];
     const { otherPools } = this.options.peers;
+    const lookUp = async (group: readonly Commit[]): Promise<void> => {
+      await this.options.topicsOpening?.();
+      if (otherPools !== null) await lookUpTopics(group, otherPools, this.options.view?.runs);
+    };
     return new Committer({
       ...this.options,
       retry: this.options.handler.retry,
       room: this.disk.room,
       parts,
-      lookUpTopics: otherPools && ((group) => lookUpTopics(group, otherPools, this.options.view?.runs)),
+      lookUpTopics: otherPools === null && this.kept === null ? null : lookUp,
       address: (commit) => this.requests?.address(commit),
       holds: (commit) => this.tasks?.eager.holds(commit) === true,
       listener: () => this.executor,

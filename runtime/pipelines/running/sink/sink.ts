@@ -207,6 +207,7 @@ export class Sink implements IntakeReader {
     if (this.#options.view !== undefined) this.keys.follow();
     this.intake.store.reveal = (key) => (this.isRunning ? this.tasks?.reveal(key) : undefined);
     this.growth?.start();
+    this.parts.kept?.start();
     // A pause may have come during the reload that has created this sink.
     this.tasks?.followPause();
     if (runner.tick !== undefined) void this.#loop.keepTicking();

@@ -1,0 +1,127 @@
+/**
+ * What one batch gives to `keep`. Of each key's values it holds only the one that can win, whatever the store has, and encodes that
+ * at the end. So the stored result is the same as if each value had had its own commit.
+ */
+
+import type { KeptChange, KeptChanges } from '../results/kept-changes.ts';
+import { EXPIRY_RANK, type KeptValue, keptText, storedKeyOf } from '../state/kept-values.ts';
+import { KEY_RECORD_MAX } from '../state/key-record.ts';
+import { checkKeyLength } from '../state/state-pages.ts';
+
+/** The longest JSON of a number, and of a character. */
+const CHARS_MAX = { number: 25, escaped: 6 };
+/** Room for the rest of a key record. */
+const RECORD_CHARS = 100;
+
+/** A value, and where it has come from. */
+export interface KeptOutput {
+  readonly kept: KeptValue;
+  readonly partition: number;
+  /** Of the input event; -1 for a tick. */
+  readonly offset: number;
+}
+
+interface Held extends KeptOutput {
+  readonly chars: number;
+  /** Undefined until it is needed. */
+  readonly text: string | null | undefined;
+}
+
+export class KeptBatch {
+  /** About how many records it leads to. */
+  records = 0;
+  /** At least the length of its values' JSON. After `encode`, it is that length. */
+  chars = 0;
+  readonly failed: (KeptOutput & { readonly error: unknown })[] = [];
+  /** By stored key, the oldest first. */
+  readonly #held = new Map<string, Held[]>();
+  readonly #holdsAll: boolean;
+
+  /** @param holds  `all` for the timeline, which shows each value */
+  constructor(holds: 'winners' | 'all') {
+    this.#holdsAll = holds === 'all';
+  }
+
+  /** @returns false if it has failed */
+  add(output: KeptOutput): boolean {
+    const { table, key, rankMs } = output.kept;
+    const storedKey = storedKeyOf(table, key);
+    const held = this.#held.get(storedKey) ?? [];
+    const last = this.#holdsAll ? undefined : held.at(-1)?.kept;
+    if (last !== undefined && last.rankMs !== EXPIRY_RANK && rankMs < last.rankMs) return true;
+    const next = this.#checked(output);
+    if (next === null) return false;
+    while (!this.#holdsAll && isReplaced(held.at(-1)?.kept, output.kept)) this.#count(held.pop(), -1);
+    if (held.push(next) === 1) this.#held.set(storedKey, held);
+    this.#count(next, 1);
+    return true;
+  }
+
+  /**
+   * Call it once, before any step runs again.
+   * @param check  throws if the store has no room for this record
+   */
+  encode(check: (storedKey: string, text: string | null) => void, topic: string): KeptChanges {
+    const encoded = new Map<string, { from: number; changes: KeptChange[] }>();
+    for (const [storedKey, held] of this.#held) {
+      const changes: KeptChange[] = [];
+      for (const one of held) {
+        try {
+          const text = one.text === undefined ? keptText(one.kept) : one.text;
+          check(storedKey, text);
+          this.chars += (text?.length ?? 0) - one.chars;
+          const event = this.#holdsAll ? causeOf(one.kept, topic) : undefined;
+          const { rankMs } = one.kept;
+          changes.push(rankMs === EXPIRY_RANK ? { type: 'expiry', event } : { type: 'value', text, rankMs, event });
+        } catch (error) {
+          this.failed.push({ ...one, error });
+        }
+      }
+      encoded.set(storedKey, { from: held[0]?.partition ?? 0, changes });
+    }
+    return encoded;
+  }
+
+  /** A value that may be too large is encoded at once, so that it cannot replace one that fits. */
+  #checked(output: KeptOutput): Held | null {
+    const { kept, partition, offset } = output;
+    try {
+      if (kept.rankMs !== EXPIRY_RANK) checkKeyLength(kept.key);
+      const most = RECORD_CHARS + charsMaxOf(kept.value);
+      const text = most > KEY_RECORD_MAX ? keptText(kept) : undefined;
+      return { kept, partition, offset, chars: text?.length ?? most, text };
+    } catch (error) {
+      this.records += 1;
+      this.chars += KEY_RECORD_MAX;
+      this.failed.push({ ...output, error });
+      return null;
+    }
+  }
+
+  #count(held: Held | undefined, sign: 1 | -1): void {
+    this.records += sign * (1 + Number(held?.kept.value === null) + Number(this.#holdsAll));
+    this.chars += sign * (held?.chars ?? 0);
+  }
+}
+
+/** A deletion leaves a mark, which only another deletion replaces. An expiry clears the way for older values, so it has to stay. */
+function isReplaced(earlier: KeptValue | undefined, next: KeptValue): boolean {
+  if (earlier === undefined || next.rankMs < earlier.rankMs) return false;
+  if (earlier.value !== null) return true;
+  return next.value === null && (earlier.rankMs === EXPIRY_RANK) === (next.rankMs === EXPIRY_RANK);
+}
+
+function causeOf(kept: KeptValue, topic: string): KeptChange['event'] {
+  const { id, type } = kept.toEvent();
+  return { topic, id, type };
+}
+
+/** For plain JSON. */
+function charsMaxOf(value: unknown): number {
+  if (typeof value === 'string') return 2 + CHARS_MAX.escaped * value.length;
+  if (typeof value !== 'object' || value === null) return CHARS_MAX.number;
+  let chars = 2;
+  if (Array.isArray(value)) for (const item of value) chars += 1 + charsMaxOf(item);
+  else for (const name in value) chars += 2 + charsMaxOf(name) + charsMaxOf(Reflect.get(value, name));
+  return chars;
+}

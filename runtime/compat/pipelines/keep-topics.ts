@@ -1,0 +1,126 @@
+/**
+ * Up to release 0.1.2, each value of a definition's `keep` passed the topic `<name>.handler`. That topic is now a copy, which is written
+ * only if a pipeline, a stored group or a subscriber reads it. A znode tells later starts and other processes of such a reader.
+ */
+
+import { keepTopicsOf } from '../../../core/compat/keep-names.ts';
+import type { Operator, OperatorOutput } from '../../../core/hooks/operator.ts';
+import type { WatchZnode } from '../../../core/hooks/tree-access.ts';
+import type { Seams } from '../../events/shared/seams.ts';
+import { jsonIn, updateJson, type Znodes } from '../../events/shared/znodes.ts';
+import { retry } from '../../kit/retry.ts';
+import type { CheckedConfig, CheckedPipeline, CheckedTopic } from '../../pipelines/base/config/check-pipelines.ts';
+import { HandlerWatches } from '../../pipelines/base/handler/watches.ts';
+import type { Topics } from '../../pipelines/base/topics/topics.ts';
+import { keepTopicOf } from './keep-topic-settings.ts';
+
+interface Services {
+  readonly pipelines: () => readonly CheckedPipeline[];
+  readonly topics: Topics;
+  readonly znodes: Znodes;
+  readonly watch: WatchZnode | null;
+  readonly sharing: object | null;
+  readonly seams: Seams;
+  readonly closing: AbortSignal;
+}
+
+type OpenTopic = (topic: CheckedTopic) => Promise<unknown>;
+
+export class KeepTopics {
+  /** Those that something reads. */
+  readonly names = new Set<string>();
+  /** Commits wait for it, so that a new subscriber misses nothing. Never rejects. */
+  opening: Promise<unknown> | null = null;
+  readonly #demanded = new Set<string>();
+  readonly #known = new Set<string>();
+  readonly #services: () => Services;
+  readonly #open: OpenTopic;
+
+  constructor(services: () => Services, open: OpenTopic) {
+    this.#services = services;
+    this.#open = open;
+  }
+
+  /** Call it once the configuration's topics are open. */
+  async findReaders({ pipelines, topics }: CheckedConfig): Promise<void> {
+    for (const pipeline of pipelines) {
+      const [name] = keepTopicsOf([pipeline.config]);
+      if (name === undefined || this.#known.has(name)) continue;
+      this.#known.add(name);
+      await this.#followMark(name, pipeline);
+    }
+    for (const name of keepTopicsOf(pipelines.map(({ config }) => config)))
+      if (topics.some((one) => one.name === name)) this.names.add(name);
+  }
+
+  /** For a subscriber or a consumer. @returns null unless it has to wait for the topic */
+  demand(name: string): Promise<unknown> | null {
+    const pipeline = this.#services()
+      .pipelines()
+      .find(({ config }) => keepTopicsOf([config]).includes(name));
+    if (pipeline === undefined) return null;
+    if (this.#demanded.has(name)) return this.opening;
+    this.#demanded.add(name);
+    this.names.add(name);
+    const { znodes, seams: time, closing: signal } = this.#services();
+    const marking = updateJson({ znodes, path: readMarkPath(name), time, signal }, () => true);
+    const opening = Promise.all([this.#open(keepTopicOf(name, pipeline)), marking]);
+    const all = Promise.all([
+      this.opening,
+      opening.catch(() => this.names.delete(name) && this.#demanded.delete(name)),
+    ]).finally(() => {
+      if (this.opening === all) this.opening = null;
+    });
+    this.opening = all;
+    return opening;
+  }
+
+  /** Sends the operator's kept values to the topic too, while something reads that. */
+  copying({ config }: CheckedPipeline, operator: Operator): Operator {
+    const [topic] = keepTopicsOf([config]);
+    if (topic === undefined) return operator;
+    const copied = (outputs: Iterable<OperatorOutput>) =>
+      this.names.has(topic) ? Array.from(outputs, (one) => copyFor(topic, one)) : outputs;
+    return {
+      ...operator,
+      apply: (event, scope) => copied(operator.apply(event, scope)),
+      tick: (scope) => copied(operator.tick?.(scope) ?? []),
+    };
+  }
+
+  async #followMark(name: string, pipeline: CheckedPipeline): Promise<void> {
+    const { znodes, watch, sharing, seams, closing } = this.#services();
+    const isMarked = (data: Uint8Array | undefined): boolean => jsonIn(data ?? null) === true;
+    const read = () => retry(() => znodes.read(readMarkPath(name)), { time: seams, signal: closing });
+    if (isMarked((await read())?.data)) {
+      await this.#open(keepTopicOf(name, pipeline));
+      this.names.add(name);
+      // It may wait for a broker. If it fails, the next start asks again.
+      this.#unmarkUnlessRead(name).catch(() => {});
+    } else if (sharing !== null && watch !== null) {
+      const watches = new HandlerWatches(watch, seams);
+      const onChange = async () => isMarked((await read())?.data) && (await this.demand(name));
+      watches.watch(readMarkPath(name)).subscribe(({ type }) => type === 'present' && onChange().catch(() => {})); // closed
+      closing.addEventListener('abort', () => watches.close(), { once: true });
+    }
+  }
+
+  /** This process continues to write, because a subscriber may have come meanwhile. */
+  async #unmarkUnlessRead(name: string): Promise<void> {
+    const { topics, znodes, seams: time, closing: signal } = this.#services();
+    const groups = (await topics.named(name).propagator.rewind?.groups(signal)) ?? [];
+    if (groups.every((group) => group === name) && !this.#demanded.has(name))
+      await updateJson({ znodes, path: readMarkPath(name), time, signal }, () => false);
+  }
+}
+
+function copyFor(topic: string, output: OperatorOutput): OperatorOutput {
+  if (output.kept?.table !== '') return output;
+  const { streamresume: _, ...event } = output.kept.toEvent();
+  return { ...output, topic, event: event as OperatorOutput['event'] };
+}
+
+/** It holds `true` while the topic may have a stored group. */
+export function readMarkPath(topic: string): string {
+  return `/threadkeeper/pipelines/${topic.slice(0, topic.lastIndexOf('.'))}/keep-topic`;
+}

@@ -1,0 +1,249 @@
+/** `keep` writes in the commit of its steps, and each key has one home (E545). */
+
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { definePipeline, type PipelineDefinition } from '../../../plugins/streams/index.ts';
+import { type App, type AppConfiguration, defineApp } from '../../../runtime/app/index.ts';
+import { type TestTopology, testTopology } from '../../../runtime/app/testing.ts';
+import { eventually } from '../../support/eventually.ts';
+import { findFreePorts } from '../../support/free-ports.ts';
+import { start } from '../../support/start-runtime.ts';
+import { assert, suite } from '../../support/suite.ts';
+import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
+import { add, at, numbers, topicOf } from './support.ts';
+
+const t = suite('scenario/streams/keep', { timeoutMs: 120_000 });
+const directory = makeTemporaryDirectory('keep');
+const opened: { stop(): Promise<unknown> }[] = [];
+const lines: string[] = [];
+let folders = 0;
+
+const texts = topicOf<string | null>('texts');
+const totals = definePipeline('totals', (from) => from(numbers).scan(add, 0).keep());
+const latest = definePipeline('latest', (from) => from(texts).to('copies').keep());
+const TOO_LARGE = 'x'.repeat(300_000);
+
+async function inKit(options: Parameters<typeof testTopology>[0]): Promise<TestTopology> {
+  const topology = await testTopology(options);
+  opened.push({ stop: () => topology.close() });
+  return topology;
+}
+
+async function open(definition: PipelineDefinition, config: AppConfiguration = {}, folder = ++folders): Promise<App> {
+  const cwd = join(directory.path, String(folder));
+  mkdirSync(cwd, { recursive: true });
+  const app = defineApp({ handlers: [definition], cwd, config, log: (_, text) => void lines.push(text) });
+  opened.push(app);
+  await app.start();
+  return app;
+}
+
+async function statesIn(app: Pick<App, 'states'>, name: string): Promise<Record<string, unknown>> {
+  const states: Record<string, unknown> = {};
+  for await (const { key, state } of app.states(name)) states[key] = state;
+  return states;
+}
+
+t.after.each(async () => {
+  for (const one of opened.splice(0).reverse()) await one.stop();
+  lines.length = 0;
+});
+t.after(() => directory.remove());
+
+t('on log, a backlog of one key is one record, without a transaction and without another topic', async () => {
+  const app = await open(totals);
+  await app.publish(numbers, at(0, 'a', 0));
+  await app.catchUp('totals');
+  await app.pause('totals');
+  await app.publish(
+    numbers,
+    Array.from({ length: 20 }, (_, second) => at(second, 'a', 1)),
+  );
+  const seen: unknown[] = [];
+  app.stateOf$(totals, 'a').subscribe((total) => seen.push(total));
+  const transactions = async () => (await (await app.client()).exists('/threadkeeper/pipelines/totals'))?.version;
+  const before = await transactions();
+  await app.resume('totals');
+  await eventually(() => seen.includes(20));
+  assert.equal([seen, await transactions()], [[0, 20], before]);
+  const { topics } = (await app.status()).pipelines;
+  assert.equal(topics.map(({ name }) => name).sort(), ['numbers', 'totals.state']);
+});
+
+for (const propagator of ['log', 'memory']) {
+  t(`on ${propagator}, a value that is too large fails alone, and its redrive continues at keep`, async () => {
+    const topology = await inKit({ handlers: [latest], propagator });
+    await topology.publish(texts, [at(1, 'a', 'small'), at(2, 'a', TOO_LARGE), at(3, 'b', 'other')]);
+    assert.equal(await statesIn(topology, 'latest'), { a: 'small', b: 'other' });
+    const [letter, second] = topology.deadLetters('latest');
+    assert.match(letter?.cause.message ?? '', /its value cannot be kept: .* more than 262144/);
+    assert.equal([second, topology.deadLetters('latest.handler')], [undefined, [letter]]);
+    const edited = { ...(letter?.event as { type: string }), data: 'shorter' };
+    await topology.redrive('latest', { edited, limit: 1 });
+    assert.equal([await topology.stateOf(latest, 'a'), topology.events('copies').length], ['shorter', 3]);
+  });
+}
+
+t('a full store in memory refuses new values and setState, and the outputs continue', async () => {
+  const topology = await inKit({ handlers: [latest], pipelines: [{ name: 'latest', handling: { stateMiB: 1 } }] });
+  const large = 'x'.repeat(250_000);
+  for (const key of 'abcde') await topology.publish(texts, at(1, key, large));
+  assert.equal([Object.keys(await statesIn(topology, 'latest')), topology.events('copies').length], [[...'abcd'], 5]);
+  assert.match(topology.deadLetters('latest')[0]?.cause.message ?? '', /have reached stateMiB/);
+  await assert.rejects(topology.setState('latest', 'f', { state: large }), /have reached stateMiB/);
+});
+
+t('setState works in a pause, checks ifState, and yields to any later value', async () => {
+  const topology = await inKit({ handlers: [latest], propagator: 'log' });
+  await topology.publish(texts, at(9, 'a', 'nine'));
+  await topology.pause('latest');
+  await assert.rejects(
+    topology.setState('latest', 'a', { state: 'set' }, { ifState: 'eight' }),
+    /differs from ifState/,
+  );
+  await topology.setState('latest', 'a', { state: 'set' }, { ifState: 'nine' });
+  await topology.setState('latest', 'b', { state: { rankMs: Date.UTC(2100), value: 'imported' } }, { raw: true });
+  assert.equal(await statesIn(topology, 'latest'), { a: 'set', b: 'imported' });
+  await assert.rejects(topology.setState('latest', 'a', { labels: { a: 'b' } }), /no labels/);
+  await topology.resume('latest');
+  await topology.publish(texts, [at(1, 'a', 'one'), at(1, 'b', 'one')]);
+  assert.equal(await statesIn(topology, 'latest'), { a: 'one', b: 'imported' });
+});
+
+t('the timeline has each value under its kept key, and a request resolves once its value is kept', async () => {
+  const byParity = definePipeline('parity', (from) =>
+    from(numbers)
+      .filter((value) => value > 0)
+      .keyBy((value) => (value % 2 ? 'odd' : 'even'))
+      .keep(),
+  );
+  const topology = await inKit({ handlers: [byParity], propagator: 'log', timeline: { keepMs: 60_000 } });
+  await topology.publish(numbers, [at(1, 'a', 1), at(3, 'a', 3), at(2, 'a', 7)]);
+  await topology.setState('parity', 'odd', { state: 9 });
+  const entries = await topology.timeline('odd', { pipeline: 'parity' });
+  assert.equal(
+    entries.map(({ outcome, state }) => [outcome, (state as { value: number } | undefined)?.value]),
+    [
+      ['handled', 1],
+      ['handled', 3],
+      ['handled', undefined],
+      ['set', 9],
+    ],
+  );
+  await topology.request(numbers, at(4, 'a', 4));
+  assert.is(await topology.stateOf(byParity, 'even'), 4);
+  await assert.rejects(topology.request(numbers, at(5, 'a', -1)), /the operators dropped it/);
+});
+
+t("a handler's settings stay accepted, and none of them holds up the steps", async () => {
+  const handling = { onPoison: 'stop', threads: 2, concurrency: 5, limits: { perSecond: 1, burst: 1 } };
+  const topology = await inKit({ handlers: [totals], pipelines: [{ name: 'totals', handling }] });
+  await topology.publish('numbers', [at(1, 'a', 1), at(2, 'a', 'two'), at(3, 'a', 3), at(4, 'b', 4)]);
+  assert.equal([await statesIn(topology, 'totals'), topology.deadLetters().length], [{ a: 4, b: 4 }, 1]);
+  const mistyped = { handlers: [totals], pipelines: [{ name: 'totals', handling: { onPoisn: 'skip' } }] };
+  await assert.rejects(testTopology(mistyped as never), /onPoisn/);
+});
+
+t('calls take the name of the handler that keep once was, and its pause stops nothing', async () => {
+  const app = await open(latest);
+  await app.pause('latest.handler');
+  await app.publish(texts, [at(1, 'a', 'one'), at(1, 'b', 'two')]);
+  await app.publish('texts', { ...at(1, 'c', 'bad'), time: undefined, streamresume: 'latest/gone' } as never);
+  await app.catchUp('latest.handler');
+  await app.setState('latest.handler', 'b', { state: 'set' });
+  assert.equal(await statesIn(app, 'latest.handler'), { a: 'one', b: 'set' });
+  const { state, partOf, keys, handled } = await app.statusOf('latest.handler');
+  assert.equal({ state, partOf, keys, handled }, { state: 'paused', partOf: 'latest', keys: 2, handled: 2 });
+  assert.match(lines.join('\n'), /latest\.handler: the pause stops nothing/);
+  await app.resume('latest.handler');
+  assert.is((await app.statusOf('latest.handler')).state, 'running');
+  assert.equal([(await app.deadLetters('latest')).length, await app.deadLetters('latest.handler')], [1, []]);
+  assert.is(await app.redrive('latest.handler'), 0);
+  assert.is(await app.cancel('latest.handler', { key: 'a' }), 0);
+  await app.erase('a', { pipelines: ['latest.handler'] });
+  await app.reprocess('latest.handler');
+  await app.catchUp('latest');
+  assert.equal(await statesIn(app, 'latest'), { b: 'two' });
+});
+
+t('the topic of that handler gets each value once a subscriber, a stored group or a merge reads it', async () => {
+  const topology = await inKit({ handlers: [totals] });
+  const seen: unknown[] = [];
+  await topology.publish(numbers, at(1, 'a', 1));
+  assert.not.ok(topology.status().topics.some(({ name }) => name === 'totals.handler'));
+  await topology.close();
+
+  const folder = ++folders;
+  let app = await open(totals, {}, folder);
+  const subscription = app.events('totals.handler').subscribe(({ data }) => seen.push(data));
+  const consume = () => app.consume('totals.handler', { group: 'g' }, ({ data }) => void seen.push(`g${data}`));
+  consume().subscribe();
+  await app.publish(numbers, [at(1, 'a', 1), at(2, 'a', 2)]);
+  await eventually(() => seen.length === 4);
+  assert.equal(seen.splice(0).sort(), [1, 3, 'g1', 'g3']);
+  subscription.unsubscribe();
+  await app.stop();
+  app = await open(totals, {}, folder);
+  await app.publish(numbers, at(3, 'a', 3));
+  await app.catchUp('totals');
+  consume().subscribe();
+  await eventually(() => seen.includes('g6'));
+
+  const generator = { use: 'merge', options: { inputs: [{ topic: 'totals.handler' }, { topic: 'numbers' }] } };
+  const merging = await inKit({
+    handlers: [totals],
+    propagator: 'log',
+    pipelines: [{ name: 'both', topic: 'both', generator }],
+  });
+  await merging.publish(numbers, [at(1, 'a', 1), at(2, 'a', 2)]);
+  assert.equal(
+    merging.events('totals.handler').map(({ event }) => event.data),
+    [1, 3],
+  );
+});
+
+t('on Kafka, values of one key from several processes meet at its home, also after a growth', async () => {
+  const [kafkaPort = 0] = await findFreePorts(1);
+  const ensemble = { inMemory: true, clientPort: 0, replicas: 1, kafkaPort };
+  const server = await start({ config: { ensemble }, log() {} });
+  opened.push({ stop: () => server.close() });
+  const config = {
+    ensemble: { connect: server.connectString },
+    propagator: { use: 'kafka', options: { brokers: `127.0.0.1:${kafkaPort}`, partitions: 4 } },
+  };
+  const lastDigit = definePipeline('digits', (from) =>
+    from(numbers)
+      .keyBy((value) => Math.abs(value) % 10)
+      .map((value) => (value < 0 ? null : value))
+      .keep(),
+  );
+  const both = [await open(lastDigit, config), await open(lastDigit, config)] as const;
+  const ownOf = async (app: App) => (await app.status()).pipelines.pipelines[0]?.partitions?.own;
+  await eventually(async () => (await ownOf(both[0])) === 2 && (await ownOf(both[1])) === 2, { withinMs: 60_000 });
+  const expect = async (states: Record<string, unknown>): Promise<void> => {
+    await both[0].catchUp('digits');
+    for (const app of both) assert.equal(await statesIn(app, 'digits'), states);
+  };
+  // The newest first, so that only the ranks can give the result.
+  const values = (from: number) =>
+    Array.from({ length: 100 }, (_, n) => from + 99 - n).map((value) => at(value, `sender ${value % 7}`, value));
+  const lastOf = (from: number) => Object.fromEntries(Array.from({ length: 10 }, (_, n) => [n, from + 90 + n]));
+  await both[1].publish(numbers, values(0));
+  await expect(lastOf(0));
+
+  for (const [at, app] of both.entries())
+    for (const key of '0123') await app.setState('digits', key, { state: at }, { ifState: at ? 0 : 90 + Number(key) });
+  await assert.rejects(both[0].setState('digits', '0', { state: 5 }, { ifState: 0 }), /differs from ifState/);
+  await both[0].publish(numbers, [at(100, 'x', -4), at(99, 'y', 14), at(99, 'z', 24)]);
+  await both[0].catchUp('digits');
+  await both[1].erase('5');
+  const { 4: _, 5: __, ...others } = lastOf(0);
+  await expect({ ...others, 0: 1, 1: 1, 2: 1, 3: 1 });
+
+  await (await server.eventLog()).growTopic('numbers', 6);
+  await both[1].publish(numbers, values(200));
+  await expect(lastOf(200));
+  assert.not.match(lines.join('\n'), /two states|has moved from partition/);
+});
+
+t.run();
