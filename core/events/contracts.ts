@@ -46,6 +46,17 @@ export interface Delivery {
   readonly outputIndex?: number | undefined;
   /** Set if an `eager` task may already have run for this event, although its result was not committed: after a crash, for instance. */
   readonly isUncertain?: true | undefined;
+  /** @internal Set if a definition has put its inputs in order. `partition` and `offset` are then its place in that order. */
+  readonly origin?: Origin | undefined;
+}
+
+/** @internal Where an event is in its own topic. */
+export interface Origin {
+  readonly topicId: string;
+  readonly partition: number;
+  readonly offset: number;
+  /** When it was first stored, if a reprocess reads it again. */
+  readonly storedMs?: number | undefined;
 }
 
 /** A znode change that a handler returns. Missing parents are created. */

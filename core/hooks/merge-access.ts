@@ -10,7 +10,9 @@ export interface MergedInput {
   readonly isTable?: boolean;
   /** Gives an event the time by which it is sorted, or returns null if its reader will fail on it. Absent: it has that time already. */
   readonly retime?: ((event: CloudEvent) => CloudEvent | null) | undefined;
-  /** For an input without `retime`, whose reader may fail on an event. */
+  /** Like `retime`, but the event keeps its own time. */
+  readonly timeOf?: ((event: CloudEvent) => string | null) | undefined;
+  /** For an input with neither, whose reader may fail on an event. */
   readonly isReadable?: ((event: CloudEvent) => boolean) | undefined;
   /** @param storedMs  when it was first stored, if a reprocess merges it again */
   readonly convert: (event: CloudEvent, storedMs?: number) => CloudEvent;

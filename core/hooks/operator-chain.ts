@@ -101,6 +101,8 @@ export class OperatorChain {
   /** For the next calls. */
   checkResult: CheckResult | undefined;
   isTimeUp: OperatorScope['isTimeUp'];
+  /** That of the next call's event. */
+  topic: string | undefined;
   readonly movers = new TimeMovers();
   readonly lentRows = new LentRows();
   readonly #setsAside: boolean;
@@ -322,8 +324,8 @@ export class OperatorChain {
     const { tables, partition } = state;
     const own = isStateless === true ? NO_STATE : tables[at];
     if (own === undefined) throw new RangeError(`partition ${partition} has no state for operator ${at + 1}`);
-    const { checkResult, isTimeUp } = this;
-    return { state: own, partition, nowMs, tickAgain: this.#tickAgain, checkResult, isTimeUp };
+    const { topic, checkResult, isTimeUp } = this;
+    return { state: own, partition, nowMs, tickAgain: this.#tickAgain, topic, checkResult, isTimeUp };
   }
 
   #wholeEvent({ event }: OperatorOutput, cause: CloudEvent | null): CloudEvent {

@@ -117,6 +117,8 @@ export interface OperatorScope {
   readonly partition: number;
   /** Processing time, in milliseconds since 1970. For event time, use the event's `time`. */
   readonly nowMs: number;
+  /** @internal The topic of the event. */
+  readonly topic?: string | undefined;
   /** @internal Asks for a tick right after this call is committed, because more is due. */
   tickAgain?(): void;
   /** @internal For an operator that sets its own bad results aside. */

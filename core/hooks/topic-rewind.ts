@@ -1,7 +1,7 @@
 /** The internal interface between a reprocess and a propagator. */
 
+import type { Delivery } from '../events/contracts.ts';
 import { carriedBy } from '../events/envelope/carried-record.ts';
-import type { CloudEvent } from '../events/envelope/envelope.ts';
 import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { TopicPlace } from './topic-access.ts';
 
@@ -37,9 +37,10 @@ export interface TopicRewind {
 
 /** Null if it is unknown. A `merge` stores its events again in each round, and notes the first time in them. */
 export function firstStoredMs(
-  stored: StoredEvent & { readonly event: CloudEvent },
+  stored: StoredEvent & Pick<Delivery, 'event' | 'origin'>,
   rewind: TopicRewind | undefined,
 ): number | null {
+  if (stored.origin !== undefined) return stored.origin.storedMs ?? null;
   const { firststored, reprocessround } = stored.event;
   const notedMs =
     reprocessround !== undefined && typeof firststored === 'string' ? Date.parse(firststored) : Number.NaN;

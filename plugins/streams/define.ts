@@ -2,9 +2,9 @@
 
 import { messageOf, type StepFlow } from 'threadkeeper/plugin';
 import { STEPS_OPERATOR, STEPS_OPTIONS } from '../../core/events/plan/outline.ts';
-import { mergeRecipe } from './around.ts';
 import { callsOf } from './builder.ts';
 import { describeSteps, type Graph, graphOf, typesOf } from './graph.ts';
+import { inputsRecipe } from './inputs.ts';
 import { operatorOf } from './operator.ts';
 import type { From, KeptIn, Other, PipelineDefinition } from './types.ts';
 
@@ -49,7 +49,7 @@ export function definePipeline<Streams extends Built>(
         flow: () => flow,
         create: (_, context) => operatorOf(graph, context),
       }));
-      if (isMerged) hooks.generator.for(name).tap(() => mergeRecipe(graph));
+      if (isMerged) hooks.generator.for(name).tap(() => inputsRecipe(graph));
     },
   };
 }

@@ -30,16 +30,15 @@ export function letterOf({ item, timer }: Result, place: string): CloudEvent {
   });
 }
 
-/** @param others  more attributes to leave out */
-export function resultIn(letter: CloudEvent, others: readonly string[]): Result {
+export function resultIn(letter: CloudEvent): Result {
   const { [TIMER_MARK]: timer, [DATES_MARK]: dates = '[]' } = letter;
   const value = valueIn({ value: structuredClone(letter.data ?? null), dates: JSON.parse(String(dates)) });
-  const item = markedItem(letter, value, others);
+  const item = markedItem(letter, value);
   return { type: 'result', item, ...(typeof timer === 'string' && { timer }) };
 }
 
 /** Release 0.1.2 has stored waiting values in this form too. */
-export function markedItem(event: CloudEvent, value: unknown, others: readonly string[] = []): Item {
-  const item = itemOf(withoutRecord(event, [...MARKS, ...others]), value);
+export function markedItem(event: CloudEvent, value: unknown): Item {
+  const item = itemOf(withoutRecord(event, MARKS), value);
   return { ...item, rankMs: Number(event[RANK_MARK] ?? item.timeMs) };
 }

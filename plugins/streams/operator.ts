@@ -13,6 +13,7 @@ import {
   type TickScope,
   warnOnce,
 } from 'threadkeeper/plugin';
+import { originalOf } from '../../core/compat/merged-copies.ts';
 import { ofStep } from '../../core/events/notices/remarks.ts';
 import type { StateTable } from '../../core/events/operators/state-table.ts';
 import { type InnerSteps, StepCounts } from '../../core/events/operators/step-counts.ts';
@@ -27,7 +28,6 @@ import { RESUME_MARK, resultIn } from './letters.ts';
 import { dueMsOf, inStep, Pass, type RunningStep, timesOf } from './pass.ts';
 import type { StepState } from './step.ts';
 import { StepStates } from './step-state.ts';
-import { INPUT_MARK, MERGE_MARKS } from './steps/from.ts';
 
 export function operatorOf(graph: Graph, context: StepContext): Operator {
   const steps = new Steps(graph, context);
@@ -77,7 +77,7 @@ class Steps implements InnerSteps {
     const pass = this.#begin(scope);
     const mark = event[RESUME_MARK];
     if (typeof mark === 'string') this.#resume(mark, event, pass);
-    else for (const source of this.#sourcesOf(event)) this.#read(source, event, scope, pass);
+    else this.#readAll(event, scope, pass);
     if (this.#clock !== null && pass.advance(this.#watermarkMs(scope.state)).hasMore) scope.tickAgain?.();
     return pass.outputs;
   }
@@ -148,14 +148,14 @@ class Steps implements InnerSteps {
     return this.#clock?.progress(table)?.finalMs ?? -Infinity;
   }
 
-  #sourcesOf(event: CloudEvent): readonly Source[] {
-    const { sources, isMerged } = this.#graph;
-    if (!isMerged) return sources;
-    const topic = event[INPUT_MARK];
-    const own = sources.filter(({ plan }) => plan.topic === topic);
-    if (own.length > 0) return own;
-    if (topic === undefined) throw new RangeError("it is not from one of the definition's topics: publish to those");
-    throw new RangeError(`it is from topic ${topic}, which the definition no longer reads`);
+  #readAll(given: CloudEvent, scope: OperatorScope, pass: Pass): void {
+    const { sources, isMerged, inputs } = this.#graph;
+    const copy = originalOf(given);
+    const topic = inputs.includes(scope.topic ?? '') ? scope.topic : (copy?.topic ?? scope.topic);
+    if (isMerged && !inputs.includes(topic ?? ''))
+      throw new RangeError(`it is from topic ${topic}, which the definition no longer reads`);
+    for (const source of sources)
+      if (!isMerged || source.plan.topic === topic) this.#read(source, copy?.event ?? given, scope, pass);
   }
 
   #read({ at, plan, isTable }: Source, stored: CloudEvent, { state, nowMs }: OperatorScope, pass: Pass): void {
@@ -182,7 +182,7 @@ class Steps implements InnerSteps {
     const running = this.#steps.find(({ node }) => node.name === name);
     if (running === undefined)
       throw new RangeError(`it is a result of step ${name}, which the definition no longer has: discard it`);
-    pass.release(running, resultIn(event, MERGE_MARKS));
+    pass.release(running, resultIn(event));
   }
 }
 

@@ -252,7 +252,7 @@ export class Pipelines {
     const { services } = this.#running;
     return {
       pipelines: this.#running.keepHandlers.withEntries(this.#running.all().map(({ name }) => this.statusOf(name))),
-      topics: services.topics.all().map(topicStatusOf),
+      topics: services.topics.all().flatMap((topic) => (topic.isStored ? topicStatusOf(topic) : [])),
       ...services.memory.status,
       ...noticesMember(services.notices.current()),
     };

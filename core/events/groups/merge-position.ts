@@ -5,12 +5,31 @@
  */
 
 import { propertiesOf } from '../../kit/properties.ts';
+import type { GroupPosition } from './offset-tracker.ts';
 
 export interface InputPosition {
   readonly topic: string;
   readonly topicId: string;
   /** The next offset of each partition. */
   readonly offsets: readonly number[];
+  /** What a definition has settled beyond those, such as delayed events. */
+  readonly ahead?: readonly (readonly [partition: number, first: number, next: number])[];
+}
+
+/** By partition. */
+export function placesOf({ offsets, ahead = [] }: InputPosition): readonly GroupPosition[] {
+  return offsets.map((offset, partition) => ({
+    offset,
+    ahead: ahead.flatMap(([of, first, next]) => (of === partition ? [[first, next] as const] : [])),
+  }));
+}
+
+export function withPlaces(
+  { topic, topicId }: Pick<InputPosition, 'topic' | 'topicId'>,
+  places: readonly GroupPosition[],
+): InputPosition {
+  const ahead = places.flatMap((place, partition) => place.ahead.map((range) => [partition, ...range] as const));
+  return { topic, topicId, offsets: places.map(({ offset }) => offset), ...(ahead.length > 0 && { ahead }) };
 }
 
 /** An output that the configuration does not show: a handler does not declare it, or runs in another pool. */

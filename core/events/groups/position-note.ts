@@ -12,6 +12,8 @@ import type { CloudEvent } from '../envelope/envelope.ts';
 import type { GroupPosition } from './offset-tracker.ts';
 
 const POSITION = 'threadkeeper.position';
+/** Stands for the topic's id in the note of a definition, which has the position in all its inputs. */
+const INPUTS = 'inputs';
 
 export interface PositionNote extends GroupPosition {
   readonly partition: number;
@@ -37,6 +39,19 @@ export function positionEvent(
     datacontenttype: 'text/plain',
     data: JSON.stringify([topic.id, version, seek, offset, ahead]),
   };
+}
+
+export function inputsNote(position: object): CloudEvent {
+  const data = JSON.stringify([INPUTS, position]);
+  const key = { id: INPUTS, partitionkey: `p/${INPUTS}` };
+  return { specversion: '1.0', source: '/positions', type: POSITION, ...key, datacontenttype: 'text/plain', data };
+}
+
+/** Null for any other event. */
+export function readInputsNote(event: CloudEvent): unknown {
+  if (!isPositionEvent(event) || typeof event.data !== 'string') return null;
+  const [id, position] = JSON.parse(event.data);
+  return id === INPUTS ? position : null;
 }
 
 export function isPositionEvent({ type }: CloudEvent): boolean {

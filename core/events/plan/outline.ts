@@ -1,8 +1,7 @@
 /**
  * What the configuration knows of a pipeline from `definePipeline`.
  *
- *     inputs ─▶ merge ─▶ <name>.merged ─▶ its steps, as one operator
- *               └─ only if `isMerged` ─┘
+ * Its steps are one operator. If it `isMerged`, its generator puts the inputs in order, and its topic `<name>.merged` stands for those.
  */
 
 import { fields, list, text } from '../../kit/fields.ts';

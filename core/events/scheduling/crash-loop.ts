@@ -63,7 +63,9 @@ export function crashesOf({ crashed }: StartRecord, event: PendingEvent): number
  * Stays the same through restarts, also if the event moves to the index. A timer's id contains its key, which no erase could remove from
  * a znode, so only a hash is recorded.
  */
-export function idOf({ delivery: { offset, event } }: PendingEvent): string {
+export function idOf({ delivery: { topic, offset, event, origin } }: PendingEvent): string {
+  // After a crash, the inputs of a definition may come in another order.
+  if (origin !== undefined) return `${topic}/${origin.partition}/${origin.offset}`;
   return offset >= 0 ? String(offset) : `#${ringHash(event.id)}`;
 }
 

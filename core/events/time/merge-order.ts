@@ -29,6 +29,10 @@ import { MergeQueue, nextQueue } from './merge-queue.ts';
 export interface StoredInput {
   readonly offset: number;
   readonly event: CloudEvent;
+  /** The time by which it is sorted, if that is not the event's. */
+  readonly sortTime?: string;
+  /** The timestamp of its record. */
+  readonly timeMs?: number | undefined;
   /** About the size of its record. */
   readonly bytes?: number | undefined;
   readonly schemaFault?: string | undefined;
@@ -64,7 +68,7 @@ export function withUnreadable(
 export function dueTimesOf(events: readonly StoredInput[], nowMs: number, aheadMs = 0): readonly number[] {
   let followingMs = Infinity;
   const backwards = events.toReversed().map((one) => {
-    const timeMs = eventTimeMs(one.event, Number.NaN);
+    const timeMs = one.sortTime === undefined ? eventTimeMs(one.event, Number.NaN) : Date.parse(one.sortTime);
     if (Number.isNaN(timeMs) || !canBeRead(one)) return -Infinity;
     if (timeMs <= (one.storedMs ?? nowMs) + aheadMs) followingMs = timeMs;
     return Math.min(timeMs, followingMs);

@@ -12,14 +12,8 @@ import {
 } from 'threadkeeper/plugin';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { isTopicDefinition, topicName } from '../../../core/hooks/topic-definition.ts';
-import { contextOf, type Item, itemOf, LAST_MS, withoutRecord, withTime } from '../item.ts';
+import { contextOf, type Item, itemOf, LAST_MS, withTime } from '../item.ts';
 import { passed, SPAN, type StepKind, type StepPlan, userFunction, validated } from '../step.ts';
-
-/** The attribute in which the merge notes an event's topic. */
-export const INPUT_MARK = 'streaminput';
-/** The attribute in which the merge notes the time that it has replaced. */
-export const TIME_MARK = 'streamtime';
-export const MERGE_MARKS = [INPUT_MARK, TIME_MARK];
 
 const shape = {
   outOfOrderMs: number({ ...SPAN, min: 0, otherwise: 0 }),
@@ -42,7 +36,7 @@ export const from = {
     const { time, ...options } = given;
     const timeFor = time === undefined ? null : userFunction(time, 'time');
     const read = (stored: CloudEvent, nowMs: number): Item => {
-      const item = itemOf(unmarked(stored, timeFor !== null), valueIn(topic, copyOf(stored.data)), nowMs);
+      const item = itemOf(stored, valueIn(topic, copyOf(stored.data)), nowMs);
       return timeFor === null ? item : withTime(item, timeMsOf(timeFor(item.value, contextOf(item))));
     };
     return {
@@ -55,14 +49,6 @@ export const from = {
     };
   },
 } satisfies StepKind;
-
-/** The event as it was before the merge. */
-function unmarked(stored: CloudEvent, hasOwnTime: boolean): CloudEvent {
-  if (!(INPUT_MARK in stored || TIME_MARK in stored)) return stored;
-  const [event, time] = [withoutRecord(stored, MERGE_MARKS), stored[TIME_MARK]];
-  if (hasOwnTime && typeof time === 'string') event.time = time;
-  return event;
-}
 
 /** An event without data, such as a tombstone, has the value null. */
 function valueIn(topic: TopicRef, data: unknown): unknown {

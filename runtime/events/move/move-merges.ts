@@ -33,9 +33,18 @@ export async function moveMerges(znodes: EventZnodes, { sourceId, targetId, tran
     const found = positionIn(sourceId, merged, movedInputsIn(await readJson(znodes, path)));
     if (found === null) continue;
     const { stored, position } = found;
-    const copy = { topic: stored.topic, topicId: targetId, offsets: await translate(position.offsets) };
+    const copy = { topic: stored.topic, topicId: targetId, ...(await translated(position, translate)) };
     await replace(znodes, path, stored.topic, [...new Set([copy, position, stored])]);
   }
+}
+
+async function translated({ offsets, ahead = [] }: InputPosition, translate: MovedTopic['translate']) {
+  const at = async (partition: number, offset: number) =>
+    (await translate(offsets.with(partition, offset)))[partition] ?? 0;
+  const ranges: [number, number, number][] = [];
+  for (const [partition, first, next] of ahead)
+    ranges.push([partition, await at(partition, first), await at(partition, next)]);
+  return { offsets: await translate(offsets), ...(ranges.length > 0 && { ahead: ranges }) };
 }
 
 async function replace(

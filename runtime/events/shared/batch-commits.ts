@@ -5,7 +5,7 @@ import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import type { SeeksBack } from '../../../core/events/groups/seeks-back.ts';
 import type { RemovedRange } from '../../../core/events/progress/removed-offsets.ts';
-import type { Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
+import type { PartitionOffsets, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
 
 export interface AppendingPropagator extends Propagator {
   /** Writes one batch, all or nothing. Resolves once it is durable. Returns null, and writes nothing, if that cannot be one batch. */
@@ -30,6 +30,8 @@ export interface NotingSubscription extends Subscription {
   seeksBackOf?(partition: number): SeeksBack | undefined;
   /** What the group has settled, also in another member's partition. Null if that is not known yet. */
   positionOf?(partition: number): Promise<GroupPosition | null>;
+  /** Like `offsetsOf`, for inputs that are read as one partition. Its end includes the events that have no offset there yet. */
+  leftoversOf?(): Promise<PartitionOffsets>;
   /** False only if no event that is still to be pulled has a `priority`. */
   mayHavePriority?(): boolean;
   /** From now on, exactly these partitions deliver nothing. */

@@ -3,6 +3,7 @@
  * events, leaves the stored pipelines as they are, and hands the directory to the first guest that has pipelines.
  */
 
+import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import type { ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
 import type { Log } from '../../../kit/logger.ts';
@@ -36,9 +37,12 @@ export async function standInConfig(loaded: LoadedConfig): Promise<Config> {
   const checked =
     (await checkTopics({ ...config, topics, pipelines }, loaded.directory)) ??
     (await checkTopics({ ...config, topics, pipelines: [] }, loaded.directory));
+  const unstored = config.pipelines.filter(isMergedDefinition).map(({ topic }) => topic);
   const kept = Object.entries(topics).flatMap(([name, topic]) => {
     const found = checked?.find((one) => one.name === name);
-    return found?.propagator.recipe.inMemory ? [] : [[name, { ...topic, defaults: found?.defaults }]];
+    return found?.propagator.recipe.inMemory || unstored.includes(name)
+      ? []
+      : [[name, { ...topic, defaults: found?.defaults }]];
   });
   return { ...config, topics: Object.fromEntries(kept), pipelines: [] };
 }

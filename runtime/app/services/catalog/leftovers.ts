@@ -14,9 +14,13 @@ import {
 } from '../../../../core/events/plan/catalog.ts';
 import { COUNTED_MAX, NOTHING_LEFT, StoreTally } from '../../../../core/events/plan/mismatches.ts';
 import { type OpenWork, OpenWorkTally } from '../../../../core/events/plan/open-work.ts';
+import { mergedTopicOf } from '../../../../core/events/plan/outline.ts';
 import { deadLetterIn } from '../../../../core/events/results/dead-letter.ts';
 import { deadLetterTopicOf, OWN_TOPICS_PATH, replyTopicOf } from '../../../../core/events/topics/names.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
+import { jsonIn } from '../../../events/shared/znodes.ts';
+import { checkpointPath } from '../../../pipelines/event-path/source/checkpoint.ts';
 import type { StoredTopic, StoredTopics } from './stored-topics.ts';
 
 /** @throws Error if the place cannot be read */
@@ -34,7 +38,14 @@ export async function countLeftovers(topics: StoredTopics, entry: CatalogEntry, 
   const letters = isInspectable(dead)
     ? await topics.use(dead, (topic) => countUnsettled(znodes, topic, `${storedName}.redrive`, isOwn))
     : null;
-  return { ...NOTHING_LEFT, ...events, ...store, deadLetters: letters?.count ?? 0 };
+  const ofInputs = place.topic === mergedTopicOf(storedName) && (await hasReadInputs(znodes, storedName));
+  return { ...NOTHING_LEFT, ...events, ...ofInputs, ...store, deadLetters: letters?.count ?? 0 };
+}
+
+/** A definition that puts its inputs in order has no group. It leaves no event behind, because those topics keep them. */
+async function hasReadInputs(znodes: EventZnodes, storedName: string) {
+  const { count } = propertiesOf(jsonIn((await znodes.read(checkpointPath(storedName)))?.data ?? null));
+  return typeof count === 'number' && { hasRead: count > 0, partitions: 1 };
 }
 
 export async function countStore(scan: AsyncIterable<readonly CloudEvent[]>): Promise<StoreTally['counts']> {

@@ -242,6 +242,12 @@ export class PipelineCatalog implements CatalogAccess {
     return new DefinitionConverter(running, { znodes: new EventZnodes(znodes, seams, draining), topics, onConverted });
   }
 
+  async storedCopy({ topic, storedName, propagator }: Config['pipelines'][number]) {
+    const { storedCopyOf } = await import('../../../compat/app/merged-copy.ts');
+    const topics = await this.#topics(this.#config, this.#closing.signal);
+    return storedCopyOf(topics, { topic, propagator: propagator.use }, storedName);
+  }
+
   absentTopicsOnKafka(): Promise<readonly string[]> {
     return absentTopicsOnKafka(this.#znodes, this.#ownPool);
   }

@@ -33,6 +33,8 @@ export interface StoredTopic {
   offsetsPath(group: string): string;
   /** Brings those znodes up to date. Absent if they always are. */
   saveOffsets?(group: string): Promise<void>;
+  /** On Kafka. It first finishes the transactions of dead processes. */
+  writtenEnds?: (() => Promise<ReadonlyMap<number, number>>) | undefined;
   scan(): AsyncIterable<readonly CloudEvent[]>;
   /** The committed events from these offsets to the present end. @param written  on Kafka: waits for open transactions below these */
   readFrom(offsets: readonly number[], written?: ReadonlyMap<number, number>): AsyncIterable<readonly Delivery[]>;
@@ -199,6 +201,7 @@ export class StoredTopics {
       return await act({
         partitions: end.offsets.length,
         offsetsPath,
+        writtenEnds: propagator.writtenEnds?.bind(propagator),
         scan: () => scan(signal),
         async *readFrom(offsets, written) {
           const ends = end.offsets.map((offset, partition) => Math.max(offset, written?.get(partition) ?? 0));

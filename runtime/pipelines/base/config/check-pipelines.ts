@@ -104,7 +104,7 @@ export interface CheckedTopic {
   /** Whether it has the state of operators. */
   readonly isChangeLog?: boolean;
   /** For a pipeline's own topic: the topic that the pipeline reads. */
-  readonly input?: string;
+  readonly input?: string | undefined;
   /** For a new topic in the event log, from the definitions of its handlers. */
   readonly defaults?: { readonly keepHandledMs: number } | undefined;
 }

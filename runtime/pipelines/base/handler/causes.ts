@@ -34,7 +34,8 @@ export function deriveId(...parts: readonly unknown[]): string {
 
 /** @param record  of the delivery's key, before the call */
 export function causeOf(delivery: Delivery, record: string | null): string {
-  const { topic, topicId, partition, offset, outputIndex = 0, key, event } = delivery;
+  const { topic, outputIndex = 0, key, event } = delivery;
+  const { topicId, partition, offset } = delivery.origin ?? delivery;
   const { source, id, time } = event;
   if (offset >= 0) {
     const emitId = emitIdOf(event, topic);

@@ -90,6 +90,7 @@ export function completeSubscription(given: NotingSubscription) {
     lag: () => given.lag?.() ?? null,
     lags: () => given.lags?.() ?? null,
     offsetsOf: (partition: number) => given.offsetsOf?.(partition) ?? missing('offsetsOf'),
+    leftoversOf: (partition: number) => given.leftoversOf?.() ?? given.offsetsOf?.(partition) ?? missing('offsetsOf'),
     async positionOf(partition: number): Promise<GroupPosition | null> {
       if (given.positionOf !== undefined) return await given.positionOf(partition);
       const offsets = await given.offsetsOf?.(partition);

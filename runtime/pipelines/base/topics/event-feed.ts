@@ -37,6 +37,10 @@ export class EventFeed {
     return this.#served + this.#buffer.size;
   }
 
+  get hasListeners(): boolean {
+    return this.#listeners.size > 0;
+  }
+
   /** @returns a function that removes the listener; idempotent */
   listen(listener: FeedListener): () => void {
     if (this.#closed) {

@@ -7,6 +7,7 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import type { MergePosition } from '../../../../core/events/groups/merge-position.ts';
 import { duplicateWarning } from '../../../../core/events/topics/dedupe-window.ts';
 import type { PluginHealth } from '../../../../core/hooks/plugin-hooks.ts';
 import type { OnDuplicates, Propagator, TransactionPart } from '../../../../core/hooks/steps.ts';
@@ -32,6 +33,8 @@ export class Topic {
   readonly propagator: CompletePropagator;
   /** The problem that its propagator has reported, if any. */
   readonly health: () => PluginHealth | null;
+  /** False if it only stands for the inputs of a definition. */
+  readonly isStored: boolean = true;
   readonly feed = new EventFeed();
   /** Null unless it is at a broker. The event log pauses its writers itself. */
   readonly writes: PausableWrites | null;
@@ -61,6 +64,16 @@ export class Topic {
     this.writes = propagator.external === undefined ? null : new PausableWrites();
     this.redrives = this.writes ?? new PausableWrites();
     this.#onPublished = onPublished;
+  }
+
+  /** Where its readers have their own topics, unless that is in this process. */
+  get broker(): CompletePropagator['external'] {
+    return this.propagator.external;
+  }
+
+  /** How far a definition has read the inputs that this topic stands for. Null unless it does so in this process. */
+  get inputPosition(): MergePosition | null {
+    return null;
   }
 
   get published(): number {

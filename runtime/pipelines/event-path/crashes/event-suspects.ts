@@ -462,7 +462,7 @@ export class EventSuspects {
     const { subscription, seams } = this.#options;
     const found = new Map<number, PartitionOffsets>();
     const ask = async (partition: number): Promise<void> => {
-      if (subscription.hasOffsets) found.set(partition, await subscription.offsetsOf(partition));
+      if (subscription.hasOffsets) found.set(partition, await subscription.leftoversOf(partition));
     };
     await within(OFFSETS_MS, Promise.allSettled(partitions.map(ask)), seams);
     return found;

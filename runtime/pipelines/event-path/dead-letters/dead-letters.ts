@@ -292,12 +292,14 @@ interface LetterFacts {
 }
 
 /** The dead letter of a delivery. Timers, redriven events, and what operators emit on time have no offset. */
-export function letterOf({ topic, partition, offset, event, replyId }: Delivery, facts: LetterFacts): DeadLetter {
+export function letterOf(delivery: Delivery, facts: LetterFacts): DeadLetter {
+  const { topic, event, replyId, origin } = delivery;
+  const { partition, offset } = origin ?? delivery;
   const { pipeline, attempts, failure, by, partitions, nowMs } = facts;
   const { message } = new PluginError(by.plugin, by.hook, failure.message);
   const cause = { ...by, message, ...(failure.stack === undefined ? {} : { stack: failure.stack }) };
   const key = keyOf(event);
-  const isChosen = key !== null && partitions !== undefined && partitionOfKey(key, partitions) !== partition;
+  const isChosen = key !== null && partitions !== undefined && partitionOfKey(key, partitions) !== delivery.partition;
   const place = {
     partition,
     offset: offset < 0 ? null : offset,

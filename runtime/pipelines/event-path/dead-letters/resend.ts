@@ -204,8 +204,10 @@ export class Resender {
       );
     }
     const key = keyOf(event);
+    // The steps of a definition have to know which input it is from.
+    const source = topic.isStored ? topic : this.#targetOf(letter);
     const plain: Delivery = {
-      topic: topic.name,
+      topic: source?.name ?? letter.topic,
       partition: partitionFor(event, letter, topic),
       offset: -1,
       key,
@@ -213,7 +215,8 @@ export class Resender {
       ...(staysOpen(letter.replyId) && { replyId: letter.replyId }),
     };
     // What the schema has refused was never decoded, and the schema may have been corrected since.
-    const [delivery = plain] = letter.cause.hook === 'schema' && this.#edited === null ? await topic.read([plain]) : [];
+    const isUndecoded = letter.cause.hook === 'schema' && this.#edited === null;
+    const [delivery = plain] = isUndecoded ? await (source ?? topic).read([plain]) : [];
     const opened = store.kind === 'durable' ? await store.topic.own.create().catch(String) : null;
     const encoded = typeof opened === 'string' ? opened : store.encodeRedriven({ ...delivery, outputIndex });
     if (typeof encoded !== 'string') return encoded;

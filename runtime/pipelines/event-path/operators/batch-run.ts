@@ -233,6 +233,7 @@ class BatchRun implements BatchResult {
     this.#parts.clocks?.beforeEvent(state);
     replayClock?.beforeEvent(delivery, state);
     const entry = this.#parts.badResults.entryOf(event);
+    chain.topic = delivery.topic;
     const outputs = chain.apply(entry.event, state, nowMs, entry.at);
     return outputs.map((output, index) => {
       if (output.failure !== undefined || isOnlyKept(output)) return output;

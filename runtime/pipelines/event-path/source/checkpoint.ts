@@ -37,7 +37,7 @@ interface CheckpointLocation {
 /** The last committed checkpoint; null before the first one. Waits for the ensemble. @throws Error if the znode does not hold JSON */
 export async function readCheckpoint({ znodes, path, seams, signal }: CheckpointLocation): Promise<unknown> {
   const found = await retry(() => znodes.read(path), { time: seams, signal });
-  return found === null || found.data.length === 0 ? null : parse(Buffer.from(found.data).toString('utf8'), path);
+  return found === null ? null : parseCheckpoint(found.data, path);
 }
 
 interface CheckpointOptions {
@@ -146,9 +146,9 @@ function textOf(checkpoint: unknown): string {
   return text;
 }
 
-function parse(text: string, path: string): unknown {
+export function parseCheckpoint(data: Uint8Array, path: string): unknown {
   try {
-    return JSON.parse(text);
+    return data.length === 0 ? null : JSON.parse(Buffer.from(data).toString('utf8'));
   } catch (cause) {
     throw new Error(`${path} does not hold JSON: delete the znode to start without a checkpoint`, { cause });
   }

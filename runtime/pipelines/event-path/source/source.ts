@@ -143,6 +143,15 @@ export class Source {
     await this.#publish(batch);
   }
 
+  /** For the events that a definition's merge gives to its steps without storing them. */
+  onHandedOver(events: readonly CloudEvent[]): void {
+    const nowMs = this.#options.seams.clock.elapsedMs();
+    this.#generated += events.length;
+    this.#quietSinceMs = nowMs;
+    this.progress.onStoring();
+    this.progress.onStored(events, nowMs);
+  }
+
   flushCheckpoint(): Promise<void> {
     return this.#options.checkpoint.flush();
   }

@@ -225,7 +225,7 @@ export class Erasure {
       for (const { intake } of this.#sinks) {
         const { name, propagator } = intake.topic;
         const isLocal = propagator.guarantee === 'at-least-once' && propagator.external === undefined;
-        const own = isLocal ? new Map(ends).get(name) : undefined;
+        const own = isLocal && intake.topic.isStored ? new Map(ends).get(name) : undefined;
         // After a restart, it is too late to ask where another topic ended.
         if (own !== undefined || intent.ends === null) await this.#wait(intake.dropUnread(this.#keys, own ?? null));
       }

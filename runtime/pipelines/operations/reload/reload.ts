@@ -193,7 +193,7 @@ export class Reload {
 
   async #changeTopic(name: string, checked: CheckedConfig): Promise<void> {
     const topic = checked.topics.find((one) => one.name === name);
-    if (topic === undefined) return;
+    if (topic === undefined || this.#services.topics.get(name)?.isStored === false) return;
     const { recipe, options } = topic.propagator;
     await recipe.change?.(options, contextOfTopic(topic, this.#services));
   }

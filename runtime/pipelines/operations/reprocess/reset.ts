@@ -21,6 +21,7 @@ import { TransactionWriter } from '../../base/effects/transaction-writer.ts';
 import type { PipelineStore } from '../../base/state/pipeline-store.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import { checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
+import type { FoundPosition } from '../../running/inputs/stored-position.ts';
 import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
 import { ROUNDS_PATH, type StoredRound } from '../../running/lifecycle/rounds.ts';
 
@@ -125,8 +126,10 @@ export class Reset {
     const { znodes, seams, draining: signal } = this.#services;
     if (isMergedDefinition(this.#config)) for (const { topic } of merged) await this.#moveEarlierGroup(topic, from);
     const path = checkpointPath(this.#config.storedName);
-    const { seen } = mergePositionIn(await readCheckpoint({ znodes, path, seams, signal }));
-    await this.#writer.apply([{ type: 'put', path, data: JSON.stringify({ merged, seen }) }]);
+    const found: FoundPosition = mergePositionIn(await readCheckpoint({ znodes, path, seams, signal }));
+    const own = found.merged.filter(({ topic }) => topic === this.#config.topic);
+    const data = JSON.stringify({ merged: [...merged, ...own], seen: found.seen, count: found.count });
+    await this.#writer.apply([{ type: 'put', path, data }]);
   }
 
   async #deleteRecords(store: PipelineStore): Promise<void> {

@@ -3,7 +3,13 @@
  */
 
 import { type CloudEvent, keyOf, UndecodedEvent } from '../../../../core/events/envelope/envelope.ts';
-import type { FoundPosition, InputPosition } from '../../../../core/events/groups/merge-position.ts';
+import {
+  type FoundPosition,
+  type InputPosition,
+  placesOf,
+  withPlaces,
+} from '../../../../core/events/groups/merge-position.ts';
+import { type GroupPosition, isSettled } from '../../../../core/events/groups/offset-tracker.ts';
 import { SkippedRanges } from '../../../../core/events/progress/removed-offsets.ts';
 import {
   type Clearance,
@@ -51,7 +57,7 @@ export function boundsOf({ name, propagator }: Topic): TopicBounds {
 
 export class MergeInput implements OrderedInput {
   readonly name: string;
-  queues: InputQueue[];
+  queues: InputQueue[] = [];
   readonly standIns: InputQueue[] | null;
   clearance: Clearance | null = null;
   readonly removed = new SkippedRanges();
@@ -61,6 +67,8 @@ export class MergeInput implements OrderedInput {
   readonly #ahead = new Map<InputQueue, Promise<void>>();
   readonly #lanes = new SerialQueues<number>();
   #topicId: string | undefined;
+  /** Where it has begun, by partition. */
+  #begun: readonly GroupPosition[] = [];
   #watched: Topic | null = null;
   /** Null once its offsets are known. */
   #group: string | null;
@@ -71,12 +79,25 @@ export class MergeInput implements OrderedInput {
     this.#options = options;
     this.#group = options.group;
     this.#topicId = options.stored?.topicId;
-    this.queues = queuesAt(options.stored);
+    this.#beginAt(options.stored);
     this.standIns = input.isTable ? [] : null;
   }
 
   get position(): InputPosition {
-    return { topic: this.name, topicId: this.#topicId ?? '', offsets: this.queues.map(({ next }) => next) };
+    const places = this.queues.map(({ partition, next }) => ({
+      offset: next,
+      ahead: this.#begun[partition]?.ahead ?? [],
+    }));
+    return withPlaces({ topic: this.name, topicId: this.topicId }, places);
+  }
+
+  get topicId(): string {
+    return this.#topicId ?? '';
+  }
+
+  #beginAt(position: InputPosition | undefined): void {
+    this.#begun = position === undefined ? [] : placesOf(position);
+    this.queues = this.#begun.map(({ offset }, partition) => new MergeQueue(partition, offset));
   }
 
   /** Finds out where the partitions end now. */
@@ -150,13 +171,13 @@ export class MergeInput implements OrderedInput {
       this.removed.add({ topic: this.name, partition, from, end: start });
     }
     const next = Math.max(from, start, piece.next);
-    const events = this.#retimed(
-      await decoded(topic, partition, this.#withStoredTimes(topic, partition, piece.events)),
-    );
+    const begun = this.#begun[partition];
+    const left = begun?.ahead.length ? piece.events.filter(({ offset }) => !isSettled(begun, offset)) : piece.events;
+    const events = this.#retimed(await decoded(topic, partition, this.#withStoredTimes(topic, partition, left)));
     queue.fill(events, dueTimesOf(events, seams.clock.now(), DEFAULT_AHEAD_MS), next);
   }
 
-  /** A record that fails its topic's schema becomes a dead letter. */
+  /** For a merge that stores its events. A record that fails its topic's schema becomes a dead letter. */
   outputOf({ event, schemaFault, storedMs }: StoredInput): CloudEvent | UndecodedEvent {
     return schemaFault === undefined ? this.#input.convert(event, storedMs) : new UndecodedEvent(event, schemaFault);
   }
@@ -171,7 +192,8 @@ export class MergeInput implements OrderedInput {
   }
 
   #retimed(events: readonly StoredInput[]): readonly StoredInput[] {
-    const { retime, isReadable } = this.#input;
+    const { retime, timeOf, isReadable } = this.#input;
+    if (timeOf !== undefined) return events.map((one) => withSortTime(one, timeOf));
     if (retime === undefined) return isReadable === undefined ? events : withUnreadable(events, isReadable);
     return events.map((one) => {
       const event = one.schemaFault === undefined ? retime(one.event) : null;
@@ -184,7 +206,7 @@ export class MergeInput implements OrderedInput {
     if (moved === null && this.#topicId !== undefined) this.#warn('it was created again, so it is read from its start');
     if (moved?.isOutdated)
       this.#warn('it continues where it was at the last events move, so later events may come twice');
-    this.queues = queuesAt(moved?.position);
+    this.#beginAt(moved?.position);
     this.standIns?.splice(0);
     this.#topicId = topicId;
   }
@@ -214,8 +236,9 @@ export class MergeInput implements OrderedInput {
   }
 }
 
-function queuesAt(position: InputPosition | undefined): InputQueue[] {
-  return position?.offsets.map((next, partition) => new MergeQueue(partition, next)) ?? [];
+function withSortTime(one: StoredInput, timeOf: NonNullable<MergedInput['timeOf']>): StoredInput {
+  const sortTime = one.schemaFault === undefined ? timeOf(one.event) : null;
+  return sortTime === null ? { ...one, isUnreadable: true } : { ...one, sortTime };
 }
 
 async function decoded(

@@ -1,12 +1,12 @@
 /**
- * One run of the `merge` generator: does the reading and waiting that merge-order.ts asks for.
+ * One run of a merge, for the generator `merge` or for a definition: does the reading and waiting that merge-order.ts asks for.
  *
  * Each batch has the offsets after it as its checkpoint, and both are one transaction. So each event comes once.
  * While a batch is stored, the partitions are read for the next one. merge-pace.ts says how large that is.
  * Bound: a batch, and the next one and a half, plus one piece of each partition.
  */
 
-import type { CloudEvent, UndecodedEvent } from '../../../../core/events/envelope/envelope.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import {
   type MergePosition,
   type MovedInputs,
@@ -22,12 +22,12 @@ import {
   endsOf,
   type InputQueue,
   nextStep,
+  type StoredInput,
   takeAhead,
 } from '../../../../core/events/time/merge-order.ts';
 import type { MergePace } from '../../../../core/events/time/merge-pace.ts';
 import { MergeWatch } from '../../../../core/events/time/overdue.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
-import type { CheckpointedEvents } from '../../../../core/hooks/steps.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
@@ -40,6 +40,19 @@ import { Wakeups } from './wakeups.ts';
 const LOOKS = { delayMs: 20, maxDelayMs: 2000 };
 /** How many batches it reads ahead. A batch ends where one partition has nothing in memory, and their shares vary. */
 const AHEAD_BATCHES = 1.5;
+
+export interface MergedEvent {
+  readonly topic: string;
+  readonly topicId: string;
+  readonly partition: number;
+  readonly stored: StoredInput;
+}
+
+export interface MergedBatch {
+  readonly events: readonly (MergedEvent & { readonly input: MergeInput })[];
+  /** The position after them. */
+  readonly checkpoint: MergePosition;
+}
 
 export interface FeederWait {
   /** The time of the event that waits. */
@@ -59,7 +72,7 @@ export interface MergeHost {
   untilFed(topic: string, wait: FeederWait): Promise<number>;
   seenOutputs(): readonly SeenOutput[];
   readMoved(): Promise<MovedInputs>;
-  /** During a pause or an erase. */
+  /** During a pause or an erase, and while a definition's steps have enough to do. */
   isSuspended(): boolean;
   /** Null: it waits no longer. */
   onWait(cause: string | null): void;
@@ -135,7 +148,7 @@ export class MergeRun {
     this.wakeups.wake();
   }
 
-  async *batches(): AsyncGenerator<CheckpointedEvents> {
+  async *batches(): AsyncGenerator<MergedBatch> {
     for (;;) {
       const { count } = this.wakeups;
       await raceAbort(this.#look(), this.#signal);
@@ -168,7 +181,7 @@ export class MergeRun {
   }
 
   /** @returns what its next event waits for, or null */
-  async *#mergeAll(): AsyncGenerator<CheckpointedEvents, string | null> {
+  async *#mergeAll(): AsyncGenerator<MergedBatch, string | null> {
     const { clock } = this.#host.seams;
     while (!this.#host.isSuspended()) {
       if (this.#isStale) {
@@ -212,7 +225,7 @@ export class MergeRun {
   }
 
   /** Each partition is read ahead by the share that it has had in this batch. */
-  *#storeBatch(): Generator<CheckpointedEvents> {
+  *#storeBatch(): Generator<MergedBatch> {
     const { pace, seams } = this.#host;
     const before = new Map(this.#queues.map((queue) => [queue, queue.bytes]));
     const { events, bytes, reachedTime } = this.#takeBatch();
@@ -238,7 +251,7 @@ export class MergeRun {
 
   #takeBatch() {
     const { limit } = this.#host.pace;
-    const events: (CloudEvent | UndecodedEvent)[] = [];
+    const events: MergedBatch['events'][number][] = [];
     let bytes = 0;
     let { reachedTime } = this;
     const before = this.#positions;
@@ -249,11 +262,12 @@ export class MergeRun {
       if (step.type !== 'take ahead') {
         // One wrong clock would make all other inputs lag for good.
         this.#lags.note(step.input.name, Math.min(step.queue.timeMs, nowMs));
-        reachedTime = step.queue.head?.event.time ?? reachedTime;
+        reachedTime = step.queue.head?.sortTime ?? step.queue.head?.event.time ?? reachedTime;
       }
       const stored = step.type === 'take ahead' ? takeAhead(step) : step.queue.take();
       if (stored === undefined || step.type === 'drop') continue;
-      events.push(step.input.outputOf(stored));
+      const { input, queue } = step;
+      events.push({ input, topic: input.name, topicId: input.topicId, partition: queue.partition, stored });
       bytes += stored.bytes ?? 0;
     }
     if (events.length > 0) this.#beforeBatch = before;
@@ -264,7 +278,7 @@ export class MergeRun {
   }
 
   /** The position also moves without events, as past the marker of a transaction. */
-  *#store(events: CheckpointedEvents['events']): Generator<CheckpointedEvents> {
+  *#store(events: MergedBatch['events']): Generator<MergedBatch> {
     const checkpoint: MergePosition = { merged: this.#positions, seen: this.#host.seenOutputs() };
     const text = JSON.stringify(checkpoint);
     if (events.length === 0 && text === this.#storedText) return;

@@ -26,7 +26,7 @@ import { readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import type { Extents } from './feeder-reports.ts';
 import { type Feeders, idleTimesOf } from './feeders.ts';
 import type { FeedersHost, HostedPipeline } from './host.ts';
-import { type FeederWait, type MergeHost, MergeRun } from './merge-run.ts';
+import { type FeederWait, type MergedBatch, type MergeHost, MergeRun } from './merge-run.ts';
 import { OverdueNotice } from './overdue-notice.ts';
 import { Probe } from './probe.ts';
 import { Wakeups } from './wakeups.ts';
@@ -45,6 +45,14 @@ interface Wait extends FeederWait {
   readonly restampedMs?: (pipeline: string) => Promise<number>;
 }
 
+interface RunOptions {
+  readonly seams: Seams;
+  readonly topic: Topic;
+  readonly eventsMax: number;
+  /** For a definition. Its merge rests while this is full. */
+  readonly taker?: { readonly isFull: boolean; onRoom: () => void };
+}
+
 export class Merges {
   readonly #host: FeedersHost;
   readonly #feeders: Feeders;
@@ -61,11 +69,17 @@ export class Merges {
     this.#progress = new Wakeups(host.services.seams.clock);
   }
 
-  async *run(
+  /** For a generator, which stores the events. */
+  async *run(config: PipelineConfig, request: MergeRequest, options: RunOptions): Generator {
+    for await (const { events, checkpoint } of this.batches(config, request, options))
+      yield { events: events.map(({ input, stored }) => input.outputOf(stored)), checkpoint };
+  }
+
+  async *batches(
     config: PipelineConfig,
     request: MergeRequest,
-    { seams, topic, eventsMax }: { readonly seams: Seams; readonly topic: Topic; readonly eventsMax: number },
-  ): Generator {
+    { seams, topic, eventsMax, taker }: RunOptions,
+  ): AsyncGenerator<MergedBatch> {
     const { name } = config;
     const { znodes } = this.#host.services;
     const moved = { znodes, path: movedInputsPath(config.storedName), seams, signal: request.signal };
@@ -82,7 +96,8 @@ export class Merges {
         this.#untilFed(config, seen, input, { ...wait, idleMs: request.idleMs ?? this.#idleMsOf(config) }),
       readMoved: async () => movedInputsIn(await readCheckpoint(moved)),
       seenOutputs: () => (seen = this.#seenOutputs(config, seen)),
-      isSuspended: () => this.#isSuspended || this.#host.byName.get(name)?.state !== 'running',
+      isSuspended: () =>
+        this.#isSuspended || taker?.isFull === true || this.#host.byName.get(name)?.state !== 'running',
       onWait: (cause) => this.#feeders.waits.note(name, 'merge', cause),
       onOverdue: this.#overdueListener(config, ended.signal),
       onStored: this.#progress.wake,
@@ -90,6 +105,7 @@ export class Merges {
     });
     const pipeline = this.#host.byName.get(name);
     pipeline?.onResume.add(run.wakeups.wake);
+    if (taker !== undefined) taker.onRoom = run.wakeups.wake;
     this.#runs.set(run, name);
     if (pipeline?.stages.source) this.#latest.set(pipeline.stages.source, run);
     pipeline?.stages.source?.source.progress.follow(run);

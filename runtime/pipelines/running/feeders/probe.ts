@@ -6,6 +6,7 @@ import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
 import type { Condition, FeederFacts } from '../../../../core/events/time/feeder-verdict.ts';
 import type { Lane } from '../../../../core/events/time/survey.ts';
 import { DEFAULT_AHEAD_MS } from '../../../../core/hooks/keyed-operators.ts';
+import { unlessBehind } from '../../../compat/pipelines/merged-topic.ts';
 import { checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
 import { ENDLESS, type Extents, type FeederReport, type FeederRequest, type LaneReport } from './feeder-reports.ts';
 import type { Feeders } from './feeders.ts';
@@ -36,11 +37,20 @@ export class Probe {
 
   /** Where its inputs end now. Null if its pool does not respond, and empty if a user's propagator cannot tell. */
   async extentsOf({ pipeline, reads }: PoolFeeder): Promise<Extents | null> {
+    const topics = reads.map((topic) => this.#host.services.topics.get(topic));
     const isOwn = this.#feeders.configOf(pipeline) !== undefined;
-    if (!isOwn && !reads.every((topic) => this.#host.services.topics.get(topic)?.propagator.bounds))
-      return (await this.#askOthers({ pipeline: pipeline.name, ends: [], topics: reads }))[0]?.extents ?? null;
-    const extents = await this.#feeders.extentsOf(reads, this.#signal);
+    if (!isOwn && !topics.every((topic) => topic?.propagator.bounds)) return await this.#askForExtents(pipeline, reads);
+    const isReadElsewhere = topics[0]?.isStored === false && topics[0].inputPosition === null;
+    const theirs = isReadElsewhere ? await this.#askForExtents(pipeline, reads) : null;
+    const extents = theirs ?? (await this.#feeders.extentsOf(reads, this.#signal));
     return extents.length > 0 ? extents : await this.#groupExtents(pipeline);
+  }
+
+  /** It takes the latest, because only the process that reads a definition's inputs knows where those end. */
+  async #askForExtents({ name }: PoolFeeder['pipeline'], topics: readonly string[]): Promise<Extents | null> {
+    const reports = await this.#askOthers({ pipeline: name, ends: [], topics });
+    const endOf = ({ extents }: FeederReport): number => extents[0]?.ends[0] ?? 0;
+    return reports.toSorted((a, b) => endOf(b) - endOf(a))[0]?.extents ?? null;
   }
 
   /** Whether it has finished what its inputs had at these extents. */
@@ -62,8 +72,7 @@ export class Probe {
     return { ...facts, hasLeft: ends.some((_, partition) => !covered.has(partition)) };
   }
 
-  /** It goes by the stored checkpoint, because another process may run the merge. */
-  async unmerged(pipeline: Pick<PoolFeeder['pipeline'], 'storedName'>, extents: Extents): Promise<number> {
+  async unmerged(pipeline: PoolFeeder['pipeline'], extents: Extents): Promise<number> {
     const position = await this.#positionOf(pipeline);
     let left = 0;
     for (const { topic, topicId, ends } of extents) {
@@ -204,10 +213,10 @@ export class Probe {
     return kind !== 'reader' || (await this.#feeders.pools?.access.hasUnsettled(pipeline)) !== false;
   }
 
-  async #positionOf({ storedName }: Pick<PoolFeeder['pipeline'], 'storedName'>) {
-    const { znodes, seams } = this.#host.services;
-    const path = checkpointPath(storedName);
-    return mergePositionIn(await readCheckpoint({ znodes, path, seams, signal: this.#signal }));
+  async #positionOf({ storedName, topic }: PoolFeeder['pipeline']) {
+    const { znodes, seams, topics } = this.#host.services;
+    const place = { znodes, path: checkpointPath(storedName), seams, signal: this.#signal };
+    return unlessBehind(topics.get(topic)?.inputPosition ?? mergePositionIn(await readCheckpoint(place)));
   }
 
   #conditionOf({ pipeline }: PoolFeeder): Condition {

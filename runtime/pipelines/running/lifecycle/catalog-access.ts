@@ -5,8 +5,9 @@ import type { RunExpiry } from '../../../../core/events/entries/run-kind.ts';
 import type { NameProblem } from '../../../../core/events/plan/catalog.ts';
 import type { Replier } from '../../../../core/events/plan/pools.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
+import type { StoredCopy } from '../../../compat/pipelines/merged-topic.ts';
 import type { CheckedConfig } from '../../base/config/check-pipelines.ts';
-import type { Config } from '../../base/config/pipeline-config.ts';
+import type { Config, PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { RaiseFormat } from '../../base/state/format-gate.ts';
 import type { PoolFeederAccess } from '../feeders/host.ts';
 import type { Pipeline } from './pipeline.ts';
@@ -22,6 +23,8 @@ export interface CatalogAccess {
   absentTopicsOnKafka(): Promise<readonly string[]>;
   /** @internal For a pipeline that is about to store something new. */
   readonly raiseFormat?: RaiseFormat;
+  /** @internal */
+  storedCopy?(config: PipelineConfig): Promise<StoredCopy>;
   /** @internal Only for an app's worker on an external ensemble. */
   readonly pools?: PoolAccess | undefined;
 }

@@ -9,6 +9,7 @@ import { wordForTasks } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { mixerOf } from '../../../../core/events/plan/upstream.ts';
 import { KEPT_VIEW } from '../../../../core/events/results/kept-changes.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
@@ -22,6 +23,7 @@ import type { ZnodeSource } from '../../../../core/hooks/znode-definition.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { merged } from '../../../../core/kit/merged.ts';
 import type { KeepTopics } from '../../../compat/pipelines/keep-topics.ts';
+import { type CopyServices, withMarks } from '../../../compat/pipelines/merged-topic.ts';
 import { backedUpReply } from '../../../events/shared/backed-up-reply.ts';
 import type { NoticeBoard } from '../../../events/shared/notice-board.ts';
 import { pipelineLog } from '../../../events/shared/pipeline-log.ts';
@@ -76,6 +78,8 @@ import type { Feeders } from '../feeders/feeders.ts';
 import { PipelineHold } from '../feeders/hold.ts';
 import { withOutputRules } from '../feeders/merge-outputs.ts';
 import type { Merges } from '../feeders/merges.ts';
+import { feedSteps } from '../inputs/feed-steps.ts';
+import { InputsTopic } from '../inputs/inputs-topic.ts';
 import { type Requests, replyTopicFor } from '../requests.ts';
 import { batchWarnings } from '../sink/batch-settings.ts';
 import type { BlockWatch } from '../sink/block-watch.ts';
@@ -122,6 +126,7 @@ export interface PipelineServices {
     purpose: 'letters' | 'state' | 'replies',
   ) => Promise<Topic>;
   readonly raiseFormat: RaiseFormat;
+  readonly storedCopy: CopyServices['storedCopy'];
   readonly onPublished: (topic: string, events: readonly CloudEvent[]) => void;
   readonly requests: Requests;
   readonly redriveRequests: RequestPeers['redrive'];
@@ -208,7 +213,7 @@ function ownTopic(
   { openTopic, topics, znodes, seams, closing }: PipelineServices,
 ): OwnTopic {
   const isOnBroker = async (): Promise<boolean> =>
-    (await topics.get(checked.config.topic)?.propagator.external?.hasTopic?.(name, closing)) === true;
+    (await topics.get(checked.config.topic)?.broker?.hasTopic?.(name, closing)) === true;
   return new OwnTopic({
     name,
     open: () => openTopic(checked, name, purpose),
@@ -438,12 +443,14 @@ function generatorContextOf(
   const batchSize = batchSizeFor(topic, config);
   const mergeTopics = (request: MergeRequest) => {
     const facts = { topic: topic.name, round: services.rounds.of(config.storedName), pipelines: services.pipelines };
+    if (topic instanceof InputsTopic) return feedSteps({ config, request, topic, lease, round: facts.round }, services);
     void warnOfAppendTime(topic, seams);
     // A hook's throw fails its whole batch, and the events that it adds need room in the same transaction.
     const eventsMax = services.hooks.generated.isUsed()
       ? batchSize
       : (topic.propagator.bounds?.commitMax ?? topic.batchMax);
-    return services.merges().run(config, withOutputRules(request, facts), { seams, topic, eventsMax });
+    const copied = isMergedDefinition(config) ? withMarks(request) : request;
+    return services.merges().run(config, withOutputRules(copied, facts), { seams, topic, eventsMax });
   };
   return {
     ...contextOf(config.storedName, topic.name, services),
@@ -558,7 +565,8 @@ async function growthOf(
 ): Promise<SinkStage['growth']> {
   const { subscription, store, topic } = sink.intake;
   const hasChangeLog = store.kind === 'durable' && links.some(({ isStateless }) => isStateless !== true);
-  if (!hasChangeLog || !subscription.hasAssignments || topic.propagator.bounds === undefined) return null;
+  if (!hasChangeLog || !subscription.hasAssignments || !topic.isStored || topic.propagator.bounds === undefined)
+    return null;
   const { StateGrowth } = await import('../growth/state-growth.ts');
   const part = `growth${services.sharing === null ? '' : `@${services.sharing.process}`}`;
   const writer = writerOf(config.storedName, services, { part, subscription });

@@ -5,10 +5,12 @@
 
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
+import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { deadLetterTopicOf, replyTopicOf } from '../../../../core/events/topics/names.ts';
 import type { PluginHealth } from '../../../../core/hooks/plugin-hooks.ts';
 import type { SplitRequest } from '../../../../core/hooks/split-change-log.ts';
 import type { EventLogAccess, HealthReport, StepContext } from '../../../../core/hooks/steps.ts';
+import { keepsCopy } from '../../../compat/pipelines/merged-topic.ts';
 import {
   type CheckedConfig,
   type CheckedPipeline,
@@ -17,6 +19,7 @@ import {
 } from '../../base/config/check-pipelines.ts';
 import { FormatGate, SPLIT_FEATURE } from '../../base/state/format-gate.ts';
 import { Topic } from '../../base/topics/topic.ts';
+import { InputsTopic } from '../inputs/inputs-topic.ts';
 import { contextOf, logsFor, type PipelineServices } from './make-pipeline.ts';
 import { reportTopicProblems, type TopicProblem } from './topic-problems.ts';
 
@@ -33,7 +36,17 @@ export async function openTopics(
     const missing = topics.filter(({ name }) => services.topics.get(name) === undefined);
     const problems: TopicProblem[] = [];
     const failures: unknown[] = [];
-    const open = (topic: CheckedTopic) => openTopic(topic, services, surveyOf(topic, checked, problems));
+    const open = async (topic: CheckedTopic): Promise<Topic> => {
+      const survey = surveyOf(topic, checked, problems);
+      const definition = await definitionFor(topic, checked, services);
+      if (definition === null) return await openTopic(topic, services, survey);
+      const state = { ...needed(definition, stateTopicOf(definition.config.storedName), 'state'), input: undefined };
+      if (services.topics.get(state.name) === undefined) {
+        services.topics.add(await openTopic({ ...state, isChangeLog: hasOperatorState(definition) }, services, survey));
+        opened.push(state.name);
+      }
+      return new InputsTopic(definition.config, services);
+    };
     for (let at = 0; at < missing.length; at += OPENED_AT_ONCE) {
       for (const outcome of await Promise.allSettled(missing.slice(at, at + OPENED_AT_ONCE).map(open))) {
         if (outcome.status === 'rejected') failures.push(outcome.reason);
@@ -58,6 +71,13 @@ export async function openTopics(
   const changeLogs = stateful.map((one) => needed(one, stateTopicOf(one.config.storedName), 'state'));
   await openAll(changeLogs.map((one) => ({ ...one, isChangeLog: true })));
   return opened;
+}
+
+/** Null unless the topic only stands for the inputs of a definition. */
+async function definitionFor({ name }: CheckedTopic, { pipelines }: CheckedConfig, services: PipelineServices) {
+  const found = pipelines.find(({ config }) => config.topic === name && isMergedDefinition(config));
+  const all = pipelines.map(({ config }) => config);
+  return found === undefined || (await keepsCopy(found.config, all, services)) ? null : found;
 }
 
 /**

@@ -448,7 +448,7 @@ export class Pipeline {
     // Without these commits, the next process would take this stop for a crash.
     sink.tasks?.onCleanStop();
     const recorded = Promise.all([sink.intake.guard?.onCleanStop(), sink.untilTasksAreStored()]);
-    await isBefore(AbortSignal.timeout(this.#topic.propagator.external ? BROKER_COMMIT_MS : ABORTED_MS), recorded);
+    await isBefore(AbortSignal.timeout(this.#topic.broker ? BROKER_COMMIT_MS : ABORTED_MS), recorded);
     this.#reportLeft(sink);
     return isInTime || unfinished === 0;
   }
@@ -495,7 +495,7 @@ export class Pipeline {
   /** Of the processes that share a topic of dead letters, one counts them, so that their counts add up. */
   get countsLetters(): boolean {
     const { intake, topic } = this;
-    return !intake?.store.isShared || topic.propagator.external === undefined || intake.partitionOf(0) !== null;
+    return !intake?.store.isShared || topic.broker === undefined || intake.partitionOf(0) !== null;
   }
 
   status(scheduleSigns: HealthSigns = {}): PipelineStatus {

@@ -174,6 +174,7 @@ export class RunningPipelines {
       seams,
       openTopic: (of, name, purpose) => openOwnTopic({ of, name, purpose }, this.services),
       raiseFormat: async (request) => await this.catalog.raiseFormat?.(request),
+      storedCopy: this.catalog.storedCopy?.bind(this.catalog),
       onPublished: (topic, events) => {
         hint(topic, events);
         options.onPublished?.(topic, events);

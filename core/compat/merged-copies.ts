@@ -1,0 +1,29 @@
+/**
+ * Up to data format 15, a definition's merge stored a copy of each event in `<name>.merged`, with two attributes of its own. Such copies
+ * still come from a backlog, from dead letters and delayed events, and from an app that reads that topic.
+ */
+
+import type { CloudEvent } from '../events/envelope/envelope.ts';
+
+/** The topic that the event comes from. */
+const INPUT_MARK = 'streaminput';
+/** The time that it had there, if the definition has its own. */
+const TIME_MARK = 'streamtime';
+
+/** Without the Kafka record that the event may carry. With that, a topic would store the record and not the marks. */
+export function markedCopy(event: CloudEvent, topic: string, time: string | undefined): CloudEvent {
+  const copy: Record<string, unknown> = {};
+  for (const name in event) copy[name] = event[name];
+  if (time !== undefined) Object.assign(copy, { time }, event.time !== undefined && { [TIME_MARK]: event.time });
+  copy[INPUT_MARK] = topic;
+  return copy as CloudEvent;
+}
+
+/** Null unless the event is such a copy. */
+export function originalOf(event: CloudEvent): { readonly topic: string; readonly event: CloudEvent } | null {
+  if (event[INPUT_MARK] === undefined) return null;
+  const original: Record<string, unknown> = {};
+  for (const name in event) if (name !== INPUT_MARK && name !== TIME_MARK) original[name] = event[name];
+  if (typeof event[TIME_MARK] === 'string') original.time = event[TIME_MARK];
+  return { topic: String(event[INPUT_MARK]), event: original as CloudEvent };
+}

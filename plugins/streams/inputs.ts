@@ -1,0 +1,41 @@
+/** Tells the runtime how to put the inputs of a definition in order. It passes their events on as they are. */
+
+import { type CloudEvent, type Generator, NonRetryableError, type StepRecipe } from 'threadkeeper/plugin';
+import type { Graph, Source } from './graph.ts';
+import { timeTextOf } from './item.ts';
+import type { SourcePlan } from './steps/from.ts';
+
+export function inputsRecipe({ inputs, tables, sources, clock }: Graph): StepRecipe<Generator> {
+  const plans = inputs.map((topic) => (sources.find(({ plan }) => plan.topic === topic) as Source).plan);
+  const merges = plans.map(({ topic, hasOwnTime }) => {
+    return { topic, key: null, time: hasOwnTime ? 'time' : null, isTable: tables.includes(topic) };
+  });
+  return {
+    instances: 'one',
+    restart: true,
+    flow: () => ({ merges }),
+    create(_, { mergeTopics, checkpoint, signal, clock: system }) {
+      if (mergeTopics === undefined) throw new NonRetryableError('a definition runs only in a pipeline');
+      const ordered = plans.map((plan) => {
+        const timeOf = (event: CloudEvent) => timeIn(plan, event, system.now());
+        return {
+          topic: plan.topic,
+          isTable: tables.includes(plan.topic),
+          convert: (event: CloudEvent) => event,
+          timeOf: plan.hasOwnTime ? timeOf : undefined,
+          isReadable: plan.hasSchema ? (event: CloudEvent) => timeOf(event) !== null : undefined,
+        };
+      });
+      return mergeTopics({ inputs: ordered, idleMs: clock?.idleMs ?? null, checkpoint, signal });
+    },
+  };
+}
+
+/** Null if reading it throws. The step `from` reads the event again, and then makes the dead letter. */
+function timeIn(plan: SourcePlan, event: CloudEvent, nowMs: number): string | null {
+  try {
+    return timeTextOf(plan.read(event, nowMs));
+  } catch {
+    return null;
+  }
+}

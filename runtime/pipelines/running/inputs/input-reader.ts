@@ -1,0 +1,260 @@
+/**
+ * A definition's inputs as one partition. Its merge puts their events in order, and hands them over here. Its steps pull them, and commit
+ * the position in the inputs with their own changes. So nothing is stored in between.
+ *
+ *     inputs ─▶ merge ─ add ─▶ reading ─ pull ─▶ steps ─ progress ─▶ one commit
+ *
+ * A *reading* is one assignment of that partition. It begins at the stored position with each run of the merge, and outlasts that run, so
+ * that a stop can finish what it has. When it ends, whatever it has not settled is read again (E612).
+ * Bound: `WAITING_MAX` events that are not pulled, and `BYTES_MAX` that are not settled, each plus one batch of the merge.
+ */
+
+import type { Delivery, Origin } from '../../../../core/events/contracts.ts';
+import { keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { InputLedger } from '../../../../core/events/groups/input-ledger.ts';
+import type { MergePosition } from '../../../../core/events/groups/merge-position.ts';
+import { FencedError } from '../../../../core/events/results/failure.ts';
+import type { StoredInput } from '../../../../core/events/time/merge-order.ts';
+import type { PartitionOffsets } from '../../../../core/hooks/steps.ts';
+import { Fifo } from '../../../../core/kit/fifo.ts';
+import type { HeldOffsets, NotingSubscription, Positions } from '../../../events/shared/batch-commits.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
+import { pauseAfter } from '../../../kit/retry.ts';
+import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
+import { fenceOf, type GeneratorLease } from '../../base/config/sharing.ts';
+import type { MergedEvent } from '../feeders/merge-run.ts';
+import { claimPosition, type FoundPosition, type PositionPlace, StoredPosition } from './stored-position.ts';
+
+/** Its offsets count on through restarts and moves, so they never need another id. */
+export const INPUTS_ID = 'inputs';
+const WAITING_MAX = 4096;
+const BYTES_MAX = 32 << 20;
+const NO_ASSIGNMENTS: ReadonlyMap<number, number> = new Map();
+
+type Claim = ConstructorParameters<typeof StoredPosition>[1];
+
+export class Reading {
+  readonly ledger: InputLedger;
+  readonly stored: StoredPosition;
+  readonly assignments: ReadonlyMap<number, number>;
+  /** Called when events are pulled or settled, and there is room. */
+  onRoom = (): void => {};
+  readonly #assignment: number;
+  readonly #onEvents: () => void;
+  readonly #ending = sharedAbort();
+  readonly #waiting = new Fifo<Delivery>();
+  /** Those of the merge that are not settled, each with the number that follows it. */
+  readonly #batches = new Fifo<{ readonly next: number; readonly bytes: number }>();
+  #bytes = 0;
+
+  constructor(place: PositionPlace, claim: Claim, assignment: number, onEvents: () => void) {
+    this.ledger = new InputLedger(claim.position);
+    this.assignments = new Map([[0, assignment]]);
+    this.#assignment = assignment;
+    this.#onEvents = onEvents;
+    const position = () => this.ledger.positionWith([]);
+    this.stored = new StoredPosition(place, claim, { position, onTaken: () => this.end(), signal: this.signal });
+  }
+
+  /** Aborted when it ends. */
+  get signal(): AbortSignal {
+    return this.#ending.signal;
+  }
+
+  get isFull(): boolean {
+    return this.#waiting.size >= WAITING_MAX || this.#bytes >= BYTES_MAX;
+  }
+
+  get offsets(): PartitionOffsets {
+    const { unsettled, next: end } = this.ledger;
+    return { unsettled, next: end - this.#waiting.size, end, topicId: INPUTS_ID };
+  }
+
+  /** @param read  the position after these events */
+  add(events: readonly MergedEvent[], read: MergePosition): void {
+    let bytes = 0;
+    for (const { topic, topicId, partition, stored } of events) {
+      const { offset, storedMs } = stored;
+      this.#waiting.push(this.#deliveryOf(topic, { topicId, partition, offset, storedMs }, stored));
+      bytes += stored.bytes ?? 0;
+    }
+    this.ledger.read = read;
+    this.#bytes += bytes;
+    if (events.length === 0) return this.stored.saveSoon();
+    this.#batches.push({ next: this.ledger.next, bytes });
+    this.#onEvents();
+  }
+
+  #deliveryOf(topic: string, origin: Origin, { event, timeMs, schemaFault }: StoredInput): Delivery {
+    const [offset, assignment] = [this.ledger.add(origin), this.#assignment];
+    const key = keyOf(event);
+    const delivery = { topic, partition: 0, offset, key, event, timeMs, assignment, topicId: INPUTS_ID, origin };
+    return schemaFault === undefined ? delivery : { ...delivery, schemaFault };
+  }
+
+  take(max: number): readonly Delivery[] {
+    const wasFull = this.isFull;
+    const taken: Delivery[] = [];
+    while (taken.length < max && this.#waiting.size > 0) taken.push(this.#waiting.shift() as Delivery);
+    if (wasFull && !this.isFull) this.onRoom();
+    return taken;
+  }
+
+  /** Whether this reading has delivered it, and it is not settled. */
+  isOut({ assignment, offset }: Delivery): boolean {
+    return assignment === this.#assignment && this.ledger.isOpen(offset);
+  }
+
+  settle(deliveries: readonly Delivery[]): void {
+    const wasFull = this.isFull;
+    this.ledger.settle(deliveries.flatMap((one) => (this.isOut(one) ? one.offset : [])));
+    while ((this.#batches.peek()?.next ?? Infinity) <= this.ledger.unsettled)
+      this.#bytes -= this.#batches.shift()?.bytes ?? 0;
+    if ((wasFull && !this.isFull) || this.ledger.open === 0) this.onRoom();
+  }
+
+  /** @throws FencedError */
+  hold(deliveries: readonly Delivery[]): Promise<HeldOffsets> {
+    const next = () => {
+      if (!deliveries.every((one) => this.isOut(one))) throw new FencedError('its inputs are read again');
+      return this.ledger.positionWith(deliveries.map(({ offset }) => offset));
+    };
+    return this.stored.hold(next, () => this.settle(deliveries));
+  }
+
+  end(): void {
+    this.#ending.abort(new FencedError('it no longer reads its inputs'));
+  }
+}
+
+export interface ReaderOptions {
+  readonly place: PositionPlace;
+  /** Whether another process may run the definition instead. */
+  readonly isShared: boolean;
+}
+
+export interface ReadingRequest {
+  readonly lease: GeneratorLease | null;
+  /** Where to begin, for the stored position. */
+  readonly begin: (found: FoundPosition) => MergePosition;
+  /** How many offsets of the inputs have no number yet. */
+  readonly unread: () => Promise<number>;
+  readonly signal: AbortSignal;
+}
+
+export class InputReader implements NotingSubscription {
+  readonly positions: Positions;
+  reading: Reading | null = null;
+  readonly #options: ReaderOptions;
+  readonly #closing = sharedAbort();
+  readonly #listeners = new Set<() => void>();
+  readonly #begun: Promise<void>;
+  #onBegun = (): void => {};
+  #unread = async (): Promise<number> => 0;
+  #assignment = 0;
+  #isPaused = false;
+  #wake = (): void => {};
+
+  constructor(options: ReaderOptions) {
+    this.#options = options;
+    this.#begun = new Promise((resolve) => (this.#onBegun = resolve));
+    this.positions = {
+      stateTopic: options.place.state.name,
+      hold: (deliveries) => this.progress(deliveries),
+      save: () => this.settle([]),
+    };
+  }
+
+  /** Ends the present reading, and begins one at the stored position. @throws FencedError once the lease is lost */
+  async begin({ lease, begin, unread, signal: stopping }: ReadingRequest): Promise<Reading> {
+    const { place } = this.#options;
+    const signal = sharedSignal(stopping, this.#closing.signal);
+    this.reading?.end();
+    const tryToClaim = () => claimPosition(place, { change: begin, fences: lease ? [fenceOf(lease)] : [], signal });
+    let claim = await tryToClaim();
+    for (let conflicts = 1; claim === null; conflicts += 1) {
+      await pauseAfter(conflicts, place.seams, signal);
+      claim = await tryToClaim();
+    }
+    signal.throwIfAborted();
+    this.#assignment += 1;
+    const reading = new Reading(place, claim, this.#assignment, () => this.#wake());
+    lease?.signal.addEventListener('abort', () => reading.end(), { once: true, signal: reading.signal });
+    reading.signal.addEventListener('abort', () => this.#assign(null), { once: true });
+    this.#unread = unread;
+    this.#assign(reading);
+    this.#onBegun();
+    return reading;
+  }
+
+  #assign(reading: Reading | null): void {
+    this.reading = reading;
+    for (const listener of this.#listeners) listener();
+  }
+
+  async pull(max: number): Promise<readonly Delivery[] | null> {
+    while (!this.#closing.signal.aborted) {
+      const deliveries = this.#isPaused ? [] : (this.reading?.take(max) ?? []);
+      if (deliveries.length > 0) return deliveries;
+      await new Promise<void>((resolve) => (this.#wake = resolve));
+    }
+    return null;
+  }
+
+  /** A reading that has ended settles nothing, as its events come again. */
+  async settle(deliveries: readonly Delivery[]): Promise<void> {
+    const { reading } = this;
+    reading?.settle(deliveries);
+    await reading?.stored.save().catch((error: unknown) => {
+      if (!reading.signal.aborted) throw error;
+    });
+  }
+
+  async progress(deliveries: readonly Delivery[]): Promise<HeldOffsets> {
+    if (this.reading === null) throw new FencedError('it no longer reads its inputs');
+    return await this.reading.hold(deliveries);
+  }
+
+  assignments(): ReadonlyMap<number, number> {
+    return this.reading?.assignments ?? NO_ASSIGNMENTS;
+  }
+
+  onAssigned(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  pausePartitions(partitions: ReadonlySet<number>): void {
+    this.#isPaused = partitions.has(0);
+    this.#wake();
+  }
+
+  async joined(): Promise<void> {
+    if (!this.#options.isShared) await raceAbort(this.#begun, this.#closing.signal).catch(() => {}); // closed
+  }
+
+  lag(): number {
+    return this.reading?.ledger.open ?? 0;
+  }
+
+  lags() {
+    return this.reading === null ? [] : [{ partition: 0, lag: this.lag() }];
+  }
+
+  offsetsOf(): PartitionOffsets {
+    if (this.reading === null) throw new Error('it does not read its inputs');
+    return this.reading.offsets;
+  }
+
+  async leftoversOf(): Promise<PartitionOffsets> {
+    const unread = await this.#unread();
+    const offsets = this.offsetsOf();
+    return { ...offsets, end: offsets.end + unread };
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort(new Error('the pipeline was closed'));
+    this.reading?.end();
+    this.#wake();
+  }
+}

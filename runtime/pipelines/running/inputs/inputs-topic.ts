@@ -1,0 +1,115 @@
+/**
+ * Stands where a definition with a merge has its topic, and stores nothing. Its one reader is that definition (input-reader.ts).
+ *
+ * The hold, `catchUp` and a reprocess ask a pipeline's topic where it ends. Here that is after the last event that the merge has put in
+ * order. A process that does not run the merge knows only how many are settled.
+ */
+
+import type { MergePosition } from '../../../../core/events/groups/merge-position.ts';
+import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import type { Propagator } from '../../../../core/hooks/steps.ts';
+import type { GroupMove } from '../../../../core/hooks/topic-rewind.ts';
+import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
+import { skippingCopy } from '../../../compat/pipelines/merged-topic.ts';
+import type { Seams } from '../../../events/shared/seams.ts';
+import type { Znodes } from '../../../events/shared/znodes.ts';
+import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
+import { Topic } from '../../base/topics/topic.ts';
+import type { Topics } from '../../base/topics/topics.ts';
+import { checkpointPath } from '../../event-path/source/checkpoint.ts';
+import { INPUTS_ID, InputReader } from './input-reader.ts';
+import { changePosition, type FoundPosition, type PositionPlace, readCheckpointOf } from './stored-position.ts';
+
+interface InputServices {
+  readonly topics: Topics;
+  readonly znodes: Znodes;
+  readonly seams: Seams;
+  readonly sharing: object | null;
+  readonly closing: AbortSignal;
+}
+
+export class InputsTopic extends Topic {
+  override readonly isStored = false;
+  readonly inputs: Inputs;
+
+  /** Its pipeline's state topic has to be open. */
+  constructor(config: PipelineConfig, services: InputServices) {
+    const inputs = new Inputs(config, services);
+    super(config.topic, propagatorOf(inputs, config));
+    this.inputs = inputs;
+  }
+
+  override get inputPosition(): MergePosition | null {
+    return this.inputs.reader?.reading?.ledger.read ?? null;
+  }
+
+  override get broker(): Topic['broker'] {
+    return this.inputs.place.state.broker;
+  }
+}
+
+class Inputs {
+  readonly place: PositionPlace;
+  /** Null until the pipeline has joined. A reprocess replaces it. */
+  reader: InputReader | null = null;
+  readonly #topic: string;
+  readonly #services: InputServices;
+
+  constructor({ topic, storedName }: PipelineConfig, services: InputServices) {
+    const { topics, znodes, seams } = services;
+    const state = topics.named(stateTopicOf(storedName));
+    this.place = { path: checkpointPath(storedName), state, znodes, seams, batches: new SerialQueue() };
+    this.#topic = topic;
+    this.#services = services;
+  }
+
+  async end(): Promise<number> {
+    const reading = this.reader?.reading;
+    return reading?.ledger.next ?? (await readCheckpointOf(this.place, this.#services.closing)).count ?? 0;
+  }
+
+  subscribe(): InputReader {
+    this.reader = new InputReader({ place: this.place, isShared: this.#services.sharing !== null });
+    return this.reader;
+  }
+
+  /** For a reprocess: no reader can commit afterwards. */
+  async disown({ fence }: GroupMove, signal: AbortSignal): Promise<'committed' | 'conflict'> {
+    const change = (found: FoundPosition) => {
+      const { merged, seen } = skippingCopy(found, this.#topic);
+      return { merged, seen, count: found.count ?? 0 };
+    };
+    return (await changePosition(this.place, { change, fences: [fence], signal })) === null ? 'conflict' : 'committed';
+  }
+}
+
+function propagatorOf(inputs: Inputs, { name, storedName, topic }: PipelineConfig): Propagator {
+  const { propagator: state } = inputs.place.state;
+  const refuse = (): never => {
+    throw new RangeError(`topic ${topic} stores no events: publish to the inputs of pipeline ${name}, or read those`);
+  };
+  const ends = async () => [await inputs.end()];
+  return {
+    guarantee: 'at-least-once',
+    diskGate: state.diskGate,
+    get batchMax() {
+      return state.batchMax;
+    },
+    bounds: { extent: async () => ({ topicId: INPUTS_ID, ends: await ends() }), startOf: async () => 0, watch() {} },
+    rewind: {
+      storedMsOf: () => null,
+      stampsRecords: async () => false,
+      offsetsAt: async (place) => (place === 'start' ? [0] : await ends()),
+      moveGroup: (move, signal) => inputs.disown(move, signal),
+      groups: async () => [storedName],
+    },
+    publish: async () => refuse(),
+    prepare: async () => refuse(),
+    scan: async function* () {},
+    scanPartition: async function* () {},
+    partitionCount: () => 1,
+    writtenEnds: async () => new Map([[0, await inputs.end()]]),
+    subscribe: (group) => (group === storedName ? inputs.subscribe() : refuse()),
+    close: async () => await inputs.reader?.close(),
+  };
+}

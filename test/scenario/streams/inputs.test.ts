@@ -1,0 +1,155 @@
+/** A definition whose values have to meet reads its inputs itself. */
+
+import { mkdirSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { defineHandler, definePlugin } from '../../../core/hooks/index.ts';
+import { definePipeline } from '../../../plugins/streams/index.ts';
+import { type App, type AppConfiguration, defineApp } from '../../../runtime/app/index.ts';
+import { eventually } from '../../support/eventually.ts';
+import { assert, suite } from '../../support/suite.ts';
+import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
+import { add, at, numbers, topicOf } from './support.ts';
+
+const t = suite('scenario/streams/inputs', { timeoutMs: 120_000 });
+const directory = makeTemporaryDirectory('inputs');
+const lines: string[] = [];
+let app: App | null = null;
+let folders = 0;
+let cwd: string;
+/** The steps throw on this value. */
+let refused: number | null = null;
+const attributes = new Set<string>();
+
+const totals = definePipeline('totals', (from) =>
+  from(numbers)
+    .merge(from(topicOf<number>('more')))
+    .map((value, { event }) => {
+      for (const name of Object.keys(event)) attributes.add(name);
+      if (value === refused) throw new Error(`no ${value}`);
+      return value;
+    })
+    .keyBy(() => 'all')
+    .scan(add, 0)
+    .to('sums'),
+);
+/** With `keep`, a failure would not stop the steps. */
+const latest = definePipeline('latest', (from) => from('sums').keep());
+const watching = definePlugin({ name: 'watching', apply: ({ hooks }) => hooks.generated.tap((events) => events) });
+const STOPS = [{ name: 'totals', handling: { onPoison: 'stop' } }] as const;
+
+async function deploy(config: AppConfiguration = {}, more: readonly ReturnType<typeof defineHandler>[] = []) {
+  await app?.stop();
+  const all = { topics: { numbers: { partitions: 4 } }, ...config };
+  app = defineApp({ handlers: [totals, latest, ...more], cwd, config: all, log: (_, text) => void lines.push(text) });
+  await app.start();
+  return app;
+}
+
+async function totalOf(running: App): Promise<unknown> {
+  await running.catchUp('totals');
+  await running.catchUp('latest');
+  return await running.stateOf(latest, 'all');
+}
+
+function hasCopy(): boolean {
+  return readdirSync(cwd, { recursive: true }).some((path) => /totals\.merged.*\.log$/.test(String(path)));
+}
+
+async function untilStopped(running: App): Promise<void> {
+  await eventually(
+    async () => (await running.status()).pipelines.pipelines.find(({ name }) => name === 'totals')?.parked === 1,
+  );
+}
+
+const values = (...all: readonly number[]) => all.map((value) => at(value, `key-${value}`, value));
+
+t.before.each(() => {
+  cwd = join(directory.path, String(++folders));
+  mkdirSync(cwd);
+});
+t.after.each(async () => {
+  await app?.stop();
+  [app, refused, lines.length] = [null, null, 0];
+  attributes.clear();
+});
+t.after(() => directory.remove());
+
+t('it stores no copy, and a dead letter names its input, and is redriven from there', async () => {
+  refused = 20;
+  let running = await deploy();
+  await running.publish(numbers, values(1, 2, 3));
+  await running.publish('more', values(10, 20));
+  assert.is(await totalOf(running), 16);
+  assert.not(hasCopy());
+  assert.equal(
+    [...attributes].filter((name) => name.startsWith('stream')),
+    [],
+  );
+  const letters = await running.deadLetters('totals');
+  assert.equal(
+    letters.map(({ topic, partition, offset }) => [topic, partition, offset]),
+    [['more', 0, 1]],
+  );
+
+  refused = null;
+  running = await deploy();
+  await running.redrive('totals');
+  await eventually(async () => (await totalOf(running)) === 36);
+  await assert.rejects(running.publish('totals.merged', values(1)), /publish to the inputs of pipeline totals/);
+});
+
+t('an event that is delayed behind a stopped one counts once after a restart', async () => {
+  refused = 1;
+  let running = await deploy({ pipelines: STOPS });
+  const notbefore = new Date(Date.now() + 1500).toISOString();
+  await running.publish('more', [...values(1), { ...at(2, 'later', 100), notbefore }, ...values(3)]);
+  await untilStopped(running);
+
+  refused = null;
+  running = await deploy({ pipelines: STOPS });
+  await eventually(async () => (await totalOf(running)) === 104);
+  assert.is(await totalOf(await deploy()), 104);
+});
+
+t('the backlog of a stored copy counts once, before the inputs, and the copy is then deleted', async () => {
+  refused = 3;
+  let running = await deploy({ plugins: [watching], pipelines: STOPS });
+  await running.publish(numbers, values(1, 2, 3, 4, 5));
+  await untilStopped(running);
+  assert.ok(hasCopy());
+  assert.match(lines.join('\n'), 'because plugin watching gets those events in its hook generated');
+
+  running = await deploy({ pipelines: STOPS });
+  await running.publish('more', values(10));
+  await untilStopped(running);
+  assert.ok(hasCopy());
+
+  refused = null;
+  running = await deploy();
+  assert.is(await totalOf(running), 25);
+  assert.not(hasCopy());
+  assert.equal(
+    [...attributes].filter((name) => name.startsWith('stream')),
+    [],
+  );
+  assert.is(await totalOf(await deploy()), 25);
+});
+
+t('a pipeline that reads the copy keeps it, and cannot be added once there is none', async () => {
+  const read: unknown[] = [];
+  const handle = ({ data }: { readonly data?: unknown }) => void read.push(data);
+  const audit = defineHandler({ name: 'audit', topic: 'totals.merged', create: () => ({ handle }) });
+  const running = await deploy({}, [audit]);
+  await running.publish('more', values(1, 2));
+  assert.is(await totalOf(running), 3);
+  await running.catchUp('audit');
+  assert.equal(read.toSorted(), [1, 2]);
+
+  await app?.stop();
+  cwd = join(cwd, 'new');
+  mkdirSync(cwd);
+  await totalOf(await deploy());
+  await assert.rejects(deploy({}, [audit]), /pipeline totals stores nothing in this one/);
+});
+
+t.run();
