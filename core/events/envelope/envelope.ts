@@ -152,7 +152,7 @@ function isSound(event: Readonly<Record<string, unknown>>, given: Readonly<Recor
   );
 }
 
-function isSoundAttribute(name: string, value: unknown): boolean {
+export function isSoundAttribute(name: string, value: unknown): boolean {
   switch (name) {
     case 'data':
     // Checked by the caller, because a required attribute may be missing here.

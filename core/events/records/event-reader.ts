@@ -8,7 +8,7 @@ import { JSON_LEVELS_MAX, parseJson } from '../../kit/json-text.ts';
 import { CorruptBatchError } from '../batch-bytes/batch-header.ts';
 import { VarintReader } from '../batch-bytes/varint-reader.ts';
 import { carry, packContent, type RawRecord } from '../envelope/carried-record.ts';
-import { type CloudEvent, EventFormatError, parseEvent } from '../envelope/envelope.ts';
+import { type CloudEvent, EventFormatError, isRecord, parseEvent } from '../envelope/envelope.ts';
 import {
   dataOf,
   dataTypeOf,
@@ -21,12 +21,15 @@ import {
 } from '../envelope/kafka-binding.ts';
 import { eventOfRecord, withTextOfStart } from '../envelope/passed-record.ts';
 import { TEXT_CHARS_MIN } from '../envelope/text-data.ts';
+import { HeaderPattern } from './header-pattern.ts';
 import { isStringified } from './json-spelling.ts';
 import type { RecordView } from './record-view.ts';
 
 /** A longer one could lose digits as a number. */
 const LONG_DIGITS = 16;
 const OPEN_OBJECT = 0x7b;
+/** Records without a pattern don't pay for a new one each. */
+const MISSES_PER_PATTERN = 16;
 
 export interface RecordOrigin {
   readonly topic: string;
@@ -36,7 +39,7 @@ export interface RecordOrigin {
 /** The event of a record, decoded again with each call. Any record becomes an event: this never throws. */
 export function eventIn(record: RecordView, place: RecordOrigin): CloudEvent {
   try {
-    const event = usualEvent(record, place);
+    const event = eventByPattern(record) ?? usualEvent(record, place);
     if (event !== null) return event;
   } catch (error) {
     if (!isFault(error)) throw error;
@@ -91,6 +94,29 @@ interface SpecialHeaders {
   isExact: boolean;
 }
 
+/** Null unless the record is like an earlier one, and writing its event gives the same record. */
+function eventByPattern(record: RecordView): CloudEvent | null {
+  const { known } = record.body;
+  const fields = known.pattern !== null && hasSmallObject(record) ? known.pattern.read(record) : null;
+  const remarks = { contentType: undefined, isExact: true };
+  if (fields !== null) readData(record, fields, 'json', remarks);
+  const isRead = fields !== null && remarks.isExact && isRecord(fields.data);
+  known.misses = isRead ? 0 : known.misses + 1;
+  return isRead ? (fields as CloudEvent) : null;
+}
+
+function hasSmallObject({ body, valueEnd, valueSize }: RecordView): boolean {
+  return valueSize > 0 && valueSize <= TEXT_CHARS_MIN && body.bytes[valueEnd - valueSize] === OPEN_OBJECT;
+}
+
+/** For an event that is written as the same record again. */
+function notePattern(record: RecordView, event: CloudEvent, { types, traceparent, tracestate }: SpecialHeaders): void {
+  const { bytes, known, header } = record.body;
+  if (header.recordCount === 1 || (known.pattern !== null && known.misses % MISSES_PER_PATTERN !== 0)) return;
+  if ((types ?? traceparent ?? tracestate) === undefined && hasSmallObject(record) && isRecord(event.data))
+    known.pattern = new HeaderPattern(bytes, known, record, event);
+}
+
 /**
  * Null for a record that needs a closer look.
  * @throws EventFormatError, CorruptBatchError  for one that needs it, too
@@ -121,6 +147,7 @@ function usualEvent(record: RecordView, place: RecordOrigin): CloudEvent | null 
   if (remarks.isExact) {
     const dataType = dataTypeOf(event, usual);
     const hasSameTypes = types === null ? dataType === null : remarks.types === typesOf(event, dataType);
+    if (hasSameTypes && usual === 'json') notePattern(record, event, remarks);
     if (hasSameTypes) return record.valueSize > TEXT_CHARS_MIN ? withTextOfStart(event, record.value) : event;
   }
   const content = { bytes: record.body.bytes, from: record.keyBegin, to: record.end };
@@ -218,7 +245,12 @@ function setTypes(fields: EventFields, types: ReadonlyMap<string, string>, remar
   }
 }
 
-function readData(record: RecordView, fields: EventFields, kind: string, remarks: SpecialHeaders): void {
+function readData(
+  record: RecordView,
+  fields: EventFields,
+  kind: string,
+  remarks: Pick<SpecialHeaders, 'contentType' | 'isExact'>,
+): void {
   const { valueEnd, valueSize, body } = record;
   if (valueSize < 0) return;
   const from = valueEnd - valueSize;

@@ -12,6 +12,7 @@ import {
   type UsualKind,
   usualKindOf,
 } from '../envelope/kafka-binding.ts';
+import type { HeaderPattern } from './header-pattern.ts';
 
 /** A record with more is read by the general way. */
 const HEADERS_MAX = 64;
@@ -43,6 +44,9 @@ export interface KnownHeader {
 }
 
 export class KnownHeaders {
+  /** That of a recent record, and how many in a row have not matched it. */
+  pattern: HeaderPattern | null = null;
+  misses = 0;
   readonly #bytes: Buffer;
   readonly #words: DataView;
   readonly #headers: KnownHeader[] = [];

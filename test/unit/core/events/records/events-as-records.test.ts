@@ -63,6 +63,31 @@ t('an event that differs little from the one before is written byte for byte too
   }
 });
 
+t('a record that differs little from those before it reads as it does alone', () => {
+  const texts = ['', 'a', 'k'.repeat(13), 'k'.repeat(70), 'é', '2020-01-01T00:00:00Z', '2020-13-01T00:00:00Z'];
+  const values = ['{"a":1}', '{"a": 1}', '{"a":12345678901234567890}', '{"é":1}', '{', '[]', '"a"', ''];
+  const usual = { ...EVENT, time: '2020-01-01T00:00:00Z', partitionkey: 'a', ext: 'x' };
+  for (const seed of seedsToPlay(200)) {
+    const prng = new Prng(seed);
+    const typed = prng.chance(0.3) ? { datacontenttype: 'application/json' } : {};
+    const writer = new RecordBatchWriter();
+    for (let count = 0; count < 40; count++) {
+      const record = { ...writeKafkaRecord({ ...usual, ...typed, id: `${count}` }) };
+      const headers = new Map(record.headers);
+      const [name, text] = [prng.pick([...headers.keys(), 'ce_more']), Buffer.from(prng.pick(texts))];
+      if (prng.chance(0.3)) headers.set(name, text);
+      if (prng.chance(0.1)) headers.delete(name);
+      if (prng.chance(0.2)) record.key = prng.pick([null, text]);
+      if (prng.chance(0.2)) record.value = Buffer.from(prng.pick(values));
+      writer.add({ timeMs: 1000, ...record, headers });
+    }
+    for (const record of contentOf(writer.finish())) {
+      const [event, alone] = [eventIn(record, PLACE), eventIn(record.detached(), PLACE)];
+      assert.equal([Reflect.ownKeys(event), event], [Reflect.ownKeys(alone), alone], `seed ${seed}`);
+    }
+  }
+});
+
 t('data is written as JSON.stringify writes it, whatever stands where in a text', () => {
   const units = [
     '\0',
