@@ -94,10 +94,16 @@ export class KeptRecords implements CommitPart {
     if (isShared) retry(follow, { time: seams, signal, passes: () => true }).catch(() => {}); // closed
   }
 
-  countOf(commit: Commit): number {
+  /** A key has one record in a transaction, unless its changes may be forwarded. */
+  countOf(commit: Commit, keys: Set<string>): number {
+    const mayForward = this.#options.intake.store.isShared || this.#hasForwarded;
     let count = 0;
-    for (const { changes } of batchOf(commit)?.kept?.values() ?? [])
+    for (const [key, { changes }] of batchOf(commit)?.kept ?? []) {
       for (const change of changes) count += this.#recordsOf(change);
+      if (mayForward || changes.length === 0) continue;
+      if (keys.has(key)) count -= 1;
+      else keys.add(key);
+    }
     return count;
   }
 

@@ -14,9 +14,9 @@ export class CommitParts implements CommitPart {
     this.#parts = parts;
   }
 
-  countOf(commit: Commit): number {
-    let count = commit.type === 'records' ? commit.writer.countOf(commit) : 0;
-    for (let at = 0; at < this.#parts.length; at += 1) count += this.#parts[at]?.countOf(commit) ?? 0;
+  countOf(commit: Commit, keys: Set<string>): number {
+    let count = commit.type === 'records' ? commit.writer.countOf(commit, keys) : 0;
+    for (let at = 0; at < this.#parts.length; at += 1) count += this.#parts[at]?.countOf(commit, keys) ?? 0;
     return count;
   }
 

@@ -67,8 +67,11 @@ export interface RecordsCommit extends CommitBase {
 }
 
 export interface RecordWriter {
-  /** At most how many records `addRecords` adds. */
-  countOf(commit: Commit): number;
+  /**
+   * At most how many records `addRecords` adds to those of the transaction's earlier commits.
+   * @param keys  those whose records are counted already. It may add to them
+   */
+  countOf(commit: Commit, keys: Set<string>): number;
   /**
    * Called for each commit of a transaction, in order, once all earlier transactions are committed. It may be called again with a new
    * draft, so it changes nothing else. If it throws, the commit is refused.

@@ -270,12 +270,13 @@ export class Committer implements Commits, HeldCommits {
       return room >= 0;
     };
     const paths = new Set<string>();
+    const keys = new Set<string>();
     let joined: JoinedChanges | undefined;
     this.#queue.takeBack();
     for (let next = this.#queue.peek(); next !== undefined; next = this.#queue.peek()) {
       const { result } = next;
       if (result.znodes !== undefined) for (const { path } of result.znodes) paths.add(path);
-      let records = this.#parts.countOf(next);
+      let records = this.#parts.countOf(next, keys);
       const tables = batchOf(next)?.changes?.tables;
       if (tables !== undefined) {
         joined ??= new JoinedChanges();
