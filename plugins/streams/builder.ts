@@ -93,7 +93,7 @@ class Chain implements Record<Exclude<Kind, 'from'>, unknown> {
       aggregate: (rules: unknown) =>
         this.#next('window', [kind, rules], () => KINDS.window.plan(kind, options, aggregating(rules))),
       reduce: (...args: unknown[]) =>
-        this.#next('window', [kind, args], () => KINDS.window.plan(kind, options, reducing(kind, args))),
+        this.#next('window', [kind, args], () => KINDS.window.plan(kind, options, reducing(kind, options, args))),
     };
   }
 

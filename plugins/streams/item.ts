@@ -31,6 +31,18 @@ export interface Item {
   readonly cause: CloudEvent;
   /** No step has replaced the value that came with `cause`. A function may still have changed it in place. */
   readonly isOriginal: boolean;
+  /** Set on its way from `scan` to `keep`, if `value` is a draft that the key's next values will change. */
+  readonly lent?: LentValue;
+}
+
+/** A value that is checked, and needs no copy. */
+export interface LentValue {
+  /** At least the length of its JSON. */
+  readonly charsMax: number;
+  /** The value as it was when it was lent. Don't change it, and don't hold it while a step runs. Once it has changed, this is slow. */
+  read(): unknown;
+  /** Says that `read` will follow at the end of the event. */
+  expectRead(): void;
 }
 
 /** RFC 3339 ends with the year 9999. */

@@ -22,7 +22,7 @@ import { earlier, NOT_PENDING, type Outlook } from '../../core/events/operators/
 import { UnclearStateError } from '../../core/events/operators/unclear-state.ts';
 import type { HeldItem } from '../../core/hooks/operator.ts';
 import { ENTRIES } from './entries.ts';
-import { type Graph, outlinesOf, type Source } from './graph.ts';
+import { type Graph, type Node, outlinesOf, type Source } from './graph.ts';
 import { eventOf } from './item.ts';
 import { RESUME_MARK, resultIn } from './letters.ts';
 import { dueMsOf, inStep, Pass, type RunningStep, timesOf } from './pass.ts';
@@ -59,6 +59,7 @@ class Steps implements InnerSteps {
     const { nodes, discarded, isMerged, clock } = graph;
     const stateful = nodes.filter(({ plan }) => plan.hasState);
     const identities = stateful.map(({ kind, name, isNamed, checksums }) => ({ kind, name, isNamed, checksums }));
+    const isOnlyKept = ({ consumers }: Node) => consumers.every(({ at }) => nodes[at]?.kind === 'keep');
     this.outlines = outlinesOf(graph);
     this.counts = new StepCounts(nodes.length);
     this.#graph = graph;
@@ -66,7 +67,7 @@ class Steps implements InnerSteps {
     this.#isTest = context.clock.isVirtual === true;
     this.#steps = nodes.map((node) => ({
       node,
-      step: node.plan.create({ name: node.name, context: contextOfStep(node.name, context), discarded }),
+      step: node.plan.create({ name: node.name, context: contextOfStep(node.name, context), discarded, isOnlyKept: isOnlyKept(node) }),
       stateAt: stateful.indexOf(node),
     }));
     this.#states = new StepStates({ isMerged, steps: identities }, context.log);

@@ -217,7 +217,8 @@ export class Pass {
   #forward({ at: from, consumers }: Node, item: Item): void {
     this.#parts.counts.onOut(from);
     let left = consumers.length;
-    for (const { at, side } of consumers) this.push(at, --left === 0 ? item : withOwnValue(item), side);
+    for (const { at, side } of consumers)
+      this.push(at, --left === 0 || item.lent !== undefined ? item : withOwnValue(item), side);
   }
 
   /** No result overtakes one that waits. */

@@ -180,6 +180,10 @@ class StatePart implements StepState {
     this.#names = NAMES.of(prefix);
   }
 
+  get runningBatch(): StepState['runningBatch'] {
+    return this.#table.runningBatch ?? null;
+  }
+
   get(name: string): unknown {
     return this.#table.get(this.#names.of(name));
   }

@@ -16,6 +16,7 @@ import {
   text,
 } from 'threadkeeper/plugin';
 import type { EntryMoves } from '../../core/events/operators/moved-entries.ts';
+import type { RunningBatch } from '../../core/events/operators/state-table.ts';
 import type { TimeLimits } from '../../core/events/operators/time-limits.ts';
 import type { Outlook } from '../../core/events/operators/timed-operator.ts';
 import type { HeldItem } from '../../core/hooks/operator.ts';
@@ -26,6 +27,7 @@ import type { ValueContext } from './types.ts';
 /** A step's own part of the pipeline's table. */
 export interface StepState extends StateStore {
   readonly limits: TimeLimits;
+  readonly runningBatch: RunningBatch | null;
 }
 
 export interface StepScope extends OperatorScope {
@@ -76,6 +78,8 @@ export interface StepSetup {
   /** Its log names the step. */
   readonly context: StepContext;
   readonly discarded: string | null;
+  /** Only `keep` gets its items, so it may lend their values. */
+  readonly isOnlyKept: boolean;
 }
 
 /** A step as a call of a stream's method describes it. */

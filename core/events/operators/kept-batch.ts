@@ -3,15 +3,14 @@
  * at the end. So the stored result is the same as if each value had had its own commit.
  */
 
+import type { CloudEvent } from '../envelope/envelope.ts';
 import type { KeptChange, KeptChanges } from '../results/kept-changes.ts';
-import { EXPIRY_RANK, type KeptValue, keptText, storedKeyOf } from '../state/kept-values.ts';
+import { EXPIRY_RANK, type KeptValue, keptText, mayBeTooLarge, RECORD_CHARS, storedKeyOf } from '../state/kept-values.ts';
 import { KEY_RECORD_MAX } from '../state/key-record.ts';
 import { checkKeyLength } from '../state/state-pages.ts';
 
 /** The longest JSON of a number, and of a character. */
 const CHARS_MAX = { number: 25, escaped: 6 };
-/** Room for the rest of a key record. */
-const RECORD_CHARS = 100;
 
 /** A value, and where it has come from. */
 export interface KeptOutput {
@@ -32,7 +31,7 @@ export class KeptBatch {
   records = 0;
   /** At least the length of its values' JSON. After `encode`, it is that length. */
   chars = 0;
-  readonly failed: (KeptOutput & { readonly error: unknown })[] = [];
+  readonly failed: (KeptOutput & { readonly error: unknown; readonly event: CloudEvent })[] = [];
   /** By stored key, the oldest first. */
   readonly #held = new Map<string, Held[]>();
   readonly #holdsAll: boolean;
@@ -74,7 +73,7 @@ export class KeptBatch {
           const { rankMs } = one.kept;
           changes.push(rankMs === EXPIRY_RANK ? { type: 'expiry', event } : { type: 'value', text, rankMs, event });
         } catch (error) {
-          this.failed.push({ ...one, error });
+          this.failed.push({ ...one, error, event: one.kept.toEvent() });
         }
       }
       encoded.set(storedKey, { from: held[0]?.partition ?? 0, changes });
@@ -87,19 +86,19 @@ export class KeptBatch {
     const { kept, partition, offset } = output;
     try {
       if (kept.rankMs !== EXPIRY_RANK) checkKeyLength(kept.key);
-      const most = RECORD_CHARS + charsMaxOf(kept.value);
-      const text = most > KEY_RECORD_MAX ? keptText(kept) : undefined;
-      return { kept, partition, offset, chars: text?.length ?? most, text };
+      const most = kept.charsMax ?? charsMaxOf(kept.value);
+      const text = mayBeTooLarge(most) ? keptText(kept) : undefined;
+      return { kept, partition, offset, chars: text?.length ?? RECORD_CHARS + most, text };
     } catch (error) {
       this.records += 1;
       this.chars += KEY_RECORD_MAX;
-      this.failed.push({ ...output, error });
+      this.failed.push({ ...output, error, event: kept.toEvent() });
       return null;
     }
   }
 
   #count(held: Held | undefined, sign: 1 | -1): void {
-    this.records += sign * (1 + Number(held?.kept.value === null) + Number(this.#holdsAll));
+    this.records += sign * (1 + Number(held !== undefined && isDeletion(held.kept)) + Number(this.#holdsAll));
     this.chars += sign * (held?.chars ?? 0);
   }
 }
@@ -107,8 +106,12 @@ export class KeptBatch {
 /** A deletion leaves a mark, which only another deletion replaces. An expiry clears the way for older values, so it has to stay. */
 function isReplaced(earlier: KeptValue | undefined, next: KeptValue): boolean {
   if (earlier === undefined || next.rankMs < earlier.rankMs) return false;
-  if (earlier.value !== null) return true;
-  return next.value === null && (earlier.rankMs === EXPIRY_RANK) === (next.rankMs === EXPIRY_RANK);
+  if (!isDeletion(earlier)) return true;
+  return isDeletion(next) && (earlier.rankMs === EXPIRY_RANK) === (next.rankMs === EXPIRY_RANK);
+}
+
+function isDeletion(kept: KeptValue): boolean {
+  return kept.charsMax === undefined && kept.value === null;
 }
 
 function causeOf(kept: KeptValue, topic: string): KeptChange['event'] {

@@ -51,6 +51,19 @@ export interface StateStore {
   undoTo?(savepoint: Savepoint): void;
   /** @internal What the engine tells `EventClock`. */
   readonly limits?: Readonly<TimeLimits>;
+  /** @internal Null while no value may change in place. */
+  readonly runningBatch?: RunningBatch | null;
+}
+
+/** @internal For an operator that changes a value in place, and can take that back. It may do so only in the batch that has put the value. */
+export interface RunningBatch {
+  /** The operator's own. They end with the batch. */
+  readonly notes: Map<object, unknown>;
+  /**
+   * Call it before each change. An undo calls only the oldest `restore` of each owner.
+   * @param restore  returns false if it has failed. Then only an undo of the whole batch restores the value
+   */
+  onUndo(owner: object, restore: () => boolean): void;
 }
 
 /** The state of operators that declare themselves stateless. */
@@ -142,6 +155,14 @@ interface Read {
   readonly origin: 'new' | 'recent' | 'kept';
 }
 
+/** See `RunningBatch.onUndo`. */
+interface Repair {
+  readonly owner: object;
+  readonly restore: () => boolean;
+}
+
+type Recorded = Undo | Read | Repair;
+
 interface FirstKey {
   readonly from: string;
   readonly below: string;
@@ -150,7 +171,7 @@ interface FirstKey {
 
 interface SealedBatch {
   readonly firstStep: number;
-  readonly journal: readonly (Undo | Read)[];
+  readonly journal: readonly Recorded[];
   readonly changes: readonly StateChange[];
 }
 
@@ -165,7 +186,7 @@ export class StateTable implements StateStore {
   failure: Error | null = null;
   /** It has had a value that JSON would change, so no entry leaves memory. */
   isPinned = false;
-  /** Counts the values that an operator has got without a new snapshot. Only an undo of the whole batch restores those. */
+  /** Counts the values that an operator has got without a new snapshot, or has failed to restore. Only an undo of the whole batch restores those. */
   sharedValues = 0;
   /** Set it if each savepoint has to restore those too, whatever that costs. */
   isExact = false;
@@ -187,7 +208,7 @@ export class StateTable implements StateStore {
   #rangeBytes = 0;
   /** The keys that this batch has changed, even if they have their old value again. */
   readonly #changed = new Map<string, Entry>();
-  #journal: (Undo | Read)[] = [];
+  #journal: Recorded[] = [];
   /** How much of it belongs to events that have ended. */
   #endedLength = 0;
   /** The snapshots that serve the whole batch. */
@@ -202,6 +223,10 @@ export class StateTable implements StateStore {
   #sealed: SealedBatch[] = [];
   /** The committed values that the copy lacks. */
   readonly #unsaved = new Map<string, unknown>();
+  readonly #batch: RunningBatch = {
+    notes: new Map(),
+    onUndo: (owner, restore) => void this.#journal.push({ owner, restore }),
+  };
   /** Each savepoint and each batch begins a new step. */
   #step = 1;
   #firstStep = 1;
@@ -328,6 +353,10 @@ export class StateTable implements StateStore {
     this.#onCommitted(key, entry, value);
   }
 
+  get runningBatch(): RunningBatch | null {
+    return this.isExact ? null : this.#batch;
+  }
+
   /** Number of keys that this batch has changed. */
   get changedKeys(): number {
     return this.#changed.size;
@@ -363,11 +392,14 @@ export class StateTable implements StateStore {
 
   /** Returns to the savepoint. Savepoints are valid until the batch ends, or until an earlier savepoint is undone. */
   undoTo({ length }: Savepoint): void {
+    const repairs = new Map<object, Repair['restore']>();
     while (this.#journal.length > length) {
-      const last = this.#journal.pop() as Undo | Read;
+      const last = this.#journal.pop() as Recorded;
       if ('snapshot' in last) this.#restore(last);
+      else if ('owner' in last) repairs.set(last.owner, last.restore);
       else this.#undo(last);
     }
+    for (const restore of repairs.values()) if (!restore()) this.sharedValues += 1;
     this.#guardAnew(Math.min(this.#endedLength, length));
   }
 
@@ -382,15 +414,16 @@ export class StateTable implements StateStore {
     const journal = this.#journal;
     let kept = this.#endedLength;
     for (let at = kept; at < journal.length; at += 1) {
-      const one = journal[at] as Undo | Read;
+      const one = journal[at] as Recorded;
       if (this.#outlastsEvent(one)) journal[kept++] = one;
     }
     while (journal.length > kept) journal.pop();
     this.#endedLength = kept;
   }
 
-  #outlastsEvent(one: Undo | Read): boolean {
-    if (!('snapshot' in one)) return one.isFirst;
+  #outlastsEvent(one: Recorded): boolean {
+    if ('isFirst' in one) return one.isFirst;
+    if ('owner' in one) return false;
     return one.origin === 'recent' || this.#guarded.get(one.entry) === one.snapshot || one.snapshot.isOutdated;
   }
 
@@ -431,6 +464,7 @@ export class StateTable implements StateStore {
   #beginBatch(): void {
     this.#kept.followPuts();
     this.#changed.clear();
+    if (this.#batch.notes.size > 0) this.#batch.notes.clear();
     this.#journal = [];
     this.#guardAnew(0);
     this.#firstStep = this.#step;

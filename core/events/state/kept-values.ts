@@ -11,7 +11,7 @@
  */
 
 import type { CloudEvent } from '../envelope/envelope.ts';
-import { keyRecordText } from './key-record.ts';
+import { KEY_RECORD_MAX, keyRecordText } from './key-record.ts';
 import { keyNoteRange, type StoreRecord } from './record-format.ts';
 
 /** For so long, a deletion keeps older values out. */
@@ -22,6 +22,9 @@ export const EXPIRY_RANK = Infinity;
 export const FORWARDED_NOTES = { from: 'f/', before: 'f0', limit: Infinity } as const;
 /** Where processes share the pipeline: the number of partitions among which a new key finds its home. */
 export const HOMES_NOTE = 'kept-homes';
+
+/** Room for the rest of a key record. */
+export const RECORD_CHARS = 100;
 
 const NUMBER_DIGITS = 8;
 const TABLE_LEAD = '\uffff'.repeat(4);
@@ -34,6 +37,8 @@ export interface KeptValue {
   readonly key: string;
   /** Plain JSON, which is encoded at the end of the batch. Null deletes the key. */
   readonly value: unknown;
+  /** Set for an object that is costly to read, and may change until it is read: at least the length of its JSON. */
+  readonly charsMax?: number | undefined;
   readonly rankMs: number;
   /** For a dead letter, whose redrive continues at its step, and for the timeline. */
   toEvent(): CloudEvent;
@@ -60,6 +65,11 @@ export function placeOfKey(stored: string): { readonly table: string; readonly k
 /** The text of a key record. Null deletes it. @throws RangeError if it is too large */
 export function keptText({ value, rankMs }: KeptState): string | null {
   return value === null ? null : keyRecordText({ state: { value, rankMs }, timers: [], dead: [] });
+}
+
+/** Whether a value whose JSON has up to so many characters may not fit into its record. */
+export function mayBeTooLarge(charsMax: number): boolean {
+  return RECORD_CHARS + charsMax > KEY_RECORD_MAX;
 }
 
 /** The rank in such a text, without parsing its value. */

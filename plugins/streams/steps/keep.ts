@@ -1,7 +1,8 @@
 /** The step `keep`. Its values become key records in the commit of the steps (core/events/state/kept-values.ts). */
 
 import { type CloudEvent, fields } from 'threadkeeper/plugin';
-import { EXPIRY_RANK, type KeptValue } from '../../../core/events/state/kept-values.ts';
+import { copyOf } from '../../../core/events/operators/state-values.ts';
+import { EXPIRY_RANK, type KeptValue, mayBeTooLarge } from '../../../core/events/state/kept-values.ts';
 import { type Item, ownItem, withValue } from '../item.ts';
 import { letterOf } from '../letters.ts';
 import { leaving, type Output, type StepKind, type StepScope, validated, withoutKey } from '../step.ts';
@@ -23,7 +24,7 @@ export const keep = {
         const apply = (item: Item, { state }: StepScope): readonly Output[] => {
           if (item.key === '') return withoutKey(item, discarded);
           if (ttlMs !== null) times.put(state, item.key, null, item.timeMs);
-          return kept(withValue(item, storable(item.value, 'the value')));
+          return kept(withValue(item, item.lent === undefined ? storable(item.value, 'the value') : item.value));
         };
         return {
           ...(ttlMs !== null && times.members('time of the kept value')),
@@ -43,7 +44,7 @@ export const keep = {
 class KeptItem implements KeptValue {
   readonly table: string;
   readonly key: string;
-  readonly value: unknown;
+  readonly charsMax: number | undefined;
   readonly rankMs: number;
   readonly #item: Item;
   readonly #place: string;
@@ -52,15 +53,21 @@ class KeptItem implements KeptValue {
   constructor(table: string, item: Item, place: string) {
     this.table = table;
     this.key = item.key;
-    this.value = item.value;
+    this.charsMax = item.lent?.charsMax;
     this.rankMs = item.rankMs;
     this.#item = item;
     this.#place = place;
+    if (mayBeTooLarge(this.charsMax ?? 0)) item.lent?.expectRead();
+  }
+
+  get value(): unknown {
+    return this.#item.lent?.read() ?? this.#item.value;
   }
 
   /** The steps have counted the event, so its result must not expire. */
   toEvent(): CloudEvent {
-    const { expiresat: _, ...lasting } = letterOf({ type: 'result', item: this.#item }, this.#place);
+    const item = this.#item.lent === undefined ? this.#item : { ...this.#item, value: copyOf(this.value) };
+    const { expiresat: _, ...lasting } = letterOf({ type: 'result', item }, this.#place);
     return lasting as CloudEvent;
   }
 }

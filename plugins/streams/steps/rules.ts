@@ -7,6 +7,7 @@ import { contextOf, type Item } from '../item.ts';
 import { type StepState, type UserFunction, userFunction } from '../step.ts';
 import { storable } from '../stored.ts';
 import type { ValueContext } from '../types.ts';
+import { type Add, addToDraft } from './drafts.ts';
 
 const RESULT_FIELDS = ['key', 'start', 'end', 'final', 'revision'];
 /** A file's column of numbers has these where it has none. In a program they are words, such as Namibia's code. */
@@ -24,8 +25,16 @@ export interface Computation {
   readonly own?: Aggregate;
 }
 
+/** The part that `reduce` gets. */
+const WHOLE = 'data.value';
+
+interface Whole {
+  readonly item: Item;
+  readonly state: StepState;
+}
+
 /** @param known  the value's parts so far */
-type Fill = (value: unknown, context: ValueContext, known: readonly unknown[], state: StepState) => unknown;
+type Fill = (value: unknown, context: ValueContext, known: readonly unknown[]) => unknown;
 
 /** The user's functions, by the names under which a window asks for their results. Each runs once for a value, in this order. */
 export class Parts {
@@ -47,17 +56,22 @@ export class Parts {
   addCondition(field: string, given: unknown): (fill: Fill) => Fill {
     const accepts = userFunction(given, field);
     const at = this.#fills.push((value, context) => accepts(value, context)) - 1;
-    return (fill) => (value, context, known, state) => (known[at] ? fill(value, context, known, state) : undefined);
+    return (fill) => (value, context, known) => (known[at] ? fill(value, context, known) : undefined);
   }
 
   of(item: Item, state: StepState): TimedValue {
     const known: unknown[] = [];
     if (this.#fills.length > 0) {
       const context = contextOf(item);
-      for (const fill of this.#fills) known.push(fill(item.value, context, known, state));
+      for (const fill of this.#fills) known.push(fill(item.value, context, known));
     }
     const { key, timeMs, id } = item;
-    return { key, timeMs, id, part: (name) => known[this.#positions.get(name) ?? -1] };
+    return {
+      key,
+      timeMs,
+      id,
+      part: (name) => (name === WHOLE ? ({ item, state } satisfies Whole) : known[this.#positions.get(name) ?? -1]),
+    };
   }
 }
 
@@ -101,26 +115,33 @@ function counting(read: UserFunction | null, hasCondition: boolean): UserFunctio
   };
 }
 
-export function reducing(kind: unknown, [givenAdd, givenSeed, givenMerge]: readonly unknown[]): Computation {
+export function reducing(
+  kind: unknown,
+  options: unknown,
+  [givenAdd, givenSeed, givenMerge]: readonly unknown[],
+): Computation {
   if (givenMerge === undefined && 'session' in objectIn(kind, 'the kind'))
     throw new TypeError('reduce needs a third argument that merges two totals, because a value can join two sessions');
-  const add = userFunction<(total: unknown, value: unknown, context: ValueContext) => unknown>(givenAdd, 'add');
+  const add = userFunction<Add>(givenAdd, 'add');
   const merge = userFunction<(a: unknown, b: unknown) => unknown>(givenMerge ?? (() => null), 'merge');
   const seed = storable(givenSeed, 'the seed');
-  const parts = new Parts();
-  const aggregates = { value: { by: 'last', of: parts.add('value', (value, context) => ({ value, context })) } };
+  // An early result gives the total to the next steps after each value.
+  const isEarly = (options as Options | undefined)?.early === true;
   // Its state is a list of one total, because a window takes null for no state.
-  const totalOf = (state: unknown): unknown => copyOf(Array.isArray(state) ? state[0] : seed);
+  const storedIn = (state: unknown): unknown => (Array.isArray(state) ? state[0] : seed);
+  const totalOf = (state: unknown): unknown => copyOf(storedIn(state));
   const own: Aggregate = {
     add(before, part) {
-      const { value, context } = part as { readonly value: unknown; readonly context: ValueContext };
-      // Overlapping windows get the same value.
-      return [storable(add(totalOf(before), copyOf(value), context), 'the total')];
+      const { item, state } = part as Whole;
+      // Overlapping windows get the same item.
+      const copy = { ...item, value: copyOf(item.value) };
+      const draft = isEarly || before === null ? null : addToDraft(add, storedIn(before), copy, state);
+      return [draft === null ? storable(add(totalOf(before), copy.value, contextOf(item)), 'the total') : draft.total];
     },
     merge: (a, b) => (a === null || b === null ? (a ?? b) : [storable(merge(totalOf(a), totalOf(b)), 'the total')]),
     result: totalOf,
   };
-  return { parts, aggregates, sums: [], own };
+  return { parts: new Parts(), aggregates: { value: { by: 'last', of: WHOLE } }, sums: [], own };
 }
 
 export function objectIn(given: unknown, what: string): Options {

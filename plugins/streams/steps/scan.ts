@@ -5,7 +5,7 @@ import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { asOf, contextOf, withValue } from '../item.ts';
 import { NAME_OPTION, passed, type StepKind, userFunction, validated } from '../step.ts';
 import { storable } from '../stored.ts';
-import type { ValueContext } from '../types.ts';
+import { type Add, addToDraft } from './drafts.ts';
 import { KEY_TABLE_ENTRIES, KeyTable, TTL_OPTION } from './key-table.ts';
 import { MixedOrder } from './mixed-order.ts';
 
@@ -14,14 +14,14 @@ const OPTIONS = fields({ ...NAME_OPTION, ...TTL_OPTION });
 export const scan = {
   entries: KEY_TABLE_ENTRIES,
   plan(givenAdd: unknown, givenSeed: unknown, options: unknown) {
-    const add = userFunction<(total: unknown, value: unknown, context: ValueContext) => unknown>(givenAdd, 'add');
+    const add = userFunction<Add>(givenAdd, 'add');
     const seed = storable(givenSeed, 'the seed');
     const { name, ttlMs } = validated(OPTIONS, options);
     const totals = new KeyTable(ttlMs);
     return {
       name,
       hasState: true,
-      create({ context }) {
+      create({ context, isOnlyKept }) {
         const checkPartition = partitionCheck(context.log, 'key', 'each partition has its own total');
         const order = new MixedOrder(context);
         return {
@@ -29,11 +29,15 @@ export const scan = {
           apply(item, { state, partition }) {
             const { key, timeMs } = item;
             checkPartition(key, partition);
-            const before = totals.get(state, key, timeMs);
-            const total = add(copyOf(before === undefined ? seed : before), item.value, contextOf(item));
-            const newestMs = totals.put(state, key, storable(total, 'the total'), timeMs);
+            const stored = totals.get(state, key, timeMs);
+            const before = stored === undefined ? seed : stored;
+            // Without a key, `keep` discards the total, and a discard needs its own.
+            const drafted = isOnlyKept && key !== '' ? addToDraft(add, before, item, state) : null;
+            const total = drafted === null ? add(copyOf(before), item.value, contextOf(item)) : drafted.total;
+            const newestMs = totals.put(state, key, drafted === null ? storable(total, 'the total') : total, timeMs);
             if (newestMs > timeMs) order.onOlderValue();
-            return passed(asOf(withValue(item, total), newestMs));
+            const result = asOf(withValue(item, total), newestMs);
+            return passed(drafted?.lent ? { ...result, lent: drafted.lent } : result);
           },
         };
       },

@@ -56,7 +56,8 @@ export class Applier {
     const { changedKeys: changedBefore, sharedValues } = state;
     this.#parts.misses.count = 0;
     try {
-      const outputs = act();
+      // The timeline shows each kept value, so no total may change in place.
+      const outputs = this.#parts.chain.inner !== undefined && this.#parts.hasTimeline() ? state.exactly(act) : act();
       // An operator may have caught it.
       if (state.failure !== null) throw state.failure;
       const changedKeys = state.changedKeys - changedBefore;

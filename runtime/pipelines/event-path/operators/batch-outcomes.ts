@@ -104,9 +104,9 @@ export class BatchOutcomes {
     const [link] = this.#parts.links;
     if (kept === null || link === undefined) return undefined;
     const changes = kept.encode(this.#parts.newRoomCheck(), this.#parts.topic);
-    for (const { kept: value, error, partition, offset } of kept.failed) {
+    for (const { event, error, partition, offset } of kept.failed) {
       const cause = new Error(`its value cannot be kept: ${messageOf(error)}`, { cause: error });
-      badResults.push({ partition, offset, event: value.toEvent(), at: null, error: new OperatorError(link, cause) });
+      badResults.push({ partition, offset, event, at: null, error: new OperatorError(link, cause) });
     }
     return changes;
   }
