@@ -224,7 +224,7 @@ export class OperatorChain {
     const link = this.#links[at];
     // Most events of a window have no output.
     if (link === undefined || (Array.isArray(made) && made.length === 0)) return;
-    for (const output of attributedEach(link, made)) {
+    for (const output of Array.isArray(made) ? (made as readonly OperatorOutput[]) : attributedEach(link, made)) {
       if (output.kept !== undefined) {
         outputs.push(output as ChainOutput);
         continue;

@@ -130,19 +130,8 @@ export function contextOf(item: Item): ValueContext {
 
 /** It builds its `event` only if a function asks for it. */
 export class ItemContext implements ValueContext {
-  /** An own member, so that a spread of the context has it too. */
-  static readonly #EVENT: PropertyDescriptor = {
-    enumerable: true,
-    get(this: ItemContext): CloudEvent {
-      this.#built ??= eventOf(this.#item);
-      this.#shown ??= { ...this.#built };
-      return this.#shown;
-    },
-  };
-
   readonly key: string;
   readonly time: number;
-  declare readonly event: CloudEvent;
   readonly #item: Item;
   #built: CloudEvent | null = null;
   #shown: CloudEvent | null = null;
@@ -151,7 +140,17 @@ export class ItemContext implements ValueContext {
     this.key = item.key;
     this.time = item.timeMs;
     this.#item = item;
-    Object.defineProperty(this, 'event', ItemContext.#EVENT);
+  }
+
+  get event(): CloudEvent {
+    this.#built ??= eventOf(this.#item);
+    this.#shown ??= { ...this.#built };
+    return this.#shown;
+  }
+
+  /** Makes `event` an own member, so that a spread of the context has it too. That costs more than most steps. */
+  expose(): void {
+    Object.defineProperty(this, 'event', OWN_EVENT);
   }
 
   /** For the end of a function's call. If that has changed the event in place, such as its `subject`, the item follows. */
@@ -162,6 +161,8 @@ export class ItemContext implements ValueContext {
     Object.assign(item, changed, changed.timeMs === item.timeMs && { rankMs: item.rankMs });
   }
 }
+
+const OWN_EVENT = { ...Object.getOwnPropertyDescriptor(ItemContext.prototype, 'event'), enumerable: true };
 
 function hasSameAttributes(one: CloudEvent, other: CloudEvent): boolean {
   for (const name in one) if (one[name] !== other[name]) return false;

@@ -67,7 +67,12 @@ class Steps implements InnerSteps {
     this.#isTest = context.clock.isVirtual === true;
     this.#steps = nodes.map((node) => ({
       node,
-      step: node.plan.create({ name: node.name, context: contextOfStep(node.name, context), discarded, isOnlyKept: isOnlyKept(node) }),
+      step: node.plan.create({
+        name: node.name,
+        context: contextOfStep(node.name, context),
+        discarded,
+        isOnlyKept: isOnlyKept(node),
+      }),
       stateAt: stateful.indexOf(node),
     }));
     this.#states = new StepStates({ isMerged, steps: identities }, context.log);
@@ -139,9 +144,8 @@ class Steps implements InnerSteps {
   }
 
   #statesIn(table: StateStore): readonly StepState[] {
-    const { states, problem } = this.#states.read(table);
+    const { states, problem } = this.#states.record(table);
     if (problem !== null) throw new UnclearStateError(problem);
-    this.#states.record(table);
     return states;
   }
 

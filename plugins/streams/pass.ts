@@ -53,9 +53,19 @@ export interface Times {
 }
 
 export function timesOf(steps: readonly RunningStep[], states: readonly StepState[]): Times {
+  const outlooks = outlooksOf(steps, states);
+  return { limits: limitsOf(steps, outlooks), outlooks };
+}
+
+function outlooksOf(steps: readonly RunningStep[], states: readonly StepState[]): Times['outlooks'] {
+  return steps.map(({ step, stateAt }) =>
+    stateAt < 0 ? null : (step.outlook?.(states[stateAt] as StepState) ?? null),
+  );
+}
+
+function limitsOf(steps: readonly RunningStep[], outlooks: Times['outlooks']): Times['limits'] {
   const limits: number[] = [];
-  const outlooks: (StepOutlook | null)[] = [];
-  for (const { node, step, stateAt } of steps) {
+  for (const { node } of steps) {
     let limitMs = Infinity;
     for (let side = 0; side < node.inputs.length; side += 1) {
       const at = node.inputs[side] as number;
@@ -64,9 +74,8 @@ export function timesOf(steps: readonly RunningStep[], states: readonly StepStat
       limitMs = Math.min(limitMs, node.kind === 'lookup' && side === 1 ? pendingMs - 1 : pendingMs);
     }
     limits.push(limitMs);
-    outlooks.push(step.outlook?.(states[stateAt] as StepState) ?? null);
   }
-  return { limits, outlooks };
+  return limits;
 }
 
 /** When a step has work that no step before it holds up. */
@@ -157,7 +166,9 @@ export class Pass {
     const { steps, states } = this.#parts;
     let reachedMs = -Infinity;
     for (let taken = 0; ; ) {
-      const times = timesOf(steps, states);
+      const outlooks = outlooksOf(steps, states);
+      if (!outlooks.some((one) => one !== null && one.dueMs <= watermarkMs)) return { reachedMs, hasMore: false };
+      const times = { outlooks, limits: limitsOf(steps, outlooks) };
       const running = steps.findLast((_, at) => dueMsOf(times, at) <= watermarkMs);
       if (running === undefined) return { reachedMs, hasMore: false };
       if (taken >= DUE_MAX || this.#isFull()) return { reachedMs, hasMore: true };

@@ -118,16 +118,16 @@ export class StepStates {
     return prefixOf(steps[stateAt] as StoredStep);
   }
 
-  /** Call it before you change a table that has no problem. */
-  record(table: StateStore): void {
+  /** Like `read`, for a table that you will change. It notes the steps in there, unless the table has a problem. */
+  record(table: StateStore): Pick<Opened, 'states' | 'problem'> {
     const opened = this.#open(table);
-    if (opened.isRecorded) return;
+    if (opened.isRecorded || opened.problem !== null) return opened;
     for (const step of opened.stored?.steps ?? []) {
       const isKept = this.#wanted.steps.some(({ kind, name }) => kind === step.kind && name === step.name);
       if (!step.isRemoved && !isKept) this.#reportRemoved(step);
     }
     table.put(DEFINITION_ENTRY, opened.layout);
-    Object.assign(opened, { stored: opened.layout, isRecorded: true });
+    return Object.assign(opened, { stored: opened.layout, isRecorded: true });
   }
 
   #open(table: StateStore): Opened {
@@ -168,15 +168,32 @@ export function partOfState(table: StateStore, prefix: string): StepState {
   return new StatePart(table, prefix);
 }
 
+/** A name with a time in it is longer. */
+const TIMED_NAME_CHARS = 17;
+
+interface FirstKey {
+  readonly below: string;
+  /** With the prefix. */
+  readonly range: readonly [from: string, below: string];
+  readonly fullName: string | undefined;
+  readonly name: string | undefined;
+}
+
 class StatePart implements StepState {
   readonly limits = Object.assign(noLimits(), { isPinned: true });
   readonly #table: StateStore;
   readonly #prefix: string;
   readonly #names: TextCache<string>;
+  /** By the beginning of their range. */
+  readonly #firstKeys = new Map<string, FirstKey>();
+  /** The name that was read last, without and with the prefix. */
+  #name = '';
+  #fullName: string;
 
   constructor(table: StateStore, prefix: string) {
     this.#table = table;
     this.#prefix = prefix;
+    this.#fullName = prefix;
     this.#names = NAMES.of(prefix);
   }
 
@@ -185,15 +202,16 @@ class StatePart implements StepState {
   }
 
   get(name: string): unknown {
-    return this.#table.get(this.#names.of(name));
+    if (name !== this.#name) this.#remember(name, this.#names.of(name));
+    return this.#table.get(this.#fullName);
   }
 
   put(name: string, value: unknown): void {
-    this.#table.put(this.#names.of(name), value);
+    this.#table.put(this.#nameToChange(name), value);
   }
 
   delete(name: string): void {
-    this.#table.delete(this.#names.of(name));
+    this.#table.delete(this.#nameToChange(name));
   }
 
   range(from: string, below: string, max?: number): ReturnType<StateStore['range']> {
@@ -203,10 +221,29 @@ class StatePart implements StepState {
   }
 
   firstKey(from: string, below: string): string | undefined {
-    return firstKeyIn(this.#table, this.#names.of(from), this.#names.of(below))?.slice(this.#prefix.length);
+    let known = this.#firstKeys.get(from);
+    if (known?.below !== below) {
+      known = { below, range: [this.#prefix + from, this.#prefix + below], fullName: undefined, name: undefined };
+      this.#firstKeys.set(from, known);
+    }
+    const fullName = firstKeyIn(this.#table, known.range[0], known.range[1]);
+    if (fullName !== known.fullName) Object.assign(known, { fullName, name: fullName?.slice(this.#prefix.length) });
+    if (fullName !== undefined) this.#remember(known.name as string, fullName);
+    return known.name;
   }
 
   countRange(from: string, below: string): number {
     return this.#table.countRange?.(this.#prefix + from, this.#prefix + below) ?? this.range(from, below).length;
+  }
+
+  /** An entry that is not read first is usually new, and its name would only push others out of the cache. */
+  #nameToChange(name: string): string {
+    if (name === this.#name) return this.#fullName;
+    return name.length < TIMED_NAME_CHARS ? this.#names.of(name) : this.#prefix + name;
+  }
+
+  #remember(name: string, fullName: string): void {
+    this.#name = name;
+    this.#fullName = fullName;
   }
 }

@@ -161,10 +161,14 @@ export function userFunction<Call extends (...args: never) => unknown = UserFunc
 ): Call {
   if (typeof given !== 'function') throw new TypeError(`expected a function as ${what}, found ${typeof given}`);
   if (given.constructor.name.startsWith('Async')) throw new TypeError(`${what} is an async function. ${SYNCHRONOUS}`);
+  // With rest parameters, the length is 0.
+  const parameters = given.length || Infinity;
   const call = (...args: unknown[]): unknown => {
+    const last = args[args.length - 1];
+    const context = last instanceof ItemContext ? last : null;
+    if (parameters >= args.length) context?.expose();
     const result = synchronous(given(...args));
-    const context = args[args.length - 1];
-    if (context instanceof ItemContext) context.settle();
+    context?.settle();
     return result;
   };
   return call as unknown as Call;

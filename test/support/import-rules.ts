@@ -132,6 +132,7 @@ const RUNS = [
 const OF_OPERATORS = [
   'core/events/envelope/parts.ts',
   'core/events/notices/join-sides.ts',
+  'core/events/operators/event-clock.ts',
   'core/events/operators/moved-entries.ts',
   'core/events/operators/state-log.ts',
   'core/events/operators/state-values.ts',

@@ -5,7 +5,14 @@
 
 import type { CloudEvent } from '../envelope/envelope.ts';
 import type { KeptChange, KeptChanges } from '../results/kept-changes.ts';
-import { EXPIRY_RANK, type KeptValue, keptText, mayBeTooLarge, RECORD_CHARS, storedKeyOf } from '../state/kept-values.ts';
+import {
+  EXPIRY_RANK,
+  type KeptValue,
+  keptText,
+  mayBeTooLarge,
+  RECORD_CHARS,
+  storedKeyOf,
+} from '../state/kept-values.ts';
 import { KEY_RECORD_MAX } from '../state/key-record.ts';
 import { checkKeyLength } from '../state/state-pages.ts';
 

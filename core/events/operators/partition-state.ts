@@ -57,6 +57,12 @@ export class PartitionState {
    * savepoint is restored
    */
   savepoint(): () => void {
+    const only = this.tables.length === 1 ? this.tables[0] : undefined;
+    // Each event takes one, and a definition has one table.
+    if (only !== undefined) {
+      const savepoint = only.savepoint();
+      return () => only.undoTo(savepoint);
+    }
     const savepoints: readonly Savepoint[] = this.tables.map((table) => table.savepoint());
     return () => {
       for (const [index, table] of this.tables.entries()) table.undoTo(savepoints[index] ?? { length: 0 });

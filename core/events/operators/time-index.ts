@@ -94,6 +94,8 @@ export class TimeIndex {
   /** Deletes and returns the oldest entries, up to and including `untilMs`. */
   takeDue(state: StateStore, untilMs: number, max = DUE_MAX): DueEntries {
     const lastMs = Math.min(Math.round(untilMs), END_OF_TIME_MS);
+    // Usually nothing is due. Asking for the first entry saves building a name for that time.
+    if (state.firstKey !== undefined && this.firstMs(state) > lastMs) return NOTHING_DUE;
     const limit = Math.min(max, DUE_MAX);
     const entries = state.range(this.#prefix, this.#after(lastMs), limit).map(([name, value]) => {
       const timeMs = this.#timeOf(name);
@@ -102,6 +104,16 @@ export class TimeIndex {
       return { timeMs, rest: this.#restOf(name), value };
     });
     return { entries, reachedMs: entries.at(-1)?.timeMs ?? NOTHING_DUE.reachedMs, hasMore: entries.length === limit };
+  }
+
+  /** Like `takeDue`, for only the oldest entry. */
+  takeFirst(state: StateStore, untilMs: number): TimedEntry | undefined {
+    const timeMs = this.firstMs(state);
+    if (timeMs === Infinity || timeMs > Math.round(untilMs)) return undefined;
+    const { name } = this.#first;
+    const value = state.get(name);
+    state.delete(name);
+    return { timeMs, rest: this.#restOf(name), value };
   }
 
   /** Sorts after the entries of this time, and before all later ones. */

@@ -10,6 +10,7 @@ import {
   timeOfKey,
   warnOnce,
 } from 'threadkeeper/plugin';
+import { CLOCK_ENTRY } from '../../../core/events/operators/event-clock.ts';
 import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
 import { TimeIndex } from '../../../core/events/operators/time-index.ts';
 import type { HeldItem } from '../../../core/hooks/operator.ts';
@@ -149,12 +150,14 @@ export class RowHistory implements Rows {
   }
 }
 
-/** Keeps the clock's entry apart from the rows. */
+const CLOCK = HISTORY + CLOCK_ENTRY;
+
+/** Keeps the clock's only entry apart from the rows. */
 function clockOf(state: StateStore): StateStore {
   return {
-    get: (name) => state.get(HISTORY + name),
-    put: (name, value) => state.put(HISTORY + name, value),
-    delete: (name) => state.delete(HISTORY + name),
+    get: () => state.get(CLOCK),
+    put: (_, value) => state.put(CLOCK, value),
+    delete: () => state.delete(CLOCK),
     range: () => [],
   };
 }

@@ -28,8 +28,7 @@ interface DueWindows {
 export function takeDueWindows(state: StateStore, watermarkMs: number): DueWindows {
   const untilMs = Math.round(watermarkMs);
   const series = seriesIn(state).filter(({ dueMs }) => dueMs <= untilMs);
-  // Usually no window is due. Checking the first one saves building a name for the watermark.
-  if (series.length === 0) return OPEN.firstMs(state) > untilMs ? NOTHING_DUE : OPEN.takeDue(state, untilMs);
+  if (series.length === 0) return OPEN.takeDue(state, untilMs);
   const lists = series.map((one) => firstShares(one, untilMs, DUE_MAX));
   const entries = firstWindows(state, lists.flat(), untilMs, DUE_MAX);
   const taken = new Set(entries.flatMap(({ shares = [] }) => shares));

@@ -27,7 +27,7 @@ export interface Drafted {
 const LARGE_MEMBERS = 128;
 
 /**
- * Adds the item to a large total. 
+ * Adds the item to a large total.
  * @param before  as it is stored
  * @returns null if it has done nothing, because the total has to be copied for each value
  * @throws if `add` does, or its result cannot be stored

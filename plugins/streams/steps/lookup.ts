@@ -93,6 +93,8 @@ class Table {
   readonly #ttlMs: number;
   readonly #history: RowHistory;
   readonly #missed: MissedRows;
+  /** The history's part of each partition's state. */
+  readonly #parts = new WeakMap<StepState, StepState>();
   readonly #definition: StateDefinition<{ historyMs: number }>;
   readonly #checkPartition: (key: string, partition: number) => void;
 
@@ -139,7 +141,11 @@ class Table {
 
   /** The scope in which the history may read and change this key's rows. */
   #open(key: string, { state, partition, nowMs }: StepScope) {
-    const rows = partOfState(state, ROWS);
+    let rows = this.#parts.get(state);
+    if (rows === undefined) {
+      rows = partOfState(state, ROWS);
+      this.#parts.set(state, rows);
+    }
     this.#checkPartition(key, partition);
     this.#definition.record(rows);
     return { state: rows, nowMs };

@@ -105,8 +105,7 @@ interface Calls {
 }
 
 function takeTimer({ state, watermarkMs }: StepScope, context: StepContext): readonly Output[] | null {
-  if (TIMERS.firstMs(state) > watermarkMs) return null;
-  const [due] = TIMERS.takeDue(state, watermarkMs, 1).entries;
+  const due = TIMERS.takeFirst(state, watermarkMs);
   if (due === undefined) return null;
   const [key, name]: [string, string] = JSON.parse(due.rest);
   const { data = null, cause } = (state.get(TIMER + due.rest) ?? {}) as Partial<StoredTimer>;

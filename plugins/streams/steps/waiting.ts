@@ -53,7 +53,7 @@ function put(state: StateStore, item: Item, value: StoredValue): void {
 
 /** Takes the oldest value, if it is due. */
 export function takeWaiting(state: StateStore, watermarkMs: number): readonly Output[] {
-  const [entry] = WAITING.takeDue(state, watermarkMs, 1).entries;
+  const entry = WAITING.takeFirst(state, watermarkMs);
   return entry === undefined ? NOTHING : [{ type: 'result', item: itemIn(entry) }];
 }
 

@@ -1,7 +1,8 @@
 /** A large total is copied once for each batch, and gives the results that a copy for each value gives. */
 
-import { definePipeline, type PipelineDefinition } from '../../../plugins/streams/index.ts';
+import { definePipeline, type PipelineDefinition, type Stream } from '../../../plugins/streams/index.ts';
 import { type TestTopology, testTopology } from '../../../runtime/app/testing.ts';
+import { seededChance } from '../../../runtime/testing/seeded-chance.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { at, numbers, TEN_SECONDS } from './support.ts';
 
@@ -137,6 +138,40 @@ t('add runs once for each value, also if one event has several and the total may
   );
   await run(totals, [0, 2, 4]);
   assert.equal([calls, (await seenBy('a'))?.[1], failures().length], [[0, 1, 2, 3, 4, 5], 4, 1]);
+});
+
+/** By the value's remainder: in place, as a new object, or with a throw after a change. */
+const STYLES: readonly ((total: Total, value: number) => Total)[] = [
+  push,
+  push,
+  (total, value) => ({ ...total, seen: [...total.seen, value] }),
+  (total, value) => ({ ...push(total, value) }),
+  (total, value) => Object.assign(total, { seen: [total.seen.length, { value }] }),
+  (total, value) => Object.assign(total, { padding: total.padding.fill(value, 0, 3) }),
+  (total, value) => (push(total, value).seen.length % 2 === 0 ? fail('in add') : total),
+];
+
+t('with random values and failures, a draft ends as a total that is copied for each value does', async () => {
+  const define = (name: string, end: (totals: Stream<Total>) => Stream<Total>) =>
+    definePipeline(name, (from) => {
+      const values = from(numbers).flatMap((value) => [value, value >> 1]);
+      const all = values.merge(values.process({ handle: (value) => ({ emit: [value + 1, value + 2] }) }));
+      end(all.scan((total, value) => STYLES[value % STYLES.length]?.(total, value) ?? total, seed())).keep();
+      all.filter((value) => (value % 23 === 0 ? fail('later') : false)).to('none');
+    });
+  const copied = define('copied', (totals) => totals.map((total) => total));
+  topology = await testTopology({ handlers: [define('drafted', (totals) => totals), copied] });
+  const chance = seededChance(1);
+  const below = (count: number): number => Math.floor(chance() * count);
+  for (let round = 0; round < 8; round += 1) {
+    await topology.publish(
+      numbers,
+      Array.from({ length: 30 }, () => at(round, `k${below(2)}`, below(1000))),
+    );
+    for (const key of ['k0', 'k1'])
+      assert.equal(await topology.stateOf('drafted', key), await topology.stateOf('copied', key));
+  }
+  assert.ok(failures().length > 40);
 });
 
 t('reduce gets one copy for each window of a batch, and a throw leaves no trace', async () => {
