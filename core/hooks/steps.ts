@@ -699,6 +699,8 @@ export interface ExternalTopic {
   grow?(partitions: number): Promise<void>;
   /** @internal Whether the broker shows this user another topic. Creates nothing, and waits while the broker is unavailable. */
   hasTopic?(name: string, signal: AbortSignal): Promise<boolean>;
+  /** @internal After how long the broker deletes its events. Null if it does not, or does not say. */
+  retentionMs?(): Promise<number | null>;
   /** @internal Why this user may not write the topic, or null. Waits while the broker is unavailable. */
   writeFault?(signal: AbortSignal): Promise<string | null>;
   /** @internal Rejects if an app with another ensemble reads in this group. Does not wait for an unavailable broker. */

@@ -10,6 +10,7 @@
 import type { Delivery } from '../../core/events/contracts.ts';
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { eventSelector } from '../../core/events/erase/erased-records.ts';
+import { unsettledIn } from '../../core/events/groups/merge-position.ts';
 import { ForgottenIds } from '../../core/events/notices/forgotten-ids.ts';
 import { DedupeWindow } from '../../core/events/topics/dedupe-window.ts';
 import { checkName } from '../../core/events/topics/names.ts';
@@ -27,7 +28,9 @@ import { segmentSettingsOf } from '../events/storage/partition/segment-settings.
 import { encodeEvents, eventFault, readEvents } from '../events/topics/batches.ts';
 import type { ConsumerOptions } from '../events/topics/consume/consumer-options.ts';
 import { type Decode, MemberSource } from '../events/topics/consume/member-source.ts';
+import type { DefinitionsOf } from '../events/topics/disk/unread-inputs.ts';
 import { PUBLISH_EVENTS_MAX } from '../events/topics/topic-log.ts';
+import { checkpointPath } from '../pipelines/event-path/source/checkpoint.ts';
 import type { LocalTopics } from '../pipelines/operations/maintenance/erase.ts';
 import type { MapZnodes } from './map-znodes.ts';
 import { PartitionCleanup } from './model-cleanup.ts';
@@ -46,6 +49,7 @@ const keptTopics = new WeakMap<MapZnodes, Map<string, KeptTopic>>();
 
 export class MemoryEventLog implements EventLogAccess {
   readonly notices = new NoticeBoard((text) => this.#log.warn(text));
+  definitionsOf: DefinitionsOf = () => null;
   readonly #forgotten = new Map<string, ForgottenIds>();
   readonly #znodes: MapZnodes;
   readonly #clock: Clock;
@@ -139,6 +143,18 @@ export class MemoryEventLog implements EventLogAccess {
     return forgotten;
   }
 
+  #keptFrom(topic: string, partition: number): number {
+    const known = this.definitionsOf(topic)?.map((pipeline) => checkpointPath(pipeline));
+    const paths =
+      known ?? this.#znodes.paths.filter((path) => /^\/threadkeeper\/pipelines\/[^/]+\/checkpoint$/.test(path));
+    const positions = unsettledIn(
+      topic,
+      paths.map((path) => this.#znodes.json(path)),
+      known ? 'readers' : 'all',
+    );
+    return Math.min(...positions.map((offsets) => offsets[partition] ?? 0));
+  }
+
   #open(name: string, kept: KeptTopic, from: TopicReading['from']): ModelTopic {
     const { settings, cleanups } = kept;
     const { partitions, dedupeMs: windowMs, dedupeCount: countMax } = settings;
@@ -160,6 +176,7 @@ export class MemoryEventLog implements EventLogAccess {
       faultOf: eventFault,
       cleanup: {
         partitions: cleanups,
+        keptFrom: (partition) => this.#keptFrom(name, partition),
         settings: segmentSettingsOf(settings),
         clock,
         warn: (text) => this.#log.warn(text),

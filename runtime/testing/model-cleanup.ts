@@ -58,7 +58,8 @@ export class PartitionCleanup {
     return this.#stamps[offset]?.timeMs;
   }
 
-  clean(highWater: () => number, settings: SegmentSettings, nowMs: number): void {
+  /** @param keptFrom  the first offset that retention has to leave */
+  clean(highWater: () => number, settings: SegmentSettings, nowMs: number, keptFrom = () => Infinity): void {
     if (nowMs === this.#cleanedMs) return;
     this.#cleanedMs = nowMs;
     for (const stamp of this.#stamps.slice(this.#end, highWater())) this.#append(stamp, settings);
@@ -66,7 +67,7 @@ export class PartitionCleanup {
     const { firstTimeMs = nowMs, lastTimeMs = nowMs } = this.#growing ?? {};
     const isExpired = cleanup !== 'compact' && retentionMs !== null && nowMs - lastTimeMs > retentionMs;
     if (isExpired || nowMs - firstTimeMs > segmentAgeMsMax) this.#seal();
-    if (cleanup !== 'compact') this.#expire(settings, nowMs);
+    if (cleanup !== 'compact') this.#expire(settings, nowMs, keptFrom);
     if (cleanup !== 'delete') this.#compact(settings, nowMs);
   }
 
@@ -93,10 +94,12 @@ export class PartitionCleanup {
     this.#growing = null;
   }
 
-  #expire({ retentionMs, retentionBytes }: SegmentSettings, nowMs: number): void {
+  #expire({ retentionMs, retentionBytes }: SegmentSettings, nowMs: number, keptFrom: () => number): void {
     const totalBytes = this.#sealed.reduce((sum, { bytes }) => sum + bytes, this.#growing?.bytes ?? 0);
     const count = countExpired(this.#sealed, { retentionMs, retentionBytes, nowMs, totalBytes });
-    for (const segment of this.#sealed.splice(0, count)) {
+    const from = count === 0 ? 0 : keptFrom();
+    const read = this.#sealed.filter(({ endOffset }) => endOffset <= from);
+    for (const segment of this.#sealed.splice(0, Math.min(count, read.length))) {
       for (const { offset } of this.#recordsOf(segment)) this.#remove(segment, offset);
       this.start = segment.endOffset;
     }

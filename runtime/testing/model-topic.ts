@@ -65,6 +65,7 @@ interface ModelTopicOptions {
   /** Retention and compaction. Default: all events stay. */
   readonly cleanup?: {
     readonly partitions: readonly PartitionCleanup[];
+    readonly keptFrom?: (partition: number) => number;
     readonly settings: SegmentSettings;
     readonly clock: Pick<Clock, 'now'>;
     readonly warn: (text: string) => void;
@@ -198,7 +199,13 @@ export class ModelTopic implements Propagator {
   /** Removes what retention and compaction no longer keep. @returns the partition's first offset */
   clean(partition: number): number {
     const { cleanup } = this.#options;
-    cleanup?.partitions[partition]?.clean(() => this.highWater(partition), cleanup.settings, cleanup.clock.now());
+    const keptFrom = () => cleanup?.keptFrom?.(partition) ?? Infinity;
+    cleanup?.partitions[partition]?.clean(
+      () => this.highWater(partition),
+      cleanup.settings,
+      cleanup.clock.now(),
+      keptFrom,
+    );
     return cleanup?.partitions[partition]?.start ?? 0;
   }
 

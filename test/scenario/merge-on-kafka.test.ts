@@ -1,7 +1,9 @@
 /** A `merge` whose topics move to Kafka, and one whose feeders run in another pool. A second ensemble of ours is Kafka. */
 
 import { join } from 'node:path';
+import { plainRecord } from 'threadkeeper/plugin';
 import { defineGenerator, defineOperator } from '../../core/hooks/define.ts';
+import { definePipeline } from '../../plugins/streams/index.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { AllProcesses } from '../../runtime/app/services/processes/all-processes.ts';
 import { untilAborted } from '../../runtime/kit/race-abort.ts';
@@ -71,6 +73,32 @@ async function feed(...seconds: readonly number[]): Promise<void> {
     await runtime.catchUp('feeder');
   }
 }
+
+const total = definePipeline('total', (from) =>
+  from('a')
+    .merge(from('b'))
+    .keyBy(() => 'all')
+    .scan((sum, value) => sum + Number(value), 0)
+    .keep(),
+);
+
+t(
+  'a paused definition gets a notice before Kafka deletes its unread events, and counts those of both kinds of inputs',
+  async () => {
+    const a = { propagator: { ...kafka(), options: { ...kafka().options, settings: { 'retention.ms': '7200000' } } } };
+    await restart({ topics: { a, b: {} }, pipelines: [total] });
+    const codes = async () => ((await runtime.status()).notices ?? []).map(({ code }) => code);
+    await runtime.pause('total');
+    await runtime.publish('a', plainRecord({ key: 'k', value: '1', timestamp: Date.now() - 5_400_000 }));
+    await runtime.publish('b', at(2));
+    await eventually(async () => (await codes()).includes('inputs-expire'));
+    assert.match(lines.join('\n'), 'topic a has unread events that are older than half its retention of 2 hours');
+    await runtime.resume('total');
+    await runtime.catchUp('total');
+    assert.is(await runtime.stateOf('total', 'all'), 3);
+    await eventually(async () => !(await codes()).includes('inputs-expire'));
+  },
+);
 
 t('the log warns of a merged topic with LogAppendTime', async () => {
   const hasWarned = () => lines.some((line) => line.includes('merge: topic out has LogAppendTime'));

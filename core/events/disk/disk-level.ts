@@ -97,6 +97,8 @@ export interface SpaceRules {
   readonly isState: boolean;
   /** The copies of operators' tables continue from its last records. See `segmentsBeforeTail`. Default false. */
   readonly keepsTail?: boolean;
+  /** Retention leaves the events from this offset on, because a definition has yet to read them. Default: it removes any. */
+  readonly keptFrom?: number;
 }
 
 export const NO_SPACE_RULES: SpaceRules = Object.freeze({ level: 'ok', segmentBytesMax: null, isState: false });

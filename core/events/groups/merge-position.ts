@@ -71,6 +71,19 @@ export function mergedOffsets({ merged }: MergePosition, topic: string, topicId:
   return merged.find((one) => one.topic === topic && one.topicId === topicId)?.offsets ?? [];
 }
 
+/**
+ * For retention (E613): by definition, the first offset that it has not settled in each partition of a topic.
+ * @param checkpoints  those of the definitions that read it, or those of all pipelines
+ */
+export function unsettledIn(topic: string, checkpoints: readonly unknown[], of: 'readers' | 'all', topicId?: string) {
+  return checkpoints.flatMap((checkpoint) => {
+    const isOfTopic = (one: InputPosition) => one.topic === topic && one.topicId === (topicId ?? one.topicId);
+    const { offsets = [] } = mergePositionIn(checkpoint).merged.find(isOfTopic) ?? {};
+    // Only the checkpoint of a definition has a count.
+    return of === 'readers' || (offsets.length > 0 && 'count' in propertiesOf(checkpoint)) ? [offsets] : [];
+  });
+}
+
 /** What `events move` has noted. Each entry lists the same position in the copies of one input. */
 export type MovedInputs = readonly (readonly InputPosition[])[];
 

@@ -6,6 +6,7 @@
 
 import { fields, list, text } from '../../kit/fields.ts';
 import { propertiesOf } from '../../kit/properties.ts';
+import { inputsOf, type PipelineShape } from './config-shape.ts';
 
 /** It is JSON, so that a command can use it without the app's code. */
 export interface PipelineOutline {
@@ -41,4 +42,10 @@ export function isMergedDefinition(
 ): boolean {
   const { name = '', storedName = name, topic } = pipeline;
   return (topic === mergedTopicOf(name) || topic === mergedTopicOf(storedName)) && definedSteps(pipeline) !== null;
+}
+
+/** The stored names of the definitions that merge this topic. */
+export function definitionsMerging(topic: string, pipelines: readonly PipelineShape[]): readonly string[] {
+  const merging = pipelines.filter((one) => inputsOf(one).includes(topic) && isMergedDefinition(one));
+  return merging.map(({ name, storedName = name }) => storedName);
 }

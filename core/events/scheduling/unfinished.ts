@@ -212,7 +212,9 @@ function earliest<Item>(items: readonly Item[], timeOf: (item: Item) => number, 
 }
 
 function describe(pending: PendingEvent, atMs: number): UnfinishedEvent {
-  const { event, key, partition, offset } = firstIn(pending.delivery);
+  const first = firstIn(pending.delivery);
+  const { event, key } = first;
+  const { partition, offset } = first.origin ?? first;
   const { attempt, failure } = pending;
   pending.shrink();
   const place = { key, partition, offset: offset < 0 ? null : offset };

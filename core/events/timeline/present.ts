@@ -21,7 +21,9 @@ export interface Present {
 
 type Doing = Pick<TimelineEntry, 'outcome' | 'reason' | 'dueMs' | 'error'>;
 
-export function timelineEventOf({ topic, partition, offset, event }: Delivery): TimelineEvent {
+export function timelineEventOf(delivery: Delivery): TimelineEvent {
+  const { topic, event } = delivery;
+  const { partition, offset } = delivery.origin ?? delivery;
   const { id, type, redriveof } = event;
   if (offset >= 0 && redriveof === undefined) return { topic, id, type, partition, offset };
   // A timer that has not started has no name yet.

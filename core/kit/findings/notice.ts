@@ -58,6 +58,11 @@ export const NOTICE_KINDS = {
       'If you prefer a prompt result to an exact one, set "hold": false on the window or join. A definition and a merge have no such option: let that feeder catch up, or write to another topic.',
     isLogged: 'once',
   },
+  'inputs-expire': {
+    label: 'Events will expire',
+    advice: "Let the definition catch up, or raise the topic's retention.ms. Kafka deletes those events, read or not.",
+    isLogged: 'each time',
+  },
   'out-of-order': {
     label: 'Values out of order',
     advice:

@@ -99,6 +99,10 @@ class KafkaTopic implements Propagator {
       const cluster = this.#cluster;
       return await cluster.withRetries('the topic', () => cluster.hasTopic(cluster.prefix + name), { signal });
     },
+    retentionMs: async () => {
+      const { 'retention.ms': ms, 'cleanup.policy': policy } = (await this.#cluster.configs()) ?? {};
+      return Number(ms) > 0 && policy !== 'compact' ? Number(ms) : null;
+    },
     writeFault: (signal) => this.#cluster.writeFault(signal),
     checkGroup: (group, signal) => this.#checkGroup(group, signal),
     // A program may take any number of events before it settles one.

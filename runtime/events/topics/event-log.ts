@@ -763,7 +763,7 @@ export class EventLog implements EventLogAccess {
           path,
           settings,
           refusal: () => this.#refusalOf(name),
-          spaceRules: () => this.upkeep.rulesOf(name),
+          spaceRules: () => this.upkeep.rulesOf(name, first + at),
           firstOffset: this.#options.firstOffset,
           owned: parseOwner(path, data),
           version,

@@ -629,10 +629,11 @@ export class Executor implements RunSource, CommitListener {
   }
 
   #park(event: PendingEvent, how: 'park' | 'stop', letter: DeadLetter): void {
-    const { key, partition, offset } = event.delivery;
+    const { key, topic, partition, offset, origin } = event.delivery;
     this.#scheduler.park(event, { scope: how === 'park' ? 'key' : 'partition', letter });
     const what = how === 'stop' ? `partition ${partition} is stopped` : `key ${JSON.stringify(key)} is parked`;
-    const which = offset < 0 ? JSON.stringify(event.delivery.event.id) : `${partition}/${offset}`;
+    const place = origin === undefined ? `${partition}/${offset}` : `${topic}/${origin.partition}/${origin.offset}`;
+    const which = offset < 0 ? JSON.stringify(event.delivery.event.id) : place;
     const text = `${what} behind event ${which}, until it is released`;
     logFailure(this.#options.seams.log, { kind: how, key, text }, letter.cause);
   }

@@ -1,5 +1,6 @@
 /** Turns the commits of one transaction into timeline entries. The committer writes them with the results, so each exists once. */
 
+import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { keyOf } from '../../../core/events/envelope/envelope.ts';
 import type { PendingEvent } from '../../../core/events/scheduling/pending-event.ts';
@@ -78,10 +79,10 @@ export class TimelineWriter implements CommitPart {
     const outcome = outcomeOf(commit, pending);
     if (outcome === null) return null;
     // Operators finish a batch as a whole, and give up its events one by one.
-    const letter = lettersOf(commit).find(
-      ({ partition, offset }) =>
-        commit.type === 'given-up' || (partition === delivery.partition && offset === delivery.offset),
-    );
+    const { partition, offset } = delivery.origin ?? delivery;
+    const isOwn = (one: DeadLetter): boolean =>
+      one.partition === partition && one.offset === offset && one.topic === delivery.topic;
+    const letter = lettersOf(commit).find((one) => commit.type === 'given-up' || isOwn(one));
     const hasStarted = outcome === 'handled' || outcome === 'skipped';
     return {
       event: timelineEventOf(delivery),

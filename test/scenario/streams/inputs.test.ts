@@ -1,10 +1,11 @@
 /** A definition whose values have to meet reads its inputs itself. */
 
-import { mkdirSync, readdirSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineHandler, definePlugin } from '../../../core/hooks/index.ts';
 import { definePipeline } from '../../../plugins/streams/index.ts';
 import { type App, type AppConfiguration, defineApp } from '../../../runtime/app/index.ts';
+import { testTopology } from '../../../runtime/app/testing.ts';
 import { eventually } from '../../support/eventually.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
@@ -51,14 +52,21 @@ async function totalOf(running: App): Promise<unknown> {
   return await running.stateOf(latest, 'all');
 }
 
-function hasCopy(): boolean {
-  return readdirSync(cwd, { recursive: true }).some((path) => /totals\.merged.*\.log$/.test(String(path)));
+function segmentsOf(topic: string): readonly string[] {
+  const paths = readdirSync(cwd, { recursive: true, encoding: 'utf8' });
+  return paths.filter((path) => path.includes(`/${topic}`) && path.endsWith('.log'));
+}
+
+const hasCopy = (): boolean => segmentsOf('totals.merged').length > 0;
+
+function storedText(topic: string): string {
+  return segmentsOf(topic)
+    .map((path) => readFileSync(join(cwd, path), 'latin1'))
+    .join();
 }
 
 async function untilStopped(running: App): Promise<void> {
-  await eventually(
-    async () => (await running.status()).pipelines.pipelines.find(({ name }) => name === 'totals')?.parked === 1,
-  );
+  await eventually(async () => (await running.status()).pipelines.pipelines.some(({ parked }) => parked > 0));
 }
 
 const values = (...all: readonly number[]) => all.map((value) => at(value, `key-${value}`, value));
@@ -133,6 +141,37 @@ t('the backlog of a stored copy counts once, before the inputs, and the copy is 
     [],
   );
   assert.is(await totalOf(await deploy()), 25);
+});
+
+t(
+  'retention leaves what a paused definition has not read, also through a restart, and removes it afterwards',
+  async () => {
+    const brief = { propagator: { use: 'log', options: { retentionMs: 500 } } };
+    const config = { topics: { more: brief, unread: brief } };
+    const isEmpty = (topic: string) => !storedText(topic).includes('key-');
+    let running = await deploy(config);
+    await running.pause('totals');
+    await running.publish('more', values(1, 2));
+    running = await deploy(config);
+    await running.publish('unread', values(3));
+    await eventually(() => isEmpty('unread'));
+    assert.not(isEmpty('more'));
+
+    await running.resume('totals');
+    assert.is(await totalOf(running), 3);
+    await eventually(() => isEmpty('more'));
+  },
+);
+
+t('so does retention in the test kit', async () => {
+  const more = { propagator: { use: 'log', options: { retentionMs: 60_000 } } };
+  const topology = await testTopology({ handlers: [totals, latest], topics: { more } });
+  await topology.pause('totals');
+  await topology.publish('more', values(1, 2));
+  await topology.advance(3_600_000);
+  await topology.resume('totals');
+  assert.is(await topology.stateOf(latest, 'all'), 3);
+  await topology.close();
 });
 
 t('a pipeline that reads the copy keeps it, and cannot be added once there is none', async () => {

@@ -110,7 +110,10 @@ export class EventLogPart implements Part {
     eventLog.withMovers = (topic, partitions, grow) =>
       this.#context.pipelines()?.maintenance.withStateMoves({ topic, partitions }, grow) ?? grow(null);
     await eventLog.followMoves(moves);
-    eventLog.upkeep.start((topic) => role.readersOf(topic));
+    eventLog.upkeep.start(
+      (topic) => role.readersOf(topic),
+      (topic) => role.definitionsOf(topic),
+    );
     this.current = eventLog;
     return eventLog;
   }

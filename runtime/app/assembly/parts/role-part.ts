@@ -1,6 +1,8 @@
 /** Decides whether a runtime runs the configured pipelines, or leaves them to another process, as a stand-in does (stand-in.ts). */
 
 import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import { definitionsMerging } from '../../../../core/events/plan/outline.ts';
+import type { DefinitionsOf } from '../../../events/topics/disk/unread-inputs.ts';
 import type { ReadersOf } from '../../../events/topics/disk/upkeep.ts';
 import type { Config } from '../../../pipelines/base/config/pipeline-config.ts';
 import { checkpointPath } from '../../../pipelines/event-path/source/checkpoint.ts';
@@ -70,6 +72,11 @@ export class RolePart implements Part {
       groups: all.flatMap((one) => (one.topic === topic && isReader(one) ? one.storedName : [])),
       merges: merging.map(({ name, storedName }) => ({ name, checkpointPath: checkpointPath(storedName) })),
     };
+  }
+
+  definitionsOf(topic: string): ReturnType<DefinitionsOf> {
+    const declared = this.runsPipelines ? this.#context.pipelines()?.declared : undefined;
+    return declared === undefined ? null : definitionsMerging(topic, declared);
   }
 
   async #configOf(loaded: LoadedConfig): Promise<Config> {

@@ -140,7 +140,9 @@ export class Cleaner {
     if (settings.cleanup === 'compact') return deleted;
     const { retentionMs, retentionBytes } = settings;
     const totalBytes = segments.reduce((sum, { bytes }) => sum + bytes, 0);
-    return Math.max(deleted, countExpired(candidates, { retentionMs, retentionBytes, nowMs, totalBytes }));
+    const { keptFrom = Infinity } = this.#options.spaceRules();
+    const read = candidates.filter(({ endOffset }) => endOffset <= keptFrom);
+    return Math.max(deleted, countExpired(read, { retentionMs, retentionBytes, nowMs, totalBytes }));
   }
 
   #remove(count: number): Segment[] {

@@ -13,6 +13,8 @@ import type { TopicLog } from '../topic-log.ts';
 import { type Directories, Disks } from './disks.ts';
 import { keepHandledMsOf, type MergeReader, removeHandled } from './handled-retention.ts';
 
+import { type DefinitionsOf, UnreadInputs } from './unread-inputs.ts';
+
 const TICK_MS = 1000;
 /** Each removal costs a partition a sync. */
 const REMOVE_EVERY_MS = 60_000;
@@ -47,6 +49,7 @@ export class Upkeep {
   readonly #options: UpkeepOptions;
   readonly #changeLogs = new WeakSet<TopicLog>();
   readonly #purposes = new WeakMap<TopicLog, StepContext['purpose']>();
+  #unread: UnreadInputs | null = null;
   readonly #removals = new WeakMap<TopicLog, Removals>();
 
   constructor(options: UpkeepOptions) {
@@ -56,15 +59,19 @@ export class Upkeep {
     this.disk = directories ? new Disks(directories, { seams, onChange, fixOf: (topic) => this.#fixOf(topic) }) : null;
   }
 
-  start(readersOf: ReadersOf): void {
+  start(readersOf: ReadersOf, definitionsOf: DefinitionsOf = () => []): void {
+    this.#unread = new UnreadInputs({ ...this.#options, definitionsOf, onChange: sendRules });
+    this.#options.topics.forEach(sendRules);
     periodicChecks.add(TICK_MS, () => this.#tick(readersOf), this.#options.signal);
     this.disk?.look();
   }
 
   #tick(readersOf: ReadersOf): void {
     this.disk?.look();
-    for (const topic of this.#options.topics.values())
+    for (const topic of this.#options.topics.values()) {
       if (keepHandledMsOf(topic) !== null) void this.#removeIfDue(topic, readersOf);
+      void this.#unread?.lookIfDue(topic);
+    }
   }
 
   /** A pipeline has opened the topic. */
@@ -74,10 +81,12 @@ export class Upkeep {
     sendRules(topic);
   }
 
-  rulesOf(name: string): SpaceRules {
+  rulesOf(name: string, partition: number): SpaceRules {
     const topic = this.#options.topics.get(name);
     const isState = topic !== undefined && this.#purposes.get(topic) === 'state';
-    return { ...NO_SPACE_RULES, ...this.disk?.rules, isState, keepsTail: isState && this.#changeLogs.has(topic) };
+    const keptFrom = (topic && this.#unread?.keptFrom(topic, partition)) ?? null;
+    const own = { isState, keepsTail: isState && this.#changeLogs.has(topic), ...(keptFrom !== null && { keptFrom }) };
+    return { ...NO_SPACE_RULES, ...this.disk?.rules, ...own };
   }
 
   /** Why the topic takes no publish now. State, dead letters, replies and cancels finish work, so they may use the reserve. */

@@ -1,5 +1,6 @@
 /** Runs the merge of a definition, and hands its batches to the steps. It takes the place of a generator, and yields nothing. */
 
+import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { timeOfRound } from '../../../../core/events/reprocess/round.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { Generator } from '../../../../core/hooks/steps.ts';
@@ -10,6 +11,7 @@ import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { GeneratorLease } from '../../base/config/sharing.ts';
 import type { Feeders } from '../feeders/feeders.ts';
 import type { Merges } from '../feeders/merges.ts';
+import { ExpiringInputs } from './expiring-inputs.ts';
 import type { Reading } from './input-reader.ts';
 import type { InputsTopic } from './inputs-topic.ts';
 
@@ -41,11 +43,26 @@ export async function* feedSteps(feed: Feed, services: FeedServices): Generator 
       unread,
       signal: stopping,
     });
+    watchRetention(reading, config, services);
     await withAnySignal([stopping, reading.signal], async (signal) => {
       await drainCopy(reading, config, { ...services, closing: signal });
       await handOver(reading, { ...feed, request: { ...feed.request, signal } }, services);
     });
   }
+}
+
+function watchRetention(reading: Reading, config: PipelineConfig, { feeders, seams }: FeedServices): void {
+  const { host, waits } = feeders();
+  const { topics, notices } = host.services;
+  const inputs = inputsOf(config).flatMap((name) => (topics.get(name)?.broker ? topics.named(name) : []));
+  const mayLag = (): boolean => {
+    const pipeline = host.byName.get(config.name);
+    return pipeline?.state !== 'running' || reading.ledger.open > 0 || waits.longWaitOf(pipeline) !== null;
+  };
+  if (inputs.length > 0)
+    notices.until(reading.signal)(
+      new ExpiringInputs({ pipeline: config.name, reading, inputs, mayLag, clock: seams.clock }),
+    );
 }
 
 /** Returns if the reading has to begin again. */
