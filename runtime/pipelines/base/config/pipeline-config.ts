@@ -161,7 +161,7 @@ export const PIPELINE_SETTINGS = {
   handling: derived(written(HANDLING_SETTINGS)),
   /**
    * Maximum events that are delivered but not yet committed. `null`: 4 per concurrent call, or twice `batchMax` with `batchWaitMs`;
-   * at least 1024 and at most 25000, or 4096 for operators without a handler.
+   * at least 1024 and at most 25000, or 4096 for operators without a handler, and more for a definition's backlog.
    */
   inFlightMax: optional(number({ min: 1, max: 1_000_000, whole: true })),
   /** What the generator does when the topic is full. Dropped events are counted. */

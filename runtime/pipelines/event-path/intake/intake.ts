@@ -811,7 +811,7 @@ export class Intake {
 
   #inRanges(deliveries: readonly Delivery[]): readonly Delivery[] {
     const { ranges, marks } = this.scheduler;
-    return ranges.isOn ? inRanges(deliveries, (one) => marks.size > 0 && marks.cover(one)) : deliveries;
+    return ranges.isOn ? inRanges(deliveries, (one) => marks.size > 0 && marks.cover(one)) : withoutRanges(deliveries);
   }
 
   /** Forwards arriving deliveries that belong to another partition. @returns what to wait for; null once the rest can run here in order */
