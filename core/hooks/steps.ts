@@ -191,6 +191,8 @@ export interface StepContext {
   readonly followNotices?: FollowNotices | undefined;
   /** @internal For operators: a pipeline that mixes the order of their input, by giving new keys to the events of several partitions. */
   readonly mixedBy?: () => string | null;
+  /** @internal For the operators of a pipeline that merges: whether a pipeline of the app is known to write to one of its inputs. */
+  readonly isWritten?: (topic: string) => boolean;
   /** @internal For a generator whose flow has `merges`. */
   readonly mergeTopics?: (request: MergeRequest) => Generator;
   /**

@@ -113,7 +113,7 @@ class Chain implements Record<Exclude<Kind, 'from'>, unknown> {
     return this.#next('process', [processor?.handle, processor?.onTimer], () => KINDS.process.plan(processor));
   }
 
-  to(topic: TopicRef, options?: unknown): Chain {
+  to(topic: TopicRef, options?: object): Chain {
     const earlier = () =>
       this.#builder.calls.filter(({ kind, plan }) => kind === 'to' && plan.topic === topicName(topic));
     this.#next('to', [], () => KINDS.to.plan(topic, options, earlier().length));

@@ -4,6 +4,7 @@ import { messageOf, type StepFlow } from 'threadkeeper/plugin';
 import { STEPS_OPERATOR, STEPS_OPTIONS } from '../../core/events/plan/outline.ts';
 import { callsOf } from './builder.ts';
 import { describeSteps, type Graph, graphOf, typesOf } from './graph.ts';
+import { idFlowOf } from './ids.ts';
 import { inputsRecipe } from './inputs.ts';
 import { operatorOf } from './operator.ts';
 import type { From, KeptIn, Other, PipelineDefinition } from './types.ts';
@@ -73,6 +74,7 @@ function flowOf({ nodes, sources, clock, discarded, isMerged }: Graph): StepFlow
   return {
     outputs: [...written, { topic: discarded, option: 'discarded', gets: 'discarded' }],
     types: { outputs: [...typed, ...untyped], ...(clock !== null && { clock: { all: [] } }) },
+    ids: idFlowOf(nodes),
     reshapes: true,
     rekeys: nodes.some(({ kind }) => kind === 'keyBy'),
     ...(retimes ? { timeFrom: 'part' } : { keepsTime: true }),

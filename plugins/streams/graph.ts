@@ -5,11 +5,13 @@ import type { StepOutline } from '../../core/events/operators/step-counts.ts';
 import type { Call } from './builder.ts';
 import { type Kind, kindOf } from './kinds.ts';
 import type { StepIdentity } from './step-state.ts';
-import type { SourcePlan } from './steps/from.ts';
+import { type SourcePlan, withTombstones } from './steps/from.ts';
+import { takesTombstones } from './tombstones.ts';
 
 export interface Node extends Call, StepIdentity {
   readonly kind: Kind;
   readonly at: number;
+  readonly parents: readonly Node[];
   readonly consumers: readonly { readonly at: number; readonly side: number }[];
 }
 
@@ -44,7 +46,7 @@ export function graphOf(calls: readonly Call[]): Graph {
   check(nodes);
   const sources = nodes
     .filter(({ kind }) => kind === 'from')
-    .map(({ at, plan }) => ({ at, plan: plan as SourcePlan, isTable: isTable(nodes, at) }))
+    .map(({ at }) => ({ at, plan: sourcePlanAt(nodes, at), isTable: isTable(nodes, at) }))
     .sort((a, b) => Number(b.isTable) - Number(a.isTable));
   const inputs = [...new Set(sources.map(({ plan }) => plan.topic))];
   const tables = inputs.filter((topic) =>
@@ -79,6 +81,11 @@ export function graphOf(calls: readonly Call[]): Graph {
   };
 }
 
+function sourcePlanAt(nodes: readonly Node[], at: number): SourcePlan {
+  const plan = nodes[at]?.plan as SourcePlan;
+  return !plan.hasOwnTime && takesTombstones(nodes, at) ? withTombstones(plan) : plan;
+}
+
 function nodesOf(calls: readonly Call[]): readonly Node[] {
   const given = calls.flatMap(({ plan }) => plan.name ?? []);
   const twice = given.find((name, at) => given.indexOf(name) < at);
@@ -96,8 +103,9 @@ function nodesOf(calls: readonly Call[]): readonly Node[] {
       inputs.flatMap((input, side) => (input === at ? { at: next, side } : [])),
     );
     const checksums = [own, lineage, ringHash(endsAfter(calls, at).join())];
+    const parents = call.inputs.map((input) => nodes[input] as Node);
     taken.add(name);
-    nodes.push({ ...call, at, name, isNamed: call.plan.name != null, checksums, consumers });
+    nodes.push({ ...call, at, name, isNamed: call.plan.name != null, checksums, parents, consumers });
   }
   return nodes;
 }

@@ -7,7 +7,7 @@
  */
 
 import { type CloudEvent, eventTimeMs, type StepContext } from 'threadkeeper/plugin';
-import { RECORD } from '../../core/events/envelope/carried-record.ts';
+import { carriedBy, carry, RECORD } from '../../core/events/envelope/carried-record.ts';
 import { isoTime } from '../../core/kit/iso-time.ts';
 import { merged } from '../../core/kit/merged.ts';
 import type { ValueContext } from './types.ts';
@@ -73,6 +73,20 @@ export function withValue(item: Item, value: unknown): Item {
   return { ...item, value, isOriginal: false };
 }
 
+/** Its event has bytes that nothing has decoded, so its value is null. */
+export function hasOnlyBytes({ value, cause, isOriginal }: Item): boolean {
+  return value === null && isOriginal && cause.data_base64 !== undefined;
+}
+
+/** Whether `to` may still forward the item's record if a function returns this. It also looks for changes in place. */
+export function keepsRecord({ value, cause }: Item, returned: unknown): boolean {
+  return returned === value && RECORD in cause && !describesBytes(cause);
+}
+
+function describesBytes(cause: CloudEvent): boolean {
+  return cause.data_base64 !== undefined || cause.dataschema !== undefined;
+}
+
 export function withTime(item: Item, timeMs: number): Item {
   return { ...item, timeMs, timeText: null, rankMs: timeMs };
 }
@@ -100,7 +114,7 @@ export function eventOf(item: Item): CloudEvent {
 
 /** The cause, without what no longer holds for the item. */
 export function inheritedBy({ cause, key, isOriginal }: Item): CloudEvent {
-  const losesBytes = !isOriginal && (cause.data_base64 !== undefined || cause.dataschema !== undefined);
+  const losesBytes = !isOriginal && describesBytes(cause);
   const losesKey = key === '' && cause.partitionkey !== undefined;
   if (!losesBytes && !losesKey && !(RECORD in cause)) return cause;
   return withoutRecord(cause, [...(losesBytes ? OF_BYTES : []), ...(losesKey ? ['partitionkey'] : [])]);
@@ -157,7 +171,9 @@ export class ItemContext implements ValueContext {
   settle(): void {
     const [item, built, shown] = [this.#item, this.#built, this.#shown];
     if (built === null || shown === null || hasSameAttributes(built, shown)) return;
-    const changed = itemOf(shown, shown.data ?? null, item.timeMs);
+    const record = item.isOriginal ? carriedBy(item.cause) : undefined;
+    const cause = record === undefined ? shown : carry({ ...shown, data: item.cause.data }, record);
+    const changed = itemOf(cause, shown.data ?? null, item.timeMs);
     Object.assign(item, changed, changed.timeMs === item.timeMs && { rankMs: item.rankMs });
   }
 }

@@ -5,7 +5,7 @@
 
 import type { CloudEvent } from 'threadkeeper/plugin';
 import { merged } from '../../core/kit/merged.ts';
-import { eventOf, type Item, itemOf, withoutRecord } from './item.ts';
+import { eventOf, hasOnlyBytes, type Item, itemOf, withoutRecord } from './item.ts';
 import type { Result } from './step.ts';
 import { valueIn, withoutDates } from './stored.ts';
 
@@ -17,24 +17,32 @@ export const RANK_MARK = 'streamrank';
 const TIMER_MARK = 'streamtimer';
 /** Where its value has a `Date`. */
 const DATES_MARK = 'streamdates';
-const MARKS = [RESUME_MARK, RANK_MARK, TIMER_MARK, DATES_MARK];
+/** The input of its step, if that has refused it. */
+const SIDE_MARK = 'streamside';
+const MARKS = [SIDE_MARK, RESUME_MARK, RANK_MARK, TIMER_MARK, DATES_MARK];
 
-export function letterOf({ item, timer }: Result, place: string): CloudEvent {
+export function letterOf({ item, timer, side }: Result, place: string): CloudEvent {
   const { value: data, dates } = withoutDates(item.value);
   return merged(eventOf(item), {
-    data,
+    data: hasOnlyBytes(item) ? undefined : data,
     [RESUME_MARK]: place,
     ...(item.rankMs !== item.timeMs && { [RANK_MARK]: String(item.rankMs) }),
     ...(timer !== undefined && { [TIMER_MARK]: timer }),
+    ...(side !== undefined && { [SIDE_MARK]: String(side) }),
     ...(dates.length > 0 && { [DATES_MARK]: JSON.stringify(dates) }),
   });
 }
 
 export function resultIn(letter: CloudEvent): Result {
-  const { [TIMER_MARK]: timer, [DATES_MARK]: dates = '[]' } = letter;
+  const { [TIMER_MARK]: timer, [SIDE_MARK]: side, [DATES_MARK]: dates = '[]' } = letter;
   const value = valueIn({ value: structuredClone(letter.data ?? null), dates: JSON.parse(String(dates)) });
   const item = markedItem(letter, value);
-  return { type: 'result', item, ...(typeof timer === 'string' && { timer }) };
+  return {
+    type: 'result',
+    item,
+    ...(typeof timer === 'string' && { timer }),
+    ...(side !== undefined && { side: Number(side) }),
+  };
 }
 
 /** Release 0.1.2 has stored waiting values in this form too. */

@@ -25,6 +25,7 @@ import { ENTRIES } from './entries.ts';
 import { type Graph, type Node, outlinesOf, type Source } from './graph.ts';
 import { eventOf } from './item.ts';
 import { RESUME_MARK, resultIn } from './letters.ts';
+import { noticeOwnOutput } from './notices/own-output.ts';
 import { dueMsOf, inStep, Pass, type RunningStep, timesOf } from './pass.ts';
 import type { StepState } from './step.ts';
 import { StepStates } from './step-state.ts';
@@ -69,6 +70,7 @@ class Steps implements InnerSteps {
       node,
       step: node.plan.create({
         name: node.name,
+        parents: node.parents,
         context: contextOfStep(node.name, context),
         discarded,
         isOnlyKept: isOnlyKept(node),
@@ -77,6 +79,7 @@ class Steps implements InnerSteps {
     }));
     this.#states = new StepStates({ isMerged, steps: identities }, context.log);
     this.#clock = clock && new EventClock({ ...clock, onRestart: warnOnce(context.log), holds: 'watermark' });
+    noticeOwnOutput(graph, context);
   }
 
   apply(event: CloudEvent, scope: OperatorScope): readonly OperatorOutput[] {
@@ -187,7 +190,9 @@ class Steps implements InnerSteps {
     const running = this.#steps.find(({ node }) => node.name === name);
     if (running === undefined)
       throw new RangeError(`it is a result of step ${name}, which the definition no longer has: discard it`);
-    pass.release(running, resultIn(event));
+    const result = resultIn(event);
+    if (result.side === undefined) pass.release(running, result);
+    else pass.push(running.node.at, result.item, result.side);
   }
 }
 

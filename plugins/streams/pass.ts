@@ -218,7 +218,7 @@ export class Pass {
   #leave(node: Node, output: OperatorOutput): void {
     if (this.outputs.length >= CHANGES_MAX) throw new RangeError(`more than ${CHANGES_MAX} events at once`);
     const { discard } = output;
-    if (discard === undefined) this.#parts.counts.onOut(node.at);
+    if (discard === undefined && output.failure === undefined) this.#parts.counts.onOut(node.at);
     this.outputs.push(
       discard === undefined ? output : { ...output, discard: discardIn(node, discard, this.#isInResult) },
     );

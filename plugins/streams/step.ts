@@ -44,6 +44,8 @@ export interface Result {
   readonly canWait?: boolean;
   /** Of `process`: the name of the timer that is due. */
   readonly timer?: string;
+  /** Of a dead letter that its step has refused: the input at which the redrive offers it again. */
+  readonly side?: number;
 }
 
 export type Output =
@@ -73,7 +75,15 @@ export interface Step {
   inspect?(key: string, state: StepState, max: number): readonly HeldItem[];
 }
 
-export interface StepSetup {
+/** A step as a later one sees it. */
+export interface EarlierStep {
+  readonly kind: string;
+  readonly plan: StepPlan;
+  /** The steps whose values it gets, by side. */
+  readonly parents: readonly EarlierStep[];
+}
+
+export interface StepSetup extends Pick<EarlierStep, 'parents'> {
   readonly name: string;
   /** Its log names the step. */
   readonly context: StepContext;
@@ -90,9 +100,15 @@ export interface StepPlan {
   readonly topic?: string;
   /** Of `to`: the type that it gives its events. */
   readonly type?: string | null;
+  /** Of `to`: what it adds to each id. Null if a function gives the ids. */
+  readonly idMark?: string | null;
+  /** Of `dedupe`: it goes by the ids, and calls no function. */
+  readonly comparesIds?: boolean;
   readonly hasState?: boolean;
   /** It emits early or amended results. */
   readonly repeatsResults?: boolean;
+  /** Of a hopping window with early results. */
+  readonly earlyHop?: { readonly sizeMs: number; readonly everyMs: number } | null;
   create(setup: StepSetup): Step;
 }
 

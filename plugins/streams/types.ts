@@ -192,6 +192,15 @@ export interface DedupeOptions<Value> extends Named {
   readonly withinMs?: number | undefined;
 }
 
+interface ToOptions<Value, Tombstones> {
+  /** The type of the events. Default: that of the input, or `window` or `join` after such a step. */
+  readonly type?: string | undefined;
+  /** Returns an event's id. Default: it is derived from the id of the input. */
+  readonly id?: Of<Value, string | number> | undefined;
+  /** Writes `null` as a tombstone, which deletes its key in a compacted topic. Default false. */
+  readonly tombstones?: Tombstones | undefined;
+}
+
 export interface LookupOptions extends Expiring {
   /** How long a replaced row is kept for late values, in event time. Default: a day. */
   readonly historyMs?: number | undefined;
@@ -262,13 +271,10 @@ export interface Stream<Value, Kept = never> {
   process<State = unknown, OfValue = never, OfTimer = OfValue>(
     processor: Processor<Value, State, OfValue, OfTimer>,
   ): Stream<OfValue | OfTimer, Kept>;
-  /**
-   * Writes the values to a topic, and returns this stream.
-   * @param options  `type` is the type of the events. Default: that of the input, or `window` or `join` after such a step
-   */
-  to<Topic extends TopicRef>(
-    topic: Topic & Accepts<Topic, Value>,
-    options?: { readonly type?: string | undefined },
+  /** Writes the values to a topic, and returns this stream. */
+  to<Topic extends TopicRef, Tombstones extends boolean = false>(
+    topic: Topic & Accepts<Topic, NoInfer<Tombstones> extends true ? Exclude<Value, null> : Value>,
+    options?: ToOptions<Value, Tombstones>,
   ): Stream<Value, Kept>;
   /** Keeps each key's value with the latest time, for `stateOf`, `states`, `stateOf$` and `states$`. `null` deletes it. Returns this stream. */
   keep(options?: Pick<Expiring, 'ttlMs'>): Stream<Value, NonNullable<Value>>;

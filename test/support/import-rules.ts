@@ -58,7 +58,7 @@ function events(folder: string, below: readonly string[]): ImportRule {
 
 /** From the ground up. Give a new folder its place here: until then, no other folder may import it. */
 const CORE_EVENT_FOLDERS = `batch-bytes envelope contracts.ts records topics disk groups kafka log move schemas registry
-  store labels tenants tasks state entries streams results task-requests operators progress scheduling timeline plan time notices erase reprocess`.split(
+  store labels tenants tasks state entries streams results task-requests operators progress scheduling timeline plan time notices reprocess erase`.split(
   /\s+/,
 );
 const PIPELINE_FOLDERS = grouped({
@@ -148,8 +148,14 @@ const OF_OPERATORS = [
 const OF_STREAMS = [
   'core/events/state/kept-values.ts',
   'core/events/envelope/carried-record.ts',
+  'core/events/envelope/forwarded-record.ts',
   'core/events/envelope/json-change.ts',
+  'core/events/notices/absence.ts',
+  'core/events/notices/kept-partial.ts',
   'core/events/notices/remarks.ts',
+  'core/kit/findings/finding.ts',
+  'core/events/plan/step-flow.ts',
+  'core/events/time/late-events.ts',
   'core/events/operators/',
   'core/events/plan/outline.ts',
   'core/hooks/topic-definition.ts',
@@ -244,6 +250,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   core('plugins/generators/topic-replay/', 'core/events/time/merge-queue.ts'),
   // It hashes long values, which is as pure as the rest.
   { ...core('plugins/operators/window/distinct.ts', 'plugins/operators/window/', 'core/kit/json-text.ts'), node: true },
+  { ...core('plugins/streams/steps/twins.ts', 'plugins/streams/', 'core/kit/json-text.ts', ...OF_STREAMS), node: true },
   core('plugins/operators/', ...OF_OPERATORS),
   core('plugins/streams/', 'plugins/operators/', ...OF_OPERATORS, ...OF_STREAMS),
   {

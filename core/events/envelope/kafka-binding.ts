@@ -47,6 +47,8 @@ export const CONTENT_TYPE = 'content-type';
 export const STRUCTURED = /^application\/cloudevents(?:\+json)?\s*(?:;|$)/i;
 /** Space-separated `name=type` pairs, for attributes that are not strings, and for the data. */
 export const TYPES = 'threadkeeper-types';
+/** The type of the data of a tombstone that a definition has forwarded. Its event has the data null. */
+export const NULL_DATA = 'null';
 
 /** W3C Trace Context, under the names that instrumented Kafka clients read and write. */
 export const TRACE_HEADERS: readonly string[] = ['traceparent', 'tracestate'];
@@ -154,8 +156,8 @@ function readBinary(record: KafkaRecord, place: KafkaPlace, contentType: string 
     attributes[attribute] = typed(bytes.toString(), types.get(attribute));
   }
   if (contentType !== undefined && contentType !== '') attributes.datacontenttype = contentType;
-  const data =
-    record.value === null ? {} : dataOf(record.value, types.get('data') ?? usualKindOf(contentType), contentType);
+  const kind = types.get('data') ?? usualKindOf(contentType);
+  const data = record.value !== null ? dataOf(record.value, kind, contentType) : kind === NULL_DATA && { data: null };
   try {
     // Plain records are common, and an attempt that fails costs many times what reading them does.
     if (attributes.specversion !== undefined) return parseEvent(Object.assign({}, attributes, data));

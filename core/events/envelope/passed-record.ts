@@ -175,7 +175,7 @@ function isData(name: string): boolean {
 }
 
 /** Several times as fast as comparing their JSON. @param parsed  from `JSON.parse` */
-function isSameJson(value: unknown, parsed: unknown): boolean {
+export function isSameJson(value: unknown, parsed: unknown): boolean {
   if (typeof parsed !== 'object' || parsed === null || typeof value !== 'object' || value === null) {
     return value === parsed;
   }

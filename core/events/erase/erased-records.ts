@@ -6,6 +6,7 @@ import { KeySelection, type SelectedKeys } from '../envelope/key-selection.ts';
 import { readStateEvent } from '../operators/state-log.ts';
 import { eventIn, type RecordOrigin } from '../records/event-reader.ts';
 import type { RecordView } from '../records/record-view.ts';
+import { removalFor } from '../reprocess/discarded-records.ts';
 import { deadLetterIn } from '../results/dead-letter.ts';
 import { keyOfReplyNote } from '../results/earlier-reply.ts';
 import type { KeyStore, StoredKey } from '../state/key-store.ts';
@@ -27,6 +28,8 @@ export type TopicContent =
   | { readonly type: 'events' }
   /** Pipelines may share a topic of dead letters. A letter has the name that its pipeline had at the time. */
   | { readonly type: 'letters'; readonly pipelines: readonly string[] }
+  /** A part of a state topic that a reprocess has deleted. Its records go, whatever their keys. */
+  | { readonly type: 'emptied' }
   /** Only an operator knows which of its entries belong to a key, so they are listed, by their keys in the topic. */
   | {
       readonly type: 'state';
@@ -49,6 +52,7 @@ export function recordSelector(rule: EraseRule, origin: RecordOrigin, found?: Se
   const isErased = eventSelector(rule, found);
   const keys = new KeySelection(rule);
   return (record, isAborted) => {
+    if (rule.content.type === 'emptied') return isErased(eventIn(record, origin));
     // Most records need no decoding. One without a key may still have it in its CloudEvent.
     if (rule.content.type !== 'state' && record.keySize > 0 && !keys.has(keyText(record.key))) return false;
     return isErased(eventIn(record, origin), isAborted);
@@ -65,6 +69,7 @@ export function eventSelector(
     if (typeof key === 'string' && found && (prefix === undefined || found.size < ERASE_KEYS_MAX)) found.add(key);
     return true;
   };
+  if (content.type === 'emptied') return (event) => removalFor(event) !== null;
   if (content.type === 'events') return ({ partitionkey }) => erased.has(partitionkey) && select(partitionkey);
   if (content.type === 'letters')
     return (event) =>

@@ -9,7 +9,7 @@ import type { StepFlow, StepOutput } from './step-flow.ts';
 type Options = Readonly<Record<string, unknown>>;
 
 export const BUILT_IN_FLOWS = new Map<string, (options: Options) => StepFlow>([
-  ['dedupe', ({ by }) => ({ stateBy: textsIn(by), keepsTime: true })],
+  ['dedupe', deduping],
   ['filter', ({ otherwise }) => ({ outputs: outputs(otherwise, 'otherwise', 'filtered'), keepsTime: true })],
   ['forward', ({ topic }) => ({ outputs: outputs(topic, 'topic', 'all') })],
   ['join', timed],
@@ -30,6 +30,12 @@ export const BUILT_IN_FLOWS = new Map<string, (options: Options) => StepFlow>([
   ['topic-replay', () => ({ needs: 'eventLog' })],
   ['znode-watch', () => ({ needs: 'tree' })],
 ]);
+
+function deduping({ by }: Options): StepFlow {
+  const stateBy = textsIn(by);
+  const comparesIds = stateBy.length === 0 || stateBy.includes('id');
+  return { stateBy, keepsTime: true, ...(comparesIds && { ids: { writes: [], dedupes: [null] } }) };
+}
 
 function mapping({ key, time }: Options): StepFlow {
   return {

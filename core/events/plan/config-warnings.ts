@@ -19,6 +19,7 @@ import {
   sideOutputsOf,
   topicsOf,
 } from './config-shape.ts';
+import { type IdWarning, idWarnings } from './id-warnings.ts';
 import { type OrderWarning, orderWarnings } from './order-warnings.ts';
 import { definedSteps } from './outline.ts';
 
@@ -31,6 +32,7 @@ type WarningCode =
   | 'dead-letter-circle'
   | 'not-partitioned'
   | OrderWarning['code']
+  | IdWarning['code']
   | 'taken-port';
 
 interface ConfigWarning {
@@ -54,6 +56,7 @@ export function flowWarnings(
     ...circles(pipelines, 'dead-letter-circle'),
     ...pipelines.flatMap((pipeline) => notPartitioned(pipeline, pipelines)),
     ...orderWarnings(pipelines),
+    ...idWarnings({ pipelines, topics: declared }),
   ];
 }
 

@@ -41,6 +41,8 @@ export interface StepFlow {
   readonly selectsTypes?: readonly string[];
   /** @internal For a definition: the types of the events that it writes. */
   readonly types?: StepTypes;
+  /** @internal For a definition, and for `dedupe`. */
+  readonly ids?: IdFlow;
   /** For generators: the part of an event that becomes its key, such as `data.user`. Null: its events have no key. */
   readonly keyedBy?: string | null;
   /** @internal For `merge`: the topics that it reads, each with the parts that become the key and the time. */
@@ -61,6 +63,14 @@ export interface StepFlow {
   readonly repeats?: string;
   /** For generators that read the context's `eventLog`, or follow its `tree`. A start refuses an ensemble that lacks it. */
   readonly needs?: 'eventLog' | 'tree';
+}
+
+/** What a step does with the ids of events. */
+export interface IdFlow {
+  /** Its events in `topic` have the ids of those in `from`, followed by `marks`. */
+  readonly writes: readonly { readonly topic: string; readonly from: string; readonly marks: string }[];
+  /** The topics in which it drops a repeated id. Null stands for the topic of its pipeline. */
+  readonly dedupes: readonly (string | null)[];
 }
 
 export type StepOutput = NonNullable<StepFlow['outputs']>[number];

@@ -15,6 +15,7 @@ import {
   eventAt,
   keyText,
   LEADING_ATTRIBUTES,
+  NULL_DATA,
   typed,
   typesIn,
   typesOf,
@@ -252,7 +253,10 @@ function readData(
   remarks: Pick<SpecialHeaders, 'contentType' | 'isExact'>,
 ): void {
   const { valueEnd, valueSize, body } = record;
-  if (valueSize < 0) return;
+  if (valueSize < 0) {
+    if (kind === NULL_DATA) fields.data = null;
+    return;
+  }
   const from = valueEnd - valueSize;
   // An attempt that fails is costly, so only what we wrote or what begins like an object gets one here.
   const text =

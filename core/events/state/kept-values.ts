@@ -40,6 +40,8 @@ export interface KeptValue {
   /** Set for an object that is costly to read, and may change until it is read: at least the length of its JSON. */
   readonly charsMax?: number | undefined;
   readonly rankMs: number;
+  /** The label of a window's partial result (notices/kept-partial.ts). */
+  readonly partial?: string | undefined;
   /** For a dead letter, whose redrive continues at its step, and for the timeline. */
   toEvent(): CloudEvent;
 }
@@ -63,8 +65,9 @@ export function placeOfKey(stored: string): { readonly table: string; readonly k
 }
 
 /** The text of a key record. Null deletes it. @throws RangeError if it is too large */
-export function keptText({ value, rankMs }: KeptState): string | null {
-  return value === null ? null : keyRecordText({ state: { value, rankMs }, timers: [], dead: [] });
+export function keptText({ value, rankMs, partial }: KeptState & Pick<KeptValue, 'partial'>): string | null {
+  const labels = partial === undefined ? undefined : { partial };
+  return value === null ? null : keyRecordText({ state: { value, rankMs }, timers: [], dead: [], labels });
 }
 
 /** Whether a value whose JSON has up to so many characters may not fit into its record. */

@@ -54,6 +54,11 @@ interface Reason {
 
 /** The first row that applies counts. */
 const REASONS = {
+  seconds: {
+    applies: ({ late }) => looksLikeSeconds(late.timeMs),
+    cause: () => 'their times look like Unix seconds, which were taken for milliseconds',
+    advice: () => 'Multiply those times by 1000',
+  },
   advanced: {
     applies: (facts) => facts.isAdvanced || (facts.idleMs === null && isInOrder(facts)),
     cause: ({ watermarkMs }) =>
@@ -213,6 +218,11 @@ export class LateEvents {
     const outdated = [...(this.#series[at]?.values() ?? [])].filter((one) => one.takeCorrection());
     return outdated.map((one) => one.explain()).map(({ cause, advice }) => `${cause}. ${advice}`);
   }
+}
+
+/** As milliseconds, such a time is early in 1970. As seconds, it is between 2001 and 2100. */
+export function looksLikeSeconds(timeMs: number): boolean {
+  return timeMs < 4.1e9 && timeMs >= 1e9;
 }
 
 /** For the log. */

@@ -28,11 +28,12 @@ interface NoticeKind {
   readonly isLogged: 'once' | 'each time' | 'never';
 }
 
+const REPAIR = 'To repair earlier results, then run: threadkeeper events reprocess PIPELINE';
+
 export const NOTICE_KINDS = {
   'absent-part': {
     label: 'Absent part',
-    advice:
-      'If the name is wrong, correct it. To repair earlier results, then run: threadkeeper events reprocess PIPELINE',
+    advice: `If the name is wrong, correct it. ${REPAIR}`,
     isLogged: 'once',
   },
   'empty-join-side': {
@@ -67,6 +68,48 @@ export const NOTICE_KINDS = {
     label: 'Values out of order',
     advice:
       'If the order changes your totals, move the scan into the definition that has the keyBy, or replace it by process, which sorts by time. Then run: threadkeeper events reprocess PIPELINE',
+    isLogged: 'once',
+  },
+  'count-of-false': {
+    label: 'Count of false',
+    advice: `To count the values that meet a condition, pass the function as where, and not as of. ${REPAIR}`,
+    isLogged: 'once',
+  },
+  'empty-aggregate': {
+    label: 'Aggregate without values',
+    advice: `If its function of reads a misspelt field, correct that. ${REPAIR}`,
+    isLogged: 'once',
+  },
+  'times-in-seconds': {
+    label: 'Times in seconds',
+    advice: `Give from a function time that returns milliseconds: multiply the seconds by 1000. ${REPAIR}`,
+    isLogged: 'once',
+  },
+  'rows-too-new': {
+    label: 'Rows newer than values',
+    advice: `Give the table's from a function time that says since when a row is valid. With time: () => 0, it has always been. ${REPAIR}`,
+    isLogged: 'once',
+  },
+  'early-hopping': {
+    label: 'Early hopping window',
+    advice: `To keep the last complete window, remove early. ${REPAIR}`,
+    isLogged: 'once',
+  },
+  'kept-partial': {
+    label: 'Partial result kept',
+    advice:
+      "A key's next complete window replaces its result. To compute them all again now, run: threadkeeper events reprocess PIPELINE",
+    isLogged: 'once',
+  },
+  'reads-own-output': {
+    label: 'Reads its own output',
+    advice: 'Move the steps that read that topic into a second definition.',
+    isLogged: 'once',
+  },
+  'own-output-twice': {
+    label: 'Own output counted twice',
+    advice:
+      'Move the steps that read that topic into a second definition. Then run this for the one that writes it: threadkeeper events reprocess NAME --downstream',
     isLogged: 'once',
   },
   'dedupe-forgets': {

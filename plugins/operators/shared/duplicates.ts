@@ -3,7 +3,7 @@
  * forget.
  *
  * State: `e/<identity>` holds the time from which an identity is remembered, and `t/<time>/<identity>` orders them by it. Where that is
- * not the value's own time, the entry is a list of both.
+ * not the value's own time, the entry is a list of both. A third member is the digest of a value that may also come through another topic.
  */
 
 import {
@@ -22,7 +22,7 @@ export const DEDUPE_EFFECTS = {
   withinMs: 'Remembered events expire by the new span. Those that are forgotten stay so',
 };
 
-type SeenTimes = number | readonly [sinceMs: number, timeMs: number];
+type SeenTimes = number | readonly [sinceMs: number, timeMs: number | null, digest?: string];
 const BY_EVENT = 'e/';
 const BY_TIME = new TimeIndex({ prefix: 't/', separator: '/' });
 const COUNT = '!count';
@@ -57,25 +57,40 @@ export class Duplicates {
   }
 
   /** Remembers an identity, which is a list as JSON. @returns false for a duplicate */
-  add(identity: string, timeMs: number, { state, nowMs }: OperatorScope): boolean {
+  add(identity: string, timeMs: number, { state, nowMs }: OperatorScope, digest?: string): boolean {
     const { withinMs, keysMax } = this.#rules;
     const observed = this.#clock.observe(state, timeMs, nowMs);
     const watermarkMs = observed ?? this.#clock.atTick({ state, nowMs, runningMs: 0 });
     forget(state, BY_TIME.takeDue(state, watermarkMs - 1));
     const before = state.get(BY_EVENT + identity) as SeenTimes | undefined;
     if (before !== undefined) {
-      const sinceMs = typeof before === 'number' ? before : before[0];
-      const isNear = typeof before === 'number' || Math.abs(timeMs - before[1]) <= withinMs;
-      if (sinceMs >= watermarkMs && isNear) return false;
-      state.delete(BY_TIME.nameOf(sinceMs, identity));
+      if (this.#stillCounts(before, timeMs, watermarkMs)) return false;
+      state.delete(BY_TIME.nameOf(sinceMsOf(before), identity));
       forgetOne(state, identity);
     }
     if (makeRoom(state, keysMax))
       this.#warnFull(`more than ${keysMax} events within withinMs: duplicates of the oldest pass. Raise keysMax`);
     const isOffTime = observed === null || timeMs < watermarkMs;
-    remember(state, identity, isOffTime ? [watermarkMs + withinMs, timeMs] : timeMs);
+    const times = isOffTime ? ([watermarkMs + withinMs, timeMs] as const) : ([timeMs, null] as const);
+    remember(state, identity, digest !== undefined ? [...times, digest] : isOffTime ? times : timeMs);
     return true;
   }
+
+  /** Whether it remembers an identity with this digest. It changes nothing. */
+  has(identity: string, timeMs: number, { state, nowMs }: OperatorScope, digest: string | undefined): boolean {
+    const seen = state.get(BY_EVENT + identity) as SeenTimes | undefined;
+    if (typeof seen !== 'object' || seen[2] !== digest) return false;
+    return this.#stillCounts(seen, timeMs, this.#clock.atTick({ state, nowMs, runningMs: 0 }));
+  }
+
+  #stillCounts(seen: SeenTimes, timeMs: number, watermarkMs: number): boolean {
+    const ownMs = typeof seen === 'number' ? null : seen[1];
+    return sinceMsOf(seen) >= watermarkMs && (ownMs === null || Math.abs(timeMs - ownMs) <= this.#rules.withinMs);
+  }
+}
+
+function sinceMsOf(seen: SeenTimes): number {
+  return typeof seen === 'number' ? seen : seen[0];
 }
 
 /** The parts of an entry's identity. Null for an entry without one. */
@@ -92,14 +107,14 @@ export function inspectSeen(key: string, state: StateStore, max: number): readon
     .flatMap((head) => state.range(head, `${head}\uffff`, max))
     .map(([name, value]) => {
       const seen = value as SeenTimes;
-      const start = new Date(typeof seen === 'number' ? seen : seen[1]).toISOString();
+      const start = new Date(typeof seen === 'number' ? seen : (seen[1] ?? seen[0])).toISOString();
       return { kind: 'seen event', start, value: JSON.parse(name.slice(BY_EVENT.length)) };
     });
 }
 
 function remember(state: StateStore, identity: string, value: SeenTimes): void {
   state.put(BY_EVENT + identity, value);
-  state.put(BY_TIME.nameOf(typeof value === 'number' ? value : value[0], identity), 0);
+  state.put(BY_TIME.nameOf(sinceMsOf(value), identity), 0);
   state.put(COUNT, countIn(state) + 1);
 }
 

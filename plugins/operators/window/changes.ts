@@ -96,6 +96,15 @@ export function nextChange({ open, before, after, newestMs, floorMs }: ChangeFac
   };
 }
 
+/** The names of those that a change has touched. If it has changed more than some aggregates, that is all of them. */
+export function aggregatesChanged(change: Change | null, after: Layout): readonly string[] {
+  const before = change?.unlabelled ?? after;
+  const names = Object.keys(after.aggregates);
+  const changed = names.filter((name) => !isSame(before.aggregates[name], after.aggregates[name]));
+  const touchesAll = RESHAPING.some((option) => option !== 'aggregates' && !isSame(before[option], after[option]));
+  return touchesAll || changed.length === 0 ? names : changed;
+}
+
 function layoutOf(options: Layout): Layout {
   const { tumbling, hopping, days, months, session, by, aggregates, outOfOrderMs, lateMs, early } = options;
   return { tumbling, hopping, days, months, session, by, aggregates, outOfOrderMs, lateMs, early };

@@ -18,7 +18,7 @@ import type { Holds, TimedOperator } from '../../../core/events/operators/timed-
 import type { HeldItem } from '../../../core/hooks/operator.ts';
 import { type ChangeEffects, StateDefinition } from '../../../core/hooks/state-definition.ts';
 import { hasPieces } from './aggregates.ts';
-import { CHANGE_ENTRY, type Change, changeIn, type Layout, nextChange } from './changes.ts';
+import { aggregatesChanged, CHANGE_ENTRY, type Change, changeIn, type Layout, nextChange } from './changes.ts';
 import { countDueWindows } from './due-windows.ts';
 import { groupOfFixed, onFixedErased } from './fixed-windows.ts';
 import { overlapOf } from './grids.ts';
@@ -73,6 +73,7 @@ export class Windowing {
   readonly #checkPartition: (key: string, partition: number) => void;
   readonly #storesPieces: boolean;
   readonly #sweepMax: number;
+  #lastChange: Change | null = null;
 
   constructor({ options, effects, holds }: WindowingRules, context: StepContext) {
     const { by, outOfOrderMs, idleMs, aheadMs } = options;
@@ -128,10 +129,16 @@ export class Windowing {
     return windows.heldBy(state, key, max).map(itemOf);
   }
 
+  /** The aggregates that a partial result may have wrong. */
+  changedAggregates(): readonly string[] {
+    return aggregatesChanged(this.#lastChange, this.#layout);
+  }
+
   #recordOptions(state: StateStore): Change | null {
     const before = this.#definition.record(state);
     const change = this.#changeAfter(state, before);
     if (before !== null && change !== null) state.put(CHANGE_ENTRY, JSON.stringify(change));
+    if (change !== null) this.#lastChange = change;
     return change;
   }
 

@@ -4,9 +4,10 @@ import { fields, number, partitionCheck, warnOnce } from 'threadkeeper/plugin';
 import { asKey } from '../../../core/events/envelope/parts.ts';
 import { StateDefinition } from '../../../core/hooks/state-definition.ts';
 import { DEDUPE_EFFECTS, DEDUPE_MOVES, Duplicates, identityOfEntry } from '../../operators/shared/duplicates.ts';
-import { contextOf } from '../item.ts';
+import { contextOf, type Item } from '../item.ts';
 import { NAME_OPTION, NOTHING, passed, SPAN, type StepKind, userFunction, validated } from '../step.ts';
 import { checkStorable } from '../stored.ts';
+import { digestOf, Twins } from './twins.ts';
 
 /** It goes before the key in each stored identity. */
 const KEY_LEAD = '/';
@@ -22,7 +23,10 @@ export const dedupe = {
     return {
       name,
       hasState: true,
-      create({ context: { log } }) {
+      comparesIds: identityOf === null,
+      create({ context, parents }) {
+        const { log } = context;
+        const twins = identityOf === null ? Twins.after(parents, context) : null;
         const definition = new StateDefinition({ options: { withinMs }, effects: DEDUPE_EFFECTS, log });
         const duplicates = new Duplicates({ withinMs, keysMax: Infinity }, log);
         const checkPartition = partitionCheck(log, 'key and identity', 'duplicates pass');
@@ -37,13 +41,21 @@ export const dedupe = {
               );
               return passed(item);
             }
-            const identity = JSON.stringify([KEY_LEAD + item.key, own]);
+            const identity = identityIn(item, own);
             checkPartition(identity, scope.partition);
             definition.record(scope.state);
-            return duplicates.add(identity, item.timeMs, scope) ? passed(item) : NOTHING;
+            const digest = twins === null ? undefined : digestOf(item);
+            if (!duplicates.add(identity, item.timeMs, scope, digest)) return NOTHING;
+            const isKnown = (id: string) =>
+              duplicates.has(identityIn(item, [item.cause.source, id]), item.timeMs, scope, digest);
+            return digest !== undefined && twins?.hasOne(item.id, isKnown) ? NOTHING : passed(item);
           },
         };
       },
     };
   },
 } satisfies StepKind;
+
+function identityIn({ key }: Item, own: unknown): string {
+  return JSON.stringify([KEY_LEAD + key, own]);
+}

@@ -10,10 +10,24 @@ import {
   text,
   type ValuesOf,
 } from 'threadkeeper/plugin';
+import { RECORD } from '../../../core/events/envelope/carried-record.ts';
+import { isTombstone } from '../../../core/events/envelope/forwarded-record.ts';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
+import { looksLikeSeconds } from '../../../core/events/time/late-events.ts';
 import { isTopicDefinition, topicName } from '../../../core/hooks/topic-definition.ts';
-import { contextOf, type Item, itemOf, LAST_MS, withTime } from '../item.ts';
-import { passed, SPAN, type StepKind, type StepPlan, userFunction, validated } from '../step.ts';
+import { contextOf, type Item, isoOf, itemOf, LAST_MS, withoutRecord, withTime } from '../item.ts';
+import { Sightings } from '../notices/sightings.ts';
+import {
+  passed,
+  SPAN,
+  type Step,
+  type StepKind,
+  type StepPlan,
+  type StepSetup,
+  userFunction,
+  validated,
+} from '../step.ts';
+import { UNDECODED } from './undecoded.ts';
 
 const shape = {
   outOfOrderMs: number({ ...SPAN, min: 0, otherwise: 0 }),
@@ -36,7 +50,7 @@ export const from = {
     const { time, ...options } = given;
     const timeFor = time === undefined ? null : userFunction(time, 'time');
     const read = (stored: CloudEvent, nowMs: number): Item => {
-      const item = itemOf(stored, valueIn(topic, copyOf(stored.data)), nowMs);
+      const item = itemOf(causeIn(topic, stored), valueIn(topic, stored), nowMs);
       return timeFor === null ? item : withTime(item, timeMsOf(timeFor(item.value, contextOf(item))));
     };
     return {
@@ -45,20 +59,53 @@ export const from = {
       hasOwnTime: timeFor !== null,
       hasSchema: isTopicDefinition(topic),
       read,
-      create: () => ({ apply: passed }),
+      create: noticingSeconds,
     };
   },
 } satisfies StepKind;
 
+/** For a table. Its schema describes the rows, and need not allow for their deletion. */
+export function withTombstones(plan: SourcePlan): SourcePlan {
+  const read: SourcePlan['read'] = (event, nowMs) => {
+    try {
+      return plan.read(event, nowMs);
+    } catch (error) {
+      if (isTombstone(event)) return itemOf(event, null, nowMs);
+      throw error;
+    }
+  };
+  return plan.hasSchema ? { ...plan, read } : plan;
+}
+
+/** A schema's output is a new value, so `to` must not forward the record. */
+function causeIn(topic: TopicRef, event: CloudEvent): CloudEvent {
+  return typeof topic !== 'string' && RECORD in event && isTopicDefinition(topic) ? withoutRecord(event) : event;
+}
+
 /** An event without data, such as a tombstone, has the value null. */
-function valueIn(topic: TopicRef, data: unknown): unknown {
+function valueIn(topic: TopicRef, event: CloudEvent): unknown {
+  const data = copyOf(event.data);
   if (!isTopicDefinition(topic)) return data ?? null;
   try {
     return validated(topic.schema, data, 'data') ?? null;
   } catch (error) {
     if (data !== undefined) throw error;
-    return validated(topic.schema, null, 'data') ?? null;
+    return validated(topic.schema, null, event.data_base64 === undefined ? 'data' : `${UNDECODED}. data`) ?? null;
   }
+}
+
+function noticingSeconds({ context }: StepSetup): Step {
+  const sightings = new Sightings('times-in-seconds', context);
+  const describe =
+    ({ timeMs }: Item) =>
+    () =>
+      `its times look like Unix seconds. As milliseconds, ${timeMs} is ${isoOf(timeMs)}, and as seconds ${isoOf(timeMs * 1000)}`;
+  return {
+    apply(item) {
+      if (looksLikeSeconds(item.timeMs)) sightings.add('', describe(item));
+      return passed(item);
+    },
+  };
 }
 
 /** @throws TypeError */

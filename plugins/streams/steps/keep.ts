@@ -5,9 +5,11 @@ import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { EXPIRY_RANK, type KeptValue, mayBeTooLarge } from '../../../core/events/state/kept-values.ts';
 import { type Item, ownItem, withValue } from '../item.ts';
 import { letterOf } from '../letters.ts';
+import { partialLabelIn, watchEarlyHops } from '../notices/kept-windows.ts';
 import { leaving, type Output, type StepKind, type StepScope, validated, withoutKey } from '../step.ts';
 import { storable } from '../stored.ts';
 import { KEY_TABLE_ENTRIES, KeyTable, TTL_OPTION } from './key-table.ts';
+import { bytesGuard } from './undecoded.ts';
 
 /** With a `ttlMs`, the step notes the times of the values, and deletes an expired one. */
 export const keep = {
@@ -18,11 +20,16 @@ export const keep = {
     const times = new KeyTable(ttlMs);
     return {
       hasState: ttlMs !== null,
-      create({ name, context, discarded }) {
+      create(setup) {
+        const { name, context, discarded } = setup;
+        const [refusalOf, watchHops] = [bytesGuard(setup), watchEarlyHops(setup)];
         const place = `${context.pipeline}/${name}`;
         const kept = (item: Item) => leaving({ event: item.cause, topic: null, kept: new KeptItem('', item, place) });
         const apply = (item: Item, { state }: StepScope): readonly Output[] => {
           if (item.key === '') return withoutKey(item, discarded);
+          const refusal = refusalOf(item);
+          if (refusal !== null) return refusal;
+          watchHops?.(item);
           if (ttlMs !== null) times.put(state, item.key, null, item.timeMs);
           return kept(withValue(item, item.lent === undefined ? storable(item.value, 'the value') : item.value));
         };
@@ -62,6 +69,10 @@ class KeptItem implements KeptValue {
 
   get value(): unknown {
     return this.#item.lent?.read() ?? this.#item.value;
+  }
+
+  get partial(): string | undefined {
+    return partialLabelIn(this.#item);
   }
 
   /** The steps have counted the event, so its result must not expire. */

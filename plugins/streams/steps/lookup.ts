@@ -19,6 +19,7 @@ import {
   RowHistory,
 } from '../../operators/shared/rows.ts';
 import { type Item, withValue } from '../item.ts';
+import { NewRows } from '../notices/new-rows.ts';
 import {
   NAME_OPTION,
   NOTHING,
@@ -35,6 +36,7 @@ import {
 import { partOfState } from '../step-state.ts';
 import { type StoredValue, storedValue, valueIn } from '../stored.ts';
 import { TTL_OPTION } from './key-table.ts';
+import { bytesGuard } from './undecoded.ts';
 import { addWaiting, takeWaiting, WAITING, waitingOf, withWaitingEntries } from './waiting.ts';
 
 const ROWS = 'r';
@@ -61,13 +63,19 @@ export const lookup = {
   },
 } satisfies StepKind;
 
-function lookupStep(rules: TableRules, { context, discarded }: StepSetup): Step {
+function lookupStep(rules: TableRules, setup: StepSetup): Step {
+  const { context, discarded } = setup;
+  const refusalOf = bytesGuard(setup);
   const table = new Table(rules, context);
   return {
     apply(item, scope, side) {
       if (side === 0) addWaiting(scope.state, item);
       else if (item.key === '') return withoutKey(item, discarded);
-      else table.set(item, scope);
+      else {
+        const refusal = refusalOf(item, side);
+        if (refusal !== null) return refusal;
+        table.set(item, scope);
+      }
       return NOTHING;
     },
     outlook(state) {
@@ -93,12 +101,15 @@ class Table {
   readonly #ttlMs: number;
   readonly #history: RowHistory;
   readonly #missed: MissedRows;
+  readonly #newRows: NewRows;
   /** The history's part of each partition's state. */
   readonly #parts = new WeakMap<StepState, StepState>();
   readonly #definition: StateDefinition<{ historyMs: number }>;
   readonly #checkPartition: (key: string, partition: number) => void;
 
-  constructor({ historyMs, ttlMs }: TableRules, { log }: StepContext) {
+  constructor({ historyMs, ttlMs }: TableRules, context: StepContext) {
+    const { log } = context;
+    this.#newRows = new NewRows(context);
     this.#ttlMs = ttlMs;
     this.#history = new RowHistory(historyMs, log);
     this.#missed = new MissedRows(log);
@@ -119,7 +130,8 @@ class Table {
   /** A copy of the row at that time, or null. */
   valueFor(at: KeyAtTime, scope: StepScope): unknown {
     const row = this.#history.validAt(at, this.#open(at.key, scope)) as Row | null;
-    if (row === null) this.#missed.onMiss(at);
+    if (row === null) this.#onMiss(at, scope);
+    else this.#newRows.hasFoundRow = true;
     return row === null || row.timeMs + this.#ttlMs <= at.timeMs ? null : copyOf(valueIn(row));
   }
 
@@ -137,6 +149,13 @@ class Table {
 
   inspect(key: string, state: StepState, max: number): readonly HeldItem[] {
     return inspectRows(key, partOfState(state, ROWS), max).map((row) => ({ ...row, value: (row.value as Row).value }));
+  }
+
+  #onMiss(at: KeyAtTime, scope: StepScope): void {
+    this.#missed.onMiss(at);
+    if (this.#newRows.hasFoundRow) return;
+    const latest = this.#open(at.key, scope).state.get(at.key) as Row | undefined;
+    this.#newRows.onMiss(at.timeMs, latest?.timeMs ?? null);
   }
 
   /** The scope in which the history may read and change this key's rows. */

@@ -4,6 +4,7 @@ import { copyOf } from '../../../core/events/operators/state-values.ts';
 import type { Aggregate } from '../../operators/window/aggregates.ts';
 import type { TimedValue } from '../../operators/window/windows.ts';
 import { contextOf, type Item } from '../item.ts';
+import { Seed } from '../seed.ts';
 import { type StepState, type UserFunction, userFunction } from '../step.ts';
 import { storable } from '../stored.ts';
 import type { ValueContext } from '../types.ts';
@@ -23,6 +24,7 @@ export interface Computation {
   readonly sums: readonly string[];
   /** Replaces the aggregate `value`. */
   readonly own?: Aggregate;
+  readonly seed?: Seed;
 }
 
 /** The part that `reduce` gets. */
@@ -55,7 +57,8 @@ export class Parts {
   /** @returns a function that makes a part undefined unless this function accepts the value */
   addCondition(field: string, given: unknown): (fill: Fill) => Fill {
     const accepts = userFunction(given, field);
-    const at = this.#fills.push((value, context) => accepts(value, context)) - 1;
+    const at = this.#fills.length;
+    this.add(field, (value, context) => Boolean(accepts(value, context)));
     return (fill) => (value, context, known) => (known[at] ? fill(value, context, known) : undefined);
   }
 
@@ -124,24 +127,24 @@ export function reducing(
     throw new TypeError('reduce needs a third argument that merges two totals, because a value can join two sessions');
   const add = userFunction<Add>(givenAdd, 'add');
   const merge = userFunction<(a: unknown, b: unknown) => unknown>(givenMerge ?? (() => null), 'merge');
-  const seed = storable(givenSeed, 'the seed');
+  const seed = new Seed(givenSeed);
   // An early result gives the total to the next steps after each value.
   const isEarly = (options as Options | undefined)?.early === true;
   // Its state is a list of one total, because a window takes null for no state.
-  const storedIn = (state: unknown): unknown => (Array.isArray(state) ? state[0] : seed);
-  const totalOf = (state: unknown): unknown => copyOf(storedIn(state));
+  const storedIn = (state: unknown): unknown => (Array.isArray(state) ? state[0] : undefined);
+  const totalOf = (state: unknown): unknown => seed.totalAfter(storedIn(state));
   const own: Aggregate = {
     add(before, part) {
       const { item, state } = part as Whole;
       // Overlapping windows get the same item.
       const copy = { ...item, value: copyOf(item.value) };
       const draft = isEarly || before === null ? null : addToDraft(add, storedIn(before), copy, state);
-      return [draft === null ? storable(add(totalOf(before), copy.value, contextOf(item)), 'the total') : draft.total];
+      return [draft === null ? seed.storable(add(totalOf(before), copy.value, contextOf(item))) : draft.total];
     },
-    merge: (a, b) => (a === null || b === null ? (a ?? b) : [storable(merge(totalOf(a), totalOf(b)), 'the total')]),
+    merge: (a, b) => (a === null || b === null ? (a ?? b) : [seed.storable(merge(totalOf(a), totalOf(b)))]),
     result: totalOf,
   };
-  return { parts: new Parts(), aggregates: { value: { by: 'last', of: WHOLE } }, sums: [], own };
+  return { parts: new Parts(), aggregates: { value: { by: 'last', of: WHOLE } }, sums: [], own, seed };
 }
 
 export function objectIn(given: unknown, what: string): Options {

@@ -1,10 +1,9 @@
 /** The step `scan`: a running total for each key. */
 
 import { fields, partitionCheck } from 'threadkeeper/plugin';
-import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { asOf, contextOf, withValue } from '../item.ts';
+import { Seed } from '../seed.ts';
 import { NAME_OPTION, passed, type StepKind, userFunction, validated } from '../step.ts';
-import { storable } from '../stored.ts';
 import { type Add, addToDraft } from './drafts.ts';
 import { KEY_TABLE_ENTRIES, KeyTable, TTL_OPTION } from './key-table.ts';
 import { MixedOrder } from './mixed-order.ts';
@@ -15,7 +14,7 @@ export const scan = {
   entries: KEY_TABLE_ENTRIES,
   plan(givenAdd: unknown, givenSeed: unknown, options: unknown) {
     const add = userFunction<Add>(givenAdd, 'add');
-    const seed = storable(givenSeed, 'the seed');
+    const seed = new Seed(givenSeed);
     const { name, ttlMs } = validated(OPTIONS, options);
     const totals = new KeyTable(ttlMs);
     return {
@@ -23,18 +22,18 @@ export const scan = {
       hasState: true,
       create({ context, isOnlyKept }) {
         const checkPartition = partitionCheck(context.log, 'key', 'each partition has its own total');
+        seed.warnIfShared(context.log);
         const order = new MixedOrder(context);
         return {
           ...totals.members('total'),
           apply(item, { state, partition }) {
             const { key, timeMs } = item;
             checkPartition(key, partition);
-            const stored = totals.get(state, key, timeMs);
-            const before = stored === undefined ? seed : stored;
+            const before = totals.get(state, key, timeMs);
             // Without a key, `keep` discards the total, and a discard needs its own.
             const drafted = isOnlyKept && key !== '' ? addToDraft(add, before, item, state) : null;
-            const total = drafted === null ? add(copyOf(before), item.value, contextOf(item)) : drafted.total;
-            const newestMs = totals.put(state, key, drafted === null ? storable(total, 'the total') : total, timeMs);
+            const total = drafted === null ? add(seed.totalAfter(before), item.value, contextOf(item)) : drafted.total;
+            const newestMs = totals.put(state, key, drafted === null ? seed.storable(total) : total, timeMs);
             if (newestMs > timeMs) order.onOlderValue();
             const result = asOf(withValue(item, total), newestMs);
             return passed(drafted?.lent ? { ...result, lent: drafted.lent } : result);

@@ -1,7 +1,7 @@
 /** The steps without state, between `from` and `to`. */
 
 import { copyOf } from '../../../core/events/operators/state-values.ts';
-import { contextOf, fromSide, type Item, withValue } from '../item.ts';
+import { contextOf, fromSide, type Item, keepsRecord, withValue } from '../item.ts';
 import {
   NOTHING,
   type Output,
@@ -32,7 +32,10 @@ export const map = {
   keepsType: true,
   plan(given: unknown) {
     const change = userFunction(given, 'its argument');
-    return stateless((item) => passed(withValue(item, change(item.value, contextOf(item)))));
+    return stateless((item) => {
+      const value = change(item.value, contextOf(item));
+      return passed(keepsRecord(item, value) ? item : withValue(item, value));
+    });
   },
 } satisfies StepKind;
 

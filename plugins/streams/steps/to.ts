@@ -1,33 +1,58 @@
 /** The step `to`: turns an item into an event of a topic. */
 
-import { fields, optional, type TopicRef, text } from 'threadkeeper/plugin';
+import { type CloudEvent, fields, flag, optional, type TopicRef, text } from 'threadkeeper/plugin';
+import { isTombstone, withRecordOf } from '../../../core/events/envelope/forwarded-record.ts';
 import { jsonLossesIn } from '../../../core/events/envelope/json-change.ts';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { topicName, writeEvent } from '../../../core/hooks/topic-definition.ts';
-import { eventOf } from '../item.ts';
-import { leaving, type StepKind, synchronous, validated } from '../step.ts';
+import { contextOf, eventOf, hasOnlyBytes, type Item } from '../item.ts';
+import { leaving, type StepKind, synchronous, userFunction, validated } from '../step.ts';
 import { stateless } from './stateless.ts';
 
-const OPTIONS = fields({ type: optional(text()) });
+const OPTIONS = fields({ type: optional(text()), tombstones: flag(false) });
 
 export const to = {
   isEnd: true,
   keepsType: true,
   /** @param earlier  how many earlier steps write to the same topic */
-  plan(topic: TopicRef, options: unknown, earlier: number) {
-    const { type } = validated(OPTIONS, options);
+  plan(topic: TopicRef, given: { readonly id?: unknown } | null | undefined, earlier: number) {
+    const { id: givenId, ...options } = given ?? {};
+    const { type, tombstones } = validated(OPTIONS, options);
     const name = topicName(topic);
+    const idMark = earlier === 0 ? '' : `~to${earlier + 1}`;
+    const idOf = givenId === undefined ? (item: Item) => item.id + idMark : ownIdBy(givenId);
     const write = stateless((item) => {
-      const event = eventOf(item);
-      const id = earlier === 0 ? item.id : `${item.id}~to${earlier + 1}`;
-      // Bytes stay in `data_base64`.
-      const data = event.data_base64 === undefined ? copyOf(item.value) : undefined;
-      // A topic's schema checks this too. The commit would only refuse it, and with it each event that closes the same window.
-      const [loss] = typeof topic === 'string' ? jsonLossesIn(data, 'data') : [];
-      if (loss !== undefined) throw new TypeError(loss[1]);
-      const written = writeEvent(topic, Object.assign(event, { id, type: type ?? event.type, data }));
-      return leaving({ event: synchronous(written, `the schema of topic ${name}`), topic: name });
+      const id = idOf(item);
+      const event = Object.assign(eventOf(item), { id }, type === null ? null : { type });
+      const isDeletion = tombstones && item.value === null && !hasOnlyBytes(item);
+      return leaving({ event: isDeletion ? asTombstone(event, item) : withData(event, item, topic), topic: name });
     });
-    return { ...write, topic: name, type };
+    return { ...write, topic: name, type, idMark: givenId === undefined ? idMark : null };
   },
 } satisfies StepKind;
+
+function withData(event: CloudEvent, item: Item, topic: TopicRef): CloudEvent {
+  // Bytes stay in `data_base64`.
+  const data = event.data_base64 === undefined ? copyOf(item.value) : undefined;
+  // A topic's schema checks this too. The commit would only refuse it, and with it each event that closes the same window.
+  const [loss] = typeof topic === 'string' ? jsonLossesIn(data, 'data') : [];
+  if (loss !== undefined) throw new TypeError(loss[1]);
+  const checked = writeEvent(topic, Object.assign(event, { data }));
+  const written = synchronous(checked, `the schema of topic ${topicName(topic)}`);
+  return item.isOriginal ? withRecordOf(item.cause, written) : written;
+}
+
+/** It has no value for a schema to check. */
+function asTombstone(event: CloudEvent, { cause, isOriginal }: Item): CloudEvent {
+  const { data: _, ...empty } = event;
+  return isOriginal && isTombstone(cause) ? withRecordOf(cause, empty as CloudEvent) : (empty as CloudEvent);
+}
+
+function ownIdBy(given: unknown): (item: Item) => string {
+  const idOf = userFunction(given, 'id');
+  return (item) => {
+    const id = idOf(item.value, contextOf(item));
+    if ((typeof id === 'string' && id !== '') || Number.isFinite(id)) return String(id);
+    throw new TypeError(`expected a non-empty string or a number as the id, found ${JSON.stringify(id)}`);
+  };
+}

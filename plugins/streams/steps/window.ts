@@ -9,7 +9,19 @@ import { dataOf, idOf } from '../../operators/window/results.ts';
 import { countDue, WINDOW_ENTRIES, Windowing } from '../../operators/window/windowing.ts';
 import type { WindowResult } from '../../operators/window/windows.ts';
 import { ownItem } from '../item.ts';
-import { late, NAME_OPTION, type Result, SPAN, type Step, type StepKind, type StepSetup, validated } from '../step.ts';
+import { notePartial } from '../notices/kept-windows.ts';
+import { OddAggregates } from '../notices/odd-aggregates.ts';
+import {
+  late,
+  NAME_OPTION,
+  passed,
+  type Result,
+  SPAN,
+  type Step,
+  type StepKind,
+  type StepSetup,
+  validated,
+} from '../step.ts';
 import { type Computation, objectIn, type Parts } from './rules.ts';
 import { advanced, advancedTick, PINNED_TIME } from './step-time.ts';
 import { withBacklog, withWaitingEntries } from './waiting.ts';
@@ -30,6 +42,7 @@ export const window = {
       name,
       hasState: true,
       repeatsResults: early || lateMs > 0,
+      earlyHop: early ? layout.hopping : null,
       create: (setup) => withBacklog(windowStep(layout, computation, setup)),
     };
   },
@@ -51,15 +64,27 @@ function layoutOf(given: object, { aggregates, own }: Computation): LayoutOption
   return { ...layout, aggregates: { value } as unknown as LayoutOptions['aggregates'] };
 }
 
-function windowStep(layout: LayoutOptions, { parts, sums }: Computation, { context, discarded }: StepSetup): Step {
+function windowStep(
+  layout: LayoutOptions,
+  { parts, sums, seed }: Computation,
+  { context, discarded }: StepSetup,
+): Step {
   const { holds, ...time } = PINNED_TIME;
   const windowing = new Windowing({ options: { ...layout, ...time }, effects: LAYOUT_EFFECTS, holds }, context);
+  const oddities = new OddAggregates(layout.aggregates ?? {}, context);
+  seed?.warnIfShared(context.log);
   return {
     apply(item, scope) {
-      const counted = windowing.add(parts.of(item, scope.state), advanced(scope));
+      const value = parts.of(item, scope.state);
+      oddities.see(value);
+      const counted = windowing.add(value, advanced(scope));
       invariant(counted !== null, 'E544: only the step from finds a value too early');
       const results = counted.results.map((result) => resultOf(result, item.timeMs, sums, context));
       return counted.isLate ? [...results, ...late(item, counted.watermarkMs, discarded)] : results;
+    },
+    release({ item }) {
+      if (item.cause.partial === true) notePartial(item, windowing.changedAggregates());
+      return passed(item);
     },
     tidies: true,
     takeDue: (scope) =>
@@ -88,6 +113,10 @@ function resultOf(result: WindowResult, earlyMs: number, sums: readonly string[]
   for (const name of sums) value[name] ??= 0;
   const timeMs = isFinal ? endMs - 1 : earlyMs;
   const own = ownItem(context, TYPE, { value, key, timeMs, id: idOf(result, context.round) });
-  const item = { ...own, rankMs: endMs - 1, cause: isPartial ? { ...own.cause, partial: true } : own.cause };
+  const item = {
+    ...own,
+    rankMs: endMs - 1,
+    cause: isPartial ? { ...own.cause, partial: true } : own.cause,
+  };
   return { type: 'result', item, canWait: isFinal };
 }

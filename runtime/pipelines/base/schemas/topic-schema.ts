@@ -8,6 +8,7 @@
 
 import { carriedBy, RECORD } from '../../../../core/events/envelope/carried-record.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { isForwarded, isTombstone } from '../../../../core/events/envelope/forwarded-record.ts';
 import { recordToWrite, withDecodedData } from '../../../../core/events/envelope/passed-record.ts';
 import { readFrame, writeFrame } from '../../../../core/events/registry/wire-format.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
@@ -82,7 +83,7 @@ export class RegisteredSchema implements TopicSchema {
       const chosen = id ?? (await schemas.latest(subject));
       const schema = await schemas.schema(chosen);
       const payload = matching(chosen, () => schema.encode(event.data, message));
-      const { data: _, datacontenttype: __, ...attributes } = event;
+      const { data: _, datacontenttype: __, ...attributes } = isForwarded(event) ? withoutRecord(event) : event;
       return marked({ ...attributes, data_base64: writeFrame(chosen, payload).toString('base64') }, schema);
     };
     const encoded = await this.#patiently(encode);
@@ -185,6 +186,10 @@ export function onlyFor(types: readonly string[] | undefined, schema: TopicSchem
 /** Decoded data would be passed on as the frame that it came from, which this topic's schema does not describe. */
 function asJson(event: CloudEvent): CloudEvent {
   if (event.data === undefined || carriedBy(event) === undefined || frameIn(event) === null) return event;
+  return withoutRecord(event);
+}
+
+function withoutRecord(event: CloudEvent): CloudEvent {
   const { [RECORD]: _, ...plain }: CloudEvent & { [RECORD]?: unknown } = event;
   return plain;
 }
@@ -201,10 +206,6 @@ export async function decodedIfPossible(event: CloudEvent, schemas: SchemaCache)
 }
 
 const NO_FRAME = "the value is not in the schema registry's wire format, which begins with a zero byte and a schema id";
-
-function isTombstone({ data, data_base64: base64 }: CloudEvent): boolean {
-  return data === undefined && base64 === undefined;
-}
 
 function frameIn(event: CloudEvent): ReturnType<typeof readFrame> {
   const { data, data_base64: base64 } = event;

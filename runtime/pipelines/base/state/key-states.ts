@@ -11,6 +11,7 @@ import { type EntryPage, StoredEntries } from '../../../../core/events/entries/s
 import { viewedKey } from '../../../../core/events/entries/viewed-key.ts';
 import { copyData } from '../../../../core/events/envelope/data-copy.ts';
 import type { KeyFilter } from '../../../../core/events/labels/label-index.ts';
+import { KEPT_VIEW } from '../../../../core/events/results/kept-changes.ts';
 import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
 import {
   exportedTimers,
@@ -408,7 +409,7 @@ export class KeyStates {
           key,
           state,
           timers: raw ? exportedTimers(record) : timers,
-          ...(labels && { labels }),
+          ...(labels && this.#view !== KEPT_VIEW && { labels }),
           ...(raw && hasEntries() && { hasEntries: true }),
           ...(raw && hasTasks(records, key) && { hasTasks: true }),
           ...(raw && this.#view && { raw }),

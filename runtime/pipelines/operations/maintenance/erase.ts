@@ -39,6 +39,7 @@ import type { CatalogAccess } from '../../running/lifecycle/catalog-access.ts';
 import type { PipelineServices } from '../../running/lifecycle/make-pipeline.ts';
 import type { Pipeline } from '../../running/lifecycle/pipeline.ts';
 import type { Sink } from '../../running/sink/sink.ts';
+import { eraseEmptied, leftUnderKeys } from './erase-other-keys.ts';
 
 export interface EraseIntent extends SelectedKeys {
   /** Stored names. */
@@ -88,7 +89,7 @@ export interface ErasureOptions {
   readonly running: ReadonlyMap<string, Pipeline>;
   readonly services: Pick<
     PipelineServices,
-    'topics' | 'znodes' | 'openTopic' | 'otherPools' | 'merges' | 'seams' | 'closing'
+    'topics' | 'rounds' | 'znodes' | 'openTopic' | 'otherPools' | 'merges' | 'seams' | 'closing'
   >;
   readonly discardLetters: (pipeline: string, keys: KeySelection) => Promise<unknown>;
 }
@@ -177,6 +178,7 @@ export class Erasure {
     for (const storedName of intent.pipelines) await local.clearUnusedStores(storedName);
     await this.#purgeMirrors();
     if (this.#isLeader) await this.#wait(this.#discardExternalLetters());
+    await this.#wait(eraseEmptied(this.#covered(), this.#options));
     const result = await this.#eraseTopics(ends, 'erase');
     const copies = await local.copiesLeft(services.closing);
     local.writeIntent(null);
@@ -193,6 +195,11 @@ export class Erasure {
     if (otherPools === null) return;
     await this.#wait(otherPools.purge());
     for (const { storedName } of await otherPools.list()) await this.#options.local.clearUnusedStores(storedName);
+  }
+
+  #covered(): readonly CheckedPipeline[] {
+    const { checked, intent } = this.#options;
+    return checked.filter(({ config }) => intent.pipelines.includes(config.storedName));
   }
 
   get #isLeader(): boolean {
@@ -330,6 +337,7 @@ export class Erasure {
       left.push(...erased.left);
       for (const key of erased.keys) this.#found.add(key);
     }
+    left.push(...(await this.#wait(leftUnderKeys(this.#covered(), topics, this.#options))));
     const known = [...names, ...(await catalog.absentTopicsOnKafka()), ...(await this.#openTopics())];
     left.push(...(await this.#keylessReplies(names)), ...this.#leftInPipelines(), ...this.#leftInTopics(known), COPIES);
     const result = { pipelines: this.#configs.map(({ name }) => name), topics, left };
@@ -377,9 +385,9 @@ export class Erasure {
 
   /** Replies without a key are the oldest in their topic, so one read finds them. */
   async #keylessReplies(local: readonly string[]): Promise<readonly NotErased[]> {
-    const { intent, checked, services } = this.#options;
+    const { services } = this.#options;
     const left: NotErased[] = [];
-    for (const pipeline of checked.filter(({ config }) => intent.pipelines.includes(config.storedName))) {
+    for (const pipeline of this.#covered()) {
       const topic = replyTopicOf(pipeline.config.storedName);
       if (!local.includes(topic) || this.#external().includes(topic)) continue;
       const { propagator } = await services.openTopic(pipeline, topic, 'replies');

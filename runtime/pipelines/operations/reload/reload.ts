@@ -224,7 +224,7 @@ export class Reload {
       if (pipeline !== undefined) pipelines.set(config.name, pipeline);
     }
     this.#running.config = this.#effectiveConfig();
-    this.#running.checked = checked;
+    this.#running.adopt(checked);
     services.limiters.configure(this.#running.config.limiters);
     for (const replacement of replacements) replacement.startNew(services);
     // A replaced plugin still gets what was published in its time.

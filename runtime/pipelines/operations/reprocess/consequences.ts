@@ -2,7 +2,8 @@
 
 import type { SeenOutput } from '../../../../core/events/groups/merge-position.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
-import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import { flowOf, inputsOf, isReader, outputsOf } from '../../../../core/events/plan/config-shape.ts';
+import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
@@ -85,6 +86,9 @@ function* ownWarnings(running: RunningPipelines, part: CheckedPipeline, handler:
   }
   if (inputsOf(part.config).length > 0)
     yield `it skips what topic ${topic} holds, including events that its merge has not put there`;
+  const inputs = definedSteps(part.config) === null ? [] : [topic, ...inputsOf(part.config)];
+  for (const own of inputs.filter((input) => outputsOf(part.config).some((output) => output.topic === input)))
+    yield `it reads topic ${own}, and also writes those events again, so they count twice: read that topic in a second definition, and add --downstream`;
   if (letters.open > 0)
     yield `${name} keeps its dead letters. Their events are read again, so a redrive would count them twice: discard them first`;
   if (state === 'paused') yield `${name} is paused, and computes nothing until you resume it`;

@@ -23,7 +23,7 @@ import { ROUNDS_PATH, roundsIn, type StoredRounds } from '../../running/lifecycl
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import type { OtherProcesses, StopRequest } from './other-processes.ts';
 import { planReprocess, type ReprocessPlan } from './plan-reprocess.ts';
-import { Reset, withEnds } from './reset.ts';
+import { emptiedEndOf, Reset, withEnds } from './reset.ts';
 
 const LOOK_MS = 200;
 
@@ -216,7 +216,7 @@ export class Reprocessing {
         const store = this.#running.named(name).intake?.store ?? null;
         const { pending: { from = [] } = {}, ...done } = after.get(storedName) ?? { round: FIRST_ROUND };
         await new Reset(config, services).run(from, store);
-        after.set(storedName, done);
+        after.set(storedName, { ...done, ...(await emptiedEndOf(store, services)) });
       }
     } catch (error) {
       if (error instanceof FencedError) return error.message;

@@ -51,6 +51,17 @@ export async function withEnds(stored: StoredRound, { topics, draining }: Pipeli
   return { ...stored, pending: { ...pending, from, skips } };
 }
 
+/** Call it after a reset. The deleted records stay on disk until compaction, and an erase can remove them sooner. */
+export async function emptiedEndOf(
+  store: PipelineStore | null,
+  { topics, draining }: PipelineServices,
+): Promise<Pick<StoredRound, 'emptied'>> {
+  const topic = store === null ? undefined : topics.get(store.topic.name);
+  if (topic?.propagator.bounds === undefined || topic.propagator.external !== undefined) return {};
+  const { topicId, ends: offsets } = await topic.propagator.bounds.extent(draining);
+  return { emptied: { topic: topic.name, topicId, offsets } };
+}
+
 export class Reset {
   readonly #config: PipelineConfig;
   readonly #services: PipelineServices;

@@ -57,6 +57,8 @@ export class Merges {
   readonly #host: FeedersHost;
   readonly #feeders: Feeders;
   /** Each with the name of its pipeline. */
+  /** By stored name: what handlers had emitted to in earlier runs. */
+  readonly #seenAtStart = new Map<string, readonly SeenOutput[]>();
   readonly #runs = new Map<MergeRun, string>();
   /** By the source that runs it. A run that has failed stays until the next one, because its inputs still wait. */
   readonly #latest = new WeakMap<object, MergeRun>();
@@ -86,6 +88,7 @@ export class Merges {
     // Its first checkpoint would otherwise forget the feeders of other pools.
     await raceAbort(this.#feeders.askPools(), request.signal);
     let { seen } = mergePositionIn(request.checkpoint);
+    this.#seenAtStart.set(config.storedName, seen);
     const ended = new AbortController();
     const run: MergeRun = new MergeRun(request, {
       group: isMergedDefinition(config) ? config.storedName : null,
@@ -176,6 +179,13 @@ export class Merges {
     const { checked, services } = this.#host;
     for (const { config } of checked.pipelines)
       if (config.topic === topic) services.discards.get(config.name)?.onInputLag(lag, services.seams.clock.elapsedMs());
+  }
+
+  /** Whether a pipeline of the app is known to write to this input of a merge. */
+  isWritten(topic: string): boolean {
+    const hasGenerator = this.#host.checked.pipelines.some(({ config }) => config.topic === topic && config.generator);
+    const feeders = this.#feeders.all([...this.#seenAtStart.values()].flat());
+    return hasGenerator || feeders.some(({ writes }) => writes.includes(topic));
   }
 
   #upstreamOf(merge: PipelineConfig, seen: readonly SeenOutput[], topics: readonly string[]) {

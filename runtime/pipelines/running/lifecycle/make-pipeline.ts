@@ -86,6 +86,7 @@ import type { BlockWatch } from '../sink/block-watch.ts';
 import { Sink } from '../sink/sink.ts';
 import type { Advances } from './advances.ts';
 import type { PendingConversion } from './catalog-access.ts';
+import { followKept } from './follow-kept.ts';
 import type { Pauses } from './pauses.ts';
 import { Pipeline, type SinkStage, type SourceStage } from './pipeline.ts';
 import { replayClockOf } from './round-time.ts';
@@ -544,6 +545,7 @@ async function makeSink(
     await sink.close();
     throw new PluginError(plugin, hook, cause);
   });
+  if (keptTablesOf(checked).length > 0) followKept(pipeline, store, services.notices.until(sink.closing));
   if (hasKeyState(checked)) showKeys(checked, sink, services);
   const ready = async (): Promise<void> => {
     const report = (seconds: number): void =>
@@ -687,6 +689,7 @@ async function makeRunner(
     format?.forgetAskers();
     const all = () => services.pipelines().map((one) => one.config);
     const mixedBy = () => mixerOf(config, all(), services.topics.partitionCountOf);
+    const isWritten = (topic: string) => services.merges().isWritten(topic);
     const runner = await makeOperatorRunner(
       {
         checked,
@@ -694,7 +697,7 @@ async function makeRunner(
         countsLate: () => services.rounds.countsLate(config.storedName),
         wrap: (operator) => services.keepTopics.copying(checked, operator),
         replayClock: replayClockOf(config, services),
-        context: { ...context, mixedBy, ...(kind === 'durable' && { newFormat: format?.ask }) },
+        context: { ...context, mixedBy, isWritten, ...(kind === 'durable' && { newFormat: format?.ask }) },
         states,
         // While a reprocess waits at a growth, a key's later events may be in another partition.
         isSourceDown: async () =>

@@ -25,6 +25,8 @@ export interface PendingReprocess {
 export interface StoredRound {
   readonly round: string;
   readonly pending?: PendingReprocess;
+  /** Where its state topic ended once the reprocess had emptied it. */
+  readonly emptied?: InputPosition;
   /** The growths of its topic that it has yet to pass, oldest first. */
   readonly growths?: readonly InputPosition[];
   /** Present until it has counted all that was stored. `after` has the stored names of the pipelines that must finish first. */

@@ -6,6 +6,7 @@
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { type IsForRun, markPublished } from '../../../../core/events/envelope/shared-ids.ts';
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
+import { idWarnings } from '../../../../core/events/plan/id-warnings.ts';
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import { RequestError, type RequestOptions } from '../../../../core/events/results/reply.ts';
 import { noSuchPipeline } from '../../../../core/events/results/unknown-pipeline.ts';
@@ -110,6 +111,7 @@ export class RunningPipelines {
   /** A reload changes these three together. */
   config: Config;
   checked: CheckedConfig = { pipelines: [], topics: [] };
+  readonly #warnings = new Set<string>();
   readonly byName = new Map<string, Pipeline>();
   /** The stored names of pipelines that have never run before, until `MissingStarts` has looked at their topics. */
   readonly added = new Set<string>();
@@ -253,6 +255,16 @@ export class RunningPipelines {
       signal?.throwIfAborted();
       await this.services.seams.clock.wait(CONVERSION_LOOK_MS, this.draining.signal);
     }
+  }
+
+  /** Takes a checked configuration, and logs what only the pipelines together get wrong. */
+  adopt(checked: CheckedConfig): void {
+    const pipelines = checked.pipelines.map(({ config }) => config);
+    for (const { message } of idWarnings({ ...this.config, pipelines })) {
+      if (!this.#warnings.has(message)) this.services.seams.log.warn(message);
+      this.#warnings.add(message);
+    }
+    this.checked = checked;
   }
 
   /** The pipeline's configuration if its generator is `merge`, and otherwise null. */
