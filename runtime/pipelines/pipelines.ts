@@ -471,6 +471,11 @@ export class Pipelines {
     await this.maintenance.start();
   }
 
+  /** @internal Whether the topic only stands for the inputs of a definition. */
+  isUnstored(topic: string): boolean {
+    return this.#running.services.topics.get(topic)?.isStored === false;
+  }
+
   /** @internal */
   hasTopic(topic: string): boolean {
     return this.#running.services.topics.get(topic) !== undefined;

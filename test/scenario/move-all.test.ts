@@ -710,7 +710,7 @@ for (const name of ['sums', 'renamed'])
       );
       assert.not.match(await moveAll('kafka', '--partitions', '4'), /events grow sums\.merged/);
       await restart('kafka');
-      assert.is((await cluster.topics()).find(({ topic }) => topic === 'sums.merged')?.partitions.length, 1);
+      assert.not((await cluster.topics()).some(({ topic }) => topic === 'sums.merged'));
       assert.is(await countAt(20), 8);
     },
   );

@@ -8,6 +8,7 @@ import { isLogClosed } from '../../../../core/events/move/topic-moves.ts';
 import { fieldsOf } from '../../../../core/events/registry/registry-input.ts';
 import { derived, type Field, flag, list, number, oneOf, optional, text } from '../../../../core/kit/fields.ts';
 import { parseTime } from '../../../../core/kit/written-time.ts';
+import { growsNothing } from '../../../compat/app/merged-growth.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../../ensemble/admin/admin-requests.ts';
 import { membersOfGroup } from '../../../events/topics/admin/group-members.ts';
 import type { GroupSummary, TopicSummary } from '../../../events/topics/admin/summaries.ts';
@@ -138,6 +139,7 @@ export const EVENT_REQUESTS = {
   'events.grow': answered('change', { topic: text(), partitions: count() }, async ({ topic, partitions }, { host }) => {
     const { pipelines, places } = host;
     const others = async (pipeline: string) => (await host.allProcesses?.gather('readOffsets', pipeline)) ?? [];
+    if (await growsNothing(pipelines, topic)) return { topic, partitions };
     if (pipelines.externalTopic(topic) !== undefined)
       return await places.growExternal(pipelines, { topic, partitions, others });
     const move = (await places.read()).get(topic);

@@ -2,6 +2,7 @@
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { hasCode, unknownTopic } from '../../../../core/kit/errors.ts';
+import { growsNothing } from '../../../compat/app/merged-growth.ts';
 import type { DiskStatus } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import { clientZnodes } from '../../../events/shared/client-znodes.ts';
 import type { EventLog } from '../../../events/topics/event-log.ts';
@@ -109,6 +110,7 @@ export class EventLogPart implements Part {
     });
     eventLog.withMovers = (topic, partitions, grow) =>
       this.#context.pipelines()?.maintenance.withStateMoves({ topic, partitions }, grow) ?? grow(null);
+    eventLog.growsNothing = (topic) => growsNothing(this.#context.pipelines(), topic);
     await eventLog.followMoves(moves);
     eventLog.upkeep.start(
       (topic) => role.readersOf(topic),

@@ -29,7 +29,7 @@ import type { GrowthParts } from './parts.ts';
 /** How many of the newest events show whether a user's operator changes keys. */
 const TRIED_MAX = 200;
 const KEY_EARLIER = `Set that key before the events reach the topic. ${UNTIL_CLOSED}`;
-const MERGES =
+export const MERGES =
   'merges its inputs into one partition. Grow those instead. To spread its work, end one definition with keyBy and to, and begin another there. A scan in that one gets a backlog out of order';
 
 export function placedOperatorsOf(parts: GrowthParts): readonly PlacedOperator[] {
