@@ -46,10 +46,12 @@ export class ExpiringInputs implements NoticeSource {
     const { signal } = reading;
     const retentionMs = (await external?.retentionMs?.()) ?? null;
     if (retentionMs === null || rewind === undefined || bounds === undefined) return;
+    // The broker goes by the timestamps of records.
+    const nowMs = clock.now();
     const [{ topicId }, starts, younger] = await Promise.all([
       bounds.extent(signal),
       rewind.offsetsAt('start', signal),
-      rewind.offsetsAt({ timeMs: Math.floor(clock.now() - retentionMs / 2) }, signal),
+      rewind.offsetsAt({ timeMs: Math.floor(nowMs - retentionMs / 2) }, signal),
     ]);
     const offsets = mergedOffsets(reading.ledger.positionWith([]), name, topicId);
     const isOld = younger.some((first, at) => first > Math.max(offsets[at] ?? 0, starts[at] ?? 0));
