@@ -22,6 +22,7 @@ import { localReadsBench } from './local-reads.ts';
 import { longRequestsBench } from './long-requests.ts';
 import { memoryBench } from './memory-bench.ts';
 import { mergeLinkBench } from './merge-link-bench.ts';
+import { onePipelineBench } from './one-pipeline-bench.ts';
 import { operatorStateBench } from './operator-state-bench.ts';
 import { HELP, parseOptions, UsageError } from './options.ts';
 import { processesBench } from './processes-bench.ts';
@@ -61,6 +62,7 @@ const BENCHES = {
   scale: scaleBench,
   chunks: chunksBench,
   streams: streamsBench,
+  'one-pipeline': onePipelineBench,
   hold: holdBench,
   'operator-state': operatorStateBench,
   subscribers: subscribersBench,
