@@ -207,6 +207,12 @@ export class Pipelines {
     return this.#running.byName.get(pipeline)?.isAtRest !== false;
   }
 
+  /** @internal See `PendingConversion`. It is false for a pipeline that this process lacks. */
+  isLeftToOthers(pipeline: string): boolean {
+    const name = this.#running.keepHandlers.ownerOf(pipeline);
+    return this.#running.byName.has(name) && this.#running.conversionOf(name)?.isLeftToOthers === true;
+  }
+
   /** @internal Copies the events of a call (E376). */
   copyFor<Events>(topic: string, events: Events): Events {
     return copyGiven(events, this.keepsInstances(topic) ? 'shared' : 'as JSON');

@@ -85,4 +85,34 @@ t(
   },
 );
 
+t('an older worker that was frozen during the conversion counts nothing when it wakes up', async () => {
+  const site = await openKafkaSite(2);
+  cleanUps.push(() => site.close());
+  const optionsOf = (name: string) => {
+    const { config, ...options } = site.optionsOf(name);
+    const propagator = { use: 'kafka', options: { ...config.propagator.options, sessionTimeoutMs: 6000 } };
+    return { ...options, config: { ...config, propagator } };
+  };
+  const sales = new Sales();
+  const old = await started('old', optionsOf('old'));
+  const upgraded = await started('new', optionsOf('new'));
+  await sales.check(old, upgraded);
+  await sales.send(old);
+  old.signal('SIGSTOP');
+  await sales.check(upgraded);
+
+  old.signal('SIGCONT');
+  const isBack = async () =>
+    (await upgraded.status()).notices?.some(({ detail }) => /have come back.*: old$/.test(detail));
+  const holdsPartitions = async () =>
+    (await upgraded.status()).pipelines.pipelines.some(
+      ({ name, partitions }) => name === 'totals' && partitions?.own === 1,
+    );
+  await eventually(async () => (await isBack()) && (await holdsPartitions()), PATIENCE);
+  await sales.send(upgraded);
+  await eventually(async () => (await upgraded.values()).totals?.['customer-0'] !== undefined, PATIENCE);
+  await old.stop();
+  await sales.check(upgraded);
+});
+
 t.run();

@@ -124,7 +124,7 @@ export const NOTICE_KINDS = {
   },
   'older-workers': {
     label: 'Deploy under way',
-    advice: 'Finish the deploy. This process then converts the data, and takes part in the work.',
+    advice: 'Finish the deploy, so that they stop. The other processes then take the work over.',
     isLogged: 'each time',
   },
   converting: {

@@ -33,13 +33,13 @@ export async function compareConfig(loaded: LoadedConfig, flags: ProcessFlags): 
   const client = named === null ? await connectIfRunning(ensemble) : await AdminClient.connect(named);
   try {
     const params = { pipelines: wantedBy(config), dataDir: named === null ? ensemble.dataDir : undefined };
-    if (client !== null) return currentComparison(await ask(client, 'config.compare', params));
+    if (client !== null) return currentComparison(await ask(client, 'config.compare', params), config);
   } catch (error) {
     if (!(error instanceof RefusedError && error.code === 'OTHER_DATA')) throw error;
   } finally {
     client?.close();
   }
-  return hasData(ensemble) ? await compareWithDirectory(loaded) : null;
+  return hasData(ensemble) ? currentComparison(await compareWithDirectory(loaded), config) : null;
 }
 
 async function compareWithDirectory(loaded: LoadedConfig): Promise<Comparison> {

@@ -1,9 +1,25 @@
-/** A guest and `config lint` let the owner compare their pipelines with the catalog. One of release 0.1.2 misjudges our definitions. */
+/** What release 0.1.2 has stored for a definition is converted, so a comparison with the catalog must not report it as left behind. */
 
+import { hasKeep } from '../../../core/compat/keep-names.ts';
+import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
 import type { Comparison } from '../../app/services/catalog/comparison.ts';
+import type { Config } from '../../pipelines/base/config/pipeline-config.ts';
 import { NEEDS_NEWER } from './guarded-names.ts';
 
-/** Without what only such an owner would find. The start compares again by itself. */
-export function currentComparison(found: Comparison): Comparison {
-  return { ...found, problems: found.problems.filter(({ expected }) => !expected.includes(NEEDS_NEWER)) };
+/** The names that the pipelines of `keep` may have in the catalog. */
+export function oldKeepNamesOf({ pipelines }: Config): readonly string[] {
+  const names = pipelines
+    .filter(hasKeep)
+    .flatMap(({ name, formerly, formerNames }) => [name, formerly ?? name, ...formerNames]);
+  return names.map(handlerPipelineOf).filter((name) => pipelines.every((one) => one.name !== name));
+}
+
+/** For a comparison by another process, which may be older. The start compares again by itself. */
+export function currentComparison(found: Comparison, config: Config): Comparison {
+  const converted = oldKeepNamesOf(config);
+  return {
+    ...found,
+    problems: found.problems.filter(({ expected }) => !expected.includes(NEEDS_NEWER)),
+    mismatches: found.mismatches.filter(({ pipeline }) => !converted.includes(pipeline)),
+  };
 }

@@ -27,15 +27,20 @@ import type { Pipeline } from '../../pipelines/running/lifecycle/pipeline.ts';
 import type { RunningPipelines } from '../../pipelines/running/lifecycle/running-pipelines.ts';
 import { guardNameOf } from '../app/guarded-names.ts';
 import { DEFINITIONS_FORMAT } from '../events/data-format.ts';
+import { LETTERS_STEP } from './kept-letters.ts';
+import { BACKLOG_STEP, TIMELINE_STEP, VALUES_STEP } from './kept-values.ts';
+import { OldKeepStore, oldKeepEntryOf } from './old-keep.ts';
 import { FENCE_STEP, guardNames, olderWorkersOf } from './older-workers.ts';
 import { Claim, progressPath, readProgress } from './progress.ts';
 import type { ConversionStep, StoredDefinition } from './step.ts';
 
 /** In their order. */
-const STEPS: readonly ConversionStep[] = [FENCE_STEP];
+const STEPS: readonly ConversionStep[] = [FENCE_STEP, VALUES_STEP, TIMELINE_STEP, BACKLOG_STEP, LETTERS_STEP];
 
 const LOOK_MS = 250;
 const RAISE_AGAIN_MS = 5000;
+/** Other processes read the old topics until they have seen that the conversion is done. */
+const OTHERS_FOLLOW_MS = 10_000;
 /** A start waits this long, so that it usually resolves with its pipelines running. */
 const START_WAIT_MS = 3000;
 
@@ -52,6 +57,15 @@ class Pending implements PendingConversion {
   step = 'its data of release 0.1.2 is about to be converted';
   isLeftToOthers = false;
   converting: Promise<void> | null = null;
+  readonly oldKeep: OldKeepStore | null;
+
+  constructor(oldKeep: OldKeepStore | null) {
+    this.oldKeep = oldKeep;
+  }
+
+  get topics(): readonly string[] {
+    return this.oldKeep === null ? [] : [this.oldKeep.topic.name];
+  }
 }
 
 export class DefinitionConverter implements Converter {
@@ -60,19 +74,26 @@ export class DefinitionConverter implements Converter {
   /** Both by stored name. `services.conversions` has the same entries as the first. */
   readonly #pending = new Map<string, Pending>();
   readonly #finishing = new Map<string, Promise<void>>();
+  /** For the definitions that this process has waited for on an external ensemble: the older workers that have them nevertheless. */
+  readonly #returned = new Map<string, readonly string[]>();
   readonly #logNotices: () => void;
 
   constructor(running: RunningPipelines, host: ConverterHost) {
     this.#running = running;
     this.#host = host;
-    this.#logNotices = running.services.notices.until(running.services.closing)({ list: () => this.#remarks() });
+    this.#logNotices = running.services.notices.until(running.services.closing)({
+      list: () => this.#remarks(),
+      measure: () => this.#findReturned(),
+    });
   }
 
   async check(config: CheckedConfig): Promise<void> {
     for (const checked of this.#definitionsIn(config)) {
       const { storedName } = checked.config;
-      if (this.#pending.has(storedName) || (await this.#look(checked)).due.length === 0) continue;
-      const pending = new Pending();
+      if (this.#pending.has(storedName)) continue;
+      const { stored, due } = await this.#look(checked);
+      if (due.length === 0) continue;
+      const pending = new Pending(oldKeepEntryOf(stored) === undefined ? null : await OldKeepStore.open(stored));
       this.#pending.set(storedName, pending);
       this.#running.services.conversions.set(storedName, pending);
     }
@@ -93,6 +114,7 @@ export class DefinitionConverter implements Converter {
 
   async close(): Promise<void> {
     await Promise.all([...Array.from(this.#pending.values(), (one) => one.converting), ...this.#finishing.values()]);
+    for (const { oldKeep } of this.#pending.values()) await oldKeep?.close('keep');
   }
 
   /** One in memory stores nothing, so it leaves the format alone. */
@@ -154,10 +176,11 @@ export class DefinitionConverter implements Converter {
     const attempt = async (): Promise<void> => {
       while (!(await this.#convert(storedName, pending))) await seams.clock.wait(LOOK_MS, signal);
       const pipeline = await this.#running.lock.run('a conversion', () => this.#resume(storedName));
-      if (pipeline === null) return;
+      if (pipeline === null) return await pending.oldKeep?.close('keep');
+      if (this.#running.services.sharing !== null) this.#returned.set(storedName, []);
       onResumed(pipeline);
       this.#host.onConverted();
-      this.#finishSoon(storedName);
+      this.#finishSoon(storedName, pending.oldKeep);
     };
     const onFailure = (error: unknown): void => {
       const problem = `its data of release 0.1.2 cannot be converted yet: ${messageOf(error)}`;
@@ -194,7 +217,8 @@ export class DefinitionConverter implements Converter {
     if (await this.#isLeftToOthers(stored, pending)) return false;
     for (const step of due) {
       pending.step = `its data of release 0.1.2 is being converted: ${step.doing}`;
-      await claim.run(step, stored);
+      stored.services.seams.log.info(pending.step);
+      await claim.run(step, { ...stored, oldKeep: pending.oldKeep });
       pending.problem = null;
     }
     stored.services.seams.log.info(
@@ -236,10 +260,10 @@ export class DefinitionConverter implements Converter {
     return pipeline;
   }
 
-  #finishSoon(storedName: string): void {
+  #finishSoon(storedName: string, oldKeep: OldKeepStore | null = null): void {
     if (this.#finishing.has(storedName)) return;
     const { seams, draining } = this.#running.services;
-    const finishing = inEmptyContext(() => this.#finish(storedName)).catch((error: unknown) => {
+    const finishing = inEmptyContext(() => this.#finish(storedName, oldKeep)).catch((error: unknown) => {
       const what = `${storedName}: what release 0.1.2 has left is not deleted, so the next start tries again`;
       if (!draining.aborted) seams.log.warn(`${what}: ${messageOf(error)}`);
     });
@@ -249,8 +273,10 @@ export class DefinitionConverter implements Converter {
     );
   }
 
-  async #finish(storedName: string): Promise<void> {
+  async #finish(storedName: string, oldKeep: OldKeepStore | null): Promise<void> {
     const { sharing, seams, draining } = this.#running.services;
+    await oldKeep?.close('delete');
+    if (sharing !== null) await seams.clock.wait(OTHERS_FOLLOW_MS, draining);
     await this.#cleanUp(storedName);
     if (sharing === null && !(await this.#tryToRaise())) {
       seams.log.info(`the data format stays for now, because an older process shares the data directory`);
@@ -270,7 +296,21 @@ export class DefinitionConverter implements Converter {
     for (const step of STEPS) if (progress.done.includes(step.name)) await step.cleanUp?.(stored);
   }
 
+  /** One that was only frozen can take no event, but its group still gives it partitions. */
+  async #findReturned(): Promise<void> {
+    for (const storedName of this.#returned.keys()) {
+      const config = this.#checkedOf(storedName)?.config;
+      if (config === undefined) this.#returned.delete(storedName);
+      else this.#returned.set(storedName, await olderWorkersOf(config, this.#host.znodes));
+    }
+  }
+
   *#remarks(): Iterable<Remark> {
+    for (const [storedName, older] of this.#returned) {
+      const pipeline = this.#checkedOf(storedName)?.config.name;
+      const detail = `workers of an older release have come back, and hold up the partitions that they get: ${older.join(', ')}`;
+      if (pipeline !== undefined && older.length > 0) yield { code: 'older-workers', pipeline, detail };
+    }
     for (const [storedName, { step, isLeftToOthers }] of this.#pending) {
       const pipeline = this.#checkedOf(storedName)?.config.name;
       if (pipeline !== undefined)

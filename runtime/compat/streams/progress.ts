@@ -58,7 +58,7 @@ export class Claim {
   }
 
   /** Runs the step from where it has got to, and notes that it is done. @throws FencedError */
-  async run(step: ConversionStep, stored: StoredDefinition): Promise<void> {
+  async run(step: ConversionStep, stored: Omit<Conversion, 'reached' | 'fence' | 'commit'>): Promise<void> {
     const { done, reached = {} } = (await readProgress(stored.config.storedName, stored.znodes)) ?? { done: [] };
     const commit = ({ reached: at, ...writes }: StepWrites) =>
       this.store({ done, reached: { [step.name]: at } }, writes);

@@ -7,6 +7,7 @@ import type { StoredTopics } from '../../app/services/catalog/stored-topics.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
 import type { CheckedPipeline } from '../../pipelines/base/config/check-pipelines.ts';
 import type { TopicEvents } from '../../pipelines/base/effects/transaction.ts';
+import type { PipelineStore } from '../../pipelines/base/state/pipeline-store.ts';
 import type { PipelineServices } from '../../pipelines/running/lifecycle/make-pipeline.ts';
 
 /** A definition of the running configuration, and the way to its data. */
@@ -36,6 +37,8 @@ export interface StepWrites {
 export interface Conversion extends StoredDefinition {
   /** What this step's last commit has noted. Undefined before its first. */
   readonly reached: unknown;
+  /** The store of the pipeline `<name>.handler`. Null if there is none to convert. */
+  readonly oldKeep: PipelineStore | null;
   /** Fails once another process has taken the conversion over. Add it to each write that does not go through `commit`. */
   readonly fence: ZnodeOp & { readonly version: number };
   /** One transaction. @throws FencedError */

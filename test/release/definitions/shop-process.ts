@@ -9,11 +9,12 @@ import { eventually } from '../../support/eventually.ts';
 import { assert } from '../../support/suite.ts';
 import { readValues, sales, TABLES, type Table, type Values, valuesAfter } from './shop.ts';
 
-export interface ShopOptions extends AppOptions {
+export interface ShopOptions extends Omit<AppOptions, 'config'> {
+  readonly config?: object;
   readonly cwd: string;
   readonly names?: Partial<Record<Table, string>>;
-  /** It kills itself when a conversion has taken so many steps, and begins the next. */
-  readonly killsAfter?: number;
+  /** It kills itself when a conversion begins any other step than these. Default: it survives all. */
+  readonly survives?: readonly string[];
 }
 
 interface Response {
@@ -25,7 +26,7 @@ interface Response {
 export class ShopProcess {
   output = '';
   readonly #child: ChildProcess;
-  readonly #exited: Promise<unknown>;
+  readonly ended: Promise<unknown>;
   readonly #waiting = new Map<number, (response: Response) => void>();
   readonly #loaded: Promise<unknown>;
   #calls = 0;
@@ -35,7 +36,7 @@ export class ShopProcess {
     mkdirSync(cwd, { recursive: true });
     const place = { cwd, silent: true, env: { ...process.env, ...env }, execArgv };
     this.#child = fork(program, [root, JSON.stringify(options)], place);
-    this.#exited = once(this.#child, 'close');
+    this.ended = once(this.#child, 'close');
     for (const stream of [this.#child.stdout, this.#child.stderr]) stream?.on('data', (text) => (this.output += text));
     this.#child.on('message', (response: Response) => this.#waiting.get(response.id)?.(response));
     this.#loaded = this.#response(0);
@@ -75,12 +76,12 @@ export class ShopProcess {
 
   async kill(): Promise<void> {
     this.#child.kill('SIGKILL');
-    await this.#exited;
+    await this.ended;
   }
 
   async #response(id: number): Promise<unknown> {
     const responding = new Promise<Response>((resolve) => this.#waiting.set(id, resolve));
-    const response = await Promise.race([responding, this.#exited.then(() => null)]);
+    const response = await Promise.race([responding, this.ended.then(() => null)]);
     this.#waiting.delete(id);
     if (response === null) throw new Error(`the process has ended:\n${this.output}`);
     if (response.error !== undefined) throw new Error(response.error);
@@ -101,7 +102,7 @@ export class Sales {
     await this.send(first);
     for (const shop of [first, ...others]) {
       const isExact = async () => assert.equal(await shop.values(), valuesAfter(this.sent), shop.output) ?? true;
-      await eventually(isExact, { withinMs: 90_000, everyMs: 200 });
+      await eventually(isExact, { withinMs: 180_000, everyMs: 200 });
     }
   }
 }

@@ -1,17 +1,20 @@
 /** Runs the shop with the build in the first argument, and the options in the second. shop-process.ts calls its app. */
 
+import { writeSync } from 'node:fs';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { importEntry } from '../../support/releases.ts';
 import { definitionsOf } from './shop.ts';
 
 const [root = '', json = ''] = process.argv.slice(2);
-const { names, killsAfter, ...options } = JSON.parse(json);
+const { names, survives, ...options } = JSON.parse(json);
 const { defineApp } = await importEntry<typeof import('threadkeeper')>(root, '.');
-let steps = 0;
 
 function log(level: string, text: string): void {
   console.log(`${level} ${text}`);
-  if (text.includes('is being converted:') && ++steps > killsAfter) process.kill(process.pid, 'SIGKILL');
+  const step = /is being converted: (.*)/.exec(text)?.[1];
+  if (step === undefined || survives === undefined || survives.includes(step)) return;
+  writeSync(1, `killed at ${step}\n`);
+  process.kill(process.pid, 'SIGKILL');
 }
 
 const app = defineApp({ handlers: await definitionsOf(root, names), signals: false, env: {}, log, ...options });

@@ -41,7 +41,7 @@ export interface RelayedCall {
 
 /** The processes that run the pipelines which this one lacks. See relay/live-workers.ts. */
 export interface Workers {
-  isNeededFor(pipeline: unknown): boolean;
+  isNeededFor(pipeline: unknown, route?: string): boolean;
   /** @param here  responds instead if the app has no such pipeline, usually with an error */
   ask<Result>(call: RelayedCall, here: () => Result | Promise<Result>): Promise<Result>;
   /** Emits batches. The first one may be empty, and says that the subscription has begun. */
@@ -132,13 +132,14 @@ export function inAnyProcess<Table extends Record<string, Operation<never, unkno
 
 function relaying<Input, Result>(name: string, operation: Operation<Input, Result>): Operation<Input, Result> {
   const { access, inStop, run } = operation;
+  const route = routeOf(name);
   const effectOfChange = inStop === 'repeats' ? 'repeatable' : 'once';
   const effect = access === 'read' ? 'none' : effectOfChange;
   return {
     ...operation,
     run(params, host, signal, onStored) {
-      if (!host.workers?.isNeededFor(propertiesOf(params).pipeline)) return run(params, host, signal, onStored);
-      const call = { route: routeOf(name), params: propertiesOf(params), effect, signal } as const;
+      if (!host.workers?.isNeededFor(propertiesOf(params).pipeline, route)) return run(params, host, signal, onStored);
+      const call = { route, params: propertiesOf(params), effect, signal } as const;
       return host.workers.ask(call, () => run(params, host, signal, onStored));
     },
   };

@@ -17,7 +17,7 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { ObservableClient } from '../../../client/index.ts';
 import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
-import { takesRelayedCalls } from '../../../compat/app/older-peers.ts';
+import { ROUTES_OF_RUNNING, takesRelayedCalls } from '../../../compat/app/older-peers.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';
 import { seamsWith } from '../../../events/shared/seams.ts';
 import type { Log } from '../../../kit/logger.ts';
@@ -77,7 +77,8 @@ export class LiveWorkers implements Workers {
     this.#closing.abort(Object.assign(error, { code: 'RUNTIME_CLOSED' }));
   }
 
-  isNeededFor(pipeline: unknown): boolean {
+  isNeededFor(pipeline: unknown, route?: string): boolean {
+    if (ROUTES_OF_RUNNING.has(route) && this.#options.pipelines()?.isLeftToOthers(String(pipeline))) return true;
     const own = this.#options.pipelines()?.config.pipelines;
     if (typeof pipeline !== 'string' || own === undefined || definitionOfKeep(own, pipeline)) return false;
     return !own.some(({ name, formerNames }) => name === pipeline || formerNames.includes(pipeline));

@@ -18,7 +18,7 @@ import {
 import { fieldOf, isReader, topicsOf } from '../../../../core/events/plan/config-shape.ts';
 import { type Mismatch, mismatchesOf, movedRemoved, newPipelinesIn } from '../../../../core/events/plan/mismatches.ts';
 import { definedSteps, isMergedDefinition } from '../../../../core/events/plan/outline.ts';
-import { ofOtherPools, type PoolFacts } from '../../../../core/events/plan/pools.ts';
+import { isAmong, ofOtherPools, type PoolFacts } from '../../../../core/events/plan/pools.ts';
 import { type Field, flag, number, object, optional, text } from '../../../../core/kit/fields.ts';
 import { readMoves } from '../../../events/move/stored-moves.ts';
 import { type Config, plainName } from '../../../pipelines/base/config/pipeline-config.ts';
@@ -59,7 +59,7 @@ export interface Comparison {
 export interface CatalogComparison extends Comparison {
   readonly catalog: StoredCatalog;
   readonly changes: readonly CatalogChange[];
-  /** The entries of other pools, which stay as they are. */
+  /** The entries of other pools and of conversions, which stay as they are. */
   readonly kept: readonly CatalogEntry[];
 }
 
@@ -68,6 +68,8 @@ interface Stored {
   readonly inspector: Inspector;
   /** Absent unless other processes may have other pipelines. */
   readonly poolFacts?: (() => Promise<PoolFacts>) | undefined;
+  /** The entries with these names are left to a conversion. */
+  readonly converted?: readonly string[];
 }
 
 export function wantedBy(config: Config): readonly WantedPipeline[] {
@@ -95,12 +97,14 @@ export function wantedBy(config: Config): readonly WantedPipeline[] {
 
 export async function compareWithStored(
   wanted: readonly WantedPipeline[],
-  { znodes, inspector, poolFacts }: Stored,
+  { znodes, inspector, poolFacts, converted = [] }: Stored,
 ): Promise<CatalogComparison> {
   const catalog = await readCatalog(znodes);
   const { changes: all, problems } = changeCatalog(catalog.entries, wanted);
   if (problems.length > 0) return { catalog, changes: [], kept: [], problems, mismatches: [] };
-  const kept = poolFacts && all.some((one) => one.wanted === null) ? ofOtherPools(all, await poolFacts()) : [];
+  const missing = all.flatMap(({ before, wanted }) => (wanted === null ? (before ?? []) : []));
+  const ofOthers = poolFacts && missing.length > 0 ? ofOtherPools(all, await poolFacts()) : [];
+  const kept = missing.filter((entry) => ofOthers.includes(entry) || isAmong(entry, converted));
   const uncounted = all.filter(({ before }) => before === null || !kept.includes(before));
   const moves = await readMoves(znodes);
   const changes: CatalogChange[] = [];

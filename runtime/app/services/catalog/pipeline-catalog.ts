@@ -36,6 +36,7 @@ import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { ConfigError, hasCode, messageOf } from '../../../../core/kit/errors.ts';
 import { guardNameOf } from '../../../compat/app/guarded-names.ts';
 import { pipelinesIn } from '../../../compat/app/old-history.ts';
+import { oldKeepNamesOf } from '../../../compat/app/older-comparison.ts';
 import type { FormatRequest } from '../../../compat/app/raise-format.ts';
 import { changeMoves } from '../../../events/move/stored-moves.ts';
 import { EventZnodes } from '../../../events/shared/event-znodes.ts';
@@ -474,6 +475,7 @@ export class PipelineCatalog implements CatalogAccess {
       znodes: this.#znodes,
       inspector: this.#inspector(config),
       poolFacts,
+      converted: oldKeepNamesOf(config),
     });
     const joining = compared.changes.filter(({ after: { storedName, topic, place } }) => {
       const isRunning = this.#config.pipelines.some(

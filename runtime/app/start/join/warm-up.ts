@@ -36,7 +36,7 @@ export async function checkPlugins({ config, directory, file }: LoadedConfig, lo
 export async function checkAgainstOwner({ config, file }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
   const body = JSON.stringify({ pipelines: wantedBy(config) });
   const found = await link.call<Comparison>('config.compare', body, { signal });
-  const { problems, mismatches, partitionCounts } = currentComparison(found);
+  const { problems, mismatches, partitionCounts } = currentComparison(found, config);
   const refused = judge(mismatches, config).refused.map(refusalOf);
   const all = [...problems, ...partitionProblems(config, partitionCounts), ...refused].map((problem) => ({
     origin: file ?? 'configuration',

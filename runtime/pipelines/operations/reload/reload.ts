@@ -240,6 +240,7 @@ export class Reload {
       ...checked.topics.map(({ name }) => name),
       ...(services.otherPools?.topics ?? []),
       ...services.keepTopics.names,
+      ...[...services.conversions.values()].flatMap(({ topics }) => topics),
       ...checked.pipelines.flatMap(({ config }) => [
         stateTopicOf(config.storedName),
         deadLetterTopicOf(config.storedName),

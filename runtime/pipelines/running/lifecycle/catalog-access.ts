@@ -49,6 +49,8 @@ export interface PendingConversion {
   readonly problem: string | null;
   /** Whether other processes still run it in their way. */
   readonly isLeftToOthers: boolean;
+  /** Those that it has opened. */
+  readonly topics: readonly string[];
 }
 
 /** The pipelines that the app has, whichever pool runs them. */

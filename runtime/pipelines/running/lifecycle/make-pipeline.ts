@@ -208,7 +208,7 @@ export function lettersTopicOf(checked: CheckedPipeline, services: PipelineServi
   return isDurable ? ownTopic(checked, { name: deadLetterTopicOf(storedName), purpose: 'letters' }, services) : null;
 }
 
-function ownTopic(
+export function ownTopic(
   checked: CheckedPipeline,
   { name, purpose }: { readonly name: string; readonly purpose: 'letters' | 'state' },
   { openTopic, topics, znodes, seams, closing }: PipelineServices,

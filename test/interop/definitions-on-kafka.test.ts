@@ -1,0 +1,144 @@
+// timeout: 1500s
+/** Three workers run definitions on Apache Kafka, through a rolling deploy from release 0.1.2, a kill, a freeze and a growth (E126). */
+
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { startTestEnsemble } from 'threadkeeper/testing';
+import { messageOf } from '../../core/kit/errors.ts';
+import { TABLES, valuesAfter } from '../release/definitions/shop.ts';
+import { Sales, ShopProcess } from '../release/definitions/shop-process.ts';
+import { startApacheKafka } from '../support/apache-kafka.ts';
+import { eventually } from '../support/eventually.ts';
+import { builtRelease, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { typeCommand } from '../support/typed-commands.ts';
+
+const t = suite('interop/definitions on kafka', { timeoutMs: 1_400_000 });
+const ROOTS = { new: THIS_CHECKOUT, old: await builtRelease(RELEASES['0.1.2']) };
+const PATIENCE = { withinMs: 180_000, everyMs: 500 };
+const EVERY_MS = 400;
+/** One of a definition that merges, and one of a definition that does not. Both only grow. */
+const WATCHED = [
+  ['regions', 'north'],
+  ['totals', 'customer-1'],
+] as const;
+
+const broker = await startApacheKafka({ config: { 'log.initial.task.delay.ms': 3_600_000 } });
+const ensemble = await startTestEnsemble({ replicas: 1 });
+const folder = makeTemporaryDirectory('definitions-on-kafka');
+const sales = new Sales();
+const started: ShopProcess[] = [];
+/** Those that have to answer. */
+const live = new Map<string, ShopProcess>();
+const wrongAnswers: string[] = [];
+
+t.after(async () => {
+  await Promise.all(started.map((shop) => shop.kill()));
+  await Promise.all([ensemble.close(), broker.stop()]);
+  folder.remove();
+});
+
+/** Processes of the same name have the same disk. */
+async function start(name: string, age: keyof typeof ROOTS, { pipelines = true } = {}): Promise<ShopProcess> {
+  const propagator = { use: 'kafka', options: { brokers: broker.address, partitions: 3, sessionTimeoutMs: 6000 } };
+  const config = { ensemble: { connect: `${ensemble.connectString}/app`, name, storeDir: 'stores' }, propagator };
+  const shop = new ShopProcess(ROOTS[age], { cwd: join(folder.path, name), config, pipelines });
+  started.push(shop);
+  await shop.call('start');
+  live.set(name, shop);
+  return shop;
+}
+
+function leaving(name: string): ShopProcess {
+  const shop = live.get(name) as ShopProcess;
+  live.delete(name);
+  return shop;
+}
+
+/** No answer may be below what an earlier call of any process has seen, or above what was sent. */
+async function askEveryProcess(least: number[]): Promise<void> {
+  const before = [...least];
+  const ask = async (name: string, shop: ShopProcess, at: number): Promise<void> => {
+    const [table, key] = WATCHED[at] ?? WATCHED[0];
+    const answer = await shop.call('stateOf', table, key).catch(messageOf);
+    const most = Number(valuesAfter(sales.sent)[table]?.[key]);
+    if (typeof answer === 'number' && answer >= (before[at] ?? 0) && answer <= most)
+      least[at] = Math.max(least[at] ?? 0, answer);
+    else if (live.get(name) === shop) wrongAnswers.push(`${name}: ${table} has ${answer}, after ${before[at]}`);
+  };
+  await Promise.all([...live].flatMap(([name, shop]) => WATCHED.map((_, at) => ask(name, shop, at))));
+}
+
+/** Sends sales and asks each process for as long as this lasts. Then all have to read the exact values. */
+async function through(web: ShopProcess, happen: () => Promise<unknown>): Promise<void> {
+  let isOver = false;
+  const repeat = async (act: () => Promise<void>): Promise<void> => {
+    for (; !isOver; await pause(EVERY_MS)) await act();
+  };
+  const least = WATCHED.map(([table, key]) => Number(valuesAfter(sales.sent)[table]?.[key]));
+  const meanwhile = Promise.all([repeat(() => sales.send(web, 7)), repeat(() => askEveryProcess(least))]);
+  await Promise.all([happen().finally(() => (isOver = true)), meanwhile]);
+  await sales.check(web, ...live.values());
+  assert.equal(wrongAnswers, []);
+}
+
+async function untilWorking(shop: ShopProcess): Promise<void> {
+  const sent = sales.sent;
+  const hasHandled = async (): Promise<boolean> => {
+    const totals = Number(await shop.call('stateOf', 'regions', 'north'));
+    const { notices = [] } = await shop.status();
+    return notices.length === 0 && totals > Number(valuesAfter(sent + 40).regions?.north);
+  };
+  await eventually(hasHandled, PATIENCE);
+}
+
+t('results are exact, and every process answers stateOf all the while', async () => {
+  const [first] = await Promise.all(['a', 'b', 'c'].map((name) => start(name, 'old')));
+  const web = await start('web', 'old', { pipelines: false });
+  await sales.check(web, ...live.values());
+  await first?.call('setState', 'totals', 'by hand', { state: 1 });
+
+  await through(web, async () => {
+    for (const name of ['a', 'b'])
+      await leaving(name)
+        .stop()
+        .then(() => start(name, 'new'));
+    await live.get('a')?.call('setState', 'last', 'by hand', { state: 2 });
+    // The last old worker leaves a backlog, and maybe an open transaction.
+    await web.call('pause', 'totals.handler');
+    const paused = sales.sent;
+    await eventually(() => sales.sent > paused + 40, PATIENCE);
+    await leaving('c').kill();
+    await untilWorking(await start('c', 'new'));
+  });
+  const byHand = ['totals', 'last'].map((table) => web.call('stateOf', table, 'by hand'));
+  assert.equal(await Promise.all(byHand), [1, 2]);
+
+  await through(web, async () => {
+    await leaving('a').kill();
+    await untilWorking(await start('a', 'new'));
+  });
+
+  await through(web, async () => {
+    // The oldest has the most, and a web process asks it first.
+    const frozen = leaving('b');
+    frozen.signal('SIGSTOP');
+    await untilWorking(live.get('c') as ShopProcess);
+    frozen.signal('SIGCONT');
+    await untilWorking(frozen);
+    live.set('b', frozen);
+  });
+
+  const grow = ['events', 'grow', 'sales', '--partitions', '6', '--pid', String(live.get('c')?.pid)];
+  await through(web, async () => {
+    await eventually(async () => assert.is((await typeCommand(grow)).exitCode, 0) ?? true, PATIENCE);
+    await untilWorking(live.get('a') as ShopProcess);
+  });
+
+  const topics = await broker.tool('org.apache.kafka.tools.TopicCommand', ['--list']);
+  assert.equal(topics.match(/^\S+\.(handler|merged)\S*$/gm), null);
+  for (const table of TABLES) assert.match(topics, `${table}.state`);
+});
+
+t.run();
