@@ -2,9 +2,10 @@
 
 import { messageOf, type TopicRef } from 'threadkeeper/plugin';
 import { topicName } from '../../core/hooks/topic-definition.ts';
-import { KINDS, type Kind } from './kinds.ts';
+import { KINDS, type Kind, type Method } from './kinds.ts';
 import type { StepPlan } from './step.ts';
 import { aggregating, reducing } from './steps/rules.ts';
+import { isSliding } from './steps/sliding.ts';
 import type { From } from './types.ts';
 
 export interface Call {
@@ -53,7 +54,7 @@ class Builder {
 }
 
 /** A `Stream` at run time. */
-class Chain implements Record<Exclude<Kind, 'from'>, unknown> {
+class Chain implements Record<Method, unknown> {
   readonly #builder: Builder;
 
   constructor(builder: Builder) {
@@ -66,6 +67,10 @@ class Chain implements Record<Exclude<Kind, 'from'>, unknown> {
 
   map(change: unknown): Chain {
     return this.#next('map', [change], () => KINDS.map.plan(change));
+  }
+
+  tap(look: unknown): Chain {
+    return this.#next('tap', [look], () => KINDS.tap.plan(look));
   }
 
   flatMap(expand: unknown): Chain {
@@ -89,6 +94,7 @@ class Chain implements Record<Exclude<Kind, 'from'>, unknown> {
   }
 
   window(kind: unknown, options?: unknown) {
+    if (isSliding(kind)) return this.#reversible('sliding', kind, (rules) => KINDS.sliding.plan(kind, options, rules));
     return {
       aggregate: (rules: unknown) =>
         this.#next('window', [kind, rules], () => KINDS.window.plan(kind, options, aggregating(rules))),
@@ -97,12 +103,18 @@ class Chain implements Record<Exclude<Kind, 'from'>, unknown> {
     };
   }
 
+  groupBy(by: unknown, options?: unknown) {
+    return this.#reversible('groupBy', by, (rules) => KINDS.groupBy.plan(by, options, rules));
+  }
+
   join(other: unknown, options: unknown): Chain {
     return this.#next('join', [options], () => KINDS.join.plan(options), [other]);
   }
 
-  lookup(table: unknown, options?: unknown): Chain {
-    return this.#next('lookup', [], () => KINDS.lookup.plan(options), [table]);
+  lookup(table: unknown, options?: { by?: unknown }): Chain {
+    return this.#next('lookup', options?.by === undefined ? [] : [options.by], () => KINDS.lookup.plan(options), [
+      table,
+    ]);
   }
 
   combineLatest(other: unknown, options?: unknown): Chain {
@@ -123,6 +135,16 @@ class Chain implements Record<Exclude<Kind, 'from'>, unknown> {
   keep(options?: unknown): Chain {
     this.#next('keep', [], () => KINDS.keep.plan(options));
     return this;
+  }
+
+  /** What follows a step whose aggregates take values back. */
+  #reversible(kind: Kind, first: unknown, plan: (rules: unknown) => StepPlan) {
+    return {
+      aggregate: (rules: unknown) => this.#next(kind, [first, rules], () => plan(rules)),
+      reduce(): never {
+        throw new TypeError(`${kind}: reduce cannot take a value back. Use aggregate, and compute the rest in a map`);
+      },
+    };
   }
 
   #next(kind: Kind, args: readonly unknown[], plan: () => StepPlan, others: readonly unknown[] = []): Chain {

@@ -6,6 +6,7 @@ import { callsOf } from './builder.ts';
 import { describeSteps, type Graph, graphOf, typesOf } from './graph.ts';
 import { idFlowOf } from './ids.ts';
 import { inputsRecipe } from './inputs.ts';
+import { kindOf } from './kinds.ts';
 import { operatorOf } from './operator.ts';
 import type { From, KeptIn, Other, PipelineDefinition } from './types.ts';
 
@@ -76,7 +77,7 @@ function flowOf({ nodes, sources, clock, discarded, isMerged }: Graph): StepFlow
     types: { outputs: [...typed, ...untyped], ...(clock !== null && { clock: { all: [] } }) },
     ids: idFlowOf(nodes),
     reshapes: true,
-    rekeys: nodes.some(({ kind }) => kind === 'keyBy'),
+    rekeys: nodes.some(({ kind }) => kindOf(kind).rekeys),
     ...(retimes ? { timeFrom: 'part' } : { keepsTime: true }),
     ...(clock !== null && { needsOrder: true, isHeld: true, idleMs: clock.idleMs }),
   };

@@ -53,7 +53,9 @@ export function graphOf(calls: readonly Call[]): Graph {
     sources.every(({ at, plan }) => plan.topic !== topic || onlyFillsRows(nodes, at)),
   );
   const stateful = nodes.filter(({ plan }) => plan.hasState);
-  const rekeys = stateful.some((node) => before(nodes, node).some(({ kind }) => kind === 'keyBy'));
+  const rekeys = stateful.some(
+    (node) => node.plan.gathers || before(nodes, node).some(({ kind }) => kindOf(kind).rekeys),
+  );
   const keeps = nodes.some(({ kind }) => kind === 'keep');
   const options = sources.map(({ plan }) => plan.options);
   const largest = (name: 'outOfOrderMs' | 'idleMs' | 'aheadMs'): number | null => {
@@ -138,11 +140,18 @@ function check(nodes: readonly Node[]): void {
     throw new TypeError(
       'it may have only one keep. Write the other values to a topic, and keep them in a second definition',
     );
-  for (const window of nodes.filter(({ kind }) => kind === 'window')) {
-    const repeating = before(nodes, window).find(({ plan }) => plan.repeatsResults);
-    if (repeating === undefined) continue;
-    const problem = `step ${window.name} would count the early or amended results of step ${repeating.name} several times`;
+  for (const window of nodes.filter(({ kind }) => kind === 'window' || kind === 'sliding'))
+    for (const earlier of before(nodes, window)) checkBeforeWindow(earlier, window);
+}
+
+function checkBeforeWindow({ name, plan }: Node, window: Node): void {
+  if (plan.repeatsResults) {
+    const problem = `step ${window.name} would count the early or amended results of step ${name} several times`;
     throw new TypeError(`${problem}. Give it the values themselves, or a window without early and lateMs`);
+  }
+  if (plan.emitsTotals) {
+    const problem = `step ${window.name} would count each total of step ${name}, although the next one replaces it`;
+    throw new TypeError(`${problem}. Give it the values themselves, or add up the latest totals with groupBy`);
   }
 }
 

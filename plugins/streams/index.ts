@@ -4,8 +4,11 @@ export { definePipeline } from './define.ts';
 export type {
   AggregateRule,
   From,
+  GroupedStream,
   PipelineDefinition,
   ProcessResult,
+  ReversibleRule,
+  SlidingResult,
   Stream,
   ValueContext,
   WindowedStream,

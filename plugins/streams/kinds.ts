@@ -3,29 +3,36 @@
 import type { StepKind } from './step.ts';
 import { dedupe } from './steps/dedupe.ts';
 import { from } from './steps/from.ts';
+import { groupBy } from './steps/group-by.ts';
 import { join } from './steps/join.ts';
 import { keep } from './steps/keep.ts';
 import { combineLatest } from './steps/latest.ts';
 import { lookup } from './steps/lookup.ts';
 import { processStep } from './steps/process.ts';
 import { scan } from './steps/scan.ts';
-import { filter, flatMap, keyBy, map, merge } from './steps/stateless.ts';
+import { sliding } from './steps/sliding.ts';
+import { filter, flatMap, keyBy, map, merge, tap } from './steps/stateless.ts';
 import { to } from './steps/to.ts';
 import { window } from './steps/window.ts';
 import type { Stream } from './types.ts';
 
-export type Kind = Exclude<keyof Stream<unknown>, '~types'> | 'from';
+export type Method = Exclude<keyof Stream<unknown>, '~types'>;
+/** A sliding window shares no entries with the other windows, so it is a kind of its own. */
+export type Kind = Method | 'from' | 'sliding';
 
 export const KINDS = {
   from,
   filter,
   map,
+  tap,
   flatMap,
   keyBy,
   merge,
   scan,
   dedupe,
   window,
+  sliding,
+  groupBy,
   join,
   lookup,
   combineLatest,

@@ -109,6 +109,10 @@ export interface StepPlan {
   readonly repeatsResults?: boolean;
   /** Of a hopping window with early results. */
   readonly earlyHop?: { readonly sizeMs: number; readonly everyMs: number } | null;
+  /** Each result is a total that replaces its key's last one. */
+  readonly emitsTotals?: boolean;
+  /** Values of different keys meet in its state. */
+  readonly gathers?: boolean;
   create(setup: StepSetup): Step;
 }
 
@@ -128,6 +132,8 @@ export interface StepKind {
   readonly entries?: StepEntries;
   /** Its values leave the definition, so no step has to follow it. */
   readonly isEnd?: boolean;
+  /** Its values may have other keys than those that it gets. */
+  readonly rekeys?: boolean;
   /** It emits nothing unless the time moves. */
   readonly waitsForTime?: boolean;
   /** The events of its items have the type of its input's, or they have this one. Default: any type. */

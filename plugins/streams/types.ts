@@ -85,6 +85,11 @@ export interface WindowOptions extends Named {
   readonly lateMs?: number | undefined;
 }
 
+export interface SessionOptions extends WindowOptions {
+  /** Gives a final result the time of its session's start, and not that of its end. Later steps then wait for the earliest open start. */
+  readonly time?: 'start' | undefined;
+}
+
 /** The fields that every result of a window has. */
 export interface WindowResult {
   key: string;
@@ -111,6 +116,28 @@ export type AggregateRule<Value> = {
   | { readonly by: 'percentile'; readonly of: Numeric<Value>; readonly p: number }
   | { readonly by: 'distinct' | 'first' | 'last'; readonly of: Of<Value, unknown> }
   | { readonly by: 'collect'; readonly of: Of<Value, unknown>; readonly max?: number }
+  | TopRule<Value>
+);
+
+interface TopRule<Value> {
+  readonly by: 'top';
+  readonly of: Of<Value, unknown>;
+  /** What a value adds to its total. It may not be negative. Default 1. */
+  readonly weight?: Numeric<Value>;
+  /** How many to list. Default 10. */
+  readonly max?: number;
+}
+
+/** One field of the result of a sliding window or of `groupBy`. These aggregates can take a value back. */
+export type ReversibleRule<Value> = {
+  /** The rule takes only the values that this function accepts. Default: all. */
+  readonly where?: Of<Value, boolean>;
+} & (
+  | { readonly by: 'count'; readonly of?: Of<Value, unknown> }
+  | { readonly by: 'sum' | 'mean'; readonly of: Numeric<Value> }
+  | { readonly by: 'min' | 'max'; readonly of: Numeric<Value>; readonly take?: Of<Value, unknown> }
+  | { readonly by: 'distinct'; readonly of: Of<Value, unknown> }
+  | TopRule<Value>
 );
 
 type Returns<Rule, Name extends string> = Rule extends { readonly [_ in Name]: (...args: never) => infer Result }
@@ -125,14 +152,16 @@ type NullIfWhere<Rule> = Rule extends { readonly where: object } ? null : never;
 
 type Aggregated<Rule, Part = Returns<Rule, 'of'>> = Rule extends { readonly by: 'count' | 'sum' | 'distinct' }
   ? number
-  : Rule extends { readonly by: 'collect' }
-    ? Exclude<Part, undefined>[]
-    : Rule extends { readonly by: 'first' | 'last' }
-      ? Present<Part> | NullIfWhere<Rule>
-      :
-          | (Rule extends { readonly take: object } ? Present<Returns<Rule, 'take'>> : number)
-          | NullFor<Part>
-          | NullIfWhere<Rule>;
+  : Rule extends { readonly by: 'top' }
+    ? { value: NonNullable<Part>; total: number }[]
+    : Rule extends { readonly by: 'collect' }
+      ? Exclude<Part, undefined>[]
+      : Rule extends { readonly by: 'first' | 'last' }
+        ? Present<Part> | NullIfWhere<Rule>
+        :
+            | (Rule extends { readonly take: object } ? Present<Returns<Rule, 'take'>> : number)
+            | NullFor<Part>
+            | NullIfWhere<Rule>;
 
 /** A stream that is divided into windows. Say what each window computes. */
 export interface WindowedStream<Value, Kept = never> {
@@ -149,6 +178,29 @@ export interface WindowedStream<Value, Kept = never> {
     seed: Total,
     merge?: (earlier: Total, later: Total) => Total,
   ): Stream<Flat<WindowResult & { value: Total }>, Kept>;
+}
+
+/** A group may become empty. */
+type NullIfEmpty<Rule> = Rule extends { readonly by: 'mean' | 'min' | 'max' } ? null : never;
+
+/** A stream in groups that values join and leave. Say what each group computes. `Fields` are those that every result has. */
+export interface GroupedStream<Value, Fields, Kept = never> {
+  /** Computes one field of the result for each rule. */
+  aggregate<Rules extends Readonly<Record<string, ReversibleRule<Value>>>>(
+    rules: Rules & { readonly [_ in keyof Fields]?: never },
+  ): Stream<
+    Flat<Fields & { -readonly [Name in keyof Rules]: Aggregated<Rules[Name]> | NullIfEmpty<Rules[Name]> }>,
+    Kept
+  >;
+}
+
+/** The fields that every result of a sliding window has. */
+export interface SlidingResult {
+  key: string;
+  /** The last instant before the window, in RFC 3339 format. */
+  start: string;
+  /** The window's last instant, which is the result's time, in RFC 3339 format. */
+  end: string;
 }
 
 /** What `handle` and `onTimer` of `process` may return. */
@@ -201,7 +253,9 @@ interface ToOptions<Value, Tombstones> {
   readonly tombstones?: Tombstones | undefined;
 }
 
-export interface LookupOptions extends Expiring {
+export interface LookupOptions<Value = unknown> extends Expiring {
+  /** Returns the key of a value's row, or nothing if it has no row. Default: the value's own key. */
+  readonly by?: Of<Value, string | number | null | undefined> | undefined;
   /** How long a replaced row is kept for late values, in event time. Default: a day. */
   readonly historyMs?: number | undefined;
 }
@@ -232,6 +286,8 @@ export interface Stream<Value, Kept = never> {
   filter(accepts: Of<Value, boolean>): Stream<Value, Kept>;
   /** Replaces each value. */
   map<Next>(change: Of<Value, Next & Sync<Next>>): Stream<Next, Kept>;
+  /** Calls a function with each value, and passes the value on. After a failure or a crash, it may get a value again. */
+  tap<Result>(look: Of<Value, Result & Sync<Result>>): Stream<Value, Kept>;
   /** Replaces each value by any number of values. */
   flatMap<Next>(expand: Of<Value, Iterable<Next> & object>): Stream<Next, Kept>;
   /** Gives each value a new key. */
@@ -244,8 +300,23 @@ export interface Stream<Value, Kept = never> {
   merge<Others extends readonly Other[]>(
     ...others: Others
   ): Stream<Value | ValueIn<Others[number]>, Kept | KeptIn<Others[number]>>;
+  /** Aggregates each key's values of the last `sizeMs`, and emits whenever a value enters or leaves. Continue with `aggregate`. */
+  window(
+    kind: { readonly sliding: { readonly sizeMs: number } },
+    options?: Named,
+  ): GroupedStream<Value, SlidingResult, Kept>;
+  /** Groups each key's values into sessions. Continue with `aggregate` or `reduce`. */
+  window(kind: { readonly session: { readonly gapMs: number } }, options: SessionOptions): WindowedStream<Value, Kept>;
   /** Groups each key's values into windows of event time. Continue with `aggregate` or `reduce`. */
   window(kind: WindowKind<Value>, options?: WindowOptions): WindowedStream<Value, Kept>;
+  /**
+   * Treats the stream as a table: a value replaces its key's row, and `null` deletes it. Continue with `aggregate`.
+   * @param by  returns a row's group, or `null` for none
+   */
+  groupBy(
+    by: Of<NonNullable<Value>, string | number | null | undefined>,
+    options?: Named,
+  ): GroupedStream<NonNullable<Value>, { key: string }, Kept>;
   /** Pairs the values of two streams that have the same key and are close in time. */
   join<Right, Also = never, Alone extends Unmatched = 'none'>(
     other: Other<Right, Also>,
@@ -260,7 +331,7 @@ export interface Stream<Value, Kept = never> {
   /** Pairs each value with the row that its key had at its time, or with `null`. The table's values are the rows, and `null` deletes one. */
   lookup<Row, Also = never>(
     table: Other<Row, Also>,
-    options?: LookupOptions,
+    options?: LookupOptions<Value>,
   ): Stream<{ left: Value; right: NonNullable<Row> | null }, Kept | Also>;
   /** Emits a key's latest values of both streams after each change. A side is `null` before its first value, and `null` deletes it. */
   combineLatest<Right, Also = never>(

@@ -160,6 +160,7 @@ const OF_STREAMS = [
   'core/events/plan/outline.ts',
   'core/hooks/topic-definition.ts',
   'core/kit/iso-time.ts',
+  'core/kit/json-text.ts',
   'core/kit/merged.ts',
   'core/kit/text-cache.ts',
 ];

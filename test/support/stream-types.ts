@@ -13,6 +13,7 @@ declare const callTopic: TopicDefinition<Call>, priceTopic: TopicDefinition<numb
 declare const from: From, counter: TopicDefinition<{ count: number }>['schema'];
 const calls = from(callTopic, { time: (call) => call.at }), prices = from(priceTopic);
 const hours = calls.window({ tumbling: { sizeMs: 1 } });
+const slide = calls.window({ sliding: { sizeMs: 1 } }), byUser = calls.groupBy((call) => call.user);
 const usage = definePipeline('usage', (from) => from(callTopic).scan((sum, call) => sum + call.units, 0).keep().map(String).to('log'));
 const app = defineApp({ handlers: [usage] });
 `;
@@ -43,6 +44,24 @@ has<{ count: number; sum: number; tips: number; mean: number; tip: number | null
     p: { by: 'percentile', of: (call) => call.units, p: 95 },
   }).map(({ key, start, end, final, revision, ...own }) => own), true);
 has<string[]>()(hours.reduce((users, call) => [...users, call.user], [] as string[]).map(({ value }) => value), true);
+has<Call>()(calls.tap((call) => console.log(call.user)).tap(() => {}), true);
+has<{ value: string; total: number }[]>()(hours.aggregate({ top: { by: 'top', of: (call) => call.user, weight: (call) => call.tip, max: 3 } }).map(({ top }) => top), true);
+const recent = calls.window({ sliding: { sizeMs: 1 } }, { name: 'recent' });
+has<{ key: string; start: string; end: string; count: number; mean: number | null; who: string | null; tips: { value: number; total: number }[] }>()(
+  recent.aggregate({
+    count: { by: 'count', where: (call) => call.units > 1 },
+    mean: { by: 'mean', of: (call) => call.units },
+    who: { by: 'max', of: (call) => call.units, take: (call) => call.user },
+    tips: { by: 'top', of: (call) => call.tip },
+  }), true);
+has<{ key: string; start: number | null; sum: number; kinds: number }>()(
+  prices.groupBy((price) => (price > 0 ? price : null)).aggregate({
+    start: { by: 'min', of: (price) => price },
+    sum: { by: 'sum', of: (price) => price },
+    kinds: { by: 'distinct', of: (_, { key }) => key },
+  }), true);
+has<boolean>()(calls.window({ session: { gapMs: 1 } }, { time: 'start', early: true }).aggregate({}).map(({ final }) => final), true);
+has<{ left: Call; right: number | null }>()(calls.lookup(prices, { by: (call) => call.tip }), true);
 has<{ left: Call; right: string }>()(calls.join(calls.map(String), { withinMs: 1 }), true);
 has<{ left: Call; right: Call | null }>()(calls.join(calls, { withinMs: 1, unmatched: 'left' }), true);
 has<{ left: Call; right: number | null }>()(calls.lookup(prices), true);
@@ -90,6 +109,21 @@ const MISTAKES = [
   "hours.aggregate({ top: { by: 'max', of: (call) => call.units, where: (call) => call.units > 1 } }).map(({ top }) => top.toFixed());",
   "hours.aggregate({ tip: { by: 'max', of: (call) => call.tip } }).map(({ tip }) => tip.toFixed());",
   'hours.reduce((sum, call) => call.user, 0);',
+  'calls.tap(async (call) => call.user);',
+  "hours.aggregate({ top: { by: 'top' } });",
+  "hours.aggregate({ top: { by: 'top', of: (call) => call.user, weight: (call) => call.user } });",
+  "hours.aggregate({ top: { by: 'top', of: (call) => call.user } }).map(({ top }) => top[0]?.value.toFixed());",
+  'calls.window({ sliding: { sizeMs: 1 } }, { early: true });',
+  "calls.window({ days: {} }, { time: 'start' });",
+  'slide.reduce((sum: number) => sum, 0);',
+  "slide.aggregate({ last: { by: 'last', of: () => 1 } });",
+  "slide.aggregate({ mean: { by: 'mean', of: (call) => call.units } }).map(({ mean }) => mean.toFixed());",
+  'calls.groupBy((call) => call.units > 0);',
+  'byUser.keep();',
+  "byUser.aggregate({ key: { by: 'count' } });",
+  "byUser.aggregate({ p: { by: 'percentile', of: () => 1, p: 50 } });",
+  'calls.lookup(prices, { by: (call) => call.product });',
+  'calls.lookup(prices, { by: (call) => call });',
   'calls.join(calls, {});',
   "calls.join(calls, { withinMs: 1, unmatched: 'left' }).map(({ right }) => right.user);",
   'calls.lookup(prices).map(({ right }) => right.toFixed());',

@@ -112,6 +112,12 @@ export const NOTICE_KINDS = {
       'Move the steps that read that topic into a second definition. Then run this for the one that writes it: threadkeeper events reprocess NAME --downstream',
     isLogged: 'once',
   },
+  'long-session': {
+    label: 'Session stays open',
+    advice:
+      "If that key never pauses, as a monitor or a crawler, filter it out before the window. Or remove time: 'start', so that later steps don't wait.",
+    isLogged: 'once',
+  },
   'dedupe-forgets': {
     label: 'Ids forgotten early',
     advice: 'Raise dedupeCount and restart, give the topic more partitions, or lower dedupeMs.',

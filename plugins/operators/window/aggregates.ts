@@ -33,7 +33,7 @@ export type { Aggregate };
 
 /** Under this key, a rule brings its own aggregate, as `reduce` of a definition does. A symbol is neither stored nor compared. */
 export const OWN_AGGREGATE = Symbol('own aggregate');
-type AggregateRule = ValuesOf<typeof shape> & { readonly [OWN_AGGREGATE]?: Aggregate };
+export type AggregateRule = ValuesOf<typeof shape> & { readonly [OWN_AGGREGATE]?: Aggregate };
 export type AggregateRules = Readonly<Record<string, AggregateRule>>;
 
 /** The state of one window, by the name of the aggregate; null for one without values. */
@@ -62,7 +62,7 @@ function choosing(prefers: (candidate: number, held: number) => boolean): Aggreg
 }
 
 /** The state of `min` or `max` with `take`. */
-type Extreme = readonly [value: number, timeMs: number, taken: unknown];
+export type Extreme = readonly [value: number, timeMs: number, taken: unknown];
 
 /** Among equal values, the time decides, and then the taken part. So the result does not depend on the order of arrival. */
 function taking(isBetter: (candidate: number, held: number) => boolean): Aggregate {
@@ -136,6 +136,9 @@ function aggregateOf({ by, max, p, take, [OWN_AGGREGATE]: own }: AggregateRule):
 
 const NEED_NUMBERS = new Set<AggregateRule['by']>(['sum', 'min', 'max', 'mean', 'percentile']);
 
+/** Only a definition has `top`. */
+const WITH_PIECES = new Set(['distinct', 'percentile', 'top']);
+
 /** Whether no object of an event's data gets into the state. */
 export function keepsOnlyNumbers(rules: AggregateRules): boolean {
   return Object.values(rules).every(
@@ -145,7 +148,7 @@ export function keepsOnlyNumbers(rules: AggregateRules): boolean {
 }
 
 export function hasPieces(rules: AggregateRules): boolean {
-  return Object.values(rules).some(({ by }) => by === 'distinct' || by === 'percentile');
+  return Object.values(rules).some(({ by }) => WITH_PIECES.has(by));
 }
 
 /** @param before  null for a new window */
@@ -172,7 +175,7 @@ function stateFor({ by, take }: AggregateRule, stored: unknown = null): unknown 
 }
 
 /** Undefined: the aggregate leaves this event out. */
-function valueFor({ by, of, take }: AggregateRule, timed: TimedValue): unknown {
+export function valueFor({ by, of, take }: AggregateRule, timed: TimedValue): unknown {
   if (of === null) return 1;
   const value = timed.part(of);
   if (take !== null) {

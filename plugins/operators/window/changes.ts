@@ -14,7 +14,8 @@ import { Pieces, release } from './pieces.ts';
 
 /** The options that give the state its meaning. */
 export interface Layout extends GridOptions {
-  readonly session: { readonly gapMs: number } | null;
+  /** With `time`, which only a definition has, a session's final result has the time of its start. */
+  readonly session: { readonly gapMs: number; readonly time?: 'start' } | null;
   readonly by: string | null;
   readonly aggregates: AggregateRules;
   readonly outOfOrderMs: number;
@@ -123,6 +124,7 @@ export class Reader {
   readonly aggregates: AggregateRules;
   readonly change: Change | null;
   readonly isEarly: boolean;
+  readonly isByStart: boolean;
   /** Whether each window that is written gets a label. */
   readonly labelsAll: boolean;
   /** Whether windows may have pieces, under these options or earlier ones. */
@@ -135,6 +137,7 @@ export class Reader {
     this.aggregates = layout.aggregates;
     this.change = change;
     this.isEarly = layout.early;
+    this.isByStart = layout.session?.time === 'start';
     this.labelsAll = change !== null || hasZonePart(layout);
     this.hasPieces = change !== null || hasPieces(layout.aggregates);
     this.kinds = kindsOf(layout);

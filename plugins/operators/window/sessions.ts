@@ -3,6 +3,7 @@
  *
  * State: `s <key> <start>` holds a session with the time of its last event and its accumulator. `e <end> <key> <start>` says when to look
  * at it again. That end is only a hint, because the gap may have changed since: the session and the current gap decide.
+ * `b <start> <key>` lists a session whose result will have the time of its start, so that later steps can wait for it.
  */
 
 import { type StateStore, timeKey, timeOfKey } from 'threadkeeper/plugin';
@@ -24,17 +25,20 @@ import {
 interface Session extends StoredWindow {
   readonly startMs: number;
   readonly lastMs: number;
+  /** It is in `STARTS`. One from before that option is not, because later steps may have passed its start. */
+  readonly isByStart?: true;
 }
 
 const SESSION = `s${SEPARATOR}`;
 export const ENDS = new TimeIndex({ prefix: `e${SEPARATOR}` });
+export const STARTS = new TimeIndex({ prefix: `b${SEPARATOR}` });
 /** Most keys have fewer open sessions, and so need one read. */
 const PAGE = 4;
 
 /** The group of a session's entry; null for any other entry. */
 export function groupOfSession(name: string): string | null {
   const rest = name.startsWith(SESSION) ? name.slice(SESSION.length) : ENDS.restOf(name);
-  return rest === null ? null : rest.slice(0, rest.lastIndexOf(SEPARATOR));
+  return rest === null ? STARTS.restOf(name) : rest.slice(0, rest.lastIndexOf(SEPARATOR));
 }
 
 /** Call it before an entry is erased. */
@@ -59,6 +63,7 @@ export class SessionWindows implements Windows {
 
   add(state: StateStore, timed: TimedValue, watermarkMs: number): Added {
     const { key, timeMs } = timed;
+    if (this.#reader.isByStart && timeMs < watermarkMs) return { isLate: true, amended: [], early: [] };
     const around = this.#around(state, key, timeMs);
     const touched = around.filter(({ lastMs }) => lastMs + this.#gapMs > watermarkMs);
     // On its own it would be a session that is already over.
@@ -70,7 +75,13 @@ export class SessionWindows implements Windows {
     const own = this.#reader.numbered<Session>({ startMs: timeMs, lastMs: timeMs, sum });
     const joined = touched.reduce((whole, session) => this.#merge(state, key, session, whole), own);
     const isPartial = this.#isPartial(joined) || touched.some((session) => this.#isPartial(session));
-    const stored = this.#reader.labelled(joined, joined.startMs, isPartial);
+    const isByStart = this.#reader.isByStart && touched.every((session) => session.isByStart);
+    const stored = this.#reader.labelled<Session>(
+      isByStart ? { ...joined, isByStart } : joined,
+      joined.startMs,
+      isPartial,
+    );
+    if (isByStart) state.put(STARTS.nameOf(joined.startMs, key), 0);
     state.put(SESSION + idOf(key, joined.startMs), stored);
     state.put(this.#endName(key, joined), key);
     const early = this.#reader.isEarly ? [{ ...this.#resultOf(state, key, stored), early: stored.early }] : [];
@@ -133,7 +144,15 @@ export class SessionWindows implements Windows {
     const { startMs, lastMs } = session;
     invariant(startMs <= lastMs, 'E37 a session starts with its first event');
     const results = this.#reader.resultsOf(state, key, session);
-    return { key, startMs, endMs: lastMs + this.#gapMs, revision: 0, results, isPartial: this.#isPartial(session) };
+    const result = {
+      key,
+      startMs,
+      endMs: lastMs + this.#gapMs,
+      revision: 0,
+      results,
+      isPartial: this.#isPartial(session),
+    };
+    return session.isByStart && this.#reader.isByStart ? { ...result, timeMs: startMs } : result;
   }
 
   #isPartial(session: Session): boolean {
@@ -143,6 +162,7 @@ export class SessionWindows implements Windows {
   #remove(state: StateStore, key: string, session: Session): void {
     state.delete(SESSION + idOf(key, session.startMs));
     state.delete(this.#endName(key, session));
+    if (session.isByStart) state.delete(STARTS.nameOf(session.startMs, key));
   }
 
   #endName(key: string, { startMs, lastMs }: Session): string {

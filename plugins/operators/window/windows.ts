@@ -25,6 +25,8 @@ export interface WindowResult {
   readonly results: Readonly<Record<string, unknown>>;
   /** A change of the options may have touched it. */
   readonly isPartial: boolean;
+  /** For a session whose final result has the time of its start. */
+  readonly timeMs?: number;
   /** For an early result: its number in its window, from 1. */
   readonly early?: number | undefined;
 }

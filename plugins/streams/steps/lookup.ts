@@ -18,7 +18,7 @@ import {
   ROW_EFFECTS,
   RowHistory,
 } from '../../operators/shared/rows.ts';
-import { type Item, withValue } from '../item.ts';
+import { contextOf, type Item, withValue } from '../item.ts';
 import { NewRows } from '../notices/new-rows.ts';
 import {
   NAME_OPTION,
@@ -30,12 +30,15 @@ import {
   type StepScope,
   type StepSetup,
   type StepState,
+  type UserFunction,
+  userFunction,
   validated,
   withoutKey,
 } from '../step.ts';
 import { partOfState } from '../step-state.ts';
 import { type StoredValue, storedValue, valueIn } from '../stored.ts';
 import { TTL_OPTION } from './key-table.ts';
+import { keyIn } from './stateless.ts';
 import { bytesGuard } from './undecoded.ts';
 import { addWaiting, takeWaiting, WAITING, waitingOf, withWaitingEntries } from './waiting.ts';
 
@@ -57,13 +60,17 @@ export const lookup = {
   entries: withWaitingEntries({
     keyOfEntry: (name) => (name.startsWith(ROWS) ? keyOfRowEntry(name.slice(ROWS.length)) : EXPIRIES.restOf(name)),
   }),
-  plan(options: unknown) {
+  plan(given?: { readonly by?: unknown }) {
+    const { by, ...options } = given ?? {};
     const { name, ttlMs, historyMs } = validated(OPTIONS, options);
-    return { name, hasState: true, create: (setup) => lookupStep({ historyMs, ttlMs: ttlMs ?? Infinity }, setup) };
+    const keyOf = by === undefined ? null : userFunction(by, 'by');
+    const rules = { historyMs, ttlMs: ttlMs ?? Infinity };
+    return { name, hasState: true, gathers: keyOf !== null, create: (setup) => lookupStep(rules, keyOf, setup) };
   },
 } satisfies StepKind;
 
-function lookupStep(rules: TableRules, setup: StepSetup): Step {
+/** @param keyOf  finds the key of a value's row, if that is not its own */
+function lookupStep(rules: TableRules, keyOf: UserFunction | null, setup: StepSetup): Step {
   const { context, discarded } = setup;
   const refusalOf = bytesGuard(setup);
   const table = new Table(rules, context);
@@ -87,7 +94,8 @@ function lookupStep(rules: TableRules, setup: StepSetup): Step {
       return takeWaiting(scope.state, scope.watermarkMs);
     },
     release({ item }, scope) {
-      const right = item.key === '' ? null : table.valueFor(item, scope);
+      const key = keyOf === null ? item.key : keyIn(keyOf(item.value, contextOf(item)) ?? '', 'the result of by');
+      const right = key === '' ? null : table.valueFor({ key, timeMs: item.timeMs, id: item.id }, scope);
       if (right === null) context.onMissingRow?.();
       return passed(withValue(item, { left: item.value, right }));
     },

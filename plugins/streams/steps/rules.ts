@@ -1,11 +1,13 @@
 /** What a window computes: the rules of `aggregate`, or the functions of `reduce`. */
 
+import { fields, number, oneOf } from 'threadkeeper/plugin';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
-import type { Aggregate } from '../../operators/window/aggregates.ts';
+import { type Aggregate, type AggregateRules, OWN_AGGREGATE } from '../../operators/window/aggregates.ts';
 import type { TimedValue } from '../../operators/window/windows.ts';
+import { topOfWindow, weighing } from '../aggregates/top.ts';
 import { contextOf, type Item } from '../item.ts';
 import { Seed } from '../seed.ts';
-import { type StepState, type UserFunction, userFunction } from '../step.ts';
+import { type StepState, type UserFunction, userFunction, validated } from '../step.ts';
 import { storable } from '../stored.ts';
 import type { ValueContext } from '../types.ts';
 import { type Add, addToDraft } from './drafts.ts';
@@ -13,6 +15,8 @@ import { type Add, addToDraft } from './drafts.ts';
 const RESULT_FIELDS = ['key', 'start', 'end', 'final', 'revision'];
 /** A file's column of numbers has these where it has none. In a program they are words, such as Namibia's code. */
 const COUNTED_WORDS = /^\s*(?:na|none|nan)\s*$/i;
+
+const TOP = fields({ by: oneOf(['top']), max: number({ min: 1, max: 1000, whole: true, otherwise: 10 }) });
 
 type Options = Readonly<Record<string, unknown>>;
 
@@ -22,9 +26,20 @@ export interface Computation {
   readonly aggregates: Options;
   /** The fields that are 0 without values. */
   readonly sums: readonly string[];
-  /** Replaces the aggregate `value`. */
-  readonly own?: Aggregate;
   readonly seed?: Seed;
+  /** By field: the aggregates that the rc file lacks. In `aggregates`, a rule that it has stands in for each. */
+  readonly own: Readonly<Record<string, OwnRule>>;
+}
+
+interface OwnRule {
+  readonly by: 'reduce' | 'top';
+  readonly [OWN_AGGREGATE]: Aggregate;
+}
+
+/** @param checked  the `aggregates` of a computation, with their defaults */
+export function withOwnRules(checked: AggregateRules, own: Computation['own']): AggregateRules {
+  const replaced = Object.entries(own).map(([name, rule]) => [name, { ...checked[name], ...rule }]);
+  return { ...checked, ...Object.fromEntries(replaced) };
 }
 
 /** The part that `reduce` gets. */
@@ -86,14 +101,19 @@ function storing(field: string, given: unknown): UserFunction {
   };
 }
 
-export function aggregating(rules: unknown): Computation {
+export function aggregating(rules: unknown, resultFields: readonly string[] = RESULT_FIELDS): Computation {
   const parts = new Parts();
+  const own: Record<string, OwnRule> = {};
   const aggregates = Object.entries(objectIn(rules, 'the rules')).map(([name, rule]) => {
-    if (RESULT_FIELDS.includes(name)) throw new TypeError(`every result has the field ${name}: choose another name`);
-    return [name, ruleOf(name, objectIn(rule, name), parts)] as const;
+    if (resultFields.includes(name)) throw new TypeError(`every result has the field ${name}: choose another name`);
+    const given = objectIn(rule, name);
+    if (given.by !== 'top') return [name, ruleOf(name, given, parts)] as const;
+    const standIn = topRuleOf(name, given, parts);
+    own[name] = { by: 'top', [OWN_AGGREGATE]: topOfWindow(standIn.max) };
+    return [name, standIn] as const;
   });
   const sums = aggregates.flatMap(([name, { by }]) => (by === 'sum' ? name : []));
-  return { parts, aggregates: Object.fromEntries(aggregates), sums };
+  return { parts, aggregates: Object.fromEntries(aggregates), sums, own };
 }
 
 function ruleOf(name: string, { of, take, where, ...rule }: Options, parts: Parts): Options {
@@ -107,6 +127,15 @@ function ruleOf(name: string, { of, take, where, ...rule }: Options, parts: Part
     ...(fill !== null && { of: parts.add(field, only(fill)) }),
     ...(take !== undefined && { take: parts.add(`${name}.take`, only(storing(`${name}.take`, take))) }),
   };
+}
+
+/** `distinct` stands in, because it stores pieces too. */
+function topRuleOf(name: string, { of, weight, where, ...rule }: Options, parts: Parts) {
+  const { max } = validated(TOP, rule, name);
+  const only = where === undefined ? (fill: Fill) => fill : parts.addCondition(`${name}.where`, where);
+  const weightOf = weight === undefined ? null : userFunction(weight, `${name}.weight`);
+  const field = `${name}${where === undefined ? '' : '.where'}${weightOf === null ? '' : '.weight'}.of`;
+  return { by: 'distinct', of: parts.add(field, only(weighing(name, storing(`${name}.of`, of), weightOf))), max };
 }
 
 /** The part of a `count`. Null if each value counts. */
@@ -144,7 +173,13 @@ export function reducing(
     merge: (a, b) => (a === null || b === null ? (a ?? b) : [seed.storable(merge(totalOf(a), totalOf(b)))]),
     result: totalOf,
   };
-  return { parts: new Parts(), aggregates: { value: { by: 'last', of: WHOLE } }, sums: [], own, seed };
+  return {
+    parts: new Parts(),
+    aggregates: { value: { by: 'last', of: WHOLE } },
+    sums: [],
+    seed,
+    own: { value: { by: 'reduce', [OWN_AGGREGATE]: own } },
+  };
 }
 
 export function objectIn(given: unknown, what: string): Options {

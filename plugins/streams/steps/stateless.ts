@@ -39,6 +39,17 @@ export const map = {
   },
 } satisfies StepKind;
 
+export const tap = {
+  keepsType: true,
+  plan(given: unknown) {
+    const look = userFunction(given, 'its argument');
+    return stateless((item) => {
+      look(item.value, contextOf(item));
+      return passed(item);
+    });
+  },
+} satisfies StepKind;
+
 export const flatMap = {
   keepsType: true,
   plan(given: unknown) {
@@ -61,17 +72,20 @@ export function numbered(item: Item, values: unknown, what: string): readonly Ou
 }
 
 export const keyBy = {
+  rekeys: true,
   keepsType: true,
   plan(given: unknown) {
     const keyOf = userFunction(given, 'its argument');
-    return stateless((item) => {
-      const key = keyOf(item.value, contextOf(item));
-      if (typeof key === 'string' || Number.isFinite(key)) return passed({ ...item, key: String(key) });
-      const found = typeof key === 'object' && key !== null ? 'an object' : String(key);
-      throw new TypeError(`expected a string or a number as the key, found ${found}`);
-    });
+    return stateless((item) => passed({ ...item, key: keyIn(keyOf(item.value, contextOf(item)), 'the key') }));
   },
 } satisfies StepKind;
+
+/** What a user's function has returned, as a key. @throws TypeError */
+export function keyIn(given: unknown, what: string): string {
+  if (typeof given === 'string' || Number.isFinite(given)) return String(given);
+  const found = typeof given === 'object' && given !== null ? 'an object' : String(given);
+  throw new TypeError(`expected a string or a number as ${what}, found ${found}`);
+}
 
 export const merge = {
   keepsType: true,

@@ -18,7 +18,7 @@ export const WAITING = new TimeIndex({ prefix: 'w' });
 const NEXT = '!next';
 const NUMBER_LENGTH = timeKey(0).length;
 /** No index leads from a key to its values, so a look inside reads only the oldest. */
-const INSPECTED_MAX = 10_000;
+export const INSPECTED_MAX = 10_000;
 
 /** What its entry's name does not say of an item. */
 interface StoredItem extends StoredValue {

@@ -1,9 +1,8 @@
 /** The step `window`. What it computes is in rules.ts. */
 
-import { fields, flag, number, type StepContext } from 'threadkeeper/plugin';
+import { fields, flag, number, oneOf, optional, type StepContext } from 'threadkeeper/plugin';
 import { resetClock } from '../../../core/events/operators/event-clock.ts';
 import { invariant } from '../../../core/kit/assert.ts';
-import { OWN_AGGREGATE } from '../../operators/window/aggregates.ts';
 import { faultOf, LAYOUT_EFFECTS, LAYOUT_FIELDS, type LayoutOptions } from '../../operators/window/layout.ts';
 import { dataOf, idOf } from '../../operators/window/results.ts';
 import { countDue, WINDOW_ENTRIES, Windowing } from '../../operators/window/windowing.ts';
@@ -22,13 +21,19 @@ import {
   type StepSetup,
   validated,
 } from '../step.ts';
-import { type Computation, objectIn, type Parts } from './rules.ts';
+import { withOpenStarts } from './open-starts.ts';
+import { type Computation, objectIn, type Parts, withOwnRules } from './rules.ts';
 import { advanced, advancedTick, PINNED_TIME } from './step-time.ts';
 import { withBacklog, withWaitingEntries } from './waiting.ts';
 
 const TYPE = 'window';
-const KINDS = ['tumbling', 'hopping', 'days', 'months', 'session'];
-const OPTIONS = fields({ ...NAME_OPTION, early: flag(false), lateMs: number({ ...SPAN, min: 0, otherwise: 0 }) });
+const KINDS = ['tumbling', 'hopping', 'days', 'months', 'session', 'sliding'];
+const OPTIONS = fields({
+  ...NAME_OPTION,
+  early: flag(false),
+  lateMs: number({ ...SPAN, min: 0, otherwise: 0 }),
+  time: optional(oneOf(['start'])),
+});
 const LAYOUT = fields(LAYOUT_FIELDS, faultOf);
 
 export const window = {
@@ -36,14 +41,18 @@ export const window = {
   waitsForTime: true,
   entries: withWaitingEntries(WINDOW_ENTRIES),
   plan(kind: unknown, options: unknown, computation: Computation) {
-    const { name, early, lateMs } = validated(OPTIONS, options);
-    const layout = layoutOf({ ...divisionOf(kind, computation.parts), early, lateMs }, computation);
+    const { name, early, lateMs, time } = validated(OPTIONS, options);
+    const checked = layoutOf({ ...divisionOf(kind, computation.parts), early, lateMs }, computation);
+    const layout = time === null ? checked : timedByStart(checked);
     return {
       name,
       hasState: true,
       repeatsResults: early || lateMs > 0,
       earlyHop: early ? layout.hopping : null,
-      create: (setup) => withBacklog(windowStep(layout, computation, setup)),
+      create(setup) {
+        const step = windowStep(layout, computation, setup);
+        return withBacklog(time === null ? step : withOpenStarts(step, setup.context));
+      },
     };
   },
 } satisfies StepKind;
@@ -59,9 +68,14 @@ function divisionOf(given: unknown, parts: Parts): object {
 
 function layoutOf(given: object, { aggregates, own }: Computation): LayoutOptions {
   const layout = validated(LAYOUT, { ...given, aggregates });
-  if (own === undefined) return layout;
-  const value = { ...layout.aggregates?.value, by: 'reduce', [OWN_AGGREGATE]: own };
-  return { ...layout, aggregates: { value } as unknown as LayoutOptions['aggregates'] };
+  return { ...layout, aggregates: layout.aggregates && withOwnRules(layout.aggregates, own) };
+}
+
+function timedByStart(layout: LayoutOptions): LayoutOptions {
+  if (layout.session !== null) return { ...layout, session: { ...layout.session, time: 'start' } };
+  throw new TypeError(
+    "remove time: 'start', which is only for sessions. Other results have their window's last instant",
+  );
 }
 
 function windowStep(
@@ -111,7 +125,7 @@ function resultOf(result: WindowResult, earlyMs: number, sums: readonly string[]
   const value = dataOf(result);
   value.final = isFinal;
   for (const name of sums) value[name] ??= 0;
-  const timeMs = isFinal ? endMs - 1 : earlyMs;
+  const timeMs = isFinal ? (result.timeMs ?? endMs - 1) : earlyMs;
   const own = ownItem(context, TYPE, { value, key, timeMs, id: idOf(result, context.round) });
   const item = {
     ...own,

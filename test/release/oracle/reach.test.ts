@@ -35,7 +35,7 @@ type OptionsOf<Method extends keyof Stream<0>, At extends number> = Each<
 >;
 type Layout<Kind extends string> = Each<keyof Extract<WindowKind<0>, Record<Kind, object>>[Kind]>;
 type Rule = AggregateRule<0>;
-type Rules = { [One in Rule as One['by']]: Each<Exclude<keyof One, 'by'>> };
+type Rules = { [One in Rule as One['by']]: Each<Exclude<keyof One, 'by'>> | false };
 
 const KINDS = {
   tumbling: { sizeMs: true },
@@ -52,6 +52,7 @@ const PUBLIC = {
   >,
   filter: true,
   map: true,
+  tap: false,
   flatMap: true,
   keyBy: true,
   merge: true,
@@ -69,8 +70,10 @@ const PUBLIC = {
     first: OF,
     last: OF,
     collect: { ...OF, max: true },
+    top: false,
   } satisfies Rules,
   reduce: true,
+  groupBy: false,
   join: {
     name: true,
     withinMs: true,
@@ -78,7 +81,7 @@ const PUBLIC = {
       NonNullable<JoinOptions['unmatched']>
     >,
   } satisfies Record<keyof JoinOptions, unknown>,
-  lookup: { name: true, ttlMs: true, historyMs: true } satisfies Each<keyof LookupOptions>,
+  lookup: { name: true, ttlMs: true, historyMs: true, by: false } satisfies Each<keyof LookupOptions>,
   combineLatest: { name: true, ttlMs: true } satisfies OptionsOf<'combineLatest', 1>,
   process: { name: true, state: true, handle: true, onTimer: true } satisfies Each<keyof Processor<0, 0, 0, 0>>,
   to: { type: true, id: false, tombstones: false } satisfies OptionsOf<'to', 1>,

@@ -1,0 +1,244 @@
+/**
+ * Groups whose members come and go: a key's values in a sliding window, or the rows that `groupBy` puts together (E575).
+ *
+ * State: `g <key>` holds a group, and `p <key, number and rule> <piece>` its bags. The step stores each `Member`, which says what that has
+ * added. A group gets a new number each time it begins, so the members of an erased one take nothing from its successor.
+ */
+
+import { fields, record, type StateStore, type StepContext } from 'threadkeeper/plugin';
+import { adoptEntry } from '../../../core/events/operators/moved-entries.ts';
+import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
+import type { HeldItem } from '../../../core/hooks/operator.ts';
+import { invariant } from '../../../core/kit/assert.ts';
+import {
+  type AggregateRule,
+  type AggregateRules,
+  aggregateField,
+  valueFor,
+} from '../../operators/window/aggregates.ts';
+import { type Item, isoOf, ownItem } from '../item.ts';
+import { type Result, type StepEntries, type StepState, validated } from '../step.ts';
+import { aggregating, objectIn, type Parts, withOwnRules } from '../steps/rules.ts';
+import { adoptHighest } from '../steps/waiting.ts';
+import { type Bag, REVERSIBLE, type Reversible, type Sign } from './reversible.ts';
+
+const GROUP = 'g';
+const PIECE = 'p';
+/** The names of numbers that only rise begin with it. */
+const RISING = '!';
+const LAST_NUMBER = `${RISING}number`;
+const RULES = fields({ aggregates: record(aggregateField) });
+
+/** What to write instead of an aggregate that cannot take a value back. */
+const INSTEAD: Readonly<Record<string, string>> = {
+  first: "{ by: 'min', of: (_, { time }) => time, take }",
+  last: "{ by: 'max', of: (_, { time }) => time, take }",
+  collect: "{ by: 'top', of, max }, which lists the most frequent values",
+  percentile: 'a hopping window, or count with where for the share below a limit',
+};
+
+export const RULE_EFFECTS =
+  'An aggregate with a new name or a new "by" has only the values that come from now on, and results that lack others have the attribute partial';
+
+/** What a value adds, by `<by>:<name>` of each rule. Null if the rule leaves it out. */
+export type Share = Readonly<Record<string, unknown>>;
+
+export interface Member {
+  /** The number of its group. */
+  readonly of: number;
+  readonly share: Share;
+}
+
+interface Group {
+  readonly number: number;
+  readonly size: number;
+  /** By rule, as in a share. A rule has fewer members than the group if a deploy has added it. */
+  readonly totals: Readonly<Record<string, readonly [members: number, state: unknown]>>;
+}
+
+interface Rule {
+  readonly id: string;
+  readonly name: string;
+  readonly options: AggregateRule;
+  readonly aggregate: Reversible;
+}
+
+/** What a step says about a result. */
+export interface Occasion extends Pick<Item, 'key' | 'timeMs'> {
+  readonly type: string;
+  /** Tells a key's results of one time apart. */
+  readonly version: string;
+  /** Fields that go before the aggregates. */
+  readonly bounds?: object;
+  readonly lacksValues?: boolean;
+}
+
+interface Totals {
+  readonly fields: Readonly<Record<string, unknown>>;
+  /** Some members are from before one of the rules. */
+  readonly isPartial: boolean;
+}
+
+/** The object holds only the rules. Each partition's groups are in its table. */
+export class Groups {
+  /** For the state's record of its options. */
+  readonly aggregates: AggregateRules;
+  readonly #parts: Parts;
+  readonly #rules: readonly Rule[];
+
+  /** @param resultFields  what each result has besides its aggregates @throws TypeError */
+  constructor(given: unknown, resultFields: readonly string[]) {
+    for (const [name, rule] of Object.entries(objectIn(given, 'the rules')))
+      checkReversible(name, objectIn(rule, name).by);
+    const { parts, aggregates, own } = aggregating(given, resultFields);
+    this.#parts = parts;
+    this.aggregates = withOwnRules(validated(RULES, { aggregates }).aggregates, own);
+    this.#rules = Object.entries(this.aggregates).map(([name, options]) => {
+      const id = `${options.by}:${name}`;
+      return { id, name, options, aggregate: aggregateOf(id) };
+    });
+  }
+
+  /** It calls the user's functions. */
+  shareOf(item: Item, state: StepState): Share {
+    const timed = this.#parts.of(item, state);
+    const share: Record<string, unknown> = {};
+    for (const { id, name, options, aggregate } of this.#rules) {
+      const value = valueFor(options, timed);
+      share[id] = value === undefined ? null : aggregate.partOf(value, name);
+    }
+    return share;
+  }
+
+  resultOf(state: StateStore, occasion: Occasion, context: StepContext): Result {
+    const { type, key, timeMs, version, bounds, lacksValues = false } = occasion;
+    const { fields, isPartial } = this.#totalsOf(state, key);
+    const id = `${key}@${isoOf(timeMs)}~${version}${context.round === undefined ? '' : `~p${context.round}`}`;
+    const item = ownItem(context, type, { value: { key, ...bounds, ...fields }, key, timeMs, id });
+    return {
+      type: 'result',
+      item: isPartial || lacksValues ? { ...item, cause: { ...item.cause, partial: true } } : item,
+    };
+  }
+
+  inspect(state: StateStore, key: string, kind: string): readonly HeldItem[] {
+    if (groupOf(state, key) === undefined) return [];
+    const { fields: value, isPartial } = this.#totalsOf(state, key);
+    return [{ kind: isPartial ? `${kind}, partial` : kind, value }];
+  }
+
+  #totalsOf(state: StateStore, key: string): Totals {
+    const { number, size, totals } = groupOf(state, key) ?? { number: 0, size: 0, totals: {} };
+    const results = this.#rules.map(({ id, name, options, aggregate }) => [
+      name,
+      aggregate.result(totals[id]?.[1] ?? null, bagOf(state, key, number, id), options),
+    ]);
+    const isPartial = this.#rules.some(({ id }) => (totals[id]?.[0] ?? 0) < size);
+    return { fields: Object.fromEntries(results), isPartial };
+  }
+}
+
+function checkReversible(name: string, by: unknown): void {
+  if (typeof by === 'string' && Object.hasOwn(REVERSIBLE, by)) return;
+  if (typeof by === 'string' && Object.hasOwn(INSTEAD, by))
+    throw new TypeError(`${name}: ${by} cannot take a value back. Use ${INSTEAD[by]}`);
+  throw new TypeError(`${name}.by: expected one of ${Object.keys(REVERSIBLE).join(', ')}, found ${String(by)}`);
+}
+
+/** @param number  from `nextNumber`. The group gets it if this is its first member */
+export function addMember(state: StateStore, key: string, share: Share, number: number): Member {
+  const group = groupOf(state, key) ?? { number, size: 0, totals: {} };
+  change(state, key, group, share, 1);
+  return { of: group.number, share };
+}
+
+/** @returns false if its group was erased */
+export function removeMember(state: StateStore, key: string, { of, share }: Member): boolean {
+  const group = groupOf(state, key);
+  if (group?.number !== of) return false;
+  change(state, key, group, share, -1);
+  return true;
+}
+
+function change(state: StateStore, key: string, group: Group, share: Share, sign: Sign): void {
+  const { number } = group;
+  const [size, totals] = [group.size + sign, { ...group.totals }];
+  for (const id in share) {
+    const [members, before] = totals[id] ?? [0, null];
+    const part = share[id];
+    const after = part === null ? before : aggregateOf(id).change(before, part, sign, bagOf(state, key, number, id));
+    invariant(members + sign >= 0 && members + sign <= size, 'E575: a member is taken back as it was added, and once');
+    if (members + sign === 0) delete totals[id];
+    else totals[id] = [members + sign, after];
+  }
+  if (size === 0) state.delete(GROUP + key);
+  else state.put(GROUP + key, { number, size, totals } satisfies Group);
+}
+
+/** No number comes twice in a step's part of a partition. */
+export function nextNumber(state: StateStore): number {
+  const number = Number(state.get(LAST_NUMBER) ?? 0) + 1;
+  state.put(LAST_NUMBER, number);
+  return number;
+}
+
+/** A time in the state that never goes back. A growth keeps the latest one. */
+export class RisingTime {
+  readonly #name: string;
+
+  constructor(name: string) {
+    this.#name = RISING + name;
+  }
+
+  in(state: StateStore): number {
+    return Number(state.get(this.#name) ?? -Infinity);
+  }
+
+  /** @returns the later of this time and the stored one */
+  raise(state: StateStore, timeMs: number): number {
+    const storedMs = this.in(state);
+    if (timeMs > storedMs) state.put(this.#name, timeMs);
+    return Math.max(timeMs, storedMs);
+  }
+
+  reset(state: StateStore): void {
+    state.delete(this.#name);
+  }
+}
+
+/** For a kind of step with groups. @param others  the rules for its own entries */
+export function withGroupEntries(others: Omit<StepEntries, 'moves'>): StepEntries {
+  return {
+    ...others,
+    keyOfEntry(name) {
+      if (name.startsWith(GROUP)) return name.slice(GROUP.length);
+      if (name.startsWith(PIECE)) return JSON.parse(name.slice(PIECE.length, name.indexOf('\0')))[0];
+      return others.keyOfEntry(name);
+    },
+    moves: {
+      adopt: (entry, state) => (entry.name.startsWith(RISING) ? adoptHighest : adoptEntry)(entry, state),
+      isLayout: (name) => name === DEFINITION_ENTRY,
+    },
+  };
+}
+
+function groupOf(state: StateStore, key: string): Group | undefined {
+  return state.get(GROUP + key) as Group | undefined;
+}
+
+function aggregateOf(ruleId: string): Reversible {
+  return REVERSIBLE[ruleId.slice(0, ruleId.indexOf(':')) as keyof typeof REVERSIBLE];
+}
+
+/** Most aggregates use no bag, so the prefix is built late. */
+function bagOf(state: StateStore, key: string, number: number, ruleId: string): Bag {
+  let built: string | undefined;
+  const prefix = (): string => (built ??= `${PIECE}${JSON.stringify([key, number, ruleId])}\0`);
+  return {
+    get: (piece) => state.get(prefix() + piece),
+    put: (piece, value) => state.put(prefix() + piece, value),
+    delete: (piece) => state.delete(prefix() + piece),
+    range: (from, below, max) =>
+      state.range(prefix() + from, prefix() + below, max).map(([name, value]) => [name.slice(prefix().length), value]),
+  };
+}

@@ -1,0 +1,117 @@
+/**
+ * The aggregate `top`: what a value adds to it, and how a window computes it. reversible.ts has the form that takes values back.
+ *
+ * In a window, each value's total is a piece, and the window's entry lists the leaders. A total never falls, so only the value at hand can
+ * join them.
+ */
+
+import { isMissing } from '../../../core/events/envelope/parts.ts';
+import type { Pieces, SetId } from '../../operators/window/pieces.ts';
+import { type Aggregate, type Spilled, spilling } from '../../operators/window/spilling.ts';
+import type { UserFunction } from '../step.ts';
+import { summable } from './exact-sum.ts';
+import { nameable, textOfValue, valueOfText } from './ordered-text.ts';
+
+/** A value as ordered text, with its weight or its total. */
+export type Weighted = readonly [text: string, weight: number];
+
+interface Ranking extends Spilled {
+  /** Best first. */
+  readonly leaders: readonly Weighted[];
+}
+
+/** Returns the function that gives a value's `Weighted`, or undefined if the rule leaves it out. */
+export function weighing(name: string, of: UserFunction, weightOf: UserFunction | null): UserFunction {
+  return (value, context): Weighted | undefined => {
+    const ranked = of(value, context) ?? null;
+    if (ranked === null) return undefined;
+    const weight = weightOf === null ? 1 : checkedWeight(weightOf(value, context), `${name}.weight`);
+    return weight === null ? undefined : [nameable(textOfValue(ranked), `${name}.of`), weight];
+  };
+}
+
+function checkedWeight(given: unknown, what: string): number | null {
+  if (typeof given !== 'number') {
+    if (isMissing(given)) return null;
+    throw new TypeError(`${what} is ${JSON.stringify(given)}, not a number`);
+  }
+  if (given < 0) throw new RangeError(`${what} is ${given}, and may not be negative`);
+  return summable(given, what);
+}
+
+export function placesOf(leaders: readonly Weighted[]): readonly { value: unknown; total: number }[] {
+  return leaders.map(([text, total]) => ({ value: valueOfText(text), total }));
+}
+
+export function topOfWindow(max: number): Aggregate {
+  return spilling<Weighted, Ranking>({
+    isUnique: false,
+    begin: (sets) => ({ sets, count: 0, leaders: [] }),
+    add(state, [text, weight], pieces) {
+      const { sets, count } = state;
+      const [piece, leaders] = [pieceOf(text), leadersOf(state, max, pieces)];
+      const isNew = !isIn(sets, piece, pieces);
+      pieces.put(sets[0], piece, Number(pieces.get(sets[0], piece) ?? 0) + weight);
+      return { sets, count: count + Number(isNew), leaders: raised(leaders, totalOf(sets, piece, pieces), max) };
+    },
+    // It reads the smaller session, so a value is read again only when its session has doubled.
+    merge(larger, smaller, pieces) {
+      const all = [...larger.sets, ...smaller.sets];
+      let [{ count }, leaders] = [larger, leadersOf(larger, max, pieces)];
+      for (const piece of piecesIn(smaller.sets, pieces)) {
+        if (!isIn(larger.sets, piece, pieces)) count += 1;
+        leaders = raised(leaders, totalOf(all, piece, pieces), max);
+      }
+      return { sets: larger.sets, count, leaders };
+    },
+    combine: (a, b) => Number(a) + Number(b),
+    resultOfList(values) {
+      const totals = new Map<string, number>();
+      for (const [text, weight] of values) totals.set(text, (totals.get(text) ?? 0) + weight);
+      return placesOf([...totals].sort(byRank).slice(0, max));
+    },
+    result: (state, pieces) => placesOf(leadersOf(state, max, pieces)),
+  });
+}
+
+/** A deploy may have changed `max`. If it has raised that, all totals are read once. */
+function leadersOf({ sets, count, leaders }: Ranking, max: number, pieces: Pieces): readonly Weighted[] {
+  if (leaders.length >= Math.min(max, count)) return leaders.length > max ? leaders.slice(0, max) : leaders;
+  let found: readonly Weighted[] = [];
+  for (const piece of piecesIn(sets, pieces)) found = raised(found, totalOf(sets, piece, pieces), max);
+  return found;
+}
+
+/** The leaders, once a value has this total. */
+function raised(leaders: readonly Weighted[], one: Weighted, max: number): readonly Weighted[] {
+  const last = leaders[max - 1];
+  if (last !== undefined && byRank(last, one) < 0) return leaders;
+  const others = leaders.filter(([text]) => text !== one[0]);
+  const at = others.findLastIndex((other) => byRank(other, one) < 0) + 1;
+  return others.toSpliced(at, 0, one).slice(0, max);
+}
+
+function byRank([text, total]: Weighted, [otherText, otherTotal]: Weighted): number {
+  return otherTotal - total || Number(text > otherText) - Number(text < otherText);
+}
+
+/** As JSON, it has no separator. */
+function pieceOf(text: string): string {
+  return JSON.stringify(text);
+}
+
+function totalOf(sets: readonly SetId[], piece: string, pieces: Pieces): Weighted {
+  return [JSON.parse(piece), sets.reduce<number>((sum, set) => sum + Number(pieces.get(set, piece) ?? 0), 0)];
+}
+
+function isIn(sets: readonly SetId[], piece: string, pieces: Pieces): boolean {
+  return sets.some((set) => pieces.get(set, piece) !== undefined);
+}
+
+/** Each once. */
+function* piecesIn(sets: readonly SetId[], pieces: Pieces): Iterable<string> {
+  for (const [at, set] of sets.entries()) {
+    const earlier = sets.slice(0, at);
+    for (const piece of pieces.namesIn(set)) if (!isIn(earlier, piece, pieces)) yield piece;
+  }
+}

@@ -1,0 +1,198 @@
+/**
+ * The step `groupBy`: treats a stream as a table with a row for each key, and aggregates the rows of each group.
+ *
+ * State: `r <key>` holds a row's rank, and what it has added to its group (groups.ts). A deleted row leaves its rank for a day, as in
+ * `keep`, and `x <time> <key>` says when that ends by the system clock.
+ * An erase can emit nothing, and may change only one more entry for each that it deletes. So it moves what a row has added to
+ * `e <number><group>`, and the step takes that back at its next value or tick.
+ */
+
+import { fields, type StateStore, type StepContext, timeKey } from 'threadkeeper/plugin';
+import { DUE_MAX, firstKeyIn, TimeIndex } from '../../../core/events/operators/time-index.ts';
+import { DELETION_MS, wins } from '../../../core/events/state/kept-values.ts';
+import type { HeldItem } from '../../../core/hooks/operator.ts';
+import { StateDefinition } from '../../../core/hooks/state-definition.ts';
+import {
+  addMember,
+  Groups,
+  type Member,
+  nextNumber,
+  RisingTime,
+  RULE_EFFECTS,
+  removeMember,
+  withGroupEntries,
+} from '../aggregates/groups.ts';
+import { contextOf, type Item, isoOf, LAST_MS } from '../item.ts';
+import {
+  NAME_OPTION,
+  NOTHING,
+  type Output,
+  type Step,
+  type StepKind,
+  type StepScope,
+  type StepSetup,
+  type StepState,
+  type UserFunction,
+  userFunction,
+  validated,
+  withoutKey,
+} from '../step.ts';
+import { keyIn } from './stateless.ts';
+
+const TYPE = 'group';
+const ROW = 'r';
+const [ERASED, PAST_ERASED] = ['e', 'f'];
+const DELETIONS = new TimeIndex({ prefix: 'x' });
+const NUMBER_LENGTH = timeKey(0).length;
+const NEWEST = new RisingTime('newest');
+/** How many erased rows one value or tick takes back. Each is a result, which later steps may multiply. */
+const ERASED_MAX = 10;
+
+const OPTIONS = fields(NAME_OPTION);
+
+interface Row {
+  readonly rankMs: number;
+  /** Absent if it is in no group. */
+  readonly in?: { readonly group: string; readonly member: Member };
+  /** Only if it is deleted: when to forget it. */
+  readonly untilMs?: number;
+}
+
+export const groupBy = {
+  ownType: TYPE,
+  rekeys: true,
+  entries: withGroupEntries({
+    keyOfEntry(name) {
+      if (name.startsWith(ROW)) return name.slice(ROW.length);
+      return name.startsWith(ERASED) ? groupOfErased(name) : DELETIONS.restOf(name);
+    },
+    onErase(name, state) {
+      const place = name.startsWith(ROW) ? (state.get(name) as Row | undefined)?.in : undefined;
+      if (place !== undefined) state.put(ERASED + timeKey(nextNumber(state)) + place.group, place.member);
+    },
+  }),
+  plan(by: unknown, options: unknown, rules: unknown) {
+    const [groupOf, groups] = [userFunction(by, 'its argument'), new Groups(rules, ['key'])];
+    return {
+      ...validated(OPTIONS, options),
+      hasState: true,
+      gathers: true,
+      emitsTotals: true,
+      create: (setup): Step => new GroupedTable(groupOf, groups, setup),
+    };
+  },
+} satisfies StepKind;
+
+class GroupedTable implements Step {
+  readonly tidies = true;
+  readonly #groupOf: UserFunction;
+  readonly #groups: Groups;
+  readonly #context: StepContext;
+  readonly #discarded: string | null;
+  readonly #definition: StateDefinition<{ aggregates: object }>;
+
+  constructor(groupOf: UserFunction, groups: Groups, { context, discarded }: StepSetup) {
+    this.#groupOf = groupOf;
+    this.#groups = groups;
+    this.#context = context;
+    this.#discarded = discarded;
+    const options = { aggregates: groups.aggregates };
+    this.#definition = new StateDefinition({ options, effects: { aggregates: RULE_EFFECTS }, log: context.log });
+  }
+
+  apply(item: Item, { state, nowMs }: StepScope): readonly Output[] {
+    if (item.key === '') return withoutKey(item, this.#discarded);
+    this.#definition.record(state);
+    NEWEST.raise(state, item.timeMs);
+    // A backlog gets no ticks. Each value forgets more deletions than it can add.
+    forgetDeletions(state, nowMs, 2);
+    const touched = new Set([...takeBackErased(state), ...this.#replaceRow(item, state, nowMs)]);
+    return this.#emit(state, touched);
+  }
+
+  takeDue({ state, nowMs, tickAgain }: StepScope): readonly Output[] {
+    const mayHaveMore = forgetDeletions(state, nowMs, DUE_MAX);
+    const touched = new Set(takeBackErased(state));
+    if (mayHaveMore || hasErased(state)) tickAgain?.();
+    return this.#emit(state, touched);
+  }
+
+  onRestart(state: StateStore): void {
+    NEWEST.reset(state);
+  }
+
+  inspect(key: string, state: StateStore): readonly HeldItem[] {
+    const row = rowOf(state, key);
+    const kind = row?.untilMs === undefined ? 'row' : 'deleted row';
+    const own = row === undefined ? [] : [{ kind, start: isoOf(row.rankMs), value: { group: row.in?.group ?? null } }];
+    return [...own, ...this.#groups.inspect(state, key, 'group')];
+  }
+
+  /** @returns the groups that it has touched, the old one first */
+  #replaceRow(item: Item, state: StepState, nowMs: number): readonly string[] {
+    const { key, rankMs } = item;
+    const before = rowOf(state, key);
+    const isKnown = before !== undefined && (before.untilMs ?? Infinity) > nowMs;
+    if (!wins(rankMs, isKnown ? before.rankMs : null)) return [];
+    // The new row joins first, so a group that it stays in does not end in between.
+    const after: Row =
+      item.value === null ? { rankMs, untilMs: Math.floor(nowMs) + DELETION_MS } : this.#joined(item, state);
+    const hasLeft = before?.in !== undefined && removeMember(state, before.in.group, before.in.member);
+    setRow(state, key, before, after);
+    return [hasLeft ? before.in?.group : undefined, after.in?.group].filter((group) => group !== undefined);
+  }
+
+  #joined(item: Item, state: StepState): Row {
+    const { rankMs } = item;
+    const given = this.#groupOf(item.value, contextOf(item)) ?? null;
+    if (given === null) return { rankMs };
+    const group = keyIn(given, 'the group');
+    const member = addMember(state, group, this.#groups.shareOf(item, state), nextNumber(state));
+    return { rankMs, in: { group, member } };
+  }
+
+  #emit(state: StateStore, groups: ReadonlySet<string>): readonly Output[] {
+    if (groups.size === 0) return NOTHING;
+    // After a restart of the clock, an erase may come before the next value.
+    const [timeMs, version] = [Math.max(NEWEST.in(state), -LAST_MS), String(nextNumber(state))];
+    return Array.from(groups, (key) =>
+      this.#groups.resultOf(state, { type: TYPE, key, timeMs, version }, this.#context),
+    );
+  }
+}
+
+function rowOf(state: StateStore, key: string): Row | undefined {
+  return state.get(ROW + key) as Row | undefined;
+}
+
+function setRow(state: StateStore, key: string, before: Row | undefined, after: Row): void {
+  if (before?.untilMs !== undefined) state.delete(DELETIONS.nameOf(before.untilMs, key));
+  if (after.untilMs !== undefined) state.put(DELETIONS.nameOf(after.untilMs, key), 0);
+  state.put(ROW + key, after);
+}
+
+/** @returns whether more may be due */
+function forgetDeletions(state: StateStore, nowMs: number, max: number): boolean {
+  if (DELETIONS.firstMs(state) > nowMs) return false;
+  const { entries, hasMore } = DELETIONS.takeDue(state, Math.floor(nowMs), max);
+  // While an erase runs, the key may have a new row.
+  for (const { timeMs, rest: key } of entries) if (rowOf(state, key)?.untilMs === timeMs) state.delete(ROW + key);
+  return hasMore;
+}
+
+function hasErased(state: StateStore): boolean {
+  return firstKeyIn(state, ERASED, PAST_ERASED) !== undefined;
+}
+
+/** @returns the groups that it has touched */
+function takeBackErased(state: StateStore): readonly string[] {
+  if (!hasErased(state)) return [];
+  return state.range(ERASED, PAST_ERASED, ERASED_MAX).flatMap(([name, member]) => {
+    state.delete(name);
+    return removeMember(state, groupOfErased(name), member as Member) ? groupOfErased(name) : [];
+  });
+}
+
+function groupOfErased(name: string): string {
+  return name.slice(ERASED.length + NUMBER_LENGTH);
+}

@@ -1,0 +1,197 @@
+/**
+ * The step `window({ sliding })`: the aggregates of each key's values in `(time - sizeMs, time]`, after each change.
+ *
+ *     value ──apply──▶ waits ──its time──▶ inside ──its time + sizeMs──▶ gone
+ *
+ * State: `w <time> <number><key>` holds a value that waits, and `i <time> <key><number>` one that is inside. Both have only the value's
+ * share, so the user's functions run once, when the value arrives. The key's aggregates are a group (groups.ts).
+ */
+
+import { fields, number, object, partitionCheck, type StateStore, timeKey, timeOfKey } from 'threadkeeper/plugin';
+import { type TimedEntry, TimeIndex } from '../../../core/events/operators/time-index.ts';
+import type { HeldItem } from '../../../core/hooks/operator.ts';
+import { StateDefinition } from '../../../core/hooks/state-definition.ts';
+import {
+  addMember,
+  Groups,
+  type Member,
+  nextNumber,
+  type Occasion,
+  RisingTime,
+  RULE_EFFECTS,
+  removeMember,
+  type Share,
+  withGroupEntries,
+} from '../aggregates/groups.ts';
+import { type Item, isoOf } from '../item.ts';
+import {
+  late,
+  NAME_OPTION,
+  NOTHING,
+  type Output,
+  SPAN,
+  type Step,
+  type StepKind,
+  type StepOutlook,
+  type StepScope,
+  type StepSetup,
+  validated,
+} from '../step.ts';
+import { objectIn } from './rules.ts';
+import { INSPECTED_MAX } from './waiting.ts';
+
+const TYPE = 'window';
+const WAITING = new TimeIndex({ prefix: 'w' });
+const INSIDE = new TimeIndex({ prefix: 'i' });
+const NUMBER_LENGTH = timeKey(0).length;
+/** The time of the latest change. */
+const REACHED = new RisingTime('reached');
+/** After a deploy that raises `sizeMs`, the window lacks values until this time. */
+const WHOLE_FROM = new RisingTime('whole');
+
+const KIND = fields({ sliding: object({ sizeMs: number(SPAN) }) });
+const OPTIONS = fields(NAME_OPTION);
+const EFFECTS = {
+  sizeMs:
+    'Values that are inside leave by the new size. If it is larger, results have the attribute partial until the window is full',
+  aggregates: RULE_EFFECTS,
+};
+
+/** Why the options of other windows don't apply. */
+const NEEDLESS = {
+  early: 'it emits after each value anyway',
+  lateMs: 'a late value counts if it is still inside',
+  time: 'a result has the time of its change',
+};
+
+interface Waiting {
+  /** A late value waits under the step's time, and leaves by its own. */
+  readonly timeMs: number;
+  readonly share: Share;
+}
+
+export const sliding = {
+  ownType: TYPE,
+  waitsForTime: true,
+  entries: withGroupEntries({
+    keyOfEntry(name) {
+      const inside = INSIDE.restOf(name);
+      return inside === null ? (WAITING.restOf(name)?.slice(NUMBER_LENGTH) ?? null) : keyOfInside(inside);
+    },
+  }),
+  plan(kind: unknown, options: unknown, rules: unknown) {
+    for (const [option, why] of Object.entries(NEEDLESS))
+      if (objectIn(options ?? {}, 'the options')[option] !== undefined) throw new TypeError(`remove ${option}: ${why}`);
+    const { sizeMs } = validated(KIND, kind).sliding;
+    const groups = new Groups(rules, ['key', 'start', 'end']);
+    return {
+      ...validated(OPTIONS, options),
+      hasState: true,
+      emitsTotals: true,
+      create: (setup): Step => new SlidingWindow(sizeMs, groups, setup),
+    };
+  },
+} satisfies StepKind;
+
+export function isSliding(kind: unknown): boolean {
+  return typeof kind === 'object' && kind !== null && 'sliding' in kind;
+}
+
+class SlidingWindow implements Step {
+  readonly #sizeMs: number;
+  readonly #groups: Groups;
+  readonly #setup: StepSetup;
+  readonly #definition: StateDefinition<{ sizeMs: number; aggregates: object }>;
+  readonly #checkPartition: (key: string, partition: number) => void;
+
+  constructor(sizeMs: number, groups: Groups, setup: StepSetup) {
+    const { log } = setup.context;
+    this.#sizeMs = sizeMs;
+    this.#groups = groups;
+    this.#setup = setup;
+    const options = { sizeMs, aggregates: groups.aggregates };
+    this.#definition = new StateDefinition({ options, effects: EFFECTS, log });
+    this.#checkPartition = partitionCheck(log, 'key', 'each partition has its own window for it');
+  }
+
+  apply(item: Item, { state, partition, watermarkMs }: StepScope): readonly Output[] {
+    const { key, timeMs } = item;
+    // An earlier step that holds a late value takes the scope's time back.
+    const nowMs = Math.max(watermarkMs, REACHED.in(state));
+    if (timeMs + this.#sizeMs <= nowMs) return late(item, nowMs, this.#setup.discarded);
+    this.#checkPartition(key, partition);
+    this.#recordOptions(state);
+    const waiting: Waiting = { timeMs, share: this.#groups.shareOf(item, state) };
+    state.put(WAITING.nameOf(Math.max(timeMs, nowMs), timeKey(nextNumber(state)) + key), waiting);
+    return NOTHING;
+  }
+
+  outlook(state: StateStore): StepOutlook {
+    const dueMs = Math.min(WAITING.firstMs(state), this.#leavingMs(state));
+    return { dueMs, pending: { timeMs: dueMs, fromMs: dueMs - this.#sizeMs }, spanMs: this.#sizeMs };
+  }
+
+  /** One value enters or leaves. At equal times, values leave first. */
+  takeDue({ state, watermarkMs }: StepScope): readonly Output[] {
+    this.#recordOptions(state);
+    const leaves = this.#leavingMs(state) <= watermarkMs;
+    const due = (leaves ? INSIDE : WAITING).takeFirst(state, watermarkMs);
+    if (due === undefined) return NOTHING;
+    return leaves ? this.#leave(state, due) : this.#enter(state, due);
+  }
+
+  onRestart(state: StateStore): void {
+    REACHED.reset(state);
+  }
+
+  countDue(state: StateStore, watermarkMs: number, max: number): number {
+    return WAITING.countDue(state, watermarkMs, max) + INSIDE.countDue(state, watermarkMs - this.#sizeMs, max);
+  }
+
+  inspect(key: string, state: StateStore, max: number): readonly HeldItem[] {
+    const own = WAITING.peek(state, INSPECTED_MAX).filter(({ rest }) => rest.slice(NUMBER_LENGTH) === key);
+    const waiting = own
+      .slice(0, max)
+      .map(({ timeMs }) => ({ kind: 'waiting value', start: isoOf(timeMs), value: null }));
+    return [...this.#groups.inspect(state, key, 'window'), ...waiting];
+  }
+
+  #leavingMs(state: StateStore): number {
+    return INSIDE.firstMs(state) + this.#sizeMs;
+  }
+
+  #enter(state: StateStore, { timeMs: dueMs, rest, value }: TimedEntry): readonly Output[] {
+    const [numberText, key] = [rest.slice(0, NUMBER_LENGTH), rest.slice(NUMBER_LENGTH)];
+    const { timeMs, share } = value as Waiting;
+    const number = timeOfKey(numberText);
+    state.put(INSIDE.nameOf(timeMs, JSON.stringify(key) + numberText), addMember(state, key, share, number));
+    return this.#emit(state, { key, timeMs: REACHED.raise(state, dueMs), version: `in${number}` });
+  }
+
+  /** A key's values of one time are neighbours, and only the last one emits. */
+  #leave(state: StateStore, { timeMs, rest, value }: TimedEntry): readonly Output[] {
+    const key = keyOfInside(rest);
+    const nowMs = REACHED.raise(state, timeMs + this.#sizeMs);
+    if (!removeMember(state, key, value as Member)) return NOTHING;
+    const [next] = INSIDE.firstMs(state) === timeMs ? INSIDE.peek(state, 1) : [];
+    if (next !== undefined && keyOfInside(next.rest) === key) return NOTHING;
+    return this.#emit(state, { key, timeMs: nowMs, version: `out${timeOfKey(rest.slice(-NUMBER_LENGTH))}` });
+  }
+
+  #emit(state: StateStore, { key, timeMs, version }: Pick<Occasion, 'key' | 'timeMs' | 'version'>): readonly Output[] {
+    const bounds = { start: isoOf(timeMs - this.#sizeMs), end: isoOf(timeMs) };
+    const lacksValues = timeMs < WHOLE_FROM.in(state);
+    return [
+      this.#groups.resultOf(state, { type: TYPE, key, timeMs, version, bounds, lacksValues }, this.#setup.context),
+    ];
+  }
+
+  #recordOptions(state: StateStore): void {
+    const growthMs = this.#sizeMs - (this.#definition.record(state)?.sizeMs ?? this.#sizeMs);
+    if (growthMs > 0) WHOLE_FROM.raise(state, REACHED.in(state) + growthMs);
+  }
+}
+
+function keyOfInside(rest: string): string {
+  return JSON.parse(rest.slice(0, -NUMBER_LENGTH));
+}
