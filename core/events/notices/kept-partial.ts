@@ -12,7 +12,7 @@ export const PARTIAL_LABELS_MAX = 1000;
 const NAMES_CHARS_MAX = 200;
 
 export interface PartialResult {
-  /** In RFC 3339 format. */
+  /** In RFC 3339 format. A result of `groupBy` has its time as both. */
   readonly start: string;
   readonly end: string;
   /** Empty if they are not known. */
@@ -34,6 +34,7 @@ export function partialRemarks(counts: ReadonlyMap<string, number>): readonly Re
     .sort()
     .at(-1)}`;
   const names = [...new Set(labels.flatMap((parts) => parts.slice(2)))].join(', ') || 'an aggregate';
-  const detail = `it keeps a partial result for ${many}: in the windows from ${span}, ${names} may lack values from before a deploy`;
+  const what = labels.every(([start, end]) => start === end) ? 'totals' : 'windows';
+  const detail = `it keeps a partial result for ${many}: in the ${what} from ${span}, ${names} may lack values from before a deploy`;
   return [{ code: 'kept-partial', detail }];
 }

@@ -17,6 +17,8 @@ import {
   valueFor,
 } from '../../operators/window/aggregates.ts';
 import { type Item, isoOf, ownItem } from '../item.ts';
+import { notePartialTotal } from '../notices/kept-windows.ts';
+import type { OddAggregates } from '../notices/odd-aggregates.ts';
 import { type Result, type StepEntries, type StepState, validated } from '../step.ts';
 import { aggregating, objectIn, type Parts, withOwnRules } from '../steps/rules.ts';
 import { adoptHighest } from '../steps/waiting.ts';
@@ -69,14 +71,14 @@ export interface Occasion extends Pick<Item, 'key' | 'timeMs'> {
   /** Tells a key's results of one time apart. */
   readonly version: string;
   /** Fields that go before the aggregates. */
-  readonly bounds?: object;
+  readonly bounds?: { readonly start: string; readonly end: string };
   readonly lacksValues?: boolean;
 }
 
 interface Totals {
   readonly fields: Readonly<Record<string, unknown>>;
-  /** Some members are from before one of the rules. */
-  readonly isPartial: boolean;
+  /** The fields whose rules are newer than some members. */
+  readonly incomplete: readonly string[];
 }
 
 /** The object holds only the rules. Each partition's groups are in its table. */
@@ -100,8 +102,9 @@ export class Groups {
   }
 
   /** It calls the user's functions. */
-  shareOf(item: Item, state: StepState): Share {
+  shareOf(item: Item, state: StepState, oddities: OddAggregates): Share {
     const timed = this.#parts.of(item, state);
+    oddities.see(timed);
     const share: Record<string, unknown> = {};
     for (const { id, name, options, aggregate } of this.#rules) {
       const value = valueFor(options, timed);
@@ -112,19 +115,25 @@ export class Groups {
 
   resultOf(state: StateStore, occasion: Occasion, context: StepContext): Result {
     const { type, key, timeMs, version, bounds, lacksValues = false } = occasion;
-    const { fields, isPartial } = this.#totalsOf(state, key);
-    const id = `${key}@${isoOf(timeMs)}~${version}${context.round === undefined ? '' : `~p${context.round}`}`;
+    const { fields, incomplete } = this.#totalsOf(state, key);
+    const time = isoOf(timeMs);
+    const id = `${key}@${time}~${version}${context.round === undefined ? '' : `~p${context.round}`}`;
     const item = ownItem(context, type, { value: { key, ...bounds, ...fields }, key, timeMs, id });
-    return {
-      type: 'result',
-      item: isPartial || lacksValues ? { ...item, cause: { ...item.cause, partial: true } } : item,
-    };
+    if (incomplete.length === 0 && !lacksValues) return { type: 'result', item };
+    const partial = { ...item, cause: { ...item.cause, partial: true } };
+    notePartialTotal(partial, {
+      start: time,
+      end: time,
+      ...bounds,
+      aggregates: lacksValues ? Object.keys(fields) : incomplete,
+    });
+    return { type: 'result', item: partial };
   }
 
   inspect(state: StateStore, key: string, kind: string): readonly HeldItem[] {
     if (groupOf(state, key) === undefined) return [];
-    const { fields: value, isPartial } = this.#totalsOf(state, key);
-    return [{ kind: isPartial ? `${kind}, partial` : kind, value }];
+    const { fields: value, incomplete } = this.#totalsOf(state, key);
+    return [{ kind: incomplete.length > 0 ? `${kind}, partial` : kind, value }];
   }
 
   #totalsOf(state: StateStore, key: string): Totals {
@@ -133,8 +142,8 @@ export class Groups {
       name,
       aggregate.result(totals[id]?.[1] ?? null, bagOf(state, key, number, id), options),
     ]);
-    const isPartial = this.#rules.some(({ id }) => (totals[id]?.[0] ?? 0) < size);
-    return { fields: Object.fromEntries(results), isPartial };
+    const incomplete = this.#rules.filter(({ id }) => (totals[id]?.[0] ?? 0) < size).map(({ name }) => name);
+    return { fields: Object.fromEntries(results), incomplete };
   }
 }
 

@@ -1,6 +1,6 @@
 /** What `keep` has to say about the results of windows: that one is partial, and that an early one covers only the start of its window. */
 
-import { partialLabelOf } from '../../../core/events/notices/kept-partial.ts';
+import { type PartialResult, partialLabelOf } from '../../../core/events/notices/kept-partial.ts';
 import { spanText } from '../../../core/kit/findings/finding.ts';
 import type { Item } from '../item.ts';
 import type { EarlierStep, StepSetup } from '../step.ts';
@@ -18,8 +18,17 @@ export function notePartial({ cause }: Item, aggregates: readonly string[]): voi
   changedAggregates.set(cause, aggregates);
 }
 
+/** The same for the results of a sliding window and of `groupBy`, whose ids have no bounds. */
+const partialTotals = new WeakMap<Item['cause'], PartialResult>();
+
+export function notePartialTotal({ cause }: Item, result: PartialResult): void {
+  partialTotals.set(cause, result);
+}
+
 /** Undefined unless the item comes from a partial result. */
 export function partialLabelIn({ cause, id }: Item): string | undefined {
+  const total = cause.partial === true ? partialTotals.get(cause) : undefined;
+  if (total !== undefined) return partialLabelOf(total);
   const [, start, end] = (cause.partial === true && WINDOW_IN_ID.exec(id)) || [];
   if (start === undefined || end === undefined) return undefined;
   return partialLabelOf({ start, end, aggregates: changedAggregates.get(cause) ?? [] });

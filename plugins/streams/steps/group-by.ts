@@ -23,6 +23,7 @@ import {
   withGroupEntries,
 } from '../aggregates/groups.ts';
 import { contextOf, type Item, isoOf, LAST_MS } from '../item.ts';
+import { OddAggregates } from '../notices/odd-aggregates.ts';
 import {
   NAME_OPTION,
   NOTHING,
@@ -38,6 +39,7 @@ import {
   withoutKey,
 } from '../step.ts';
 import { keyIn } from './stateless.ts';
+import { type BytesGuard, bytesGuard } from './undecoded.ts';
 
 const TYPE = 'group';
 const ROW = 'r';
@@ -89,19 +91,26 @@ class GroupedTable implements Step {
   readonly #groups: Groups;
   readonly #context: StepContext;
   readonly #discarded: string | null;
+  readonly #refusalOf: BytesGuard;
+  readonly #oddities: OddAggregates;
   readonly #definition: StateDefinition<{ aggregates: object }>;
 
-  constructor(groupOf: UserFunction, groups: Groups, { context, discarded }: StepSetup) {
+  constructor(groupOf: UserFunction, groups: Groups, setup: StepSetup) {
+    const { context, discarded } = setup;
     this.#groupOf = groupOf;
     this.#groups = groups;
     this.#context = context;
     this.#discarded = discarded;
+    this.#refusalOf = bytesGuard(setup);
+    this.#oddities = new OddAggregates(groups.aggregates, context);
     const options = { aggregates: groups.aggregates };
     this.#definition = new StateDefinition({ options, effects: { aggregates: RULE_EFFECTS }, log: context.log });
   }
 
   apply(item: Item, { state, nowMs }: StepScope): readonly Output[] {
     if (item.key === '') return withoutKey(item, this.#discarded);
+    const refusal = this.#refusalOf(item);
+    if (refusal !== null) return refusal;
     this.#definition.record(state);
     NEWEST.raise(state, item.timeMs);
     // A backlog gets no ticks. Each value forgets more deletions than it can add.
@@ -147,7 +156,7 @@ class GroupedTable implements Step {
     const given = this.#groupOf(item.value, contextOf(item)) ?? null;
     if (given === null) return { rankMs };
     const group = keyIn(given, 'the group');
-    const member = addMember(state, group, this.#groups.shareOf(item, state), nextNumber(state));
+    const member = addMember(state, group, this.#groups.shareOf(item, state, this.#oddities), nextNumber(state));
     return { rankMs, in: { group, member } };
   }
 

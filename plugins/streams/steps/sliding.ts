@@ -24,6 +24,7 @@ import {
   withGroupEntries,
 } from '../aggregates/groups.ts';
 import { type Item, isoOf } from '../item.ts';
+import { OddAggregates } from '../notices/odd-aggregates.ts';
 import {
   late,
   NAME_OPTION,
@@ -101,6 +102,7 @@ class SlidingWindow implements Step {
   readonly #sizeMs: number;
   readonly #groups: Groups;
   readonly #setup: StepSetup;
+  readonly #oddities: OddAggregates;
   readonly #definition: StateDefinition<{ sizeMs: number; aggregates: object }>;
   readonly #checkPartition: (key: string, partition: number) => void;
 
@@ -109,6 +111,7 @@ class SlidingWindow implements Step {
     this.#sizeMs = sizeMs;
     this.#groups = groups;
     this.#setup = setup;
+    this.#oddities = new OddAggregates(groups.aggregates, setup.context);
     const options = { sizeMs, aggregates: groups.aggregates };
     this.#definition = new StateDefinition({ options, effects: EFFECTS, log });
     this.#checkPartition = partitionCheck(log, 'key', 'each partition has its own window for it');
@@ -121,7 +124,7 @@ class SlidingWindow implements Step {
     if (timeMs + this.#sizeMs <= nowMs) return late(item, nowMs, this.#setup.discarded);
     this.#checkPartition(key, partition);
     this.#recordOptions(state);
-    const waiting: Waiting = { timeMs, share: this.#groups.shareOf(item, state) };
+    const waiting: Waiting = { timeMs, share: this.#groups.shareOf(item, state, this.#oddities) };
     state.put(WAITING.nameOf(Math.max(timeMs, nowMs), timeKey(nextNumber(state)) + key), waiting);
     return NOTHING;
   }

@@ -218,6 +218,41 @@ t('an empty group has zeros, empty lists and nulls, and a day later nothing is l
   assert.is(stepOf('groupBy')?.state?.entries, 3);
 });
 
+t(
+  'in groupBy, a tombstone that the schema rejects deletes its row, and bytes that nothing decodes delete none',
+  async () => {
+    const strict = topicOf<Order>('orders', (value) => value != null);
+    await run(
+      definePipeline('p', (from) =>
+        [from(strict), from(topicOf<Order>('raw'))].map((rows) =>
+          rows
+            .groupBy(({ shop }) => shop)
+            .aggregate(CENTS)
+            .map(({ cents }) => cents)
+            .to('out'),
+        ),
+      ),
+    );
+    await topology.publish('raw', [order(1, 'x', 'b', 7), { ...at(1, 'x', undefined), data_base64: 'AAEC' }]);
+    await topology.publish('orders', [order(2, 'x', 'a', 5), at(3, 'x', undefined)]);
+    assert.match(failures().join('\n'), /^[^\n]*bytes that nothing decodes[^\n]*$/);
+    assert.equal(written(), ['1 b 7', '2 a 5', '3 a 0']);
+  },
+);
+
+t('a count of false raises its notice in a sliding window and in groupBy too', async () => {
+  const rules = { large: { by: 'count', of: (value: number) => value > 1 } } as const;
+  await runOnValues((stream) => stream.window(SLIDING).aggregate(rules).merge(stream.groupBy(same).aggregate(rules)));
+  await topology.publish(values, at(0, 'a', 1));
+  assert.equal(
+    topology
+      .status()
+      .notices?.map(({ code, detail }) => `${code} ${detail.split(':')[0]}`)
+      .sort(),
+    ['count-of-false step groupBy', 'count-of-false step sliding'],
+  );
+});
+
 t('groupBy adds up the latest totals of a sliding window', async () => {
   await runOnValues((stream) =>
     stream
@@ -440,6 +475,8 @@ t(
       lines.join('\n'),
       /step shops: its options have changed \(aggregates.* only the values that come from now on/,
     );
+    const { notices = [] } = await after.status();
+    assert.match(notices.map(({ detail }) => detail).join(), /a partial result for 4 keys/);
     await after.reprocess('tables', { from: 'start' });
     assert.equal(await keptOf(after, 'ada'), ['21 7,1', '21 7,1', '2 0,7', '21 7,1']);
 
