@@ -112,14 +112,24 @@ export function carry<Event extends object>(event: Event, record: CarriedRecord 
 /** @param bytes  hold the record from its key on, between `from` and `to` */
 export function packContent(
   { bytes, from, to }: { readonly bytes: Buffer; readonly from: number; readonly to: number },
-  { topic, partition, offset, timeMs }: RecordLocation,
+  place: RecordLocation,
   decoded: string | null = null,
 ): CarriedRecord {
-  const head = `${topic} ${partition} ${offset} ${timeMs ?? ''}\n${decoded ?? ''}\n`;
+  const head = `${placeText(place)}\n${decoded ?? ''}\n`;
   if (to - from < LARGE_RECORD_BYTES) return new CarriedRecord(head + bytes.toString('latin1', from, to));
   const content = new SharedArrayBuffer(to - from);
   bytes.copy(new Uint8Array(content), 0, from, to);
   return new CarriedRecord({ head, content });
+}
+
+function placeText({ topic, partition, offset, timeMs }: RecordLocation): string {
+  return `${topic} ${partition} ${offset} ${timeMs ?? ''}`;
+}
+
+/** The same record from another place. It copies no bytes. */
+export function withPlace({ stored, head }: CarriedRecord, place: RecordLocation): CarriedRecord {
+  const moved = placeText(place) + head.slice(head.indexOf('\n'));
+  return new CarriedRecord(typeof stored === 'string' ? moved : { head: moved, content: stored.content });
 }
 
 export function pack(record: RawRecord, place: RecordLocation, decoded: string | null = null): CarriedRecord {

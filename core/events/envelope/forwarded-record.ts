@@ -3,7 +3,16 @@
  * get the event that the steps have made, because its attributes are added as headers (`passed-record.ts`).
  */
 
-import { type CarriedRecord, carriedBy, carry, pack, placeOf, type RawRecord, unpack } from './carried-record.ts';
+import {
+  type CarriedRecord,
+  carriedBy,
+  carry,
+  pack,
+  placeOf,
+  type RawRecord,
+  unpack,
+  withPlace,
+} from './carried-record.ts';
 import type { CloudEvent } from './envelope.ts';
 import { NULL_DATA, TYPES } from './kafka-binding.ts';
 import { isSameJson } from './passed-record.ts';
@@ -19,7 +28,7 @@ export function withRecordOf(cause: CloudEvent, event: CloudEvent): CloudEvent {
   // Its bytes mean something only in a topic with the same schema.
   if (record.decoded !== null || isOwnForm(record, event)) return event;
   const isNull = record.value === null && event.data === null;
-  return carry(event, pack(isNull ? readingAsNull(record) : record, FORWARDED));
+  return carry(event, isNull ? pack(readingAsNull(record), FORWARDED) : withPlace(carried, FORWARDED));
 }
 
 /** Whether `withRecordOf` has given the event its record. */

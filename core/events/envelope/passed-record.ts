@@ -24,9 +24,11 @@ import type { CloudEvent } from './envelope.ts';
 import {
   ATTRIBUTE_PREFIX,
   CONTENT_TYPE,
+  dataOf,
   dataTypeOf,
   headerTextsOf,
   type KafkaRecord,
+  keyText,
   kindOf,
   LEADING_ATTRIBUTES,
   readKafkaRecord,
@@ -143,6 +145,7 @@ function isSame(content: string | Buffer | null, bytes: Buffer | null): boolean 
 function passedRecord(event: CloudEvent, carried: CarriedRecord): OutgoingRecord {
   const record = unpack(carried);
   const { key, value, headers } = record;
+  if (onlyGainsAttributes(event, record)) return withAttributes(record, event);
   const changed = changesOf(event, record);
   if (changed.size === 0) return { key, value, headers, timeMs: record.place.timeMs };
   const whole = structuredTextOf(byName(record));
@@ -152,6 +155,27 @@ function passedRecord(event: CloudEvent, carried: CarriedRecord): OutgoingRecord
   const names = [...changed].flatMap((name) => (isEvent ? [ATTRIBUTE_PREFIX + name, name] : [name]));
   const stale = [...changed].map((name) => ATTRIBUTE_PREFIX + name);
   return { key, value, headers: replaced(headers, event, { names, stale }), timeMs: record.place.timeMs };
+}
+
+/** For a plain record from another source, with its key and its data. A definition forwards many, and `changedBinary` is slower. */
+function onlyGainsAttributes(event: CloudEvent, { key, value, headers, place }: UnpackedRecord): boolean {
+  if (place.topic === '' || event.source === `kafka:${place.topic}` || event.datacontenttype !== undefined)
+    return false;
+  if (value === null || headers.some(([name]) => isOfEvents(name))) return false;
+  const read: { data?: unknown; data_base64?: string } = dataOf(value, 'json', undefined);
+  const hasSameData = event.data_base64 === read.data_base64 && isSameJson(event.data, read.data);
+  return hasSameData && keyText(key) === (event.partitionkey ?? '');
+}
+
+function isOfEvents(header: string): boolean {
+  return header.startsWith(ATTRIBUTE_PREFIX) || [CONTENT_TYPE, TYPES, ...TRACE_HEADERS].includes(header);
+}
+
+function withAttributes({ key, value, headers }: RawRecord, event: CloudEvent): OutgoingRecord {
+  const all = [...headers];
+  for (const [name, text] of headerTextsOf(event, null))
+    if (name !== `${ATTRIBUTE_PREFIX}partitionkey`) all.push([name, Buffer.from(text)]);
+  return { key, value, headers: all, timeMs: null };
 }
 
 /** The names of the attributes in which the event differs from its record. */
