@@ -92,7 +92,7 @@ export const NOTICE_KINDS = {
   },
   'early-hopping': {
     label: 'Early hopping window',
-    advice: `To keep the last complete window, remove early. ${REPAIR}`,
+    advice: `For the last sizeMs at any moment, use window({ sliding: { sizeMs } }). For the last complete window, remove early. ${REPAIR}`,
     isLogged: 'once',
   },
   'kept-partial': {

@@ -98,6 +98,17 @@ t('keep behind an early hopping window is a notice, unless it gets only full win
   assert.equal(await countOf(true, () => true), [1, 'early-hopping']);
   assert.equal(await countOf(false, () => true), [3, '']);
   assert.equal(await countOf(true, ({ final }) => final), [3, '']);
+
+  const recent = (from: From) => from(numbers).window({ sliding: { sizeMs: 3000 } });
+  await run(
+    definePipeline('counts', (from) =>
+      recent(from)
+        .aggregate({ n: { by: 'count' } })
+        .keep(),
+    ),
+  );
+  await topology.publish(numbers, [at(0, 'a', 1), at(1, 'a', 1), at(2, 'a', 1), at(3, 'a', 1)]);
+  assert.equal([((await topology.stateOf('counts', 'a')) as { n: number }).n, notices()], [3, '']);
 });
 
 t('a definition that reads its own output is a notice, and a second definition counts all of it', async () => {

@@ -222,7 +222,11 @@ t(
         count: { by: 'distinct', of: ({ visitor }) => visitor },
         names: { by: 'collect', of: ({ visitor }) => visitor },
       });
-    const bySite = definePipeline('by-site', (from) => visitors(from(hits).keyBy(({ site }) => site)).keep());
+    const bySite = definePipeline('by-site', (from) =>
+      visitors(from(hits).keyBy(({ site }) => site))
+        .to('daily')
+        .keep(),
+    );
     const byVisitor = definePipeline('by-visitor', (from) => visitors(from(hits)).keep());
     const elsewhere = definePipeline('elsewhere', (from) =>
       visitors(from(topicOf<Hit>('others')).keyBy(() => 'x')).keep(),
@@ -247,6 +251,7 @@ t(
     );
     assert.equal(advised.toSorted(), ['by-site', 'listed']);
     assert.ok(filesWith(VISITOR).length > 0);
+    await app.erase('shop', { pipelines: [], topics: ['daily', 'lists'] });
     for (const name of advised) await app.reprocess(name ?? '', { from: 'start' });
     assert.equal(await erase(), []);
     assert.equal(filesWith(VISITOR), []);
