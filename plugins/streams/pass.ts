@@ -19,7 +19,7 @@ import { copyOf } from '../../core/events/operators/state-values.ts';
 import type { StepCounts } from '../../core/events/operators/step-counts.ts';
 import { DUE_MAX } from '../../core/events/operators/time-index.ts';
 import type { Discard } from '../../core/hooks/operator.ts';
-import { InvariantViolation } from '../../core/kit/assert.ts';
+import { InvariantViolation, invariant } from '../../core/kit/assert.ts';
 import type { Node } from './graph.ts';
 import type { Item } from './item.ts';
 import { letterOf } from './letters.ts';
@@ -140,6 +140,7 @@ export class Pass {
   /** Gives an item to a step, and what that returns to the later ones. */
   push(at: number, item: Item, side = 0): void {
     const running = this.#parts.steps[at] as RunningStep;
+    invariant(item.lent === undefined || running.node.kind === 'keep', 'E549: only keep gets a draft');
     this.#parts.counts.onIn(at);
     const scope = this.#scopeOf(running);
     this.#route(
@@ -191,6 +192,7 @@ export class Pass {
   /** @returns how many outputs the step had */
   #takeDue(running: RunningStep, scope: StepScope): number {
     this.#isInResult = true;
+    invariant(!(scope.watermarkMs > this.#watermarkMs), "E544: a step's time is never after the definition's");
     const due = inStep(running.node.name, () => running.step.takeDue?.(scope) ?? []);
     this.#route(running, due);
     return due.length;

@@ -77,6 +77,32 @@ t('it pauses, keeps its state through a rename, and is computed again by a repro
   assert.is(await stateAfter(app, 'sums', 'a'), 30);
 });
 
+t('a Date lasts through a restart while its value waits', async () => {
+  const dated = definePipeline('totals', (from) => {
+    const days = from(numbers, { outOfOrderMs: 5000 }).map((day) => ({ day: new Date(day * 86_400_000) }));
+    const on = (date: number) => days.filter(({ day }) => day.getUTCDate() === date);
+    const [first, second] = [on(2), on(3)];
+    const pairs: readonly Stream<Record<'left' | 'right', { day: Date } | null>>[] = [
+      first.join(second, { withinMs: 5000 }),
+      second.lookup(first),
+      first.combineLatest(second),
+    ];
+    return days
+      .process({ handle: ({ day }) => ({ emit: [day.getUTCDate()] }) })
+      .merge(
+        ...pairs.map((one) =>
+          one.map(({ left, right }) => (left?.day.getUTCDate() ?? 0) * (right?.day.getUTCDate() ?? 0)),
+        ),
+      )
+      .scan(add, 0)
+      .keep();
+  });
+  await stateAfter(await deploy(dated), 'totals', 'a', 1);
+  await stateAfter(await deploy(dated), 'totals', 'a', 2);
+  // 2 and 3 January, and their product from each of the three pairs.
+  assert.is(await stateAfter(await deploy(dated), 'totals', 'a', 20), 2 + 3 + 3 * 6);
+});
+
 t('a deploy that makes state unclear holds the pipeline, until the steps have names or a reprocess', async () => {
   let app = await deploy(define((values) => values.scan(add, 0)));
   assert.is(await stateAfter(app, 'totals', 'a', 1, 2), 3);
