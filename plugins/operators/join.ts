@@ -96,7 +96,8 @@ export default defineOperator({
   create(options, { log, followNotices }) {
     const { left, right, by, discarded, type } = options;
     const definition = new StateDefinition({ options, effects: changeEffects, log });
-    const joining = new Joining<HeldEvent>({ ...options, holds: options.hold ? 'watermark' : 'nothing' }, log);
+    const holds = options.hold ? 'watermark' : 'nothing';
+    const joining = new Joining<HeldEvent>({ ...options, holds, repeatsPlaces: true }, log);
     const checkPartition = partitionCheck(log, by, 'they are not joined');
     const sideOf = (event: CloudEvent): Side | null => (left(event) ? 'left' : right(event) ? 'right' : null);
     const sides = followNotices && new JoinSides(options, followNotices);

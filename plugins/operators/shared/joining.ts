@@ -33,6 +33,8 @@ interface JoinRules {
   readonly idleMs: number | null;
   readonly aheadMs: number;
   readonly holds: Holds;
+  /** An entry of the index repeats its place as its value, which nothing reads. Only the operator's stored format has that. */
+  readonly repeatsPlaces: boolean;
 }
 
 interface Arrival<Held> {
@@ -160,16 +162,15 @@ class JoinBuffer<Held> {
   /** Without a hold, the events that wait are no further from a new one. With one, far more may wait. */
   readonly #nearMs: number;
   readonly #perKeyMax: number;
+  readonly #repeatsPlaces: boolean;
   readonly #clock: EventClock;
 
-  constructor(
-    { withinMs, outOfOrderMs, perKeyMax }: Record<'withinMs' | 'outOfOrderMs' | 'perKeyMax', number>,
-    clock: EventClock,
-  ) {
+  constructor({ withinMs, outOfOrderMs, perKeyMax, repeatsPlaces }: JoinRules, clock: EventClock) {
     this.#clock = clock;
     this.#nearMs = withinMs + outOfOrderMs;
     this.#withinMs = withinMs;
     this.#perKeyMax = perKeyMax;
+    this.#repeatsPlaces = repeatsPlaces;
   }
 
   /**
@@ -204,7 +205,7 @@ class JoinBuffer<Held> {
     if (timeMs < oldestMs) return partners.length === 0 ? null : partners;
     const place = own + SEPARATOR + timeKey(timeMs) + SEPARATOR + source + SEPARATOR + id;
     state.put(place, { side, ...held, isMatched: partners.length > 0 });
-    state.put(EXPIRIES.nameOf(timeMs, place), place);
+    state.put(EXPIRIES.nameOf(timeMs, place), this.#repeatsPlaces ? place : 0);
     return partners;
   }
 

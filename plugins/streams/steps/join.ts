@@ -60,7 +60,7 @@ export const join = {
 function joinStep(rules: ValuesOf<typeof RULES>, { context, discarded }: StepSetup): Step {
   const { log, followNotices } = context;
   const definition = new StateDefinition({ options: rules, effects: JOIN_EFFECTS, log });
-  const joining = new Joining<Held>({ ...rules, ...PINNED_TIME, perKeyMax: PER_KEY_MAX }, log);
+  const joining = new Joining<Held>({ ...rules, ...PINNED_TIME, perKeyMax: PER_KEY_MAX, repeatsPlaces: false }, log);
   const checkPartition = partitionCheck(log, 'key', 'they are not joined');
   const sides = followNotices && new JoinSides({ ...rules, left: {}, right: {} }, followNotices);
   const paired = (side: Side, own: Half, other: Half | null): Item =>
