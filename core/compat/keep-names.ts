@@ -9,8 +9,9 @@ interface Named {
   readonly formerNames?: readonly string[];
 }
 
+/** Only a `keep` without a name was such a pipeline. */
 export function hasKeep(pipeline: unknown): boolean {
-  return definedSteps(pipeline)?.some((line) => /^keep\b/.test(line)) === true;
+  return definedSteps(pipeline)?.some((line) => /^keep(-\d+)?( \(|$)/.test(line)) === true;
 }
 
 /** The definition whose `keep` had this name. */

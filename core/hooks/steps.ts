@@ -808,7 +808,7 @@ export interface StepRecipe<Step> extends KeyDeclarations {
   /** @internal For operators: it never changes a stored or emitted value in place, so nothing has to be copied for it. */
   readonly keepsValues?: boolean;
   /** @internal For operators: the tables of its outputs with `kept`. The unnamed one is ''. */
-  readonly keptTables?: readonly string[];
+  readonly keptTables?: readonly { readonly name: string; readonly hasHistory: boolean }[];
   /** @internal For operators: see `ChangeEffects`. */
   readonly changeEffects?: Readonly<Record<string, string | null>> | undefined;
   /** For propagators: see `PropagatorDefinition.inMemory`. */

@@ -46,6 +46,13 @@ class Builder {
     return chain;
   }
 
+  /** The step that has made a stream's values, without the steps that only change, drop or look at them. */
+  originOf(stream: Chain): Call | undefined {
+    let call = this.calls[this.#positionOf(stream)];
+    while (call !== undefined && ['map', 'filter', 'tap'].includes(call.kind)) call = this.calls[call.inputs[0] ?? -1];
+    return call;
+  }
+
   #positionOf(stream: unknown): number {
     const position = this.#positions.get(stream);
     if (position !== undefined) return position;
@@ -133,7 +140,7 @@ class Chain implements Record<Method, unknown> {
   }
 
   keep(options?: unknown): Chain {
-    this.#next('keep', [], () => KINDS.keep.plan(options));
+    this.#next('keep', [], () => KINDS.keep.plan(options, this.#builder.originOf(this)));
     return this;
   }
 

@@ -2,21 +2,21 @@
 
 import { messageOf, type StepFlow } from 'threadkeeper/plugin';
 import { STEPS_OPERATOR, STEPS_OPTIONS } from '../../core/events/plan/outline.ts';
+import { tableNameOf } from '../../core/kit/table-names.ts';
 import { callsOf } from './builder.ts';
 import { describeSteps, type Graph, graphOf, typesOf } from './graph.ts';
 import { idFlowOf } from './ids.ts';
 import { inputsRecipe } from './inputs.ts';
 import { kindOf } from './kinds.ts';
 import { operatorOf } from './operator.ts';
-import type { From, KeptIn, Other, PipelineDefinition } from './types.ts';
+import type { DefinedPipeline, From, KeptIn, Other, PipelineDefinition, Tables } from './types.ts';
 
 // biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement returns void, not undefined
 type Built = Other | readonly Other[] | void;
-type OrUnknown<Kept> = [Kept] extends [never] ? unknown : Kept;
 
 /**
  * Defines a pipeline as a chain of steps. `build` is called once, and every step that it adds runs. Return the stream that has `keep`,
- * or a list with it, to type `stateOf` and `states$`.
+ * or a list of all such streams, to type `stateOf`, `states$` and `kept`.
  * @throws TypeError for steps that cannot work
  *
  * @example
@@ -30,15 +30,23 @@ type OrUnknown<Kept> = [Kept] extends [never] ? unknown : Kept;
 export function definePipeline<Streams extends Built>(
   name: string,
   build: (from: From) => Streams,
-): PipelineDefinition<OrUnknown<KeptIn<Streams>>> {
+): DefinedPipeline<KeptIn<Streams>> {
   if (typeof name !== 'string' || !/^\w[\w.-]*$/.test(name) || typeof build !== 'function')
     throw new TypeError('definePipeline: expected a name of letters, digits and . _ -, and a function');
   const graph = checkedGraph(name, build);
   const { inputs, isMerged, keeps, nodes } = graph;
   const flow = flowOf(graph);
   const outputs = [...new Set(flow.outputs?.flatMap(({ topic }) => topic ?? []))];
-  return {
+  const tables = nodes.flatMap(({ plan }) => plan.table ?? []);
+  const definition: PipelineDefinition & Tables<never> = {
     name,
+    kept(table) {
+      const names = tables.flatMap((one) => one.name || []);
+      if (names.includes(table)) return tableNameOf(name, table);
+      throw new RangeError(
+        `pipeline ${name} has no keep with the name ${table} (names: ${names.join(', ') || 'none'})`,
+      );
+    },
     outline: { inputs, outputs, isMerged, keeps, steps: describeSteps(graph) },
     functions: nodes.map(({ checksums }) => checksums[1]),
     apply({ hooks }) {
@@ -46,7 +54,7 @@ export function definePipeline<Streams extends Built>(
         options: STEPS_OPTIONS,
         storedName: STEPS_OPERATOR,
         keepsValues: true,
-        keptTables: keeps ? [''] : [],
+        keptTables: tables,
         stateless: graph.clock === null,
         flow: () => flow,
         create: (_, context) => operatorOf(graph, context),
@@ -54,6 +62,8 @@ export function definePipeline<Streams extends Built>(
       if (isMerged) hooks.generator.for(name).tap(() => inputsRecipe(graph));
     },
   };
+  // The compiler has derived these types from the steps.
+  return definition as DefinedPipeline<KeptIn<Streams>>;
 }
 
 function checkedGraph(name: string, build: (from: From) => unknown): Graph {

@@ -136,10 +136,8 @@ function check(nodes: readonly Node[]): void {
   const open = nodes.find(({ kind, consumers }) => consumers.length === 0 && !kindOf(kind).isEnd);
   if (open !== undefined)
     throw new TypeError(`the values of step ${open.name} go nowhere: end it with to(topic) or keep()`);
-  if (nodes.filter(({ kind }) => kind === 'keep').length > 1)
-    throw new TypeError(
-      'it may have only one keep. Write the other values to a topic, and keep them in a second definition',
-    );
+  if (nodes.filter(({ plan }) => plan.table?.name === '').length > 1)
+    throw new TypeError("it may have only one keep without a name. Name the others, as in keep({ name: 'days' })");
   for (const window of nodes.filter(({ kind }) => kind === 'window' || kind === 'sliding'))
     for (const earlier of before(nodes, window)) checkBeforeWindow(earlier, window);
 }

@@ -1,10 +1,14 @@
 /** The entry point `threadkeeper/streams`: pipelines as chains of typed functions. */
 
+export type { KeptTable } from '../../core/hooks/pipeline-ref.ts';
 export { definePipeline } from './define.ts';
 export type {
   AggregateRule,
+  DefinedPipeline,
   From,
   GroupedStream,
+  KeepOptions,
+  NamedTable,
   PipelineDefinition,
   ProcessResult,
   ReversibleRule,

@@ -19,6 +19,7 @@ import type { EntryMoves } from '../../core/events/operators/moved-entries.ts';
 import type { RunningBatch } from '../../core/events/operators/state-table.ts';
 import type { TimeLimits } from '../../core/events/operators/time-limits.ts';
 import type { Outlook } from '../../core/events/operators/timed-operator.ts';
+import type { KeptTableOutline } from '../../core/events/state/kept-values.ts';
 import type { HeldItem } from '../../core/hooks/operator.ts';
 import { faultsOf } from '../../core/hooks/topic-definition.ts';
 import { eventOf, type Item, ItemContext } from './item.ts';
@@ -104,6 +105,8 @@ export interface StepPlan {
   readonly idMark?: string | null;
   /** Of `dedupe`: it goes by the ids, and calls no function. */
   readonly comparesIds?: boolean;
+  /** Of `keep`. */
+  readonly table?: KeptTableOutline;
   readonly hasState?: boolean;
   /** It emits early or amended results. */
   readonly repeatsResults?: boolean;

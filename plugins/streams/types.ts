@@ -10,6 +10,7 @@ import type {
   TimerSetting,
   TopicRef,
 } from 'threadkeeper/plugin';
+import type { KeptTable } from '../../core/hooks/pipeline-ref.ts';
 
 /** What a step's function gets after the value. */
 export interface ValueContext {
@@ -348,8 +349,58 @@ export interface Stream<Value, Kept = never> {
     options?: ToOptions<Value, Tombstones>,
   ): Stream<Value, Kept>;
   /** Keeps each key's value with the latest time, for `stateOf`, `states`, `stateOf$` and `states$`. `null` deletes it. Returns this stream. */
-  keep(options?: Pick<Expiring, 'ttlMs'>): Stream<Value, NonNullable<Value>>;
+  keep(
+    options?: KeepOptions & { readonly name?: undefined },
+  ): Stream<Value, NonNullable<Value> | Extract<Kept, NamedTable>>;
+  /** Keeps them in a table with this name, which the definition's `kept` returns. A definition may have any number of those. */
+  keep<const Options extends KeepOptions & { readonly name: string }>(
+    options: Options & { readonly [_ in Exclude<keyof Options, keyof KeepOptions>]: never },
+  ): Stream<
+    Value,
+    Kept | NamedTable<Options['name'], NonNullable<Value>, 'historyMs' extends keyof Options ? true : false>
+  >;
 }
+
+/** The options of `keep`. */
+export interface KeepOptions {
+  /** The name of the table, and of the step. */
+  readonly name?: string | undefined;
+  /** Deletes a key's latest value once it is this old, in event time. Default: never. */
+  readonly ttlMs?: number | undefined;
+  /** Behind a window: also holds the result of each window for `historyOf`, until event time is this far past its end. */
+  readonly historyMs?: number | undefined;
+}
+
+/** Only for the compiler: a member of a stream's `Kept` that stands for a `keep` with a name. */
+export type NamedTable<Name extends string = string, Value = unknown, HasHistory extends boolean = boolean> = {
+  readonly '~name': Name;
+  readonly '~value': Value;
+  readonly '~hasHistory': HasHistory;
+};
+
+type TableNamed<Table, Name> =
+  Table extends NamedTable<infer Own, infer Value, infer HasHistory>
+    ? Name extends Own
+      ? KeptTable<Value, HasHistory>
+      : never
+    : never;
+
+/** The tables of a definition. Without a type for any of them, `kept` takes any name. */
+export interface Tables<Table extends NamedTable> {
+  /**
+   * Returns a `keep` with a name, for `stateOf`, `states`, `stateOf$`, `states$`, `historyOf` and `setState`.
+   * @throws RangeError if the definition has none with that name
+   */
+  kept<Name extends [Table] extends [never] ? string : Table['~name']>(
+    name: Name,
+  ): [Table] extends [never] ? KeptTable : TableNamed<Table, Name>;
+}
+
+type OrUnknown<Kept> = [Kept] extends [never] ? unknown : Kept;
+
+/** A definition, with the types of what it keeps. */
+export type DefinedPipeline<Kept> = PipelineDefinition<OrUnknown<Exclude<Kept, NamedTable>>> &
+  Tables<Extract<Kept, NamedTable>>;
 
 /** What `definePipeline` returns. Pass it to `defineApp` in `handlers`, and to `stateOf` or `states$` to read what it keeps. */
 export interface PipelineDefinition<Kept = unknown> extends Plugin {

@@ -81,6 +81,7 @@ export type { LockWaitOptions } from './calls/coordination/coordinated-operation
 export type { Member } from './calls/coordination/coordinator.ts';
 export type { HeldLock } from './calls/coordination/locks.ts';
 export { RuntimeConnectionError } from './calls/link/http-link.ts';
+export type { HistoryOptions } from './calls/operations/history-options.ts';
 export type { AppPageOptions } from './calls/operations/page-options.ts';
 export type { RuntimeOperations } from './calls/operations/runtime-operations.ts';
 export {

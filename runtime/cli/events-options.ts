@@ -231,10 +231,15 @@ function declareStateReads(events: Command, run: RunCommand): void {
     .option(...KEY_PREFIX)
     .option(...WHERE)
     .option('--after <K>', 'only keys after K, for the next page')
+    .option('--history', 'list the result of each window of KEY, from a keep with historyMs')
+    .option('--from <TIME>', 'with --history: only windows that start at TIME or later')
+    .option('--to <TIME>', 'with --history: only windows that start before TIME')
+    .option('--reverse', 'with --history: list the latest window first')
     .addHelpText(
       ...examples(
         "threadkeeper events state customers --key ada --json | jq '.[0].state'",
         'threadkeeper events state averages hall',
+        'threadkeeper events state site/days shop --history --from 2027-01-01 --to 2027-02-01',
       ),
     )
     .action(run(async () => (await import('./events/state.ts')).printState));

@@ -52,7 +52,13 @@ export function Part({
     <article class="card part" aria-label={title}>
       <header>
         <h3>
-          <a href={run === null ? linkTo('pipelines', { name: title }) : linkTo('runs', { pipeline })}>{title}</a>
+          <a
+            href={
+              run === null ? linkTo('pipelines', { name: title.replace(/\/.*/, '') }) : linkTo('runs', { pipeline })
+            }
+          >
+            {title}
+          </a>
         </h3>
         <div class="actions">
           {part.run && <RunActions pipeline={pipeline} run={part.run} />}

@@ -158,10 +158,12 @@ const OF_STREAMS = [
   'core/events/time/late-events.ts',
   'core/events/operators/',
   'core/events/plan/outline.ts',
+  'core/hooks/pipeline-ref.ts',
   'core/hooks/topic-definition.ts',
   'core/kit/iso-time.ts',
   'core/kit/json-text.ts',
   'core/kit/merged.ts',
+  'core/kit/table-names.ts',
   'core/kit/text-cache.ts',
 ];
 

@@ -15,6 +15,11 @@ const calls = from(callTopic, { time: (call) => call.at }), prices = from(priceT
 const hours = calls.window({ tumbling: { sizeMs: 1 } });
 const slide = calls.window({ sliding: { sizeMs: 1 } }), byUser = calls.groupBy((call) => call.user);
 const usage = definePipeline('usage', (from) => from(callTopic).scan((sum, call) => sum + call.units, 0).keep().map(String).to('log'));
+const counted = hours.aggregate({ n: { by: 'count' } });
+const site = definePipeline('site', () => [
+  counted.keep({ name: 'hours', historyMs: 1 }).map(({ n }) => n).keep({ name: 'counts' }),
+  calls.map((call) => call.user).keep({ name: 'users', ttlMs: 1 }).map(Boolean).keep(),
+]);
 const app = defineApp({ handlers: [usage] });
 `;
 
@@ -82,7 +87,20 @@ const listed = await app.stateOf(definePipeline('a', () => [calls.to('a'), calls
 same<typeof listed, number | undefined>(true);
 const unreturned = await app.stateOf(definePipeline('a', () => { calls.keep(); }), 'a');
 same<typeof unreturned, unknown>(true);
-defineConfig({ pipelines: [usage, './other.ts', { name: 'usage', handling: { onPoison: 'skip' } }] });
+const [hour] = await app.historyOf(site.kept('hours'), 'a', { from: new Date(), to: '2027-01-01', limit: 1, reverse: true });
+hour?.n.toFixed(hour.start.length);
+const [count, user, own] = [await app.stateOf(site.kept('counts'), 'a'), await app.stateOf(site.kept('users'), 'a'), await app.stateOf(site, 'a')];
+same<[typeof count, typeof user, typeof own], [number | undefined, string | undefined, boolean | undefined]>(true);
+app.states$(site.kept('counts')).subscribe(({ state }) => same<typeof state, number | undefined>(true));
+app.stateOf$(site.kept('users'), 'a').subscribe((state) => same<typeof state, string | undefined>(true));
+await app.setState(site.kept('counts'), 'a', { state: 1 });
+const [byName, claimed] = [await app.historyOf('site/hours', 'a'), await app.historyOf<number>('site/hours', 'a')];
+same<[typeof byName, typeof claimed], [unknown[], number[]]>(true);
+const unnamed = await app.historyOf(definePipeline('a', () => counted.map(({ n }) => n).keep({ historyMs: 1 })), 'a');
+same<typeof unnamed, number[]>(true);
+const untyped = await app.historyOf(definePipeline('a', () => { counted.keep({ name: 'b', historyMs: 1 }); }).kept('b'), 'a');
+same<typeof untyped, unknown[]>(true);
+defineConfig({ pipelines: [site, usage, './other.ts', { name: 'usage', handling: { onPoison: 'skip' } }] });
 `;
 
 const MISTAKES = [
@@ -131,7 +149,10 @@ const MISTAKES = [
   "calls.process({ state: counter, handle: () => ({ state: { count: 'one' } }) });",
   'calls.process({ handle: async () => ({ emit: [1] }) });',
   'calls.map((call) => ({ units: call.user })).to(billTopic);',
-  "calls.keep({ name: 'a' });",
+  "calls.keep({ name: 'a', ttl: 1 });",
+  "site.kept('hour');",
+  "app.historyOf(site.kept('counts'), 'a');",
+  "app.historyOf(site.kept('hours'), 'a').then(([hour]) => hour?.count);",
   'app.states$(usage).subscribe(({ state }) => state?.units);',
 ];
 

@@ -25,6 +25,12 @@ export interface EntryPage<Value> {
   readonly next: string | null;
 }
 
+export interface EntriesRange extends EntriesOptions {
+  /** The lowest name, and a name above all. */
+  readonly from?: string | undefined;
+  readonly before?: string | undefined;
+}
+
 /** One key's entries, for one step. */
 export class StoredEntries {
   readonly records: KeyStore;
@@ -56,8 +62,13 @@ export class StoredEntries {
     return this.records.note(this.#prefix + name)?.text ?? null;
   }
 
-  names({ limit = Infinity, ...options }: EntriesOptions): string[] {
-    const { from, before, reverse } = pageRange({ ...options, limit });
+  names({ limit = Infinity, from: low = '', before: high, ...options }: EntriesRange): string[] {
+    const { reverse, ...page } = pageRange({ ...options, limit });
+    const [from, before] = [
+      low > page.from ? low : page.from,
+      high !== undefined && high < page.before ? high : page.before,
+    ];
+    if (from >= before) return [];
     const exists = new Map<string, boolean>();
     for (const { texts } of this.#uncommitted)
       for (const [name, text] of texts ?? []) if (name >= from && name < before) exists.set(name, text !== null);
@@ -70,7 +81,7 @@ export class StoredEntries {
   }
 
   /** The values are JSON. */
-  page(options: EntriesOptions & { readonly limit: number }): EntryPage<string> {
+  page(options: EntriesRange & { readonly limit: number }): EntryPage<string> {
     const names = this.names(options);
     const entries: Entry<string>[] = [];
     let chars = 0;

@@ -9,6 +9,7 @@ import type { RecordView } from '../records/record-view.ts';
 import { removalFor } from '../reprocess/discarded-records.ts';
 import { deadLetterIn } from '../results/dead-letter.ts';
 import { keyOfReplyNote } from '../results/earlier-reply.ts';
+import { placeOfKey, tableLeadsIn } from '../state/kept-values.ts';
 import type { KeyStore, StoredKey } from '../state/key-store.ts';
 import { eventTextsIn, lineCountOf } from '../state/packs.ts';
 import {
@@ -84,7 +85,7 @@ export function eventSelector(
       const theirs = eventTextsIn(stored.text).map((text) => usualKeyIn(text) ?? deliveryIn(text).key);
       return theirs.filter((key) => erased.has(key) && select(key)).length > 0;
     }
-    if (stored !== null) return isOfKeys(stored, erased) && select(keyOfStored(stored));
+    if (stored !== null) return isOfKeys(stored, erased) && select(placeOfKey(keyOfStored(stored) ?? '').key);
     if (entries.has(event.partitionkey ?? '')) return true;
     // Aborted entries are not listed. No reader ever sees them, so a guess does no harm.
     const name = isAborted === true ? readStateEvent(event)?.key : undefined;
@@ -96,7 +97,9 @@ export function eventSelector(
 const OLDER_STATE = / \(older state from partition \d+\)$/;
 
 function isOfKeys(record: StoreRecord, keys: KeySelection): boolean {
-  return keys.has(keyOfStored(record)) || (record.type === 'key' && keys.has(record.key.replace(OLDER_STATE, '')));
+  const has = (key: string) => keys.has(key) || (record.type === 'key' && keys.has(key.replace(OLDER_STATE, '')));
+  const stored = keyOfStored(record);
+  return stored !== null && (has(stored) || has(placeOfKey(stored).key));
 }
 
 /** The key that a key's record or a note belongs to. Null if it has none. */
@@ -144,7 +147,21 @@ export class TombstoneScan {
 }
 
 /** Null stands for a search, which takes time even if it finds nothing. */
-function* candidatesIn(records: KeyStore, keys: KeySelection): Generator<StoreRecord | null, void> {
+function* candidatesIn(records: KeyStore, { prefix, listed }: KeySelection): Generator<StoreRecord | null, void> {
+  for (const lead of ['', ...tableLeadsIn(records)])
+    yield* namedBy(records, {
+      prefix: prefix === null ? null : lead + prefix,
+      listed: [...listed].map((key) => lead + key),
+    });
+  for (const note of notesIn(records, REPLY_NOTES)) yield { type: 'note', ...note };
+}
+
+interface StoredKeys {
+  readonly prefix: string | null;
+  readonly listed: readonly string[];
+}
+
+function* namedBy(records: KeyStore, keys: StoredKeys): Generator<StoreRecord | null, void> {
   for (const entry of keys.prefix === null ? [] : keysWith(records, keys.prefix)) yield { type: 'key', ...entry };
   for (const key of keys.listed) {
     const older = records.keys({ from: `${key} (`, before: `${key} )`, limit: Infinity });
@@ -162,8 +179,7 @@ function* keysWith(records: KeyStore, prefix: string): Generator<StoredKey> {
   }
 }
 
-/** The notes that are named by these keys, and then all notes of replies. */
-function* candidateNotes(records: KeyStore, keys: KeySelection): Generator<Note | null> {
+function* candidateNotes(records: KeyStore, keys: StoredKeys): Generator<Note | null> {
   for (const kind of keys.prefix === null ? [] : KEY_NOTE_KINDS)
     yield* notesIn(records, pageRange({ prefix: `${kind}/${JSON.stringify(keys.prefix).slice(0, -1)}`, limit: PAGE }));
   for (const key of keys.listed) {
@@ -172,7 +188,6 @@ function* candidateNotes(records: KeyStore, keys: KeySelection): Generator<Note 
       yield null;
     }
   }
-  yield* notesIn(records, REPLY_NOTES);
 }
 
 function* notesIn(records: KeyStore, range: { readonly from: string; readonly before: string }): Generator<Note> {

@@ -10,6 +10,7 @@ import {
   type KeptValue,
   keptText,
   mayBeTooLarge,
+  NO_RANK,
   RECORD_CHARS,
   storedKeyOf,
 } from '../state/kept-values.ts';
@@ -41,6 +42,8 @@ export class KeptBatch {
   readonly failed: (KeptOutput & { readonly error: unknown; readonly event: CloudEvent })[] = [];
   /** By stored key, the oldest first. */
   readonly #held = new Map<string, Held[]>();
+  /** By stored key and by the name of the entry. Null deletes that. */
+  readonly #windows = new Map<string, { readonly from: number; readonly byName: Map<string, Held | null> }>();
   readonly #holdsAll: boolean;
 
   /** @param holds  `all` for the timeline, which shows each value */
@@ -50,13 +53,18 @@ export class KeptBatch {
 
   /** @returns false if it has failed */
   add(output: KeptOutput): boolean {
-    const { table, key, rankMs } = output.kept;
+    const { table, key, rankMs, history } = output.kept;
     const storedKey = storedKeyOf(table, key);
+    for (const name of history?.drops ?? []) this.#setWindow(storedKey, name, null, output);
     const held = this.#held.get(storedKey) ?? [];
     const last = this.#holdsAll ? undefined : held.at(-1)?.kept;
-    if (last !== undefined && last.rankMs !== EXPIRY_RANK && rankMs < last.rankMs) return true;
+    const loses = rankMs === NO_RANK || (last !== undefined && last.rankMs !== EXPIRY_RANK && rankMs < last.rankMs);
+    if (loses && history?.window == null) return true;
     const next = this.#checked(output);
     if (next === null) return false;
+    if (history?.window != null)
+      this.#setWindow(storedKey, history.window, isDeletion(output.kept) ? null : next, output);
+    if (loses) return true;
     while (!this.#holdsAll && isReplaced(held.at(-1)?.kept, output.kept)) this.#count(held.pop(), -1);
     if (held.push(next) === 1) this.#held.set(storedKey, held);
     this.#count(next, 1);
@@ -85,7 +93,31 @@ export class KeptBatch {
       }
       encoded.set(storedKey, { from: held[0]?.partition ?? 0, changes });
     }
+    const failed = new Set(this.#windows.size === 0 ? [] : this.failed.map(({ kept }) => kept));
+    for (const [storedKey, { from, byName }] of this.#windows) {
+      const changes = encoded.get(storedKey)?.changes ?? [];
+      for (const [name, one] of byName) {
+        if (one !== null && failed.has(one.kept)) continue;
+        const text = one && JSON.stringify(one.kept.value);
+        try {
+          check(storedKey + name, text);
+          this.chars += (text?.length ?? 0) - (one?.chars ?? 0);
+          changes.push({ type: 'window', name, text });
+        } catch (error) {
+          if (one !== null) this.failed.push({ ...one, error, event: one.kept.toEvent() });
+        }
+      }
+      if (!encoded.has(storedKey)) encoded.set(storedKey, { from, changes });
+    }
     return encoded;
+  }
+
+  #setWindow(storedKey: string, name: string, held: Held | null, { partition: from }: KeptOutput): void {
+    const windows = this.#windows.get(storedKey) ?? { from, byName: new Map<string, Held | null>() };
+    this.records += Number(!windows.byName.has(name));
+    this.chars += (held?.chars ?? 0) - (windows.byName.get(name)?.chars ?? 0);
+    windows.byName.set(name, held);
+    this.#windows.set(storedKey, windows);
   }
 
   /** A value that may be too large is encoded at once, so that it cannot replace one that fits. */

@@ -24,11 +24,11 @@ export interface AdvanceReport {
 }
 
 /** @throws TypeError */
-export function advanceMsOf(time: unknown): number {
+export function advanceMsOf(time: unknown, name = 'time'): number {
   const ms = typeof time === 'string' ? parsed(time) : isDate(time) ? time.getTime() : time;
   if (typeof ms === 'number' && Math.abs(ms) <= ADVANCE_MS_MAX) return Math.floor(ms);
   throw new TypeError(
-    `time: expected a date, a time such as 2024-05-01T10:00:00Z or milliseconds since 1970, up to the year 9999, found ${String(time)}`,
+    `${name}: expected a date, a time such as 2024-05-01T10:00:00Z or milliseconds since 1970, up to the year 9999, found ${String(time)}`,
   );
 }
 

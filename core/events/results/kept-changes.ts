@@ -11,6 +11,8 @@ import type { Reply } from './reply.ts';
 export type KeptChange = (
   | { readonly type: 'value'; readonly text: string | null; readonly rankMs: number }
   | { readonly type: 'expiry' }
+  /** Sets or deletes an entry of the key's history. */
+  | { readonly type: 'window'; readonly name: string; readonly text: string | null }
   | { readonly type: 'set'; readonly change: StateChange; readonly replyId: string }
 ) & {
   /** What the timeline shows as its cause. */
@@ -40,6 +42,7 @@ export const KEPT_VIEW: StateView = {
  */
 export function effectOf(change: KeptChange, text: string | null, deletedMs: () => number | null): KeptEffect {
   if (change.type === 'set') return effectOfSet(change, text);
+  if (change.type === 'window') return {};
   if (change.type === 'expiry') return { text: null };
   if (!wins(change.rankMs, text === null ? deletedMs() : rankIn(text))) return {};
   return change.text === null ? { text: null, deletedMs: change.rankMs } : { text: change.text };

@@ -4,20 +4,25 @@
  *     key record   <stored key>            its state is { value, rankMs }
  *     note         d/<JSON stored key>/    the rank of the key's last deletion, for a day
  *     note         f/<JSON stored key>/…   a change that another process has forwarded to the key's home
- *     note         e/<JSON stored key>/…   the key's entries are its results of earlier windows
+ *     note         e/<JSON stored key>/…   the key's entries are its results of each window
  *
  * The stored key of the unnamed table is the user's key. That of a named table is `<lead><table>/<key>`, where the lead sorts after
  * every page of keys. A user's key that begins with the lead is stored as one of the table '', so no two keys collide.
  */
 
+import { isoTime } from '../../kit/iso-time.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
+import type { KeyRange } from '../store/ordered-store.ts';
 import { KEY_RECORD_MAX, keyRecordText } from './key-record.ts';
-import { keyNoteRange, type StoreRecord } from './record-format.ts';
+import { KEY_NOTE_KINDS, keyInNoteName, keyNoteRange, type StoreRecord } from './record-format.ts';
 
 /** For so long, a deletion keeps older values out. */
 export const DELETION_MS = 86_400_000;
 /** The rank of a deletion by `ttlMs`. It outranks every value, and keeps out none of those that follow. */
 export const EXPIRY_RANK = Infinity;
+
+/** The rank of a value that only changes its key's history. */
+export const NO_RANK = -Infinity;
 
 export const FORWARDED_NOTES = { from: 'f/', before: 'f0', limit: Infinity } as const;
 /** Where processes share the pipeline: the number of partitions among which a new key finds its home. */
@@ -28,7 +33,23 @@ export const RECORD_CHARS = 100;
 
 const NUMBER_DIGITS = 8;
 const TABLE_LEAD = '\uffff'.repeat(4);
+/** Above the keys of all tables. */
+export const TABLES_END = `${TABLE_LEAD}\uffff`;
+const LEAD_AND_TABLE = /^\uffff{4}([\w.-]*)\//;
 const BEFORE_RANK = ',"rankMs":';
+
+export interface KeptTableOutline {
+  /** '' for the unnamed one. */
+  readonly name: string;
+  readonly hasHistory: boolean;
+}
+
+/** By the names of the entries. */
+export interface HistoryChange {
+  /** The one that gets the value. */
+  readonly window: string | null;
+  readonly drops: readonly string[];
+}
 
 /** What a step gives to the store. */
 export interface KeptValue {
@@ -42,8 +63,14 @@ export interface KeptValue {
   readonly rankMs: number;
   /** The label of a window's partial result (notices/kept-partial.ts). */
   readonly partial?: string | undefined;
+  readonly history?: HistoryChange | undefined;
   /** For a dead letter, whose redrive continues at its step, and for the timeline. */
   toEvent(): CloudEvent;
+}
+
+interface TableSearch {
+  keys(range: KeyRange & { readonly limit: number }): readonly { readonly key: string }[];
+  noteNames(range: KeyRange & { readonly limit: number }): readonly string[];
 }
 
 export interface KeptState {
@@ -57,11 +84,30 @@ export function storedKeyOf(table: string, key: string): string {
   return table === '' && !key.startsWith(TABLE_LEAD) ? key : `${TABLE_LEAD}${table}/${key}`;
 }
 
-/** Undoes `storedKeyOf`. */
+/** Undoes `storedKeyOf`. Any other key is one of the table ''. */
 export function placeOfKey(stored: string): { readonly table: string; readonly key: string } {
-  if (!stored.startsWith(TABLE_LEAD)) return { table: '', key: stored };
-  const slash = stored.indexOf('/');
-  return { table: stored.slice(TABLE_LEAD.length, slash), key: stored.slice(slash + 1) };
+  const [lead = '', table = ''] = (stored.startsWith(TABLE_LEAD) && LEAD_AND_TABLE.exec(stored)) || [];
+  return { table, key: stored.slice(lead.length) };
+}
+
+/** The beginnings of the stored keys of each table that has a key or a note, also of one that a deploy has removed. */
+export function tableLeadsIn(records: TableSearch): ReadonlySet<string> {
+  const firstFrom = [
+    (from: string) => records.keys({ from, before: TABLES_END, limit: 1 })[0]?.key,
+    ...KEY_NOTE_KINDS.map((kind) => (from: string) => {
+      const range = { from: `${kind}/"${from}`, before: `${kind}/"${TABLES_END}`, limit: 1 };
+      return keyInNoteName(records.noteNames(range)[0] ?? '');
+    }),
+  ];
+  const leads = new Set<string>();
+  for (const first of firstFrom)
+    for (let from = TABLE_LEAD; ; ) {
+      const lead = LEAD_AND_TABLE.exec(first(from) ?? '')?.[0];
+      if (lead === undefined) break;
+      leads.add(lead);
+      from = `${lead.slice(0, -1)}0`;
+    }
+  return leads;
 }
 
 /** The text of a key record. Null deletes it. @throws RangeError if it is too large */
@@ -79,6 +125,11 @@ export function mayBeTooLarge(charsMax: number): boolean {
 export function rankIn(text: string): number | null {
   const rankMs = Number.parseFloat(text.slice(text.lastIndexOf(BEFORE_RANK) + BEFORE_RANK.length));
   return Number.isNaN(rankMs) ? null : rankMs;
+}
+
+/** The name of a window's entry in a history, so those sort by their start. */
+export function windowName(startMs: number, endMs: number): string {
+  return `${isoTime(startMs)}/${isoTime(endMs)}`;
 }
 
 export function deletionNameOf(storedKey: string): string {

@@ -31,6 +31,7 @@ import { type TaskCounts, TaskIndex } from '../tasks/task-index.ts';
 import { isTaskNote, type StoredTask, taskIn } from '../tasks/task-record.ts';
 import { STAMPS_PER_MS } from '../tenants/lane.ts';
 import { BacklogIndex } from './backlog-index.ts';
+import { placeOfKey } from './kept-values.ts';
 import { dueMsOf, keyRecordText, labelsTextOf, parseKeyRecord } from './key-record.ts';
 import { isLarge, noteRecords, pieceNamesOf } from './large-notes.ts';
 import { lineCountOf } from './packs.ts';
@@ -89,6 +90,8 @@ export interface PartitionCounts {
   /** Runs whose label `status` is `held`. */
   held?: number;
   tasks?: TaskCounts;
+  /** The part of `keys` and `bytes` that each `keep` with a name has. */
+  tables?: { readonly name: string; keys: number; bytes: number }[];
   /** Waiting events with a rank. */
   backlog?: { events: number; bytes: number };
 }
@@ -555,6 +558,8 @@ export class KeyStore {
     counts.keys += sign;
     counts.bytes += sign * keyBytes(key, text);
     if (dueMs !== null) counts.timers += sign;
+    const { table } = placeOfKey(key);
+    if (table !== '') countInTable(counts, table, sign, keyBytes(key, text));
     invariant(counts.keys >= 0, 'E323: the store removes only keys that it has counted');
     invariant(counts.timers >= 0, 'E323: the store removes only timers that it has counted');
   }
@@ -563,6 +568,13 @@ export class KeyStore {
     this.counts.partitions[partition] ??= { keys: 0, timers: 0, delayed: 0, bytes: 0 };
     return this.counts.partitions[partition];
   }
+}
+
+function countInTable(counts: PartitionCounts, name: string, sign: 1 | -1, bytes: number): void {
+  counts.tables ??= [];
+  const table = counts.tables.find((one) => one.name === name);
+  if (table === undefined) counts.tables.push({ name, keys: sign, bytes: sign * bytes });
+  else Object.assign(table, { keys: table.keys + sign, bytes: table.bytes + sign * bytes });
 }
 
 const NONE: readonly StoredKey[] = [];

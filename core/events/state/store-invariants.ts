@@ -8,11 +8,12 @@
 
 import { invariant } from '../../kit/assert.ts';
 import { memoryStore, namesFrom, type OrderedStore } from '../store/ordered-store.ts';
+import { TABLES_END } from './kept-values.ts';
 import { KeyStore, type PartitionCounts } from './key-store.ts';
 
 /** A larger store is not checked. */
 const ENTRIES_MAX = 5000;
-const EVERYTHING = { from: '', before: '\uffff', limit: ENTRIES_MAX };
+const EVERYTHING = { from: '', before: TABLES_END, limit: ENTRIES_MAX };
 /** The indexes that decide what runs. We skip the other indexes: they collect changes in memory, and a check must not flush those. */
 const INDEXES = { T: 'timers', W: 'delayed events', O: 'outcomes of tasks', b: 'the backlog' };
 

@@ -11,6 +11,7 @@
  * with a key needs a transaction even without effects.
  */
 
+import { tableNameOf } from '../../kit/table-names.ts';
 import type { EntryChanges } from '../entries/entries.ts';
 import type { Labels } from '../labels/labels.ts';
 import { type KeyTimer, parseKeyRecord } from '../state/key-record.ts';
@@ -49,6 +50,7 @@ export interface TimelineEvent {
 
 /** What happened to a key in one pipeline, or is happening now. */
 export interface TimelineEntry {
+  /** For a value of a `keep` with a name, it is that of the table, such as `site/days`. */
   readonly pipeline: string;
   readonly key: string;
   /** When its result was committed, or when the present was read, in milliseconds since 1970. */
@@ -99,6 +101,8 @@ export interface Ended extends Pick<TimelineEntry, 'atMs' | 'event' | 'attempts'
   /** Undefined: unchanged. */
   readonly record: string | null | undefined;
   readonly entries?: EntryChanges | undefined;
+  /** The name of a definition's `keep`. */
+  readonly table?: string;
 }
 
 type Details = Partial<
@@ -114,7 +118,8 @@ type Details = Partial<
     | 'labels'
     | 'entries'
     | 'moreEntries'
-  >
+  > &
+    Pick<Ended, 'table'>
 >;
 type EventRow = [topic: string, id: string, type: string, more: Partial<TimelineEvent>];
 
@@ -147,6 +152,7 @@ export function entryText(ended: Ended): string {
   const more = { partition, offset, timer, task, redriveOf };
   const isCut = typeof record === 'string' && record.length > ENTRY_RECORD_MAX;
   const details: { -readonly [Name in keyof Details]: Details[Name] } = isCut ? cutRecord(record) : {};
+  if (ended.table) details.table = ended.table;
   if (error !== undefined) details.error = shortened(error);
   if (discarded !== undefined) {
     const { operator, cause, detail } = discarded;
@@ -162,14 +168,14 @@ export function entryText(ended: Ended): string {
 
 export function parseEntry(pipeline: string, { name, text }: { name: string; text: string }): TimelineEntry {
   const row: [number, EndedOutcome, number, EventRow, Details, unknown?] = JSON.parse(text);
-  const [atMs, outcome, attempts, [topic, id, type, more], details, record] = row;
+  const [atMs, outcome, attempts, [topic, id, type, more], { table = '', ...details }, record] = row;
   const {
     state = null,
     timers,
     labels,
   } = parseKeyRecord(record === undefined || record === null ? null : JSON.stringify(record));
   return {
-    pipeline,
+    pipeline: tableNameOf(pipeline, table),
     key: keyInName(name),
     atMs,
     event: { topic, id, type, ...more },

@@ -13,6 +13,7 @@ function timeFormatter(): (ms: number) => string {
 }
 
 const [startText, endText] = [timeFormatter(), timeFormatter()];
+const SPAN_IN_ID = /@([-+\d]+T[\d:.]+Z)\/([-+\d]+T[\d:.]+Z)(?:~(e?)(\d+))?[^@]*$/;
 
 export function itemOf({ startMs, endMs, results, isOpen, isPartial }: HeldWindow): HeldItem {
   const kind = `${isOpen ? 'open' : 'closed'} window${isPartial ? ', partial' : ''}`;
@@ -29,6 +30,13 @@ export interface ResultForm {
 export function idOf({ key, startMs, endMs, revision, early }: WindowResult, round: string | undefined): string {
   const version = early === undefined ? (revision === 0 ? '' : `~${revision}`) : `~e${early}`;
   return `${key}@${startText(startMs)}/${endText(endMs)}${version}${round === undefined ? '' : `~p${round}`}`;
+}
+
+/** Undoes `idOf`. `version` is 0 for an early result, and grows with each final one. Null for another id. */
+export function spanOfId(id: string): Record<'startMs' | 'endMs' | 'version', number> | null {
+  const [, start, end = '', early, revision = 0] = SPAN_IN_ID.exec(id) ?? [];
+  if (start === undefined) return null;
+  return { startMs: Date.parse(start), endMs: Date.parse(end), version: early === 'e' ? 0 : 1 + Number(revision) };
 }
 
 /** Without the field `final`. */

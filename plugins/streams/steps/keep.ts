@@ -1,67 +1,121 @@
 /** The step `keep`. Its values become key records in the commit of the steps (core/events/state/kept-values.ts). */
 
-import { type CloudEvent, fields } from 'threadkeeper/plugin';
+import { type CloudEvent, fields, number, optional } from 'threadkeeper/plugin';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
-import { EXPIRY_RANK, type KeptValue, mayBeTooLarge } from '../../../core/events/state/kept-values.ts';
+import { NOT_PENDING } from '../../../core/events/operators/timed-operator.ts';
+import {
+  EXPIRY_RANK,
+  type HistoryChange,
+  type KeptValue,
+  mayBeTooLarge,
+  NO_RANK,
+} from '../../../core/events/state/kept-values.ts';
 import { type Item, ownItem, withValue } from '../item.ts';
 import { letterOf } from '../letters.ts';
 import { partialLabelIn, watchEarlyHops } from '../notices/kept-windows.ts';
-import { leaving, type Output, type StepKind, type StepScope, validated, withoutKey } from '../step.ts';
+import {
+  leaving,
+  NAME_OPTION,
+  type Output,
+  SPAN,
+  type Step,
+  type StepKind,
+  type StepScope,
+  type StepSetup,
+  validated,
+  withoutKey,
+} from '../step.ts';
 import { storable } from '../stored.ts';
+import { History, keyOfHistoryEntry } from './history.ts';
 import { KEY_TABLE_ENTRIES, KeyTable, TTL_OPTION } from './key-table.ts';
+import { objectIn } from './rules.ts';
 import { bytesGuard } from './undecoded.ts';
+
+const OPTIONS = fields({ ...NAME_OPTION, ...TTL_OPTION, historyMs: optional(number(SPAN)) });
+
+/** The nearest step before it that is no `map`, `filter` or `tap`. */
+export interface Origin {
+  readonly kind: string;
+  readonly args: readonly unknown[];
+}
 
 /** With a `ttlMs`, the step notes the times of the values, and deletes an expired one. */
 export const keep = {
   isEnd: true,
-  entries: KEY_TABLE_ENTRIES,
-  plan(options: unknown) {
-    const { ttlMs } = validated(fields(TTL_OPTION), options);
-    const times = new KeyTable(ttlMs);
+  entries: { keyOfEntry: (name) => keyOfHistoryEntry(name) ?? KEY_TABLE_ENTRIES.keyOfEntry(name) },
+  plan(options: unknown, origin: Origin | undefined) {
+    const { name, ttlMs, historyMs } = validated(OPTIONS, options);
+    const history = historyMs === null ? null : new History(historyMs, hasSessions(origin));
     return {
-      hasState: ttlMs !== null,
-      create(setup) {
-        const { name, context, discarded } = setup;
-        const [refusalOf, watchHops] = [bytesGuard(setup), watchEarlyHops(setup)];
-        const place = `${context.pipeline}/${name}`;
-        const kept = (item: Item) => leaving({ event: item.cause, topic: null, kept: new KeptItem('', item, place) });
-        const apply = (item: Item, { state }: StepScope): readonly Output[] => {
-          if (item.key === '') return withoutKey(item, discarded);
-          const refusal = refusalOf(item);
-          if (refusal !== null) return refusal;
-          watchHops?.(item);
-          if (ttlMs !== null) times.put(state, item.key, null, item.timeMs);
-          return kept(withValue(item, item.lent === undefined ? storable(item.value, 'the value') : item.value));
-        };
-        return {
-          ...(ttlMs !== null && times.members('time of the kept value')),
-          apply,
-          release: ({ item }, scope) => apply(item, scope),
-          takeDue: (scope) =>
-            times.expire(scope).flatMap(({ key, atMs }) => {
-              const expiry = ownItem(context, 'expiry', { value: null, key, timeMs: atMs, id: `${key}@${atMs}` });
-              return kept({ ...expiry, rankMs: EXPIRY_RANK });
-            }),
-        };
-      },
+      name,
+      table: { name: name ?? '', hasHistory: history !== null },
+      hasState: ttlMs !== null || history !== null,
+      create: (setup) => keepStep(name ?? '', ttlMs === null ? null : new KeyTable(ttlMs), history, setup),
     };
   },
 } satisfies StepKind;
+
+/** @throws TypeError if it is no window with a history */
+function hasSessions(origin: Origin | undefined): boolean {
+  if (origin?.kind === 'window') return 'session' in objectIn(origin.args[0], 'the kind');
+  if (origin?.kind === 'sliding')
+    throw new TypeError('remove historyMs: a sliding window has a new start at each instant. Use a hopping window');
+  throw new TypeError(
+    `historyMs needs the results of a window, found those of ${origin?.kind}. Only map, filter and tap may stand in between`,
+  );
+}
+
+function keepStep(table: string, times: KeyTable | null, history: History | null, setup: StepSetup): Step {
+  const { name, context, discarded } = setup;
+  const [refusalOf, watchHops] = [bytesGuard(setup), history === null ? watchEarlyHops(setup) : null];
+  const place = `${context.pipeline}/${name}`;
+  const kept = (item: Item, change?: HistoryChange) =>
+    leaving({ event: item.cause, topic: null, kept: new KeptItem(table, item, place, change) });
+  const expiry = (key: string, timeMs: number, rankMs: number, change?: HistoryChange) =>
+    kept({ ...ownItem(context, 'expiry', { value: null, key, timeMs, id: `${key}@${timeMs}` }), rankMs }, change);
+  const apply = (item: Item, scope: StepScope): readonly Output[] => {
+    if (item.key === '') return withoutKey(item, discarded);
+    const refusal = refusalOf(item);
+    if (refusal !== null) return refusal;
+    watchHops?.(item);
+    times?.put(scope.state, item.key, null, item.timeMs);
+    const value = item.lent === undefined ? storable(item.value, 'the value') : item.value;
+    return kept(withValue(item, value), history?.add(item, scope));
+  };
+  const ofTimes = times?.members('time of the kept value');
+  return {
+    ...ofTimes,
+    ...(history !== null && {
+      outlook(state) {
+        const dueMs = Math.min(history.dueMs(state), ofTimes?.outlook?.(state)?.dueMs ?? Infinity);
+        return { dueMs, pending: NOT_PENDING, spanMs: 0 };
+      },
+    }),
+    apply,
+    release: ({ item }, scope) => apply(item, scope),
+    takeDue: (scope) => [
+      ...(times?.expire(scope) ?? []).flatMap(({ key, atMs }) => expiry(key, atMs, EXPIRY_RANK)),
+      ...(history?.expire(scope) ?? []).flatMap((one) => expiry(one.key, one.atMs, NO_RANK, one.history)),
+    ],
+  };
+}
 
 class KeptItem implements KeptValue {
   readonly table: string;
   readonly key: string;
   readonly charsMax: number | undefined;
   readonly rankMs: number;
+  readonly history: HistoryChange | undefined;
   readonly #item: Item;
   readonly #place: string;
 
   /** @param place  where the redrive of its dead letter continues */
-  constructor(table: string, item: Item, place: string) {
+  constructor(table: string, item: Item, place: string, history: HistoryChange | undefined) {
     this.table = table;
     this.key = item.key;
     this.charsMax = item.lent?.charsMax;
     this.rankMs = item.rankMs;
+    this.history = history;
     this.#item = item;
     this.#place = place;
     if (mayBeTooLarge(this.charsMax ?? 0)) item.lent?.expectRead();

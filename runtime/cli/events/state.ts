@@ -23,6 +23,9 @@ interface KeyFlags extends AskFlags {
   readonly after?: string;
   readonly where?: readonly string[];
   readonly reverse?: boolean;
+  readonly history?: boolean;
+  readonly from?: string;
+  readonly to?: string;
   readonly limit: number;
 }
 
@@ -76,18 +79,57 @@ async function exportEntries(
 }
 
 export async function printState(pipeline: string, key: string | undefined, flags: KeyFlags): Promise<number> {
+  if ([flags.history, flags.from, flags.to, flags.reverse].some((flag) => flag !== undefined))
+    return await printHistory(pipeline, key, flags);
   return key === undefined ? await printStates(pipeline, flags) : await printKey(pipeline, key, flags);
+}
+
+async function printHistory(pipeline: string, key: string | undefined, flags: KeyFlags): Promise<number> {
+  const { history, from, to, reverse, limit } = flags;
+  return await asking(flags.clientPort, async (client) => {
+    if (!history || key === undefined || hasSelection(flags))
+      throw new UsageError('a history needs KEY and --history, and takes only --from, --to, --reverse and --limit');
+    const request = { pipeline, key, from, to, reverse };
+    const pages = listPages(
+      (page) => perform(client, 'historyOf', { ...request, after: page.after, limit: page.limit }),
+      { limit: limit + 1 },
+    );
+    const found: { start: string; end: string; value: unknown }[] = [];
+    for await (const { name, value } of pages) {
+      const [start = '', end = ''] = name.split('/');
+      found.push({ start, end, value });
+    }
+    printRows(
+      found,
+      flags,
+      { heads: ['start', 'end', 'value'], cells: ({ start, end, value }) => [start, end, JSON.stringify(value)] },
+      'choose a range with --from and --to',
+    );
+    return ExitCode.ok;
+  });
+}
+
+function hasSelection({ key, prefix, after, where }: KeyFlags): boolean {
+  return [key, prefix, after, where].some((flag) => flag !== undefined);
 }
 
 /** What the operators hold for a key, and then the state of its handler. */
 async function printKey(pipeline: string, key: string, flags: KeyFlags): Promise<number> {
   return await asking(flags.clientPort, async (client) => {
-    if ([flags.key, flags.prefix, flags.after, flags.where].some((flag) => flag !== undefined))
+    if (hasSelection(flags))
       throw new UsageError('KEY selects one key: leave out --key, --prefix, --after and --where');
-    const { rows, notes, hasState } = await ask(client, 'keys.held', { pipeline, key, limit: flags.limit });
+    const {
+      rows,
+      notes,
+      hasState,
+      tables = [],
+    } = await ask(client, 'keys.held', { pipeline, key, limit: flags.limit });
     const all: (Partial<HeldRow> & HeldItem)[] = [...rows];
-    for await (const one of hasState ? statesOf(client, pipeline, { prefix: key, limit: 1 }) : [])
-      if (one.key === key && one.state !== undefined) all.push({ kind: 'state of the handler', value: one.state });
+    for (const table of hasState ? [pipeline, ...tables] : tables) {
+      const kind = table.includes('/') ? `value in ${table}` : 'state of the handler';
+      for await (const one of statesOf(client, table, { prefix: key, limit: 1 }))
+        if (one.key === key && one.state !== undefined) all.push({ kind, value: one.state });
+    }
     const cells = all.map(({ operator = '-', kind, name, start = '-', end = '-', value }) =>
       [operator, name === undefined ? kind : `${kind} ${JSON.stringify(name)}`, start, end, JSON.stringify(value)].map(
         printable,

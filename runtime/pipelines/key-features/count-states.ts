@@ -9,10 +9,10 @@ const VALUES_MAX = 10_000;
 
 /** @throws RangeError if the label has too many values */
 export async function countStates(
-  keys: Pick<KeyStates, 'query'>,
+  keys: Pick<KeyStates, 'query' | 'tables'>,
   { by, prefix = '' }: CountOptions,
 ): Promise<Record<string, number>> {
-  const counts = await (prefix === ''
+  const counts = await (prefix === '' && keys.tables.length < 2
     ? keys.query(({ labels }) => labels.counts(by, VALUES_MAX + 1))
     : countPages(keys, { by, prefix }));
   if (counts.size <= VALUES_MAX) return Object.fromEntries(counts);

@@ -8,7 +8,7 @@
  * processes agree on it even while the topic grows.
  */
 
-import { parseEntryChanges } from '../../../core/events/entries/entries.ts';
+import { type EntryChanges, parseEntryChanges } from '../../../core/events/entries/entries.ts';
 import { StoredEntries } from '../../../core/events/entries/stored-entries.ts';
 import { partitionOfKey } from '../../../core/events/envelope/partitioner.ts';
 import { effectOf, type KeptChange } from '../../../core/events/results/kept-changes.ts';
@@ -23,7 +23,7 @@ import {
   placeOfKey,
 } from '../../../core/events/state/kept-values.ts';
 import type { KeyStore } from '../../../core/events/state/key-store.ts';
-import { keyInNoteName, keyNoteRange, NEVER } from '../../../core/events/state/record-format.ts';
+import { keyInNoteName, keyNoteRange, NEVER, type StoreRecord } from '../../../core/events/state/record-format.ts';
 import { backoffMs } from '../../../core/kit/retry.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { retry } from '../../kit/retry.ts';
@@ -100,7 +100,7 @@ export class KeptRecords implements CommitPart {
     let count = 0;
     for (const [key, { changes }] of batchOf(commit)?.kept ?? []) {
       for (const change of changes) count += this.#recordsOf(change);
-      if (mayForward || changes.length === 0) continue;
+      if (mayForward || changes.every(({ type }) => type === 'window')) continue;
       if (keys.has(key)) count -= 1;
       else keys.add(key);
     }
@@ -239,6 +239,11 @@ export class KeptRecords implements CommitPart {
 
   #apply(change: KeptChange, drafted: DraftedKey, draft: Draft): readonly Reply[] {
     const { key, home: partition } = drafted;
+    if (change.type === 'window') {
+      for (const one of this.#entryRecords(drafted, { texts: new Map([[change.name, change.text]]) }))
+        if (one.text !== null || (one.type === 'note' && draft.noteOf(one.name) !== null)) draft.add(one);
+      return [];
+    }
     const { text, deletedMs, reply } = effectOf(change, drafted.text, () => {
       const mark = draft.noteOf(deletionNameOf(key));
       return mark && Number(mark.text);
@@ -250,10 +255,7 @@ export class KeptRecords implements CommitPart {
     if (deletedMs !== undefined)
       draft.add(deletionNote({ partition, key }, { rankMs: deletedMs, expiresMs: draft.nowMs + DELETION_MS }));
     const entries = change.type === 'set' ? parseEntryChanges(change.change.entries, () => {}, Infinity) : undefined;
-    if (entries !== undefined) {
-      drafted.entries ??= this.#read((records) => new StoredEntries(records, key));
-      for (const one of drafted.entries.recordsOf(entries, partition)) draft.add(one);
-    }
+    if (entries !== undefined) for (const one of this.#entryRecords(drafted, entries)) draft.add(one);
     const { event, type } = change;
     const outcome = type === 'set' ? 'set' : 'handled';
     const ended = {
@@ -264,8 +266,14 @@ export class KeptRecords implements CommitPart {
       record,
       entries,
     } as const;
-    if (event !== undefined) this.#options.timeline.add(placeOfKey(key).key, partition, { ...ended, event }, draft);
+    const { table, key: shown } = placeOfKey(key);
+    if (event !== undefined) this.#options.timeline.add(shown, partition, { ...ended, event, table }, draft);
     return reply === undefined ? [] : [reply];
+  }
+
+  #entryRecords(drafted: DraftedKey, changes: Pick<EntryChanges, 'texts'>): readonly StoreRecord[] {
+    drafted.entries ??= this.#read((records) => new StoredEntries(records, drafted.key));
+    return drafted.entries.recordsOf(changes, drafted.home);
   }
 
   /** At most. */

@@ -85,7 +85,7 @@ const PUBLIC = {
   combineLatest: { name: true, ttlMs: true } satisfies OptionsOf<'combineLatest', 1>,
   process: { name: true, state: true, handle: true, onTimer: true } satisfies Each<keyof Processor<0, 0, 0, 0>>,
   to: { type: true, id: false, tombstones: false } satisfies OptionsOf<'to', 1>,
-  keep: { ttlMs: true } satisfies OptionsOf<'keep', 0>,
+  keep: { ttlMs: true, name: false, historyMs: false } satisfies OptionsOf<'keep', 0>,
 } satisfies Record<'from' | Exclude<keyof Stream<0>, '~types'> | keyof WindowedStream<0>, unknown>;
 
 /** Such as `window.days.count` and `join.unmatched.left`. */

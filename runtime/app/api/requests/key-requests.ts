@@ -5,9 +5,11 @@ import { type Labels, PROBLEM_LABEL } from '../../../../core/events/labels/label
 import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
 import { matches } from '../../../../core/events/results/redrive.ts';
 import type { KeyTimer } from '../../../../core/events/state/key-record.ts';
+import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { pluginMessageOf } from '../../../../core/kit/errors.ts';
 import { derived, flag, number, text } from '../../../../core/kit/fields.ts';
+import { splitTableName, tableNameOf } from '../../../../core/kit/table-names.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../../ensemble/admin/admin-requests.ts';
 import { type RecentKeyLine, recentLinesOf } from '../../../kit/logger.ts';
 import type { HeldRequest, HeldState } from '../../../pipelines/base/handler/handler-runner.ts';
@@ -25,7 +27,7 @@ const PREVIEW_CHARS = 200;
 const HELD_ON_PAGE = { limit: 50, charsMax: 100_000, searchMax: 20_000 };
 const HELD_CHARS_MAX = 8_000_000;
 
-/** What one pipeline has of a key. */
+/** What one pipeline has of a key. Each `keep` with a name has a part of its own. */
 export interface KeyPart {
   readonly pipeline: string;
   readonly topic: string;
@@ -69,7 +71,7 @@ export const KEY_REQUESTS = {
       const { pipelines } = host;
       const found = new Set(await pipelines.keys.keysWithTimeline(prefix, limit));
       for (const { key } of pipelines.parked()) if (key?.startsWith(prefix)) found.add(key);
-      for (const { name } of pipelines.config.pipelines.filter((one) => pipelines.services.keyStates.has(one.name)))
+      for (const name of pipelines.config.pipelines.flatMap((one) => tablesOf(host, one.name)))
         for await (const { key } of host.states(name, { prefix, limit, raw: true })) found.add(key);
       return [...found].sort().slice(0, limit);
     },
@@ -88,15 +90,22 @@ export const KEY_REQUESTS = {
   ),
   'keys.show': answered('read', { key: text() }, async ({ key }, { host }): Promise<KeyReport> => {
     const { config } = host.pipelines;
-    const parts = await Promise.all(config.pipelines.map((one) => partOf(host, one, key)));
+    const all = config.pipelines.flatMap(({ name, topic }) =>
+      [...new Set([name, ...tablesOf(host, name)])].map((one) => partOf(host, { name: one, topic }, key)),
+    );
+    const parts = await Promise.all(all);
     return { keepMs: config.timeline?.keepMs ?? 0, parts };
   }),
   'keys.held': answered(
     'read',
     { ...ofKey, limit: number({ min: 1, max: 100_000, whole: true, otherwise: 100 }) },
     async ({ pipeline, ...request }, { host }) => {
-      const held = await heldIn(host, pipeline, { ...request, charsMax: HELD_CHARS_MAX, searchMax: null });
-      return { ...held, hasState: [pipeline, handlerPipelineOf(pipeline)].some((one) => host.pipelines.hasState(one)) };
+      const [owner, table] = splitTableName(pipeline);
+      const held = await heldIn(host, owner, { ...request, charsMax: HELD_CHARS_MAX, searchMax: null });
+      const tables = table === '' ? tablesOf(host, owner).filter((name) => name !== owner) : [];
+      const hasState = [owner, handlerPipelineOf(owner)].some((one) => host.pipelines.hasState(one));
+      const isOnlyNamed = table === '' && tables.length > 0 && !tablesOf(host, owner).includes(owner);
+      return { ...held, hasState: hasState && !isOnlyNamed, ...(tables.length > 0 && { tables }) };
     },
   ),
   'keys.problems': answered('read', { pipeline: text(), ...page }, async ({ pipeline, ...range }, { host }) => {
@@ -110,7 +119,7 @@ export const KEY_REQUESTS = {
     { ...ofKey, ...page, reverse: flag(false) },
     ({ pipeline, key, after, ...range }, { host }) =>
       host.pipelines.keysOf(pipeline).query((records) => {
-        const { entries, next } = new StoredEntries(records, key).page({ ...range, after: after ?? undefined });
+        const { entries, next } = entriesIn(records, host, pipeline, key).page({ ...range, after: after ?? undefined });
         return {
           entries: entries.map(({ name, value }): EntryPreview => ({ name, preview: value.slice(0, PREVIEW_CHARS) })),
           next,
@@ -118,9 +127,20 @@ export const KEY_REQUESTS = {
       }),
   ),
   'keys.entry': answered('read', { ...ofKey, name: text() }, ({ pipeline, key, name }, { host }) =>
-    host.pipelines.keysOf(pipeline).query((records) => ({ json: new StoredEntries(records, key).text(name) })),
+    host.pipelines.keysOf(pipeline).query((records) => ({ json: entriesIn(records, host, pipeline, key).text(name) })),
   ),
 } satisfies AdminRequestGroup<Runtime>;
+
+/** The names under which programs read the state of a pipeline. */
+function tablesOf({ pipelines }: Runtime, pipeline: string): readonly string[] {
+  const tables = pipelines.services.keyStates.get(pipeline)?.tables;
+  if (tables === undefined) return [];
+  return tables.length === 0 ? [pipeline] : tables.map(({ name }) => tableNameOf(pipeline, name));
+}
+
+function entriesIn(records: KeyStore, { pipelines }: Runtime, table: string, key: string): StoredEntries {
+  return new StoredEntries(records, pipelines.keys.tableOf(table).storedKeyOf(key));
+}
 
 /** Only the owner of a partition has its operators' tables. */
 async function heldIn(host: Runtime, pipeline: string, request: HeldRequest): Promise<HeldState> {
@@ -137,10 +157,12 @@ async function partOf(
   key: string,
 ): Promise<KeyPart> {
   const { pipelines } = host;
-  const letters = (await host.deadLetters(pipeline)).filter((letter) => matches({ key }, letter)).slice(-LETTERS_MAX);
-  const hasState = pipelines.services.keyStates.has(pipeline);
+  const [owner, table] = splitTableName(pipeline);
+  const all = table === '' ? await host.deadLetters(pipeline) : [];
+  const letters = all.filter((letter) => matches({ key }, letter)).slice(-LETTERS_MAX);
+  const hasState = tablesOf(host, owner).includes(pipeline);
   const first = { prefix: key, after: null, limit: 1, raw: true };
-  const { entries = [] } = hasState ? await pipelines.keysOf(pipeline).entries(first) : {};
+  const { entries = [] } = hasState ? await pipelines.keys.tableOf(pipeline).entries(first) : {};
   const stored = entries.find((one) => one.key === key);
   const runs = new OperatorRuns(host, { pipeline });
   const [run = null] = stored && runs.kind ? await runs.read([key]) : [];
@@ -153,7 +175,7 @@ async function partOf(
     hasTasks: stored?.hasTasks === true,
     state: stored?.raw ? await host.stateOf(pipeline, key) : stored?.state,
     run,
-    held: await heldIn(host, pipeline, { key, ...HELD_ON_PAGE }),
+    held: table === '' ? await heldIn(host, pipeline, { key, ...HELD_ON_PAGE }) : { rows: [], notes: [] },
     labels: stored?.labels,
     lines: stored === undefined ? [] : recentLinesOf(pipeline, key),
     timers: stored?.timers.slice(0, TIMERS_MAX) ?? [],

@@ -5,6 +5,7 @@
 
 import { RequestError } from '../../../../core/events/results/reply.ts';
 import { object, text } from '../../../../core/kit/fields.ts';
+import { splitTableName } from '../../../../core/kit/table-names.ts';
 import {
   type AdminContext,
   type AdminHandler,
@@ -57,7 +58,8 @@ export const OPERATION_REQUESTS = onceStarted({
 function operationRoute({ access, params: shape, inStop, run }: Operation<Params, unknown>): AdminHandler<Runtime> {
   return answered(access, shape, async (params, context) => {
     const { host, signal, onStored } = context;
-    const topic = host.pipelines.config.pipelines.find(({ name }) => name === params.pipeline)?.topic ?? '';
+    const [pipeline] = typeof params.pipeline === 'string' ? splitTableName(params.pipeline) : [];
+    const topic = host.pipelines.config.pipelines.find(({ name }) => name === pipeline)?.topic ?? '';
     if (inStop !== 'runs' && !takesCall(context, topic)) return STOPPING;
     const outcome = await outcomeOf(() => run(params, host, signal, onStored));
     if (inStop !== 'repeats' || !('failure' in outcome) || takesCall(context, topic)) return outcome;

@@ -6,7 +6,7 @@ import { pluginMessageOf } from '../../../../core/kit/errors.ts';
 import { derived, flag, number, oneOf, optional, text } from '../../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../../ensemble/admin/admin-requests.ts';
 import type { ParkedEvent } from '../../../pipelines/base/pipeline-status.ts';
-import type { KeyState, TimerOfKey } from '../../../pipelines/base/state/key-states.ts';
+import { firstStates, type KeyState, type TimerOfKey } from '../../../pipelines/base/state/key-states.ts';
 import { DEAD_LETTERS_MAX } from '../../../pipelines/event-path/dead-letters/dead-letters.ts';
 import { LETTERS_SHOWN_MAX, type RedriveReport } from '../../../pipelines/event-path/dead-letters/redrive.ts';
 import { RELEASE_MODES } from '../../../pipelines/event-path/executor.ts';
@@ -87,7 +87,7 @@ export const PIPELINE_REQUESTS = {
     },
   ),
   'pipelines.state': streamed('read', keySelection, async function* (params, { host }): AsyncGenerator<KeyState> {
-    yield* await host.pipelines.keysOf(params.pipeline).states(params);
+    yield* await firstStates(host.pipelines.keys.tableOf(params.pipeline), params);
   }),
   'pipelines.timers': streamed('read', keySelection, async function* (params, { host }): AsyncGenerator<TimerOfKey> {
     yield* await host.pipelines.keysOf(params.pipeline).timers(params);

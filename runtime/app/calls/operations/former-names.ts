@@ -6,6 +6,7 @@
 import { isRunCancel } from '../../../../core/events/envelope/run-cancel.ts';
 import { unknownPipelineIn } from '../../../../core/events/results/unknown-pipeline.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { splitTableName, tableNameOf } from '../../../../core/kit/table-names.ts';
 import type { PipelineConfig } from '../../../pipelines/base/config/pipeline-config.ts';
 
 export type PipelineNames = readonly Pick<PipelineConfig, 'name' | 'formerNames'>[];
@@ -41,7 +42,8 @@ function formerNameOf(pipeline: unknown, all: PipelineNames): string | undefined
 function renamed<Params>(params: Params, rename: (name: string) => string): Params {
   const { pipeline, pipelines } = propertiesOf(params);
   const changes = (name: string): boolean => rename(name) !== name;
-  if (typeof pipeline === 'string' && changes(pipeline)) return { ...params, pipeline: rename(pipeline) };
+  const [name, table] = typeof pipeline === 'string' ? splitTableName(pipeline) : [];
+  if (name !== undefined && changes(name)) return { ...params, pipeline: tableNameOf(rename(name), table ?? '') };
   if (Array.isArray(pipelines) && pipelines.some(changes)) return { ...params, pipelines: pipelines.map(rename) };
   return params;
 }

@@ -36,7 +36,7 @@ import type {
   WholeStreamOptions,
 } from '../../../../core/events/streams/stream-reader.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
-import { type PipelineRef, pipelineName } from '../../../../core/hooks/pipeline-ref.ts';
+import { type HistoryRef, type PipelineRef, pipelineName } from '../../../../core/hooks/pipeline-ref.ts';
 import type { EventInitOf, ReplyOf, TopicRef } from '../../../../core/hooks/topic-definition.ts';
 import { explainLackedAdvance, explainLackedOption } from '../../../compat/app/older-replay.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
@@ -48,6 +48,7 @@ import type { RedriveOptions } from '../../../pipelines/event-path/dead-letters/
 import type { TimelineOptions } from '../../../pipelines/operations/keys/timelines.ts';
 import type { MapIndex, PauseOptions } from '../../../pipelines/running/lifecycle/pauses.ts';
 import type { RuntimeStatus } from '../../services/health/runtime-status.ts';
+import { boundOf, type HistoryOptions } from './history-options.ts';
 import { stateUpdatesOf } from './state-updates.ts';
 import { streamResponseOf } from './stream-response.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, PerformArgs, ResultOf } from './table.ts';
@@ -58,6 +59,7 @@ export interface RuntimeOperations
     Operations,
     | `peek${string}`
     | 'states$'
+    | 'historyOf'
     | 'reprocess'
     | 'advanceTime'
     | 'pauseAbsent'
@@ -210,6 +212,42 @@ export abstract class Operations {
   async stateOf<State = unknown>(pipeline: PipelineRef<State>, key: string): Promise<State | undefined> {
     // `State` is not checked: it is the caller's claim about the JSON that the handler returned.
     return (await this.perform('stateOf', { pipeline: pipelineName(pipeline), key })) as State | undefined;
+  }
+
+  /**
+   * Returns a key's results of each window, in the order of their starts, from a `keep` with `historyMs`. It reads one page at a time,
+   * so a long list is not a snapshot.
+   * @throws RangeError for an unknown pipeline or table, or one without `historyMs`; TypeError for an invalid time
+   *
+   * @example
+   * import { definePipeline } from 'threadkeeper/streams';
+   * const site = definePipeline('site', (from) =>
+   *   from('hits')
+   *     .window({ days: {} }, { early: true })
+   *     .aggregate({ hits: { by: 'count' } })
+   *     .map(({ hits }) => hits)
+   *     .keep({ name: 'days', historyMs: 30 * 86_400_000 }),
+   * );
+   * const counting = await testTopology({ handlers: [site] });
+   * await counting.publish('hits', [{ type: 'hit', partitionkey: 'shop' }]);
+   * await counting.advance(86_400_000);
+   * await counting.publish('hits', [{ type: 'hit', partitionkey: 'shop' }, { type: 'hit', partitionkey: 'shop' }]);
+   * await counting.historyOf(site.kept('days'), 'shop'); // → [1, 2]
+   * await counting.close();
+   */
+  async historyOf<Value = unknown>(
+    kept: HistoryRef<Value>,
+    key: string,
+    options: HistoryOptions = {},
+  ): Promise<Value[]> {
+    const { from, to, reverse, limit } = options;
+    const request = { pipeline: pipelineName(kept), key, from: boundOf(from, 'from'), to: boundOf(to, 'to'), reverse };
+    const pages = listPages((page) => this.perform('historyOf', { ...request, after: page.after, limit: page.limit }), {
+      limit,
+    });
+    const found: Value[] = [];
+    for await (const { value } of pages) found.push(value as Value);
+    return found;
   }
 
   /**

@@ -29,6 +29,7 @@ import { observeLater } from '../../../kit/observe-later.ts';
 import type { Offsets, Reach } from '../../../pipelines/operations/keys/catch-up.ts';
 import type { Peeks } from '../../../pipelines/operations/keys/peeks.ts';
 import type { RemovalOptions, RunOwners, RunsToRemove } from '../../../pipelines/operations/keys/removal.ts';
+import { boundOf } from './history-options.ts';
 import {
   change,
   type Feed,
@@ -171,7 +172,23 @@ const operations = {
     },
   ),
 
-  stateOf: read({ pipeline, key }, ({ pipeline, key }, { pipelines }) => pipelines.keysOf(pipeline).stateOf(key)),
+  stateOf: read({ pipeline, key }, ({ pipeline, key }, { pipelines }) => pipelines.keys.tableOf(pipeline).stateOf(key)),
+
+  historyOf: read(
+    {
+      pipeline,
+      key,
+      from: maybe(json()),
+      to: maybe(json()),
+      after: page.after,
+      limit: page.limit,
+      reverse: maybe(flag(false)),
+    },
+    ({ pipeline, key, from, to, after, ...options }, { pipelines }) => {
+      const range = { from: boundOf(from, 'from'), before: boundOf(to, 'to'), after: after ?? undefined };
+      return pipelines.keys.historyOf(pipeline, key, { ...options, ...range });
+    },
+  ),
 
   peek: returningCopy(
     read({ pipeline, key, query }, ({ pipeline, key, query }, host) => peeksOf(pipeline, host).once(key, query)),
@@ -189,7 +206,7 @@ const operations = {
     ({ pipeline, where, query, ...range }, host) => {
       const request = { ...range, where: parseLabelFilter(where ?? {}) };
       if (query !== undefined) return peeksOf(pipeline, host).page(request, query);
-      return host.pipelines.keysOf(pipeline).entries(request);
+      return host.pipelines.keys.tableOf(pipeline).entries(request);
     },
   ),
 
@@ -237,7 +254,7 @@ const operations = {
   entries: read(
     { pipeline, key, ...page, reverse: maybe(flag(false)) },
     ({ pipeline, key, after, ...options }, { pipelines }) =>
-      pipelines.keysOf(pipeline).entriesOf(key, { ...options, after: after ?? undefined }),
+      pipelines.keys.tableOf(pipeline).entriesOf(key, { ...options, after: after ?? undefined }),
   ),
 
   tasks: read(
@@ -409,7 +426,8 @@ const feeds = {
     { pipeline, key },
     {
       subject: ({ pipeline }) => `state of pipeline ${pipeline}`,
-      run: ({ pipeline, key }, { pipelines }, outlet) => pipelines.keysOf(pipeline).stateOf$(key, outlet?.onPosition),
+      run: ({ pipeline, key }, { pipelines }, outlet) =>
+        pipelines.keys.tableOf(pipeline).stateOf$(key, outlet?.onPosition),
     },
   ),
 

@@ -15,6 +15,7 @@ import { RequestError, type RequestOptions } from '../../../../core/events/resul
 import { noSuchPipeline, noWorkerResponds } from '../../../../core/events/results/unknown-pipeline.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { splitTableName, tableNameOf } from '../../../../core/kit/table-names.ts';
 import type { ObservableClient } from '../../../client/index.ts';
 import { unlessAbsent } from '../../../client/requests/unless-absent.ts';
 import { ROUTES_OF_RUNNING, takesRelayedCalls } from '../../../compat/app/older-peers.ts';
@@ -81,7 +82,8 @@ export class LiveWorkers implements Workers {
     if (ROUTES_OF_RUNNING.has(route) && this.#options.pipelines()?.isLeftToOthers(String(pipeline))) return true;
     const own = this.#options.pipelines()?.config.pipelines;
     if (typeof pipeline !== 'string' || own === undefined || definitionOfKeep(own, pipeline)) return false;
-    return !own.some(({ name, formerNames }) => name === pipeline || formerNames.includes(pipeline));
+    const [wanted] = splitTableName(pipeline);
+    return !own.some(({ name, formerNames }) => name === wanted || formerNames.includes(wanted));
   }
 
   async ask<Result>(call: RelayedCall, here: () => Result | Promise<Result>): Promise<Result> {
@@ -113,7 +115,7 @@ export class LiveWorkers implements Workers {
 
   /** @param here  responds instead if the app has no such pipeline, usually with an error */
   async *pieces(call: RelayedCall, here: () => AsyncIterable<unknown> | Iterable<unknown>): AsyncGenerator<unknown> {
-    const pipeline = String(call.params.pipeline);
+    const [pipeline] = splitTableName(String(call.params.pipeline));
     let doubt: Error | null = null;
     // A change must not go to a worker that has left already: we could not tell whether it has arrived.
     for (let isCurrent = call.effect !== 'none'; ; isCurrent = true) {
@@ -165,7 +167,8 @@ export class LiveWorkers implements Workers {
     call: RelayedCall,
   ): AsyncGenerator<unknown, 'done' | 'refused' | Error> {
     if (this.#open >= OPEN_MAX) throw unreachable(`${OPEN_MAX} calls of this process already wait for workers`);
-    const request = { route: call.route, params: { ...call.params, pipeline } };
+    const [, table] = splitTableName(String(call.params.pipeline));
+    const request = { route: call.route, params: { ...call.params, pipeline: tableNameOf(pipeline, table) } };
     let hasBegun = false;
     this.#open += 1;
     try {

@@ -120,6 +120,7 @@ interface CardParts {
 }
 
 function cardOf({ pipelines }: PipelinesHost, { flow, config, recent, lag }: CardParts): PipelineCard {
+  const tables = pipelines.services.keyStates.get(flow.name)?.tables;
   const { name } = flow;
   // A definition's topics are in its code, and not in its options.
   const shape = (definedSteps(config) && pipelines.declared.find((one) => one.name === name)) ?? config;
@@ -132,7 +133,7 @@ function cardOf({ pipelines }: PipelinesHost, { flow, config, recent, lag }: Car
     outline: outlineOf(config),
     outputs: [...outputs].sort(),
     ...(inputs.length > 0 && { inputs }),
-    hasState: pipelines.services.keyStates.has(name),
+    hasState: tables !== undefined && (tables.length === 0 || tables.some((table) => table.name === '')),
     lag,
     callMs: callMsOf(flow),
     rate: rateOf(recent),

@@ -35,7 +35,15 @@ const POLL_MS = 5;
 /** A stand-in that has handed over leaves the directory alone for this long. */
 const HANDOVER_MS = 1000;
 /** The reads that a caller may repeat until some work is done. A handle's `get`, `list` and `counts` use them too. */
-const POLLS: ReadonlySet<OperationName> = new Set(['stateOf', 'peek', 'peekRuns', 'states', 'countStates', 'status']);
+const POLLS: ReadonlySet<OperationName> = new Set([
+  'stateOf',
+  'historyOf',
+  'peek',
+  'peekRuns',
+  'states',
+  'countStates',
+  'status',
+]);
 
 /** The owner runs the handlers. A guest sends its calls to the owner, and may take over. */
 export type Role = 'guest' | 'owner';

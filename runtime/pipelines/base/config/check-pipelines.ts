@@ -9,6 +9,7 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, neededTopics, type StepShape } from '../../../../core/events/plan/config-shape.ts';
 import { secretsOf } from '../../../../core/events/plan/declared-secrets.ts';
 import type { StepFlow } from '../../../../core/events/plan/step-flow.ts';
+import type { KeptTableOutline } from '../../../../core/events/state/kept-values.ts';
 import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
 import type { AttemptInfo } from '../../../../core/hooks/attempts.ts';
 import type { KeyDeclarations } from '../../../../core/hooks/key-access.ts';
@@ -76,7 +77,7 @@ export interface CheckedPipeline {
 }
 
 /** The tables of a definition's `keep`. */
-export function keptTablesOf({ operators }: Pick<CheckedPipeline, 'operators'>): readonly string[] {
+export function keptTablesOf({ operators }: Pick<CheckedPipeline, 'operators'>): readonly KeptTableOutline[] {
   return operators[0]?.recipe.keptTables ?? [];
 }
 

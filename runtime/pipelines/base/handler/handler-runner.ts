@@ -99,7 +99,7 @@ export interface StreamFacts {
   readonly mergeWait: string | null;
   readonly idleWait: string | null;
   /** The values of a definition's `keep`, which are in the store of keys. */
-  readonly kept: StateSize;
+  keptBy(step: string): StateSize;
 }
 
 /** A tick is for `all` operators, or only for what the hold has `released`. */

@@ -5,14 +5,14 @@
  */
 
 import type { Observer } from 'rxjs';
-import type { EntriesOptions } from '../../../../core/events/entries/entries.ts';
 import { type StateView, shownState, viewedKeyOf } from '../../../../core/events/entries/state-view.ts';
-import { type EntryPage, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
+import { type EntriesRange, type EntryPage, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
 import { viewedKey } from '../../../../core/events/entries/viewed-key.ts';
 import { copyData } from '../../../../core/events/envelope/data-copy.ts';
 import type { KeyFilter } from '../../../../core/events/labels/label-index.ts';
 import { KEPT_VIEW } from '../../../../core/events/results/kept-changes.ts';
 import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
+import type { KeptTableOutline } from '../../../../core/events/state/kept-values.ts';
 import {
   exportedTimers,
   type KeyRecord,
@@ -107,6 +107,8 @@ interface Comparer {
 /** The keys of one pipeline. */
 export class KeyStates {
   readonly storedName: string;
+  /** @internal Those of a definition's `keep`. A reload may change them. */
+  tables: readonly KeptTableOutline[] = [];
   readonly #watchers = new Map<string, Watchers>();
   readonly #streamReaders = new Map<string, Set<Observer<'added' | 'removed'>>>();
   readonly #touchListeners = new Map<string, Set<Observer<Touch>>>();
@@ -421,26 +423,14 @@ export class KeyStates {
   }
 
   /** One page of a key's committed entries. */
-  async entriesOf(key: string, options: EntriesOptions & { readonly limit: number }): Promise<EntryPage<unknown>> {
+  async entriesOf(key: string, options: EntriesRange & { readonly limit: number }): Promise<EntryPage<unknown>> {
     checkString(key, 'key');
     const { entries, next } = await this.query((records) => new StoredEntries(records, key).page(options));
     return { entries: entries.map(({ name, value }) => ({ name, value: JSON.parse(value) })), next };
   }
 
-  /** Keys with a state, in their order. */
-  async states({ key, limit }: KeySelection): Promise<readonly KeyState[]> {
-    if (key !== null) {
-      const state = await this.stateOf(key);
-      return state === undefined ? [] : [{ key, state }];
-    }
-    const found: KeyState[] = [];
-    for (let after: string | null = null; found.length < limit; ) {
-      const { entries, next }: StatePage = await this.entries({ prefix: '', after, limit: PAGE });
-      for (const { key, state } of entries) if (state !== undefined) found.push({ key, state });
-      if (next === null) break;
-      after = next;
-    }
-    return found.slice(0, limit);
+  states(selection: KeySelection): Promise<readonly KeyState[]> {
+    return firstStates(this, selection);
   }
 
   /** The timers that are due first. */
@@ -536,4 +526,23 @@ export class KeyStates {
     const byKey = [...this.#watchers.values(), ...this.#streamReaders.values(), ...this.#touchListeners.values()];
     return [...byKey.flatMap((watchers) => [...watchers]), ...this.#commitObservers.keys()];
   }
+}
+
+/** Keys with a state, in their order. */
+export async function firstStates(
+  keys: Pick<KeyStates, 'stateOf' | 'entries'>,
+  { key, limit }: KeySelection,
+): Promise<readonly KeyState[]> {
+  if (key !== null) {
+    const state = await keys.stateOf(key);
+    return state === undefined ? [] : [{ key, state }];
+  }
+  const found: KeyState[] = [];
+  for (let after: string | null = null; found.length < limit; ) {
+    const { entries, next }: StatePage = await keys.entries({ prefix: '', after, limit: PAGE });
+    for (const { key, state } of entries) if (state !== undefined) found.push({ key, state });
+    if (next === null) break;
+    after = next;
+  }
+  return found.slice(0, limit);
 }

@@ -128,7 +128,7 @@ export class StoreFeed {
   }
 
   /** The sums over this process's partitions. `delayed` counts only what the scheduler does not have. */
-  get counts(): Required<Omit<PartitionCounts, 'held' | 'tasks' | 'backlog'>> {
+  get counts(): Required<Omit<PartitionCounts, 'held' | 'tasks' | 'backlog' | 'tables'>> {
     const { isShared, mirror } = this.#options.store;
     const { partitions } = mirror.counts;
     const sum = { keys: 0, timers: 0, delayed: 0, bytes: 0, problems: 0, failed: 0, delayedKeys: 0 };
@@ -156,6 +156,20 @@ export class StoreFeed {
       if (later === TAKE_MAX) return delayed;
     }
     return Math.min(delayed, later);
+  }
+
+  /** The keys of a definition's `keep` in this process's partitions, and their memory. @param table  '' for the unnamed one */
+  sizeOfTable(table: string): { readonly entries: number; readonly bytes: number } {
+    const { isShared, mirror } = this.#options.store;
+    const { partitions } = mirror.counts;
+    const own = isShared ? [...this.#homes()].map((home) => partitions[home]) : Object.values(partitions);
+    const sum = table === '' ? this.counts : { keys: 0, bytes: 0 };
+    for (const { name, keys, bytes } of own.flatMap((counts) => counts?.tables ?? [])) {
+      const sign = table === '' ? -1 : Number(name === table);
+      sum.keys += sign * keys;
+      sum.bytes += sign * bytes;
+    }
+    return { entries: sum.keys, bytes: mirror.isOnDisk ? 0 : sum.bytes };
   }
 
   /** The count of held keys in this process's partitions, and why one is held. */

@@ -5,9 +5,9 @@
 
 import type { Observable } from 'rxjs';
 import type { Decided, DecisionRequest } from '../../../../core/events/entries/run-kind.ts';
+import type { EntriesRange, EntryPage } from '../../../../core/events/entries/stored-entries.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, isReader } from '../../../../core/events/plan/config-shape.ts';
-import { KEPT_VIEW } from '../../../../core/events/results/kept-changes.ts';
 import { type TaskPage, type TaskPageRequest, taskPageOf } from '../../../../core/events/results/key-tasks.ts';
 import { RequestError } from '../../../../core/events/results/reply.ts';
 import { stateChangeOf } from '../../../../core/events/results/state-change.ts';
@@ -21,11 +21,12 @@ import type { StatesItem } from '../../../../core/events/state/state-updates.ts'
 import type { StreamEnd, StreamHold, StreamItem } from '../../../../core/events/streams/stream-reader.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { withCode } from '../../../../core/kit/errors.ts';
+import { splitTableName } from '../../../../core/kit/table-names.ts';
 import type { FeedOutlet } from '../../../kit/shared-feeds.ts';
 import type { HeldRequest, HeldState } from '../../base/handler/handler-runner.ts';
+import { KeptTable } from '../../base/state/kept-table.ts';
 import type { KeyStates } from '../../base/state/key-states.ts';
 import type { StatesSelection } from '../../base/state/selected-states.ts';
-import { statesFeed } from '../../base/state/states-feed.ts';
 import { countStates } from '../../key-features/count-states.ts';
 import { followStream, type Whole } from '../../key-features/streams/follow-stream.ts';
 import { logsFor, writerOf } from '../../running/lifecycle/make-pipeline.ts';
@@ -51,7 +52,9 @@ export class KeyOperations {
     this.#running = running;
   }
 
-  statesOf(pipeline: string): KeyStates {
+  /** @param table  a pipeline, or a table of it */
+  statesOf(table: string): KeyStates {
+    const [pipeline] = splitTableName(table);
     const { name } = this.#running.named(this.#running.keepHandlers.ownerOf(pipeline));
     const { keyStates } = this.#running.services;
     const found = keyStates.get(name) ?? keyStates.get(handlerPipelineOf(name));
@@ -62,12 +65,26 @@ export class KeyOperations {
     throw withCode('NO_RUNS', new RangeError(message));
   }
 
+  /** @param name  a pipeline, or a table of it */
+  tableOf(name: string): KeptTable {
+    const [pipeline, table] = splitTableName(name);
+    return new KeptTable(this.statesOf(pipeline), this.#running.keepHandlers.ownerOf(pipeline), table);
+  }
+
+  /** One page of `Runtime.historyOf`. */
+  async historyOf(name: string, key: string, range: EntriesRange & { limit: number }): Promise<EntryPage<unknown>> {
+    const table = this.tableOf(name);
+    if (table.outline?.hasHistory) return await table.entriesOf(key, range);
+    throw new RangeError(`${name} has no history: that needs a keep with historyMs, behind a window`);
+  }
+
   /** See `Runtime.countStates`. */
   async countStates(pipeline: string, options: CountOptions): Promise<Record<string, number>> {
     if (typeof options.by !== 'string')
       throw new TypeError("countStates needs the name of a label, such as { by: 'status' }");
     if (options.prefix !== undefined) checkString(options.prefix, 'prefix');
-    return await countStates(this.statesOf(pipeline), options);
+    const table = this.tableOf(pipeline);
+    return await countStates(table.all, { ...options, prefix: table.storedKeyOf(options.prefix ?? '') });
   }
 
   /** One page of `Runtime.tasks`. */
@@ -123,7 +140,7 @@ export class KeyOperations {
 
   /** @internal See `Runtime.states$`. */
   statesFeed(pipeline: string, selection: StatesSelection, outlet?: FeedOutlet): Observable<StatesItem> {
-    return statesFeed(this.statesOf(pipeline), selection, outlet);
+    return this.tableOf(pipeline).feed(selection, outlet);
   }
 
   /** See `Runtime.catchUp`. */
@@ -150,7 +167,8 @@ export class KeyOperations {
 
   /** See `Runtime.timeline`. */
   async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
-    const pipeline = options.pipeline && this.#running.named(this.#running.keepHandlers.ownerOf(options.pipeline)).name;
+    const given = options.pipeline && this.#running.keepHandlers.ownerOf(splitTableName(options.pipeline)[0]);
+    const pipeline = given && this.#running.named(given).name;
     const { timeline, seams } = this.#running.services;
     return await timelineOf(
       key,
@@ -167,8 +185,9 @@ export class KeyOperations {
   /** See `Runtime.setState`. */
   async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
     const checked = stateChangeOf(key, change, options);
-    if (this.statesOf(pipeline).view === KEPT_VIEW) await setKept(this.#running, pipeline, key, checked);
-    else await this.#ask(pipeline, key, setEventOf(key, checked));
+    const { outline } = this.tableOf(pipeline);
+    if (outline === null) await this.#ask(pipeline, key, setEventOf(key, checked));
+    else await setKept(this.#running, splitTableName(pipeline)[0], { table: outline.name, key }, checked);
   }
 
   /** See `Runtime.commandRun`. */

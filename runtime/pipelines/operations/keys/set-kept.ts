@@ -17,13 +17,13 @@ const TRIES = 3;
 export async function setKept(
   running: RunningPipelines,
   pipeline: string,
-  key: string,
+  { table, key }: Readonly<Record<'table' | 'key', string>>,
   change: StateChange,
 ): Promise<void> {
   running.lock.checkNotHeld();
   const { requests, topics } = running.services;
   const { name, topic } = running.configOf(running.keepHandlers.ownerOf(pipeline));
-  const storedKey = storedKeyOf('', key);
+  const storedKey = storedKeyOf(table, key);
   if (!running.admits(topic, 'request'))
     throw new RequestError('closed', 'the pipelines are stopping or closed, so the key was not changed');
   const refuse = (message: string) => new RequestError('failed', refusalMessage(name, { reason: 'failed', message }));

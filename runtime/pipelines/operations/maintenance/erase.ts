@@ -23,6 +23,7 @@ import {
 import { ERASE_KEYS_MAX, type EraseRule, type TopicContent } from '../../../../core/events/erase/erased-records.ts';
 import { readStateEvent, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import { tableLeadsIn } from '../../../../core/events/state/kept-values.ts';
 import type { PageRequest } from '../../../../core/events/state/state-pages.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
 import type { SentRequest } from '../../../../core/events/tasks/task-record.ts';
@@ -299,7 +300,9 @@ export class Erasure {
         const entries = await store.query(() => store.mirror.read((records) => records.keyNames(pageRange(page))));
         return { entries, next: entries[page.limit - 1] ?? null };
       };
-      for await (const key of listPages(pageOf, { prefix, limit: ERASE_KEYS_MAX })) this.#found.add(key);
+      for (const lead of ['', ...(await store.query(() => store.mirror.read(tableLeadsIn)))])
+        for await (const key of listPages(pageOf, { prefix: lead + prefix, limit: ERASE_KEYS_MAX }))
+          this.#found.add(key.slice(lead.length));
     }
   }
 

@@ -631,14 +631,16 @@ function repliesOf(
 
 /** Lets programs read the keys of the new sink. */
 function showKeys(
-  { config: { name: pipeline, storedName }, handler }: CheckedPipeline,
+  { config: { name: pipeline, storedName }, handler, operators }: CheckedPipeline,
   sink: Sink,
   { keyStates, seams }: PipelineServices,
 ): void {
   // Readers follow a rename. Both names stay until the reload ends, because it may fail.
   const known = keyStates.get(pipeline) ?? [...keyStates.values()].find((keys) => keys.storedName === storedName);
   const view = handler === null ? KEPT_VIEW : handler.view;
-  keyStates.set(pipeline, known ?? new KeyStates(storedName, sink.intake.store, view));
+  const states = known ?? new KeyStates(storedName, sink.intake.store, view);
+  states.tables = keptTablesOf({ operators });
+  keyStates.set(pipeline, states);
   if (known !== undefined) return known.attach(sink.intake.store, view);
   if (sink.intake.store.kind === 'memory') seams.log.warn(lostStateWarning(sink.intake.topic.name));
 }

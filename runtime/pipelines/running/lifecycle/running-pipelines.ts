@@ -286,9 +286,11 @@ export class RunningPipelines {
   }
 
   /** What `status` adds for a pipeline with operators. */
-  streamStatusOf(pipeline: Pipeline, { state, keys, storeBytes }: PipelineStatus): Partial<PipelineStatus> {
-    const runner = pipeline.stages.sink?.sink.parts.options.runner;
-    if (runner?.report === undefined) return {};
+  streamStatusOf(pipeline: Pipeline, { state }: PipelineStatus): Partial<PipelineStatus> {
+    const sink = pipeline.stages.sink?.sink;
+    const runner = sink?.parts.options.runner;
+    if (sink === undefined || runner?.report === undefined) return {};
+    const tables = this.services.keyStates.get(pipeline.name)?.tables ?? [];
     const waitOf = (waiter: 'merge' | 'idle') =>
       this.#feeders?.waits.causeAfter(NOTED_WAIT_MS, pipeline, waiter) ?? null;
     return runner.report({
@@ -296,7 +298,7 @@ export class RunningPipelines {
       parkedPartitions: pipeline.parked().map(({ partition }) => partition),
       mergeWait: waitOf('merge'),
       idleWait: waitOf('idle'),
-      kept: { entries: keys, bytes: storeBytes },
+      keptBy: (step) => sink.intake.feed.sizeOfTable(tables.some(({ name }) => name === step) ? step : ''),
     });
   }
 

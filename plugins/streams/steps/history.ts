@@ -1,0 +1,99 @@
+/**
+ * Decides which windows a `keep` with `historyMs` holds. Their results are entries of the kept key (kept-values.ts).
+ *
+ * State: `h <end> <start><key>` says how final the held result is, and lets it expire.
+ * For sessions, `w <JSON key> <end>` has the start, to find those that a new one covers.
+ */
+
+import type { StateStore } from 'threadkeeper/plugin';
+import { timeKey, timeOfKey } from '../../../core/events/operators/event-clock.ts';
+import { DUE_MAX, TimeIndex } from '../../../core/events/operators/time-index.ts';
+import { type HistoryChange, windowName } from '../../../core/events/state/kept-values.ts';
+import { spanOfId } from '../../operators/window/results.ts';
+import type { Item } from '../item.ts';
+import type { StepScope } from '../step.ts';
+
+const WINDOWS = new TimeIndex({ prefix: 'h' });
+const SESSION = 'w';
+const TIME_LENGTH = timeKey(0).length;
+const UNCHANGED: HistoryChange = { window: null, drops: [] };
+
+interface Span {
+  readonly startMs: number;
+  readonly endMs: number;
+}
+
+/** Null for an entry of something else. */
+export function keyOfHistoryEntry(name: string): string | null {
+  if (name.startsWith(SESSION)) return JSON.parse(name.slice(SESSION.length, -TIME_LENGTH));
+  return WINDOWS.restOf(name)?.slice(TIME_LENGTH) ?? null;
+}
+
+export class History {
+  readonly #historyMs: number;
+  readonly #hasSessions: boolean;
+
+  constructor(historyMs: number, hasSessions: boolean) {
+    this.#historyMs = historyMs;
+    this.#hasSessions = hasSessions;
+  }
+
+  /** A result that a redrive brings back changes nothing if a newer one has replaced it. */
+  add({ id, key }: Item, { state, watermarkMs }: StepScope): HistoryChange {
+    const span = spanOfId(id);
+    if (span === null) throw new TypeError(`historyMs needs the id of a window's result, found ${id}`);
+    const version = state.get(nameOf(key, span)) as number | undefined;
+    if (version !== undefined && version > span.version) return UNCHANGED;
+    const isNewSession = this.#hasSessions && version === undefined;
+    if (isNewSession && isCovered(state, key, span)) return UNCHANGED;
+    const drops = isNewSession ? coveredBy(state, key, span).map((one) => this.#drop(state, key, one)) : [];
+    if (span.endMs + this.#historyMs <= watermarkMs) return { window: null, drops };
+    if (version !== span.version) state.put(nameOf(key, span), span.version);
+    if (isNewSession) state.put(sessionName(key, span.endMs), span.startMs);
+    return { window: windowName(span.startMs, span.endMs), drops };
+  }
+
+  dueMs(state: StateStore): number {
+    return WINDOWS.firstMs(state) + this.#historyMs;
+  }
+
+  /** Forgets some windows whose time is over. */
+  expire({ state, watermarkMs }: StepScope): readonly { key: string; atMs: number; history: HistoryChange }[] {
+    return WINDOWS.takeDue(state, watermarkMs - this.#historyMs).entries.map(({ timeMs: endMs, rest }) => {
+      const [startMs, key] = [timeOfKey(rest.slice(0, TIME_LENGTH)), rest.slice(TIME_LENGTH)];
+      const drops = [this.#drop(state, key, { startMs, endMs })];
+      return { key, atMs: endMs + this.#historyMs, history: { window: null, drops } };
+    });
+  }
+
+  #drop(state: StateStore, key: string, span: Span): string {
+    state.delete(nameOf(key, span));
+    // The window may have had sessions before a deploy.
+    if (state.get(sessionName(key, span.endMs)) === span.startMs) state.delete(sessionName(key, span.endMs));
+    return windowName(span.startMs, span.endMs);
+  }
+}
+
+function nameOf(key: string, { startMs, endMs }: Span): string {
+  return WINDOWS.nameOf(endMs, timeKey(startMs) + key);
+}
+
+function sessionName(key: string, endMs: number): string {
+  return SESSION + JSON.stringify(key) + timeKey(endMs);
+}
+
+function sessionsIn(state: StateStore, from: string, before: string, max: number): readonly Span[] {
+  return state
+    .range(from, before, max)
+    .map(([name, startMs]) => ({ startMs: startMs as number, endMs: timeOfKey(name.slice(-TIME_LENGTH)) }));
+}
+
+function isCovered(state: StateStore, key: string, { startMs, endMs }: Span): boolean {
+  const [next] = sessionsIn(state, sessionName(key, endMs), `${SESSION}${JSON.stringify(key)}:`, 1);
+  return next !== undefined && next.startMs <= startMs;
+}
+
+function coveredBy(state: StateStore, key: string, { startMs, endMs }: Span): readonly Span[] {
+  const ending = sessionsIn(state, sessionName(key, startMs + 1), sessionName(key, endMs + 1), DUE_MAX);
+  return ending.filter((one) => one.startMs >= startMs);
+}
