@@ -31,6 +31,11 @@ export class Seed {
     this.#value = this.#copyOfSeed(given);
   }
 
+  /** The total to begin a draft with. Don't change it. @param stored  undefined before the first value */
+  orStored(stored: unknown): unknown {
+    return stored === undefined ? this.#value : stored;
+  }
+
   /** A total that a function may change. @param stored  undefined before the first value */
   totalAfter(stored: unknown): unknown {
     return stored === undefined ? this.#copyOfSeed(this.#value) : this.#copyOfTotal(stored);

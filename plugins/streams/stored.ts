@@ -1,7 +1,7 @@
 /** What a step may store of a value, and how it gets that back. An entry of the state is JSON, and never changes in place. */
 
 import { jsonChangeIn } from '../../core/events/envelope/json-change.ts';
-import { copyOf } from '../../core/events/operators/state-values.ts';
+import { copyOf, survivesJson } from '../../core/events/operators/state-values.ts';
 
 /** The names and indexes that lead to a part of a value. */
 type Path = readonly string[];
@@ -25,7 +25,7 @@ export function storable<Value>(value: Value, what: string): Value {
 /** @throws like `storable` */
 export function checkStorable(value: unknown, what: string): void {
   if (value === undefined) throw new TypeError(`${what} is undefined. For no value, use null`);
-  const change = jsonChangeIn(value, what);
+  const change = survivesJson(value) ? null : jsonChangeIn(value, what);
   if (change === null) return;
   const problem = change.text.replace(/ is stored in its JSON form.*/, ' would not come back from JSON');
   throw new TypeError(`${problem}. What a step stores has to be plain JSON`);
@@ -33,6 +33,7 @@ export function checkStorable(value: unknown, what: string): void {
 
 /** Like `storable`, but the value may have a `Date`, as a topic's schema may give it. */
 export function storedValue(given: unknown, what: string): StoredValue {
+  if (survivesJson(given)) return { value: copyOf(given) };
   // Only a value with a JSON form of its own is a change and no loss.
   if (jsonChangeIn(given, what)?.isLoss !== false) return { value: storable(given, what) };
   const { value, dates } = withoutDates(given);
@@ -41,7 +42,7 @@ export function storedValue(given: unknown, what: string): StoredValue {
 
 /** It checks nothing, and shares all that has no `Date` with the given value. */
 export function withoutDates(given: unknown): Required<StoredValue> {
-  const dates = datesIn(given, [], new Set());
+  const dates = survivesJson(given) ? [] : datesIn(given, [], new Set());
   return {
     value: dates.reduce((whole, path) => replaced(whole, path, (date) => (date as Date).toISOString()), given),
     dates,

@@ -80,11 +80,14 @@ function copyAt(value: unknown, copying: Copying, depth: number): unknown {
   const copy = isShared?.(value) ? value : shallowCopyOf(value);
   if (copy === value) return value;
   copies.set(value, copy);
-  if (Array.isArray(copy)) for (let at = 0; at < copy.length; at += 1) copy[at] = copyAt(copy[at], copying, depth + 1);
-  else if (copy instanceof Map) for (const [key, item] of copy) copy.set(key, copyAt(item, copying, depth + 1));
+  if (Array.isArray(copy)) {
+    for (let at = 0; at < copy.length; at += 1)
+      if (typeof copy[at] === 'object') copy[at] = copyAt(copy[at], copying, depth + 1);
+  } else if (copy instanceof Map) for (const [key, item] of copy) copy.set(key, copyAt(item, copying, depth + 1));
   else {
     const members = copy as Record<string, unknown>;
-    for (const name in members) members[name] = copyAt(members[name], copying, depth + 1);
+    for (const name in members)
+      if (typeof members[name] === 'object') members[name] = copyAt(members[name], copying, depth + 1);
   }
   return copy;
 }

@@ -31,7 +31,7 @@ export const scan = {
             checkPartition(key, partition);
             const before = totals.get(state, key, timeMs);
             // Without a key, `keep` discards the total, and a discard needs its own.
-            const drafted = isOnlyKept && key !== '' ? addToDraft(add, before, item, state) : null;
+            const drafted = isOnlyKept && key !== '' ? addToDraft(add, seed.orStored(before), item, state) : null;
             const total = drafted === null ? add(seed.totalAfter(before), item.value, contextOf(item)) : drafted.total;
             const newestMs = totals.put(state, key, drafted === null ? seed.storable(total) : total, timeMs);
             if (newestMs > timeMs) order.onOlderValue();
