@@ -244,6 +244,21 @@ t('on Kafka, values of one key from several processes meet at its home, also aft
   await both[1].publish(numbers, values(200));
   await expect(lastOf(200));
   assert.not.match(lines.join('\n'), /two states|has moved from partition/);
+
+  // With one partition for all values, that one has to write the keys of the others.
+  for (const app of both) await app.stop();
+  const merged = definePipeline('digits', (from) =>
+    from(numbers)
+      .keyBy((value) => value % 20)
+      .dedupe()
+      .keep(),
+  );
+  const next = await open(merged, config);
+  await next.publish(numbers, values(400));
+  await next.catchUp('digits');
+  assert.equal(await statesIn(next, 'digits'), Object.fromEntries(Array.from({ length: 20 }, (_, n) => [n, 480 + n])));
+  await next.erase(['1', '2', '3']);
+  assert.is(Object.keys(await statesIn(next, 'digits')).length, 17);
 });
 
 t.run();
