@@ -4,11 +4,27 @@
  */
 
 import type { CloudEvent } from '../events/envelope/envelope.ts';
+import type { InputPosition } from '../events/groups/merge-position.ts';
 
+/** Stands for the topic's id in a position. */
+export const COPY_ID = 'copy';
 /** The topic that the event comes from. */
 const INPUT_MARK = 'streaminput';
 /** The time that it had there, if the definition has its own. */
 const TIME_MARK = 'streamtime';
+
+/** @param offset  by default, past all its events */
+export function placeInCopy(topic: string, offset = Number.MAX_SAFE_INTEGER): InputPosition {
+  return { topic, topicId: COPY_ID, offsets: [offset] };
+}
+
+/** What the mark of a cancel or an erase covers. @param end  an old mark has only this one, in the copy */
+export function inputEndsOf(
+  mark: { readonly topic: string; readonly inputs?: readonly InputPosition[] | undefined },
+  end = 0,
+): readonly InputPosition[] {
+  return mark.inputs ?? [placeInCopy(mark.topic, end)];
+}
 
 /** Without the Kafka record that the event may carry. With that, a topic would store the record and not the marks. */
 export function markedCopy(event: CloudEvent, topic: string, time: string | undefined): CloudEvent {

@@ -100,6 +100,20 @@ t(
   },
 );
 
+t('a definition skips the unread events of an erased key on Kafka, also after a restart', async () => {
+  const config = { topics: { a: { propagator: kafka() }, b: {} }, pipelines: [total] };
+  const of = (partitionkey: string, value: number) => ({ ...at(value), partitionkey });
+  await restart(config);
+  await runtime.pause('total');
+  await runtime.publish('a', [of('gone', 1), of('other', 2)]);
+  await runtime.erase(['gone']);
+  await runtime.publish('a', of('gone', 4));
+  await restart(config);
+  await runtime.resume('total');
+  await runtime.catchUp('total');
+  assert.is(await runtime.stateOf('total', 'all'), 6);
+});
+
 t('the log warns of a merged topic with LogAppendTime', async () => {
   const hasWarned = () => lines.some((line) => line.includes('merge: topic out has LogAppendTime'));
   await restart();

@@ -5,8 +5,11 @@
  *     erased/<id>/keys/<number>      salted hashes of the keys, or of their prefix. They are removed after the last end
  */
 
+import { inputEndsOf } from '../../compat/merged-copies.ts';
 import type { Delivery } from '../contracts.ts';
 import type { KeySelection } from '../envelope/key-selection.ts';
+import { hasPassedEnds, type InputEnds, isBeforeEnds } from '../groups/input-ends.ts';
+import type { InputPosition } from '../groups/merge-position.ts';
 import type { NoteChange } from '../state/record-format.ts';
 
 export const ERASE_NOTES = { from: 'erased/', before: 'erased0', limit: Infinity } as const;
@@ -17,6 +20,15 @@ export interface ErasedEnd {
   readonly end: number;
   readonly topic: string;
   readonly topicId: string | undefined;
+  /** In place of `end`, for a definition that puts its inputs in order. */
+  readonly inputs?: InputEnds | undefined;
+}
+
+/** How far a partition is now. */
+interface Progress extends ErasedEnd {
+  readonly unsettled: number;
+  /** For such a definition. */
+  readonly settled?: readonly InputPosition[] | null | undefined;
 }
 
 interface ErasedKeys {
@@ -83,27 +95,26 @@ export class EraseMarks {
   }
 
   cover(delivery: Delivery): boolean {
-    const { key, partition, offset } = delivery;
+    const { key, partition } = delivery;
     if (key === null || this.#ends.size === 0) return false;
     let [hashed, hash] = ['', ''];
     for (const [name, { salt, prefixLength, hashes }] of this.#keys) {
       const text = salt + key.slice(0, prefixLength);
       if (text !== hashed) [hashed, hash] = [text, this.#hashOf(text)];
       const mark = hashes.has(hash) ? this.#ends.get(endName(idIn(name), partition)) : undefined;
-      if (mark !== undefined && isSameTopic(mark, delivery) && offset < mark.end) return true;
+      if (mark !== undefined && isBefore(mark, delivery)) return true;
     }
     return false;
   }
 
   /** @param own  how far this process's partitions are now @returns the removals of their notes that cover nothing any more */
-  passed(own: readonly (ErasedEnd & { readonly unsettled: number })[]): readonly MarkNote[] {
+  passed(own: readonly Progress[]): readonly MarkNote[] {
     const byPartition = new Map(own.map((one) => [one.partition, one]));
     const needed = new Set(Array.from(this.#ends.keys(), idIn));
     const removals: MarkNote[] = [];
     for (const [name, mark] of this.#ends) {
       const now = byPartition.get(mark.partition);
-      if (now !== undefined && now.unsettled >= (isSameTopic(mark, now) ? mark : now).end)
-        removals.push({ partition: mark.partition, name, text: null });
+      if (now !== undefined && hasPassed(mark, now)) removals.push({ partition: mark.partition, name, text: null });
     }
     for (const [name, { partition }] of this.#keys)
       if (byPartition.has(partition) && !needed.has(idIn(name))) removals.push({ partition, name, text: null });
@@ -117,6 +128,16 @@ function endName(id: string, partition: number): string {
 
 function idIn(name: string): string {
   return name.split('/')[1] ?? '';
+}
+
+function isBefore(mark: ErasedEnd, delivery: Delivery): boolean {
+  if (delivery.origin !== undefined) return isBeforeEnds(inputEndsOf(mark, mark.end), delivery.origin) === true;
+  return isSameTopic(mark, delivery) && delivery.offset < mark.end;
+}
+
+export function hasPassed(mark: ErasedEnd, now: Progress): boolean {
+  if (now.settled !== undefined) return hasPassedEnds(inputEndsOf(mark, mark.end), now.settled);
+  return now.unsettled >= (isSameTopic(mark, now) ? mark : now).end;
 }
 
 function isSameTopic(

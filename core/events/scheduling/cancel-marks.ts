@@ -5,7 +5,9 @@
  * everything before those ends is finished.
  */
 
+import { inputEndsOf } from '../../compat/merged-copies.ts';
 import type { Delivery } from '../contracts.ts';
+import { type InputEnds, isBeforeEnds } from '../groups/input-ends.ts';
 import { timerIn } from '../state/key-record.ts';
 import type { StoredEvent } from '../state/record-format.ts';
 import { isOutcome } from '../tasks/task-record.ts';
@@ -31,6 +33,8 @@ export interface CancelMark extends CancelSelection {
   /** What the offsets refer to: `Delivery.topicId`, or its end, without the cluster. */
   readonly topicId?: string | undefined;
   readonly ends: Readonly<Record<number, number>>;
+  /** In place of `ends`, for a definition that puts its inputs in order. */
+  readonly inputs?: InputEnds | undefined;
   /** The ids of the events that it covers although they have no offset in that topic: see `hasOffset`. */
   readonly redriven: readonly string[];
   /** If set, it also covers the records of a moved topic whose times are before this. See `parseMark`. */
@@ -57,15 +61,23 @@ export function isSelected({ key, id }: CancelSelection, delivery: Delivery): bo
 }
 
 /** False for a redriven event, and if the topic has changed or moved between the event and the mark. */
-export function hasOffset(mark: CancelMark, { offset, topic, topicId }: Delivery): boolean {
-  return offset >= 0 && topic === mark.topic && topicId?.endsWith(mark.topicId ?? '') !== false;
+export function hasOffset(mark: CancelMark, delivery: Delivery): boolean {
+  return isBeforeMark(mark, delivery) !== null;
+}
+
+/** Null if their offsets cannot be compared. */
+function isBeforeMark(mark: CancelMark, { topic, topicId, partition, offset, origin }: Delivery): boolean | null {
+  if (origin !== undefined) return isBeforeEnds(inputEndsOf(mark, mark.ends[0]), origin);
+  const isSameTopic = topic === mark.topic && topicId?.endsWith(mark.topicId ?? '') !== false;
+  return offset >= 0 && isSameTopic && mark.inputs === undefined ? offset < (mark.ends[partition] ?? 0) : null;
 }
 
 /** @param stored  has the time at which it began to wait in the backlog, of which a cancel reads only a part */
 export function covers(mark: CancelMark, delivery: Delivery, stored?: StoredEvent | null): boolean {
   if (!isSelected(mark, delivery)) return false;
-  const { partition, offset, event, timeMs = Infinity } = delivery;
-  if (hasOffset(mark, delivery)) return offset < (mark.ends[partition] ?? 0);
+  const { offset, event, timeMs = Infinity } = delivery;
+  const isBefore = isBeforeMark(mark, delivery);
+  if (isBefore !== null) return isBefore;
   if (offset >= 0 && timeMs < (mark.beforeMs ?? -Infinity)) return true;
   return mark.redriven.includes(event.id) || (stored?.rank?.stamp ?? Infinity) / STAMPS_PER_MS < mark.atMs;
 }

@@ -10,7 +10,7 @@
  * A definition that has read its inputs itself never goes back to a copy: in a rolling deploy, two processes would run its steps at once.
  */
 
-import { markedCopy } from '../../../core/compat/merged-copies.ts';
+import { COPY_ID, markedCopy, placeInCopy } from '../../../core/compat/merged-copies.ts';
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { type MergePosition, mergePositionIn, placesOf } from '../../../core/events/groups/merge-position.ts';
 import { isSettled } from '../../../core/events/groups/offset-tracker.ts';
@@ -29,8 +29,6 @@ import type { MergedEvent } from '../../pipelines/running/feeders/merge-run.ts';
 import type { Reading } from '../../pipelines/running/inputs/input-reader.ts';
 import type { FoundPosition } from '../../pipelines/running/inputs/stored-position.ts';
 
-/** Stands for the topic's id in the checkpoint. */
-const COPY_ID = 'copy';
 /** Its tap of `generated` only traces. */
 const TRACING = 'opentelemetry';
 
@@ -137,7 +135,7 @@ export function showCopies({ feed }: Topic, events: readonly MergedEvent[]): voi
 
 function copyAt(position: MergePosition, topic: string, offset: number | null): MergePosition {
   const merged = position.merged.filter(({ topicId }) => topicId !== COPY_ID);
-  const own = offset === null ? [] : [{ topic, topicId: COPY_ID, offsets: [offset] }];
+  const own = offset === null ? [] : [placeInCopy(topic, offset)];
   return { merged: [...merged, ...own], seen: position.seen };
 }
 

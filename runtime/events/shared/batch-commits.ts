@@ -2,6 +2,8 @@
 
 import type { Delivery } from '../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import type { InputEnds } from '../../../core/events/groups/input-ends.ts';
+import type { InputPosition } from '../../../core/events/groups/merge-position.ts';
 import type { GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import type { SeeksBack } from '../../../core/events/groups/seeks-back.ts';
 import type { RemovedRange } from '../../../core/events/progress/removed-offsets.ts';
@@ -24,6 +26,13 @@ export interface JoinedOutcomes {
   readonly onFailed: (event: CloudEvent, error: unknown) => void;
 }
 
+/** The topics behind a subscription that reads several as one partition. */
+export interface OrderedInputs {
+  ends(of: 'all' | 'at brokers'): Promise<InputEnds>;
+  /** Null unless this process reads them. */
+  settled(): readonly InputPosition[] | null;
+}
+
 export interface NotingSubscription extends Subscription {
   /** See `CommittedOffset.keptBelow`. */
   keptBelowOf?(partition: number): number;
@@ -32,6 +41,7 @@ export interface NotingSubscription extends Subscription {
   positionOf?(partition: number): Promise<GroupPosition | null>;
   /** Like `offsetsOf`, for inputs that are read as one partition. Its end includes the events that have no offset there yet. */
   leftoversOf?(): Promise<PartitionOffsets>;
+  readonly inputs?: OrderedInputs;
   /** False only if no event that is still to be pulled has a `priority`. */
   mayHavePriority?(): boolean;
   /** From now on, exactly these partitions deliver nothing. */

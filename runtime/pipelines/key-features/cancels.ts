@@ -8,9 +8,11 @@
  * nothing.
  */
 
+import { inputEndsOf } from '../../../core/compat/merged-copies.ts';
 import { markText } from '../../../core/compat/old-records.ts';
 import type { Instant } from '../../../core/events/envelope/event-times.ts';
 import { partitionOfKey } from '../../../core/events/envelope/partitioner.ts';
+import { hasPassedEnds } from '../../../core/events/groups/input-ends.ts';
 import {
   byPartition,
   type CancelMark,
@@ -36,7 +38,7 @@ const SWEEP_MS = 10_000;
 const SWEEP_MAX = 500;
 const NEVER_MS = 253_402_300_799_999;
 
-export type TopicEnds = Pick<CancelMark, 'topicId' | 'ends'>;
+export type TopicEnds = Pick<CancelMark, 'topicId' | 'ends' | 'inputs'>;
 
 interface CancelsOptions extends SinkContext {
   readonly intake: PartitionView & Pick<Intake, 'pipeline' | 'scheduler' | 'store' | 'feed' | 'isUpToDate' | 'loads'>;
@@ -66,6 +68,7 @@ export class Cancels {
     await intake.loaded();
     // Another process may have redriven events.
     if (intake.store.isShared) await intake.store.mirror.catchUp();
+    if (subscription.inputs !== undefined) return { ends: { 0: 0 }, inputs: await subscription.inputs.ends('all') };
     const { external } = topic.propagator;
     if (external !== undefined && !intake.hasAllPartitions) {
       const end = await external.end();
@@ -165,8 +168,11 @@ export class Cancels {
     const stillOwns = intake.stillOwns(owned);
     const offsets = await Promise.all(owned.map(async (one) => [one, await subscription.offsetsOf(one)] as const));
     if (!isRunning() || !stillOwns() || !intake.isUpToDate) return;
-    const isPassed = ({ ends, topic, topicId = '' }: CancelMark): boolean =>
+    const settled = subscription.inputs?.settled() ?? null;
+    const isPassed = (mark: CancelMark): boolean =>
       offsets.every(([partition, now]) => {
+        const { ends, topic, topicId = '' } = mark;
+        if (subscription.inputs !== undefined) return hasPassedEnds(inputEndsOf(mark, ends[0]), settled);
         const hasMoved = topic !== intake.topic.name || now.topicId?.endsWith(topicId) === false;
         return now.unsettled >= (hasMoved ? now.end : (ends[partition] ?? 0));
       });

@@ -2,7 +2,7 @@
 
 import type { Instant } from '../../../core/events/envelope/event-times.ts';
 import type { KeySelection } from '../../../core/events/envelope/key-selection.ts';
-import type { MarkNote } from '../../../core/events/erase/erase-marks.ts';
+import { hasPassed, type MarkNote } from '../../../core/events/erase/erase-marks.ts';
 import type { SinkContext } from '../base/handler/sink-context.ts';
 import { type Commits, writerFor } from '../event-path/commit/commit.ts';
 import type { Intake } from '../event-path/intake/intake.ts';
@@ -29,8 +29,13 @@ export class ErasedUnread {
   /** Resolves once the marks are durable, and perhaps never if the sink closes. @throws Error if a commit is refused */
   async mark(keys: KeySelection): Promise<void> {
     const { intake, seams } = this.#options;
-    if (intake.topic.propagator.external === undefined || intake.store.kind !== 'durable') return;
-    const ends = (await this.#positions()).flatMap(({ unsettled, ...one }) => (unsettled < one.end ? one : []));
+    const inputs = await intake.subscription.inputs?.ends('at brokers');
+    if ((intake.topic.propagator.external ?? inputs) === undefined || intake.store.kind !== 'durable') return;
+    const ends = (await this.#positions()).flatMap((now) => {
+      const { partition, end, topic, topicId } = now;
+      const mark = { partition, end, topic, topicId, inputs };
+      return hasPassed(mark, now) ? [] : mark;
+    });
     const id = `${seams.clock.now()}-${Math.floor(seams.random() * 2 ** 48).toString(36)}`;
     if (!(await this.#commit(intake.gate.marks.notesOf(id, keys, ends))))
       throw new Error(`topic ${intake.store.topic.name} refuses the erase: see the log`);
@@ -64,7 +69,7 @@ export class ErasedUnread {
     const { subscription, topic } = intake;
     const asked = (subscription.hasOffsets ? intake.partitions : []).map(async (partition) => {
       const { end, unsettled, topicId } = await subscription.offsetsOf(partition);
-      return { partition, end, unsettled, topic: topic.name, topicId };
+      return { partition, end, unsettled, topic: topic.name, topicId, settled: subscription.inputs?.settled() };
     });
     return await Promise.all(asked);
   }

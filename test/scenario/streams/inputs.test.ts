@@ -7,6 +7,7 @@ import { definePipeline } from '../../../plugins/streams/index.ts';
 import { type App, type AppConfiguration, defineApp } from '../../../runtime/app/index.ts';
 import { testTopology } from '../../../runtime/app/testing.ts';
 import { eventually } from '../../support/eventually.ts';
+import { start } from '../../support/start-runtime.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
 import { add, at, numbers, topicOf } from './support.ts';
@@ -173,6 +174,58 @@ t('so does retention in the test kit', async () => {
   assert.is(await topology.stateOf(latest, 'all'), 3);
   await topology.close();
 });
+
+/** More than a definition takes while its steps stand still. The first one has the value 0. */
+const BACKLOG = 12_000;
+const backlog = () => Array.from({ length: BACKLOG }, (_, index) => at(0, `key-${index % 2}`, Math.min(index, 1)));
+const NARROW = [{ ...STOPS[0], inFlightMax: 100 }] as const;
+
+t('a cancel covers the events that it has not read, also after a restart, and no later one', async () => {
+  refused = 0;
+  let running = await deploy({ pipelines: NARROW });
+  await running.publish('more', backlog());
+  await untilStopped(running);
+  await running.cancel('totals', { key: 'key-1' });
+  await running.publish(numbers, at(0, 'key-1', 0.5));
+
+  refused = null;
+  running = await deploy();
+  assert.is(await totalOf(running), BACKLOG / 2 - 0.5);
+});
+
+t('catchUp says that it is held, however many events wait', async () => {
+  const whole = definePipeline('held', (from) => from('more').scan(Number, 0).to('out'));
+  const merging = definePipeline('held', (from) => from('more').merge(from('b')).scan(Number, 0).to('out'));
+  app = defineApp({ handlers: [whole], cwd, config: {}, log: () => {} });
+  await app.publish('more', values(1));
+  await app.catchUp('held');
+  await app.stop();
+
+  app = defineApp({ handlers: [merging], cwd, config: {}, log: () => {} });
+  await app.publish('more', backlog());
+  await assert.rejects(app.catchUp('held'), /pipeline held is held/);
+});
+
+for (const name of ['totals', undefined]) {
+  t(`a drain of ${name ?? 'all pipelines'} covers the events that have waited for the steps`, async () => {
+    refused = 0;
+    const ensemble = { replicas: 1, clientPort: 0, dataDir: cwd };
+    const entries: object = { pipelines: [totals, ...NARROW] };
+    const runtime = await start({ config: { ensemble, propagator: 'log', ...entries }, log() {} });
+    try {
+      const { pipelines } = runtime;
+      await runtime.publish('more', backlog());
+      await eventually(() => pipelines.statusOf('totals').stall !== null);
+      refused = null;
+      const drained = pipelines.drain(name, { withinMs: 100_000 });
+      await pipelines.release({ pipeline: 'totals' });
+      assert.ok(await drained);
+      assert.is(pipelines.statusOf('totals').handled, BACKLOG);
+    } finally {
+      await runtime.close();
+    }
+  });
+}
 
 t('a pipeline that reads the copy keeps it, and cannot be added once there is none', async () => {
   const read: unknown[] = [];

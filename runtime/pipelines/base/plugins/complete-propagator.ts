@@ -75,6 +75,7 @@ export function completeSubscription(given: NotingSubscription) {
     assignments: () => given.assignments?.() ?? NO_ASSIGNMENTS,
     onAssigned: (listener: () => void) => given.onAssigned?.(listener) ?? (() => {}),
     handovers: given.handovers,
+    inputs: given.inputs,
     seekOf: (partition: number) => given.seekOf?.(partition) ?? 0,
     keptBelowOf: (partition: number) => given.keptBelowOf?.(partition) ?? 0,
     seeksBackOf: (partition: number) => given.seeksBackOf?.(partition),

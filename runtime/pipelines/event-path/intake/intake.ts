@@ -637,7 +637,8 @@ export class Intake {
       const offsets = this.subscription.hasOffsets ? await this.subscription.offsetsOf(partition) : null;
       const { next = 0, end = 0, topicId } = offsets ?? {};
       const isBehind = next < (ends?.[partition] ?? end) || this.#arriving.some((one) => one.partition === partition);
-      return isBehind ? [[partition, { end: ends?.[partition] ?? end, topicId }] as const] : [];
+      const assignment = this.subscription.inputs && this.subscription.assignments().get(partition);
+      return isBehind ? [[partition, { end: ends?.[partition] ?? end, topicId, assignment }] as const] : [];
     });
     this.gate.drop(keys, new Map((await Promise.all(asked)).flat()));
   }

@@ -14,6 +14,8 @@ interface PartitionEnd {
   readonly end: number;
   /** A recreated topic has other events at the same offsets. */
   readonly topicId: string | undefined;
+  /** So has the next assignment of a definition's ordered inputs. Absent for any other partition. */
+  readonly assignment?: number | undefined;
 }
 
 interface Backlog {
@@ -73,7 +75,7 @@ export class KeyGate {
   /** Whether the event was erased. */
   covers(delivery: Delivery): boolean {
     const isIn = ({ keys, ends }: Backlog): boolean =>
-      keys.has(delivery.key) && isBelow(ends.get(delivery.partition), delivery.offset, delivery.topicId);
+      keys.has(delivery.key) && isBelow(ends.get(delivery.partition), delivery.offset, delivery);
     return this.#backlogs.some(isIn) || this.marks.cover(delivery);
   }
 
@@ -81,16 +83,17 @@ export class KeyGate {
     if (this.#backlogs.length === 0 && this.marks.isEmpty) return { kept: deliveries, erased: [] };
     const [kept, erased]: [Delivery[], Delivery[]] = [[], []];
     for (const delivery of deliveries) {
-      const { partition, offset, topicId } = delivery;
+      const { partition, offset } = delivery;
       (this.covers(delivery) ? erased : kept).push(delivery);
       for (const { ends } of this.#backlogs)
-        if (!isBelow(ends.get(partition), offset + 1, topicId)) ends.delete(partition);
+        if (!isBelow(ends.get(partition), offset + 1, delivery)) ends.delete(partition);
     }
     this.#backlogs = this.#backlogs.filter(({ ends }) => ends.size > 0);
     return { kept, erased };
   }
 }
 
-function isBelow(last: PartitionEnd | undefined, offset: number, topicId: string | undefined): boolean {
-  return last !== undefined && offset < last.end && topicId?.endsWith(last.topicId ?? '') !== false;
+function isBelow(last: PartitionEnd | undefined, offset: number, { topicId, assignment }: Delivery): boolean {
+  if (last === undefined || (last.assignment ?? assignment) !== assignment) return false;
+  return offset < last.end && topicId?.endsWith(last.topicId ?? '') !== false;
 }

@@ -71,13 +71,17 @@ export async function untilHandled(
       reached.some((one) => (one[partition] ?? 0) >= end),
     );
     if (isRead && !(await hasBacklog(intakeOf(running, pipeline), ends))) return;
-    const held = running.named(pipeline).stages.sink?.sink.heldBecause;
-    if (held != null) throw new RangeError(`pipeline ${pipeline} is held: ${held}`);
+    checkNotHeld(running, pipeline);
     if (running.named(pipeline).status().state === 'paused')
       throw new RangeError(`pipeline ${pipeline} is paused, and has events left: resume it first`);
     signal?.throwIfAborted();
     await running.services.seams.clock.wait(backoffMs(LOOKS, looks), running.ended.signal);
   }
+}
+
+function checkNotHeld(running: RunningPipelines, pipeline: string): void {
+  const held = running.named(pipeline).stages.sink?.sink.heldBecause;
+  if (held != null) throw new RangeError(`pipeline ${pipeline} is held: ${held}`);
 }
 
 /** For the `catchUp` of another process. They count only once the windows have closed that nothing holds. */
@@ -121,8 +125,11 @@ async function untilMerged(running: RunningPipelines, pipeline: string, signal?:
   const merge = running.mergeOf(pipeline);
   if (merge === null) return;
   const onWait = (): void => {
-    const { state } = running.named(pipeline);
+    const { state, topic, intake } = running.named(pipeline);
     signal?.throwIfAborted();
+    // A merge that stores nothing waits for the steps.
+    if (!topic.isStored && intake?.halted) throw intake.halted;
+    if (!topic.isStored) checkNotHeld(running, pipeline);
     if (state === 'paused' || state === 'drained')
       throw new RangeError(`pipeline ${pipeline} is ${state}, and has events left: resume it first`);
   };

@@ -33,6 +33,7 @@ export interface FeedersHost {
 export interface HostedPipeline {
   readonly name: string;
   readonly state: FlowState;
+  readonly topic: { readonly isStored: boolean };
   readonly intake: Intake | null;
   readonly reprocess: object | null;
   readonly stages: {

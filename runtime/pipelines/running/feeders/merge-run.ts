@@ -87,6 +87,8 @@ export interface MergeHost {
 interface Clearing {
   cause: string;
   isDone: boolean;
+  /** Whether a feeder has made it wait. */
+  hasWaited: boolean;
   readonly result: Promise<Clearance>;
 }
 
@@ -96,6 +98,8 @@ export class MergeRun {
   isStoring = false;
   /** The time of the last stored event that went in its turn. Undefined before the first. */
   reachedTime: CloudEvent['time'];
+  /** Whether its last pass has ended in a suspension, and so may have left events that were ready. */
+  isCutShort = false;
   readonly #host: MergeHost;
   readonly #signal: AbortSignal;
   readonly #inputs: readonly MergeInput[];
@@ -109,6 +113,7 @@ export class MergeRun {
   #beforeBatch: MergePosition['merged'] | null = null;
   /** A new clearance shows it until it has found its own, so that the log does not get a second notice. */
   #overdueCause: string | null = null;
+  #isWaiting = false;
   #isStale = false;
   #sleeps = 0;
 
@@ -137,6 +142,12 @@ export class MergeRun {
     });
   }
 
+  /** Whether its next event waits for a feeder, or for an open transaction. */
+  get isHeldUp(): boolean {
+    const clearings = [...this.#clearings.values()];
+    return this.#isWaiting && (clearings.length === 0 || clearings.some((one) => one.hasWaited && !one.isDone));
+  }
+
   /** The offsets that it has found removed since the last call. */
   takeRemoved(): readonly RemovedRange[] {
     return this.#inputs.flatMap(({ removed }) => removed.take());
@@ -153,7 +164,8 @@ export class MergeRun {
       const { count } = this.wakeups;
       await raceAbort(this.#look(), this.#signal);
       const wait = yield* this.#mergeAll();
-      if (!this.#host.isSuspended()) yield* this.#store([]);
+      this.isCutShort = this.#host.isSuspended();
+      if (!this.isCutShort) yield* this.#store([]);
       this.#noteWait(wait);
       this.#sleeps += 1;
       const needsNoLook = wait === null && this.#host.seams.clock.isVirtual === true;
@@ -164,6 +176,7 @@ export class MergeRun {
   #noteWait(cause: string | null): void {
     const { clock } = this.#host.seams;
     const now = { nowMs: clock.now(), elapsedMs: clock.elapsedMs() };
+    this.#isWaiting = cause !== null;
     if (cause === null) this.#watch.onRest();
     this.#host.onWait(cause);
     this.#overdueCause = cause !== null && this.#watch.take(this.#queues, now) ? cause : null;
@@ -273,6 +286,7 @@ export class MergeRun {
     if (events.length > 0) this.#beforeBatch = before;
     for (const lag of this.#lags.take()) this.#host.onLag(lag);
     this.#sleeps = 0;
+    this.#isWaiting = false;
     this.#host.onWait(null);
     return { events, bytes, reachedTime };
   }
@@ -298,9 +312,14 @@ export class MergeRun {
     const known = this.#clearings.get(input);
     if (known !== undefined) return known;
     const ends = endsOf(this.#inputs);
-    const state = { cause: this.#overdueCause ?? `topic ${input.name} is being written`, isDone: false };
+    const state = {
+      cause: this.#overdueCause ?? `topic ${input.name} is being written`,
+      isDone: false,
+      hasWaited: false,
+    };
     const onWait = (cause: string): void => {
       state.cause = cause;
+      state.hasWaited = true;
     };
     const onDone = (): void => {
       state.isDone = true;

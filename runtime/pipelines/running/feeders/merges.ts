@@ -62,6 +62,8 @@ export class Merges {
   readonly #runs = new Map<MergeRun, string>();
   /** By the source that runs it. A run that has failed stays until the next one, because its inputs still wait. */
   readonly #latest = new WeakMap<object, MergeRun>();
+  /** Those that continue although their pipeline is draining. */
+  readonly #finishing = new Set<MergeRun>();
   readonly #progress: Wakeups;
   #isSuspended = false;
 
@@ -99,8 +101,7 @@ export class Merges {
         this.#untilFed(config, seen, input, { ...wait, idleMs: request.idleMs ?? this.#idleMsOf(config) }),
       readMoved: async () => movedInputsIn(await readCheckpoint(moved)),
       seenOutputs: () => (seen = this.#seenOutputs(config, seen)),
-      isSuspended: () =>
-        this.#isSuspended || taker?.isFull === true || this.#host.byName.get(name)?.state !== 'running',
+      isSuspended: () => this.#isSuspended || taker?.isFull === true || !this.#mayRun(run, name),
       onWait: (cause) => this.#feeders.waits.note(name, 'merge', cause),
       onOverdue: this.#overdueListener(config, ended.signal),
       onStored: this.#progress.wake,
@@ -120,6 +121,34 @@ export class Merges {
       ended.abort();
       this.#feeders.waits.note(name, 'merge', null);
     }
+  }
+
+  #mayRun(run: MergeRun, pipeline: string): boolean {
+    const state = this.#host.byName.get(pipeline)?.state;
+    return state === 'running' || (state === 'draining' && this.#finishing.has(run));
+  }
+
+  /**
+   * For a drain of a definition, which also covers the events that only its busy steps have kept in the inputs. Call it before the drain
+   * changes the pipeline's state.
+   * @returns null if there are none. It never rejects
+   */
+  finish(config: PipelineConfig, signal: AbortSignal): Promise<void> | null {
+    const pipeline = this.#host.byName.get(config.name);
+    const run = pipeline?.state === 'running' && !pipeline.topic.isStored ? this.runOf(pipeline) : null;
+    if (run === null || !run.isCutShort) return null;
+    this.#finishing.add(run);
+    const handOver = async (): Promise<void> => {
+      const extents = await this.#feeders.extentsOf(inputsOf(config), signal);
+      const probe = new Probe(this.#host, this.#feeders, signal);
+      const continues = (): boolean => this.#runs.has(run) && this.#mayRun(run, config.name) && !run.isHeldUp;
+      const judge = async (): Promise<Verdict> =>
+        continues() && (await probe.unmerged(config, extents)) > 0 ? { type: 'waits', cause: '' } : PASSED;
+      await this.#until(judge, { onWait() {}, signal });
+    };
+    return raceAbort(handOver(), signal)
+      .catch(() => {}) // the drain is late, or an input cannot be reached
+      .finally(() => this.#finishing.delete(run));
   }
 
   /** Null unless the pipeline's merge runs in this process. */

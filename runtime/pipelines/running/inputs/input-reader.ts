@@ -17,7 +17,12 @@ import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { StoredInput } from '../../../../core/events/time/merge-order.ts';
 import type { PartitionOffsets } from '../../../../core/hooks/steps.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
-import type { HeldOffsets, NotingSubscription, Positions } from '../../../events/shared/batch-commits.ts';
+import type {
+  HeldOffsets,
+  NotingSubscription,
+  OrderedInputs,
+  Positions,
+} from '../../../events/shared/batch-commits.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
@@ -131,6 +136,7 @@ export interface ReaderOptions {
   readonly place: PositionPlace;
   /** Whether another process may run the definition instead. */
   readonly isShared: boolean;
+  readonly ends: OrderedInputs['ends'];
 }
 
 export interface ReadingRequest {
@@ -144,6 +150,7 @@ export interface ReadingRequest {
 
 export class InputReader implements NotingSubscription {
   readonly positions: Positions;
+  readonly inputs: OrderedInputs;
   reading: Reading | null = null;
   readonly #options: ReaderOptions;
   readonly #closing = sharedAbort();
@@ -158,6 +165,7 @@ export class InputReader implements NotingSubscription {
   constructor(options: ReaderOptions) {
     this.#options = options;
     this.#begun = new Promise((resolve) => (this.#onBegun = resolve));
+    this.inputs = { ends: options.ends, settled: () => this.reading?.ledger.positionWith([]).merged ?? null };
     this.positions = {
       stateTopic: options.place.state.name,
       hold: (deliveries) => this.progress(deliveries),

@@ -5,8 +5,11 @@
  * order. A process that does not run the merge knows only how many are settled.
  */
 
+import { placeInCopy } from '../../../../core/compat/merged-copies.ts';
+import type { InputEnds } from '../../../../core/events/groups/input-ends.ts';
 import type { MergePosition } from '../../../../core/events/groups/merge-position.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import type { Propagator } from '../../../../core/hooks/steps.ts';
 import type { GroupMove } from '../../../../core/hooks/topic-rewind.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
@@ -17,11 +20,14 @@ import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import { Topic } from '../../base/topics/topic.ts';
 import type { Topics } from '../../base/topics/topics.ts';
 import { checkpointPath } from '../../event-path/source/checkpoint.ts';
+import type { Feeders } from '../feeders/feeders.ts';
 import { INPUTS_ID, InputReader } from './input-reader.ts';
 import { changePosition, type FoundPosition, type PositionPlace, readCheckpointOf } from './stored-position.ts';
 
 interface InputServices {
   readonly topics: Topics;
+  readonly pipelines: () => readonly { readonly config: PipelineConfig }[];
+  readonly feeders: () => Feeders;
   readonly znodes: Znodes;
   readonly seams: Seams;
   readonly sharing: object | null;
@@ -69,8 +75,21 @@ class Inputs {
   }
 
   subscribe(): InputReader {
-    this.reader = new InputReader({ place: this.place, isShared: this.#services.sharing !== null });
+    const isShared = this.#services.sharing !== null;
+    this.reader = new InputReader({ place: this.place, isShared, ends: (of) => this.#endsOf(of) });
     return this.reader;
+  }
+
+  /** A reload may have changed the inputs. */
+  async #endsOf(of: 'all' | 'at brokers'): Promise<InputEnds> {
+    const { pipelines, topics, feeders, closing } = this.#services;
+    const inputs = pipelines().flatMap(({ config }) => (config.topic === this.#topic ? inputsOf(config) : []));
+    const asked = inputs.filter((name) => of === 'all' || topics.get(name)?.broker !== undefined);
+    const extents = await feeders().extentsOf(asked, closing);
+    return [
+      placeInCopy(this.#topic),
+      ...extents.map(({ topic, topicId, ends }) => ({ topic, topicId, offsets: ends })),
+    ];
   }
 
   /** For a reprocess: no reader can commit afterwards. */

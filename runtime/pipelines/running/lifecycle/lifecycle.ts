@@ -7,12 +7,14 @@
  * Close: end everything in the order of the flow, hooks `stop`. Nothing here can stop a replica.
  */
 
+import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { throttledLog } from '../../../events/shared/pipeline-log.ts';
 import { throttling } from '../../../events/shared/seams.ts';
 import { LogThrottle } from '../../../kit/log-throttle.ts';
 import { inStartHooks } from '../../../kit/plugin-phases.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
 import type { CheckedConfig, CheckedPipeline } from '../../base/config/check-pipelines.ts';
+import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { GeneratorLease } from '../../base/config/sharing.ts';
 import { startPoolsEarly } from '../../base/handler/handler-pool.ts';
 import { watchStrayRejections } from '../../base/plugins/stray-rejections.ts';
@@ -153,19 +155,37 @@ export class Lifecycle {
       if (late.aborted) return false;
     }
     const [isInTime] = await Promise.all([
-      this.#running.named(pipeline).drain(late),
+      this.#running.named(pipeline).drain(late, this.#finishMerge(pipeline, late)),
       this.#storePause(pipeline, false),
     ]);
     return isInTime;
   }
 
+  #finishMerge(pipeline: string, late: AbortSignal): Promise<void> | null {
+    const config = this.#running.mergeOf(pipeline);
+    return config && this.#running.services.merges().finish(config, late);
+  }
+
+  /** A stop ends every generator, so this comes first. */
+  #finishMerges(boundOf: (config: PipelineConfig) => number): readonly Promise<void>[] {
+    const { checked, draining } = this.#running;
+    return checked.pipelines.flatMap(({ config }) => {
+      if (!isMergedDefinition(config)) return [];
+      const late = sharedSignal(AbortSignal.timeout(Math.max(0, Math.ceil(boundOf(config)))), draining.signal);
+      return this.#finishMerge(config.name, late) ?? [];
+    });
+  }
+
   async end(backlog: 'handle' | 'keep', withinMs?: number): Promise<boolean> {
     const { requests, seams, sharing } = this.#running.services;
+    const boundOf = ({ handling }: PipelineConfig): number => withinMs ?? handling.stopTimeoutMs;
+    const merging = backlog === 'handle' ? this.#finishMerges(boundOf) : [];
+    if (merging.length > 0) await Promise.all(merging);
     this.#running.beginStop(backlog);
     await this.#running.lock.untilReleased('a reload');
     const ending = this.#running.checked.pipelines.flatMap(({ config }) => {
       const pipeline = this.#running.byName.get(config.name);
-      return pipeline === undefined ? [] : { pipeline, boundMs: withinMs ?? config.handling.stopTimeoutMs };
+      return pipeline === undefined ? [] : { pipeline, boundMs: boundOf(config) };
     });
     for (const { pipeline, boundMs } of ending) {
       const sink = pipeline.stages.sink?.sink;

@@ -330,22 +330,24 @@ export class Pipeline {
 
   /**
    * Pauses the generator and waits until all published events are handled, except parked and delayed ones.
+   * @param merging  resolves once its merge has handed over the last events
    * @returns whether that took no longer than `late` allows; the pipeline then stays drained until it is resumed
    */
-  async drain(late: AbortSignal): Promise<boolean> {
+  async drain(late: AbortSignal, merging: Promise<void> | null = null): Promise<boolean> {
     if (this.#state === 'closed') return true;
     this.resume();
     this.#source?.pause();
     this.#state = 'draining';
     this.pausedAtMs = this.#clock.now();
-    const inTime = (await isBefore(late, this.#untilDrained())) && !this.intake?.halted;
+    const inTime = (await isBefore(late, this.#untilDrained(merging))) && !this.intake?.halted;
     // The pipeline may have been paused, resumed or closed meanwhile.
     if (inTime && this.state === 'draining') this.#state = 'drained';
     return inTime;
   }
 
   /** Until its group has assigned the partitions, it knows of no backlog. */
-  async #untilDrained(): Promise<void> {
+  async #untilDrained(merging: Promise<void> | null): Promise<void> {
+    if (merging !== null) await merging;
     const sink = this.#sink;
     await sink?.intake.subscription.joined().catch(() => {}); // `status` has the problem
     await sink?.untilIdle();
