@@ -12,13 +12,14 @@ import {
   mayBeTooLarge,
   NO_RANK,
   RECORD_CHARS,
+  scalarCharsMax,
   storedKeyOf,
 } from '../state/kept-values.ts';
 import { KEY_RECORD_MAX } from '../state/key-record.ts';
 import { checkKeyLength } from '../state/state-pages.ts';
 
-/** The longest JSON of a number, and of a character. */
-const CHARS_MAX = { number: 25, escaped: 6 };
+/** The longest JSON of a character. */
+const ESCAPED_CHARS = 6;
 
 /** A value, and where it has come from. */
 export interface KeptOutput {
@@ -160,8 +161,8 @@ function causeOf(kept: KeptValue, topic: string): KeptChange['event'] {
 
 /** For plain JSON. */
 function charsMaxOf(value: unknown): number {
-  if (typeof value === 'string') return 2 + CHARS_MAX.escaped * value.length;
-  if (typeof value !== 'object' || value === null) return CHARS_MAX.number;
+  if (typeof value === 'string') return 2 + ESCAPED_CHARS * value.length;
+  if (typeof value !== 'object' || value === null) return scalarCharsMax(value);
   let chars = 2;
   if (Array.isArray(value)) for (const item of value) chars += 1 + charsMaxOf(item);
   else for (const name in value) chars += 2 + charsMaxOf(name) + charsMaxOf(Reflect.get(value, name));

@@ -32,6 +32,7 @@ export const HOMES_NOTE = 'kept-homes';
 export const RECORD_CHARS = 100;
 
 const NUMBER_DIGITS = 8;
+const NUMBER_CHARS_MAX = 25;
 const TABLE_LEAD = '\uffff'.repeat(4);
 /** Above the keys of all tables. */
 export const TABLES_END = `${TABLE_LEAD}\uffff`;
@@ -114,6 +115,13 @@ export function tableLeadsIn(records: TableSearch): ReadonlySet<string> {
 export function keptText({ value, rankMs, partial }: KeptState & Pick<KeptValue, 'partial'>): string | null {
   const labels = partial === undefined ? undefined : { partial };
   return value === null ? null : keyRecordText({ state: { value, rankMs }, timers: [], dead: [], labels });
+}
+
+/** At least the length of the JSON of a number, a boolean or null. It is tight for counters, so that a list of them is not encoded for each event. */
+export function scalarCharsMax(value: unknown): number {
+  if (typeof value !== 'number') return 'false'.length;
+  if (!Number.isInteger(value) || value < 0) return NUMBER_CHARS_MAX;
+  return value < 10 ? 1 : value < 1e3 ? 3 : value < 1e6 ? 6 : NUMBER_CHARS_MAX;
 }
 
 /** Whether a value whose JSON has up to so many characters may not fit into its record. */

@@ -3,8 +3,10 @@
  * the value, or in another key's total, and the next `add` must not change those.
  */
 
-/** The longest JSON of a number, and of a character. */
-const CHARS_MAX = { number: 25, escaped: 6 };
+import { scalarCharsMax } from '../../../core/events/state/kept-values.ts';
+
+/** The longest JSON of a character. */
+const ESCAPED_CHARS = 6;
 /** A cycle ends here. */
 const DEPTH_MAX = 100;
 
@@ -27,11 +29,11 @@ export class OwnedJson {
 
   #take(value: unknown, depth: number): unknown {
     if (typeof value === 'string') {
-      this.charsMax += 3 + CHARS_MAX.escaped * value.length;
+      this.charsMax += 3 + ESCAPED_CHARS * value.length;
       return value;
     }
     if (typeof value !== 'object' || value === null) {
-      this.charsMax += 1 + CHARS_MAX.number;
+      this.charsMax += 1 + scalarCharsMax(value);
       return value === null || typeof value === 'boolean' || Number.isFinite(value) ? value : undefined;
     }
     const own = this.#owned.has(value) ? value : this.#copyOf(value);
@@ -54,7 +56,7 @@ export class OwnedJson {
       const member = object[name];
       // JSON leaves it out.
       if (member === undefined) continue;
-      this.charsMax += 3 + CHARS_MAX.escaped * name.length;
+      this.charsMax += 3 + ESCAPED_CHARS * name.length;
       const taken = this.#take(member, depth);
       if (taken === undefined || (taken !== member && !Reflect.set(object, name, taken))) return undefined;
     }

@@ -8,6 +8,7 @@ import {
   type KeptValue,
   keptText,
   placeOfKey,
+  scalarCharsMax,
   storedKeyOf,
 } from '../../../../../core/events/state/kept-values.ts';
 import { pageRange } from '../../../../../core/events/store/ordered-store.ts';
@@ -73,6 +74,12 @@ t('no key of one table is a key of another, and a page of the unnamed one has no
     stored.filter((key) => key < pageRange({ limit: 1 }).before),
     ['a', 'days/a', '2/a'],
   );
+});
+
+t('the bound of a scalar is never below the length of its JSON', () => {
+  const all = [null, false, -0, 9, 10, 999, 1000, 999_999, 1e6, 1e21, -1, 0.5, -0.0000012345678901234567];
+  for (const value of all) assert.ok(scalarCharsMax(value) >= JSON.stringify(value).length, String(value));
+  assert.is(scalarCharsMax(0), 1);
 });
 
 t.run();
