@@ -7,8 +7,9 @@
 
 import { existsSync } from 'node:fs';
 import { dirname, isAbsolute, resolve } from 'node:path';
-import { keepTopicsOf } from '../../../core/compat/keep-names.ts';
+import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
+import { definedSteps } from '../../../core/events/plan/outline.ts';
 import { shownInProblem } from '../../../core/events/plan/redaction.ts';
 import { type Report, readSetting } from '../../../core/kit/config-problems.ts';
 import { ConfigError, type ConfigProblem } from '../../../core/kit/errors.ts';
@@ -123,7 +124,8 @@ export async function inspectConfig(options: LoadOptions): Promise<{
   const topics = new Set([
     ...flow.pipelines.map(({ topic }) => topic),
     ...Object.keys(flow.topics),
-    ...keepTopicsOf(flow.pipelines),
+    // Not `keepTopicsOf`, whose module would load before the replicas start.
+    ...flow.pipelines.flatMap((one) => (definedSteps(one) === null ? [] : handlerPipelineOf(one.name))),
   ]);
   const schemas = completeSchemas(sections.schemas ?? {}, topics, { origin: fileOrigin, problems });
   for (const section of LIVE_SECTIONS) {
