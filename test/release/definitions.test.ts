@@ -2,6 +2,8 @@
 /** Definitions continue from release 0.1.2, beside its processes, which can then no longer run them (E126). */
 
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { guardOf, withHiddenNames } from '../../runtime/compat/app/guarded-names.ts';
 import { eventually } from '../support/eventually.ts';
 import { openKafkaSite } from '../support/kafka-site.ts';
 import { builtRelease, RELEASES, THIS_CHECKOUT } from '../support/releases.ts';
@@ -114,5 +116,23 @@ t('an older worker that was frozen during the conversion counts nothing when it 
   await old.stop();
   await sales.check(upgraded);
 });
+
+t(
+  'that release refuses a guarded pipeline under each of its names, in whatever order it lists the catalog',
+  async () => {
+    const file = pathToFileURL(join(ROOTS.old, 'dist/core/events/plan/catalog.js')).href;
+    const { changeCatalog }: typeof import('../../core/events/plan/catalog.ts') = await import(file);
+    const place = { topic: 'sales', propagator: 'kafka', letters: null };
+    const entry = { storedName: 'first', name: 'second', formerNames: ['first'], topic: 'sales', place, earlier: [] };
+    const stored = [withHiddenNames(entry), guardOf('first', entry), guardOf('second', entry)];
+    const wanted = { ...place, key: 'pipelines[0]', splitFrom: null, isReader: true, partitions: 1 };
+    for (const catalog of [stored, stored.toReversed()]) {
+      const refuses = (name: string, formerly: string | null) =>
+        changeCatalog(catalog, [{ ...wanted, name, formerly }]).problems.length > 0;
+      const all = [refuses('first', null), refuses('second', null), refuses('second', 'first'), refuses('other', null)];
+      assert.equal(all, [true, true, true, false]);
+    }
+  },
+);
 
 t.run();

@@ -128,8 +128,10 @@ export async function readLeft(
 }
 
 /** Deletes the topics, groups and znodes of that pipeline, except the topics that something reads. */
-export async function deleteOldKeep({ config, services, topics, znodes }: StoredDefinition): Promise<void> {
+export async function deleteOldKeep({ config, services, topics, znodes, entries }: StoredDefinition): Promise<void> {
   const name = handlerPipelineOf(config.storedName);
+  // A deploy has removed `keep` in the middle of the conversion.
+  if (entries.some(({ storedName }) => storedName === name)) return;
   const place = { topic: name, propagator: config.propagator.use, letters: null };
   const entry = { storedName: name, name, formerNames: [], topic: name, place: null, earlier: [] };
   const kept = new Set(ownTopicsOf(entry).filter((topic) => services.topics.get(topic) !== undefined));
