@@ -11,7 +11,7 @@ const NAMES = Object.keys(FIGURES) as readonly (keyof Cost)[];
 
 export async function onePipelineBench({ directory, isQuick, repeats, baseline }: BenchOptions): Promise<void> {
   const taken = conditions(directory);
-  const size = { singles: isQuick ? 30 : 200, backlog: 2000, countsBytes: true };
+  const size = { singles: isQuick ? 60 : 200, backlog: 2000, countsBytes: true };
   const sides = new Map<string, Pick<Load, 'root' | 'side'>>([
     ['definition', { root: THIS_CHECKOUT, side: 'definition' }],
     ['handler', { root: THIS_CHECKOUT, side: 'handler' }],

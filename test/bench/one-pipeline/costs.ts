@@ -37,7 +37,7 @@ interface Figure {
 
 export const FIGURES: Readonly<Record<keyof Cost, Figure>> = {
   commits: { title: 'commits after the `publish`', floor: () => 1 },
-  writtenKiB: { title: 'KiB written for each event, at ten per second', floor: (handler) => 1.3 * handler },
+  writtenKiB: { title: 'KiB written to the disk for each event, at ten per second', floor: (handler) => 1.3 * handler },
   topicsMiB: { title: 'MiB of topics, after a backlog on five totals of 10 KB', floor: (handler) => 2 * handler },
   ownTopics: { title: 'topics besides the input', floor: (handler) => handler },
   delayMs: { title: 'ms from `publish` to `states$`', aim: "the handler's" },

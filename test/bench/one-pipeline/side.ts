@@ -1,5 +1,6 @@
 /** A process that measures one side of the benchmark `one-pipeline` in the folder of its second argument, and prints its cost. */
 
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { filter, firstValueFrom, share } from 'rxjs';
@@ -8,7 +9,7 @@ import { TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { bytesIn } from '../../support/folder-bytes.ts';
 import { importEntry } from '../../support/releases.ts';
-import { SETTLE_MS, writtenBytes } from '../process-cost.ts';
+import { SETTLE_MS } from '../process-cost.ts';
 import { spreadOf } from '../spread.ts';
 import type { Cost, Load } from './costs.ts';
 
@@ -59,6 +60,11 @@ function countCommits({ pipelines }: Runtime): () => number {
   return () => count;
 }
 
+/** A disk takes whole pages, so each sync costs at least one. */
+function diskBytes(): number {
+  return Number(/^write_bytes: (\d+)/m.exec(readFileSync('/proc/self/io', 'latin1'))?.[1]);
+}
+
 function cpuMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1000;
@@ -77,8 +83,10 @@ async function singleEvents(runtime: Runtime): Promise<Omit<Cost, 'topicsMiB'>> 
     await pause(Math.max(0, EVERY_MS - delayMs));
     return { delayMs, commits: commits() - before.commits, cpuMs: cpuMs() - before.cpuMs };
   };
-  const settledBytes = () => (load.countsBytes ? pause(SETTLE_MS).then(() => writtenBytes([process.pid])) : 0);
+  const settledBytes = () => (load.countsBytes ? pause(SETTLE_MS).then(diskBytes) : 0);
   for (let at = 0; at < SITES; at += 1) await send(at);
+  // The first save loads code, and V8's cache of that is written later still.
+  await settledBytes();
   const before = await settledBytes();
   const all: Awaited<ReturnType<typeof send>>[] = [];
   for (let at = SITES; all.length < load.singles; at += 1) all.push(await send(at));
