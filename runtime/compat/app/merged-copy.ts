@@ -24,6 +24,8 @@ export function storedCopyOf(topics: StoredTopics, place: TopicPlace, group: str
         await topic.delete();
         await topic.deleteGroup(group);
       });
+      // That does not find a topic whose deletion a crash has interrupted.
+      if (place.propagator === 'log') await topics.delete(place);
     },
   };
 }

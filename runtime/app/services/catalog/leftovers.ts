@@ -142,6 +142,6 @@ export async function deleteLeftovers(
   for (const name of ownTopicsOf(entry).filter((one) => !kept.has(one))) {
     // First, so that nothing expects the topic once it is gone.
     if (entry.place === null) await topics.znodes.removeTree(`${OWN_TOPICS_PATH}/${name}`);
-    await topics.use({ ...place, topic: name }, (topic) => topic.delete());
+    await topics.delete({ ...place, topic: name });
   }
 }

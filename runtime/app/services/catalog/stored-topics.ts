@@ -9,7 +9,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { TopicPlace } from '../../../../core/events/plan/catalog.ts';
 import type { TopicEnds } from '../../../../core/events/task-requests/forgotten.ts';
-import { GROUPS_PATH, groupPath, groupRootPath } from '../../../../core/events/topics/names.ts';
+import { GROUPS_PATH, groupPath, groupRootPath, TOPICS_PATH } from '../../../../core/events/topics/names.ts';
 import type { FollowedPiece } from '../../../../core/hooks/followed-topic.ts';
 import type { Propagator } from '../../../../core/hooks/steps.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
@@ -76,6 +76,13 @@ export class StoredTopics {
     if (place.propagator !== 'log' || eventLog === null)
       throw new Error(`the configuration has no ${place.propagator} propagator`);
     return await this.#inLog(place.topic, await eventLog(), act);
+  }
+
+  /** Deletes the topic if it exists. In the event log, that also completes a deletion that a crash has interrupted. */
+  async delete(place: TopicPlace): Promise<void> {
+    const log = place.propagator === 'log' ? await this.#options.eventLog?.() : undefined;
+    if (log === undefined) await this.use(place, (topic) => topic.delete());
+    else if ((await this.znodes.children(TOPICS_PATH)).includes(place.topic)) await log.deleteTopic(place.topic);
   }
 
   async #inLog<Result>(name: string, log: EventLog, act: (topic: StoredTopic) => Promise<Result>) {
