@@ -41,7 +41,7 @@ export function survivesJson(value: unknown, depth = 0): boolean {
   if (typeof value !== 'object') return Number.isFinite(value);
   if (depth === DEPTH_MAX) return false;
   if (Array.isArray(value)) {
-    for (const item of value) if (!survivesJson(item, depth + 1)) return false;
+    for (let at = 0; at < value.length; at += 1) if (!survivesJson(value[at], depth + 1)) return false;
     return true;
   }
   if (!isPlain(value)) return false;
