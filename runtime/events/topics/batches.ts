@@ -259,6 +259,11 @@ function valueBytes(value: unknown, depth: number): number {
   if (depth > EVENT_LEVELS_MAX)
     throw new RangeError(`data: expected a JSON value, found one that is deeper than ${EVENT_LEVELS_MAX}`);
   let bytes = 2;
+  if (Array.isArray(value)) {
+    // `for…in` would make a string of each index.
+    for (let at = 0; at < value.length; at += 1) bytes += 8 + valueBytes(value[at], depth + 1);
+    return bytes;
+  }
   // Not by Object.entries, which makes a list and a pair for each field: this runs for every event.
   for (const name in value) {
     bytes += name.length + 4 + valueBytes((value as Readonly<Record<string, unknown>>)[name], depth + 1);
