@@ -111,8 +111,15 @@ t('an older worker that was frozen during the conversion counts nothing when it 
       ({ name, partitions }) => name === 'totals' && partitions?.own === 1,
     );
   await eventually(async () => (await isBack()) && (await holdsPartitions()), PATIENCE);
-  await sales.send(upgraded);
-  await eventually(async () => (await upgraded.values()).totals?.['customer-0'] !== undefined, PATIENCE);
+  const totalsIn = async (shop: ShopProcess) =>
+    (await shop.status()).pipelines.pipelines.find(({ name }) => name === 'totals');
+  // Each has one of the two partitions, and the events of both come together.
+  for (let round = 0; round < 3; round += 1) {
+    const before = (await totalsIn(upgraded))?.handled ?? 0;
+    await sales.send(upgraded);
+    await eventually(async () => ((await totalsIn(upgraded))?.handled ?? 0) > before, PATIENCE);
+  }
+  assert.is((await totalsIn(old))?.partitions?.own, 0);
   await old.stop();
   await sales.check(upgraded);
 });
