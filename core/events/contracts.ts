@@ -57,6 +57,8 @@ export interface Origin {
   readonly offset: number;
   /** When it was first stored, if a reprocess reads it again. */
   readonly storedMs?: number | undefined;
+  /** The time by which it was put in order, if that is not its own. */
+  readonly sortTime?: string | undefined;
 }
 
 /** A znode change that a handler returns. Missing parents are created. */

@@ -61,6 +61,7 @@ import type { TimelineOptions } from './operations/keys/timelines.ts';
 import type { Readers } from './operations/maintenance/grow.ts';
 import { type HoldOptions, Maintenance, type MaintenanceOptions } from './operations/maintenance/maintenance.ts';
 import type { ReloadOptions, ReloadOutcome } from './operations/reload/reload.ts';
+import { InputsTopic } from './running/inputs/inputs-topic.ts';
 import { type Admission, admitted, NO_CATALOG } from './running/lifecycle/catalog-access.ts';
 import { Lifecycle } from './running/lifecycle/lifecycle.ts';
 import { sourceWaits } from './running/lifecycle/make-pipeline.ts';
@@ -477,6 +478,13 @@ export class Pipelines {
     await this.maintenance.start();
   }
 
+  /** @internal For a consumer group. A definition stores the topics of its old parts only on demand. */
+  async demand(name: string): Promise<void> {
+    const { topics, keepTopics } = this.#running.services;
+    const topic = topics.get(name);
+    await (topic instanceof InputsTopic ? topic.inputs.copy.demand() : keepTopics.demand(name));
+  }
+
   /** @internal Whether the topic only stands for the inputs of a definition. */
   isUnstored(topic: string): boolean {
     return this.#running.services.topics.get(topic)?.isStored === false;
@@ -499,7 +507,8 @@ export class Pipelines {
 
   /** Returns undefined unless a pipeline has this topic on an external broker. @internal */
   externalTopic(topic: string): ExternalTopic | undefined {
-    return this.#running.services.topics.get(topic)?.propagator.external;
+    const known = this.#running.services.topics.get(topic);
+    return (known instanceof InputsTopic ? known.inputs.copy.topic : known)?.propagator.external;
   }
 
   /** @internal Adds partitions to a topic at an external broker. */

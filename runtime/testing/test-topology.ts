@@ -469,7 +469,7 @@ export class TestTopology extends CoordinatedOperations {
 
   readonly #join = async (name: string, given: ConsumerOptions) => {
     const { eventLog, pipelines } = this.#parts;
-    await pipelines.services.keepTopics.demand(name);
+    await pipelines.demand(name);
     const source = await eventLog.join(name, given, (pulled) => pipelines.decode(name, pulled));
     const life = pipelines.events(name).subscribe({ complete: source.end });
     void source.ended.then(() => life.unsubscribe());

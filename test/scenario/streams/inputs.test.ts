@@ -227,6 +227,25 @@ for (const name of ['totals', undefined]) {
   });
 }
 
+t('a consumer group of the old topic gets each event once, also those of a start without it', async () => {
+  const read: unknown[] = [];
+  const note = ({ data }: { readonly data?: unknown }) => void read.push(data);
+  const consume = (running: App) => running.consume('totals.merged', { group: 'audit' }, note).subscribe();
+  let running = await deploy();
+  consume(running);
+  // The copy begins when the consumer has joined.
+  await eventually(() => running.publish('more', values(0)).then(() => read.length > 0));
+  await running.publish('more', values(1, 2));
+  await eventually(() => read.includes(2));
+
+  running = await deploy();
+  await running.publish('more', values(3));
+  assert.is(await totalOf(running), 6);
+  consume(running);
+  await eventually(() => read.includes(3));
+  assert.equal(read.filter(Boolean), [1, 2, 3]);
+});
+
 t('a pipeline that reads the copy keeps it, and cannot be added once there is none', async () => {
   const read: unknown[] = [];
   const handle = ({ data }: { readonly data?: unknown }) => void read.push(data);

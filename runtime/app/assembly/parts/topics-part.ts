@@ -113,7 +113,7 @@ export class TopicsPart implements Part {
 
   async joinGroup(topic: string, options: ConsumerOptions): Promise<DeliverySource> {
     this.#checkGroup(topic, options.group);
-    await this.#context.pipelines()?.services.keepTopics.demand(topic);
+    await this.#context.pipelines()?.demand(topic);
     const member = await this.#joinAsMember(topic, options).catch((error: unknown) => {
       this.#requireGroups(topic);
       throw error;
@@ -201,10 +201,6 @@ export class TopicsPart implements Part {
   #requireGroups(topic: string): void {
     const pipelines = this.#context.pipelines();
     if (pipelines?.hasTopic(topic) !== true || this.isInEventLog(topic) || pipelines.externalTopic(topic)) return;
-    if (pipelines.isUnstored(topic))
-      throw new RangeError(
-        `a consumer cannot read topic ${topic}, which only stands for the inputs of a definition: read those, or a topic that it writes with to()`,
-      );
     const why = pipelines.isInMemory(topic) ? 'it is in memory' : 'its propagator has no external.join';
     throw new RangeError(
       `a consumer cannot read topic ${topic}, because ${why}: read it with a handler, or use the propagator log or kafka`,

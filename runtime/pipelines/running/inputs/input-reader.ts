@@ -17,6 +17,7 @@ import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { StoredInput } from '../../../../core/events/time/merge-order.ts';
 import type { PartitionOffsets } from '../../../../core/hooks/steps.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
+import type { DemandedCopy } from '../../../compat/pipelines/demanded-copy.ts';
 import type {
   HeldOffsets,
   NotingSubscription,
@@ -79,8 +80,8 @@ export class Reading {
   add(events: readonly MergedEvent[], read: MergePosition): void {
     let bytes = 0;
     for (const { topic, topicId, partition, stored } of events) {
-      const { offset, storedMs } = stored;
-      this.#waiting.push(this.#deliveryOf(topic, { topicId, partition, offset, storedMs }, stored));
+      const { offset, storedMs, sortTime } = stored;
+      this.#waiting.push(this.#deliveryOf(topic, { topicId, partition, offset, storedMs, sortTime }, stored));
       bytes += stored.bytes ?? 0;
     }
     this.ledger.read = read;
@@ -136,6 +137,7 @@ export interface ReaderOptions {
   readonly place: PositionPlace;
   /** Whether another process may run the definition instead. */
   readonly isShared: boolean;
+  readonly copy: DemandedCopy;
   readonly ends: OrderedInputs['ends'];
 }
 
@@ -167,7 +169,10 @@ export class InputReader implements NotingSubscription {
     this.#begun = new Promise((resolve) => (this.#onBegun = resolve));
     this.inputs = { ends: options.ends, settled: () => this.reading?.ledger.positionWith([]).merged ?? null };
     this.positions = {
-      stateTopic: options.place.state.name,
+      get stateTopic() {
+        // With a copy, no commit is a batch.
+        return options.copy.isDemanded ? '' : options.place.state.name;
+      },
       hold: (deliveries) => this.progress(deliveries),
       save: () => this.settle([]),
     };
@@ -178,6 +183,7 @@ export class InputReader implements NotingSubscription {
     const { place } = this.#options;
     const signal = sharedSignal(stopping, this.#closing.signal);
     this.reading?.end();
+    await this.#options.copy.load();
     const tryToClaim = () => claimPosition(place, { change: begin, fences: lease ? [fenceOf(lease)] : [], signal });
     let claim = await tryToClaim();
     for (let conflicts = 1; claim === null; conflicts += 1) {
@@ -212,6 +218,8 @@ export class InputReader implements NotingSubscription {
   /** A reading that has ended settles nothing, as its events come again. */
   async settle(deliveries: readonly Delivery[]): Promise<void> {
     const { reading } = this;
+    const { copy } = this.#options;
+    if (copy.isDemanded) await copy.publish(deliveries.filter((one) => reading?.isOut(one)));
     reading?.settle(deliveries);
     await reading?.stored.save().catch((error: unknown) => {
       if (!reading.signal.aborted) throw error;
@@ -220,7 +228,7 @@ export class InputReader implements NotingSubscription {
 
   async progress(deliveries: readonly Delivery[]): Promise<HeldOffsets> {
     if (this.reading === null) throw new FencedError('it no longer reads its inputs');
-    return await this.reading.hold(deliveries);
+    return await this.#options.copy.joining(await this.reading.hold(deliveries), deliveries);
   }
 
   assignments(): ReadonlyMap<number, number> {

@@ -13,6 +13,7 @@ import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import type { Propagator } from '../../../../core/hooks/steps.ts';
 import type { GroupMove } from '../../../../core/hooks/topic-rewind.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
+import { DemandedCopy } from '../../../compat/pipelines/demanded-copy.ts';
 import { skippingCopy } from '../../../compat/pipelines/merged-topic.ts';
 import type { Seams } from '../../../events/shared/seams.ts';
 import type { Znodes } from '../../../events/shared/znodes.ts';
@@ -39,8 +40,10 @@ export class InputsTopic extends Topic {
   readonly inputs: Inputs;
 
   /** Its pipeline's state topic has to be open. */
-  constructor(config: PipelineConfig, services: InputServices) {
-    const inputs = new Inputs(config, services);
+  constructor(config: PipelineConfig, services: InputServices, openCopy: () => Promise<Topic>) {
+    const { znodes, seams, closing: signal } = services;
+    const copy = new DemandedCopy({ storedName: config.storedName, open: openCopy, znodes, seams, signal });
+    const inputs = new Inputs(config, services, copy);
     super(config.topic, propagatorOf(inputs, config));
     this.inputs = inputs;
   }
@@ -55,13 +58,15 @@ export class InputsTopic extends Topic {
 }
 
 class Inputs {
+  readonly copy: DemandedCopy;
   readonly place: PositionPlace;
   /** Null until the pipeline has joined. A reprocess replaces it. */
   reader: InputReader | null = null;
   readonly #topic: string;
   readonly #services: InputServices;
 
-  constructor({ topic, storedName }: PipelineConfig, services: InputServices) {
+  constructor({ topic, storedName }: PipelineConfig, services: InputServices, copy: DemandedCopy) {
+    this.copy = copy;
     const { topics, znodes, seams } = services;
     const state = topics.named(stateTopicOf(storedName));
     this.place = { path: checkpointPath(storedName), state, znodes, seams, batches: new SerialQueue() };
@@ -76,7 +81,7 @@ class Inputs {
 
   subscribe(): InputReader {
     const isShared = this.#services.sharing !== null;
-    this.reader = new InputReader({ place: this.place, isShared, ends: (of) => this.#endsOf(of) });
+    this.reader = new InputReader({ copy: this.copy, place: this.place, isShared, ends: (of) => this.#endsOf(of) });
     return this.reader;
   }
 
@@ -129,6 +134,6 @@ function propagatorOf(inputs: Inputs, { name, storedName, topic }: PipelineConfi
     partitionCount: () => 1,
     writtenEnds: async () => new Map([[0, await inputs.end()]]),
     subscribe: (group) => (group === storedName ? inputs.subscribe() : refuse()),
-    close: async () => await inputs.reader?.close(),
+    close: async () => void (await Promise.all([inputs.reader?.close(), inputs.copy.topic?.close()])),
   };
 }

@@ -45,7 +45,7 @@ export async function openTopics(
         services.topics.add(await openTopic({ ...state, isChangeLog: hasOperatorState(definition) }, services, survey));
         opened.push(state.name);
       }
-      return new InputsTopic(definition.config, services);
+      return new InputsTopic(definition.config, services, () => openTopic(topic, services));
     };
     for (let at = 0; at < missing.length; at += OPENED_AT_ONCE) {
       for (const outcome of await Promise.allSettled(missing.slice(at, at + OPENED_AT_ONCE).map(open))) {
