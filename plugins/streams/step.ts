@@ -179,6 +179,13 @@ export function synchronous<Value>(result: Value | PromiseLike<Value>, who = 'it
   throw new TypeError(`${who} has returned a promise. ${SYNCHRONOUS}`);
 }
 
+/** How many arguments it may use at most. Its length leaves out rest parameters, those with a default, and `arguments`. */
+function parametersOf(given: { readonly length: number }): number {
+  const source = String(given);
+  const head = source.slice(0, source.search(/=>|\)\s*\{|$/));
+  return /\.\.\.|=/.test(head) || /\barguments\b/.test(source) ? Infinity : given.length || Infinity;
+}
+
 /** Checks a function of a definition. @returns one that also refuses a promise @throws TypeError */
 export function userFunction<Call extends (...args: never) => unknown = UserFunction>(
   given: unknown,
@@ -186,8 +193,7 @@ export function userFunction<Call extends (...args: never) => unknown = UserFunc
 ): Call {
   if (typeof given !== 'function') throw new TypeError(`expected a function as ${what}, found ${typeof given}`);
   if (given.constructor.name.startsWith('Async')) throw new TypeError(`${what} is an async function. ${SYNCHRONOUS}`);
-  // With rest parameters, the length is 0.
-  const parameters = given.length || Infinity;
+  const parameters = parametersOf(given);
   const call = (...args: unknown[]): unknown => {
     const last = args[args.length - 1];
     const context = last instanceof ItemContext ? last : null;
