@@ -172,7 +172,7 @@ export class Pass {
       const times = { outlooks, limits: limitsOf(steps, outlooks) };
       const running = steps.findLast((_, at) => dueMsOf(times, at) <= watermarkMs);
       if (running === undefined) return { reachedMs, hasMore: false };
-      if (taken >= DUE_MAX || this.#isFull()) return { reachedMs, hasMore: true };
+      if (taken >= DUE_MAX || this.#isFull() || this.#isTimeUp()) return { reachedMs, hasMore: true };
       const dueMs = dueMsOf(times, running.node.at);
       reachedMs = Math.max(reachedMs, dueMs);
       // Idle time counts only as far as it has closed something, so that it makes no other value late.
@@ -237,7 +237,10 @@ export class Pass {
   /** No result overtakes one that waits. */
   #attemptOrWait(running: RunningStep, result: Result): void {
     const state = this.#parts.states[running.stateAt] as StepState;
-    if (this.#isFull() || WAITING.firstMs(state) < Infinity) putWaiting(state, result.item);
+    // Only here does a result that waits keep its place among all outputs. Elsewhere their order would depend on speed.
+    const mayYield = this.#isInResult && this.#parts.states.length === 1;
+    if (this.#isFull() || (mayYield && this.#isTimeUp()) || WAITING.firstMs(state) < Infinity)
+      putWaiting(state, result.item);
     else this.#attempt(running, result);
   }
 
@@ -270,7 +273,10 @@ export class Pass {
   }
 
   #isFull(): boolean {
-    if (this.outputs.length + this.#changed() >= CHANGES_ENOUGH) return true;
+    return this.outputs.length + this.#changed() >= CHANGES_ENOUGH;
+  }
+
+  #isTimeUp(): boolean {
     return this.#hasResults && this.#parts.scope.isTimeUp?.() === true;
   }
 }

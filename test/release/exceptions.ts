@@ -9,7 +9,7 @@ import type { Reader } from './promptness/readers.ts';
 interface Exception {
   /** An old test as `suite: title`, or a line that the comparison of types prints. */
   readonly what: string;
-  readonly reason: `${'a corrected wrong result' | 'a reworded message' | 'a moved internal path'}: ${string}`;
+  readonly reason: `${'a corrected wrong result' | 'a reworded message' | 'a moved internal path' | 'a new step'}: ${string}`;
 }
 
 export interface Correction {
@@ -40,6 +40,21 @@ const WITH_SHARED_INDEX = [
 /** What has changed between a release and the next one. The comparison with an earlier release allows it too. */
 export const EXCEPTIONS: Readonly<Record<Version, readonly (Exception | Correction | IntendedDelay)[]>> = {
   '0.1.2': [
+    ...['Stream.groupBy: a new required member', 'Stream.tap: a new required member'].map(
+      (what): Exception => ({ what, reason: 'a new step: only `definePipeline` makes streams, and it takes no fake' }),
+    ),
+    ...[
+      'PipelineDefinition.~kept: a wider output',
+      'Stream.keep(): a wider output',
+      'WindowedStream.aggregate().key: a wider output',
+      'WindowedStream.aggregate(rules).by: a narrower input',
+      'WindowedStream.aggregate(rules).of(): a narrower input',
+    ].map(
+      (what): Exception => ({
+        what,
+        reason: 'a new step: only named tables, `top` and `where` get other types. stream-types.ts checks the rest',
+      }),
+    ),
     ...WITH_SHARED_INDEX.map(
       (title): Exception => ({
         what: `programs/reload of modules: ${title}`,
