@@ -4,6 +4,7 @@
  * It works on outlooks, which are copies, and never reads a table. Nothing here is stored: after a restart, results only come later.
  */
 
+import { invariant } from '../../kit/assert.ts';
 import type { TimeLimits } from '../operators/time-limits.ts';
 import { earlier, type Holds, NOT_PENDING, type Outlook, type Pending } from '../operators/timed-operator.ts';
 import { Marks } from './marks.ts';
@@ -70,6 +71,7 @@ export class HeldPartition {
   }
 
   onSealed(outlooks: Outlooks): void {
+    invariant(outlooks.length === this.#holds.length, 'E600: the hold knows each clock of a batch');
     this.#outlooks.push(outlooks);
   }
 
@@ -91,6 +93,8 @@ export class HeldPartition {
   }
 
   addMark(offset: number, horizonMs: number, clearance: Clearance | null): void {
+    // One that is no offset would never be passed, or at once.
+    invariant(offset >= 0, 'E600: a mark stands at an offset', { offset });
     if (horizonMs > -Infinity) this.#horizons.add(offset, horizonMs);
     if (clearance !== null) this.#clearances.add(offset, clearance);
   }

@@ -19,6 +19,7 @@ import {
   type StoredTimes,
   UNKNOWN_TIMES,
 } from '../../../../core/events/time/held-partition.ts';
+import { invariant } from '../../../../core/kit/assert.ts';
 import type { HeldTime } from '../../base/pipeline-status.ts';
 
 /** How pipelines feed the topic. If they keep the order, only silence has to wait for them. */
@@ -287,6 +288,7 @@ export class HeldClocks {
     this.#ticks += ticks;
     if (this.#isActive) this.hold.onNews();
     const end = (): void => {
+      invariant(this.uncommitted > 0, 'E600: the hold hears once of the end of each batch');
       this.uncommitted -= 1;
       this.#ticks -= ticks;
       this.hold.onProgress();
