@@ -35,11 +35,7 @@ async function live(scene: Scene, shop: Shop, life: number): Promise<void> {
   const { app, mails } = shop;
   await app.start();
   if (life > 0) await trace.noteOutcome('stop', 'result', mails.result(`last${life - 1}`));
-  const receipts: unknown[] = [];
-  app.events('receipts').subscribe({
-    next: ({ data }) => receipts.push(data),
-    complete: () => trace.note('receipts', 'complete', receipts.sort()),
-  });
+  const receipts = firstValueFrom(app.events('receipts').pipe(toArray()));
   for (let move = 0; move < 12; move += 1) await act(scene, shop, `work${life}.${move}`);
   await app.catchUp('carts');
   for (const key of KEYS) trace.note(key, 'stateOf$', await firstValueFrom(app.stateOf$('carts', key)));
@@ -52,6 +48,8 @@ async function live(scene: Scene, shop: Shop, life: number): Promise<void> {
   const notes$ = app.consume('notes', { group: `reader${life}` }, ({ data }) => data);
   trace.note('notes', 'consume', await firstValueFrom(notes$.pipe(take(2 * (life + 1)), toArray())));
   await stopDuringJob(shop, `last${life}`);
+  // The observable may complete just after `stop` has resolved.
+  trace.note('receipts', 'complete', (await receipts).map(({ data }) => data).sort());
 }
 
 async function act(scene: Scene, { app, mails }: Shop, name: string): Promise<void> {
