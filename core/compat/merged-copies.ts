@@ -9,9 +9,9 @@ import type { InputPosition } from '../events/groups/merge-position.ts';
 /** Stands for the topic's id in a position. */
 export const COPY_ID = 'copy';
 /** The topic that the event comes from. */
-const INPUT_MARK = 'streaminput';
+const INPUT_ATTRIBUTE = 'streaminput';
 /** The time that it had there, if the definition has its own. */
-const TIME_MARK = 'streamtime';
+const TIME_ATTRIBUTE = 'streamtime';
 
 /** @param offset  by default, past all its events */
 export function placeInCopy(topic: string, offset = Number.MAX_SAFE_INTEGER): InputPosition {
@@ -26,20 +26,20 @@ export function inputEndsOf(
   return mark.inputs ?? [placeInCopy(mark.topic, end)];
 }
 
-/** Without the Kafka record that the event may carry. With that, a topic would store the record and not the marks. */
-export function markedCopy(event: CloudEvent, topic: string, time: string | undefined): CloudEvent {
+/** Without the Kafka record that the event may carry. With that, a topic would store the record and not these attributes. */
+export function taggedCopy(event: CloudEvent, topic: string, time: string | undefined): CloudEvent {
   const copy: Record<string, unknown> = {};
   for (const name in event) copy[name] = event[name];
-  if (time !== undefined) Object.assign(copy, { time }, event.time !== undefined && { [TIME_MARK]: event.time });
-  copy[INPUT_MARK] = topic;
+  if (time !== undefined) Object.assign(copy, { time }, event.time !== undefined && { [TIME_ATTRIBUTE]: event.time });
+  copy[INPUT_ATTRIBUTE] = topic;
   return copy as CloudEvent;
 }
 
 /** Null unless the event is such a copy. */
 export function originalOf(event: CloudEvent): { readonly topic: string; readonly event: CloudEvent } | null {
-  if (event[INPUT_MARK] === undefined) return null;
+  if (event[INPUT_ATTRIBUTE] === undefined) return null;
   const original: Record<string, unknown> = {};
-  for (const name in event) if (name !== INPUT_MARK && name !== TIME_MARK) original[name] = event[name];
-  if (typeof event[TIME_MARK] === 'string') original.time = event[TIME_MARK];
-  return { topic: String(event[INPUT_MARK]), event: original as CloudEvent };
+  for (const name in event) if (name !== INPUT_ATTRIBUTE && name !== TIME_ATTRIBUTE) original[name] = event[name];
+  if (typeof event[TIME_ATTRIBUTE] === 'string') original.time = event[TIME_ATTRIBUTE];
+  return { topic: String(event[INPUT_ATTRIBUTE]), event: original as CloudEvent };
 }

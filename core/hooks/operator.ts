@@ -50,11 +50,11 @@ export interface Operator {
    * @internal Returns what it holds for a key, and changes nothing. It may stop after `max` items. If absent, the tools show the entries
    * that `keyOfEntry` gives to the key.
    */
-  inspect?(key: string, state: StateStore, max: number): readonly HeldItem[];
+  inspect?(key: string, state: StateStore, max: number): readonly InspectedItem[];
 }
 
 /** @internal Something that an operator holds for a key. */
-export interface HeldItem {
+export interface InspectedItem {
   /** Such as `open window` or `row`. */
   readonly kind: string;
   readonly name?: string | undefined;

@@ -1,8 +1,8 @@
 /**
  * What the runtime and a propagator tell each other about a *split* change log (E573).
  *
- * Such a state topic has one more partition for each partition of the pipeline's input. That is the *home* of what the operators store
- * for it. Partition 0 has all other records, and every process reads it.
+ * Such a state topic has one more partition for each partition of the pipeline's input. That is the *log partition* of what the operators
+ * store for it. Partition 0 has all other records, and every process reads it.
  */
 
 /** @internal What the propagator of a state topic needs in order to split it. */
@@ -14,7 +14,7 @@ export interface SplitRequest {
   raiseFormat(): Promise<boolean>;
 }
 
-/** @internal From this offset on, a home has every live entry of these operators. Whatever is appended, that stays true. */
+/** @internal From this offset on, a log partition has every live entry of these operators. Whatever is appended, that stays true. */
 export interface RestoreStart {
   readonly offset: number;
   readonly operators: readonly string[];
@@ -28,16 +28,16 @@ export interface SplitChangeLog {
    * For each of these partitions of the input, the partition that has its entries now. A split topic first grows, if it must and may.
    * @throws the signal's reason
    */
-  homesOf(partitions: readonly number[], signal: AbortSignal): Promise<readonly number[]>;
+  logPartitionsOf(partitions: readonly number[], signal: AbortSignal): Promise<readonly number[]>;
   /**
-   * Gives each partition of the input a home, and moves the entries there. Commits to the topic wait meanwhile, in all processes. Raise
-   * the data format first. Idempotent.
+   * Gives each partition of the input a log partition, and moves the entries there. Commits to the topic wait meanwhile, in all processes.
+   * Raise the data format first. Idempotent.
    * @throws RangeError with the reason, if the topic cannot get those partitions
    */
   split(inputPartitions: number): Promise<void>;
   /** The offset after all that was written. */
-  endOf(home: number, signal?: AbortSignal): Promise<number>;
+  endOf(logPartition: number, signal?: AbortSignal): Promise<number>;
   /** Null if a restore has to begin at the start. */
-  startOf(home: number): Promise<RestoreStart | null>;
-  setStart(home: number, start: RestoreStart): Promise<void>;
+  startOf(logPartition: number): Promise<RestoreStart | null>;
+  setStart(logPartition: number, start: RestoreStart): Promise<void>;
 }

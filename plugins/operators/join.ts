@@ -97,13 +97,13 @@ export default defineOperator({
     const { left, right, by, discarded, type } = options;
     const definition = new StateDefinition({ options, effects: changeEffects, log });
     const holds = options.hold ? 'watermark' : 'nothing';
-    const joining = new Joining<HeldEvent>({ ...options, holds, repeatsPlaces: true }, log);
+    const joining = new Joining<WaitingEvent>({ ...options, holds, repeatsPlaces: true }, log);
     const checkPartition = partitionCheck(log, by, 'they are not joined');
     const sideOf = (event: CloudEvent): Side | null => (left(event) ? 'left' : right(event) ? 'right' : null);
     const sides = followNotices && new JoinSides(options, followNotices);
     const paired = (side: Side, event: CloudEvent, other: CloudEvent | null) =>
       output(side === 'left' ? pair(event, other, type) : pair(other, event, type));
-    const alone = ({ side, event }: Buffered<HeldEvent>) => ({ ...paired(side, event, null), isResult: true });
+    const alone = ({ side, event }: Buffered<WaitingEvent>) => ({ ...paired(side, event, null), isResult: true });
     return {
       keyOfEntry: keyOfJoinEntry,
       timed: joining.timed,
@@ -118,7 +118,10 @@ export default defineOperator({
         if (key === null)
           return [joining.goesAlone(side) ? paired(side, event, null) : discardWithoutKey(event, by, discarded)];
         definition.record(scope.state);
-        const joined = joining.add({ side, key, timeMs, source: event.source, id: event.id, held: { event } }, scope);
+        const joined = joining.add(
+          { side, key, timeMs, source: event.source, id: event.id, payload: { event } },
+          scope,
+        );
         if (joined === null) return [discardTooEarly(event, discarded)];
         checkPartition(key, scope.partition);
         const expired = joined.alone.map(alone);
@@ -133,11 +136,11 @@ export default defineOperator({
   },
 });
 
-interface HeldEvent {
+interface WaitingEvent {
   readonly event: CloudEvent;
 }
 
-function shown({ event }: HeldEvent) {
+function shown({ event }: WaitingEvent) {
   return { name: event.id, start: event.time, value: event.data ?? null };
 }
 

@@ -8,7 +8,7 @@
  * An event whose `by` part is absent, `null` or empty matches no row. A
  * row without that part is [discarded](reference/operators.md#discarded-events).
  *
- * An event gets the row that arrived last, whatever their times. With `historyMs`, it gets [the row that held at its time](reference/operators.md#rows-that-change).
+ * An event gets the row that arrived last, whatever their times. With `historyMs`, it gets [the row that was valid at its time](reference/operators.md#rows-that-change).
  */
 
 import {
@@ -38,7 +38,7 @@ const shape = {
   as: text('row'),
   /** What to do with an event that has no row: `pass` it on with null in that field, or `drop` it. */
   missing: oneOf(['pass', 'drop'], 'pass'),
-  /** Gives each event the row that held at its time, and keeps a row for this long after it is replaced, in event time. */
+  /** Gives each event the row that was valid at its time, and keeps a row for this long after it is replaced, in event time. */
   historyMs: optional(number({ min: 1, max: 1e12, whole: true })),
   /** Topic for discarded events. By default, they are only counted. */
   discarded: optional(text()),

@@ -20,11 +20,11 @@ import { type InnerSteps, StepCounts } from '../../core/events/operators/step-co
 import type { StateSize } from '../../core/events/operators/stream-status.ts';
 import { earlier, NOT_PENDING, type Outlook } from '../../core/events/operators/timed-operator.ts';
 import { UnclearStateError } from '../../core/events/operators/unclear-state.ts';
-import type { HeldItem } from '../../core/hooks/operator.ts';
+import type { InspectedItem } from '../../core/hooks/operator.ts';
 import { ENTRIES } from './entries.ts';
 import { type Graph, type Node, outlinesOf, type Source } from './graph.ts';
 import { eventOf } from './item.ts';
-import { RESUME_MARK, resultIn } from './letters.ts';
+import { RESUME_ATTRIBUTE, resultIn } from './letters.ts';
 import { noticeOwnOutput } from './notices/own-output.ts';
 import { dueMsOf, inStep, Pass, type RunningStep, timesOf } from './pass.ts';
 import type { StepState } from './step.ts';
@@ -84,8 +84,8 @@ class Steps implements InnerSteps {
 
   apply(event: CloudEvent, scope: OperatorScope): readonly OperatorOutput[] {
     const pass = this.#begin(scope);
-    const mark = event[RESUME_MARK];
-    if (typeof mark === 'string') this.#resume(mark, event, pass);
+    const resume = event[RESUME_ATTRIBUTE];
+    if (typeof resume === 'string') this.#resume(resume, event, pass);
     else this.#readAll(event, scope, pass);
     if (this.#clock !== null && pass.advance(this.#watermarkMs(scope.state)).hasMore) scope.tickAgain?.();
     return pass.outputs;
@@ -123,7 +123,7 @@ class Steps implements InnerSteps {
     return counts.reduce((sum, count) => sum + count, 0);
   }
 
-  inspect(key: string, table: StateStore, max: number): readonly HeldItem[] {
+  inspect(key: string, table: StateStore, max: number): readonly InspectedItem[] {
     return this.#withStates(table).flatMap(([{ node, step }, state]) =>
       (step.inspect?.(key, state, max) ?? []).map((item) => ({ ...item, kind: `${node.name}: ${item.kind}` })),
     );
@@ -184,8 +184,8 @@ class Steps implements InnerSteps {
   }
 
   /** Another pipeline's redrive may arrive in the same topic, and is not meant for this one. */
-  #resume(mark: string, event: CloudEvent, pass: Pass): void {
-    const [pipeline, name] = mark.split('/');
+  #resume(resume: string, event: CloudEvent, pass: Pass): void {
+    const [pipeline, name] = resume.split('/');
     if (pipeline !== this.#pipeline) return;
     const running = this.#steps.find(({ node }) => node.name === name);
     if (running === undefined)

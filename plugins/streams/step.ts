@@ -20,7 +20,7 @@ import type { RunningBatch } from '../../core/events/operators/state-table.ts';
 import type { TimeLimits } from '../../core/events/operators/time-limits.ts';
 import type { Outlook } from '../../core/events/operators/timed-operator.ts';
 import type { KeptTableOutline } from '../../core/events/state/kept-values.ts';
-import type { HeldItem } from '../../core/hooks/operator.ts';
+import type { InspectedItem } from '../../core/hooks/operator.ts';
 import { faultsOf } from '../../core/hooks/topic-definition.ts';
 import { eventOf, type Item, ItemContext } from './item.ts';
 import type { ValueContext } from './types.ts';
@@ -73,7 +73,7 @@ export interface Step {
   /** The definition's time has gone back, because its first values came from a wrong clock. */
   onRestart?(state: StepState): void;
   countDue?(state: StepState, watermarkMs: number, max: number): number;
-  inspect?(key: string, state: StepState, max: number): readonly HeldItem[];
+  inspect?(key: string, state: StepState, max: number): readonly InspectedItem[];
 }
 
 /** A step as a later one sees it. */
@@ -102,7 +102,7 @@ export interface StepPlan {
   /** Of `to`: the type that it gives its events. */
   readonly type?: string | null;
   /** Of `to`: what it adds to each id. Null if a function gives the ids. */
-  readonly idMark?: string | null;
+  readonly idSuffix?: string | null;
   /** Of `dedupe`: it goes by the ids, and calls no function. */
   readonly comparesIds?: boolean;
   /** Of `keep`. */

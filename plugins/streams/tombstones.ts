@@ -11,7 +11,7 @@ export function takesTombstones(steps: readonly Linked[], source: number): boole
     for (const { at, side } of steps[position]?.consumers ?? []) {
       const { kind, plan } = steps[at] as Linked;
       if (kind === 'groupBy' || (kind === 'lookup' && side === 1)) deletesRow = true;
-      else if (kind === 'merge' || kind === 'keep' || plan.comparesIds || plan.idMark != null) reached.add(at);
+      else if (kind === 'merge' || kind === 'keep' || plan.comparesIds || plan.idSuffix != null) reached.add(at);
       else return false;
     }
   }

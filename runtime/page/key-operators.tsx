@@ -1,7 +1,7 @@
 /** What the operators of one pipeline hold for a key: open windows with their results so far, rows, waiting events and entries. */
 
 import type { JSX } from 'preact';
-import type { HeldRow, HeldState } from '#runtime/pipelines/base/handler/handler-runner.js';
+import type { InspectedRow, InspectedState } from '#runtime/pipelines/base/handler/handler-runner.js';
 import { linkTo } from './route.js';
 import { Badge, timeText } from './widgets.js';
 
@@ -10,7 +10,7 @@ export function HeldByOperators({
   held,
 }: {
   readonly pipeline: string;
-  readonly held: HeldState;
+  readonly held: InspectedState;
 }): JSX.Element {
   const rows = held.rows.map(byStep);
   const operators = [...new Set(rows.map(({ operator }) => operator))];
@@ -44,12 +44,12 @@ export function HeldByOperators({
 }
 
 /** A definition is one operator, which puts the step's name before the kind of each row. */
-function byStep(row: HeldRow): HeldRow {
+function byStep(row: InspectedRow): InspectedRow {
   const [, step, kind] = (row.operator === 'steps' && /^(\S+): (.+)$/.exec(row.kind)) || [];
   return step === undefined || kind === undefined ? row : { ...row, operator: step, kind };
 }
 
-function Row({ row: { kind, name, start, end, value } }: { readonly row: HeldRow }): JSX.Element {
+function Row({ row: { kind, name, start, end, value } }: { readonly row: InspectedRow }): JSX.Element {
   const [from, to] = [start, end].map((time) => (time === undefined ? '' : timeText(Date.parse(time))));
   const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
   return (

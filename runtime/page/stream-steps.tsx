@@ -5,7 +5,7 @@ import type { StateSize, StepStatus } from '#core/events/operators/stream-status
 import type { PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
 import { shortName } from './graph.js';
 import { linkTo } from './route.js';
-import { LANE_PX, type LaneRow, Lanes, lanesOf } from './step-lanes.js';
+import { TRACK_PX, type TrackRow, Tracks, tracksOf } from './step-tracks.js';
 import { Badge, bytesText, Count, Table } from './widgets.js';
 
 /** A step, or one of the ends that an rc file has around its operators. Those have no counts. */
@@ -18,11 +18,11 @@ const ENDS = ['from', 'to', 'keep', 'handler'];
 
 export function StreamSteps({ pipeline }: { readonly pipeline: PipelineCard }): JSX.Element {
   const rows = rowsOf(pipeline);
-  const lanes = lanesOf(rows);
-  const width = LANE_PX * (1 + Math.max(...lanes.flatMap(({ own, passing }) => [own, ...passing])));
+  const tracks = tracksOf(rows);
+  const width = TRACK_PX * (1 + Math.max(...tracks.flatMap(({ own, passing }) => [own, ...passing])));
   const others = pipeline.outputs.filter((topic) => rows.every((row) => row.topic !== topic));
   return (
-    <section class="stream-steps" style={{ '--lanes': `${width}px` }}>
+    <section class="stream-steps" style={{ '--tracks': `${width}px` }}>
       <h2>
         Steps <small>counted since the start of the process</small>
       </h2>
@@ -32,7 +32,7 @@ export function StreamSteps({ pipeline }: { readonly pipeline: PipelineCard }): 
         numbers={[1, 2]}
         keys={rows.map(({ name }) => name)}
         rows={rows.map((row, at) => [
-          <Name key="name" row={row} lanes={lanes[at] as LaneRow} />,
+          <Name key="name" row={row} tracks={tracks[at] as TrackRow} />,
           ...figuresOf(row.step),
         ])}
       />
@@ -65,12 +65,12 @@ function rowsOf({ steps = [], outline, inputs }: PipelineCard): readonly Row[] {
   ];
 }
 
-function Name({ row, lanes }: { readonly row: Row; readonly lanes: LaneRow }): JSX.Element {
+function Name({ row, tracks }: { readonly row: Row; readonly tracks: TrackRow }): JSX.Element {
   const { name, kind, after, topic, label, step } = row;
   const isNamed = step !== undefined && !name.startsWith(kind);
   return (
     <>
-      <Lanes row={lanes} isEnd={ENDS.includes(kind)} />
+      <Tracks row={tracks} isEnd={ENDS.includes(kind)} />
       {topic === undefined ? (
         <b>{label ?? name}</b>
       ) : (

@@ -12,13 +12,13 @@
  *     slot-runner.ts        sends it to a thread, where slots.ts calls the handler
  *     committer.ts          commits effects, emitted events (topics.ts), state and offsets in one marked-transaction.ts
  *
- * The files of this folder use four words of our own:
+ * The files of this folder use five words of our own:
  *
  *     note        a named record in `<pipeline>.state` that can expire, such as a task, an entry or a stored reply
  *     home        the partition under which a key's records are stored. Only its owner may change them
  *     credit      room for one unfinished event, as in credit-based flow control. The commit of its offset gives it back
- *     one pass    a short job's start, call and outcome share one commit (eager-starts.ts)
- *     one trip    in that pass, the job also stays an object, and needs one call of its handler (trip-ends.ts)
+ *     eager task  it begins before its start is committed, so that a short job needs a single commit (eager-starts.ts)
+ *     one trip    with that commit, the job also stays an object, and needs one call of its handler (trip-ends.ts)
  */
 
 import type { Observable } from 'rxjs';

@@ -17,7 +17,7 @@
  *               62 attributes      1  bits 0 and 1: compression; bit 2: control; the others are 0
  *               63 mask            3  what the body is combined with (exclusive or), over and over, so that it holds no magic
  *               66 sequence        8  of the first record; -1: none
- *               74 voidMark        1  0: visible, 0xff: aborted
+ *               74 voidSuffix        1  0: visible, 0xff: aborted
  *               75 reserved        1  0
  *     body    = 76 records, see records.ts; compressed, see runtime/compat/events/version-1/batch-body.ts; then masked
  */

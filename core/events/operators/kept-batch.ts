@@ -29,7 +29,7 @@ export interface KeptOutput {
   readonly offset: number;
 }
 
-interface Held extends KeptOutput {
+interface Candidate extends KeptOutput {
   readonly chars: number;
   /** Undefined until it is needed. */
   readonly text: string | null | undefined;
@@ -42,9 +42,9 @@ export class KeptBatch {
   chars = 0;
   readonly failed: (KeptOutput & { readonly error: unknown; readonly event: CloudEvent })[] = [];
   /** By stored key, the oldest first. */
-  readonly #held = new Map<string, Held[]>();
+  readonly #candidates = new Map<string, Candidate[]>();
   /** By stored key and by the name of the entry. Null deletes that. */
-  readonly #windows = new Map<string, { readonly from: number; readonly byName: Map<string, Held | null> }>();
+  readonly #windows = new Map<string, { readonly from: number; readonly byName: Map<string, Candidate | null> }>();
   readonly #holdsAll: boolean;
 
   /** @param holds  `all` for the timeline, which shows each value */
@@ -57,8 +57,8 @@ export class KeptBatch {
     const { table, key, rankMs, history } = output.kept;
     const storedKey = storedKeyOf(table, key);
     for (const name of history?.drops ?? []) this.#setWindow(storedKey, name, null, output);
-    const held = this.#held.get(storedKey) ?? [];
-    const last = this.#holdsAll ? undefined : held.at(-1)?.kept;
+    const candidates = this.#candidates.get(storedKey) ?? [];
+    const last = this.#holdsAll ? undefined : candidates.at(-1)?.kept;
     const loses = rankMs === NO_RANK || (last !== undefined && last.rankMs !== EXPIRY_RANK && rankMs < last.rankMs);
     if (loses && history?.window == null) return true;
     const next = this.#checked(output);
@@ -66,8 +66,8 @@ export class KeptBatch {
     if (history?.window != null)
       this.#setWindow(storedKey, history.window, isDeletion(output.kept) ? null : next, output);
     if (loses) return true;
-    while (!this.#holdsAll && isReplaced(held.at(-1)?.kept, output.kept)) this.#count(held.pop(), -1);
-    if (held.push(next) === 1) this.#held.set(storedKey, held);
+    while (!this.#holdsAll && isReplaced(candidates.at(-1)?.kept, output.kept)) this.#count(candidates.pop(), -1);
+    if (candidates.push(next) === 1) this.#candidates.set(storedKey, candidates);
     this.#count(next, 1);
     return true;
   }
@@ -78,9 +78,9 @@ export class KeptBatch {
    */
   encode(check: (storedKey: string, text: string | null) => void, topic: string): KeptChanges {
     const encoded = new Map<string, { from: number; changes: KeptChange[] }>();
-    for (const [storedKey, held] of this.#held) {
+    for (const [storedKey, candidates] of this.#candidates) {
       const changes: KeptChange[] = [];
-      for (const one of held) {
+      for (const one of candidates) {
         try {
           const text = one.text === undefined ? keptText(one.kept) : one.text;
           check(storedKey, text);
@@ -92,7 +92,7 @@ export class KeptBatch {
           this.failed.push({ ...one, error, event: one.kept.toEvent() });
         }
       }
-      encoded.set(storedKey, { from: held[0]?.partition ?? 0, changes });
+      encoded.set(storedKey, { from: candidates[0]?.partition ?? 0, changes });
     }
     const failed = new Set(this.#windows.size === 0 ? [] : this.failed.map(({ kept }) => kept));
     for (const [storedKey, { from, byName }] of this.#windows) {
@@ -113,16 +113,16 @@ export class KeptBatch {
     return encoded;
   }
 
-  #setWindow(storedKey: string, name: string, held: Held | null, { partition: from }: KeptOutput): void {
-    const windows = this.#windows.get(storedKey) ?? { from, byName: new Map<string, Held | null>() };
+  #setWindow(storedKey: string, name: string, candidate: Candidate | null, { partition: from }: KeptOutput): void {
+    const windows = this.#windows.get(storedKey) ?? { from, byName: new Map<string, Candidate | null>() };
     this.records += Number(!windows.byName.has(name));
-    this.chars += (held?.chars ?? 0) - (windows.byName.get(name)?.chars ?? 0);
-    windows.byName.set(name, held);
+    this.chars += (candidate?.chars ?? 0) - (windows.byName.get(name)?.chars ?? 0);
+    windows.byName.set(name, candidate);
     this.#windows.set(storedKey, windows);
   }
 
   /** A value that may be too large is encoded at once, so that it cannot replace one that fits. */
-  #checked(output: KeptOutput): Held | null {
+  #checked(output: KeptOutput): Candidate | null {
     const { kept, partition, offset } = output;
     try {
       if (kept.rankMs !== EXPIRY_RANK) checkKeyLength(kept.key);
@@ -137,13 +137,13 @@ export class KeptBatch {
     }
   }
 
-  #count(held: Held | undefined, sign: 1 | -1): void {
-    this.records += sign * (1 + Number(held !== undefined && isDeletion(held.kept)) + Number(this.#holdsAll));
-    this.chars += sign * (held?.chars ?? 0);
+  #count(candidate: Candidate | undefined, sign: 1 | -1): void {
+    this.records += sign * (1 + Number(candidate !== undefined && isDeletion(candidate.kept)) + Number(this.#holdsAll));
+    this.chars += sign * (candidate?.chars ?? 0);
   }
 }
 
-/** A deletion leaves a mark, which only another deletion replaces. An expiry clears the way for older values, so it has to stay. */
+/** A deletion leaves a note, which only another deletion replaces. An expiry clears the way for older values, so it has to stay. */
 function isReplaced(earlier: KeptValue | undefined, next: KeptValue): boolean {
   if (earlier === undefined || next.rankMs < earlier.rankMs) return false;
   if (!isDeletion(earlier)) return true;

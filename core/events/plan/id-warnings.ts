@@ -46,14 +46,14 @@ function pairsIn(
   );
 }
 
-/** The ids that a pipeline writes to a topic, each as the topic of an earlier event, and the marks that follow that event's id. */
+/** The ids that a pipeline writes to a topic, each as the topic of an earlier event, and the suffixes that follow that event's id. */
 function idsIn(topic: string, writer: PipelineShape, pipelines: readonly PipelineShape[]): readonly string[] {
   const others = pipelines.filter((one) => one !== writer);
   return writesOf(writer)
     .filter((one) => one.topic === topic)
-    .flatMap(({ from, marks }) => {
+    .flatMap(({ from, suffixes }) => {
       const earlier = [`${from} `, ...others.flatMap((other) => idsIn(from, other, others))];
-      return earlier.map((id) => id + marks);
+      return earlier.map((id) => id + suffixes);
     });
 }
 

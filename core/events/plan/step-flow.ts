@@ -67,8 +67,8 @@ export interface StepFlow {
 
 /** What a step does with the ids of events. */
 export interface IdFlow {
-  /** Its events in `topic` have the ids of those in `from`, followed by `marks`. */
-  readonly writes: readonly { readonly topic: string; readonly from: string; readonly marks: string }[];
+  /** Its events in `topic` have the ids of those in `from`, followed by `suffixes`. */
+  readonly writes: readonly { readonly topic: string; readonly from: string; readonly suffixes: string }[];
   /** The topics in which it drops a repeated id. Null stands for the topic of its pipeline. */
   readonly dedupes: readonly (string | null)[];
 }

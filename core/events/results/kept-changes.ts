@@ -25,7 +25,7 @@ export type KeptChanges = ReadonlyMap<string, { readonly from: number; readonly 
 /** What a change does. It leaves alone whatever is absent here. */
 export interface KeptEffect {
   readonly text?: string | null;
-  /** The rank for the mark of a deletion. */
+  /** The rank for the note of a deletion. */
   readonly deletedMs?: number;
   readonly reply?: Reply;
 }
@@ -38,7 +38,7 @@ export const KEPT_VIEW: StateView = {
 
 /**
  * @param text  the key's record
- * @param deletedMs  reads the mark of its last deletion
+ * @param deletedMs  reads the note of its last deletion
  */
 export function effectOf(change: KeptChange, text: string | null, deletedMs: () => number | null): KeptEffect {
   if (change.type === 'set') return effectOfSet(change, text);

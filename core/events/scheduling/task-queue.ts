@@ -23,7 +23,7 @@ interface TaskQueueOptions extends TaskLanes {
   readonly firstIn: TaskSearch['firstIn'];
   /** Skips the tasks that have started. */
   readonly firstOf: TaskSearch['firstOf'];
-  /** False if the store has no task at all, as while every job ends in one pass. We then need no search. */
+  /** False if the store has no task at all, as while every job ends with a single commit. We then need no search. */
   readonly hasStored?: () => boolean;
   /** Without a name: the handler's limiter, if it has one. */
   readonly limiterOf: (name: string | undefined) => LimiterMember | null;

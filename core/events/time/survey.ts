@@ -27,7 +27,7 @@ export interface Calls {
 }
 
 /** The way from one partition of a feeder's input to one of its outputs. */
-export interface Lane extends PartitionTimes {
+export interface Route extends PartitionTimes {
   readonly id: string;
   readonly pipeline: string;
   readonly input: string;
@@ -36,7 +36,7 @@ export interface Lane extends PartitionTimes {
   readonly condition: Condition;
   /** All events before this offset are finished. */
   readonly finished: number;
-  /** It changes whenever the lane gets on. */
+  /** It changes whenever the route gets on. */
   readonly progress: number;
   /** It changes whenever the feeder emits, from any partition. */
   readonly emissions: number;
@@ -53,7 +53,7 @@ export interface Lane extends PartitionTimes {
 
 export interface Look {
   /** Each comes after those that feed it. */
-  readonly lanes: readonly Lane[];
+  readonly routes: readonly Route[];
   readonly ends: ReadonlyMap<string, readonly number[]>;
   readonly reader: ReaderFacts;
   /** Where the topic ended at the reader's start, for the feeders that were paused then. */
@@ -103,11 +103,11 @@ interface Flow {
 
 const NO_FLOW: Flow = { lowMs: Infinity, newestMs: -Infinity, waitsFor: null, pending: NOT_PENDING, pendingIn: null };
 
-/** What earlier looks have seen of a lane. */
+/** What earlier looks have seen of a route. */
 interface Memory {
   /** The horizons of its input. */
   readonly marks: Marks<number>;
-  lane: Lane;
+  route: Route;
   /** Null while it has nothing left. */
   movedMs: number | null;
   isBehind: boolean;
@@ -126,25 +126,25 @@ interface Memory {
 export class Survey {
   #memories = new Map<string, Memory>();
 
-  /** The offset that the clearance waits for in a lane. */
+  /** The offset that the clearance waits for in a route. */
   wantedOf(id: string): number | null {
     return this.#memories.get(id)?.wanted ?? null;
   }
 
   take(look: Look): SurveyResult {
     const { topic, keepsTime } = look.reader;
-    const retimed = retimedTopics(look.lanes, look.reader);
+    const retimed = retimedTopics(look.routes, look.reader);
     const flows = new Map<string, Flow>();
     const givenUp = new Set<string>();
-    const memories = look.lanes.map((lane) => this.#remember(lane, look));
-    this.#memories = new Map(memories.map((memory) => [memory.lane.id, memory]));
+    const memories = look.routes.map((route) => this.#remember(route, look));
+    this.#memories = new Map(memories.map((memory) => [memory.route.id, memory]));
     for (const memory of memories) {
-      const { input, output, pipeline } = memory.lane;
+      const { input, output, pipeline } = memory.route;
       const before = flows.get(input);
       const verdict = judge(memory, look, retimed);
       memory.isGivenUp ||= verdict.type === 'ignored' && verdict.excuse === 'stuck';
       if (memory.isGivenUp) givenUp.add(pipeline);
-      const calls = retimed.has(output) ? undefined : memory.lane.calls;
+      const calls = retimed.has(output) ? undefined : memory.route.calls;
       const own = flowOf(memory, { look, before, verdict, calls });
       flows.set(output, joined(flows.get(output) ?? NO_FLOW, own));
     }
@@ -159,57 +159,60 @@ export class Survey {
     };
   }
 
-  #remember(lane: Lane, look: Look): Memory {
-    const memory = this.#memories.get(lane.id) ?? newMemory(lane, look);
-    const last = memory.lane;
-    memory.lane = lane;
-    const isStopped = lane.condition === 'paused' || lane.condition === 'drained';
-    if (isDone(lane, look) || isStopped || lane.progress !== last.progress) {
+  #remember(route: Route, look: Look): Memory {
+    const memory = this.#memories.get(route.id) ?? newMemory(route, look);
+    const last = memory.route;
+    memory.route = route;
+    const isStopped = route.condition === 'paused' || route.condition === 'drained';
+    if (isDone(route, look) || isStopped || route.progress !== last.progress) {
       memory.movedMs = null;
       memory.isGivenUp = false;
     }
-    if (!isDone(lane, look) && !isStopped) memory.movedMs ??= look.elapsedMs;
+    if (!isDone(route, look) && !isStopped) memory.movedMs ??= look.elapsedMs;
     // Only a new event tells. An old one is behind whenever a partition has been quiet.
-    if (last.emitted >= 0 && lane.emitted > last.emitted) memory.isBehind = lane.lastMs < look.reader.watermarkMs;
-    if (isDone(lane, look)) memory.isBehind = false;
-    if (!isStopped || lane.emissions !== last.emissions) memory.restEnds = null;
-    if (memory.restEnds === null && hasArrived(lane, look)) memory.restEnds = look.ends.get(look.reader.topic) ?? null;
-    if (lane.emissions !== last.emissions) memory.quietEnds = null;
+    if (last.emitted >= 0 && route.emitted > last.emitted) memory.isBehind = route.lastMs < look.reader.watermarkMs;
+    if (isDone(route, look)) memory.isBehind = false;
+    if (!isStopped || route.emissions !== last.emissions) memory.restEnds = null;
+    if (memory.restEnds === null && hasArrived(route, look)) memory.restEnds = look.ends.get(look.reader.topic) ?? null;
+    if (route.emissions !== last.emissions) memory.quietEnds = null;
     memory.quietEnds ??= memory.restEnds;
     return memory;
   }
 }
 
-function newMemory(lane: Lane, { reader, startEnds }: Look): Memory {
-  const restEnds = lane.output === reader.topic ? (startEnds.get(lane.pipeline) ?? null) : null;
+function newMemory(route: Route, { reader, startEnds }: Look): Memory {
+  const restEnds = route.output === reader.topic ? (startEnds.get(route.pipeline) ?? null) : null;
   const unknown = { movedMs: null, quietEnds: null, wanted: null, wantedAtMs: null, passed: null };
-  return { marks: new Marks(), lane, isBehind: false, isGivenUp: false, restEnds, ...unknown };
+  return { marks: new Marks(), route, isBehind: false, isGivenUp: false, restEnds, ...unknown };
 }
 
-function endOf({ input, partition }: Lane, { ends }: Look): number {
+function endOf({ input, partition }: Route, { ends }: Look): number {
   return ends.get(input)?.[partition] ?? 0;
 }
 
-function isDone(lane: Lane, look: Look): boolean {
-  return lane.finished >= endOf(lane, look);
+function isDone(route: Route, look: Look): boolean {
+  return route.finished >= endOf(route, look);
 }
 
-/** Whether all that the lane has emitted has reached the reader's topic. */
-function hasArrived({ output }: Lane, look: Look): boolean {
+/** Whether all that the route has emitted has reached the reader's topic. */
+function hasArrived({ output }: Route, look: Look): boolean {
   if (output === look.reader.topic) return true;
   const reached = new Set([output]);
-  for (const lane of look.lanes) {
-    if (!reached.has(lane.input)) continue;
-    if (!isDone(lane, look)) return false;
-    reached.add(lane.output);
+  for (const route of look.routes) {
+    if (!reached.has(route.input)) continue;
+    if (!isDone(route, look)) return false;
+    reached.add(route.output);
   }
   return true;
 }
 
 /** The topics whose times are not those that the next clock gets. */
-function retimedTopics(lanes: readonly Lane[], reader: Pick<ReaderFacts, 'topic' | 'keepsTime'>): ReadonlySet<string> {
+function retimedTopics(
+  routes: readonly Route[],
+  reader: Pick<ReaderFacts, 'topic' | 'keepsTime'>,
+): ReadonlySet<string> {
   const retimed = new Set(reader.keepsTime ? [] : [reader.topic]);
-  for (const { input, output, timing, pending } of lanes.toReversed())
+  for (const { input, output, timing, pending } of routes.toReversed())
     if (timing !== 'kept' || (retimed.has(output) && pending === null)) retimed.add(input);
   return retimed;
 }
@@ -219,13 +222,13 @@ function retimedTopics(lanes: readonly Lane[], reader: Pick<ReaderFacts, 'topic'
  * @returns for a pipeline, the earliest time that they can then have. -Infinity if they may keep their own
  */
 export function restampedFrom(
-  lanes: readonly Lane[],
+  routes: readonly Route[],
   reader: Pick<ReaderFacts, 'topic' | 'keepsTime'>,
 ): (pipeline: string) => number {
-  const retimed = retimedTopics(lanes, reader);
+  const retimed = retimedTopics(routes, reader);
   const byTopic = new Map([[reader.topic, -Infinity]]);
   const byPipeline = new Map<string, number>();
-  for (const { pipeline, input, output, calls } of lanes.toReversed()) {
+  for (const { pipeline, input, output, calls } of routes.toReversed()) {
     const isStamping = calls !== undefined && !retimed.has(output);
     const fromMs = isStamping ? calls.earliestMs : (byTopic.get(output) ?? -Infinity);
     byTopic.set(input, Math.min(byTopic.get(input) ?? Infinity, fromMs));
@@ -236,25 +239,25 @@ export function restampedFrom(
 
 interface Step {
   readonly look: Look;
-  /** Undefined if the lane's input has only outside events. */
+  /** Undefined if the route's input has only outside events. */
   readonly before: Flow | undefined;
 }
 
 function judge(memory: Memory, look: Look, retimed: ReadonlySet<string>): Verdict {
-  const { lane, restEnds, movedMs } = memory;
+  const { route, restEnds, movedMs } = memory;
   const { isOvertaken } = look.reader;
-  const isRetimed = retimed.has(lane.output);
-  const calls = isRetimed ? undefined : lane.calls;
+  const isRetimed = retimed.has(route.output);
+  const calls = isRetimed ? undefined : route.calls;
   const hold = {
-    isDropped: lane.reach === 'none',
-    isStamped: lane.timing === 'stamped' && !isRetimed,
+    isDropped: route.reach === 'none',
+    isStamped: route.timing === 'stamped' && !isRetimed,
     isBehind: memory.isBehind && !isRetimed,
     isBypassed: hasReadBeyond(restEnds, look),
     stuckMs: calls === undefined ? look.elapsedMs - (movedMs ?? look.elapsedMs) : calls.nowMs - calls.earliestMs,
     isOvertaken: isOvertaken || memory.isGivenUp,
     isAtRest: look.isAtRest,
   };
-  return judgeFeeder({ pipeline: lane.pipeline, condition: lane.condition, hasLeft: !isDone(lane, look), hold });
+  return judgeFeeder({ pipeline: route.pipeline, condition: route.condition, hasLeft: !isDone(route, look), hold });
 }
 
 function hasReadBeyond(ends: readonly number[] | null, { reader }: Look): boolean {
@@ -263,11 +266,11 @@ function hasReadBeyond(ends: readonly number[] | null, { reader }: Look): boolea
 
 /** A window may stay open for a month. So a mere doubt about its result's time holds up no other writer. */
 function isTrusted(memory: Memory, look: Look): boolean {
-  return memory.lane.isUnproven === true && hasReadBeyond(memory.quietEnds, look);
+  return memory.route.isUnproven === true && hasReadBeyond(memory.quietEnds, look);
 }
 
 function ownPendingOf(memory: Memory, look: Look): Pending {
-  const { pending, isUnproven, reach } = memory.lane;
+  const { pending, isUnproven, reach } = memory.route;
   if (pending === null || reach === 'unstored') return NOT_PENDING;
   return isUnproven && !isTrusted(memory, look) ? backdated(pending) : pending;
 }
@@ -278,23 +281,23 @@ function backdated({ fromMs }: Pending): Pending {
 
 interface JudgedStep extends Step {
   readonly verdict: Verdict;
-  /** Undefined unless the reader's clock gets the times that the lane takes from the clock. */
+  /** Undefined unless the reader's clock gets the times that the route takes from the clock. */
   readonly calls: Calls | undefined;
 }
 
 function flowOf(memory: Memory, { look, before, verdict, calls }: JudgedStep): Flow {
-  const { lane } = memory;
-  const { pipeline, horizonMs: newestMs } = lane;
+  const { route } = memory;
+  const { pipeline, horizonMs: newestMs } = route;
   if (verdict.type === 'ignored') return { ...NO_FLOW, newestMs };
   if (calls !== undefined) return flowOfCalls(memory, calls, { look, verdict });
   const lowMs = lowOf(memory, { look, before });
   const { waitsFor, pending, pendingIn } = before ?? NO_FLOW;
-  memory.wanted = waitsFor === null ? Math.min(memory.wanted ?? Infinity, endOf(lane, look)) : null;
+  memory.wanted = waitsFor === null ? Math.min(memory.wanted ?? Infinity, endOf(route, look)) : null;
   // What it releases from now on may come after the ends that the next feeder has to reach.
   if (memory.wanted === null) memory.passed = null;
-  else if (lane.finished >= memory.wanted) memory.passed ??= ownPendingOf(memory, look);
+  else if (route.finished >= memory.wanted) memory.passed ??= ownPendingOf(memory, look);
   const own = memory.passed === null && verdict.type === 'waits' ? { pipeline, cause: verdict.cause } : null;
-  const handedOn = lane.timing === 'kept' || isTrusted(memory, look) ? pending : backdated(pending);
+  const handedOn = route.timing === 'kept' || isTrusted(memory, look) ? pending : backdated(pending);
   return joined(
     { lowMs, newestMs, waitsFor, pending: handedOn, pendingIn },
     { ...NO_FLOW, waitsFor: own, pending: memory.passed ?? NOT_PENDING, pendingIn: pipeline },
@@ -303,25 +306,25 @@ function flowOf(memory: Memory, { look, before, verdict, calls }: JudgedStep): F
 
 /** Whatever it has left or stored gets a later time. So the clearance waits only for the calls that were under way when it began. */
 function flowOfCalls(memory: Memory, calls: Calls, { look, verdict }: Pick<JudgedStep, 'look' | 'verdict'>): Flow {
-  const { lane } = memory;
-  const { pipeline, horizonMs: newestMs } = lane;
+  const { route } = memory;
+  const { pipeline, horizonMs: newestMs } = route;
   memory.wantedAtMs ??= calls.nowMs;
   if (calls.earliestMs >= memory.wantedAtMs) memory.passed ??= NOT_PENDING;
   const cause = verdict.type === 'waits' ? verdict.cause : `pipeline ${pipeline} has a call under way`;
-  const isOver = isDone(lane, look) && calls.earliestMs >= calls.nowMs;
+  const isOver = isDone(route, look) && calls.earliestMs >= calls.nowMs;
   const waitsFor = memory.passed === null && !look.isAtRest ? { pipeline, cause } : null;
   return { ...NO_FLOW, lowMs: isOver ? Infinity : calls.earliestMs, newestMs, waitsFor };
 }
 
-/** The earliest time that the lane may still emit from what is in the app now. */
+/** The earliest time that the route may still emit from what is in the app now. */
 function lowOf(memory: Memory, { look, before }: Step): number {
-  const { lane, marks } = memory;
+  const { route, marks } = memory;
   const comingMs = before?.lowMs ?? Infinity;
-  if (before !== undefined) marks.add(endOf(lane, look), horizonOf(before));
-  const allowedMs = marks.at(lane.finished) ?? -Infinity;
-  if (isDone(lane, look) && comingMs === Infinity) return ownPendingOf(memory, look).timeMs;
-  if (before === undefined || lane.pending !== null) return lane.horizonMs;
-  return lane.timing === 'kept' ? allowedMs : -Infinity;
+  if (before !== undefined) marks.add(endOf(route, look), horizonOf(before));
+  const allowedMs = marks.at(route.finished) ?? -Infinity;
+  if (isDone(route, look) && comingMs === Infinity) return ownPendingOf(memory, look).timeMs;
+  if (before === undefined || route.pending !== null) return route.horizonMs;
+  return route.timing === 'kept' ? allowedMs : -Infinity;
 }
 
 /** If nothing is on its way, later events have yet to enter the app, and so are no older than those that have. */

@@ -16,7 +16,7 @@ import {
 } from 'threadkeeper/plugin';
 import { adoptEntry, type EntryMoves } from '../../../core/events/operators/moved-entries.ts';
 import { type DueEntries, TimeIndex } from '../../../core/events/operators/time-index.ts';
-import type { HeldItem } from '../../../core/hooks/operator.ts';
+import type { InspectedItem } from '../../../core/hooks/operator.ts';
 
 export const DEDUPE_EFFECTS = {
   withinMs: 'Remembered events expire by the new span. Those that are forgotten stay so',
@@ -100,7 +100,7 @@ export function identityOfEntry(name: string): readonly string[] | null {
 }
 
 /** The identities that begin with this key. */
-export function inspectSeen(key: string, state: StateStore, max: number): readonly HeldItem[] {
+export function inspectSeen(key: string, state: StateStore, max: number): readonly InspectedItem[] {
   const spellings = String(Number(key)) === key ? [JSON.stringify(key), key] : [JSON.stringify(key)];
   const heads = spellings.flatMap((first) => [`${BY_EVENT}[${first},`, `${BY_EVENT}[${first}]`]);
   return heads

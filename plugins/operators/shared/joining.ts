@@ -1,7 +1,7 @@
 /**
  * Pairs the values of two sides that have the same key and are close in time, for the operator and the step `join`.
  *
- * The caller says what to hold of a value, as `Held`, and gets that back when the value finds a partner or expires without one.
+ * The caller says what to store of a value, as `Payload`, and gets that back when the value finds a partner or expires without one.
  */
 
 import {
@@ -15,7 +15,7 @@ import {
 } from 'threadkeeper/plugin';
 import { TimeIndex } from '../../../core/events/operators/time-index.ts';
 import type { Holds, TimedOperator } from '../../../core/events/operators/timed-operator.ts';
-import type { HeldItem } from '../../../core/hooks/operator.ts';
+import type { InspectedItem } from '../../../core/hooks/operator.ts';
 
 export const JOIN_EFFECTS = {
   withinMs: 'Waiting events match and expire by the new span. Those that have expired stay gone',
@@ -37,39 +37,39 @@ interface JoinRules {
   readonly repeatsPlaces: boolean;
 }
 
-interface Arrival<Held> {
+interface Arrival<Payload> {
   readonly side: Side;
   readonly key: string;
   readonly timeMs: number;
   /** These two tell apart the values of one key and time. */
   readonly source: string;
   readonly id: string;
-  readonly held: Held;
+  readonly payload: Payload;
 }
 
-export type Buffered<Held> = Held & { readonly side: Side; readonly isMatched: boolean };
+export type Buffered<Payload> = Payload & { readonly side: Side; readonly isMatched: boolean };
 
-interface Joined<Held> {
+interface Joined<Payload> {
   /** The values that have expired without a partner, and are emitted on their own. They go first. */
-  readonly alone: readonly Buffered<Held>[];
+  readonly alone: readonly Buffered<Payload>[];
   /** By time. Null: the value is late. */
-  readonly partners: readonly Buffered<Held>[] | null;
+  readonly partners: readonly Buffered<Payload>[] | null;
   readonly watermarkMs: number;
 }
 
-interface Expired<Held> {
+interface Expired<Payload> {
   /** By time. */
-  readonly events: readonly Buffered<Held>[];
+  readonly events: readonly Buffered<Payload>[];
   /** The lowest watermark at which they all expire; -Infinity if nothing waits. */
   readonly reachedMs: number;
   readonly hasMore: boolean;
 }
 
-export class Joining<Held> {
+export class Joining<Payload> {
   readonly timed: TimedOperator;
   readonly #rules: JoinRules;
   readonly #clock: EventClock;
-  readonly #buffer: JoinBuffer<Held>;
+  readonly #buffer: JoinBuffer<Payload>;
 
   constructor(rules: JoinRules, log: PluginLog) {
     const { outOfOrderMs, idleMs, aheadMs, holds } = rules;
@@ -83,7 +83,7 @@ export class Joining<Held> {
   readonly goesAlone = (side: Side): boolean => this.#rules.unmatched === 'both' || this.#rules.unmatched === side;
 
   /** Null if the value is too early. @throws RangeError at the bound of its key */
-  add(arrival: Arrival<Held>, { state, nowMs, tickAgain }: OperatorScope): Joined<Held> | null {
+  add(arrival: Arrival<Payload>, { state, nowMs, tickAgain }: OperatorScope): Joined<Payload> | null {
     const watermarkMs = this.#clock.observe(state, arrival.timeMs, nowMs);
     if (watermarkMs === null) return null;
     const expired = this.#buffer.expire(state, watermarkMs);
@@ -92,7 +92,7 @@ export class Joining<Held> {
   }
 
   /** @returns the values that have expired without a partner, and are emitted on their own */
-  tick(scope: TickScope): readonly Buffered<Held>[] {
+  tick(scope: TickScope): readonly Buffered<Payload>[] {
     const expired = this.#buffer.expire(scope.state, this.#clock.atTick(scope));
     this.#clock.keep(scope.state, expired.reachedMs);
     if (expired.hasMore) scope.tickAgain?.();
@@ -113,17 +113,17 @@ export class Joining<Held> {
     key: string,
     state: StateStore,
     max: number,
-    show: (held: Held) => Omit<HeldItem, 'kind'>,
-  ): readonly HeldItem[] {
+    show: (payload: Payload) => Omit<InspectedItem, 'kind'>,
+  ): readonly InspectedItem[] {
     return (['left', 'right'] as const)
       .flatMap((side) => state.range(keyPlace(side, key) + SEPARATOR, keyPlace(side, key) + AFTER, max))
       .map(([, value]) => {
-        const waiting = value as Buffered<Held>;
+        const waiting = value as Buffered<Payload>;
         return { kind: `${waiting.side} event, ${waiting.isMatched ? 'matched' : 'waiting'}`, ...show(waiting) };
       });
   }
 
-  #aloneIn({ events }: Expired<Held>): readonly Buffered<Held>[] {
+  #aloneIn({ events }: Expired<Payload>): readonly Buffered<Payload>[] {
     return events.filter(({ side, isMatched }) => !isMatched && this.goesAlone(side));
   }
 
@@ -157,7 +157,7 @@ const OTHER: Readonly<Record<Side, Side>> = { left: 'right', right: 'left' };
  * State: `l|r <key> <time> <id>` holds a value and whether it had a partner; `x <time> …` lists them by time, to find expired ones.
  * Bounds: `perKeyMax` events of one key and side that are near each other in time; another one fails.
  */
-class JoinBuffer<Held> {
+class JoinBuffer<Payload> {
   readonly #withinMs: number;
   /** Without a hold, the events that wait are no further from a new one. With one, far more may wait. */
   readonly #nearMs: number;
@@ -180,9 +180,9 @@ class JoinBuffer<Held> {
    */
   add(
     state: StateStore,
-    { side, key, timeMs, source, id, held }: Arrival<Held>,
+    { side, key, timeMs, source, id, payload }: Arrival<Payload>,
     watermarkMs: number,
-  ): readonly Buffered<Held>[] | null {
+  ): readonly Buffered<Payload>[] | null {
     // Older events may still be stored because much was due at once. The result must not depend on that.
     const oldestMs = watermarkMs - this.#withinMs;
     const own = keyPlace(side, key);
@@ -198,13 +198,13 @@ class JoinBuffer<Held> {
     const from = others + SEPARATOR + timeKey(Math.max(oldestMs, timeMs - this.#withinMs));
     const below = others + SEPARATOR + timeKey(timeMs + this.#withinMs) + AFTER;
     const partners = state.range(from, below).map(([place, value]) => {
-      const partner = value as Buffered<Held>;
+      const partner = value as Buffered<Payload>;
       if (!partner.isMatched) state.put(place, { ...partner, isMatched: true });
       return partner;
     });
     if (timeMs < oldestMs) return partners.length === 0 ? null : partners;
     const place = own + SEPARATOR + timeKey(timeMs) + SEPARATOR + source + SEPARATOR + id;
-    state.put(place, { side, ...held, isMatched: partners.length > 0 });
+    state.put(place, { side, ...payload, isMatched: partners.length > 0 });
     state.put(EXPIRIES.nameOf(timeMs, place), this.#repeatsPlaces ? place : 0);
     return partners;
   }
@@ -213,17 +213,17 @@ class JoinBuffer<Held> {
   firstAloneMs(state: StateStore, goesAlone: (side: Side) => boolean): number {
     const oldest = EXPIRIES.peek(state, PEEK_MAX);
     const first = oldest.find(({ rest: place }) => {
-      const waiting = state.get(place) as Buffered<Held> | undefined;
+      const waiting = state.get(place) as Buffered<Payload> | undefined;
       return waiting?.isMatched === false && goesAlone(waiting.side);
     });
     return (first ?? oldest[PEEK_MAX - 1])?.timeMs ?? Infinity;
   }
 
   /** Removes events that can no longer find a partner. */
-  expire(state: StateStore, watermarkMs: number): Expired<Held> {
+  expire(state: StateStore, watermarkMs: number): Expired<Payload> {
     const { entries, reachedMs, hasMore } = EXPIRIES.takeDue(state, watermarkMs - this.#withinMs - 1);
     const events = entries.flatMap(({ rest: place }) => {
-      const waiting = state.get(place) as Buffered<Held> | undefined;
+      const waiting = state.get(place) as Buffered<Payload> | undefined;
       state.delete(place);
       return waiting ?? [];
     });

@@ -13,7 +13,7 @@ import {
 import { CLOCK_ENTRY } from '../../../core/events/operators/event-clock.ts';
 import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
 import { TimeIndex } from '../../../core/events/operators/time-index.ts';
-import type { HeldItem } from '../../../core/hooks/operator.ts';
+import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { invariant } from '../../../core/kit/assert.ts';
 
 export const ROW_EFFECTS = {
@@ -67,7 +67,7 @@ export class LatestRows implements Rows {
     const [row = null, rowMs] = [state.get(key), this.#times.get(key)];
     if (row !== null && rowMs !== undefined && rowMs > timeMs) {
       const times = `event ${id} from ${textOf(timeMs)} got a row from ${textOf(rowMs)}`;
-      this.#warn(`${times}. To give each event the row that held at its time, set historyMs`);
+      this.#warn(`${times}. To give each event the row that was valid at its time, set historyMs`);
     }
     return row;
   }
@@ -78,7 +78,7 @@ const HISTORY = '\u0001history\u0000';
 const [SINCE, REPLACED] = [`${HISTORY}s`, `${HISTORY}r`];
 const EXPIRIES = new TimeIndex({ prefix: `${HISTORY}x` });
 
-/** A row that held until another one replaced it. */
+/** A row that was valid until another one replaced it. */
 interface ReplacedRow {
   /** Null: it was stored without a history. */
   readonly fromMs: number | null;
@@ -192,7 +192,7 @@ export function keyOfRowEntry(name: string): string | null {
   return name === DEFINITION_ENTRY ? null : name;
 }
 
-export function inspectRows(key: string, state: StateStore, max: number): readonly HeldItem[] {
+export function inspectRows(key: string, state: StateStore, max: number): readonly InspectedItem[] {
   const row = state.get(key);
   const latest = row === undefined ? [] : [{ kind: 'row', start: textOf(sinceOf(state, key)), value: row }];
   const replaced = replacedAfter(state, key, Number.NEGATIVE_INFINITY, max).filter((one) => one.row !== null);

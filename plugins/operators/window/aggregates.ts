@@ -49,10 +49,10 @@ function folding(fold: (a: number, b: number) => number): Aggregate {
 }
 
 /** Keeps one of two values, by their times. */
-function choosing(prefers: (candidate: number, held: number) => boolean): Aggregate {
-  const merge = (held: unknown, candidate: unknown): unknown => {
-    if (held === null || candidate === null) return held ?? candidate;
-    return prefers((candidate as Timed)[0], (held as Timed)[0]) ? candidate : held;
+function choosing(prefers: (candidate: number, current: number) => boolean): Aggregate {
+  const merge = (current: unknown, candidate: unknown): unknown => {
+    if (current === null || candidate === null) return current ?? candidate;
+    return prefers((candidate as Timed)[0], (current as Timed)[0]) ? candidate : current;
   };
   return {
     add: (before, value, timeMs) => merge(before, [timeMs, value] satisfies Timed),
@@ -65,20 +65,20 @@ function choosing(prefers: (candidate: number, held: number) => boolean): Aggreg
 export type Extreme = readonly [value: number, timeMs: number, taken: unknown];
 
 /** Among equal values, the time decides, and then the taken part. So the result does not depend on the order of arrival. */
-function taking(isBetter: (candidate: number, held: number) => boolean): Aggregate {
-  const beats = ([value, timeMs, taken]: Extreme, [heldValue, heldMs, heldTaken]: Extreme): boolean => {
-    if (value !== heldValue) return isBetter(value, heldValue);
-    return timeMs === heldMs ? JSON.stringify(taken) < JSON.stringify(heldTaken) : timeMs < heldMs;
+function taking(isBetter: (candidate: number, current: number) => boolean): Aggregate {
+  const beats = ([value, timeMs, taken]: Extreme, [currentValue, currentMs, currentTaken]: Extreme): boolean => {
+    if (value !== currentValue) return isBetter(value, currentValue);
+    return timeMs === currentMs ? JSON.stringify(taken) < JSON.stringify(currentTaken) : timeMs < currentMs;
   };
-  const merge = (held: unknown, candidate: unknown): unknown => {
-    if (held === null || candidate === null) return held ?? candidate;
-    return beats(candidate as Extreme, held as Extreme) ? candidate : held;
+  const merge = (current: unknown, candidate: unknown): unknown => {
+    if (current === null || candidate === null) return current ?? candidate;
+    return beats(candidate as Extreme, current as Extreme) ? candidate : current;
   };
   return { add: merge, merge, result: (state) => (state === null ? null : (state as Extreme)[2]) };
 }
 
-const TAKE_MIN = taking((candidate, held) => candidate < held);
-const TAKE_MAX = taking((candidate, held) => candidate > held);
+const TAKE_MIN = taking((candidate, current) => candidate < current);
+const TAKE_MAX = taking((candidate, current) => candidate > current);
 
 const AGGREGATES: Readonly<
   Record<Exclude<AggregateRule['by'], 'count' | 'collect' | 'mean' | 'percentile'>, Aggregate>
@@ -86,8 +86,8 @@ const AGGREGATES: Readonly<
   sum: folding((a, b) => a + b),
   min: folding(Math.min),
   max: folding(Math.max),
-  first: choosing((candidate, held) => candidate < held),
-  last: choosing((candidate, held) => candidate >= held),
+  first: choosing((candidate, current) => candidate < current),
+  last: choosing((candidate, current) => candidate >= current),
   distinct: DISTINCT,
 };
 

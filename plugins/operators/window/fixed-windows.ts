@@ -19,7 +19,7 @@ import { Pieces, release } from './pieces.ts';
 import {
   type Added,
   type Closing,
-  type HeldWindow,
+  type InspectedWindow,
   SEPARATOR,
   type TimedValue,
   type WindowResult,
@@ -130,8 +130,8 @@ export class FixedWindows implements Windows {
     return { closed, reachedMs, hasMore: due.hasMore || over.hasMore };
   }
 
-  heldBy(state: StateStore, key: string, max: number): readonly HeldWindow[] {
-    const held: HeldWindow[] = [];
+  inspect(state: StateStore, key: string, max: number): readonly InspectedWindow[] {
+    const found: InspectedWindow[] = [];
     const inPanes = seriesIn(state).flatMap((series) => series.endsOf(key, max));
     for (const index of [CLOSED, OPEN]) {
       const isOpen = index === OPEN;
@@ -139,13 +139,13 @@ export class FixedWindows implements Windows {
         ? [...new Set([...OPEN.times(state), ...inPanes])].sort((a, b) => a - b)
         : CLOSED.times(state);
       for (const endMs of ends) {
-        if (held.length >= max) return held;
+        if (found.length >= max) return found;
         const entry = state.get(index.nameOf(endMs, key)) as Entry | undefined;
         for (const window of this.#withPanes(state, entry, isOpen ? sharesOf(state, key, endMs) : [], 'sumOf'))
-          held.push({ ...this.#resultOf(state, key, endMs, window), isOpen });
+          found.push({ ...this.#resultOf(state, key, endMs, window), isOpen });
       }
     }
-    return held;
+    return found;
   }
 
   #earlyResult(state: StateStore, key: string, endMs: number, entry: Entry): WindowResult {

@@ -5,7 +5,7 @@ import { CHANGE_ENTRY, type Change, type Layout, Reader } from './changes.ts';
 import { type FixedWindowRules, FixedWindows } from './fixed-windows.ts';
 import { gridsOf } from './grids.ts';
 import { SessionWindows } from './sessions.ts';
-import type { Added, Closing, HeldWindow, TimedValue, Windows } from './windows.ts';
+import type { Added, Closing, InspectedWindow, TimedValue, Windows } from './windows.ts';
 
 /** Creates the `Windows` for a partition's change, and keeps them while partitions use them. */
 export function windowsUnder(layout: Layout, mayWritePanes: () => boolean): (change: Change | null) => Windows {
@@ -64,7 +64,7 @@ class BothKinds implements Windows {
     };
   }
 
-  heldBy(state: StateStore, key: string, max: number): readonly HeldWindow[] {
-    return [...this.#former.heldBy(state, key, max), ...this.#current.heldBy(state, key, max)];
+  inspect(state: StateStore, key: string, max: number): readonly InspectedWindow[] {
+    return [...this.#former.inspect(state, key, max), ...this.#current.inspect(state, key, max)];
   }
 }

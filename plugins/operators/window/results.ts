@@ -1,7 +1,7 @@
 /** Turns a window's result into an event, or into an item for `events state`. */
 
-import type { HeldItem } from '../../../core/hooks/operator.ts';
-import type { HeldWindow, WindowResult } from './windows.ts';
+import type { InspectedItem } from '../../../core/hooks/operator.ts';
+import type { InspectedWindow, WindowResult } from './windows.ts';
 
 /** The windows of all groups close together, with the same times. */
 function timeFormatter(): (ms: number) => string {
@@ -15,7 +15,7 @@ function timeFormatter(): (ms: number) => string {
 const [startText, endText] = [timeFormatter(), timeFormatter()];
 const SPAN_IN_ID = /@([-+\d]+T[\d:.]+Z)\/([-+\d]+T[\d:.]+Z)(?:~(e?)(\d+))?[^@]*$/;
 
-export function itemOf({ startMs, endMs, results, isOpen, isPartial }: HeldWindow): HeldItem {
+export function itemOf({ startMs, endMs, results, isOpen, isPartial }: InspectedWindow): InspectedItem {
   const kind = `${isOpen ? 'open' : 'closed'} window${isPartial ? ', partial' : ''}`;
   return { kind, start: startText(startMs), end: endText(endMs), value: results };
 }

@@ -15,7 +15,7 @@ import { Pieces, release } from './pieces.ts';
 import {
   type Added,
   type Closing,
-  type HeldWindow,
+  type InspectedWindow,
   SEPARATOR,
   type TimedValue,
   type WindowResult,
@@ -105,7 +105,7 @@ export class SessionWindows implements Windows {
     return { closed, reachedMs, hasMore };
   }
 
-  heldBy(state: StateStore, key: string, max: number): readonly HeldWindow[] {
+  inspect(state: StateStore, key: string, max: number): readonly InspectedWindow[] {
     const sessions = startingIn(state, key, [Number.NEGATIVE_INFINITY, LAST_START_MS], max);
     return sessions.map((session) => ({ ...this.#resultOf(state, key, session), isOpen: true }));
   }

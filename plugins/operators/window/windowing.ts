@@ -15,7 +15,7 @@ import {
 } from 'threadkeeper/plugin';
 import { DUE_MAX } from '../../../core/events/operators/time-index.ts';
 import type { Holds, TimedOperator } from '../../../core/events/operators/timed-operator.ts';
-import type { HeldItem } from '../../../core/hooks/operator.ts';
+import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { type ChangeEffects, StateDefinition } from '../../../core/hooks/state-definition.ts';
 import { hasPieces } from './aggregates.ts';
 import { aggregatesChanged, CHANGE_ENTRY, type Change, changeIn, type Layout, nextChange } from './changes.ts';
@@ -124,9 +124,9 @@ export class Windowing {
     return closed;
   }
 
-  inspect(key: string, state: StateStore, max: number): readonly HeldItem[] {
+  inspect(key: string, state: StateStore, max: number): readonly InspectedItem[] {
     const windows = this.#windowsIn(this.#changeAfter(state, this.#definition.earlier(state)));
-    return windows.heldBy(state, key, max).map(itemOf);
+    return windows.inspect(state, key, max).map(itemOf);
   }
 
   /** The aggregates that a partial result may have wrong. */

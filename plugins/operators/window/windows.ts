@@ -49,7 +49,7 @@ export interface Closing {
 }
 
 /** A window in the state, with its results so far. */
-export interface HeldWindow extends WindowResult {
+export interface InspectedWindow extends WindowResult {
   /** False: it was emitted, and late events can still amend it. */
   readonly isOpen: boolean;
 }
@@ -66,5 +66,5 @@ export interface Windows {
    */
   close(state: StateStore, watermarkMs: number, finalMs: number): Closing;
   /** Up to `max` windows of a group. It changes nothing. */
-  heldBy(state: StateStore, key: string, max: number): readonly HeldWindow[];
+  inspect(state: StateStore, key: string, max: number): readonly InspectedWindow[];
 }

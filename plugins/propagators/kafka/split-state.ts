@@ -1,7 +1,7 @@
 /**
  * Decides which partition of a state topic has a record, and moves the entries of operators when the topic gets more partitions (E573).
  *
- *     partition 0        keys, timers, notes and waiting events; entries that have no home
+ *     partition 0        keys, timers, notes and waiting events; entries that have no log partition
  *     partition P + 1    the entries of the operators for partition P of the input
  *
  * A znode says how many partitions are in use, and each commit with entries checks its version. So changing it stops those commits in all
@@ -107,16 +107,16 @@ export class SplitState implements SplitChangeLog {
     return { ...part, ops: [...part.ops, checkOf(known)], aborted };
   }
 
-  async homesOf(partitions: readonly number[], signal: AbortSignal): Promise<readonly number[]> {
+  async logPartitionsOf(partitions: readonly number[], signal: AbortSignal): Promise<readonly number[]> {
     const { cluster } = this.#options;
     // Reads of znodes may lag. New partitions show a move too.
     await cluster.withRetries('the topic', () => cluster.layout({ forceUpdate: true }), { signal });
     let { partitions: used } = await unlessAborted(() => this.#queue.run(() => this.#read()), signal);
-    if (used > 1 && partitions.some((partition) => homeOf(partition, used) === 0)) {
+    if (used > 1 && partitions.some((partition) => logPartitionOf(partition, used) === 0)) {
       await unlessAborted(() => this.#growFor(Math.max(...partitions) + 1), signal);
       used = (await this.#placement(signal)).partitions;
     }
-    return partitions.map((partition) => homeOf(partition, used));
+    return partitions.map((partition) => logPartitionOf(partition, used));
   }
 
   async #growFor(needed: number): Promise<void> {
@@ -154,27 +154,29 @@ export class SplitState implements SplitChangeLog {
     );
   }
 
-  async endOf(home: number, signal = this.#options.cluster.signal): Promise<number> {
+  async endOf(logPartition: number, signal = this.#options.cluster.signal): Promise<number> {
     const { cluster } = this.#options;
-    const ends = await cluster.withRetries('reading', () => offsetsAt(cluster, [home], 'written end'), { signal });
-    return ends.get(home) ?? 0;
+    const ends = await cluster.withRetries('reading', () => offsetsAt(cluster, [logPartition], 'written end'), {
+      signal,
+    });
+    return ends.get(logPartition) ?? 0;
   }
 
-  async startOf(home: number): Promise<RestoreStart | null> {
-    const start = parse<RestoreStart>(await this.#options.znodes.read(await this.#startPath(home)));
+  async startOf(logPartition: number): Promise<RestoreStart | null> {
+    const start = parse<RestoreStart>(await this.#options.znodes.read(await this.#startPath(logPartition)));
     // The brokers may have lost the end of the partition.
-    return start !== null && start.offset <= (await this.endOf(home)) ? start : null;
+    return start !== null && start.offset <= (await this.endOf(logPartition)) ? start : null;
   }
 
-  async setStart(home: number, start: RestoreStart): Promise<void> {
+  async setStart(logPartition: number, start: RestoreStart): Promise<void> {
     const { znodes } = this.#options;
-    const path = await this.#startPath(home);
+    const path = await this.#startPath(logPartition);
     await znodes.ensure(path);
     await znodes.commit([setOp(path, start, -1)]);
   }
 
-  async #startPath(home: number): Promise<string> {
-    return `${znodesOf(await this.#layout())}/restore-starts/${home}`;
+  async #startPath(logPartition: number): Promise<string> {
+    return `${znodesOf(await this.#layout())}/restore-starts/${logPartition}`;
   }
 
   async #layout(signal = this.#options.cluster.signal): Promise<TopicLayout> {
@@ -235,12 +237,12 @@ export class SplitState implements SplitChangeLog {
       const found = await this.#findStrays(partitions);
       hasMore = found.hasMore;
       for (let at = 0; at < found.entries.length; at += MOVED_AT_ONCE)
-        if (!(await this.#moveHome(found.entries.slice(at, at + MOVED_AT_ONCE), partitions, checkOf(move)))) return;
+        if (!(await this.#moveEntries(found.entries.slice(at, at + MOVED_AT_ONCE), partitions, checkOf(move)))) return;
     }
     await znodes.commit([setOp(path, { partitions }, version)]);
   }
 
-  /** The live entries in partition 0 that have a home. */
+  /** The live entries in partition 0 that have a log partition. */
   async #findStrays(partitions: number): Promise<{ readonly entries: CloudEvent[]; readonly hasMore: boolean }> {
     const live = new Map<string | undefined, CloudEvent>();
     let hasMore = false;
@@ -257,7 +259,7 @@ export class SplitState implements SplitChangeLog {
   }
 
   /** @returns false if ZooKeeper has refused it, as after another process has ended the move */
-  async #moveHome(entries: readonly CloudEvent[], partitions: number, check: ZnodeOp): Promise<boolean> {
+  async #moveEntries(entries: readonly CloudEvent[], partitions: number, check: ZnodeOp): Promise<boolean> {
     const { cluster, znodes, prepare } = this.#options;
     const time = new Date(cluster.context.clock.now()).toISOString();
     const events = entries.flatMap(({ specversion, source, type, partitionkey = '', data }) => {
@@ -282,10 +284,10 @@ function hashedError(topic: string): RangeError {
 
 /** An entry's key is a JSON list that begins with the partition of the input. */
 function partitionOfRecord({ type, partitionkey = '' }: CloudEvent, partitions: number): number {
-  return type === ENTRY_TYPE ? homeOf(Number.parseInt(partitionkey.slice(1, 12), 10), partitions) : 0;
+  return type === ENTRY_TYPE ? logPartitionOf(Number.parseInt(partitionkey.slice(1, 12), 10), partitions) : 0;
 }
 
-function homeOf(inputPartition: number, partitions: number): number {
+function logPartitionOf(inputPartition: number, partitions: number): number {
   return inputPartition >= 0 && inputPartition + 1 < partitions ? inputPartition + 1 : 0;
 }
 

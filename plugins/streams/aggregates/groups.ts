@@ -8,7 +8,7 @@
 import { fields, record, type StateStore, type StepContext } from 'threadkeeper/plugin';
 import { adoptEntry } from '../../../core/events/operators/moved-entries.ts';
 import { DEFINITION_ENTRY } from '../../../core/events/operators/state-log.ts';
-import type { HeldItem } from '../../../core/hooks/operator.ts';
+import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { invariant } from '../../../core/kit/assert.ts';
 import {
   type AggregateRule,
@@ -130,7 +130,7 @@ export class Groups {
     return { type: 'result', item: partial };
   }
 
-  inspect(state: StateStore, key: string, kind: string): readonly HeldItem[] {
+  inspect(state: StateStore, key: string, kind: string): readonly InspectedItem[] {
     if (groupOf(state, key) === undefined) return [];
     const { fields: value, incomplete } = this.#totalsOf(state, key);
     return [{ kind: incomplete.length > 0 ? `${kind}, partial` : kind, value }];

@@ -10,7 +10,7 @@
 import { fields, type StateStore, type StepContext, timeKey } from 'threadkeeper/plugin';
 import { DUE_MAX, firstKeyIn, TimeIndex } from '../../../core/events/operators/time-index.ts';
 import { DELETION_MS, wins } from '../../../core/events/state/kept-values.ts';
-import type { HeldItem } from '../../../core/hooks/operator.ts';
+import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { StateDefinition } from '../../../core/hooks/state-definition.ts';
 import {
   addMember,
@@ -130,7 +130,7 @@ class GroupedTable implements Step {
     NEWEST.reset(state);
   }
 
-  inspect(key: string, state: StateStore): readonly HeldItem[] {
+  inspect(key: string, state: StateStore): readonly InspectedItem[] {
     const row = rowOf(state, key);
     const kind = row?.untilMs === undefined ? 'row' : 'deleted row';
     const own = row === undefined ? [] : [{ kind, start: isoOf(row.rankMs), value: { group: row.in?.group ?? null } }];

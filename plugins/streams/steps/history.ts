@@ -1,7 +1,7 @@
 /**
  * Decides which windows a `keep` with `historyMs` holds. Their results are entries of the kept key (kept-values.ts).
  *
- * State: `h <end> <start><key>` says how final the held result is, and lets it expire.
+ * State: `h <end> <start><key>` says how final the kept result is, and lets it expire.
  * For sessions, `w <JSON key> <end>` has the start, to find those that a new one covers.
  */
 

@@ -45,7 +45,7 @@ interface Half extends StoredValue {
 }
 
 /** Release 0.1.2 has stored the whole event. */
-type Held = Half | { readonly event: CloudEvent };
+type Payload = Half | { readonly event: CloudEvent };
 
 export const join = {
   ownType: TYPE,
@@ -60,30 +60,31 @@ export const join = {
 function joinStep(rules: ValuesOf<typeof RULES>, { context, discarded }: StepSetup): Step {
   const { log, followNotices } = context;
   const definition = new StateDefinition({ options: rules, effects: JOIN_EFFECTS, log });
-  const joining = new Joining<Held>({ ...rules, ...PINNED_TIME, perKeyMax: PER_KEY_MAX, repeatsPlaces: false }, log);
+  const joining = new Joining<Payload>({ ...rules, ...PINNED_TIME, perKeyMax: PER_KEY_MAX, repeatsPlaces: false }, log);
   const checkPartition = partitionCheck(log, 'key', 'they are not joined');
   const sides = followNotices && new JoinSides({ ...rules, left: {}, right: {} }, followNotices);
   const paired = (side: Side, own: Half, other: Half | null): Item =>
     side === 'left' ? pairOf(context, own, other) : pairOf(context, other, own);
-  const alone = (held: Buffered<Held>): Output => ({
+  const alone = (payload: Buffered<Payload>): Output => ({
     type: 'result',
-    item: paired(held.side, halfIn(held), null),
+    item: paired(payload.side, halfIn(payload), null),
     canWait: true,
   });
   return {
     apply(item, scope, position) {
       const { id, key, timeMs } = item;
       const side = position === 0 ? 'left' : 'right';
-      const held: Half = { id, key, time: timeTextOf(item), ...storedValue(item.value, 'the value') };
+      const payload: Half = { id, key, time: timeTextOf(item), ...storedValue(item.value, 'the value') };
       sides?.see(side, side, timeMs);
-      if (key === '') return joining.goesAlone(side) ? passed(paired(side, held, null)) : withoutKey(item, discarded);
+      if (key === '')
+        return joining.goesAlone(side) ? passed(paired(side, payload, null)) : withoutKey(item, discarded);
       definition.record(scope.state);
       checkPartition(key, scope.partition);
-      const joined = joining.add({ side, key, timeMs, source: item.cause.source, id, held }, advanced(scope));
+      const joined = joining.add({ side, key, timeMs, source: item.cause.source, id, payload }, advanced(scope));
       invariant(joined !== null, 'E544: only the step from finds a value too early');
       const expired = joined.alone.map(alone);
       if (joined.partners === null) return [...expired, ...late(item, joined.watermarkMs, discarded)];
-      return [...expired, ...joined.partners.flatMap((other) => passed(paired(side, held, halfIn(other))))];
+      return [...expired, ...joined.partners.flatMap((other) => passed(paired(side, payload, halfIn(other))))];
     },
     takeDue(scope) {
       if (joining.hasBegun(scope.state)) definition.record(scope.state);
@@ -93,16 +94,16 @@ function joinStep(rules: ValuesOf<typeof RULES>, { context, discarded }: StepSet
     outlook: joining.timed.outlook,
     countDue: (state, watermarkMs, max) => joining.countDue(state, watermarkMs, max),
     inspect: (key, state, max) =>
-      joining.inspect(key, state, max, (held) => {
-        const { id, time, value } = halfIn(held);
+      joining.inspect(key, state, max, (payload) => {
+        const { id, time, value } = halfIn(payload);
         return { name: id, start: time, value };
       }),
   };
 }
 
-function halfIn(held: Held): Half {
-  if (!('event' in held)) return held;
-  const { id, partitionkey: key = '', time = '', data: value = null } = held.event;
+function halfIn(payload: Payload): Half {
+  if (!('event' in payload)) return payload;
+  const { id, partitionkey: key = '', time = '', data: value = null } = payload.event;
   return { id, key, time, value };
 }
 

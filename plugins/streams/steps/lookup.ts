@@ -8,7 +8,7 @@
 import { fields, number, partitionCheck, type StepContext } from 'threadkeeper/plugin';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { TimeIndex } from '../../../core/events/operators/time-index.ts';
-import type { HeldItem } from '../../../core/hooks/operator.ts';
+import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { StateDefinition } from '../../../core/hooks/state-definition.ts';
 import {
   inspectRows,
@@ -155,7 +155,7 @@ class Table {
     }
   }
 
-  inspect(key: string, state: StepState, max: number): readonly HeldItem[] {
+  inspect(key: string, state: StepState, max: number): readonly InspectedItem[] {
     return inspectRows(key, partOfState(state, ROWS), max).map((row) => ({ ...row, value: (row.value as Row).value }));
   }
 

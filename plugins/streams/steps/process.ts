@@ -16,7 +16,7 @@ import {
 import { adoptEntry } from '../../../core/events/operators/moved-entries.ts';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { TimeIndex } from '../../../core/events/operators/time-index.ts';
-import type { HeldItem } from '../../../core/hooks/operator.ts';
+import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { isSchema } from '../../../core/hooks/topic-definition.ts';
 import { contextOf, isoOf, ownItem } from '../item.ts';
 import {
@@ -189,7 +189,7 @@ function setTimer(state: StateStore, id: string, timer: StoredTimer | null): voi
   state.put(TIMERS.nameOf(timer.atMs, id), 0);
 }
 
-function inspect(key: string, state: StateStore, max: number): readonly HeldItem[] {
+function inspect(key: string, state: StateStore, max: number): readonly InspectedItem[] {
   const value = state.get(STATE + key);
   const prefix = `${TIMER}[${JSON.stringify(key)},`;
   const timers = state.range(prefix, `${prefix}\uffff`, max).map(([id, stored]) => {

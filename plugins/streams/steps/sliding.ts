@@ -9,7 +9,7 @@
 
 import { fields, number, object, partitionCheck, type StateStore, timeKey, timeOfKey } from 'threadkeeper/plugin';
 import { type TimedEntry, TimeIndex } from '../../../core/events/operators/time-index.ts';
-import type { HeldItem } from '../../../core/hooks/operator.ts';
+import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { StateDefinition } from '../../../core/hooks/state-definition.ts';
 import {
   addMember,
@@ -151,7 +151,7 @@ class SlidingWindow implements Step {
     return WAITING.countDue(state, watermarkMs, max) + INSIDE.countDue(state, watermarkMs - this.#sizeMs, max);
   }
 
-  inspect(key: string, state: StateStore, max: number): readonly HeldItem[] {
+  inspect(key: string, state: StateStore, max: number): readonly InspectedItem[] {
     const own = WAITING.peek(state, INSPECTED_MAX).filter(({ rest }) => rest.slice(NUMBER_LENGTH) === key);
     const waiting = own
       .slice(0, max)

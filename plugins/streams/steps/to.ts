@@ -19,15 +19,15 @@ export const to = {
     const { id: givenId, ...options } = given ?? {};
     const { type, tombstones } = validated(OPTIONS, options);
     const name = topicName(topic);
-    const idMark = earlier === 0 ? '' : `~to${earlier + 1}`;
-    const idOf = givenId === undefined ? (item: Item) => item.id + idMark : ownIdBy(givenId);
+    const idSuffix = earlier === 0 ? '' : `~to${earlier + 1}`;
+    const idOf = givenId === undefined ? (item: Item) => item.id + idSuffix : ownIdBy(givenId);
     const write = stateless((item) => {
       const id = idOf(item);
       const event = Object.assign(eventOf(item), { id }, type === null ? null : { type });
       const isDeletion = tombstones && item.value === null && !hasOnlyBytes(item);
       return leaving({ event: isDeletion ? asTombstone(event, item) : withData(event, item, topic), topic: name });
     });
-    return { ...write, topic: name, type, idMark: givenId === undefined ? idMark : null };
+    return { ...write, topic: name, type, idSuffix: givenId === undefined ? idSuffix : null };
   },
 } satisfies StepKind;
 

@@ -16,7 +16,7 @@ import type { EarlierStep } from '../step.ts';
 const DIGEST_CHARS = 8;
 
 interface Way extends Origin {
-  /** Its groups are the event's own id, and the numbers among the marks. */
+  /** Its groups are the event's own id, and the numbers among the suffixes. */
   readonly pattern: RegExp;
 }
 
@@ -31,8 +31,8 @@ export class Twins {
   }
 
   private constructor(origins: readonly Origin[], { isWritten = () => false }: StepContext) {
-    const patternOf = (marks: string) => new RegExp(`^(.*)${marks.replaceAll(NUMBERED, '(#\\d+)')}$`, 's');
-    this.#ways = origins.map((origin) => ({ ...origin, pattern: patternOf(origin.marks) }));
+    const patternOf = (suffixes: string) => new RegExp(`^(.*)${suffixes.replaceAll(NUMBERED, '(#\\d+)')}$`, 's');
+    this.#ways = origins.map((origin) => ({ ...origin, pattern: patternOf(origin.suffixes) }));
     this.#isWritten = isWritten;
   }
 
@@ -41,8 +41,8 @@ export class Twins {
     const own = this.#ways.find(({ pattern }) => pattern.test(id));
     if (own === undefined) return false;
     const [, eventId = '', ...numbers] = own.pattern.exec(id) ?? [];
-    return this.#ways.some(({ topic, marks }) => {
-      const between = marks.split(NUMBERED);
+    return this.#ways.some(({ topic, suffixes }) => {
+      const between = suffixes.split(NUMBERED);
       if (topic === own.topic || between.length !== numbers.length + 1) return false;
       const twinId = eventId + between.map((part, at) => part + (numbers[at] ?? '')).join('');
       return isKnown(twinId) && !this.#isWritten(topic) && !this.#isWritten(own.topic);

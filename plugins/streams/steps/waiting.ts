@@ -8,9 +8,9 @@ import { type CloudEvent, type StateStore, timeKey } from 'threadkeeper/plugin';
 import { adoptEntry, type MovedEntry } from '../../../core/events/operators/moved-entries.ts';
 import { type TimedEntry, TimeIndex } from '../../../core/events/operators/time-index.ts';
 import { earlier, NOT_PENDING } from '../../../core/events/operators/timed-operator.ts';
-import type { HeldItem } from '../../../core/hooks/operator.ts';
+import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { type Item, inheritedBy, isoOf, timeTextOf } from '../item.ts';
-import { markedItem } from '../letters.ts';
+import { restoredItem } from '../letters.ts';
 import { NOTHING, type Output, type Step, type StepEntries } from '../step.ts';
 import { type StoredValue, storedValue, valueIn, withoutDates } from '../stored.ts';
 
@@ -71,7 +71,7 @@ function storedItem(item: Item, value: StoredValue): StoredItem {
 function itemIn({ timeMs, rest, value }: TimedEntry): Item {
   const stored = value as StoredItem | CloudEvent;
   // Release 0.1.2 has stored the whole event.
-  if ('specversion' in stored) return markedItem(stored, stored.data);
+  if ('specversion' in stored) return restoredItem(stored, stored.data);
   const { id, of, time: timeText = null, rankMs = timeMs } = stored;
   const cause = { specversion: '1.0', id, ...of } as CloudEvent;
   const key = rest.slice(NUMBER_LENGTH);
@@ -118,7 +118,7 @@ export function adoptHighest({ name, value }: MovedEntry, state: StateStore): vo
   state.put(name, Math.max(Number(value), Number(state.get(name) ?? -Infinity)));
 }
 
-export function waitingOf(key: string, state: StateStore): readonly HeldItem[] {
+export function waitingOf(key: string, state: StateStore): readonly InspectedItem[] {
   const own = WAITING.peek(state, INSPECTED_MAX).filter(({ rest }) => rest.slice(NUMBER_LENGTH) === key);
   return own.map(itemIn).map((item) => ({ kind: 'waiting value', start: timeTextOf(item), value: item.value }));
 }

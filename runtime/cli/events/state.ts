@@ -5,12 +5,12 @@ import type { EntryPage } from '../../../core/events/entries/stored-entries.ts';
 import type { LabelFilter } from '../../../core/events/labels/labels.ts';
 import type { KeyTask } from '../../../core/events/results/key-tasks.ts';
 import { type KeyEntry, PAGE_KEYS_MAX, type StatesOptions } from '../../../core/events/state/state-pages.ts';
-import type { HeldItem } from '../../../core/hooks/operator.ts';
+import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import { perform } from '../../app/calls/link/admin-calls.ts';
 import { rawIfKnown } from '../../compat/cli/older-process.ts';
 import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
 import { listPages } from '../../events/shared/list-pages.ts';
-import type { HeldRow } from '../../pipelines/base/handler/handler-runner.ts';
+import type { InspectedRow } from '../../pipelines/base/handler/handler-runner.ts';
 import type { TimerOfKey } from '../../pipelines/base/state/key-states.ts';
 import { listStates } from '../../pipelines/base/state/list-states.ts';
 import { type AskFlags, ask, asking, askStream, UsageError } from '../base/asking.ts';
@@ -124,7 +124,7 @@ async function printKey(pipeline: string, key: string, flags: KeyFlags): Promise
       hasState,
       tables = [],
     } = await ask(client, 'keys.held', { pipeline, key, limit: flags.limit });
-    const all: (Partial<HeldRow> & HeldItem)[] = [...rows];
+    const all: (Partial<InspectedRow> & InspectedItem)[] = [...rows];
     for (const table of hasState ? [pipeline, ...tables] : tables) {
       const kind = table.includes('/') ? `value in ${table}` : 'state of the handler';
       for await (const one of statesOf(client, table, { prefix: key, limit: 1 }))

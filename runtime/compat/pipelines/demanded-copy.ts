@@ -3,7 +3,7 @@
  * each commit of the steps also stores a copy of its events there. A znode tells later starts and readings of that.
  */
 
-import { markedCopy } from '../../../core/compat/merged-copies.ts';
+import { taggedCopy } from '../../../core/compat/merged-copies.ts';
 import type { Delivery } from '../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { HeldOffsets } from '../../events/shared/batch-commits.ts';
@@ -91,6 +91,6 @@ export class DemandedCopy {
 
 function copiesOf(deliveries: readonly Delivery[], { name }: Topic): readonly CloudEvent[] {
   return deliveries.flatMap(({ topic, event, origin, schemaFault }) =>
-    topic === name || schemaFault !== undefined ? [] : markedCopy(event, topic, origin?.sortTime),
+    topic === name || schemaFault !== undefined ? [] : taggedCopy(event, topic, origin?.sortTime),
   );
 }

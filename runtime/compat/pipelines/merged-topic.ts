@@ -10,7 +10,7 @@
  * A definition that has read its inputs itself never goes back to a copy: in a rolling deploy, two processes would run its steps at once.
  */
 
-import { COPY_ID, markedCopy, placeInCopy } from '../../../core/compat/merged-copies.ts';
+import { COPY_ID, placeInCopy, taggedCopy } from '../../../core/compat/merged-copies.ts';
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { type MergePosition, mergePositionIn, placesOf } from '../../../core/events/groups/merge-position.ts';
 import { isSettled } from '../../../core/events/groups/offset-tracker.ts';
@@ -113,15 +113,15 @@ async function patiently<Result>(
 }
 
 /** For a definition that stores its copy. */
-export function withMarks(request: MergeRequest): MergeRequest {
+export function withTags(request: MergeRequest): MergeRequest {
   const inputs = request.inputs.map(({ timeOf, ...input }) => ({
     ...input,
-    convert: (event) => markedCopy(event, input.topic, undefined),
+    convert: (event) => taggedCopy(event, input.topic, undefined),
     retime:
       timeOf &&
       ((event) => {
         const time = timeOf(event);
-        return time === null ? null : markedCopy(event, input.topic, time);
+        return time === null ? null : taggedCopy(event, input.topic, time);
       }),
   })) satisfies MergeRequest['inputs'];
   return { ...request, inputs };
@@ -130,7 +130,7 @@ export function withMarks(request: MergeRequest): MergeRequest {
 /** For subscribers of `events$`. */
 export function showCopies({ feed }: Topic, events: readonly MergedEvent[]): void {
   if (feed.hasListeners)
-    feed.publish(events.map(({ topic, stored }) => markedCopy(stored.event, topic, stored.sortTime)));
+    feed.publish(events.map(({ topic, stored }) => taggedCopy(stored.event, topic, stored.sortTime)));
 }
 
 function copyAt(position: MergePosition, topic: string, offset: number | null): MergePosition {

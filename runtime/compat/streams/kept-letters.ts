@@ -16,7 +16,7 @@ import { oldKeepEntryOf } from './old-keep.ts';
 import type { Conversion, ConversionStep, StoredDefinition } from './step.ts';
 
 const PIECE = { letters: 100, chars: 1 << 19 };
-const RESUME_MARK = 'streamresume';
+const RESUME_ATTRIBUTE = 'streamresume';
 
 export const LETTERS_STEP: ConversionStep = {
   name: 'letters',
@@ -63,7 +63,7 @@ export class KeepLetters {
     const { storedName: pipeline, topic } = this.#conversion.config;
     // A value that cannot be nested is stored as text.
     const given = typeof old.event === 'string' && old.event.startsWith('{') ? JSON.parse(old.event) : old.event;
-    const event = isRecord(given) ? { ...given, [RESUME_MARK]: `${pipeline}/keep` } : given;
+    const event = isRecord(given) ? { ...given, [RESUME_ATTRIBUTE]: `${pipeline}/keep` } : given;
     const { keepsPartition: _, replyId: __, ...rest } = old;
     const letter = { ...rest, pipeline, topic, partition: 0, offset: null, event };
     this.#collected.push({ letter, isNew });

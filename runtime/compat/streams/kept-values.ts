@@ -43,7 +43,7 @@ import type { Conversion, ConversionStep } from './step.ts';
 const PIECE = { keys: 1000, chars: 1 << 19 };
 /** The name of the entry with the rank of a key's last deletion, and of the timer that removed it. */
 const DELETED = 'deleted';
-const RANK_MARK = 'streamrank';
+const RANK_ATTRIBUTE = 'streamrank';
 const TIMELINE_NOTES = { from: 't/', before: 't0' };
 
 export const VALUES_STEP: ConversionStep = {
@@ -251,11 +251,15 @@ class Backlog {
   async #change(key: string, change: KeptChange): Promise<void> {
     const stored = this.#target.placeOf(key).key;
     const before = this.#changed.get(key);
-    const [text, mark] = await this.#target.read((records) => [
+    const [text, deletion] = await this.#target.read((records) => [
       before === undefined ? (records.key(stored)?.text ?? null) : before.text,
       records.note(deletionNameOf(stored))?.text ?? null,
     ]);
-    const effect = effectOf(change, text ?? null, () => before?.deletedMs ?? (mark == null ? null : Number(mark)));
+    const effect = effectOf(
+      change,
+      text ?? null,
+      () => before?.deletedMs ?? (deletion == null ? null : Number(deletion)),
+    );
     if (effect.text === undefined) return;
     this.#changed.set(key, { text: effect.text, deletedMs: effect.deletedMs ?? before?.deletedMs });
     this.#chars += key.length + (effect.text?.length ?? 0) - (before?.text?.length ?? 0);
@@ -285,7 +289,7 @@ class Backlog {
 function changeOf(delivery: Delivery, noted: string | undefined): KeptChange | string {
   const { key, event } = delivery;
   if (isSet(delivery)) return { type: 'set', change: JSON.parse(noted ?? JSON.stringify(event.data)), replyId: '' };
-  const [value = null, rankMs] = [event.data, Number(event[RANK_MARK] ?? eventTimeMs(event, Number.NaN))];
+  const [value = null, rankMs] = [event.data, Number(event[RANK_ATTRIBUTE] ?? eventTimeMs(event, Number.NaN))];
   if (key === null) return 'its event has no key';
   if (rankMs === EXPIRY_RANK && value === null) return { type: 'expiry' };
   try {

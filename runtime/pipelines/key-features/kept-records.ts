@@ -245,8 +245,8 @@ export class KeptRecords implements CommitPart {
       return [];
     }
     const { text, deletedMs, reply } = effectOf(change, drafted.text, () => {
-      const mark = draft.noteOf(deletionNameOf(key));
-      return mark && Number(mark.text);
+      const deletion = draft.noteOf(deletionNameOf(key));
+      return deletion && Number(deletion.text);
     });
     if (reply?.error !== undefined) return [reply];
     const record = text === drafted.text ? undefined : text;

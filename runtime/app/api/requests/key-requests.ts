@@ -12,7 +12,7 @@ import { derived, flag, number, text } from '../../../../core/kit/fields.ts';
 import { splitTableName, tableNameOf } from '../../../../core/kit/table-names.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../../ensemble/admin/admin-requests.ts';
 import { type RecentKeyLine, recentLinesOf } from '../../../kit/logger.ts';
-import type { HeldRequest, HeldState } from '../../../pipelines/base/handler/handler-runner.ts';
+import type { InspectedState, InspectRequest } from '../../../pipelines/base/handler/handler-runner.ts';
 import { TIMELINE_LIMIT_MAX } from '../../../pipelines/operations/keys/timelines.ts';
 import type { Runtime } from '../../assembly/runtime.ts';
 import { page } from '../../calls/operations/table.ts';
@@ -46,7 +46,7 @@ export interface KeyPart {
   /** What its attempts have logged lately in this process. */
   readonly lines: readonly RecentKeyLine[];
   /** What its operators hold. */
-  readonly held: HeldState;
+  readonly held: InspectedState;
 }
 
 export interface KeyReport {
@@ -143,7 +143,7 @@ function entriesIn(records: KeyStore, { pipelines }: Runtime, table: string, key
 }
 
 /** Only the owner of a partition has its operators' tables. */
-async function heldIn(host: Runtime, pipeline: string, request: HeldRequest): Promise<HeldState> {
+async function heldIn(host: Runtime, pipeline: string, request: InspectRequest): Promise<InspectedState> {
   const own = await host.pipelines.keys.held(pipeline, request);
   const hasOperators = host.pipelines.config.pipelines.some((one) => one.name === pipeline && one.operators.length > 0);
   const others = hasOperators ? await host.allProcesses?.held(pipeline, request) : undefined;

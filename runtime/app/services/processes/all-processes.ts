@@ -18,7 +18,7 @@ import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { runtimeClosedError } from '../../../kit/runtime-closed.ts';
 import { sharedAbort, withAnySignal } from '../../../kit/shared-abort.ts';
-import type { HeldRequest, HeldState } from '../../../pipelines/base/handler/handler-runner.ts';
+import type { InspectedState, InspectRequest } from '../../../pipelines/base/handler/handler-runner.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
 import type { Offsets, Reach } from '../../../pipelines/operations/keys/catch-up.ts';
 import type { KeyStage } from '../../../pipelines/operations/keys/peeks.ts';
@@ -83,7 +83,7 @@ function responsesOf(
         .map((one) => ({ ...one, letter: { ...one.letter, event: null } })),
     stages: ({ pipeline, key }: Of<{ readonly key: string | null }>) =>
       host.pipelines.keys.peeksOf(pipeline).ownStages(key),
-    held: ({ pipeline, ...request }: Of<HeldRequest>) => host.pipelines.keys.held(pipeline, request),
+    held: ({ pipeline, ...request }: Of<InspectRequest>) => host.pipelines.keys.held(pipeline, request),
     settledOffsets: (pipeline: string) => host.pipelines.keys.reachedOffsets(pipeline, 'settled'),
     finishedOffsets: (pipeline: string) => host.pipelines.keys.reachedOffsets(pipeline, 'finished'),
     feeders: (_: null) => host.pipelines.services.feeders().describe(),
@@ -205,7 +205,7 @@ export class AllProcesses implements OtherProcesses {
   }
 
   /** What the operators hold for a key in the other processes. */
-  async held(pipeline: string, request: HeldRequest): Promise<HeldState> {
+  async held(pipeline: string, request: InspectRequest): Promise<InspectedState> {
     const params = { pipeline, ...request, charsMax: Math.min(request.charsMax, HELD_CHARS_MAX) };
     const replies = await this.ask('others', 'held', params).catch(() => null);
     const problem = replies === null ? 'they cannot be reached' : problemsIn(replies);

@@ -13,7 +13,7 @@ import type { PendingEvent } from '../../../../core/events/scheduling/pending-ev
 import type { RestoreStatus } from '../../../../core/events/scheduling/stall.ts';
 import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import type { Outlooks, StoredTimes } from '../../../../core/events/time/held-partition.ts';
-import type { HeldItem } from '../../../../core/hooks/operator.ts';
+import type { InspectedItem } from '../../../../core/hooks/operator.ts';
 import type { Ticker } from '../../../../core/hooks/steps.ts';
 import type { HeldTime, LargeState, PipelineStatus } from '../pipeline-status.ts';
 import type { WatchedCall } from './call-watch.ts';
@@ -70,7 +70,7 @@ export interface HandlerRunner {
   erase?(keys: KeyMatcher): Promise<DoneOutcome | null>;
   readonly entryKeyFinders?: EntryKeyFinders;
   /** What it holds for a key in its own tables. Only operators have those. */
-  held?(request: HeldRequest): Promise<HeldState>;
+  held?(request: InspectRequest): Promise<InspectedState>;
   /** Its steps and its event time. Only operators have those. */
   report?(facts: StreamFacts): StreamReport;
   /** Ends running events. Idempotent. */
@@ -135,7 +135,7 @@ export interface RunnerLimits {
 /** The `keyOfEntry` of each operator with state, by its name in the change log. Null if it has none. */
 export type EntryKeyFinders = ReadonlyMap<string, ((name: string) => string | null) | null>;
 
-export interface HeldRequest {
+export interface InspectRequest {
   readonly key: string;
   /** The maximum number of rows, and the length of their JSON. */
   readonly limit: number;
@@ -144,14 +144,14 @@ export interface HeldRequest {
   readonly searchMax: number | null;
 }
 
-export interface HeldRow extends HeldItem {
+export interface InspectedRow extends InspectedItem {
   /** Its name in the change log, such as `window#2`. */
   readonly operator: string;
   readonly partition: number;
 }
 
-export interface HeldState {
-  readonly rows: readonly HeldRow[];
+export interface InspectedState {
+  readonly rows: readonly InspectedRow[];
   /** Why the rows may be incomplete. */
   readonly notes: readonly string[];
 }

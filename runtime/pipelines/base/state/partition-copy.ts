@@ -36,13 +36,13 @@ export interface TablesOptions {
 }
 
 interface CopyPosition extends StorePosition {
-  /** The partition of a split change log that the offsets belong to. Default 0. */
+  /** The partition of a split change log that the offsets belong to. Default 0. The name is stored. */
   readonly home?: number;
 }
 
 /** Where a restore finds a partition's entries. */
 export interface LogPlace {
-  readonly home: number;
+  readonly logPartition: number;
   /** All live entries are at this offset or later. */
   readonly offset: number;
 }
@@ -67,7 +67,7 @@ export function canContinue(
   const { position, sizes, parts }: Partial<Saved> = JSON.parse(mark);
   if (hasParts && parts === undefined && sizes?.some(([, size]) => size > 0)) return false;
   if (position == null) return false;
-  if (place !== null && ((position.home ?? 0) !== place.home || position.next < place.offset)) return false;
+  if (place !== null && ((position.home ?? 0) !== place.logPartition || position.next < place.offset)) return false;
   return sizes?.length === stateful.length && sizes.every(([name]) => stateful.includes(name));
 }
 
@@ -127,7 +127,7 @@ export class PartitionCopy implements CachedTables {
   }
 
   /** The partition of the change log that it follows. */
-  get home(): number {
+  get logPartition(): number {
     return this.reached?.home ?? 0;
   }
 

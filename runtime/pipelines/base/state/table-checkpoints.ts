@@ -172,24 +172,32 @@ export class Checkpoints {
     const { changeLog } = this.#options.store.topic;
     const partitions = copies.map(({ state }) => state.partition);
     // The log may have been split since they were loaded.
-    const mayHaveMoved = changeLog?.isSplit === true && copies.some(({ home }) => home === 0);
-    const homes = mayHaveMoved ? await changeLog.homesOf(partitions, signal) : copies.map(({ home }) => home);
-    const sharing = copies.filter((_, at) => homes[at] === 0);
-    const alone = copies.map((copy, at) => this.#moveInHome(copy, homes[at] ?? 0, signal));
+    const mayHaveMoved = changeLog?.isSplit === true && copies.some(({ logPartition }) => logPartition === 0);
+    const logPartitions = mayHaveMoved
+      ? await changeLog.logPartitionsOf(partitions, signal)
+      : copies.map(({ logPartition }) => logPartition);
+    const sharing = copies.filter((_, at) => logPartitions[at] === 0);
+    const alone = copies.map((copy, at) => this.#moveAlone(copy, logPartitions[at] ?? 0, signal));
     await raceAbort(Promise.all([...alone, this.#moveToEnd(sharing, signal)]), signal);
   }
 
-  async #moveInHome(copy: PartitionCopy, home: number, signal: AbortSignal): Promise<void> {
-    if (home === 0 || copy.reached?.unreadId == null) return;
+  async #moveAlone(copy: PartitionCopy, logPartition: number, signal: AbortSignal): Promise<void> {
+    if (logPartition === 0 || copy.reached?.unreadId == null) return;
     const atMs = this.#options.seams.clock.now();
-    const { anchor, next } = await this.#readTail(home, signal);
+    const { anchor, next } = await this.#readTail(logPartition, signal);
     const read = this.#numberOf(anchor?.id ?? '');
     await this.untilSettled(signal);
     signal.throwIfAborted();
     const { reached } = copy;
-    if (read === 0 || reached === null || copy.mayLackCommit || (copy.home === home && next < reached.next)) return;
+    if (
+      read === 0 ||
+      reached === null ||
+      copy.mayLackCommit ||
+      (copy.logPartition === logPartition && next < reached.next)
+    )
+      return;
     const unreadId = this.#numberOf(reached.unreadId ?? '') > read ? reached.unreadId : null;
-    copy.moveTo({ ...reached, home, anchor, next, atMs, unreadId });
+    copy.moveTo({ ...reached, home: logPartition, anchor, next, atMs, unreadId });
   }
 
   async #moveToEnd(before: readonly PartitionCopy[], signal: AbortSignal): Promise<void> {

@@ -37,7 +37,7 @@ import type { StateTopic } from './state-topic.ts';
 import { tableMemory } from './table-memory.ts';
 
 const PROGRESS_MS = 5000;
-const WHOLE_LOG: LogPlace = { home: 0, offset: 0 };
+const WHOLE_LOG: LogPlace = { logPartition: 0, offset: 0 };
 
 export interface RestoreOptions extends TablesOptions {
   /** The pipeline's stored name. */
@@ -98,7 +98,7 @@ export async function restoreAll(restores: readonly Restore[], options: RestoreO
     const store = signal.aborted ? null : await openCopy(restore, options, place);
     const copy = new PartitionCopy(restore.partition, store, options);
     const reading = new Reading(restore, copy, place, seams.clock.now());
-    const name = `${place.home}/${reading.start}`;
+    const name = `${place.logPartition}/${reading.start}`;
     groups.set(name, [...(groups.get(name) ?? []), reading]);
   }
   for (const name of new Set(restores.flatMap(({ removed }) => removed))) seams.log.warn(removalNotice(name));
@@ -120,14 +120,14 @@ async function placesOf(restores: readonly Restore[], options: RestoreOptions): 
   const { topic, stateful, seams, signal } = options;
   const { changeLog } = topic;
   if (changeLog === undefined) return [];
-  const placeIn = async (home: number): Promise<LogPlace> => {
-    const start = home === 0 ? null : await changeLog.startOf(home);
+  const placeIn = async (logPartition: number): Promise<LogPlace> => {
+    const start = logPartition === 0 ? null : await changeLog.startOf(logPartition);
     // An operator that returns finds the entries that it had before.
     const isComplete = start !== null && stateful.every((name) => start.operators.includes(name));
-    return { home, offset: isComplete ? start.offset : 0 };
+    return { logPartition, offset: isComplete ? start.offset : 0 };
   };
   const partitions = restores.map(({ partition }) => partition);
-  const find = async () => await Promise.all((await changeLog.homesOf(partitions, signal)).map(placeIn));
+  const find = async () => await Promise.all((await changeLog.logPartitionsOf(partitions, signal)).map(placeIn));
   const onFailure = (error: unknown): void => {
     if (restores[0]?.problem === null)
       seams.log.warn(`cannot read topic ${topic.name} yet; retrying: ${String(error)}`);
@@ -163,7 +163,7 @@ export async function openCopy(
 async function readLog(readings: readonly Reading[], options: RestoreOptions): Promise<void> {
   const { topic, seams, signal } = options;
   const restores = readings.map(({ restore }) => restore);
-  const { start: offset = 0, copy: { home = 0 } = {} } = readings[0] ?? {};
+  const { start: offset = 0, copy: { logPartition = 0 } = {} } = readings[0] ?? {};
   const log = (): void => seams.log.warn(describeRestores(restores, topic.name));
   const isRebuilt = restores.some(({ reason, problem }) => reason !== null && problem === null);
   const startMs = seams.clock.elapsedMs();
@@ -171,7 +171,7 @@ async function readLog(readings: readonly Reading[], options: RestoreOptions): P
   if (isRebuilt && !signal.aborted) log();
   try {
     signal.throwIfAborted();
-    for await (const chunk of topic.scanChanges({ offset, isTakeover: true, partition: home }, signal)) {
+    for await (const chunk of topic.scanChanges({ offset, isTakeover: true, partition: logPartition }, signal)) {
       const changes = chunk.events.map(({ event }) => readStateEvent(event));
       for (const reading of readings) reading.take(chunk, changes, topic.hasOffsets);
       if (readings.every(({ error }) => error !== null)) return;
@@ -183,7 +183,7 @@ async function readLog(readings: readonly Reading[], options: RestoreOptions): P
       if (isTurnOver(seams.clock)) await takeTurn();
       signal.throwIfAborted();
     }
-    if (home === 0) await requireUnmoved(restores, options);
+    if (logPartition === 0) await requireUnmoved(restores, options);
     for (const reading of readings) reading.end(topic.hasOffsets);
   } catch (error) {
     for (const reading of readings) reading.error ??= asError(error);
@@ -195,8 +195,8 @@ async function readLog(readings: readonly Reading[], options: RestoreOptions): P
 /** A split deletes the entries in partition 0. The next attempt empties the copy, which has taken that for the truth. */
 async function requireUnmoved(restores: readonly Restore[], { topic, signal }: RestoreOptions): Promise<void> {
   const partitions = restores.map(({ partition }) => partition);
-  const homes = (await topic.changeLog?.homesOf(partitions, signal)) ?? [];
-  if (homes.some((home) => home > 0)) throw new Error('it was split meanwhile');
+  const logPartitions = (await topic.changeLog?.logPartitionsOf(partitions, signal)) ?? [];
+  if (logPartitions.some((logPartition) => logPartition > 0)) throw new Error('it was split meanwhile');
 }
 
 /** Closes the copy of a failed attempt, and plans the next one. */
@@ -228,11 +228,12 @@ class Reading {
   readonly #read: TopicRead;
   #found = NO_FINDINGS;
 
-  constructor(restore: Restore, copy: PartitionCopy, { home, offset }: LogPlace, nowMs: number) {
+  constructor(restore: Restore, copy: PartitionCopy, { logPartition, offset }: LogPlace, nowMs: number) {
     this.restore = restore;
     this.copy = copy;
     copy.firstOffset = offset;
-    if (copy.home !== home) copy.moveTo({ ...NEW_STORE, home, next: offset, atMs: nowMs });
+    if (copy.logPartition !== logPartition)
+      copy.moveTo({ ...NEW_STORE, home: logPartition, next: offset, atMs: nowMs });
     this.#read = { purpose: 'load', from: copy.reached ?? NEW_STORE, nowMs, isRetry: false };
     this.start = startOffsetOf(this.#read);
   }

@@ -102,7 +102,7 @@ export class Rewrites {
 
   /** A commit has added so many records to the partition's log. */
   onWritten(copy: PartitionCopy, records: number): void {
-    if (copy.home === 0) return;
+    if (copy.logPartition === 0) return;
     const { state, reached, firstOffset } = copy;
     const log = this.#logs.get(state) ?? { records: (reached?.next ?? 0) - firstOffset, rewrite: null };
     this.#logs.set(state, log);
@@ -117,7 +117,7 @@ export class Rewrites {
     const recordsBefore = log.records;
     log.rewrite = 'starting';
     // The pipeline reports a topic that cannot be read, and the next commit tries again.
-    const offset = await topic.changeLog?.endOf(copy.home, signal).catch(() => undefined);
+    const offset = await topic.changeLog?.endOf(copy.logPartition, signal).catch(() => undefined);
     log.rewrite = offset === undefined ? null : { copy, offset, recordsBefore, staged: FIRST, committed: FIRST };
   }
 
@@ -126,6 +126,6 @@ export class Rewrites {
     const log = this.#logs.get(copy.state);
     this.#logs.set(copy.state, { records: (log?.records ?? 0) - recordsBefore, rewrite: null });
     // Without it, a restore only reads more.
-    topic.changeLog?.setStart(copy.home, { offset, operators: tables.stateful }).catch(() => {});
+    topic.changeLog?.setStart(copy.logPartition, { offset, operators: tables.stateful }).catch(() => {});
   }
 }

@@ -2,7 +2,7 @@
  * Results that a later operator has thrown on, or whose output a topic refuses (E540). The operator that made one has moved on, so the
  * result itself is given up.
  *
- * Its dead letter is marked with `resumeafter`, which names the pipeline and that operator. A redrive continues behind the operator, also
+ * Its dead letter's attribute `resumeafter` names the pipeline and that operator. A redrive continues behind the operator, also
  * if a deploy has added or removed others. Any other pipeline takes the event as an ordinary one.
  */
 
@@ -17,7 +17,7 @@ import type { Topic } from '../../base/topics/topic.ts';
 import { letterOf } from '../dead-letters/dead-letters.ts';
 import { type CausedLetter, stepOf } from './failed-events.ts';
 
-const MARK = 'resumeafter';
+const RESUME_AFTER = 'resumeafter';
 
 export interface PlacedResult extends ResultFailure {
   readonly event: CloudEvent;
@@ -58,25 +58,25 @@ export class BadResults {
     return { letters: [], skipped: letters.length };
   }
 
-  /** Where an event enters the chain, and the event without its mark. @throws RangeError if its operator is gone */
+  /** Where an event enters the chain, and the event without that attribute. @throws RangeError if its operator is gone */
   entryOf(event: CloudEvent): { readonly event: CloudEvent; readonly at: number } {
-    const mark = event[MARK];
-    if (typeof mark !== 'string' || !mark.startsWith(this.#prefix)) return { event, at: 0 };
-    const operator = mark.slice(this.#prefix.length);
+    const resume = event[RESUME_AFTER];
+    if (typeof resume !== 'string' || !resume.startsWith(this.#prefix)) return { event, at: 0 };
+    const operator = resume.slice(this.#prefix.length);
     const at = this.#options.operators.indexOf(operator);
     if (at < 0)
       throw new RangeError(
         `it is a result of operator ${operator}, which the pipeline no longer has: redrive it to another topic, or discard it`,
       );
-    const { [MARK]: _, ...unmarked } = event;
-    return { event: unmarked as CloudEvent, at: at + 1 };
+    const { [RESUME_AFTER]: _, ...plain } = event;
+    return { event: plain as CloudEvent, at: at + 1 };
   }
 
   #letterOf({ event, at, error, partition, topic: target }: PlacedResult): DeadLetter {
     const { config, topic, operators, seams } = this.#options;
-    const marked = at === null ? event : { ...event, [MARK]: this.#prefix + operators[at] };
+    const resumable = at === null ? event : { ...event, [RESUME_AFTER]: this.#prefix + operators[at] };
     const letter = letterOf(
-      { topic: topic.name, partition, offset: -1, key: keyOf(event), event: marked },
+      { topic: topic.name, partition, offset: -1, key: keyOf(event), event: resumable },
       {
         pipeline: config.name,
         attempts: 1,

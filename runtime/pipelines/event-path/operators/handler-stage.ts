@@ -3,7 +3,7 @@
  *
  * When an event fails here, the operators have already processed its origin. So it is retried right here, by an executor of
  * its own, while its batch waits; other keys of the batch continue. After that it is given up: as a dead letter, or skipped. The
- * dead letter holds the operators' output, marked with `pastoperators`: redriven into the pipeline's topic, it comes back here
+ * dead letter holds the operators' output, with the attribute `pastoperators`: redriven into the pipeline's topic, it comes back here
  * without passing the operators again.
  * Bound: one batch at a time. With `order: 'key'` the handler is a pipeline of its own instead.
  */
@@ -182,9 +182,9 @@ function resultOf(commits: readonly Commit[]): StageResult {
   };
 }
 
-/** The event without its mark, if it has passed the operators before; otherwise null. */
+/** The event without that attribute, if it has passed the operators before; otherwise null. */
 export function pastOperators(event: CloudEvent): CloudEvent | null {
   if (event[PAST] !== true) return null;
-  const { [PAST]: _, ...unmarked } = event;
-  return unmarked;
+  const { [PAST]: _, ...plain } = event;
+  return plain;
 }

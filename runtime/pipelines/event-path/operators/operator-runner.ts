@@ -19,8 +19,8 @@ import { eventCount, type PendingEvent } from '../../../../core/events/schedulin
 import type {
   EntryKeyFinders,
   HandlerRunner,
-  HeldRequest,
-  HeldState,
+  InspectedState,
+  InspectRequest,
   RunnerLimits,
   RunnerLoad,
   RunSource,
@@ -111,10 +111,10 @@ export class OperatorRunner implements HandlerRunner {
     return this.#parts.entryKeyFinders;
   }
 
-  async held(request: HeldRequest): Promise<HeldState> {
+  async held(request: InspectRequest): Promise<InspectedState> {
     const { links, states, seams } = this.#parts;
-    const { heldFor } = await import('./held-state.ts');
-    return await heldFor(request, { links, names: loggedNames(links), states, clock: seams.clock });
+    const { inspectState } = await import('./inspect-state.ts');
+    return await inspectState(request, { links, names: loggedNames(links), states, clock: seams.clock });
   }
 
   report(facts: StreamFacts): StreamReport {

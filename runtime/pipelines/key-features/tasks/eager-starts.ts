@@ -1,13 +1,13 @@
 /**
- * Runs a short job in one pass. An `eager` task begins before the result that starts it is committed (E195). Its event is durable, so a
- * crash loses nothing.
+ * Runs a short job with a single commit. An `eager` task begins before the result that starts it is committed (E195). Its event is
+ * durable, so a crash loses nothing.
  *
  *     result ──▶ held, waiting ──▶ held, begun ──▶ the result of onTask ──▶ one transaction has both results, and no task
  *                      │                │
  *                      └────────────────┴──▶ a split: stored, like any other task. A call that has begun continues
  *
  * This file only holds a commit back. `TaskAttempts` owns the call from its first moment, so whatever waits for a task, or aborts it,
- * does so for this one too. These split a pass:
+ * does so for this one too. These split the commit:
  *
  *     any other commit of its key            a retry, a write, a checkpoint, another event. So the key's commits keep their order
  *     whatever keeps tasks from starting     a pause, a stop, an erase, a rebalance, a full disk

@@ -127,7 +127,7 @@ export class TaskRecords implements CommitPart {
     for (const change of tasks) this.#change(addressOf(events), change, draft, events[0]?.delivery.isUncertain);
   }
 
-  /** Whether any task is committed. While all tasks run in one pass, this saves three searches for each. */
+  /** Whether any task is committed. While all tasks run with a single commit, this saves three searches for each. */
   get hasStored(): boolean {
     return this.#intake.store.mirror.read(hasTasks);
   }

@@ -2,7 +2,7 @@
  * Leaves new starts unread for a moment, if handling them now would let no task begin sooner (E378). That has two cases:
  *
  *     callers add in bulk, and no slot is free     the callers get the thread: see bulk-add.ts
- *     held starts have waited for the thread       more of them would outlast their hold, and lose the one pass
+ *     held starts have waited for the thread       more of them would outlast their hold, and lose the single commit
  *
  * Unread starts are durable, and count as waiting.
  */

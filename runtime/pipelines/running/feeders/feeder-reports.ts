@@ -22,7 +22,7 @@ export interface FeederRequest {
   readonly ends: readonly number[];
   /** Asks where these topics end. Another pool does not have them open. */
   readonly topics?: readonly string[];
-  /** Asks for the lanes to these topics. */
+  /** Asks for the routes to these topics. */
   readonly outputs?: readonly string[];
   readonly wantsWatermarks?: boolean;
 }
@@ -34,7 +34,7 @@ export interface FeederReport {
   readonly source: SourceReport | null;
   readonly extents: Extents;
   /** A process may not know the request for them. */
-  readonly lanes?: readonly LaneReport[];
+  readonly lanes?: readonly RouteReport[];
   /** Its reader is paused, and commits nothing more. */
   readonly isPaused?: boolean;
   readonly watermarks?: Watermarks;
@@ -45,8 +45,8 @@ export type Watermarks = readonly (readonly [partition: number, watermarksMs: re
 
 export type Extents = readonly (TopicExtent & { readonly topic: string })[];
 
-/** See `Lane`. */
-export interface LaneReport {
+/** See `Route`. */
+export interface RouteReport {
   readonly partition: number;
   readonly output: string;
   readonly finished: number;
@@ -101,11 +101,11 @@ export async function finishedPartitions(
   return new Map(found.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])));
 }
 
-export function laneReportOf(
+export function routeReportOf(
   sink: Sink,
   config: PipelineShape,
-  { partition, output, finished }: Pick<LaneReport, 'partition' | 'output' | 'finished'>,
-): LaneReport {
+  { partition, output, finished }: Pick<RouteReport, 'partition' | 'output' | 'finished'>,
+): RouteReport {
   const times = sink.parts.emissions.to(output);
   const { habits } = times;
   const { horizonMs, lastMs, emitted } = times.of(partition, finished);
@@ -115,12 +115,12 @@ export function laneReportOf(
   const { clocks } = sink;
   const keepsTime = config.handler === null && config.operators.every((step) => flowOf(step).keepsTime);
   const place = { partition, output, finished, ...(keepsTime ? {} : callsMember(sink, partition, habits)) };
-  const lane = { ...place, isInLine, lastMs: bounded(lastMs), emitted, emissions: times.count };
+  const route = { ...place, isInLine, lastMs: bounded(lastMs), emitted, emissions: times.count };
   const retimes = (steps: PipelineShape['operators']) => steps.some((step) => flowOf(step).timeFrom === 'part');
   if (clocks === null) {
     const isUnproven = !keepsTime && !habits.hasEmitted && !retimes(config.operators);
     const timing = keepsTime ? 'kept' : habits.timing;
-    return { ...lane, horizonMs: bounded(horizonMs), timing, isUnproven, pending: null };
+    return { ...route, horizonMs: bounded(horizonMs), timing, isUnproven, pending: null };
   }
   const { horizon, pending } = clocks.storedTimesIn(partition);
   if (clocks.hasBackdated) habits.note('backdated');
@@ -129,7 +129,7 @@ export function laneReportOf(
   const mayBackdate = config.handler !== null || changing.length > 0;
   const backdates = habits.has('backdated') || retimes(changing) || (changing.length > 0 && times.count > 0);
   return {
-    ...lane,
+    ...route,
     horizonMs: bounded(horizon[mayBackdate ? 'fromMs' : 'timeMs']),
     timing: mayBackdate && habits.timing === 'stamped' ? 'stamped' : clocks.keepsTime ? 'kept' : 'changed',
     isUnproven: mayBackdate && !backdates,
@@ -137,7 +137,7 @@ export function laneReportOf(
   };
 }
 
-function callsMember(sink: Sink, partition: number, habits: TimeHabits): Pick<LaneReport, 'calls'> {
+function callsMember(sink: Sink, partition: number, habits: TimeHabits): Pick<RouteReport, 'calls'> {
   const { readsClock } = habits;
   if (readsClock === false) return {};
   const nowMs = sink.parts.options.seams.clock.now();

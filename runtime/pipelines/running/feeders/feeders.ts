@@ -19,8 +19,8 @@ import {
   type FeederReport,
   type FeederRequest,
   finishedPartitions,
-  laneReportOf,
   mayBringOldEvents,
+  routeReportOf,
   sourceReportOf,
   watermarksOf,
 } from './feeder-reports.ts';
@@ -146,16 +146,16 @@ export class Feeders {
     const isPaused = pipeline?.state === 'paused' && (pipeline.stages.sink?.sink.unfinished ?? 0) === 0;
     const partitions = isAsked ? [...(await finishedPartitions(pipeline, services.seams.clock))] : [];
     const sink = pipeline?.stages.sink?.sink;
-    const lanesOf = ([partition, finished]: readonly [number, number]) =>
-      sink && config ? outputs.map((output) => laneReportOf(sink, config, { partition, output, finished })) : [];
-    const lanes = partitions.flatMap(lanesOf);
+    const routesOf = ([partition, finished]: readonly [number, number]) =>
+      sink && config ? outputs.map((output) => routeReportOf(sink, config, { partition, output, finished })) : [];
+    const routes = partitions.flatMap(routesOf);
     // The first request for a topic adds it to those that are stored.
     sink?.parts.emissions.onLearned();
     return {
       passed: partitions.flatMap(([partition, finished]) =>
         finished >= (ends[partition] ?? Infinity) ? partition : [],
       ),
-      lanes,
+      lanes: routes,
       isPaused,
       ...(wantsWatermarks && sink?.clocks && { watermarks: watermarksOf(sink.clocks) }),
       source: this.#ownSource(name),

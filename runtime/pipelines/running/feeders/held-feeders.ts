@@ -4,7 +4,7 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { type SeenOutput, seenTopicsOf } from '../../../../core/events/groups/merge-position.ts';
 import { flowOf, inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { holdersOf, isOrdered, type PoolFeeder, upstreamOf } from '../../../../core/events/plan/upstream.ts';
-import type { Lane, Look, Survey } from '../../../../core/events/time/survey.ts';
+import type { Look, Route, Survey } from '../../../../core/events/time/survey.ts';
 import { type Reach, reachOf } from '../../../../core/events/time/type-reach.ts';
 import { condition } from '../../../../core/hooks/condition.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
@@ -12,7 +12,7 @@ import type { PipelineConfig } from '../../base/config/pipeline-config.ts';
 import type { Feeding, HeldClocks } from '../../event-path/operators/held-clocks.ts';
 import type { Feeders } from './feeders.ts';
 import type { FeedersHost } from './host.ts';
-import { laneIdOf, Probe } from './probe.ts';
+import { Probe, routeIdOf } from './probe.ts';
 
 /** How long a batch waits for news of other pools, once it knows some. */
 const POOLS_WAIT_MS = 250;
@@ -97,11 +97,11 @@ export class HeldFeeders {
   }
 
   /** All progress is taken before any end. Otherwise an event could enter after an end, and be older than a horizon (E601). */
-  async look(survey: Survey): Promise<Pick<Look, 'lanes' | 'ends' | 'startEnds'>> {
+  async look(survey: Survey): Promise<Pick<Look, 'routes' | 'ends' | 'startEnds'>> {
     const { config, signal } = this.#options;
     const { probe } = this;
     if (this.#unknown.length > 0) await this.#options.feeders.askPools();
-    const unknown = this.#unknown.map((pipeline) => silentLane(pipeline, config.topic));
+    const unknown = this.#unknown.map((pipeline) => silentRoute(pipeline, config.topic));
     const feeders = this.#current();
     const topics = new Set([config.topic, ...feeders.flatMap(({ reads }) => reads)]);
     const progress = await Promise.all(
@@ -109,7 +109,7 @@ export class HeldFeeders {
         const { topic } = feeder.pipeline;
         const outputs = [...new Set(feeder.writes)].filter((one) => topics.has(one));
         const wanted = (end: number, partition: number): number =>
-          survey.wantedOf(laneIdOf(feeder, topic, partition, outputs[0] ?? '')) ?? end;
+          survey.wantedOf(routeIdOf(feeder, topic, partition, outputs[0] ?? '')) ?? end;
         return probe.progressOf(feeder, { outputs, ends: this.#ends.get(topic)?.map(wanted) ?? [] });
       }),
     );
@@ -119,15 +119,15 @@ export class HeldFeeders {
     ]);
     this.#ends = new Map([...inputs.flat(), ...own, SILENT_INPUT].map(({ topic, ends }) => [topic, ends]));
     const byFeeder = new Map(feeders.map((feeder, at) => [feeder, progress[at]?.(inputs[at] ?? []) ?? []]));
-    const lanes = [...byFeeder].flatMap(([feeder, own]) => {
+    const routes = [...byFeeder].flatMap(([feeder, own]) => {
       const { kind, reads } = feeder;
       const reaches = this.#reachesOf(feeder, feeders);
       // A merge is not stuck while it waits for feeders that move.
       const before = kind === 'merge' ? upstreamOf(feeders, reads).flatMap((one) => byFeeder.get(one) ?? []) : [];
-      const moved = before.reduce((sum, lane) => sum + lane.progress, 0);
-      return own.map((lane) => ({ ...lane, progress: lane.progress + moved, reach: reaches.get(lane.output) }));
+      const moved = before.reduce((sum, route) => sum + route.progress, 0);
+      return own.map((route) => ({ ...route, progress: route.progress + moved, reach: reaches.get(route.output) }));
     });
-    return { lanes: [...lanes, ...unknown], ends: this.#ends, startEnds: this.#startEnds ?? new Map() };
+    return { routes: [...routes, ...unknown], ends: this.#ends, startEnds: this.#startEnds ?? new Map() };
   }
 
   /** By output. */
@@ -180,7 +180,7 @@ function holdsForType(where: unknown, type: string): boolean {
 const SILENT_INPUT = { topic: '', ends: [1] };
 
 /** It counts as a feeder with one event left, so the hold gives way to it as to any other. */
-function silentLane(pipeline: string, output: string): Lane {
+function silentRoute(pipeline: string, output: string): Route {
   const place = { id: `silent ${pipeline}`, pipeline, input: SILENT_INPUT.topic, partition: 0, output };
   const times = { horizonMs: -Infinity, lastMs: Infinity, emitted: -1, emissions: 0, pending: null };
   return { ...place, ...times, condition: 'silent', finished: 0, progress: 0, timing: 'changed' };

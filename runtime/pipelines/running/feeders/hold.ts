@@ -11,8 +11,8 @@ import type { HeldPartition } from '../../../../core/events/time/held-partition.
 import { LookPace } from '../../../../core/events/time/look-pace.ts';
 import {
   type Holder,
-  type Lane,
   type ReaderFacts,
+  type Route,
   Survey,
   type SurveyResult,
 } from '../../../../core/events/time/survey.ts';
@@ -270,13 +270,13 @@ export class PipelineHold implements Hold {
     this.#opening = opening;
     let progress = '';
     try {
-      const { lanes, ends, startEnds } = await this.#facts();
+      const { routes, ends, startEnds } = await this.#facts();
       this.#blind = null;
       const [elapsedMs, isAtRest] = [this.#clock.elapsedMs(), this.#clock.isVirtual === true];
-      const result = this.#survey.take({ lanes, ends, startEnds, reader: this.#readerFacts(), elapsedMs, isAtRest });
-      this.#noteProgress(lanes, result);
+      const result = this.#survey.take({ routes, ends, startEnds, reader: this.#readerFacts(), elapsedMs, isAtRest });
+      this.#noteProgress(routes, result);
       this.#mark(opening, { ...result, ends: ends.get(this.#options.config.topic) ?? [] });
-      progress = lanes.map((lane) => lane.progress).join();
+      progress = routes.map((route) => route.progress).join();
     } catch (error) {
       this.#options.signal.throwIfAborted();
       const names = this.#feeders.names.join(', ') || 'in other pools';
@@ -362,9 +362,9 @@ export class PipelineHold implements Hold {
   }
 
   /** A long backlog is no finding while it shrinks. */
-  #noteProgress(lanes: readonly Lane[], { horizonMs, waitsFor }: SurveyResult): void {
+  #noteProgress(routes: readonly Route[], { horizonMs, waitsFor }: SurveyResult): void {
     const { feeders, config } = this.#options;
-    const awaited = lanes.filter(({ pipeline }) => pipeline === waitsFor?.pipeline);
+    const awaited = routes.filter(({ pipeline }) => pipeline === waitsFor?.pipeline);
     const progress = [horizonMs, ...awaited.map(({ finished }) => finished)].join();
     if (progress !== this.#awaitedProgress) feeders.waits.note(config.name, 'hold', null);
     this.#awaitedProgress = progress;

@@ -65,7 +65,7 @@ export class MergeInput implements OrderedInput {
   readonly #options: InputOptions;
   /** The reads that nothing waits for yet. They never reject. */
   readonly #ahead = new Map<InputQueue, Promise<void>>();
-  readonly #lanes = new SerialQueues<number>();
+  readonly #reads = new SerialQueues<number>();
   #topicId: string | undefined;
   /** Where it has begun, by partition. */
   #begun: readonly GroupPosition[] = [];
@@ -132,9 +132,9 @@ export class MergeInput implements OrderedInput {
   /** Begins to read, unless the queue has events of more than this size, or is at its end. */
   readAhead(queue: InputQueue, bytes: number): void {
     if (this.#ahead.has(queue) || queue.readTo >= queue.end || (!queue.isEmpty && queue.bytes >= bytes)) return;
-    const lane = this.#watched?.propagator.external === undefined ? 0 : queue.partition % BROKER_READS_MAX;
+    const line = this.#watched?.propagator.external === undefined ? 0 : queue.partition % BROKER_READS_MAX;
     // `read` meets a lasting error again, once the merge needs these events.
-    const reading = this.#lanes.run(lane, () => this.#readUntil(queue, bytes)).catch(() => {});
+    const reading = this.#reads.run(line, () => this.#readUntil(queue, bytes)).catch(() => {});
     this.#ahead.set(
       queue,
       reading.then(() => void this.#ahead.delete(queue)),

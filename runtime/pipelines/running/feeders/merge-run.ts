@@ -76,7 +76,7 @@ export interface MergeHost {
   isSuspended(): boolean;
   /** Null: it waits no longer. */
   onWait(cause: string | null): void;
-  /** After each pass: why live events have waited for long. Null if none has. */
+  /** After each look at the inputs: why live events have waited for long. Null if none has. */
   onOverdue(cause: string | null): void;
   onStored(): void;
   /** The batch that is about to be stored has events of this input that come after later ones of another. */
@@ -98,7 +98,7 @@ export class MergeRun {
   isStoring = false;
   /** The time of the last stored event that went in its turn. Undefined before the first. */
   reachedTime: CloudEvent['time'];
-  /** Whether its last pass has ended in a suspension, and so may have left events that were ready. */
+  /** Whether its last look at the inputs has ended in a suspension, and so may have left events that were ready. */
   isCutShort = false;
   readonly #host: MergeHost;
   readonly #signal: AbortSignal;

@@ -249,8 +249,8 @@ export class Merges {
       const feeders = all.filter(({ kind }) => kind !== 'source');
       if (feeders.every((one) => this.#feeders.configOf(one.pipeline)?.handler === null)) return -Infinity;
       const keepsTime = flowOf(merge.generator).merges?.find((input) => input.topic === topic)?.time == null;
-      const lanes = await new Probe(this.#host, this.#feeders, signal).lanesOf(feeders, topic);
-      return restampedFrom(lanes, { topic, keepsTime })(pipeline);
+      const routes = await new Probe(this.#host, this.#feeders, signal).routesOf(feeders, topic);
+      return restampedFrom(routes, { topic, keepsTime })(pipeline);
     };
   }
 

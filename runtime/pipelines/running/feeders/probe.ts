@@ -4,16 +4,16 @@ import { mergedOffsets, mergePositionIn } from '../../../../core/events/groups/m
 import { flowOf } from '../../../../core/events/plan/config-shape.ts';
 import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
 import type { Condition, FeederFacts } from '../../../../core/events/time/feeder-verdict.ts';
-import type { Lane } from '../../../../core/events/time/survey.ts';
+import type { Route } from '../../../../core/events/time/survey.ts';
 import { DEFAULT_AHEAD_MS } from '../../../../core/hooks/keyed-operators.ts';
 import { unlessBehind } from '../../../compat/pipelines/merged-topic.ts';
 import { checkpointPath, readCheckpoint } from '../../event-path/source/checkpoint.ts';
-import { ENDLESS, type Extents, type FeederReport, type FeederRequest, type LaneReport } from './feeder-reports.ts';
+import { ENDLESS, type Extents, type FeederReport, type FeederRequest, type RouteReport } from './feeder-reports.ts';
 import type { Feeders } from './feeders.ts';
 import type { FeedersHost } from './host.ts';
 
-/** A feeder's progress at one moment. Give it the later ends of its inputs, and it returns the lanes. */
-export type Progress = (extents: Extents) => readonly Lane[];
+/** A feeder's progress at one moment. Give it the later ends of its inputs, and it returns the routes. */
+export type Progress = (extents: Extents) => readonly Route[];
 
 export interface ProgressRequest {
   /** Its outputs that lead to the reader. */
@@ -86,15 +86,15 @@ export class Probe {
     return await (feeder.kind === 'merge' ? this.#mergeProgress(feeder) : this.#readerProgress(feeder, request));
   }
 
-  /** The lanes of these feeders on the way to a topic, for what they say of times. */
-  async lanesOf(feeders: readonly PoolFeeder[], topic: string): Promise<readonly Lane[]> {
+  /** The routes of these feeders on the way to a topic, for what they say of times. */
+  async routesOf(feeders: readonly PoolFeeder[], topic: string): Promise<readonly Route[]> {
     const topics = new Set([topic, ...feeders.flatMap(({ reads }) => reads)]);
-    const lanesOf = async (feeder: PoolFeeder): Promise<readonly Lane[]> => {
+    const routesOf = async (feeder: PoolFeeder): Promise<readonly Route[]> => {
       const outputs = [...new Set(feeder.writes)].filter((one) => topics.has(one));
       const progress = await this.progressOf(feeder, { outputs, ends: [] });
       return progress((await this.extentsOf(feeder)) ?? (await this.guessedExtents(feeder)));
     };
-    return (await Promise.all(feeders.map(lanesOf))).flat();
+    return (await Promise.all(feeders.map(routesOf))).flat();
   }
 
   /** The extents of a feeder whose pool does not respond: one event is left, or none. */
@@ -105,9 +105,9 @@ export class Probe {
 
   async #readerProgress(feeder: PoolFeeder, { outputs, ends }: ProgressRequest): Promise<Progress> {
     const { name } = feeder.pipeline;
-    const partitionsIn = ({ lanes = [] }: FeederReport) => lanes.map(({ partition }) => partition);
+    const partitionsIn = ({ lanes: routes = [] }: FeederReport) => routes.map(({ partition }) => partition);
     const reports = await this.#reportsOf(feeder, { pipeline: name, ends, outputs }, partitionsIn);
-    const all = reports.flatMap(({ lanes = [] }) => lanes);
+    const all = reports.flatMap(({ lanes: routes = [] }) => routes);
     const isAbsent = reports.length === 0 && (await this.#hasUnsettled(feeder));
     const isPaused = reports.length > 0 && reports.every((report) => report.isPaused === true);
     const running = this.#feeders.configOf(feeder.pipeline) === undefined ? 'other pool' : 'running';
@@ -121,12 +121,12 @@ export class Probe {
     };
     return (extents) =>
       outputs.flatMap((output) => {
-        const own = all.filter((lane) => lane.output === output);
+        const own = all.filter((route) => route.output === output);
         const timings = new Set(own.flatMap(({ timing }) => timing ?? []));
         const timing = timings.size === 1 ? ([...timings][0] ?? 'changed') : 'changed';
-        const isUnproven = own.every((lane) => lane.isUnproven);
+        const isUnproven = own.every((route) => route.isUnproven);
         const readsClock = own.every(({ calls }) => calls !== undefined) && own.some(({ calls }) => calls?.isProven);
-        const emissions = own.reduce((sum, lane) => sum + lane.emissions, 0);
+        const emissions = own.reduce((sum, route) => sum + route.emissions, 0);
         return placesIn(feeder, extents, output).map((place) => {
           const report = own.find(({ partition }) => partition === place.partition);
           const times = timesIn(report);
@@ -138,7 +138,7 @@ export class Probe {
       });
   }
 
-  /** For a process that reports no lanes. */
+  /** For a process that reports no routes. */
   async #askForPresentEnds(feeder: PoolFeeder) {
     const ends = (await this.extentsOf(feeder))?.[0]?.ends ?? [];
     return { ends, reports: await this.#askOthers({ pipeline: feeder.pipeline.name, ends }) };
@@ -226,20 +226,20 @@ export class Probe {
   }
 }
 
-export function laneIdOf({ kind, pipeline }: PoolFeeder, input: string, partition: number, output: string): string {
+export function routeIdOf({ kind, pipeline }: PoolFeeder, input: string, partition: number, output: string): string {
   return `${kind} ${pipeline.storedName} ${input} ${partition} ${output}`;
 }
 
 function placesIn(feeder: PoolFeeder, extents: Extents, output: string) {
   return extents.flatMap(({ topic: input, ends }) =>
     ends.map((_, partition) => {
-      const id = laneIdOf(feeder, input, partition, output);
+      const id = routeIdOf(feeder, input, partition, output);
       return { id, pipeline: feeder.pipeline.name, input, partition, output };
     }),
   );
 }
 
-function timesIn(report: LaneReport | undefined) {
+function timesIn(report: RouteReport | undefined) {
   if (report === undefined)
     return { finished: null, horizonMs: -Infinity, lastMs: Infinity, emitted: -1, pending: null };
   const { finished, emitted, pending } = report;

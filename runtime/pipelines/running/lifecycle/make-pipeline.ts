@@ -23,7 +23,7 @@ import type { ZnodeSource } from '../../../../core/hooks/znode-definition.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { merged } from '../../../../core/kit/merged.ts';
 import type { KeepTopics } from '../../../compat/pipelines/keep-topics.ts';
-import { type CopyServices, withMarks } from '../../../compat/pipelines/merged-topic.ts';
+import { type CopyServices, withTags } from '../../../compat/pipelines/merged-topic.ts';
 import { backedUpReply } from '../../../events/shared/backed-up-reply.ts';
 import type { NoticeBoard } from '../../../events/shared/notice-board.ts';
 import { pipelineLog } from '../../../events/shared/pipeline-log.ts';
@@ -450,7 +450,7 @@ function generatorContextOf(
     const eventsMax = services.hooks.generated.isUsed()
       ? batchSize
       : (topic.propagator.bounds?.commitMax ?? topic.batchMax);
-    const copied = isMergedDefinition(config) ? withMarks(request) : request;
+    const copied = isMergedDefinition(config) ? withTags(request) : request;
     return services.merges().run(config, withOutputRules(copied, facts), { seams, topic, eventsMax });
   };
   return {

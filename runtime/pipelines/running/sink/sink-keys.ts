@@ -7,7 +7,7 @@ import { type Reply, refusal } from '../../../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
 import type { ParkedSelection } from '../../../../core/events/scheduling/parked-events.ts';
 import type { TaskStage } from '../../../../core/hooks/key-access.ts';
-import type { EntryKeyFinders, HeldRequest, HeldState } from '../../base/handler/handler-runner.ts';
+import type { EntryKeyFinders, InspectedState, InspectRequest } from '../../base/handler/handler-runner.ts';
 import { IS_IN_BACKOFF, IS_TASK_UNCERTAIN, TASK_STAGE } from '../../base/handler/key-reads.ts';
 import type { ReleaseMode } from '../../event-path/executor.ts';
 import { eraseInSink } from '../../key-features/erase-in-sink.ts';
@@ -124,7 +124,7 @@ export class SinkKeys {
     return this.#parts.options.runner.entryKeyFinders;
   }
 
-  held(request: HeldRequest): Promise<HeldState> | undefined {
+  held(request: InspectRequest): Promise<InspectedState> | undefined {
     return this.#parts.options.runner.held?.(request);
   }
 

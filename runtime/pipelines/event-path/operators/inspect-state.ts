@@ -7,19 +7,19 @@
  */
 
 import type { StateTable } from '../../../../core/events/operators/state-table.ts';
-import type { HeldItem, Operator } from '../../../../core/hooks/operator.ts';
+import type { InspectedItem, Operator } from '../../../../core/hooks/operator.ts';
 import type { ChainLink } from '../../../../core/hooks/operator-chain.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
-import type { HeldRequest, HeldRow, HeldState } from '../../base/handler/handler-runner.ts';
+import type { InspectedRow, InspectedState, InspectRequest } from '../../base/handler/handler-runner.ts';
 import type { OperatorStates } from '../../base/state/operator-states.ts';
 
 const PAGE_NAMES = 1000;
 /** How long it waits for a restore. Another process waits three seconds for the reply. */
 const LOAD_MS = 2000;
 
-interface HeldParts {
+interface InspectParts {
   readonly links: readonly ChainLink[];
   /** Their names in the change log. */
   readonly names: readonly string[];
@@ -27,7 +27,10 @@ interface HeldParts {
   readonly clock: Clock;
 }
 
-export async function heldFor(request: HeldRequest, { links, names, states, clock }: HeldParts): Promise<HeldState> {
+export async function inspectState(
+  request: InspectRequest,
+  { links, names, states, clock }: InspectParts,
+): Promise<InspectedState> {
   const search = new Search(request, clock);
   if (links.every(({ isStateless }) => isStateless === true)) return { rows: [], notes: [] };
   const loaded = new AbortController();
@@ -46,18 +49,18 @@ export async function heldFor(request: HeldRequest, { links, names, states, cloc
   return { rows: search.rows, notes: [...search.notes] };
 }
 
-type Place = Pick<HeldRow, 'operator' | 'partition'>;
+type Place = Pick<InspectedRow, 'operator' | 'partition'>;
 
 class Search {
-  readonly rows: HeldRow[] = [];
+  readonly rows: InspectedRow[] = [];
   readonly notes = new Set<string>();
-  readonly #request: HeldRequest;
+  readonly #request: InspectRequest;
   readonly #clock: Clock;
   #searched = 0;
   #chars = 0;
   #isFull = false;
 
-  constructor(request: HeldRequest, clock: Clock) {
+  constructor(request: InspectRequest, clock: Clock) {
     this.#request = request;
     this.#clock = clock;
   }
@@ -89,7 +92,7 @@ class Search {
     }
   }
 
-  #take(place: Place, item: HeldItem): void {
+  #take(place: Place, item: InspectedItem): void {
     const { limit, charsMax } = this.#request;
     if (this.#isFull) return;
     const json = JSON.stringify({ ...place, ...item });
