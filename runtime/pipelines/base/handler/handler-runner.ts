@@ -5,7 +5,7 @@
  * dies) comes back as an outcome, and every event comes back once.
  */
 
-import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
+import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import type { StateSize } from '../../../../core/events/operators/stream-status.ts';
 import type { FailureStreaks } from '../../../../core/events/scheduling/failure-streaks.ts';
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
@@ -67,7 +67,7 @@ export interface HandlerRunner {
   /** Only a pipeline with `window` or `join` has them. */
   readonly clocks?: HoldView | null;
   /** Like `tick`, but deletes some of the keys' entries. Null if it has no more. Only operators have it. */
-  erase?(keys: KeyMatcher): Promise<DoneOutcome | null>;
+  erase?(keys: KeySelection): Promise<DoneOutcome | null>;
   readonly entryKeyFinders?: EntryKeyFinders;
   /** What it holds for a key in its own tables. Only operators have those. */
   held?(request: InspectRequest): Promise<InspectedState>;

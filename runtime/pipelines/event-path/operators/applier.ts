@@ -12,7 +12,7 @@ import { asRequest, type Reply } from '../../../../core/events/results/reply.ts'
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { type ChainOutput, OperatorError } from '../../../../core/hooks/operator-chain.ts';
 import { type BatchOutput, sizeOf } from './batch-output.ts';
-import type { RunnerParts } from './runner-parts.ts';
+import type { StepParts } from './step-parts.ts';
 
 const NOT_KEPT = { reason: 'dead-letter', message: 'its value cannot be kept' } as const;
 
@@ -36,9 +36,9 @@ export function hasThrown(applied: Applied): applied is { readonly error: unknow
 }
 
 export class Applier {
-  readonly #parts: RunnerParts;
+  readonly #parts: StepParts;
 
-  constructor(parts: RunnerParts) {
+  constructor(parts: StepParts) {
     this.#parts = parts;
   }
 

@@ -34,19 +34,40 @@ interface BadResultsOptions {
   readonly seams: Seams;
 }
 
-export class BadResults {
-  readonly #options: BadResultsOptions;
-  readonly #prefix: string;
+/** What the operators' thread has to know of them. */
+export class ResultRules {
+  /** With `park` and `stop`, nothing may pass a failure. The event that has caused the result then waits, until you release it. */
+  readonly areGivenUp: boolean;
+  protected readonly prefix: string;
+  readonly #operators: readonly string[];
 
-  constructor(options: BadResultsOptions) {
-    this.#options = options;
-    this.#prefix = `${options.config.storedName}/`;
+  constructor({ config, operators }: Pick<BadResultsOptions, 'config' | 'operators'>) {
+    this.areGivenUp = ['dead-letter', 'skip'].includes(config.handling.onPoison);
+    this.prefix = `${config.storedName}/`;
+    this.#operators = operators;
   }
 
-  /** With `park` and `stop`, nothing may pass a failure. The event that has caused the result then waits, until you release it. */
-  get areGivenUp(): boolean {
-    const { onPoison } = this.#options.config.handling;
-    return onPoison === 'dead-letter' || onPoison === 'skip';
+  /** Where an event enters the chain, and the event without that attribute. @throws RangeError if its operator is gone */
+  entryOf(event: CloudEvent): { readonly event: CloudEvent; readonly at: number } {
+    const resume = event[RESUME_AFTER];
+    if (typeof resume !== 'string' || !resume.startsWith(this.prefix)) return { event, at: 0 };
+    const operator = resume.slice(this.prefix.length);
+    const at = this.#operators.indexOf(operator);
+    if (at < 0)
+      throw new RangeError(
+        `it is a result of operator ${operator}, which the pipeline no longer has: redrive it to another topic, or discard it`,
+      );
+    const { [RESUME_AFTER]: _, ...plain } = event;
+    return { event: plain as CloudEvent, at: at + 1 };
+  }
+}
+
+export class BadResults extends ResultRules {
+  readonly #options: BadResultsOptions;
+
+  constructor(options: BadResultsOptions) {
+    super(options);
+    this.#options = options;
   }
 
   giveUp(results: readonly PlacedResult[]): { readonly letters: readonly CausedLetter[]; readonly skipped: number } {
@@ -58,23 +79,9 @@ export class BadResults {
     return { letters: [], skipped: letters.length };
   }
 
-  /** Where an event enters the chain, and the event without that attribute. @throws RangeError if its operator is gone */
-  entryOf(event: CloudEvent): { readonly event: CloudEvent; readonly at: number } {
-    const resume = event[RESUME_AFTER];
-    if (typeof resume !== 'string' || !resume.startsWith(this.#prefix)) return { event, at: 0 };
-    const operator = resume.slice(this.#prefix.length);
-    const at = this.#options.operators.indexOf(operator);
-    if (at < 0)
-      throw new RangeError(
-        `it is a result of operator ${operator}, which the pipeline no longer has: redrive it to another topic, or discard it`,
-      );
-    const { [RESUME_AFTER]: _, ...plain } = event;
-    return { event: plain as CloudEvent, at: at + 1 };
-  }
-
   #letterOf({ event, at, error, partition, topic: target }: PlacedResult): DeadLetter {
     const { config, topic, operators, seams } = this.#options;
-    const resumable = at === null ? event : { ...event, [RESUME_AFTER]: this.#prefix + operators[at] };
+    const resumable = at === null ? event : { ...event, [RESUME_AFTER]: this.prefix + operators[at] };
     const letter = letterOf(
       { topic: topic.name, partition, offset: -1, key: keyOf(event), event: resumable },
       {

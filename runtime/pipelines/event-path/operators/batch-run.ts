@@ -22,7 +22,7 @@ import { type BatchOutput, emptyOutput } from './batch-output.ts';
 import { FAILED_MAX, failureIn, stepOf } from './failed-events.ts';
 import { pastOperators } from './handler-stage.ts';
 import type { LongPasses } from './long-passes.ts';
-import type { RunnerParts } from './runner-parts.ts';
+import type { StepParts } from './step-parts.ts';
 
 const BYTES_MAX = 8 << 20;
 
@@ -66,15 +66,8 @@ export interface BatchResult {
   readonly output: BatchOutput;
 }
 
-/** What the steps of a batch use. */
-export type RunParts = Pick<
-  RunnerParts,
-  'chain' | 'refused' | 'clocks' | 'replayClock' | 'badResults' | 'changesMax' | 'seams'
-> &
-  Pick<RunnerParts, 'stage' | 'to' | 'round' | 'storedName'>;
-
 /** Null if the batch has become void. Nothing of it is left in the states then. */
-export async function runBatch(batch: Batch, parts: RunParts, passes: LongPasses): Promise<BatchResult | null> {
+export async function runBatch(batch: Batch, parts: StepParts, passes: LongPasses): Promise<BatchResult | null> {
   const { lentRows } = parts.chain;
   const opened: Opened = [];
   const run = (end?: Position) => new BatchRun(batch, opened, parts, passes).run(run, end);
@@ -101,14 +94,14 @@ class BatchRun implements BatchResult {
   readonly output: BatchOutput;
   readonly #batch: Batch;
   readonly #opened: Opened;
-  readonly #parts: RunParts;
+  readonly #parts: StepParts;
   readonly #passes: LongPasses;
   readonly #undo: () => void;
   readonly #endMs: number;
   #applied = 0;
   #givenUp = 0;
 
-  constructor(batch: Batch, opened: Opened, parts: RunParts, passes: LongPasses) {
+  constructor(batch: Batch, opened: Opened, parts: StepParts, passes: LongPasses) {
     this.#batch = batch;
     this.#opened = opened;
     this.#parts = parts;

@@ -9,8 +9,7 @@ import type { ChainDiscard } from '../../../../core/hooks/operator-chain.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
 import type { Outcome } from '../../base/handler/outcome.ts';
 import type { BatchOutcomes } from './batch-outcomes.ts';
-import { type BatchResult, type FailedEvent, runBatch } from './batch-run.ts';
-import { LongPasses } from './long-passes.ts';
+import type { BatchResult, FailedEvent } from './batch-run.ts';
 import { prepareTime, type RunnerParts, statesOf } from './runner-parts.ts';
 
 /** A pause, a tick and the first results wait for the end of a batch. A handler after the operators gets its batches whole. */
@@ -29,12 +28,10 @@ interface Fates {
 
 export class Batches {
   readonly #parts: RunnerParts;
-  readonly #passes: LongPasses;
   readonly #outcomes: BatchOutcomes;
 
   constructor(parts: RunnerParts, outcomes: BatchOutcomes) {
     this.#parts = parts;
-    this.#passes = new LongPasses(parts);
     this.#outcomes = outcomes;
   }
 
@@ -62,9 +59,7 @@ export class Batches {
     const isVoid = (): boolean => rollbacks !== this.#outcomes.rollbacks || parts.closing.signal.aborted;
     const inputs = batch.map((one) => ({ events: one.delivery, mayGiveUp: parts.failedEvents.mayGiveUp(one) }));
     const msMax = parts.stage === null ? BATCH_MS_MAX : Infinity;
-    const result = await runBatch({ inputs, states, msMax, isVoid }, parts, this.#passes);
-    for (const state of states.values()) if (!result?.output.states.has(state.partition)) state.skip();
-    return result;
+    return await parts.site.batch({ inputs, states, msMax, isVoid });
   }
 
   #fatesOf(batch: readonly PendingEvent[], { done, failed, discarded }: BatchResult): Fates {

@@ -14,6 +14,7 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import type { InspectedRow, InspectedState, InspectRequest } from '../../base/handler/handler-runner.ts';
 import type { OperatorStates } from '../../base/state/operator-states.ts';
+import type { StepSite, TablePlace } from './step-site.ts';
 
 const PAGE_NAMES = 1000;
 /** How long it waits for a restore. Another process waits three seconds for the reply. */
@@ -24,14 +25,15 @@ interface InspectParts {
   /** Their names in the change log. */
   readonly names: readonly string[];
   readonly states: OperatorStates;
+  readonly site: StepSite;
   readonly clock: Clock;
 }
 
 export async function inspectState(
   request: InspectRequest,
-  { links, names, states, clock }: InspectParts,
+  { links, names, states, site, clock }: InspectParts,
 ): Promise<InspectedState> {
-  const search = new Search(request, clock);
+  const search = new Search(request, site, clock);
   if (links.every(({ isStateless }) => isStateless === true)) return { rows: [], notes: [] };
   const loaded = new AbortController();
   const own = await states.toRead(clock.wait(LOAD_MS, loaded.signal).catch(() => {})); // loaded
@@ -39,10 +41,7 @@ export async function inspectState(
   for (const [at, { operator, isStateless }] of links.entries()) {
     const name = names[at] ?? '';
     if (isStateless === true) continue;
-    for (const { partition, tables } of own.states) {
-      const table = tables[at];
-      if (table !== undefined) await search.add({ operator: name, partition }, operator, table);
-    }
+    for (const state of own.states) await search.add(name, operator, { state, at });
   }
   const cause = states.restoring?.detail ?? 'they are not loaded yet';
   if (own.missing > 0) search.notes.add(`${own.missing} of its partitions are missing: ${cause}`);
@@ -55,21 +54,25 @@ class Search {
   readonly rows: InspectedRow[] = [];
   readonly notes = new Set<string>();
   readonly #request: InspectRequest;
+  readonly #site: StepSite;
   readonly #clock: Clock;
   #searched = 0;
   #chars = 0;
   #isFull = false;
 
-  constructor(request: InspectRequest, clock: Clock) {
+  constructor(request: InspectRequest, site: StepSite, clock: Clock) {
+    this.#site = site;
     this.#request = request;
     this.#clock = clock;
   }
 
-  async add(place: Place, operator: Operator, table: StateTable): Promise<void> {
+  async add(name: string, operator: Operator, { state, at }: TablePlace): Promise<void> {
     const { key, limit } = this.#request;
+    const place = { operator: name, partition: state.partition };
+    const table = state.tables[at] as StateTable;
     try {
       if (operator.inspect !== undefined)
-        for (const item of operator.inspect(key, table, limit + 1)) this.#take(place, item);
+        for (const item of await this.#site.inspect({ state, at }, key, limit + 1)) this.#take(place, item);
       else if (operator.keyOfEntry !== undefined) await this.#scan(place, operator, table);
       else if (table.size > 0) this.notes.add(`operator ${place.operator} is not shown, because it has no keyOfEntry`);
     } catch (error) {

@@ -9,7 +9,7 @@ import type { ChainOutput } from '../../../../core/hooks/operator-chain.ts';
 import { TURN_MS, takeTurn } from '../../../kit/take-turn.ts';
 import { type Applied, Applier, type ApplyOptions } from './applier.ts';
 import { sizeOf } from './batch-output.ts';
-import type { RunnerParts } from './runner-parts.ts';
+import type { StepParts } from './step-parts.ts';
 
 /** The ticks may add about as much to their transaction as the whole call could have. */
 const EXTRA_ROOM = 1000;
@@ -19,11 +19,11 @@ type Act = () => readonly ChainOutput[];
 export class LongPasses {
   /** Whether the last call has left results, only because its time was up. */
   isCut = false;
-  readonly #parts: RunnerParts;
+  readonly #parts: StepParts;
   readonly #applier: Applier;
   #sinceMs: number | null = null;
 
-  constructor(parts: RunnerParts) {
+  constructor(parts: StepParts) {
     this.#parts = parts;
     this.#applier = new Applier(parts);
   }

@@ -30,6 +30,7 @@ import { HeldClocks, type Hold } from './held-clocks.ts';
 import { OperatorRunner } from './operator-runner.ts';
 import { RefusedResults } from './refused-results.ts';
 import type { ReplayClock } from './replay-clock.ts';
+import { LocalSite } from './step-site.ts';
 import { TimeOrders } from './time-orders.ts';
 import { WaitingResults } from './waiting-results.ts';
 import { watchParts } from './watch-parts.ts';
@@ -92,8 +93,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
   });
   const complete = (event: EventInit) => topics.complete(event, `/pipelines/${storedName}`);
   const chain = new OperatorChain(links, complete, badResults.areGivenUp);
-  return new OperatorRunner({
-    pipeline,
+  const steps = {
     storedName,
     round: context.round,
     topic,
@@ -101,12 +101,28 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     chain,
     badResults,
     waitingResults: new WaitingResults(checked.config.handling, seams),
-    failedEvents: new FailedEvents({ config: checked.config, topic: topics.named(topic), clock: seams.clock }),
     refused:
       chain.ticks && badResults.areGivenUp
         ? new RefusedResults({ topics, chain, to: stage === null ? to : null })
         : null,
-    haltIfBug: (error) => intake.haltIfBug(error),
+    haltIfBug: (error: unknown) => intake.haltIfBug(error),
+    states: makeStates(parts, links, services),
+    misses,
+    hasTimeline: () => (services.timeline?.keepMs() ?? 0) > 0,
+    clocks: clocksOf(parts, links, closing.signal),
+    replayClock: parts.replayClock ?? null,
+    stage,
+    to,
+    changesMax: Math.min(CHANGES_MAX, topics.named(topic).batchMax),
+    seams,
+    closing,
+  };
+  const site = new LocalSite(steps);
+  return new OperatorRunner({
+    ...steps,
+    pipeline,
+    site,
+    failedEvents: new FailedEvents({ config: checked.config, topic: topics.named(topic), clock: seams.clock }),
     entryKeyFinders: entryKeyFindersOf(links),
     subscription,
     ranges: intake.scheduler.ranges,
@@ -114,21 +130,11 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
       grows: chain.inner !== undefined && checked.config.inFlightMax === null,
       hasLeftovers: () => intake.guard?.hasLeftovers === true,
     }),
-    states: makeStates(parts, links, services),
     discards,
-    misses,
-    hasTimeline: () => (services.timeline?.keepMs() ?? 0) > 0,
     newRoomCheck: () => roomCheckOf(intake),
     isSourceDown: parts.isSourceDown,
-    clocks: clocksOf(parts, links, closing.signal),
-    orders: new TimeOrders({ links, countsLate: parts.countsLate ?? (() => false) }),
-    replayClock: parts.replayClock ?? null,
-    stage,
-    to,
-    changesMax: Math.min(CHANGES_MAX, topics.named(topic).batchMax),
+    orders: new TimeOrders({ links, site, countsLate: parts.countsLate ?? (() => false) }),
     batchMax: checked.config.handling.batchMax,
-    seams,
-    closing,
   });
 }
 

@@ -5,14 +5,15 @@
  *     deliveries ─▶ by partition and offset ─▶ chain ─▶ handler, if any ─▶ one outcome: events, znodes, state changes
  *                                               └─▶ if an operator throws: a separate outcome for that event
  *
- * One batch runs at a time, and the next starts from its state without waiting for its commit. If that is refused, the state
- * returns to the last commit, and the later batches run again.
+ * One batch runs at a time, or on worker threads one for each partition. The next starts from its state without waiting for its commit.
+ * If that is refused, the state returns to the last commit, and the later batches run again.
  *
- * `batches.ts` turns the scheduler's ranges and events into a batch. `batch-run.ts` and `ticks.ts` run the chain, one step at a time through
- * `applier.ts`. `batch-outcomes.ts` hands the output over, and `gathering.ts` says how many batches share a commit.
+ * `batches.ts` turns the scheduler's ranges and events into a batch. It and `ticks.ts` give the work to `step-site.ts`, which runs the
+ * chain one step at a time through `applier.ts`.
+ * `batch-outcomes.ts` hands the output over, and `gathering.ts` says how many batches share a commit.
  */
 
-import type { KeyMatcher } from '../../../../core/events/envelope/key-selection.ts';
+import type { KeySelection } from '../../../../core/events/envelope/key-selection.ts';
 import { loggedNames } from '../../../../core/events/operators/state-log.ts';
 import { NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
 import { eventCount, type PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
@@ -33,7 +34,6 @@ import type { OperatorStates } from '../../base/state/operator-states.ts';
 import { BatchOutcomes } from './batch-outcomes.ts';
 import { emptyOutput } from './batch-output.ts';
 import { Batches } from './batches.ts';
-import { EntryErase } from './entry-erase.ts';
 import type { HeldClocks } from './held-clocks.ts';
 import { type RunnerParts, statesOf } from './runner-parts.ts';
 import { streamReportOf } from './stream-report.ts';
@@ -55,10 +55,8 @@ export class OperatorRunner implements HandlerRunner {
   readonly #outcomes: BatchOutcomes;
   readonly #batches: Batches;
   #onOutcomes: (outcomes: readonly Outcome[]) => void = () => {};
-  #batch: readonly PendingEvent[] = [];
-  /** How many events it has. */
-  #running = 0;
-  readonly #erases = new WeakMap<KeyMatcher, EntryErase>();
+  /** The batches that run, and how many events each has. */
+  readonly #running = new Map<readonly PendingEvent[], number>();
   readonly #times = { meanMs: null as number | null, calls: 0, totalMs: 0 };
 
   constructor(parts: RunnerParts) {
@@ -75,18 +73,19 @@ export class OperatorRunner implements HandlerRunner {
   }
 
   get load(): RunnerLoad {
-    const running = Math.min(1, this.#batch.length);
+    const running = Math.min(1, this.#running.size);
     return this.#parts.stage?.load ?? { slots: 1, running, waitedMs: 0, restarts: 0, ...this.#times };
   }
 
   get resultsOutage(): string | null {
-    return this.#parts.waitingResults.outage;
+    return this.#parts.site.outage;
   }
 
   /** A handler may take any time. */
   get batchesPerCommit(): number {
     const { stage, gathering } = this.#parts;
-    return stage === null ? gathering.batchesPerCommit(this.#running, this.#times.meanMs ?? Infinity) : 1;
+    if (stage !== null) return 1;
+    return gathering.batchesPerCommit(Math.max(0, ...this.#running.values()), this.#times.meanMs ?? Infinity);
   }
 
   get freeEvents(): number {
@@ -112,9 +111,9 @@ export class OperatorRunner implements HandlerRunner {
   }
 
   async held(request: InspectRequest): Promise<InspectedState> {
-    const { links, states, seams } = this.#parts;
+    const { links, states, site, seams } = this.#parts;
     const { inspectState } = await import('./inspect-state.ts');
-    return await inspectState(request, { links, names: loggedNames(links), states, clock: seams.clock });
+    return await inspectState(request, { links, names: loggedNames(links), states, site, clock: seams.clock });
   }
 
   report(facts: StreamFacts): StreamReport {
@@ -134,28 +133,34 @@ export class OperatorRunner implements HandlerRunner {
   }
 
   feed(source: RunSource): void {
-    const { stage, batchMax, seams } = this.#parts;
-    if (this.#batch.length > 0) return;
+    const { site, stage, batchMax, gathering } = this.#parts;
+    if (this.#running.size > 0 && !site.isParallel) return;
     this.states.follow();
-    if (this.#parts.gathering.isFull) return;
-    const batch = source.takeBatch(stage?.batchMax ?? batchMax);
-    if (batch.length === 0) return;
+    while (!gathering.isFull) {
+      const batch = source.takeBatch(stage?.batchMax ?? batchMax);
+      if (batch.length === 0) return;
+      if (!site.isParallel) return this.#start(batch);
+      for (const one of new Set(batch.map(({ partition }) => partition)))
+        this.#start(batch.filter(({ partition }) => partition === one));
+    }
+  }
+
+  #start(batch: readonly PendingEvent[]): void {
+    const { clock } = this.#parts.seams;
     const count = eventCount(batch);
-    this.#batch = batch;
-    this.#running = count;
-    const startedMs = seams.clock.elapsedMs();
+    const startedMs = clock.elapsedMs();
+    this.#running.set(batch, count);
     void this.#gate
       .during(() => this.#batches.run(batch))
       .then((outcomes) => {
-        const tookMs = seams.clock.elapsedMs() - startedMs;
+        const tookMs = clock.elapsedMs() - startedMs;
         const { calls, totalMs } = this.#times;
         Object.assign(this.#times, {
           meanMs: tookMs / count,
           calls: calls + count,
           totalMs: totalMs + tookMs,
         });
-        this.#batch = [];
-        this.#running = 0;
+        this.#running.delete(batch);
         this.#onOutcomes(outcomes);
       });
   }
@@ -167,23 +172,17 @@ export class OperatorRunner implements HandlerRunner {
 
   /** A partition that moves fences its batch at the commit. Only a stop aborts the handler. */
   abort(matches: (pending: PendingEvent) => boolean, reason: string): void {
-    if (this.#batch.some((pending) => pending.status !== 'revoked' && matches(pending)))
-      this.#parts.stage?.abort(reason);
+    const running = [...this.#running.keys()].flat();
+    if (running.some((pending) => pending.status !== 'revoked' && matches(pending))) this.#parts.stage?.abort(reason);
   }
 
-  async erase(keys: KeyMatcher): Promise<DoneOutcome | null> {
-    const { chain, changesMax, seams, discards } = this.#parts;
-    chain.movers.forgetKeys();
-    discards.forgetKeys();
-    const erase = this.#erases.get(keys) ?? new EntryErase({ keys, chain, changesMax, clock: seams.clock });
-    this.#erases.set(keys, erase);
+  async erase(keys: KeySelection): Promise<DoneOutcome | null> {
+    this.#parts.discards.forgetKeys();
     for (const state of (await statesOf(this.#parts, 'all'))?.values() ?? []) {
-      const undo = state.savepoint();
       try {
-        if (await erase.deleteSome(state))
+        if (await this.#parts.site.erase(state, keys))
           return await this.#outcomes.of([], { ...emptyOutput(), states: new Map([[state.partition, state]]) });
       } catch (error) {
-        undo();
         if (state.failure === null) throw error;
         return await this.erase(keys);
       }

@@ -12,13 +12,11 @@ import { hasThrown } from './applier.ts';
 import type { BatchOutcomes } from './batch-outcomes.ts';
 import { emptyOutput, sizeOf } from './batch-output.ts';
 import { failureIn } from './failed-events.ts';
-import { LongPasses } from './long-passes.ts';
 import { prepareTime, type RunnerParts, statesOf } from './runner-parts.ts';
 import type { TickGate } from './tick-gate.ts';
 
 export class Ticks implements Ticker {
   readonly #parts: RunnerParts;
-  readonly #passes: LongPasses;
   readonly #outcomes: BatchOutcomes;
   readonly #gate: TickGate;
   /** The states of the last regular tick, if that has done nothing. */
@@ -26,7 +24,6 @@ export class Ticks implements Ticker {
 
   constructor(parts: RunnerParts, outcomes: BatchOutcomes, gate: TickGate) {
     this.#parts = parts;
-    this.#passes = new LongPasses(parts);
     this.#outcomes = outcomes;
     this.#gate = gate;
   }
@@ -36,7 +33,7 @@ export class Ticks implements Ticker {
    * time, they have not advanced beyond their last processed event.
    */
   async all(): Promise<DoneOutcome | null> {
-    const { chain, seams, orders, replayClock } = this.#parts;
+    const { site, seams, orders, replayClock } = this.#parts;
     const states = await statesOf(this.#parts, []);
     const output = emptyOutput(this.#parts.refused?.begin('tick'));
     // The time first: a partition without a backlog has then processed all that came before it.
@@ -52,7 +49,7 @@ export class Ticks implements Ticker {
     for (const state of states.values()) {
       const isQuiet = !hasBacklog(state.partition);
       if (!isQuiet && !orders.isClosing(state)) continue;
-      if (this.#parts.waitingResults.holdsTick(state.partition)) {
+      if (site.holdsTick(state.partition)) {
         mayRest = false;
         continue;
       }
@@ -61,20 +58,15 @@ export class Ticks implements Ticker {
       const retry = this.#parts.clocks?.beforeTick(state);
       const sizeBefore = sizeOf(output);
       const roomMax = sizeBefore === 0 ? Number.POSITIVE_INFINITY : this.#parts.changesMax;
-      let tick = () => chain.tick(state, nowMs, runningMs);
-      if (output.results?.isCareful) tick = await output.results.withoutRefused(tick, state);
-      const options = { state, offset: -1, output, roomMax };
-      const outcome = this.#passes.apply(tick, options);
-      if (this.#passes.isCut) await this.#passes.finish(tick, options, this.#isClosed);
-      mayRest &&= outcome === 'applied' && !chain.hasMoreDue && !orders.isClosing(state);
+      const { outcome, hasMoreDue } = await site.tick(state, { nowMs, runningMs, roomMax }, output);
+      mayRest &&= outcome === 'applied' && !hasMoreDue && !orders.isClosing(state);
       // The next tick does the rest.
       if (outcome === 'no room') {
         retry?.();
         break;
       }
-      if (outcome === 'applied' && !chain.hasMoreDue && sizeOf(output) - sizeBefore < DUE_MAX) orders.onTicked(state);
+      if (outcome === 'applied' && !hasMoreDue && sizeOf(output) - sizeBefore < DUE_MAX) orders.onTicked(state);
       if (hasThrown(outcome)) this.#reportTick(failureIn(outcome.error));
-      if (!output.states.has(state.partition)) state.skip();
     }
     const outcome = sizeOf(output) > 0 ? await this.#outcomes.of([], output) : null;
     if (sizeOf(output) === 0) orders.onCommitted();
@@ -104,7 +96,7 @@ export class Ticks implements Ticker {
 
   /** Emits what the hold has released, or an event has left. Other operators get no such tick, because they count on one each second. */
   async release(): Promise<DoneOutcome | null> {
-    const { chain, seams, clocks, changesMax } = this.#parts;
+    const { site, seams, clocks, changesMax } = this.#parts;
     const states = await statesOf(this.#parts, []);
     if (states === null || clocks === null) return null;
     await clocks.load(states, 'tick');
@@ -113,21 +105,15 @@ export class Ticks implements Ticker {
     for (const state of [...states.values()].filter((one) => clocks.isDue(one))) {
       const roomMax = sizeOf(output) === 0 ? Number.POSITIVE_INFINITY : changesMax;
       const { only, countsIdle } = clocks.extraTickOf(state);
-      let tick = () => chain.tick(state, seams.clock.now(), countsIdle ? this.#gate.runningMs : 0, only);
       this.#parts.replayClock?.beforeTick(state, true);
       const retry = clocks.beforeTick(state);
-      if (output.results?.isCareful) tick = await output.results.withoutRefused(tick, state);
-      const options = { state, offset: -1, output, roomMax };
-      const outcome = this.#passes.apply(tick, options);
-      if (this.#passes.isCut) await this.#passes.finish(tick, options, this.#isClosed);
+      const [nowMs, runningMs] = [seams.clock.now(), countsIdle ? this.#gate.runningMs : 0];
+      const { outcome } = await site.tick(state, { nowMs, runningMs, only, roomMax }, output);
       if (outcome === 'no room') retry();
       if (hasThrown(outcome)) this.#reportTick(failureIn(outcome.error));
-      if (!output.states.has(state.partition)) state.skip();
     }
     return sizeOf(output) === 0 ? null : await this.#outcomes.of([], output);
   }
-
-  readonly #isClosed = (): boolean => this.#parts.closing.signal.aborted;
 
   #reportTick({ message, stack }: Failure): void {
     this.#parts.orders.onTickFailed(message);

@@ -10,6 +10,7 @@ import { NOT_PENDING } from '../../../../core/events/operators/timed-operator.ts
 import { DUE_COUNT_MAX, type DueCount } from '../../../../core/events/reprocess/advance.ts';
 import type { ChainLink } from '../../../../core/hooks/operator-chain.ts';
 import type { HeldTime } from '../../base/pipeline-status.ts';
+import type { StepSite } from './step-site.ts';
 
 export interface Closing {
   /** The partitions in which nothing more is due. */
@@ -22,6 +23,7 @@ export interface Closing {
 
 interface TimeOrdersOptions {
   readonly links: readonly ChainLink[];
+  readonly site: Pick<StepSite, 'countDue'>;
   /** Whether a reprocess pins the watermarks. */
   readonly countsLate: () => boolean;
 }
@@ -29,6 +31,7 @@ interface TimeOrdersOptions {
 export class TimeOrders {
   /** The operators that have a `tick`. */
   readonly #ticking: readonly (ChainLink & { readonly at: number })[];
+  readonly #site: TimeOrdersOptions['site'];
   readonly #countsLate: () => boolean;
   /** Null until something is ordered. -Infinity only ends the pin. */
   #toMs: number | null = null;
@@ -38,20 +41,24 @@ export class TimeOrders {
   #known: readonly PartitionState[] = [];
   #problem: string | null = null;
 
-  constructor({ links, countsLate }: TimeOrdersOptions) {
+  constructor({ links, site, countsLate }: TimeOrdersOptions) {
     this.#ticking = links.flatMap((link, at) => (link.operator.tick === undefined ? [] : { ...link, at }));
+    this.#site = site;
     this.#countsLate = countsLate;
   }
 
   /** What an advance to that time would close, in the partitions of the last batch or tick. */
-  countDue(toMs: number): readonly DueCount[] {
-    return this.#ticking.map(({ name, operator, at }) => {
-      const tables = this.#known.flatMap(({ tables }) => tables[at] ?? []);
-      const counts = tables.map((table) => operator.countDue?.(table, toMs, DUE_COUNT_MAX + 1) ?? 0);
-      const count = counts.reduce((sum, one) => sum + Math.min(one, DUE_COUNT_MAX), 0);
-      const hasMore = counts.some((one) => one > DUE_COUNT_MAX);
-      return { operator: name, count: operator.countDue === undefined || tables.length === 0 ? null : count, hasMore };
-    });
+  countDue(toMs: number): Promise<readonly DueCount[]> {
+    const countIn = async (at: number) =>
+      await Promise.all(this.#known.map((state) => this.#site.countDue({ state, at }, toMs, DUE_COUNT_MAX + 1)));
+    return Promise.all(
+      this.#ticking.map(async ({ name, operator, at }) => {
+        const counts = operator.countDue === undefined ? [] : await countIn(at);
+        const count = counts.reduce((sum, one) => sum + Math.min(one, DUE_COUNT_MAX), 0);
+        const hasMore = counts.some((one) => one > DUE_COUNT_MAX);
+        return { operator: name, count: counts.length === 0 ? null : count, hasMore };
+      }),
+    );
   }
 
   /** Lets the next ticks end the pin, and move the watermarks. Idempotent. @returns how far they have come */

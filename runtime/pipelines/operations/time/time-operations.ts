@@ -48,8 +48,8 @@ export class TimeOperations {
   }
 
   /** For the partitions of this process. */
-  countOwnDue({ pipeline, toMs }: DueRequest): readonly DueCount[] {
-    return this.#running.byName.get(pipeline)?.stages.sink?.orders?.countDue(toMs) ?? [];
+  async countOwnDue({ pipeline, toMs }: DueRequest): Promise<readonly DueCount[]> {
+    return (await this.#running.byName.get(pipeline)?.stages.sink?.orders?.countDue(toMs)) ?? [];
   }
 
   /** @throws RangeError with the reason for a refusal */
@@ -86,7 +86,7 @@ export class TimeOperations {
 
   async #report(pipeline: string, toMs: number, warnings: readonly string[] = []): Promise<AdvanceReport> {
     const request = { pipeline, toMs };
-    const counts = [this.countOwnDue(request), ...(await this.#others.dueInOthers(request))];
+    const counts = [await this.countOwnDue(request), ...(await this.#others.dueInOthers(request))];
     const nowMs = this.#running.services.seams.clock.now();
     const warning =
       'that time is in the future, so live events are discarded as late until then. Only a reprocess takes that back';
