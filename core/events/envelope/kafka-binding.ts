@@ -14,6 +14,7 @@ import { parseJson } from '../../kit/json-text.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import { encodingOf, utf8In } from '../../kit/saved-text.ts';
 import { type CloudEvent, parseEvent, withoutNulls } from './envelope.ts';
+import { ENTRY_HEADER, isShortEntry, shortEntry } from './short-entry.ts';
 import { dataTextOf, withoutText } from './text-data.ts';
 
 /** The key, the value and the headers of a Kafka record. */
@@ -70,6 +71,7 @@ export function writeKafkaRecord(event: CloudEvent): KafkaRecord {
 
 /** The headers of the event, in order. @param dataType  see `dataTypeOf` */
 export function headerTextsOf(event: CloudEvent, dataType: string | null): readonly (readonly [string, string])[] {
+  if (isShortEntry(event)) return [[ENTRY_HEADER, event.id]];
   const texts: (readonly [string, string])[] = [];
   for (const name in event) if (isHeader(name, event[name])) texts.push([ATTRIBUTE_PREFIX + name, String(event[name])]);
   for (const name of TRACE_HEADERS) if (event[name] !== undefined) texts.push([name, String(event[name])]);
@@ -106,6 +108,8 @@ export function dataTypeOf(event: CloudEvent, usual = usualKindOf(event.datacont
  * one.
  */
 export function readKafkaRecord(record: KafkaRecord, place: KafkaPlace): CloudEvent {
+  const entry = readShortEntry(record);
+  if (entry !== null) return entry;
   const contentType = record.headers.get(CONTENT_TYPE)?.toString();
   const isWhole = contentType !== undefined && STRUCTURED.test(contentType);
   const event: Record<string, unknown> = isWhole
@@ -119,6 +123,13 @@ export function readKafkaRecord(record: KafkaRecord, place: KafkaPlace): CloudEv
   const key = keyText(record.key);
   if (key !== '') event.partitionkey = key;
   return event as CloudEvent;
+}
+
+/** Null for any other record. */
+function readShortEntry({ key, value, headers }: KafkaRecord): CloudEvent | null {
+  const id = headers.size === 1 ? headers.get(ENTRY_HEADER)?.toString() : undefined;
+  if (!id || !key?.length) return null;
+  return Object.assign(shortEntry(id, keyText(key)), value && dataOf(value, 'json', undefined));
 }
 
 /** The JSON of a record in structured mode; null for any other record. */

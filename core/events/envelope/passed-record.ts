@@ -40,6 +40,7 @@ import {
   usualKindOf,
   writeKafkaRecord,
 } from './kafka-binding.ts';
+import { isShortEntry } from './short-entry.ts';
 import { canStayText, isUsualStart, TEXT_CHARS_MIN, withTextData } from './text-data.ts';
 
 /** A record that is about to be written. */
@@ -122,9 +123,10 @@ function byName({ key, value, headers }: RawRecord): KafkaRecord {
   return { key, value, headers: named };
 }
 
-/** Whether completing the event and writing it gives this record. */
+/** Whether completing the event and writing it gives this record. A short entry is complete as it is. */
 function isWrittenAs(event: CloudEvent, { key, value, headers }: RawRecord): boolean {
-  if (!LEADING_ATTRIBUTES.every((name, at) => headers[at]?.[0] === ATTRIBUTE_PREFIX + name)) return false;
+  const isComplete = LEADING_ATTRIBUTES.every((name, at) => headers[at]?.[0] === ATTRIBUTE_PREFIX + name);
+  if (!isComplete && !isShortEntry(event)) return false;
   const texts = headerTextsOf(event, dataTypeOf(event));
   const isSameHeader = ([name, text]: readonly [string, string], at: number): boolean =>
     headers[at]?.[0] === name && isSame(text, headers[at][1]);

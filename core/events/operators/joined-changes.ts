@@ -4,7 +4,7 @@
  */
 
 import type { CloudEvent } from '../envelope/envelope.ts';
-import { STATE_TYPE } from './state-log.ts';
+import { STATE_TYPE, shortEntry } from '../envelope/short-entry.ts';
 import type { TableChange } from './state-table.ts';
 
 /** What one batch has changed in one table. */
@@ -42,18 +42,25 @@ export class JoinedChanges {
     return more;
   }
 
-  /** The same as `stateEvent` gives, but complete, so that nothing has to copy or check them. */
-  records({ source, time }: RecordStamp, nextId: (partition: number) => string): CloudEvent[] {
+  /**
+   * The same as `stateEvent` gives, but complete, so that nothing has to copy or check them.
+   * @param stamp  null for short entries, which release 0.1.2 cannot read
+   */
+  records(stamp: RecordStamp | null, nextId: (partition: number) => string): CloudEvent[] {
     const records: CloudEvent[] = [];
     for (const [lead, { partition, changes }] of this.#tables) {
       for (const { key, value: data } of changes.values()) {
         const [id, partitionkey] = [nextId(partition), `${lead}${JSON.stringify(key)}]`];
-        if (data === undefined) records.push({ specversion: '1.0', id, source, time, type: STATE_TYPE, partitionkey });
-        else records.push({ specversion: '1.0', id, source, time, type: STATE_TYPE, partitionkey, data });
+        records.push(stamp === null ? shortEntry(id, partitionkey, data) : fullEntry(stamp, id, partitionkey, data));
       }
     }
     return records;
   }
+}
+
+function fullEntry({ source, time }: RecordStamp, id: string, partitionkey: string, data: unknown): CloudEvent {
+  if (data === undefined) return { specversion: '1.0', id, source, time, type: STATE_TYPE, partitionkey };
+  return { specversion: '1.0', id, source, time, type: STATE_TYPE, partitionkey, data };
 }
 
 function join(changes: Map<string, TableChange>, change: TableChange): void {

@@ -6,6 +6,7 @@
  */
 
 import type { CloudEvent, EventInit } from '../envelope/envelope.ts';
+import { STATE_TYPE } from '../envelope/short-entry.ts';
 
 export interface LoggedChange {
   /** A partition of the pipeline's topic. */
@@ -15,8 +16,6 @@ export interface LoggedChange {
   /** JSON. Undefined: the key was deleted. */
   readonly value: unknown;
 }
-
-export const STATE_TYPE = 'threadkeeper.state';
 
 /** The entry in which an operator records its options. */
 export const DEFINITION_ENTRY = '\u0001definition';

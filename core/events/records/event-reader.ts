@@ -21,6 +21,7 @@ import {
   typesOf,
 } from '../envelope/kafka-binding.ts';
 import { eventOfRecord, withTextOfStart } from '../envelope/passed-record.ts';
+import { isShortEntry, shortEntry } from '../envelope/short-entry.ts';
 import { TEXT_CHARS_MIN } from '../envelope/text-data.ts';
 import { HeaderPattern } from './header-pattern.ts';
 import { isStringified } from './json-spelling.ts';
@@ -29,6 +30,8 @@ import type { RecordView } from './record-view.ts';
 /** A longer one could lose digits as a number. */
 const LONG_DIGITS = 16;
 const OPEN_OBJECT = 0x7b;
+/** The count 1, as a varint. */
+const ONE_HEADER = 2;
 /** Records without a pattern don't pay for a new one each. */
 const MISSES_PER_PATTERN = 16;
 
@@ -89,6 +92,8 @@ interface SpecialHeaders {
   types: string | undefined;
   traceparent: string | undefined;
   tracestate: string | undefined;
+  /** The id of a short entry. */
+  entry: string | undefined;
   /** Whether the attribute `partitionkey` is the record's key. */
   hasKey: boolean;
   /** Whether writing the event gives the same record, as far as it was read. */
@@ -129,11 +134,13 @@ function usualEvent(record: RecordView, place: RecordOrigin): CloudEvent | null 
     types: undefined,
     traceparent: undefined,
     tracestate: undefined,
+    entry: undefined,
     hasKey: false,
     isExact: true,
   };
   const count = readHeaders(record, attributes, remarks);
   if (count < 0) return null;
+  if (remarks.entry !== undefined) return shortEntryIn(record, remarks);
   const { contentType } = remarks;
   const usual = record.body.known.valueKindOf(contentType);
   if (usual === 'event') return null;
@@ -153,6 +160,16 @@ function usualEvent(record: RecordView, place: RecordOrigin): CloudEvent | null 
   }
   const content = { bytes: record.body.bytes, from: record.keyBegin, to: record.end };
   return carry(event, packContent(content, placeOf(record, place)));
+}
+
+/** Null unless it is written as the same record again. */
+function shortEntryIn(record: RecordView, remarks: SpecialHeaders): CloudEvent | null {
+  const { body, valueEnd, keyEnd, keySize } = record;
+  if (body.bytes[valueEnd] !== ONE_HEADER || keySize <= 0 || !remarks.entry) return null;
+  const key = body.bytes.toString(undefined, keyEnd - keySize, keyEnd);
+  const event = shortEntry(remarks.entry, key);
+  readData(record, event, 'json', remarks);
+  return remarks.isExact && !key.includes('\ufffd') && isShortEntry(event) ? event : null;
 }
 
 function plainEvent({ offset, timeMs }: RecordView, { topic, partition }: RecordOrigin): CloudEvent {

@@ -15,6 +15,7 @@ import {
   TRACE_HEADERS,
   TYPES,
 } from '../envelope/kafka-binding.ts';
+import { ENTRY_HEADER, isShortEntry } from '../envelope/short-entry.ts';
 
 /** An attribute as the last record has it. */
 interface LastAttribute {
@@ -45,6 +46,7 @@ export class HeaderWriter {
 
   /** Writes the headers with their count. @param dataType  the data's kind, where a reader could not tell it by the content type */
   put(at: number, event: CloudEvent, dataType: DataKind | null): number {
+    if (isShortEntry(event)) return this.#putShort(at, event.id);
     const { count } = this.#buffer;
     const mayCopy =
       count === this.#nextRecord && event.datacontenttype === this.#contentType && dataType === this.#dataType;
@@ -59,6 +61,12 @@ export class HeaderWriter {
   /** Call it before a record is written in another way. */
   forget(): void {
     this.#nextRecord = -1;
+  }
+
+  #putShort(begin: number, id: string): number {
+    const buffer = this.#buffer;
+    this.forget();
+    return buffer.putBefore(begin, 1, buffer.putText(buffer.putText(begin + 1, ENTRY_HEADER), id), 1);
   }
 
   #putLikeLast(begin: number, event: CloudEvent): number {

@@ -12,6 +12,7 @@ import {
   type UsualKind,
   usualKindOf,
 } from '../envelope/kafka-binding.ts';
+import { ENTRY_HEADER } from '../envelope/short-entry.ts';
 import type { HeaderPattern } from './header-pattern.ts';
 
 /** A record with more is read by the general way. */
@@ -22,7 +23,7 @@ const ATTRIBUTE_NAME = /^(?!\d+$)[a-z0-9]+$/;
 const NO_ATTRIBUTES = new Set(['data', 'data_base64']);
 
 /** In the order in which we write them. `unusual`: the record is read by the general rules. */
-const ROLES = ['attribute', 'traceparent', 'tracestate', 'content type', 'types', 'other', 'unusual'] as const;
+const ROLES = ['attribute', 'traceparent', 'tracestate', 'content type', 'types', 'entry', 'other', 'unusual'] as const;
 export type HeaderRole = (typeof ROLES)[number];
 
 export interface KnownHeader {
@@ -134,6 +135,7 @@ function asKey(text: string): string {
 function roleOf(name: string): HeaderRole {
   if (name === CONTENT_TYPE) return 'content type';
   if (name === TYPES) return 'types';
+  if (name === ENTRY_HEADER) return 'entry';
   if (name === 'traceparent' || name === 'tracestate') return name;
   if (!name.startsWith(ATTRIBUTE_PREFIX)) return 'other';
   const attribute = name.slice(ATTRIBUTE_PREFIX.length);

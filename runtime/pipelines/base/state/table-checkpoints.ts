@@ -100,7 +100,9 @@ export class Checkpoints {
       }
       return this.#idPrefix + last;
     };
-    return { topic: this.#options.store.topic.name, build: (stamp) => joined.records(stamp, nextId) };
+    const { store, tables } = this.#options;
+    // Only a definition has raised the format, so only its entries may be short.
+    return { topic: store.topic.name, build: (stamp) => joined.records(tables.hasParts ? null : stamp, nextId) };
   }
 
   /** A batch is on its way to its commit. @returns what to call once it is committed or refused */

@@ -2,8 +2,10 @@ import { BATCH_BYTES_MAX, BatchTooLargeError } from '../../../../../core/events/
 import { batchFault, CorruptBatchError, readBatchHeader } from '../../../../../core/events/batch-bytes/batch-header.ts';
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
 import { readKafkaRecord, writeKafkaRecord } from '../../../../../core/events/envelope/kafka-binding.ts';
+import { eventOfRecord } from '../../../../../core/events/envelope/passed-record.ts';
+import { ENTRY_HEADER, shortEntry } from '../../../../../core/events/envelope/short-entry.ts';
 import { EventBatchWriter } from '../../../../../core/events/records/event-batch-writer.ts';
-import { eventIn } from '../../../../../core/events/records/event-reader.ts';
+import { eventIn, rawRecordIn } from '../../../../../core/events/records/event-reader.ts';
 import { RecordBatchWriter } from '../../../../../core/events/records/record-batch-writer.ts';
 import { parseJson } from '../../../../../core/kit/json-text.ts';
 import { Prng } from '../../../../simulation/prng.ts';
@@ -85,6 +87,45 @@ t('a record that differs little from those before it reads as it does alone', ()
       const [event, alone] = [eventIn(record, PLACE), eventIn(record.detached(), PLACE)];
       assert.equal([Reflect.ownKeys(event), event], [Reflect.ownKeys(alone), alone], `seed ${seed}`);
     }
+  }
+});
+
+t("an entry of a definition's change log has one header, and reads back as it was written", () => {
+  const values = [undefined, null, 0, 'text', '{', { a: [1, 'é'] }, 'x'.repeat(20_000)];
+  const entries = values.map((value, at) => shortEntry(`p.${at}`, `[0,"steps","é${at}"]`, value));
+  const completed = { ...shortEntry('p.9', 'key', 1), time: timeOf(1000) };
+  const events = entries.flatMap((entry) => [entry, EVENT, EVENT, completed]);
+  const [fast, plain] = [new EventBatchWriter(), new RecordBatchWriter()];
+  for (const event of events) {
+    fast.add(event, 1000);
+    plain.add({ timeMs: 1000, ...writeKafkaRecord(event) });
+  }
+  const batch = fast.finish(null);
+  assert.equal(batch, plain.finish());
+  for (const [at, record] of contentOf(batch).entries()) {
+    const event = events[at] as CloudEvent;
+    assert.is(record.headers.length === 1, entries.includes(event));
+    assert.equal(JSON.parse(JSON.stringify(eventIn(record, PLACE))), event);
+    assert.equal(readKafkaRecord(writeKafkaRecord(event), { ...PLACE, offset: at, time: timeOf(1000) }), event);
+  }
+});
+
+t('a record that only resembles a short entry reads by the general rules', () => {
+  const usual = writeKafkaRecord(shortEntry('p.1', 'key', { a: 1 }));
+  const changes = [
+    { key: null },
+    { key: Buffer.from([0xff]) },
+    { value: Buffer.from([0, 0xff]) },
+    { value: Buffer.from('{"a": 1}') },
+    { headers: new Map([[ENTRY_HEADER, Buffer.alloc(0)]]) },
+    { headers: new Map([...usual.headers, ['other', Buffer.from('x')]]) },
+  ];
+  const writer = new RecordBatchWriter();
+  for (const change of changes) writer.add({ timeMs: 1000, ...usual, ...change });
+  for (const record of contentOf(writer.finish())) {
+    const expected = eventOfRecord(rawRecordIn(record), { ...PLACE, offset: record.offset, timeMs: 1000 });
+    const event = eventIn(record, PLACE);
+    assert.equal([Reflect.ownKeys(event), event], [Reflect.ownKeys(expected), expected]);
   }
 });
 

@@ -1,0 +1,27 @@
+/**
+ * The short form of a record in a definition's change log. The binding's headers would repeat the key, and take more room than most
+ * entries. So such a record has one header, with its id:
+ *
+ *     key: [0,"steps","…"]    value: the entry as JSON, or none    threadkeeper-entry: <id>
+ *
+ * It reads back as the event that it was written from. No user's event is written this way, because a completed event has a time.
+ */
+
+import type { CloudEvent } from './envelope.ts';
+
+export const ENTRY_HEADER = 'threadkeeper-entry';
+export const STATE_TYPE = 'threadkeeper.state';
+const SOURCE = 'threadkeeper:entry';
+
+/** @param data  JSON. Undefined deletes the key */
+export function shortEntry(id: string, partitionkey: string, data?: unknown): CloudEvent {
+  if (data === undefined) return { specversion: '1.0', id, source: SOURCE, type: STATE_TYPE, partitionkey };
+  return { specversion: '1.0', id, source: SOURCE, type: STATE_TYPE, partitionkey, data };
+}
+
+export function isShortEntry(event: CloudEvent): boolean {
+  if (event.source !== SOURCE || event.type !== STATE_TYPE || !event.partitionkey) return false;
+  let attributes = 0;
+  for (const name in event) if (name !== 'data') attributes += 1;
+  return attributes === 5;
+}
