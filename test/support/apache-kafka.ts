@@ -315,26 +315,27 @@ function writeProperties(file: string, properties: Properties): void {
 
 /** Returns their directory. */
 export function fetchKafkaJars(): string {
-  return fetchJars(JARS, 'test/interop/apache-kafka/pom.xml');
+  return fetchJars(JARS, 'test/interop/apache-kafka/pom.xml', ['slf4j-simple', 'kafka-streams-test-utils']);
 }
 
 /** Returns their directory. */
 export function fetchMirrorMakerJars(): string {
-  return fetchJars(join(root, 'dist/mirror-maker'), 'test/soak/mirror-maker/pom.xml');
+  return fetchJars(join(root, 'dist/mirror-maker'), 'test/soak/mirror-maker/pom.xml', ['slf4j-simple']);
 }
 
-/** By Maven, once. */
-function fetchJars(directory: string, pomFile: string): string {
-  if (hasJars(directory)) return directory;
+/** By Maven, unless the directory has these jars. */
+function fetchJars(directory: string, pomFile: string, jars: readonly string[]): string {
+  if (hasJars(directory, jars)) return directory;
   const pom = join(root, pomFile);
   const options = { encoding: 'utf8', timeout: FETCHED_WITHIN_MS } as const;
   const maven = spawnSync('mvn', ['-B', '-q', '-f', pom, 'package'], options);
-  if (!hasJars(directory)) throw new Error(`mvn -f ${pom} package: ${maven.error?.message ?? maven.stdout}`);
+  if (!hasJars(directory, jars)) throw new Error(`mvn -f ${pom} package: ${maven.error?.message ?? maven.stdout}`);
   return directory;
 }
 
-function hasJars(directory: string): boolean {
-  return existsSync(directory) && readdirSync(directory).some((name) => name.startsWith('slf4j-simple'));
+function hasJars(directory: string, jars: readonly string[]): boolean {
+  const names = existsSync(directory) ? readdirSync(directory) : [];
+  return jars.every((jar) => names.some((name) => name.startsWith(jar)));
 }
 
 function format(): void {

@@ -40,7 +40,7 @@ const SHARING = { 'scenario/': 8, 'programs/': 4, 'unit/': 30 };
 export const ONE_SERVER: readonly (readonly string[])[] = [
   ['interop/apache-server', 'interop/connected-to-apache', 'interop/client-cli'],
   ['interop/events-move', 'interop/events-move-waiting', 'interop/outgrown', 'interop/kafka/messages/apache-broker'],
-  ['interop/kafka/clients', 'interop/service', 'interop/streams-on-kafka'],
+  ['interop/kafka/aborted-records', 'interop/kafka/clients', 'interop/service', 'interop/streams-on-kafka'],
 ];
 
 export interface TestFile {

@@ -23,6 +23,12 @@
       <artifactId>kafka-streams</artifactId>
       <version>4.4.0</version>
     </dependency>
+    <!-- Its test driver, for the differences that the manual lists. -->
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka-streams-test-utils</artifactId>
+      <version>4.4.0</version>
+    </dependency>
     <!-- Kafka's own pom leaves the choice of a logger to its distribution. -->
     <dependency>
       <groupId>org.slf4j</groupId>
