@@ -415,6 +415,11 @@ repository('the guides together have at most 45,000 words', () => {
   assert.ok(words <= 45_000, `the guides have ${words} words: move rare cases to docs/reference`);
 });
 
+repository('ARCHITECTURE.md has at most 4,800 words', () => {
+  const words = read('ARCHITECTURE.md').match(/\S+/g)?.length ?? 0;
+  assert.ok(words <= 4800, `it has ${words} words: move what concerns one folder to that folder's README.md`);
+});
+
 repository('the top level keeps its layout', () => {
   const top = new Set(files.map((path) => path.split('/')[0] ?? ''));
   assertNone([...top].filter((name) => !name.startsWith('.') && !TOP_LEVEL.has(name)));
