@@ -8,7 +8,7 @@
  * inputs and the pipeline's own topic must be on `log` or `kafka`, and `overflow` must be `wait`.
  *
  * `time` is a date or a Unix time, as in `map`, and the merge sorts by it. An event that lacks it keeps its own time, and one that lacks
- * the part `key` gets no key. The log warns once of each. [The guide](joins-and-windows.md) has examples, and [the reference](reference/operators.md#what-merge-waits-for) says what `merge`
+ * the part `key` gets no key. The log warns once of each. [The guide](joins-and-windows.md) has examples, and [the reference](reference/time.md#several-inputs) says what `merge`
  * waits for.
  */
 

@@ -42,6 +42,7 @@ async function printed(program: ThreadkeeperProcess, pattern: RegExp): Promise<R
 const RUNS = [
   ['docs/threads.md', '## Change the number of threads'],
   ['docs/threads.md', '## The file'],
+  ['docs/live-tables.md', '## Other tables'],
   ['docs/own-thread.md', '**In the reference'],
   ['docs/operators.md', '## A handler after operators'],
   ['docs/plugin-options.md', '## Publish a plugin'],

@@ -25,6 +25,7 @@ const PROJECTS = [
   'llms.txt',
   'docs/apps.md',
   'docs/live-settings.md',
+  'docs/live-tables.md',
   'docs/web-and-worker.md',
   'docs/configuration.md',
   'docs/deploying.md',

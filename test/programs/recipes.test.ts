@@ -15,6 +15,7 @@ const PAGES = [
   'docs/joins-and-windows.md',
   'docs/reference/joins-and-windows.md',
   'docs/reference/live-tables.md',
+  'docs/reference/time.md',
 ];
 /** A definition or an rc file, and the table that has to follow it. */
 const EXAMPLE = /^```(js|json)\n([\s\S]+?)^```\n\n((?:\|.+\n)*)/gm;
