@@ -101,8 +101,9 @@ export class OperatorChain {
   /** For the next calls. */
   checkResult: CheckResult | undefined;
   isTimeUp: OperatorScope['isTimeUp'];
-  /** That of the next call's event. */
+  /** Those of the next call's event. */
   topic: string | undefined;
+  prepared: OperatorScope['prepared'];
   readonly movers = new TimeMovers();
   readonly lentRows = new LentRows();
   readonly #setsAside: boolean;
@@ -324,8 +325,8 @@ export class OperatorChain {
     const { tables, partition } = state;
     const own = isStateless === true ? NO_STATE : tables[at];
     if (own === undefined) throw new RangeError(`partition ${partition} has no state for operator ${at + 1}`);
-    const { topic, checkResult, isTimeUp } = this;
-    return { state: own, partition, nowMs, tickAgain: this.#tickAgain, topic, checkResult, isTimeUp };
+    const { topic, prepared, checkResult, isTimeUp } = this;
+    return { state: own, partition, nowMs, tickAgain: this.#tickAgain, topic, prepared, checkResult, isTimeUp };
   }
 
   #wholeEvent({ event }: OperatorOutput, cause: CloudEvent | null): CloudEvent {

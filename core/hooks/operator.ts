@@ -12,6 +12,7 @@ import type { StateStore } from '../events/operators/state-table.ts';
 import type { InnerSteps } from '../events/operators/step-counts.ts';
 import type { TimedOperator } from '../events/operators/timed-operator.ts';
 import type { KeptValue } from '../events/state/kept-values.ts';
+import type { Prepared, StepCalls } from './step-calls.ts';
 
 /** Turns each event into zero or more outputs, and can keep state. */
 export interface Operator {
@@ -44,6 +45,8 @@ export interface Operator {
   readonly timed?: TimedOperator;
   /** @internal For a definition, whose steps are one operator. */
   readonly steps?: InnerSteps;
+  /** @internal For a definition with `mapAsync`. */
+  readonly calls?: StepCalls | undefined;
   /** Called before `runtime.erase` deletes an entry. Define it if you keep totals of your entries. */
   onErase?(name: string, state: StateStore): void;
   /**
@@ -119,6 +122,8 @@ export interface OperatorScope {
   readonly nowMs: number;
   /** @internal The topic of the event. */
   readonly topic?: string | undefined;
+  /** @internal For a definition with `mapAsync`: what the event's calls have led to. */
+  readonly prepared?: Prepared | undefined;
   /** @internal Asks for a tick right after this call is committed, because more is due. */
   tickAgain?(): void;
   /** @internal For an operator that sets its own bad results aside. */

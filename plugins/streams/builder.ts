@@ -76,6 +76,10 @@ class Chain implements Record<Method, unknown> {
     return this.#next('map', [change], () => KINDS.map.plan(change));
   }
 
+  mapAsync(call: unknown, options?: unknown): Chain {
+    return this.#next('mapAsync', [call], () => KINDS.mapAsync.plan(call, options));
+  }
+
   tap(look: unknown): Chain {
     return this.#next('tap', [look], () => KINDS.tap.plan(look));
   }

@@ -39,6 +39,7 @@ export interface Graph {
 }
 
 const AHEAD_MS = 60_000;
+const BEFORE_CALLS: readonly Kind[] = ['from', 'filter', 'map', 'flatMap', 'keyBy', 'tap', 'mapAsync'];
 
 /** @throws TypeError */
 export function graphOf(calls: readonly Call[]): Graph {
@@ -140,6 +141,25 @@ function check(nodes: readonly Node[]): void {
     throw new TypeError("it may have only one keep without a name. Name the others, as in keep({ name: 'days' })");
   for (const window of nodes.filter(({ kind }) => kind === 'window' || kind === 'sliding'))
     for (const earlier of before(nodes, window)) checkBeforeWindow(earlier, window);
+  for (const call of nodes.filter(({ kind }) => kind === 'mapAsync'))
+    for (const earlier of before(nodes, call).toReversed()) checkBeforeCall(earlier, call, nodes);
+}
+
+/** Calls run before their event's batch, so no step before them may need the state, or give values to another step. */
+function checkBeforeCall({ name, kind, consumers }: Node, call: Node, nodes: readonly Node[]): void {
+  if (kind === 'merge')
+    throw new TypeError(
+      `step ${call.name} cannot follow step ${name}. Give each stream its own mapAsync, and merge after those`,
+    );
+  if (!BEFORE_CALLS.includes(kind)) {
+    const advice = 'Call before that step, or write its values to a topic, and call in a second definition';
+    throw new TypeError(`step ${call.name} cannot follow step ${name}, which has state. ${advice}`);
+  }
+  if (consumers.length > 1) {
+    const takers = consumers.map(({ at }) => nodes[at]?.name).join(' and ');
+    const advice = 'Branch after mapAsync, or begin the other branch with its own from(topic)';
+    throw new TypeError(`step ${call.name} cannot follow a branch, and step ${name} has one, to ${takers}. ${advice}`);
+  }
 }
 
 function checkBeforeWindow({ name, plan }: Node, window: Node): void {

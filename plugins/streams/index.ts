@@ -4,6 +4,8 @@ export type { KeptTable } from '../../core/hooks/pipeline-ref.ts';
 export { definePipeline } from './define.ts';
 export type {
   AggregateRule,
+  CallContext,
+  CallOptions,
   DefinedPipeline,
   From,
   GroupedStream,

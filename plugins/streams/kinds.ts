@@ -8,6 +8,7 @@ import { join } from './steps/join.ts';
 import { keep } from './steps/keep.ts';
 import { combineLatest } from './steps/latest.ts';
 import { lookup } from './steps/lookup.ts';
+import { mapAsync } from './steps/map-async.ts';
 import { processStep } from './steps/process.ts';
 import { scan } from './steps/scan.ts';
 import { sliding } from './steps/sliding.ts';
@@ -24,6 +25,7 @@ export const KINDS = {
   from,
   filter,
   map,
+  mapAsync,
   tap,
   flatMap,
   keyBy,

@@ -21,6 +21,7 @@ import type { StateSize } from '../../core/events/operators/stream-status.ts';
 import { earlier, NOT_PENDING, type Outlook } from '../../core/events/operators/timed-operator.ts';
 import { UnclearStateError } from '../../core/events/operators/unclear-state.ts';
 import type { InspectedItem } from '../../core/hooks/operator.ts';
+import { CallChains, type PreparedEvent } from './calls.ts';
 import { ENTRIES } from './entries.ts';
 import { type Graph, type Node, outlinesOf, type Source } from './graph.ts';
 import { eventOf } from './item.ts';
@@ -33,10 +34,12 @@ import { StepStates } from './step-state.ts';
 export function operatorOf(graph: Graph, context: StepContext): Operator {
   const steps = new Steps(graph, context);
   const apply: Operator['apply'] = (event, scope) => steps.apply(event, scope);
-  if (graph.clock === null) return { apply, steps };
+  const { calls } = steps;
+  if (graph.clock === null) return { apply, steps, calls };
   return {
     apply,
     steps,
+    calls,
     tick: (scope) => steps.tick(scope),
     timed: { holds: 'watermark', outlook: (table) => steps.outlook(table) },
     countDue: (table, watermarkMs, max) => steps.countDue(table, watermarkMs, max),
@@ -48,6 +51,7 @@ export function operatorOf(graph: Graph, context: StepContext): Operator {
 class Steps implements InnerSteps {
   readonly outlines: InnerSteps['outlines'];
   readonly counts: StepCounts;
+  readonly calls: Operator['calls'];
   readonly #graph: Graph;
   readonly #pipeline: string;
   readonly #steps: readonly RunningStep[];
@@ -77,6 +81,7 @@ class Steps implements InnerSteps {
       }),
       stateAt: stateful.indexOf(node),
     }));
+    this.calls = nodes.some(({ kind }) => kind === 'mapAsync') ? this.#callsOf(new CallChains(this.#steps)) : undefined;
     this.#states = new StepStates({ isMerged, steps: identities }, context.log);
     this.#clock = clock && new EventClock({ ...clock, onRestart: warnOnce(context.log), holds: 'watermark' });
     noticeOwnOutput(graph, context);
@@ -156,25 +161,51 @@ class Steps implements InnerSteps {
     return this.#clock?.progress(table)?.finalMs ?? -Infinity;
   }
 
+  #callsOf(chains: CallChains): Operator['calls'] {
+    const { sources, isMerged } = this.#graph;
+    return {
+      steps: chains.steps,
+      prepare: (given, scope) => {
+        const copy = originalOf(given);
+        const topic = this.#topicOf(scope.topic, copy?.topic);
+        // A redriven result continues behind the calls.
+        const readers =
+          typeof given[RESUME_ATTRIBUTE] === 'string'
+            ? []
+            : sources.filter(({ plan }) => !isMerged || plan.topic === topic);
+        return chains.prepare(copy?.event ?? given, readers, scope);
+      },
+    };
+  }
+
+  /** @param original  the topic of the event that it is a copy of */
+  #topicOf(topic: string | undefined, original: string | undefined): string | undefined {
+    return this.#graph.inputs.includes(topic ?? '') ? topic : (original ?? topic);
+  }
+
   #readAll(given: CloudEvent, scope: OperatorScope, pass: Pass): void {
     const { sources, isMerged, inputs } = this.#graph;
     const copy = originalOf(given);
-    const topic = inputs.includes(scope.topic ?? '') ? scope.topic : (copy?.topic ?? scope.topic);
+    const topic = this.#topicOf(scope.topic, copy?.topic);
+    if (scope.prepared?.failure !== undefined) throw scope.prepared.failure.error;
     if (isMerged && !inputs.includes(topic ?? ''))
       throw new RangeError(`it is from topic ${topic}, which the definition no longer reads`);
     for (const source of sources)
       if (!isMerged || source.plan.topic === topic) this.#read(source, copy?.event ?? given, scope, pass);
   }
 
-  #read({ at, plan, isTable }: Source, stored: CloudEvent, { state, nowMs }: OperatorScope, pass: Pass): void {
-    const item = inStep(`from ${plan.topic}`, () => plan.read(stored, nowMs));
+  #read({ at, plan, isTable }: Source, stored: CloudEvent, scope: OperatorScope, pass: Pass): void {
+    const { state, nowMs, prepared } = scope;
+    const run = (prepared as PreparedEvent | undefined)?.runs.get(at);
+    const item = run?.read ?? inStep(`from ${plan.topic}`, () => plan.read(stored, nowMs));
     const watermarkMs = isTable ? undefined : this.#observe(state, item.timeMs, nowMs);
     if (watermarkMs === null) {
       pass.refuse(at, discardTooEarly({ ...eventOf(item), data: stored.data }, this.#graph.discarded));
       return;
     }
     if (watermarkMs !== undefined) pass.restartIfAfter(watermarkMs);
-    pass.push(at, item);
+    if (run === undefined) pass.push(at, item);
+    else pass.pushResults(run);
   }
 
   /** Null if the value is too early. The clock would take a first one for a forecast, and its key would stay in the future. */

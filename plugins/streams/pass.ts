@@ -46,6 +46,17 @@ export interface RunningStep {
   readonly stateAt: number;
 }
 
+/** What has become of an event between a `from` and its last `mapAsync` (calls.ts). */
+export interface ChainRun {
+  /** As `from` has read it. Its value may have changed since. */
+  readonly read: Item;
+  /** For each step but the last: its position, and how many values have gone in and out. */
+  readonly counts: readonly (readonly [at: number, into: number, out: number])[];
+  /** The position of the last `mapAsync`, and its results. */
+  readonly lastAt: number;
+  readonly results: readonly Item[];
+}
+
 export interface Times {
   /** By step: the earliest time that the steps before it may still emit. */
   readonly limits: readonly number[];
@@ -147,6 +158,12 @@ export class Pass {
       running,
       inStep(running.node.name, () => running.step.apply(item, scope, side)),
     );
+  }
+
+  /** Continues where an event's calls have ended. The event may run again, so later steps get copies. */
+  pushResults({ counts, lastAt, results }: ChainRun): void {
+    for (const [at, into, out] of counts) this.#parts.counts.add(at, into, out);
+    for (const item of results) this.push(lastAt, withOwnValue(item));
   }
 
   /** For a value that a step `from` discards. */

@@ -149,7 +149,8 @@ export type UserFunction = (value: unknown, context: ValueContext) => unknown;
 export const NAME_OPTION = { name: optional(text()) };
 export const SPAN = { min: 1, max: 1e12, whole: true };
 
-const SYNCHRONOUS = 'Steps are synchronous: write the values to a topic, and do such work in a handler';
+const SYNCHRONOUS =
+  'Steps are synchronous: write the values to a topic, and do such work in a handler. To call a service for each value, use mapAsync';
 
 export const NOTHING: readonly Output[] = [];
 

@@ -22,11 +22,37 @@ export interface ValueContext {
   readonly event: CloudEvent;
 }
 
+/** What the function of `mapAsync` gets after the value. */
+export interface CallContext extends ValueContext {
+  /** Aborts when the call's time is up, or when its result is no longer needed. */
+  readonly signal: AbortSignal;
+}
+
+/** The options of `mapAsync`. */
+export interface CallOptions {
+  /** How many calls may be open at once in one process, from 1 to 1024. Default 16. */
+  readonly concurrency?: number | undefined;
+  /** The time limit of one attempt. Default: 30 seconds. */
+  readonly timeoutMs?: number | undefined;
+  /** As for a handler. What you omit comes from the pipeline's `handling.retry`. */
+  readonly retry?:
+    | { readonly [_ in 'attempts' | 'delayMs' | 'maxDelayMs' | 'jitter' | 'unavailableMs']?: number | undefined }
+    | undefined;
+}
+
+/** A function is no such string, so the compiler's error has this text. */
+type Defined<Result> = undefined extends Result
+  ? unknown extends Result
+    ? unknown
+    : 'return a value, or null'
+  : unknown;
+
 type Of<Value, Result> = (value: Value, context: ValueContext) => Result;
 type Add<Total, Value> = (total: Total, value: Value, context: ValueContext) => Total;
 
 /** A promise is no such string, so the compiler's error has this text. */
-type Sync<Result> = Result extends PromiseLike<unknown> ? 'no promise: do asynchronous work in a handler' : unknown;
+type Sync<Result> =
+  Result extends PromiseLike<unknown> ? 'no promise: use mapAsync, or do asynchronous work in a handler' : unknown;
 
 type Accepts<Topic, Value> = [Value] extends [EventInitOf<Topic>['data']]
   ? unknown
@@ -287,6 +313,14 @@ export interface Stream<Value, Kept = never> {
   filter(accepts: Of<Value, boolean>): Stream<Value, Kept>;
   /** Replaces each value. */
   map<Next>(change: Of<Value, Next & Sync<Next>>): Stream<Next, Kept>;
+  /**
+   * Replaces each value by the result of an asynchronous call. Several calls run at once, and the values keep their order. Only an
+   * unbranched chain of `from`, `filter`, `map`, `flatMap`, `keyBy`, `tap` and `mapAsync` may come before it.
+   */
+  mapAsync<Next>(
+    call: ((value: Value, context: CallContext) => Next) & Defined<Awaited<NoInfer<Next>>>,
+    options?: CallOptions,
+  ): Stream<Awaited<Next>, Kept>;
   /** Calls a function with each value, and passes the value on. After a failure or a crash, it may get a value again. */
   tap<Result>(look: Of<Value, Result & Sync<Result>>): Stream<Value, Kept>;
   /** Replaces each value by any number of values. */

@@ -1,6 +1,6 @@
 /** The part of `threadkeeper status` for a pipeline with operators: a table of its steps, and one of its event time. */
 
-import type { PartitionTime, StateSize, StepStatus } from '../../core/events/operators/stream-status.ts';
+import type { CallCounts, PartitionTime, StateSize, StepStatus } from '../../core/events/operators/stream-status.ts';
 import type { Stream } from '../app/services/health/stream-flows.ts';
 import { formatTable } from './base/printing.ts';
 
@@ -13,11 +13,22 @@ export function formatStream({ name, steps, eventTime = [] }: Stream & { readonl
 }
 
 function stepRow(step: StepStatus, at: number, all: readonly StepStatus[]): readonly string[] {
-  const { name, topic, after, discarded, state } = step;
+  const { name, topic, after, discarded, state, calls } = step;
   const isNext = after.length === 0 || (after.length === 1 && after[0] === all[at - 1]?.name);
   const label = [name, topic ?? [], isNext ? [] : `(after ${after.join(', ')})`].flat().join(' ');
   const causes = Object.entries(discarded).map(([cause, count]) => `${count} ${cause}`);
-  return [label, String(step.in), String(step.out), causes.join(', ') || '0', formatState(state)];
+  return [
+    label,
+    String(step.in),
+    String(step.out),
+    causes.join(', ') || '0',
+    calls ? formatCalls(calls) : formatState(state),
+  ];
+}
+
+function formatCalls({ running, slots, retrying, retried, calls, totalMs }: CallCounts): string {
+  const retries = retrying + retried === 0 ? '' : `, ${retrying} retrying, ${retried} retried`;
+  return `${running} of ${slots} calls${retries}${calls === 0 ? '' : `, ${Math.round(totalMs / calls)} ms each`}`;
 }
 
 function formatState(state: StateSize | null | undefined): string {

@@ -1,7 +1,7 @@
 /** The steps of a pipeline with operators, in order: the events that came in, went out and were discarded, and the size of their state. */
 
 import type { ComponentChildren, JSX } from 'preact';
-import type { StateSize, StepStatus } from '#core/events/operators/stream-status.js';
+import type { CallCounts, StateSize, StepStatus } from '#core/events/operators/stream-status.js';
 import type { PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
 import { shortName } from './graph.js';
 import { linkTo } from './route.js';
@@ -99,8 +99,26 @@ function figuresOf(step: StepStatus | undefined): readonly ComponentChildren[] {
     <Count key="in" value={step.in} />,
     <Count key="out" value={step.out} />,
     discards.length === 0 ? null : discards,
-    step.state === undefined ? null : <State key="state" state={step.state} />,
+    step.calls ? (
+      <Calls key="calls" counts={step.calls} />
+    ) : (
+      step.state !== undefined && <State key="state" state={step.state} />
+    ),
   ];
+}
+
+function Calls({ counts }: { readonly counts: CallCounts }): JSX.Element {
+  const { running, slots, retrying, retried, calls, totalMs } = counts;
+  return (
+    <>
+      {running} of {slots} calls {retrying > 0 && <Badge tone="warn">{retrying} retrying</Badge>}{' '}
+      {calls > 0 && (
+        <small class="nowrap">
+          {Math.round(totalMs / calls).toLocaleString()} ms each{retried > 0 && `, ${retried.toLocaleString()} retried`}
+        </small>
+      )}
+    </>
+  );
 }
 
 function State({ state }: { readonly state: StateSize | null }): JSX.Element {

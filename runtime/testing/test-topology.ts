@@ -185,6 +185,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
         record.take(topic, events, clock.elapsedMs() - startMs);
       },
       wrapHandler: (pipeline, handler) => faults.handlerOf(pipeline, handler, calls),
+      aroundCall: (pipeline, signal, call) => calls.track(`pipeline ${pipeline}`, signal, call),
       apps: apps.all,
       beforeStart(opened) {
         topology = new TestTopology({ ...parts, apps, pipelines: opened, config: config.config });

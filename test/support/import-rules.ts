@@ -64,7 +64,7 @@ const CORE_EVENT_FOLDERS = `batch-bytes envelope contracts.ts records topics dis
 const PIPELINE_FOLDERS = grouped({
   base: 'plugins schemas pipeline-status.ts memory effects topics handler config state',
   'event-path':
-    'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts operators',
+    'source crashes intake dead-letters commit limiters.ts duplicates.ts timeline-writer.ts event-reports.ts executor.ts calls operators',
   'key-features':
     'cancels.ts key-entries.ts kept-records.ts count-states.ts unhandled streams tasks decisions tenants task-requests erase-in-sink.ts erased-unread.ts problem-labels.ts failed-runs.ts keep-times.ts expiry run-engine.ts',
   running: 'sink growth requests.ts feeders inputs lifecycle',
@@ -146,6 +146,9 @@ const OF_OPERATORS = [
 
 /** A definition is one operator that runs others, so it needs more of the engine than they do. */
 const OF_STREAMS = [
+  'core/events/scheduling/poison.ts',
+  'core/hooks/step-calls.ts',
+  'core/kit/fields.ts',
   'core/events/state/kept-values.ts',
   'core/events/envelope/carried-record.ts',
   'core/events/envelope/forwarded-record.ts',

@@ -29,6 +29,12 @@ has<unknown>()(from('untyped'), true);
 has<Call>()(calls.filter((call, { key, time, event }) => call.units > time && key !== event.id), true);
 has<number>()(prices.filter((price): price is number => price !== null), true);
 has<{ who: string }>()(calls.map((call) => ({ who: call.user })), true);
+has<{ call: Call; ok: boolean }>()(calls.mapAsync(async (call, { key, time, event, signal }) => ({ call, ok: !signal.aborted && key !== event.id && time > 0 })), true);
+has<string | null>()(calls.mapAsync((call) => (call.tip ? Promise.resolve(call.user) : null), { concurrency: 2, timeoutMs: 1, retry: { attempts: 2, unavailableMs: 0 } }), true);
+has<unknown>()(calls.mapAsync(async (call): Promise<unknown> => call), true);
+has<number>()(calls.mapAsync(async (call) => JSON.parse(call.user)).map((parsed) => Number(parsed.any)), true);
+const enriched = <Value,>(values: Stream<Value>) => values.mapAsync(async (value) => ({ value }));
+has<{ value: Call }>()(enriched(calls), true);
 has<string>()(calls.flatMap((call) => call.user.split(' ')), true);
 has<Call>()(calls.keyBy((call) => call.units).dedupe({ by: (call) => call.at }), true);
 has<number>()(calls.scan((sum, call) => sum + call.units, 0, { ttlMs: 1 }), true);
@@ -111,6 +117,14 @@ const MISTAKES = [
   'calls.filter(async (call) => call.units > 0);',
   'calls.map((call) => call.name);',
   'calls.map(async (call) => call.user);',
+  'calls.mapAsync(async (call) => call.name);',
+  'calls.mapAsync(async (call) => { console.log(call); });',
+  'calls.mapAsync(async (call) => call.tip);',
+  'calls.mapAsync(async (call) => call.user).map((user) => user.then(String));',
+  'calls.mapAsync(async (call) => ({ units: call.user })).to(billTopic);',
+  'calls.mapAsync(async (call) => call, { concurency: 2 });',
+  'calls.mapAsync(async (call) => call, { retry: { tries: 2 } });',
+  'calls.map((_, { signal }) => signal);',
   'calls.flatMap((call) => call.user);',
   'calls.keyBy((call) => call.tip);',
   'calls.scan((sum, call) => sum + call.user, 0);',
@@ -151,6 +165,9 @@ const MISTAKES = [
   'calls.map((call) => ({ units: call.user })).to(billTopic);',
   "calls.keep({ name: 'a', ttl: 1 });",
   "site.kept('hour');",
+  "counted.keep({ name: 'a', historyMs: '1d' });",
+  "app.historyOf(site.kept('hours'), 'a', { since: 0 });",
+  "app.stateOf(site.kept('users'), 'a').then((user) => user?.toFixed());",
   "app.historyOf(site.kept('counts'), 'a');",
   "app.historyOf(site.kept('hours'), 'a').then(([hour]) => hour?.count);",
   'app.states$(usage).subscribe(({ state }) => state?.units);',

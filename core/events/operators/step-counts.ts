@@ -38,6 +38,11 @@ export class StepCounts {
     (this.#values[2 * at + 1] as number) += 1;
   }
 
+  add(at: number, into: number, out: number): void {
+    (this.#values[2 * at] as number) += into;
+    (this.#values[2 * at + 1] as number) += out;
+  }
+
   clear(): void {
     for (let at = 0; at < this.#values.length; at += 1) this.#values[at] = 0;
   }

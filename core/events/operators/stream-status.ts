@@ -18,6 +18,24 @@ export interface StepStatus {
   readonly discarded: Readonly<Record<string, number>>;
   /** Absent if it has none. Null while this process has loaded no partition. */
   readonly state?: StateSize | null;
+  /** Only `mapAsync` has them. */
+  readonly calls?: CallCounts;
+}
+
+/** The calls of a step `mapAsync`. The totals start again with a reload, and include calls whose events are not committed. */
+export interface CallCounts {
+  /** Its `concurrency`. */
+  readonly slots: number;
+  readonly running: number;
+  /** Calls that wait for a slot. */
+  readonly waiting: number;
+  /** Calls that wait for their next attempt. */
+  readonly retrying: number;
+  /** The total of retries that have used an attempt. */
+  readonly retried: number;
+  /** The total of attempts that have ended, and their duration. */
+  readonly calls: number;
+  readonly totalMs: number;
 }
 
 /** The size of a step's state, in the partitions of one process. */

@@ -27,7 +27,9 @@ export type AttemptKind = keyof typeof ATTEMPT_KINDS;
 export const ATTEMPT_KINDS = {
   /** A call in its key's queue: an event, a batch, a timer, `onTask` or `onFailure`. The key waits for its retry. */
   event: { noun: 'handler', onTimeout: 'abort', abortBeginsGrace: false, retryAfterMaxMs: HOLD_UP_MS_MAX },
-  /** A call beside that queue, such as a job or a step. Its timeout may be a day, and a cancel must not wait for that. */
+  /** A call of `mapAsync`. The later events of its partition wait for its retry. */
+  call: { noun: 'call', onTimeout: 'abort', abortBeginsGrace: false, retryAfterMaxMs: HOLD_UP_MS_MAX },
+  /** A call beside a key's queue, such as a job or a step. Its timeout may be a day, and a cancel must not wait for that. */
   task: { noun: 'task', onTimeout: 'abort', abortBeginsGrace: true, retryAfterMaxMs: WAIT_MS_MAX },
   /** The work of `consume`. It is never retried: a failure ends the subscription. */
   consume: { noun: 'consumer', onTimeout: 'warn', abortBeginsGrace: false, retryAfterMaxMs: 0 },

@@ -293,6 +293,11 @@ export class StatusCounts {
     return 0 - events.new - events.done - events.armed - events.overdue;
   }
 
+  /** Counts the events that have left, in any way. */
+  get finished(): number {
+    return this.events.done;
+  }
+
   /** Counts the credits of parked, blocked and delayed events. */
   get creditsAside(): number {
     return this.withCredit.parked + this.withCredit.blocked + this.withCredit.delayed;

@@ -71,6 +71,8 @@ export interface StallFacts {
   readonly blockProblem?: string | null | undefined;
   /** The failure of the last call, if it reported an unavailable target and its event is still waiting. */
   readonly outage: string | null;
+  /** The step `mapAsync` whose call a partition waits for. */
+  readonly awaitedStep?: string | null | undefined;
   /** Why the crash guard holds up work; null if it does not. */
   readonly crashHoldUp: string | null;
   /** Since a call last started or ended. */
@@ -115,6 +117,10 @@ export function stallOf(facts: StallFacts): Stall | null {
     return { cause: 'target-away', detail: `its target is unavailable, and events wait for it: ${outage}${unread}` };
   }
   if (facts.crashHoldUp !== null) return { cause: 'suspects', detail: facts.crashHoldUp };
+  if (facts.awaitedStep != null) {
+    const detail = `its events have waited for a call of step ${facts.awaitedStep} for ${seconds(quietMs)}`;
+    return !hasRoom && quietMs >= STALL_MS ? { cause: 'slots-busy', detail } : null;
+  }
   if (running >= slots && (ready > 0 || !hasRoom) && quietMs >= STALL_MS) {
     const which = slots === 1 ? 'its only slot has' : `all ${slots} slots have`;
     return { cause: 'slots-busy', detail: `${which} waited for the handler for ${seconds(quietMs)}` };

@@ -172,6 +172,10 @@ export class Executor implements RunSource, CommitListener {
     if (this.#reports) options.runner.watch?.(this.#reports);
     this.#now = instantOf(options.seams.clock);
     this.activeMs = this.#now.elapsedMs;
+    const { runner, guard } = options;
+    if (runner.calls)
+      runner.calls.isOrdinary = (event) =>
+        event.delivery.fingerprint === undefined && !guard?.looksAtEach && !this.#needsPeek(event);
   }
 
   // 1. Start
@@ -188,7 +192,8 @@ export class Executor implements RunSource, CommitListener {
 
   /** Whether something has to see each event by itself (E641). */
   get #isEachWatched(): boolean {
-    const { observers, timeline, guard } = this.#options;
+    const { observers, timeline, guard, runner } = this.#options;
+    if (runner.calls) return true;
     if (observers?.starting() || observers?.handled() || this.#scheduler.onFinished !== null) return true;
     return timeline?.isOn === true || guard?.looksAtEach === true;
   }
@@ -204,7 +209,7 @@ export class Executor implements RunSource, CommitListener {
   }
 
   #findNext(): PendingEvent | null {
-    const { guard, gate, keys, lingering } = this.#options;
+    const { guard, gate, keys, lingering, runner } = this.#options;
     for (;;) {
       const next = this.#scheduler.peek(this.#now);
       if (next === null) return null;
@@ -245,8 +250,10 @@ export class Executor implements RunSource, CommitListener {
         false
       )
         return null;
+      // A suspect's calls run alone too.
+      if (runner.calls?.isBusy && guard?.isActive) return null;
       const verdict = guard?.check(next) ?? 'start';
-      if (verdict === 'skip') continue;
+      if (verdict === 'skip' || (verdict === 'start' && runner.calls?.holds(next))) continue;
       if (verdict === 'start' || verdict === 'wait') return verdict === 'start' ? next : null;
       this.#fail(this.#scheduler.takeRun(1, this.#now), verdict, { isCrash: true });
     }
@@ -272,7 +279,7 @@ export class Executor implements RunSource, CommitListener {
       const next = this.#peekAny();
       if (next === null || (next.isSolitary && batch.length > 0)) break;
       const first = batch.length;
-      this.#takeRun(room, batch);
+      this.#takeRun(this.#options.runner.calls?.countPrepared(next, room) ?? room, batch);
       for (let at = first; at < batch.length; at += 1) room -= batch[at]?.count ?? 0;
       if (next.isSolitary) break;
     }

@@ -74,6 +74,7 @@ const PUBLIC = {
   } satisfies Rules,
   reduce: true,
   groupBy: false,
+  mapAsync: false,
   join: {
     name: true,
     withinMs: true,

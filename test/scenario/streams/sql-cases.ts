@@ -1,6 +1,7 @@
 /** Definitions, each with the query that gives its results, and seeded events for both. To add a step, add a case. */
 
-import type { EventInit } from '../../../core/hooks/index.ts';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { type EventInit, UnavailableError } from '../../../core/hooks/index.ts';
 import { definePipeline, type PipelineDefinition, type Stream } from '../../../plugins/streams/index.ts';
 import type { StartOptions } from '../../../runtime/app/index.ts';
 import { connect } from '../../../runtime/events/store/sqlite-connection.ts';
@@ -55,7 +56,50 @@ const IN_WINDOW = 'hits WHERE site = w.site AND at / 10000 = w.number';
 const IN_SLIDE = 'hits WHERE site = m.site AND at > m.at - 3000 AND at <= m.at AND (at < m.at OR n <= m.n)';
 const IN_PLAN = 'users WHERE plan = u.plan';
 
+/** A service whose responses overtake each other, and whose first response for some requests is an error. */
+function service(): (n: number) => Promise<void> {
+  const failed = new Set<number>();
+  return async (n) => {
+    for (let turns = n % 5; turns > 0; turns -= 1) await nextTurn();
+    if (n % 29 > 0 || failed.has(n)) return;
+    failed.add(n);
+    throw n % 2 === 0 ? new Error('busy') : new UnavailableError('down');
+  };
+}
+
+function located(hits: Stream<Hit>) {
+  const ask = service();
+  return hits
+    .filter((hit) => hit.status !== 404)
+    .mapAsync(async (hit) => ({ ...hit, zone: await ask(hit.n).then(() => hit.n % 3) }), { retry: { delayMs: 1 } });
+}
+
 export const SQL_CASES: Readonly<Record<string, SqlCase>> = {
+  mapAsync: {
+    build: ({ hits }) =>
+      located(hits())
+        .window({ tumbling: { sizeMs: 5000 } })
+        .aggregate({ count: { by: 'count' }, zones: { by: 'sum', of: (hit) => hit.zone } })
+        .map(({ key, count, zones }, { time }) => ({ key, time, count, zones })),
+    sql: `SELECT json_object('key', site, 'time', at / 5000 * 5000 + 4999, 'count', count(*), 'zones', sum(n % 3)) AS result
+          FROM hits WHERE status != 404 GROUP BY site, at / 5000`,
+  },
+  'mapAsync-merged': {
+    build: ({ hits, users }) =>
+      located(hits())
+        .flatMap((hit) => [hit, { ...hit, zone: 3 }])
+        .keyBy((hit) => hit.zone)
+        .mapAsync(async (hit, { key }) => ({ ...hit, path: key + hit.path }), { concurrency: 3 })
+        .lookup(
+          users().mapAsync(async (user) => user && user.seats * 2),
+          { by: (hit) => hit.user },
+        )
+        .map(({ left, right }, { key, time }) => ({ key, time, n: left.n, path: left.path, seats: right })),
+    sql: `WITH zoned AS (SELECT *, n % 3 AS zone FROM hits UNION ALL SELECT *, 3 FROM hits)
+          SELECT json_object('key', zone || '', 'time', at, 'n', n, 'path', zone || path,
+            'seats', (SELECT 2 * seats FROM changes WHERE user = h.user AND at <= h.at ORDER BY at DESC LIMIT 1)) AS result
+          FROM zoned h WHERE status != 404`,
+  },
   top: {
     build: ({ hits }) =>
       hits()

@@ -1,6 +1,6 @@
 /** Makes one pipeline of a stream's shares in several processes, for `status` and the page. */
 
-import type { StateSize, StepStatus } from '../../../../core/events/operators/stream-status.ts';
+import type { CallCounts, StateSize, StepStatus } from '../../../../core/events/operators/stream-status.ts';
 import type { PipelineStatus } from '../../../pipelines/base/pipeline-status.ts';
 
 export type Stream = Pick<PipelineStatus, 'steps' | 'eventTime' | 'discarded' | 'partOf'>;
@@ -26,7 +26,14 @@ function addSteps(one: StepStatus, other: StepStatus): StepStatus {
     out: one.out + other.out,
     discarded: addCauses(one.discarded, other.discarded),
     ...(one.state !== undefined && { state: addSizes(one.state, other.state ?? null) }),
+    ...(one.calls && other.calls && { calls: addCalls(one.calls, other.calls) }),
   };
+}
+
+function addCalls(one: CallCounts, other: CallCounts): CallCounts {
+  const sums = { ...one };
+  for (const name of Object.keys(one) as (keyof CallCounts)[]) sums[name] += other[name] ?? 0;
+  return sums;
 }
 
 function addSizes(one: StateSize | null, other: StateSize | null): StateSize | null {

@@ -44,6 +44,8 @@ export interface HandlerRunner {
   readonly main?: MainServices;
   /** Only operators have it. */
   readonly states?: RunnerStates;
+  /** Only a definition with `mapAsync` has them. */
+  readonly calls?: RunnerCalls | null;
   /** Only if the handler declares tasks. */
   readonly tasks?: SentTasks | undefined;
   /** Resolves once the handler is loaded on all its threads. Rejects if loading fails. */
@@ -86,6 +88,24 @@ export interface RunnerStates {
   readonly largeState: LargeState | null;
   purge(): Promise<void>;
   close(options: { readonly saves: boolean }): Promise<void>;
+}
+
+/** The calls of `mapAsync`, which run before their events start. See `CallsAhead`. */
+export interface RunnerCalls {
+  /** The executor sets it: whether an event needs no check before its first step. */
+  isOrdinary: (event: PendingEvent) => boolean;
+  /** Whether a call is running, or the sink has yet to hear of its end. */
+  readonly isBusy: boolean;
+  /** Why a call waits for its service; null if none does. */
+  readonly outage: string | null;
+  /** The step whose call a partition waits for; null if none waits. */
+  readonly awaitedStep: string | null;
+  /** Call it after each change. @param mayBegin  if not, events that have begun continue, but without retries */
+  step(mayBegin: boolean): void;
+  /** Begins the calls of its queue's next event. @returns whether the queue has to wait for them, and is held until then */
+  holds(next: PendingEvent): boolean;
+  /** How many events in a row may start, from this one. */
+  countPrepared(first: PendingEvent, max: number): number;
 }
 
 export type StreamReport = Pick<PipelineStatus, 'steps' | 'eventTime'>;

@@ -14,6 +14,7 @@ import { StateFullError } from '../../../../core/events/operators/state-table.ts
 import { eventsIn } from '../../../../core/events/records/event-range.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import { type ChainDiscard, type ChainOutput, OperatorError } from '../../../../core/hooks/operator-chain.ts';
+import type { Prepared } from '../../../../core/hooks/step-calls.ts';
 import { isTurnOver, takeTurn } from '../../../kit/take-turn.ts';
 import { causeOf, deriveId, withOwnIdentity } from '../../base/handler/causes.ts';
 import type { StepName } from '../../base/handler/outcome.ts';
@@ -31,6 +32,8 @@ export interface BatchInput {
   readonly events: Delivery;
   /** Whether the batch continues after an operator has thrown on one of them. */
   readonly mayGiveUp: boolean;
+  /** What the calls of `mapAsync` have led to. It is one event then. */
+  readonly prepared?: Prepared | undefined;
 }
 
 export interface Batch {
@@ -121,14 +124,14 @@ class BatchRun implements BatchResult {
     const { clock } = this.#parts.seams;
     const { results, events: earlier } = this.output;
     const halted = new Set<number>();
-    for (const [input, { events }] of inputs.entries()) {
+    for (const [input, { events, prepared }] of inputs.entries()) {
       const state = states.get(events.partition);
       if (state === undefined || halted.has(events.partition)) continue;
       this.#opened[input] ??= eventsIn(events);
       for (const delivery of this.#opened[input]) {
         const at = this.done[input] as number;
         if (input === end?.input && at === end.at) return this;
-        let act = () => this.#outputsOf(delivery, state);
+        let act = () => this.#outputsOf(delivery, state, prepared);
         if (results?.isCareful) act = await results.withoutRefused(act, state);
         const yields = earlier.length > 0 && isTurnOver(clock);
         if (yields) await takeTurn(clock);
@@ -202,9 +205,10 @@ class BatchRun implements BatchResult {
 
   /** Only to see what these events change in place. */
   #runAgain(events: readonly Delivery[], state: PartitionState): void {
+    const prepared = new Map(this.#batch.inputs.map((input) => [input.events, input.prepared]));
     for (const delivery of events) {
       try {
-        if (delivery.partition === state.partition) this.#outputsOf(delivery, state);
+        if (delivery.partition === state.partition) this.#outputsOf(delivery, state, prepared.get(delivery));
       } catch {
         // Its real call deals with that.
       }
@@ -217,7 +221,7 @@ class BatchRun implements BatchResult {
     if (own !== undefined) this.discarded.set(input, own);
   }
 
-  #outputsOf(delivery: Delivery, state: PartitionState): readonly ChainOutput[] {
+  #outputsOf(delivery: Delivery, state: PartitionState, prepared: Prepared | undefined): readonly ChainOutput[] {
     const { chain, seams, stage, to, round, storedName: pipeline, replayClock } = this.#parts;
     const { event } = delivery;
     const handled = stage === null ? null : pastOperators(event);
@@ -227,6 +231,7 @@ class BatchRun implements BatchResult {
     replayClock?.beforeEvent(delivery, state);
     const entry = this.#parts.badResults.entryOf(event);
     chain.topic = delivery.topic;
+    chain.prepared = prepared;
     const outputs = chain.apply(entry.event, state, nowMs, entry.at);
     return outputs.map((output, index) => {
       if (output.failure !== undefined || isOnlyKept(output)) return output;

@@ -50,6 +50,11 @@ export class Batches {
   /** Null if all of it has to run again. */
   async #apply(batch: readonly PendingEvent[]): Promise<BatchResult | null> {
     const parts = this.#parts;
+    const inputs = batch.map((one) => ({
+      events: one.delivery,
+      mayGiveUp: parts.failedEvents.mayGiveUp(one),
+      prepared: parts.calls?.preparedFor(one),
+    }));
     const states = await statesOf(parts, [...new Set(batch.map(({ partition }) => partition))]);
     if (states === null) return null;
     if (parts.clocks !== null) await parts.clocks.load(states, 'batch');
@@ -57,7 +62,6 @@ export class Batches {
     parts.clocks?.beforeBatch(batch.map(({ delivery }) => delivery));
     const { rollbacks } = this.#outcomes;
     const isVoid = (): boolean => rollbacks !== this.#outcomes.rollbacks || parts.closing.signal.aborted;
-    const inputs = batch.map((one) => ({ events: one.delivery, mayGiveUp: parts.failedEvents.mayGiveUp(one) }));
     const msMax = parts.stage === null ? BATCH_MS_MAX : Infinity;
     return await parts.site.batch({ inputs, states, msMax, isVoid });
   }

@@ -26,15 +26,16 @@ interface InspectParts {
   readonly names: readonly string[];
   readonly states: OperatorStates;
   readonly site: StepSite;
+  /** The key's open calls of `mapAsync`. */
+  readonly calls: readonly Omit<InspectedRow, 'operator'>[];
   readonly clock: Clock;
 }
 
-export async function inspectState(
-  request: InspectRequest,
-  { links, names, states, site, clock }: InspectParts,
-): Promise<InspectedState> {
+export async function inspectState(request: InspectRequest, parts: InspectParts): Promise<InspectedState> {
+  const { links, names, states, site, calls, clock } = parts;
   const search = new Search(request, site, clock);
-  if (links.every(({ isStateless }) => isStateless === true)) return { rows: [], notes: [] };
+  for (const { partition, ...call } of calls) search.take({ operator: names[0] ?? '', partition }, call);
+  if (links.every(({ isStateless }) => isStateless === true)) return { rows: search.rows, notes: [...search.notes] };
   const loaded = new AbortController();
   const own = await states.toRead(clock.wait(LOAD_MS, loaded.signal).catch(() => {})); // loaded
   loaded.abort();
@@ -72,7 +73,7 @@ class Search {
     const table = state.tables[at] as StateTable;
     try {
       if (operator.inspect !== undefined)
-        for (const item of await this.#site.inspect({ state, at }, key, limit + 1)) this.#take(place, item);
+        for (const item of await this.#site.inspect({ state, at }, key, limit + 1)) this.take(place, item);
       else if (operator.keyOfEntry !== undefined) await this.#scan(place, operator, table);
       else if (table.size > 0) this.notes.add(`operator ${place.operator} is not shown, because it has no keyOfEntry`);
     } catch (error) {
@@ -88,14 +89,14 @@ class Search {
         return void this.notes.add(`only the first ${searchMax} entries were searched: ${advice}`);
       }
       for (const name of names)
-        if (operator.keyOfEntry?.(name) === key) this.#take(place, { kind: 'entry', name, value: table.peek(name) });
+        if (operator.keyOfEntry?.(name) === key) this.take(place, { kind: 'entry', name, value: table.peek(name) });
       this.#searched += names.length;
       if (isTurnOver(this.#clock)) await takeTurn(this.#clock);
       names = table.names(`${names.at(-1)}\u0000`, PAGE_NAMES);
     }
   }
 
-  #take(place: Place, item: InspectedItem): void {
+  take(place: Place, item: InspectedItem): void {
     const { limit, charsMax } = this.#request;
     if (this.#isFull) return;
     const json = JSON.stringify({ ...place, ...item });

@@ -17,6 +17,7 @@ import type { EntryKeyFinders } from '../../base/handler/handler-runner.ts';
 import { builtInUrl } from '../../base/plugins/built-in.ts';
 import { OperatorStates } from '../../base/state/operator-states.ts';
 import type { Topics } from '../../base/topics/topics.ts';
+import type { AroundCall } from '../calls/call-slots.ts';
 import { roomCheckOf } from '../commit/key-records.ts';
 import type { Intake, StoreView } from '../intake/intake.ts';
 import type { Limiters } from '../limiters.ts';
@@ -63,6 +64,7 @@ interface OperatorServices {
   readonly notices: NoticeBoard;
   /** Default: it is off. */
   readonly timeline?: TimelineClock;
+  readonly aroundCall?: AroundCall | undefined;
   /** Where `status` finds the counts. */
   readonly discards?: DiscardsByPipeline;
 }
@@ -126,6 +128,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     entryKeyFinders: entryKeyFindersOf(links),
     subscription,
     ranges: intake.scheduler.ranges,
+    calls: await makeCalls(parts, links, services),
     gathering: new Gathering({
       grows: chain.inner !== undefined && checked.config.inFlightMax === null,
       hasLeftovers: () => intake.guard?.hasLeftovers === true,
@@ -158,6 +161,21 @@ async function makeLinks(
     links.push({ name, plugin, operator, isStateless, changesValues: meetsState && !keepsValues(step), parts });
   }
   return links;
+}
+
+async function makeCalls({ checked, intake }: OperatorParts, links: readonly ChainLink[], services: OperatorServices) {
+  const calls = links[0]?.operator.calls;
+  if (calls === undefined) return null;
+  const { CallsAhead } = await import('../calls/calls-ahead.ts');
+  const { name: pipeline, handling } = checked.config;
+  const { seams, aroundCall } = services;
+  return new CallsAhead(calls, {
+    pipeline,
+    retry: handling.retry,
+    scheduler: intake.scheduler,
+    seams,
+    aroundCall,
+  });
 }
 
 function clocksOf({ checked, holdOf }: OperatorParts, links: readonly ChainLink[], signal: AbortSignal) {

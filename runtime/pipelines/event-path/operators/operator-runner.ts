@@ -74,7 +74,12 @@ export class OperatorRunner implements HandlerRunner {
 
   get load(): RunnerLoad {
     const running = Math.min(1, this.#running.size);
-    return this.#parts.stage?.load ?? { slots: 1, running, waitedMs: 0, restarts: 0, ...this.#times };
+    const own = this.#parts.stage?.load ?? { slots: 1, running, waitedMs: 0, restarts: 0, ...this.#times };
+    return this.calls?.loadWith(own) ?? own;
+  }
+
+  get calls(): RunnerParts['calls'] {
+    return this.#parts.calls;
   }
 
   get resultsOutage(): string | null {
@@ -113,7 +118,8 @@ export class OperatorRunner implements HandlerRunner {
   async held(request: InspectRequest): Promise<InspectedState> {
     const { links, states, site, seams } = this.#parts;
     const { inspectState } = await import('./inspect-state.ts');
-    return await inspectState(request, { links, names: loggedNames(links), states, site, clock: seams.clock });
+    const calls = this.calls?.inspect(request.key) ?? [];
+    return await inspectState(request, { links, names: loggedNames(links), states, site, calls, clock: seams.clock });
   }
 
   report(facts: StreamFacts): StreamReport {
@@ -130,6 +136,7 @@ export class OperatorRunner implements HandlerRunner {
 
   listen(onOutcomes: (outcomes: readonly Outcome[]) => void): void {
     this.#onOutcomes = onOutcomes;
+    if (this.calls !== null) this.calls.onChange = () => onOutcomes([]);
   }
 
   feed(source: RunSource): void {
@@ -161,6 +168,7 @@ export class OperatorRunner implements HandlerRunner {
           totalMs: totalMs + tookMs,
         });
         this.#running.delete(batch);
+        this.calls?.onOutcomes(outcomes);
         this.#onOutcomes(outcomes);
       });
   }
@@ -168,10 +176,12 @@ export class OperatorRunner implements HandlerRunner {
   /** A batch is applied as a whole, so there is nothing to return. Operators must not mistake the pause for an idle topic. */
   recall(): void {
     this.#gate.interrupt();
+    this.calls?.recall();
   }
 
   /** A partition that moves fences its batch at the commit. Only a stop aborts the handler. */
   abort(matches: (pending: PendingEvent) => boolean, reason: string): void {
+    this.calls?.abort(matches, reason);
     const running = [...this.#running.keys()].flat();
     if (running.some((pending) => pending.status !== 'revoked' && matches(pending))) this.#parts.stage?.abort(reason);
   }
@@ -193,6 +203,7 @@ export class OperatorRunner implements HandlerRunner {
   /** Idempotent. */
   async close(): Promise<void> {
     this.#parts.closing.abort(new Error('the pipeline was closed'));
+    this.calls?.close(this.#parts.closing.signal.reason);
     await Promise.all([this.#parts.stage?.close(), this.states.release()]);
   }
 }

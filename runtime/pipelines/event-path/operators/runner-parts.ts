@@ -5,6 +5,7 @@ import type { Ranges } from '../../../../core/events/scheduling/ranges.ts';
 import type { EntryKeyFinders } from '../../base/handler/handler-runner.ts';
 import type { CompleteSubscription } from '../../base/plugins/complete-propagator.ts';
 import type { OperatorStates } from '../../base/state/operator-states.ts';
+import type { CallsAhead } from '../calls/calls-ahead.ts';
 import type { BadResults } from './bad-results.ts';
 import type { Discards } from './discards.ts';
 import type { FailedEvents } from './failed-events.ts';
@@ -26,6 +27,8 @@ export interface RunnerParts extends StepParts {
   readonly subscription: CompleteSubscription;
   readonly ranges: Ranges;
   readonly gathering: Gathering;
+  /** Null without `mapAsync`. */
+  readonly calls: CallsAhead | null;
   readonly states: OperatorStates;
   readonly discards: Discards;
   /** See `roomCheckOf`. */

@@ -11,14 +11,15 @@ export function streamReportOf(parts: RunnerParts, facts: StreamFacts): StreamRe
   return { steps: stepsOf(parts, facts), ...(parts.clocks !== null && { eventTime: timesOf(parts, facts) }) };
 }
 
-function stepsOf({ chain, states, discards }: RunnerParts, { keptBy }: StreamFacts): readonly StepStatus[] {
+function stepsOf({ chain, states, discards, calls }: RunnerParts, { keptBy }: StreamFacts): readonly StepStatus[] {
   const loaded = [...states.ready().values()];
   const sizeOf = (at: number, tables: readonly StateTable[]): StateSize => {
     const table = tables[chain.inner === undefined ? at : 0] as StateTable;
     return chain.inner?.sizeOf(at, table) ?? { entries: table.size, bytes: Math.round(table.bytes) };
   };
   return chain.steps.map(({ hasState, ...outline }, at) => {
-    const step = { ...outline, ...discards.steps.of(outline.name) };
+    const own = calls?.events.counts.get(outline.name);
+    const step = { ...outline, ...discards.steps.of(outline.name), ...(own && { calls: own }) };
     const sizes = hasState ? loaded.map(({ tables }) => sizeOf(at, tables)) : [];
     if (outline.kind === 'keep') return { ...step, state: sum([keptBy(outline.name), ...sizes]) };
     return hasState ? { ...step, state: sizes.length === 0 ? null : sum(sizes) } : step;

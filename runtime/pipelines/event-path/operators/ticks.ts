@@ -47,7 +47,7 @@ export class Ticks implements Ticker {
     if (this.#parts.clocks !== null) await this.#parts.clocks.load(states, 'tick');
     prepareTime(this.#parts, states);
     for (const state of states.values()) {
-      const isQuiet = !hasBacklog(state.partition);
+      const isQuiet = !hasBacklog(state.partition) && !this.#parts.calls?.waitsIn(state.partition);
       if (!isQuiet && !orders.isClosing(state)) continue;
       if (site.holdsTick(state.partition)) {
         mayRest = false;
@@ -107,7 +107,8 @@ export class Ticks implements Ticker {
       const { only, countsIdle } = clocks.extraTickOf(state);
       this.#parts.replayClock?.beforeTick(state, true);
       const retry = clocks.beforeTick(state);
-      const [nowMs, runningMs] = [seams.clock.now(), countsIdle ? this.#gate.runningMs : 0];
+      const isIdle = countsIdle && !this.#parts.calls?.waitsIn(state.partition);
+      const [nowMs, runningMs] = [seams.clock.now(), isIdle ? this.#gate.runningMs : 0];
       const { outcome } = await site.tick(state, { nowMs, runningMs, only, roomMax }, output);
       if (outcome === 'no room') retry();
       if (hasThrown(outcome)) this.#reportTick(failureIn(outcome.error));

@@ -58,6 +58,7 @@ import { StateTopic } from '../../base/state/state-topic.ts';
 import { OwnTopic } from '../../base/topics/own-topic.ts';
 import type { Topic } from '../../base/topics/topic.ts';
 import type { Topics } from '../../base/topics/topics.ts';
+import type { AroundCall } from '../../event-path/calls/call-slots.ts';
 import type { Replies } from '../../event-path/commit/committer.ts';
 import type { CrashGuard } from '../../event-path/crashes/crash-guard.ts';
 import { DeadLetters, type LettersTopic } from '../../event-path/dead-letters/dead-letters.ts';
@@ -103,6 +104,7 @@ export interface PipelineServices {
   readonly storeDirectory: string | null;
   /** For generators, with `backup.acknowledge`. */
   readonly untilBackedUp?: StepContext['untilBackedUp'];
+  readonly aroundCall?: AroundCall | undefined;
   readonly memory: MemoryWatch;
   /** Null with a virtual clock. */
   readonly blocks: BlockWatch | null;

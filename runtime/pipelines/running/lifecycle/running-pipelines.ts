@@ -97,6 +97,8 @@ export interface RunningOptions {
   readonly onPublished?: (topic: string, events: readonly CloudEvent[]) => void;
   /** Wraps handlers that run on the main thread. Default: does nothing. */
   readonly wrapHandler?: WrapHandler;
+  /** @internal Wraps each call of `mapAsync`. Default: does nothing. */
+  readonly aroundCall?: PipelineServices['aroundCall'];
 }
 
 export class RunningPipelines {
@@ -165,6 +167,7 @@ export class RunningPipelines {
       directory,
       storeDirectory: options.storeDirectory ?? null,
       untilBackedUp: options.untilBackedUp,
+      aroundCall: options.aroundCall,
       znodes,
       eventLog,
       brokerGroups: brokerGroups === null ? null : () => brokerGroups(seams, this.closing.signal),

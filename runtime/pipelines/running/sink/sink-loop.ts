@@ -8,7 +8,7 @@ import type { Ticker } from '../../../../core/hooks/steps.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
 import { instantOf } from '../../../events/shared/seams.ts';
 import { Recounts } from '../../../kit/test-checks.ts';
-import type { TickKind } from '../../base/handler/handler-runner.ts';
+import type { RunnerCalls, TickKind } from '../../base/handler/handler-runner.ts';
 import type { Outcome } from '../../base/handler/outcome.ts';
 import type { IntakeReader } from '../../event-path/intake/intake.ts';
 import { taskCountsOf, UNDECLARED } from '../../key-features/tasks/task-status.ts';
@@ -58,6 +58,8 @@ export class SinkLoop {
   /** When the last tick began. */
   #tickedMs = 0;
   #hasReleased = false;
+  /** Whether the last change has left calls or batches of a definition with `mapAsync` under way. */
+  #hasBegun = false;
   /** These functions are called once, at the next change. */
   #waiting: (() => void)[] = [];
 
@@ -166,13 +168,28 @@ export class SinkLoop {
   #start(now: Instant, pass: Pass): void {
     const { disk, entries, executor } = this.#parts;
     const allowed = disk.step(now.elapsedMs);
-    const isOpen = !this.#sink.isPaused && !entries.isFull && !this.isErasingEntries && !this.#sink.growth?.isHolding;
+    const { calls } = this.#parts.options.runner;
+    const isFree = !entries.isFull && !this.isErasingEntries && !this.#sink.growth?.isHolding;
+    const isOpen = isFree && !this.#sink.isPaused;
     pass.waitsForDisk = allowed !== 'everything';
     pass.mayStart = isOpen && !pass.waitsForDisk;
     if (pass.mayStart) this.#takeRelease();
-    if (isOpen && allowed !== 'nothing' && this.#tick === 'waiting') executor.start(now);
+    calls?.step(isOpen && allowed !== 'nothing');
+    if (isFree && allowed !== 'nothing' && (isOpen ? this.#tick === 'waiting' : this.#finishesCalls))
+      executor.start(now);
     if (pass.mayStart && this.#tick === 'due') this.#tickWhenQuiet();
     executor.settleExpired();
+    if (calls) this.#followCalls(calls);
+  }
+
+  /** A paused sink still finishes the events whose calls have begun, so that a stop or a deploy repeats none of those (E651). */
+  get #finishesCalls(): boolean {
+    return this.#hasBegun && this.#tick !== 'running' && !this.#parts.committer.isSuspended;
+  }
+
+  #followCalls(calls: RunnerCalls): void {
+    this.#hasBegun = calls.isBusy || this.isHandling;
+    if (!this.#monitor.hasLogged && calls.outage !== null) this.#monitor.look();
   }
 
   /** Moves waiting events to the index, so that the events behind them can be read. */
@@ -214,7 +231,8 @@ export class SinkLoop {
   get isQuiet(): boolean {
     if (!this.#sink.isAttached) return true;
     if (!this.#parts.committer.isIdle) return false;
-    return this.#parts.committer.isSuspended || (!this.isHandling && this.#parts.tasks?.isQuiet !== false);
+    if (this.#parts.committer.isSuspended) return true;
+    return !this.isHandling && this.#parts.tasks?.isQuiet !== false && !this.#parts.options.runner.calls?.isBusy;
   }
 
   /** Whether slots are idle because a few keys, or failing ones, hold all the credits. */

@@ -247,6 +247,7 @@ export class SinkReport {
         inner?.outage ??
         runner.resultsOutage ??
         (counts.retrying + counts.running + ready > 0 ? this.#parts.executor.outage : null),
+      awaitedStep: runner.calls?.awaitedStep,
       crashHoldUp: intake.guard?.holdUp ?? this.#parts.tasks?.attempts.suspects.holdUp ?? null,
       quietMs: nowMs - this.#parts.executor.activeMs,
       unmovedMs: nowMs - index.movedMs,

@@ -1,0 +1,51 @@
+/**
+ * What the runtime and a definition with `mapAsync` know of each other (E650). The definition takes an event up to its last call, and the
+ * runtime makes each call an attempt.
+ *
+ *     event ──prepare──▶ steps without state ⇄ calls ──▶ prepared ──in its batch──▶ the other steps
+ */
+
+import type { CloudEvent } from '../events/envelope/envelope.ts';
+import type { EventRetryPolicy } from '../events/scheduling/poison.ts';
+
+/** A step `mapAsync`. */
+export interface CallingStep {
+  readonly name: string;
+  readonly concurrency: number;
+  readonly timeoutMs: number;
+  /** What it sets itself. The rest comes from the pipeline's `handling`. */
+  readonly retry: { readonly [Name in keyof EventRetryPolicy]?: EventRetryPolicy[Name] | undefined };
+  /** No other call comes before it in its chain. */
+  readonly isFirst: boolean;
+}
+
+/** The call for one value. */
+export interface ValueCall<Result> {
+  readonly step: CallingStep;
+  /** For a look inside. */
+  readonly key: string;
+  readonly value: unknown;
+  /** One attempt. It creates no signal unless the user's function asks for it. */
+  invoke(attempt: { readonly signal: AbortSignal }): Promise<Result>;
+}
+
+export interface PrepareScope {
+  readonly topic: string;
+  readonly nowMs: number;
+  /** Rejects once the call has failed for good, or its event is no longer wanted. */
+  call<Result>(call: ValueCall<Result>): Promise<Result>;
+}
+
+/** What an event's calls have led to. It can be applied any number of times. */
+export interface Prepared {
+  /** An estimate of the memory that it holds. */
+  readonly bytes: number;
+  /** Set if a step has failed. The definition throws that when it gets the event. */
+  readonly failure?: { readonly error: unknown };
+}
+
+export interface StepCalls {
+  readonly steps: readonly CallingStep[];
+  /** Never rejects. */
+  prepare(event: CloudEvent, scope: PrepareScope): Promise<Prepared>;
+}
