@@ -33,6 +33,8 @@ export async function operatorStateBench({ directory, isQuick, only, baseline }:
     lookup: (run) => manyKeys(run, sizes, 'lookup'),
     window: (run) => manyKeys(run, sizes, 'window'),
     dedupe: (run) => manyKeys(run, sizes, 'dedupe'),
+    'scan-steps': (run) => manyKeys(run, sizes, 'scan-steps'),
+    'window-steps': (run) => manyKeys(run, sizes, 'window-steps'),
   };
   process.stdout.write(`## The state of operators\n\n${showConditions(conditions(directory))}\n\n`);
   for (const [name, part] of Object.entries(parts)) {
@@ -68,7 +70,10 @@ function runnerIn(folder: string): Run {
 function manyKeys(run: Run, { keys, heapMiB }: Sizes, kind: Kind): readonly Row[] {
   const { keysMs, totalMs, peakMiB } = run(kind, { kind, keys, inLists: true, end: 'check' }, { heapMiB });
   return [
-    [`${keys} keys with a heap of ${heapMiB} MiB`, kind === 'window' ? 'all windows close' : 'a sample is found'],
+    [
+      `${keys} keys with a heap of ${heapMiB} MiB`,
+      kind.startsWith('window') ? 'all windows close' : 'a sample is found',
+    ],
     ['processor time for each key, µs', ((1000 * keysMs) / keys).toFixed(0)],
     ['processor time in all, s', (totalMs / 1000).toFixed(0)],
     ['peak memory of the process, MiB', peakMiB.toFixed(0)],

@@ -85,14 +85,16 @@ export const HELP = `npm run bench -- <name> [options]
   streams     definePipeline beside Kafka Streams (fetched by Maven; needs a JDK), Nexmark's queries, a trickle of events, and the delay of merge.
               --only scan, tumbling, hopping, rekeyed, lookup, early, filter, process or join; the three windows with -rc (an rc file);
               large, chain, nexmark, trickle or delay; or several, separated by |. --only backlog: the memory of merge over ten million events.
+              --only queries: all with definePipeline but hopping, and large. --only tenfold: ten times the events, the keys or the total.
               The sides of a query stay warm, and take turns for --repeats rounds. --sizes N sets their bids. --quick counts no bytes.
-              --baseline takes several, with commas
+              --baseline takes several, with commas. Without --sides ours, it only counts their bytes
   one-pipeline
               a definition with keep beside a handler with state: commits, bytes, topics and times. It fails if a count misses its floor
   hold        the windows that a backlog keeps open, and the time that the hold adds to a live result (--only backlog|live|pools)
   operator-state
               the state of operators. --only takes parts, separated by |: reads (what a restart reads), restart and cost (with --baseline),
-              and lookup, window and dedupe, each with 5,000,000 keys in a heap of 256 MiB. Those three take long (--quick: 300,000 keys)
+              and lookup, window, dedupe, and with definePipeline scan-steps and window-steps, each with 5,000,000 keys in a heap of
+              256 MiB. Those five take long (--quick: 300,000 keys)
   chunks      200 streams of 50 chunks per second, from write to a reader (--quick: 10)
   subscribers the processor time of an event with 1 and with 200 subscribers of events
   merge-link  the serial round trips of a merge whose Kafka and ensemble respond 50 ms late

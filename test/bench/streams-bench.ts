@@ -7,7 +7,7 @@ import { type BenchOptions, UsageError } from './options.ts';
 import { recordSection, writeSamples } from './record.ts';
 import { measureKafkaStreams } from './rivals/kafka-streams.ts';
 import { markdownTable, showSpread, spreadOf } from './spread.ts';
-import { type Figures, LOADS, type Task, WINDOW_MS } from './streams/contracts.ts';
+import { type Figures, isQuery, LOADS, type Task, WINDOW_MS } from './streams/contracts.ts';
 import { inTurns, type NextTurn, runSide } from './streams/turns.ts';
 
 interface Side {
@@ -20,29 +20,56 @@ const AIMS = `Aims: 0.5× the time of Kafka Streams for scan, tumbling, rekeyed 
 100 µs with large totals; a peak of 400 MiB; 3 syncs and 100 KB in a trickle; at most 50 ms in a merge.
 Floors, as shares of the bytes that release 0.1.2 writes: scan 1/3, rekeyed and early 1/5, lookup 2/3, process and join 1/2, tumbling and filter 1.`;
 
+type Load = Pick<Task, 'load' | 'tenfold'>;
+
+const MAIN_QUERIES = ['scan', 'tumbling', 'rekeyed', 'lookup', 'early', 'filter', 'process', 'join'] as const;
+
+/** What `--only` takes besides the names of loads. */
+const GROUPS: Readonly<Record<string, readonly Load[]>> = {
+  queries: [...MAIN_QUERIES, 'large' as const].map((load) => ({ load })),
+  tenfold: [
+    ...(['scan', 'tumbling', 'rekeyed'] as const).map((load) => ({ load, tenfold: 'events' as const })),
+    // Each pair of the join has a key of its own anyway, and the filter has no state.
+    ...MAIN_QUERIES.flatMap((load) => (load === 'join' || load === 'filter' ? [] : { load, tenfold: 'keys' as const })),
+    { load: 'large', tenfold: 'total' },
+  ],
+};
+
+function loadsOf(only: string): readonly Load[] {
+  const names = only === '' ? LOADS.filter((load) => load !== 'backlog') : only.split('|');
+  return names.flatMap((name) => {
+    const load = LOADS.find((one) => one === name);
+    const loads = load === undefined ? GROUPS[name] : [{ load }];
+    if (loads !== undefined) return loads;
+    throw new UsageError(`--only expects some of ${[...Object.keys(GROUPS), ...LOADS].join('|')}, not "${name}"`);
+  });
+}
+
 export async function streamsBench(options: BenchOptions): Promise<void> {
   const taken = conditions(options.directory);
-  const { only, isQuick, sizes, repeats: rounds } = options;
-  const loads = LOADS.filter((load) => (only === '' ? load !== 'backlog' : only.split('|').includes(load)));
-  if (loads.length === 0) throw new UsageError(`--only expects some of ${LOADS.join('|')}, not "${only}"`);
+  const { only, isQuick, sizes, repeats } = options;
+  const loads = loadsOf(only);
   const bids = Math.ceil(Math.max(...sizes) / WINDOW_MS) * WINDOW_MS;
   const sides = sidesOf(options);
+  const taskOf = (load: Load): Omit<Task, 'directory'> => {
+    // A round of that length warms up by itself.
+    const size = load.tenfold === 'events' ? { bids: 10 * bids, rounds: 0 } : { bids, rounds: repeats };
+    return { ...load, ...size, countsBytes: !isQuick };
+  };
   // A query from an rc file takes turns with the same from `definePipeline`, too.
   for (const query of new Set(loads.map(queryOf))) {
-    const tasks = loads.flatMap((load) =>
-      queryOf(load) === query ? { load, bids, rounds, countsBytes: !isQuick } : [],
-    );
+    const tasks = loads.filter((load) => queryOf(load) === query).map(taskOf);
     await inTurns(tasks.flatMap((task) => sides.map((side) => measuring(side, task, options.directory))));
   }
-  const title = only === '' ? 'Streams' : `Streams: ${loads.join(', ')}`;
+  const title = only === '' ? 'Streams' : `Streams: ${only.split('|').join(', ')}`;
   const text = [`## ${title}`, showConditions(taken), tableOf(sides)].join('\n\n');
   process.stdout.write(`${text}\n\n${AIMS}\n`);
   writeSamples('streams', { taken, sides });
   if (options.record) recordSection(title.toLowerCase().replace(/\W+/g, '-'), text);
 }
 
-function queryOf(load: string): string {
-  return load.replace(/-rc$/, '');
+function queryOf({ load, tenfold }: Load): string {
+  return `${load.replace(/-rc$/, '')} ${tenfold}`;
 }
 
 function measuring({ measure, figures }: Side, task: Omit<Task, 'directory'>, parent: string) {
@@ -59,11 +86,21 @@ function sidesOf({ sides, baseline }: BenchOptions): readonly Side[] {
     measure: (task, nextTurn) => measureCheckout(resolve(checkout), task, nextTurn),
     figures: {},
   });
+  const baselines = (baseline?.split(',') ?? []).map((checkout) => own(basename(checkout), checkout));
   return [
-    ...(baseline?.split(',') ?? []).map((checkout) => own(basename(checkout), checkout)),
+    ...(sides === 'both' ? baselines.map(onlyBytes) : baselines),
     ...(sides === 'theirs' ? [] : [own('ours', join(import.meta.dirname, '../../..'))]),
     ...(sides === 'ours' ? [] : [{ name: 'Kafka Streams', measure: measureKafkaStreams, figures: {} }]),
   ];
+}
+
+/** Beside Kafka Streams, a baseline is there for the floors. Those are counts, so one cold round is enough. */
+function onlyBytes(side: Side): Side {
+  const measure: Side['measure'] = async (task, nextTurn) => {
+    const figures = isQuery(task.load) ? await side.measure({ ...task, rounds: 0 }, nextTurn) : {};
+    return Object.fromEntries(Object.entries(figures).filter(([title]) => title.includes('bytes written')));
+  };
+  return { ...side, measure };
 }
 
 async function measureCheckout(checkout: string, task: Task, nextTurn: NextTurn): Promise<Figures> {
@@ -73,7 +110,9 @@ async function measureCheckout(checkout: string, task: Task, nextTurn: NextTurn)
 }
 
 function tableOf(sides: readonly Side[]): string {
-  const titles = new Set(sides.flatMap(({ figures }) => Object.keys(figures)));
+  // A baseline may have only some of the rows, so ours give the order.
+  const ordered = sides.toSorted((a, b) => Number(b.name === 'ours') - Number(a.name === 'ours'));
+  const titles = new Set(ordered.flatMap(({ figures }) => Object.keys(figures)));
   const rowOf = (title: string) => [title, ...sides.map(({ figures }) => showSpread(spreadOf(figures[title] ?? [])))];
   return markdownTable([['', ...sides.map(({ name }) => name)], ...Array.from(titles, rowOf)]);
 }

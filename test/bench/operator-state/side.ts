@@ -3,10 +3,12 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Runtime } from 'threadkeeper';
+import type { Stream } from 'threadkeeper/streams';
 import type { ScannedChunk } from '../../../runtime/events/shared/scanned-chunk.ts';
-import { entryFile } from '../../support/releases.ts';
+import { entryFile, importEntry } from '../../support/releases.ts';
 
-export type Kind = 'window' | 'lookup' | 'dedupe' | 'recent';
+type OperatorKind = 'window' | 'lookup' | 'dedupe' | 'recent';
+export type Kind = OperatorKind | 'scan-steps' | 'window-steps';
 
 export interface Job {
   readonly root: string;
@@ -44,7 +46,7 @@ const PROGRESS_KEYS = 250_000;
 const DAY_MS = 86_400_000;
 const FIRST_MS = Date.UTC(2024, 0, 1);
 
-const OPERATORS: Readonly<Record<Kind, { use: string; options: Record<string, unknown> }>> = {
+const OPERATORS: Readonly<Record<OperatorKind, { use: string; options: Record<string, unknown> }>> = {
   window: { use: 'window', options: { days: {} } },
   lookup: { use: 'lookup', options: { table: { part: 'type', is: 'visit' }, missing: 'drop' } },
   dedupe: { use: 'dedupe', options: { by: ['partitionkey'], withinMs: DAY_MS, keysMax: 10_000_000 } },
@@ -102,26 +104,43 @@ async function resultsOf(runtime: Runtime): Promise<number> {
 
 async function check(runtime: Runtime, count: number): Promise<void> {
   const sample = Array.from({ length: SAMPLE_KEYS }, (_, at) => Math.floor((at * count) / SAMPLE_KEYS));
-  const wanted = { window: count, lookup: SAMPLE_KEYS, dedupe: count, recent: count }[job.kind];
-  const timeMs = FIRST_MS + (job.kind === 'window' ? 2 * DAY_MS : count);
-  await runtime.publish('visits', eventsOf(job.kind === 'window' ? [0] : sample, 'question', timeMs));
+  const wanted = job.kind === 'lookup' || job.kind === 'scan-steps' ? SAMPLE_KEYS : count;
+  const isWindow = job.kind.startsWith('window');
+  const timeMs = FIRST_MS + (isWindow ? 2 * DAY_MS : count);
+  await runtime.publish('visits', eventsOf(isWindow ? [0] : sample, 'question', timeMs));
   await runtime.catchUp('state');
   // Ticks close the windows.
-  while (job.kind === 'window' && (await resultsOf(runtime)) < wanted)
-    await new Promise((done) => setTimeout(done, 500));
+  while (isWindow && (await resultsOf(runtime)) < wanted) await new Promise((done) => setTimeout(done, 500));
   const found = await resultsOf(runtime);
   if (found !== wanted) throw new Error(`expected ${wanted} results, found ${found}`);
+}
+
+async function pipelineOf(kind: Kind): Promise<object> {
+  if (kind !== 'scan-steps' && kind !== 'window-steps') {
+    const split = job.inLists ? [{ use: 'split', options: { part: 'data.visitors', key: 'data.id' } }] : [];
+    return { name: 'state', topic: 'visits', operators: [...split, OPERATORS[kind]], to: 'results' };
+  }
+  const { definePipeline } = await importEntry<typeof import('threadkeeper/streams')>(job.root, './streams');
+  return definePipeline('state', (from) => {
+    const lists = from('visits') as Stream<{ visitors: { id: string }[] }>;
+    const visits = lists.flatMap(({ visitors }) => visitors).keyBy(({ id }) => id);
+    const count = { count: { by: 'count' } } as const;
+    if (kind === 'window-steps') return void visits.window({ days: {} }).aggregate(count).to('results');
+    const totals = visits.scan((total) => total + 1, 0);
+    totals.keep();
+    // Only the sample comes twice.
+    totals.filter((total) => total === 2).to('results');
+  });
 }
 
 if (job.countsReads) await countReads();
 const conditions = job.countsReads ? ['threadkeeper-unpacked'] : [];
 const { start }: typeof import('threadkeeper') = await import(pathToFileURL(entryFile(job.root, '.', conditions)).href);
-const split = job.inLists ? [{ use: 'split', options: { part: 'data.visitors', key: 'data.id' } }] : [];
 const config = {
   ensemble: { dataDir: job.dataDir, clientPort: null, replicas: 1 },
   propagator: 'log',
   topics: { visits: { partitions: 1 }, results: { partitions: 1 } },
-  pipelines: [{ name: 'state', topic: 'visits', operators: [...split, OPERATORS[job.kind]], to: 'results' }],
+  pipelines: [await pipelineOf(job.kind)],
 };
 const runtime = await start({ config, env: {}, log: (level, text) => level === 'info' || console.error(text) });
 await runtime.publish('visits', eventsOf([job.earlier]));

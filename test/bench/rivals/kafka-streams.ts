@@ -24,10 +24,10 @@ const BROKER_CONFIG = { 'log.initial.task.delay.ms': 3_600_000 };
 const run = promisify(execFile);
 
 export async function measureKafkaStreams(
-  { load, directory, bids, rounds }: Task,
+  { load, tenfold, directory, bids, rounds }: Task,
   nextTurn: NextTurn,
 ): Promise<Figures> {
-  if (!isQuery(load)) return {};
+  if (!isQuery(load) || tenfold !== undefined) return {};
   const classPath = ['-cp', `${join(fetchKafkaJars(), '*')}:${directory}`];
   // In a process of its own, so that the compiler's memory does not count.
   await run('javac', [...classPath, '-proc:none', '-d', directory, SOURCE]);

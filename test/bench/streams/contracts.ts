@@ -16,8 +16,8 @@ interface QueryFacts {
   readonly keeps?: true;
   /** Its second input. */
   readonly reads?: 'auctions' | 'payments';
-  /** The totals after so many events. */
-  readonly expected: (events: number) => Totals;
+  /** The totals after so many events. @param keys  see `bidAt` */
+  readonly expected: (events: number, keys: number) => Totals;
 }
 
 /** queries.ts and BidQueries.java have the code of each. */
@@ -29,7 +29,7 @@ export const QUERIES = {
   lookup: {
     title: 'lookup',
     reads: 'auctions',
-    expected: (events) => sumOf(0, events, (bid) => bid.price + auctionAt(bid.auction).fee),
+    expected: (events, keys) => sumOf(0, events, (bid) => bid.price + auctionAt(bid.auction).fee, keys),
   },
   early: {
     title: 'a new key, early windows, keep',
@@ -54,11 +54,16 @@ export const LOADS = [
 ];
 export type LoadName = (typeof LOADS)[number];
 
+/** What a load has ten times as much of as usual. */
+export type Tenfold = 'events' | 'keys' | 'total';
+
 export interface Task {
   readonly load: LoadName;
+  readonly tenfold?: Tenfold;
   readonly directory: string;
   /** In each round of a query, a multiple of `WINDOW_MS`. The other loads grow with it. */
   readonly bids: number;
+  /** After one that warms up. With 0, that one counts. */
   readonly rounds: number;
   /** Whether to count the bytes written, which takes two waits for the local copies of the state. */
   readonly countsBytes: boolean;
@@ -81,9 +86,13 @@ export function costFigures(title: string, micros: readonly number[], peakMib: n
 
 export type Bid = ReturnType<typeof bidAt>;
 
-/** BidQueries.java makes the same bids. A hundred auctions are open at any time, and there is one bid in each millisecond. */
-export function bidAt(ms: number) {
-  return { auction: Math.floor(ms / 100) + ((ms * 37) % 100), bidder: ms % 1000, price: ms % 9973 };
+/**
+ * BidQueries.java makes the same bids. A hundred auctions are open at any time, and there is one bid in each millisecond.
+ * @param keys  so many times the auctions and bidders
+ */
+export function bidAt(ms: number, keys = 1) {
+  const auction = Math.floor((ms * keys) / 100) + ((ms * 37) % (100 * keys));
+  return { auction, bidder: ms % (1000 * keys), price: ms % 9973 };
 }
 
 /** A row of the table. */
@@ -96,10 +105,10 @@ export function isAccepted({ price }: Bid): boolean {
 }
 
 /** @param priceOf  null leaves the bid out */
-function sumOf(fromMs: number, toMs: number, priceOf = (bid: Bid): number | null => bid.price): Totals {
+function sumOf(fromMs: number, toMs: number, priceOf = (bid: Bid): number | null => bid.price, keys = 1): Totals {
   const totals = { count: 0, price: 0 };
   for (let ms = Math.max(0, fromMs); ms < toMs; ms += 1) {
-    const price = priceOf(bidAt(ms));
+    const price = priceOf(bidAt(ms, keys));
     totals.count += Number(price !== null);
     totals.price += price ?? 0;
   }
@@ -114,12 +123,13 @@ function closedWindows(events: number, everyMs: number): Totals {
 }
 
 /** Each bid's price counts as often as its auction has had bids. */
-function runningNumbers(events: number): Totals {
+function runningNumbers(events: number, keys: number): Totals {
   const counts: number[] = [];
-  return sumOf(0, events, ({ auction, price }) => {
+  const priceOf = ({ auction, price }: Bid): number => {
     counts[auction] = (counts[auction] ?? 0) + 1;
     return counts[auction] * price;
-  });
+  };
+  return sumOf(0, events, priceOf, keys);
 }
 
 export function add(totals: Totals, { count, price }: Totals): Totals {
@@ -128,8 +138,8 @@ export function add(totals: Totals, { count, price }: Totals): Totals {
   return totals;
 }
 
-export function checkTotals(query: Query, events: number, { count, price }: Totals): void {
-  const expected = QUERIES[query].expected(events);
+export function checkTotals(query: Query, events: number, { count, price }: Totals, keys = 1): void {
+  const expected = factsOf(query).expected(events, keys);
   if (count === expected.count && price === expected.price) return;
   throw new Error(`${query}: expected ${JSON.stringify(expected)}, found ${JSON.stringify({ count, price })}`);
 }

@@ -1,5 +1,6 @@
 /** The queries of the `streams` benchmark, with `definePipeline` and from an rc file. */
 
+import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { App, EventInit } from 'threadkeeper';
 import type { definePipeline, Stream } from 'threadkeeper/streams';
@@ -112,50 +113,86 @@ export function chain(define: Define): Counting {
 }
 
 /** Five totals, which each bid changes in place. */
-export function largeTotals(define: Define): Counting {
-  const seed = { ...NO_BIDS, byPrice: new Array<number>(10_000).fill(0) };
+export function largeTotals(define: Define, kb = 20): Counting {
+  const seed = { ...NO_BIDS, byPrice: new Array<number>(500 * kb).fill(0) };
   const addBid = (total: typeof seed, { price }: Bid): typeof seed => {
     total.byPrice[price] = (total.byPrice[price] ?? 0) + 1;
     add(total, one(price));
     return total;
   };
   const pipeline = define('count', (from) => bidsOf(from).scan(addBid, seed).keep());
-  return { title: 'scan, keep, with totals of 20 KB', query: 'scan', pipeline, keyOf: (bid) => String(bid.bidder % 5) };
+  return {
+    title: `scan, keep, with totals of ${kb} KB`,
+    query: 'scan',
+    pipeline,
+    keyOf: (bid) => String(bid.bidder % 5),
+  };
 }
 
-/** The first round only warms up, and the last one counts the bytes. */
+/** The first round only warms up, unless it is the only one. The last one counts the bytes. */
 export async function measure(counting: Counting, startApp: StartApp, task: Task): Promise<Figures> {
-  const { bids, rounds, countsBytes } = task;
+  const { bids, rounds, countsBytes, tenfold } = task;
+  const keys = tenfold === 'keys' ? 10 : 1;
+  const title = counting.title + (tenfold === 'keys' || tenfold === 'events' ? `, ten times the ${tenfold}` : '');
   const emitted = { ...NO_BIDS };
   const app = await startCounting(counting, emitted, startApp);
-  const micros: number[] = [];
+  const samples: Round[] = [];
   let written: Figures = {};
   for (let round = 0; round <= rounds; round += 1) {
     if (round > 0) await waitForTurn();
-    await publishRound(app, counting, round * bids, bids);
-    const before = countsBytes && round === rounds ? await settledBytes() : null;
-    micros.push((await workOff(app, ['count'])) / bids);
-    if (before !== null)
-      written = { [`${counting.title}: bytes written for each event`]: [((await settledBytes()) - before) / bids] };
+    await publishRound(app, counting, { fromMs: round * bids, bids, keys });
+    const before = countsBytes && round === rounds ? await bytesAfter(samples.at(-1)) : null;
+    samples.push(await runRound(app));
+    if (before === null) continue;
+    // The other sides run while this one waits.
+    await waitForTurn();
+    written = { [`${title}: bytes written for each event`]: [((await bytesAfter(samples.at(-1))) - before) / bids] };
   }
   const peakMib = process.resourceUsage().maxRSS / 1024;
   const events = (rounds + 1) * bids;
-  checkTotals(counting.query, events, await totalsOf(app, counting.query, emitted, events));
-  return { ...costFigures(counting.title, micros.slice(1), peakMib), ...written };
+  checkTotals(counting.query, events, await totalsOf(app, counting.query, emitted, events), keys);
+  const counted = samples.slice(Math.min(1, rounds));
+  const micros = counted.map((one) => one.micros / bids);
+  const delays = { [`${title}: the host's p99, ms`]: counted.map(({ p99Ms }) => p99Ms) };
+  return { ...costFigures(title, micros, peakMib), ...delays, ...written };
 }
 
-async function settledBytes(): Promise<number> {
-  await pause(SETTLE_MS);
+interface Round {
+  readonly micros: number;
+  /** Of the time between two turns of a timer that is due every millisecond. */
+  readonly p99Ms: number;
+  readonly endedMs: number;
+}
+
+async function runRound(app: App): Promise<Round> {
+  const delays = monitorEventLoopDelay({ resolution: 1 });
+  delays.enable();
+  const micros = await workOff(app, ['count']);
+  delays.disable();
+  return { micros, p99Ms: delays.percentile(99) / 1e6, endedMs: performance.now() };
+}
+
+/** It waits until the local copies have the state of that round. */
+async function bytesAfter(round: Round | undefined): Promise<number> {
+  if (round !== undefined) await pause(Math.max(0, round.endedMs + SETTLE_MS - performance.now()));
   return writtenBytes([process.pid]);
 }
 
-async function publishRound(app: App, { query, keyOf }: Counting, fromMs: number, bids: number): Promise<void> {
+interface Bids {
+  readonly fromMs: number;
+  readonly bids: number;
+  /** See `bidAt`. */
+  readonly keys: number;
+}
+
+async function publishRound(app: App, { query, keyOf }: Counting, round: Bids): Promise<void> {
+  const { fromMs, bids, keys } = round;
   const eventAt = (ms: number, key?: string): EventInit => {
-    const data = bidAt(ms);
+    const data = bidAt(ms, keys);
     return { type: 'bid', partitionkey: key ?? keyOf?.(data) ?? String(data.auction), time: timeAt(ms), data };
   };
   const { reads } = factsOf(query);
-  if (reads === 'auctions') await publishAuctions(app, fromMs, bids);
+  if (reads === 'auctions') await publishAuctions(app, round);
   if (reads !== 'payments') return await publish(app, 'bids', bids, (at) => eventAt(fromMs + at));
   // Every second event is the payment for the one before, and the two have a key of their own.
   for (const [side, topic] of ['bids', reads].entries())
@@ -163,12 +200,13 @@ async function publishRound(app: App, { query, keyOf }: Counting, fromMs: number
 }
 
 /** Each row comes just before the first bid that may need it. */
-async function publishAuctions(app: App, fromMs: number, bids: number): Promise<void> {
-  const first = fromMs === 0 ? 0 : fromMs / 100 + 99;
-  await publish(app, 'auctions', (fromMs + bids) / 100 + 99 - first, (at) => ({
+async function publishAuctions(app: App, { fromMs, bids, keys }: Bids): Promise<void> {
+  const [everyMs, ahead] = [100 / keys, 100 * keys - 1];
+  const first = fromMs === 0 ? 0 : fromMs / everyMs + ahead;
+  await publish(app, 'auctions', (fromMs + bids) / everyMs + ahead - first, (at) => ({
     type: 'auction',
     partitionkey: String(first + at),
-    time: timeAt((first + at - 99) * 100 - 1),
+    time: timeAt((first + at - ahead) * everyMs - 1),
     data: auctionAt(first + at),
   }));
 }

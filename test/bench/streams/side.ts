@@ -24,7 +24,11 @@ const RUNS: Record<Exclude<LoadName, Query>, () => Promise<Figures>> = {
   'tumbling-rc': () => measure(fromRcFile('tumbling'), startApp, task),
   'hopping-rc': () => measure(fromRcFile('hopping'), startApp, task),
   'rekeyed-rc': () => measure(fromRcFile('rekeyed'), startApp, task),
-  large: async () => measure(largeTotals(await define()), startApp, { ...task, bids: task.bids / 100 }),
+  large: async () =>
+    measure(largeTotals(await define(), task.tenfold === 'total' ? 200 : 20), startApp, {
+      ...task,
+      bids: task.bids / 20,
+    }),
   chain: async () => measure(chain(await define()), startApp, { ...task, bids: Math.max(WINDOW_MS, task.bids / 10) }),
   nexmark: () => nexmark(startApp, task),
   trickle: () => trickle(startApp, task),
