@@ -137,8 +137,7 @@ export class OperatorChain {
 
   /** For an event that has passed the operators before. */
   bypass(event: CloudEvent): readonly ChainOutput[] {
-    this.inputs.fill(0);
-    this.counts.clear();
+    this.#clearCounts();
     return [{ event, topic: null }];
   }
 
@@ -194,8 +193,7 @@ export class OperatorChain {
   #whole(state: PartitionState, act: (outputs: ChainOutput[]) => void): readonly ChainOutput[] {
     const undo = state.savepoint();
     const outputs: ChainOutput[] = [];
-    this.inputs.fill(0);
-    this.counts.clear();
+    this.#clearCounts();
     this.hasMoreDue = false;
     try {
       act(outputs);
@@ -204,6 +202,12 @@ export class OperatorChain {
       undo();
       throw error;
     }
+  }
+
+  /** `fill` would call into the engine for each event. */
+  #clearCounts(): void {
+    for (let at = 0; at < this.inputs.length; at += 1) this.inputs[at] = 0;
+    this.counts.clear();
   }
 
   #pass(step: Step & { readonly event: CloudEvent }): void {

@@ -18,20 +18,59 @@ export function isoTime(timeMs: number): string {
   return last.text;
 }
 
-const USUAL_TEXT = /^\d{4}-\d\d-\d\dT(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d\.\d{3}Z$/;
-let lastDay = { text: 'none', startMs: Number.NaN };
+const USUAL_LENGTH = '2024-05-01T10:00:00.000Z'.length;
+const [DASH, COLON, DOT, UPPER_T, UPPER_Z] = [0x2d, 0x3a, 0x2e, 0x54, 0x5a];
+let lastDay = { date: Number.NaN, startMs: Number.NaN };
+/** Events that were published together have the same time. */
+let lastUnusual = { text: '', timeMs: Number.NaN };
 
 /** Like `Date.parse`, but faster for a text in the form of `isoTime` that has the same date as the one before. */
 export function parseIsoTime(text: string): number {
-  if (!USUAL_TEXT.test(text)) return Date.parse(text);
-  const seconds = (twoDigitsAt(text, 11) * 60 + twoDigitsAt(text, 14)) * 60 + twoDigitsAt(text, 17);
-  const ofDayMs = seconds * 1000 + twoDigitsAt(text, 20) * 10 + text.charCodeAt(22) - ZERO;
-  if (!text.startsWith(lastDay.text)) lastDay = { text: text.slice(0, 10), startMs: Date.parse(text) - ofDayMs };
+  if (!hasUsualSeparators(text)) return parseUnusual(text);
+  const ofDayMs = ofDayMsIn(text);
+  const date =
+    twoDigitsAt(text, 0) * 1e6 + twoDigitsAt(text, 2) * 1e4 + twoDigitsAt(text, 5) * 100 + twoDigitsAt(text, 8);
+  if (Number.isNaN(ofDayMs + date)) return parseUnusual(text);
+  if (date !== lastDay.date) lastDay = { date, startMs: Date.parse(text) - ofDayMs };
   return lastDay.startMs + ofDayMs;
 }
 
+function parseUnusual(text: string): number {
+  if (text !== lastUnusual.text) lastUnusual = { text, timeMs: Date.parse(text) };
+  return lastUnusual.timeMs;
+}
+
+/** A decoded time is a slice of a longer string. For those, a pattern or a comparison costs more than reading each character. */
+function hasUsualSeparators(text: string): boolean {
+  return (
+    text.length === USUAL_LENGTH &&
+    text.charCodeAt(4) === DASH &&
+    text.charCodeAt(7) === DASH &&
+    text.charCodeAt(10) === UPPER_T &&
+    text.charCodeAt(13) === COLON &&
+    text.charCodeAt(16) === COLON &&
+    text.charCodeAt(19) === DOT &&
+    text.charCodeAt(23) === UPPER_Z
+  );
+}
+
+/** NaN unless a clock can show it. */
+function ofDayMsIn(text: string): number {
+  const hours = twoDigitsAt(text, 11);
+  const minutes = twoDigitsAt(text, 14);
+  const seconds = twoDigitsAt(text, 17);
+  if (hours > 23 || minutes > 59 || seconds > 59) return Number.NaN;
+  return ((hours * 60 + minutes) * 60 + seconds) * 1000 + twoDigitsAt(text, 20) * 10 + digitAt(text, 22);
+}
+
 function twoDigitsAt(text: string, at: number): number {
-  return (text.charCodeAt(at) - ZERO) * 10 + text.charCodeAt(at + 1) - ZERO;
+  return digitAt(text, at) * 10 + digitAt(text, at + 1);
+}
+
+/** NaN for any other character. */
+function digitAt(text: string, at: number): number {
+  const digit = text.charCodeAt(at) - ZERO;
+  return digit >= 0 && digit <= 9 ? digit : Number.NaN;
 }
 
 function textOf(timeMs: number): string {

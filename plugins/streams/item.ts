@@ -8,6 +8,7 @@
 
 import { type CloudEvent, eventTimeMs, type StepContext } from 'threadkeeper/plugin';
 import { carriedBy, carry, RECORD } from '../../core/events/envelope/carried-record.ts';
+import { copyOf } from '../../core/events/operators/state-values.ts';
 import { isoTime } from '../../core/kit/iso-time.ts';
 import { merged } from '../../core/kit/merged.ts';
 import type { ValueContext } from './types.ts';
@@ -70,7 +71,18 @@ export function ownItem(
 
 export function withValue(item: Item, value: unknown): Item {
   if (value === undefined) throw new TypeError('its function has returned undefined. For no value, return null');
-  return { ...item, value, isOriginal: false };
+  // This runs in most steps, and a literal is several times faster than a spread of items in several shapes.
+  const { key, timeMs, timeText, rankMs, id, cause } = item;
+  return { value, key, timeMs, timeText, rankMs, id, cause, isOriginal: false };
+}
+
+export function withKey({ value, timeMs, timeText, rankMs, id, cause, isOriginal }: Item, key: string): Item {
+  return { value, key, timeMs, timeText, rankMs, id, cause, isOriginal };
+}
+
+/** A function may change its value in place, so this one is a copy. */
+export function withOwnValue({ value, key, timeMs, timeText, rankMs, id, cause, isOriginal }: Item): Item {
+  return { value: copyOf(value), key, timeMs, timeText, rankMs, id, cause, isOriginal };
 }
 
 /** Its event has bytes that nothing has decoded, so its value is null. */

@@ -158,7 +158,7 @@ class Steps implements InnerSteps {
   }
 
   #watermarkMs(table: StateStore): number {
-    return this.#clock?.progress(table)?.finalMs ?? -Infinity;
+    return this.#clock?.storedFinalMs(table) ?? -Infinity;
   }
 
   #callsOf(chains: CallChains): Operator['calls'] {

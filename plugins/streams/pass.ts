@@ -15,13 +15,12 @@ import {
   type UnavailableError,
 } from 'threadkeeper/plugin';
 import { StateFullError } from '../../core/events/operators/state-table.ts';
-import { copyOf } from '../../core/events/operators/state-values.ts';
 import type { StepCounts } from '../../core/events/operators/step-counts.ts';
 import { DUE_MAX } from '../../core/events/operators/time-index.ts';
 import type { Discard } from '../../core/hooks/operator.ts';
 import { InvariantViolation, invariant } from '../../core/kit/assert.ts';
 import type { Node } from './graph.ts';
-import type { Item } from './item.ts';
+import { type Item, withOwnValue } from './item.ts';
 import { letterOf } from './letters.ts';
 import {
   type Output,
@@ -296,8 +295,4 @@ export class Pass {
   #isTimeUp(): boolean {
     return this.#hasResults && this.#parts.scope.isTimeUp?.() === true;
   }
-}
-
-function withOwnValue(item: Item): Item {
-  return { ...item, value: copyOf(item.value) };
 }

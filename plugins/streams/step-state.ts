@@ -175,8 +175,10 @@ interface FirstKey {
   readonly below: string;
   /** With the prefix. */
   readonly range: readonly [from: string, below: string];
-  readonly fullName: string | undefined;
-  readonly name: string | undefined;
+  fullName: string | undefined;
+  name: string | undefined;
+  /** The table's `firstKeysVersion` when it was asked. */
+  version: number | undefined;
 }
 
 class StatePart implements StepState {
@@ -201,6 +203,10 @@ class StatePart implements StepState {
     return this.#table.runningBatch ?? null;
   }
 
+  get firstKeysVersion(): number | undefined {
+    return this.#table.firstKeysVersion;
+  }
+
   get(name: string): unknown {
     if (name !== this.#name) this.#remember(name, this.#names.of(name));
     return this.#table.get(this.#fullName);
@@ -223,13 +229,20 @@ class StatePart implements StepState {
   firstKey(from: string, below: string): string | undefined {
     let known = this.#firstKeys.get(from);
     if (known?.below !== below) {
-      known = { below, range: [this.#prefix + from, this.#prefix + below], fullName: undefined, name: undefined };
+      const range = [this.#prefix + from, this.#prefix + below] as const;
+      known = { below, range, fullName: undefined, name: undefined, version: undefined };
       this.#firstKeys.set(from, known);
     }
-    const fullName = firstKeyIn(this.#table, known.range[0], known.range[1]);
-    if (fullName !== known.fullName) Object.assign(known, { fullName, name: fullName?.slice(this.#prefix.length) });
-    if (fullName !== undefined) this.#remember(known.name as string, fullName);
+    if (known.version === undefined || known.version !== this.#table.firstKeysVersion) this.#lookUp(known);
+    if (known.fullName !== undefined) this.#remember(known.name as string, known.fullName);
     return known.name;
+  }
+
+  #lookUp(first: FirstKey): void {
+    const fullName = firstKeyIn(this.#table, first.range[0], first.range[1]);
+    if (fullName !== first.fullName) first.name = fullName?.slice(this.#prefix.length);
+    first.fullName = fullName;
+    first.version = this.#table.firstKeysVersion;
   }
 
   countRange(from: string, below: string): number {

@@ -42,17 +42,9 @@ export const CLOCK_ENTRY = '!clock';
 /** JSON has no -Infinity. */
 const NEVER = Number.MIN_SAFE_INTEGER;
 
-/** Events that were published together have the same time, and parsing it is slow. */
-const lastParsed = { time: '', ms: Number.NaN };
-
 /** The event's `time` in milliseconds, or `nowMs` if it has none. */
 export function eventTimeMs({ time }: CloudEvent, nowMs: number): number {
-  if (time === undefined) return nowMs;
-  if (time !== lastParsed.time) {
-    lastParsed.ms = parseIsoTime(time);
-    lastParsed.time = time;
-  }
-  return lastParsed.ms;
+  return time === undefined ? nowMs : parseIsoTime(time);
 }
 
 interface EventClockOptions extends EventClockRules {
@@ -120,6 +112,12 @@ export class EventClock {
     const atMs = this.#options.idleMs === null ? seen.atMs : Math.min(nowMs, seen.atMs);
     if (atMs !== seen.atMs) store(state, { ...seen, atMs });
     return this.#isPrompt(state) ? Math.max(freeMs, this.#idleMs(seen, scope, nowMs)) : this.finalMs(scope);
+  }
+
+  /** @internal The `finalMs` of `progress`, or -Infinity before the first event. */
+  storedFinalMs(state: StateStore): number {
+    const seen = seenIn(state);
+    return seen === null ? Number.NEGATIVE_INFINITY : (seen.heldMs ?? this.#freeMs(seen));
   }
 
   /** @internal Null before the first event. */
@@ -285,7 +283,11 @@ function store(state: StateStore, seen: WatermarkState): void {
 
 function encoded({ newestMs, atMs, floorMs, heldMs }: WatermarkState): readonly number[] {
   if (heldMs !== null) return [newestMs, atMs, Math.max(NEVER, floorMs), Math.max(NEVER, heldMs)];
-  return floorMs === Number.NEGATIVE_INFINITY ? [newestMs, atMs] : [newestMs, atMs, floorMs];
+  // It begins as a list of any values. V8 would convert a list of numbers for each event, in code that also reads other lists.
+  const entry: (number | null)[] = floorMs === Number.NEGATIVE_INFINITY ? [null, null] : [null, null, floorMs];
+  entry[0] = newestMs;
+  entry[1] = atMs;
+  return entry as number[];
 }
 
 function seenIn(state: StateStore): WatermarkState | null {

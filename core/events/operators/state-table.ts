@@ -43,6 +43,8 @@ export interface StateStore {
   countRange?(from: string, below: string): number;
   /** @internal The first key of that range. It is quick if you ask again, so use only a few different ranges. */
   firstKey?(from: string, below: string): string | undefined;
+  /** @internal While it stays the same, so do all results of `firstKey`. */
+  readonly firstKeysVersion?: number | undefined;
   /** @internal How many keys the batch has changed so far. */
   readonly changedKeys?: number;
   /** @internal For an operator that undoes a part of its own call. */
@@ -128,6 +130,8 @@ interface Entry {
   bytes: number;
   /** The step in which a journal has last recorded it. */
   step: number;
+  /** The first step of the batch that has last changed it, and has not undone that. */
+  changedIn: number;
   /** The step in which an operator has last got it. */
   readStep: number;
   /** Whether the copy has the key. */
@@ -190,8 +194,12 @@ export class StateTable implements StateStore {
   sharedValues = 0;
   /** Set it if each savepoint has to restore those too, whatever that costs. */
   isExact = false;
+  firstKeysVersion = 0;
   readonly #options: TableOptions;
   readonly #entries = new Map<string, Entry>();
+  /** The entry that was found last. Most are read and then put, and a clock's is read several times in a row. */
+  #found: Entry | undefined;
+  #foundKey = '';
   /** Of the entries that have a value. */
   readonly #keys = new SortedKeys();
   /** Their entries include those on disk, and their bytes don't. */
@@ -301,6 +309,7 @@ export class StateTable implements StateStore {
   firstKey(from: string, below: string): string | undefined {
     const known = this.#firstKeys.get(from);
     if (known?.below === below) return known.key;
+    if (known !== undefined) this.firstKeysVersion += 1;
     if (this.#sizeOnDisk > 0) this.#load(from, below, 1);
     const key = this.#keys.between(from, below, 1)[0];
     this.#firstKeys.set(from, { from, below, key });
@@ -331,7 +340,7 @@ export class StateTable implements StateStore {
 
   /** Like `get`, but it adds nothing to memory. Never change the value. */
   peek(key: string): unknown {
-    const entry = this.#entries.get(key);
+    const entry = this.#inMemory(key);
     return entry !== undefined || this.#sizeOnDisk === 0 ? entry?.value : this.#read((copy) => copy.get(key));
   }
 
@@ -481,8 +490,9 @@ export class StateTable implements StateStore {
   }
 
   #change(key: string, entry: Entry, value: unknown, bytes: number): void {
-    const { size } = this.#changed;
-    const isFirst = this.#changed.set(key, entry).size > size;
+    const isFirst = entry.changedIn !== this.#firstStep;
+    if (isFirst) this.#changed.set(key, entry);
+    entry.changedIn = this.#firstStep;
     this.#journal.push({ key, entry, value: entry.value, bytes: entry.bytes, step: entry.step, isFirst });
     if (isFirst) entry.wasAbsent = entry.value === undefined;
     entry.step = this.#step;
@@ -531,7 +541,10 @@ export class StateTable implements StateStore {
   #undo({ key, entry, value, bytes, step, isFirst }: Undo): void {
     this.#set(key, entry, value, bytes);
     entry.step = step;
-    if (isFirst) this.#changed.delete(key);
+    if (isFirst) {
+      this.#changed.delete(key);
+      entry.changedIn = 0;
+    }
     this.#forgetIfDeleted(key, entry);
   }
 
@@ -558,6 +571,7 @@ export class StateTable implements StateStore {
       value: undefined,
       bytes: 0,
       step: 0,
+      changedIn: 0,
       readStep: 0,
       isStored: false,
       isUsed: false,
@@ -587,8 +601,11 @@ export class StateTable implements StateStore {
 
   /** A key that comes or goes after the first of its range changes nothing. */
   #forgetFirstKeys(changed: string): void {
-    for (const { from, below, key } of this.#firstKeys.values())
-      if (changed >= from && (key === undefined ? changed < below : changed <= key)) this.#firstKeys.delete(from);
+    for (const { from, below, key } of this.#firstKeys.values()) {
+      if (changed < from || (key === undefined ? changed >= below : changed > key)) continue;
+      this.#firstKeys.delete(from);
+      this.firstKeysVersion += 1;
+    }
   }
 
   /** Whether the copy has the entry as it is, and no undo can change it. */
@@ -597,7 +614,12 @@ export class StateTable implements StateStore {
   }
 
   #forgetIfDeleted(key: string, entry: Entry): void {
-    if (entry.value === undefined && this.#isSaved(key, entry)) this.#entries.delete(key);
+    if (entry.value === undefined && this.#isSaved(key, entry)) this.#forget(key);
+  }
+
+  #forget(key: string): void {
+    this.#entries.delete(key);
+    this.#found = undefined;
   }
 
   // The copy
@@ -636,7 +658,7 @@ export class StateTable implements StateStore {
 
   #evictOne(key: string, entry: Entry): void {
     invariant(entry.value !== undefined, 'E571: the copy has no key whose deletion is saved');
-    this.#entries.delete(key);
+    this.#forget(key);
     if (entry.isUsed) {
       entry.isUsed = false;
       this.#entries.set(key, entry);
@@ -647,8 +669,17 @@ export class StateTable implements StateStore {
     this.#options.copy?.onEvicted();
   }
 
+  #inMemory(key: string): Entry | undefined {
+    if (this.#found !== undefined && key === this.#foundKey) return this.#found;
+    const entry = this.#entries.get(key);
+    if (entry === undefined) return undefined;
+    this.#found = entry;
+    this.#foundKey = key;
+    return entry;
+  }
+
   #find(key: string): Entry | undefined {
-    const known = this.#entries.get(key);
+    const known = this.#inMemory(key);
     if (known !== undefined || this.#sizeOnDisk === 0) return known;
     const value = this.#read((copy) => copy.get(key));
     if (value === undefined) return undefined;

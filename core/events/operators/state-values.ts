@@ -57,7 +57,8 @@ export function survivesJson(value: unknown, depth = 0): boolean {
 export function copyOf<Value>(value: Value, isShared?: (object: object) => boolean): Value {
   if (typeof value !== 'object' || value === null) return value;
   if (isShared?.(value)) return value;
-  return (isFlat(value) ? shallowCopyOf(value) : copyAt(value, { copies: new Map(), isShared }, 0)) as Value;
+  if (isFlat(value)) return Object.isFrozen(value) ? value : { ...value };
+  return copyAt(value, { copies: new Map(), isShared }, 0) as Value;
 }
 
 /** Most values have no object inside, and need no list of copies. */

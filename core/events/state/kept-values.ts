@@ -120,7 +120,7 @@ export function keptText({ value, rankMs, partial }: KeptState & Pick<KeptValue,
 /** At least the length of the JSON of a number, a boolean or null. It is tight for counters, so that a list of them is not encoded for each event. */
 export function scalarCharsMax(value: unknown): number {
   if (typeof value !== 'number') return 'false'.length;
-  if (!Number.isInteger(value) || value < 0) return NUMBER_CHARS_MAX;
+  if (value >>> 0 !== value) return NUMBER_CHARS_MAX;
   return value < 10 ? 1 : value < 1e3 ? 3 : value < 1e6 ? 6 : NUMBER_CHARS_MAX;
 }
 

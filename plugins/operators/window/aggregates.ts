@@ -210,7 +210,10 @@ export function resultsOf(
   state: Accumulator,
   pieces: Pieces,
 ): Readonly<Record<string, unknown>> {
-  return Object.fromEntries(
-    Object.entries(rules).map(([name, rule]) => [name, aggregateOf(rule).result(stateFor(rule, state[name]), pieces)]),
-  );
+  const results: Record<string, unknown> = {};
+  for (const name of Object.keys(rules)) {
+    const rule = rules[name] as AggregateRule;
+    results[name] = aggregateOf(rule).result(stateFor(rule, state[name]), pieces);
+  }
+  return results;
 }

@@ -79,8 +79,8 @@ function keepStep(table: string, times: KeyTable | null, history: History | null
     if (refusal !== null) return refusal;
     watchHops?.(item);
     times?.put(scope.state, item.key, null, item.timeMs);
-    const value = item.lent === undefined ? storable(item.value, 'the value') : item.value;
-    return kept(withValue(item, value), history?.add(item, scope));
+    const own = item.lent === undefined ? withValue(item, storable(item.value, 'the value')) : item;
+    return kept(own, history?.add(item, scope));
   };
   const ofTimes = times?.members('time of the kept value');
   return {

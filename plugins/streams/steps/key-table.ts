@@ -42,8 +42,9 @@ export class KeyTable {
   /** @returns the key's newest time */
   put(state: StateStore, key: string, value: unknown, timeMs: number): number {
     const before = entryOf(state, key);
-    const entry = { ...before, value, timeMs: Math.max(timeMs, before?.timeMs ?? timeMs) };
-    if (this.#ttlMs === null || entry.hintMs !== undefined) state.put(VALUE + key, entry);
+    const entry = { value, timeMs: Math.max(timeMs, before?.timeMs ?? timeMs) };
+    if (before?.hintMs !== undefined) state.put(nameOf(key), { ...entry, hintMs: before.hintMs });
+    else if (this.#ttlMs === null) state.put(nameOf(key), entry);
     else putWithHint(state, key, entry);
     return entry.timeMs;
   }
@@ -87,7 +88,18 @@ export class KeyTable {
 }
 
 function entryOf(state: StateStore, key: string): Entry | undefined {
-  return state.get(VALUE + key) as Entry | undefined;
+  return state.get(nameOf(key)) as Entry | undefined;
+}
+
+/** A value reads and puts the entry of its key. With the same string, the state finds that at once. */
+const last = { key: '', name: VALUE };
+
+function nameOf(key: string): string {
+  if (key !== last.key) {
+    last.key = key;
+    last.name = VALUE + key;
+  }
+  return last.name;
 }
 
 function putWithHint(state: StateStore, key: string, entry: Entry): void {

@@ -43,12 +43,28 @@ export class OwnedJson {
   }
 
   #takeItems(list: unknown[], depth: number): unknown {
-    for (let at = 0; at < list.length; at += 1) {
+    for (let at = this.#skipNumbers(list); at < list.length; at += 1) {
       const item = list[at];
       const taken = this.#take(item, depth);
       if (taken === undefined || (taken !== item && !Reflect.set(list, at, taken))) return undefined;
     }
     return list;
+  }
+
+  /** A long list usually has only numbers. This loop is many times faster for those. @returns the index of the first other item */
+  #skipNumbers(list: readonly unknown[]): number {
+    let chars = 0;
+    let at = 0;
+    for (; at < list.length; at += 1) {
+      const item = list[at];
+      if (typeof item !== 'number') break;
+      // The first case is the usual one in a long list, and needs no call.
+      if (item >>> 0 === item && item < 10) chars += 2;
+      else if (item > -Infinity && item < Infinity) chars += 1 + scalarCharsMax(item);
+      else break;
+    }
+    this.charsMax += chars;
+    return at;
   }
 
   #takeMembers(object: Members, depth: number): unknown {
@@ -96,9 +112,12 @@ function missingAfter(value: unknown, count: number): number {
   if (typeof value !== 'object' || value === null) return count;
   if (Array.isArray(value) && value.length >= count) return 0;
   let missing = count;
-  for (const member of Array.isArray(value) ? value : Object.values(value)) {
-    missing = missingAfter(member, missing - 1);
-    if (missing <= 0) break;
-  }
+  if (Array.isArray(value))
+    for (let at = 0; at < value.length && missing > 0; at += 1) missing = missingAfter(value[at], missing - 1);
+  else
+    for (const name in value) {
+      missing = missingAfter((value as Members)[name], missing - 1);
+      if (missing <= 0) break;
+    }
   return missing;
 }

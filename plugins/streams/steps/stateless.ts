@@ -1,7 +1,7 @@
 /** The steps without state, between `from` and `to`. */
 
 import { copyOf } from '../../../core/events/operators/state-values.ts';
-import { contextOf, fromSide, type Item, keepsRecord, withValue } from '../item.ts';
+import { contextOf, fromSide, type Item, keepsRecord, withKey, withValue } from '../item.ts';
 import {
   NOTHING,
   type Output,
@@ -76,7 +76,7 @@ export const keyBy = {
   keepsType: true,
   plan(given: unknown) {
     const keyOf = userFunction(given, 'its argument');
-    return stateless((item) => passed({ ...item, key: keyIn(keyOf(item.value, contextOf(item)), 'the key') }));
+    return stateless((item) => passed(withKey(item, keyIn(keyOf(item.value, contextOf(item)), 'the key'))));
   },
 } satisfies StepKind;
 
