@@ -43,6 +43,8 @@ function parseUnusual(text: string): number {
 /** A decoded time is a slice of a longer string. For those, a pattern or a comparison costs more than reading each character. */
 function hasUsualSeparators(text: string): boolean {
   return (
+    // A plugin in JavaScript may pass anything.
+    typeof text === 'string' &&
     text.length === USUAL_LENGTH &&
     text.charCodeAt(4) === DASH &&
     text.charCodeAt(7) === DASH &&

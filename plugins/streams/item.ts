@@ -64,9 +64,10 @@ export function ownItem(
   { pipeline }: Pick<StepContext, 'pipeline'>,
   type: string,
   { value, key, timeMs, id }: Pick<Item, 'value' | 'key' | 'timeMs' | 'id'>,
+  rankMs = timeMs,
 ): Item {
   const cause = { specversion: '1.0', id, source: `/pipelines/${pipeline}`, type } as const;
-  return { value, key, timeMs, timeText: null, rankMs: timeMs, id, cause, isOriginal: false };
+  return { value, key, timeMs, timeText: null, rankMs, id, cause, isOriginal: false };
 }
 
 export function withValue(item: Item, value: unknown): Item {
@@ -118,10 +119,14 @@ export function fromSide(item: Item, side: number): Item {
 }
 
 /** A new event. Its `data` is the item's value itself, and no copy. */
-export function eventOf(item: Item): CloudEvent {
+export function eventOf(item: Item): OpenEvent {
   const { id, key, value: data } = item;
   const time = timeTextOf(item);
-  return merged(inheritedBy(item), key === '' ? { id, time, data } : { id, time, data, partitionkey: key });
+  const base = inheritedBy(item);
+  // A spread that adds no field is several times faster than `merged`.
+  if ('time' in base && 'data' in base && 'partitionkey' in base && key !== '')
+    return { ...base, id, time, data, partitionkey: key };
+  return merged(base, key === '' ? { id, time, data } : { id, time, data, partitionkey: key });
 }
 
 /** The cause, without what no longer holds for the item. */
@@ -132,7 +137,7 @@ export function inheritedBy({ cause, key, isOriginal }: Item): CloudEvent {
   return withoutRecord(cause, [...(losesBytes ? OF_BYTES : []), ...(losesKey ? ['partitionkey'] : [])]);
 }
 
-type OpenEvent = { -readonly [Name in keyof CloudEvent]: CloudEvent[Name] };
+export type OpenEvent = { -readonly [Name in keyof CloudEvent]: CloudEvent[Name] };
 
 /** A copy without the Kafka record that the event may carry. With that, a topic would store the record and not our changes. */
 export function withoutRecord(event: CloudEvent, omitted: readonly string[] = []): OpenEvent {

@@ -194,7 +194,8 @@ export class Pass {
       // Idle time counts only as far as it has closed something, so that it makes no other value late.
       this.#watermarkMs = Math.max(this.#watermarkMs, dueMs);
       this.#limits = times.limits;
-      taken += Math.max(1, this.#takeDue(running, { ...this.#scopeOf(running), watermarkMs: dueMs }));
+      const { state, partition, nowMs } = this.#scopeOf(running);
+      taken += Math.max(1, this.#takeDue(running, { state, partition, nowMs, watermarkMs: dueMs }));
     }
   }
 
@@ -265,7 +266,8 @@ export class Pass {
     const { scope, pipeline, counts } = this.#parts;
     const counted = counts.savepoint();
     const savepoint = scope.state.savepoint?.();
-    const [{ length }, wasInResult] = [this.outputs, this.#isInResult];
+    const { length } = this.outputs;
+    const wasInResult = this.#isInResult;
     this.#isInResult = true;
     try {
       this.release(running, { ...result, item: withOwnValue(result.item) });

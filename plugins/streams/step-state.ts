@@ -165,7 +165,7 @@ const NAMES = new TextCache((prefix) => new TextCache((name) => prefix + name));
 
 /** The entries after a prefix. The clock of an operator in there is pinned. */
 export function partOfState(table: StateStore, prefix: string): StepState {
-  return new StatePart(table, prefix);
+  return table instanceof StatePart ? table.part(prefix) : new StatePart(table, prefix);
 }
 
 /** A name with a time in it is longer. */
@@ -203,8 +203,9 @@ class StatePart implements StepState {
     return this.#table.runningBatch ?? null;
   }
 
-  get firstKeysVersion(): number | undefined {
-    return this.#table.firstKeysVersion;
+  /** It goes straight to the table, so each name is built once. */
+  part(prefix: string): StatePart {
+    return new StatePart(this.#table, this.#prefix + prefix);
   }
 
   get(name: string): unknown {

@@ -80,6 +80,8 @@ export class EventFormatError extends Error {
   }
 }
 
+/** Every event that the runtime has completed begins with these. */
+export const LEADING_ATTRIBUTES: readonly string[] = ['specversion', 'id', 'source', 'time'];
 const TEXT_ATTRIBUTES = ['id', 'source', 'type'] as const;
 const OPTIONAL_TEXT_ATTRIBUTES = ['subject', 'datacontenttype', 'dataschema', 'partitionkey'] as const;
 const TIME_ATTRIBUTES = ['time', 'notbefore', 'expiresat'] as const;
@@ -121,7 +123,20 @@ export function completeEvent(value: unknown, { id, source, time }: EventDefault
   if (text !== undefined) return withTextData(completeEvent(withoutText(value), { id, source, time }), text);
   // A record that is passed on stays as it came, even if it has no time.
   if (RECORD in value && value.id !== undefined) return checked({ specversion: '1.0', source, ...value }, value);
-  return checked({ specversion: '1.0', id, source, time, ...value }, value);
+  // A copy alone is several times faster, and an operator's output is completed twice.
+  const copy = value.specversion === undefined ? null : { ...value };
+  if (copy !== null && beginsAsCompleted(copy)) return checked(copy, value);
+  return checked({ specversion: '1.0', id, source, time, ...(copy ?? value) }, value);
+}
+
+function beginsAsCompleted(event: object): boolean {
+  let count = 0;
+  for (const name in event) {
+    if (name !== LEADING_ATTRIBUTES[count]) return false;
+    count += 1;
+    if (count === LEADING_ATTRIBUTES.length) return true;
+  }
+  return false;
 }
 
 /** The event's partition key, or null. */

@@ -53,8 +53,6 @@ export const NULL_DATA = 'null';
 
 /** W3C Trace Context, under the names that instrumented Kafka clients read and write. */
 export const TRACE_HEADERS: readonly string[] = ['traceparent', 'tracestate'];
-/** Every event that the runtime has completed begins with these. */
-export const LEADING_ATTRIBUTES: readonly string[] = ['specversion', 'id', 'source', 'time'];
 
 /** Encodes the event as a Kafka record in binary mode. */
 export function writeKafkaRecord(event: CloudEvent): KafkaRecord {

@@ -20,7 +20,7 @@ import {
   type UnpackedRecord,
   unpack,
 } from './carried-record.ts';
-import type { CloudEvent } from './envelope.ts';
+import { type CloudEvent, LEADING_ATTRIBUTES } from './envelope.ts';
 import {
   ATTRIBUTE_PREFIX,
   CONTENT_TYPE,
@@ -30,7 +30,6 @@ import {
   type KafkaRecord,
   keyText,
   kindOf,
-  LEADING_ATTRIBUTES,
   readKafkaRecord,
   recordValue,
   structuredTextOf,

@@ -99,6 +99,8 @@ export class InputLedger {
     const all = new Map<string, (OpenPlace | undefined)[]>();
     for (let at = 0; at < coming.length; at += 1) {
       const { origin, isSettled } = this.#entries.peek(at) as Entry;
+      // Most entries are settled by this very commit, before any place is open.
+      if (all.size === 0 && (isSettled || coming[at] === 1)) continue;
       const { topicId, partition, offset } = origin;
       const place = all.get(topicId)?.[partition];
       if (place !== undefined) extend(place, offset, isSettled || coming[at] === 1);

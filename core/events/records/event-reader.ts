@@ -8,18 +8,8 @@ import { JSON_LEVELS_MAX, parseJson } from '../../kit/json-text.ts';
 import { CorruptBatchError } from '../batch-bytes/batch-header.ts';
 import { VarintReader } from '../batch-bytes/varint-reader.ts';
 import { carry, packContent, type RawRecord } from '../envelope/carried-record.ts';
-import { type CloudEvent, EventFormatError, isRecord, parseEvent } from '../envelope/envelope.ts';
-import {
-  dataOf,
-  dataTypeOf,
-  eventAt,
-  keyText,
-  LEADING_ATTRIBUTES,
-  NULL_DATA,
-  typed,
-  typesIn,
-  typesOf,
-} from '../envelope/kafka-binding.ts';
+import { type CloudEvent, EventFormatError, isRecord, LEADING_ATTRIBUTES, parseEvent } from '../envelope/envelope.ts';
+import { dataOf, dataTypeOf, eventAt, keyText, NULL_DATA, typed, typesIn, typesOf } from '../envelope/kafka-binding.ts';
 import { eventOfRecord, withTextOfStart } from '../envelope/passed-record.ts';
 import { isShortEntry, shortEntry } from '../envelope/short-entry.ts';
 import { TEXT_CHARS_MIN } from '../envelope/text-data.ts';

@@ -134,7 +134,20 @@ export class Joining<Payload> {
     const dueMs = EXPIRIES.firstMs(state) + withinMs + 1;
     const timeMs = unmatched === 'none' ? Infinity : this.#buffer.firstAloneMs(state, this.goesAlone);
     const pending = { timeMs, fromMs: timeMs };
-    return Object.assign(reading, { dueMs, heldDueMs: dueMs, pending, spanMs: withinMs });
+    // A definition asks after each event, and one literal is several times faster than a spread.
+    const { outOfOrderMs, idleMs, newestMs, atMs, freeMs, finalMs } = reading;
+    return {
+      outOfOrderMs,
+      idleMs,
+      newestMs,
+      atMs,
+      freeMs,
+      finalMs,
+      dueMs,
+      heldDueMs: dueMs,
+      pending,
+      spanMs: withinMs,
+    };
   }
 }
 
@@ -222,11 +235,12 @@ class JoinBuffer<Payload> {
   /** Removes events that can no longer find a partner. */
   expire(state: StateStore, watermarkMs: number): Expired<Payload> {
     const { entries, reachedMs, hasMore } = EXPIRIES.takeDue(state, watermarkMs - this.#withinMs - 1);
-    const events = entries.flatMap(({ rest: place }) => {
+    const events: Buffered<Payload>[] = [];
+    for (const { rest: place } of entries) {
       const waiting = state.get(place) as Buffered<Payload> | undefined;
       state.delete(place);
-      return waiting ?? [];
-    });
+      if (waiting !== undefined) events.push(waiting);
+    }
     return { events, reachedMs: reachedMs + this.#withinMs + 1, hasMore };
   }
 }

@@ -8,7 +8,6 @@
 
 import type { StateStore } from 'threadkeeper/plugin';
 import { isSame } from '../../../core/events/plan/differences.ts';
-import { merged } from '../../../core/kit/merged.ts';
 import { type Accumulator, type AggregateRules, hasPieces, resultsOf } from './aggregates.ts';
 import { type Grid, type GridOptions, gridOf, hasZonePart, longestMs } from './grids.ts';
 import { Pieces, release } from './pieces.ts';
@@ -172,7 +171,7 @@ export class Reader {
   /** Counts an event's early result. The count outlasts the option, so that no id comes twice. @param before  the count so far */
   numbered<Stored extends StoredWindow>(window: Stored, before = 0): Stored {
     const early = before + Number(this.isEarly);
-    return early === 0 ? window : merged(window, { early });
+    return early === 0 ? window : { ...window, early };
   }
 
   /** For fixed windows. One that no recorded options explain has no length. */

@@ -87,9 +87,12 @@ export class FixedWindows implements Windows {
   add(state: StateStore, timed: TimedValue, watermarkMs: number, finalMs: number): Added {
     const { gridOf, paned, lateMs, reader } = this.#rules;
     const { key, timeMs } = timed;
-    const [amended, early]: [WindowResult[], WindowResult[]] = [[], []];
+    const amended: WindowResult[] = [];
+    const early: WindowResult[] = [];
     if (gridOf === null) return { isLate: true, amended, early };
-    const [grid, hopping, overMs] = [gridOf(timed), paned(), finalMs - lateMs];
+    const grid = gridOf(timed);
+    const hopping = paned();
+    const overMs = finalMs - lateMs;
     const ends = hopping === null ? grid.endsAround(timeMs) : endsBetween(hopping, timeMs, overMs, watermarkMs);
     let isLate = true;
     for (const endMs of ends) {
@@ -247,7 +250,8 @@ function entryOf(windows: readonly FixedWindow[]): Entry | undefined {
 }
 
 function sharesOf(state: StateStore, key: string, endMs: number): readonly Share[] {
-  return seriesIn(state).flatMap((series) => series.shareOf(key, endMs) ?? []);
+  const all = seriesIn(state);
+  return all.length === 0 ? [] : all.flatMap((series) => series.shareOf(key, endMs) ?? []);
 }
 
 /** About 10,000 usual names. */

@@ -108,6 +108,7 @@ export class Windowing {
     if (closing.hasMore) tickAgain?.();
     if (change !== null) endChange(state, change, closing, finalMs - this.#layout.lateMs);
     const { closed } = closing;
+    if (amended.length + early.length === 0) return { results: closed, isLate, watermarkMs };
     const results = closedFirst === null ? [...amended, ...early, ...closed] : [...amended, ...closed, ...early];
     return { results, isLate, watermarkMs };
   }

@@ -82,9 +82,10 @@ function joinStep(rules: ValuesOf<typeof RULES>, { context, discarded }: StepSet
       checkPartition(key, scope.partition);
       const joined = joining.add({ side, key, timeMs, source: item.cause.source, id, payload }, advanced(scope));
       invariant(joined !== null, 'E544: only the step from finds a value too early');
-      const expired = joined.alone.map(alone);
-      if (joined.partners === null) return [...expired, ...late(item, joined.watermarkMs, discarded)];
-      return [...expired, ...joined.partners.flatMap((other) => passed(paired(side, payload, halfIn(other))))];
+      const outputs = joined.alone.map(alone);
+      if (joined.partners === null) return [...outputs, ...late(item, joined.watermarkMs, discarded)];
+      for (const other of joined.partners) outputs.push({ type: 'next', item: paired(side, payload, halfIn(other)) });
+      return outputs;
     },
     takeDue(scope) {
       if (joining.hasBegun(scope.state)) definition.record(scope.state);

@@ -5,7 +5,7 @@ import { isTombstone, withRecordOf } from '../../../core/events/envelope/forward
 import { jsonLossesIn } from '../../../core/events/envelope/json-change.ts';
 import { copyOf } from '../../../core/events/operators/state-values.ts';
 import { topicName, writeEvent } from '../../../core/hooks/topic-definition.ts';
-import { contextOf, eventOf, hasOnlyBytes, type Item } from '../item.ts';
+import { contextOf, eventOf, hasOnlyBytes, type Item, type OpenEvent } from '../item.ts';
 import { leaving, type StepKind, synchronous, userFunction, validated } from '../step.ts';
 import { stateless } from './stateless.ts';
 
@@ -23,7 +23,9 @@ export const to = {
     const idOf = givenId === undefined ? (item: Item) => item.id + idSuffix : ownIdBy(givenId);
     const write = stateless((item) => {
       const id = idOf(item);
-      const event = Object.assign(eventOf(item), { id }, type === null ? null : { type });
+      const event = eventOf(item);
+      event.id = id;
+      if (type !== null) event.type = type;
       const isDeletion = tombstones && item.value === null && !hasOnlyBytes(item);
       return leaving({ event: isDeletion ? asTombstone(event, item) : withData(event, item, topic), topic: name });
     });
@@ -31,14 +33,14 @@ export const to = {
   },
 } satisfies StepKind;
 
-function withData(event: CloudEvent, item: Item, topic: TopicRef): CloudEvent {
+function withData(event: OpenEvent, item: Item, topic: TopicRef): CloudEvent {
   // Bytes stay in `data_base64`.
   const data = event.data_base64 === undefined ? copyOf(item.value) : undefined;
   // A topic's schema checks this too. The commit would only refuse it, and with it each event that closes the same window.
   const [loss] = typeof topic === 'string' ? jsonLossesIn(data, 'data') : [];
   if (loss !== undefined) throw new TypeError(loss[1]);
-  const checked = writeEvent(topic, Object.assign(event, { data }));
-  const written = synchronous(checked, `the schema of topic ${topicName(topic)}`);
+  event.data = data;
+  const written = synchronous(writeEvent(topic, event), `the schema of topic ${topicName(topic)}`);
   return item.isOriginal ? withRecordOf(item.cause, written) : written;
 }
 

@@ -126,11 +126,7 @@ function resultOf(result: WindowResult, earlyMs: number, sums: readonly string[]
   value.final = isFinal;
   for (const name of sums) value[name] ??= 0;
   const timeMs = isFinal ? (result.timeMs ?? endMs - 1) : earlyMs;
-  const own = ownItem(context, TYPE, { value, key, timeMs, id: idOf(result, context.round) });
-  const item = {
-    ...own,
-    rankMs: endMs - 1,
-    cause: isPartial ? { ...own.cause, partial: true } : own.cause,
-  };
+  const own = ownItem(context, TYPE, { value, key, timeMs, id: idOf(result, context.round) }, endMs - 1);
+  const item = isPartial ? { ...own, cause: { ...own.cause, partial: true } } : own;
   return { type: 'result', item, canWait: isFinal };
 }

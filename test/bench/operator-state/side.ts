@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { Runtime } from 'threadkeeper';
+import type { PipelineSettings, Runtime } from 'threadkeeper';
 import type { Stream } from 'threadkeeper/streams';
 import type { ScannedChunk } from '../../../runtime/events/shared/scanned-chunk.ts';
 import { entryFile, importEntry } from '../../support/releases.ts';
@@ -115,13 +115,13 @@ async function check(runtime: Runtime, count: number): Promise<void> {
   if (found !== wanted) throw new Error(`expected ${wanted} results, found ${found}`);
 }
 
-async function pipelineOf(kind: Kind): Promise<object> {
+async function pipelineOf(kind: Kind): Promise<PipelineSettings> {
   if (kind !== 'scan-steps' && kind !== 'window-steps') {
     const split = job.inLists ? [{ use: 'split', options: { part: 'data.visitors', key: 'data.id' } }] : [];
     return { name: 'state', topic: 'visits', operators: [...split, OPERATORS[kind]], to: 'results' };
   }
   const { definePipeline } = await importEntry<typeof import('threadkeeper/streams')>(job.root, './streams');
-  return definePipeline('state', (from) => {
+  const definition = definePipeline('state', (from) => {
     const lists = from('visits') as Stream<{ visitors: { id: string }[] }>;
     const visits = lists.flatMap(({ visitors }) => visitors).keyBy(({ id }) => id);
     const count = { count: { by: 'count' } } as const;
@@ -131,6 +131,8 @@ async function pipelineOf(kind: Kind): Promise<object> {
     // Only the sample comes twice.
     totals.filter((total) => total === 2).to('results');
   });
+  // Only `defineApp` declares that it takes a definition.
+  return definition as unknown as PipelineSettings;
 }
 
 if (job.countsReads) await countReads();

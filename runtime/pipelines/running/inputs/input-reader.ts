@@ -113,7 +113,7 @@ export class Reading {
 
   settle(deliveries: readonly Delivery[]): void {
     const wasFull = this.isFull;
-    this.ledger.settle(deliveries.flatMap((one) => (this.isOut(one) ? one.offset : [])));
+    this.ledger.settle(deliveries.filter((one) => this.isOut(one)).map(({ offset }) => offset));
     while ((this.#batches.peek()?.next ?? Infinity) <= this.ledger.unsettled)
       this.#bytes -= this.#batches.shift()?.bytes ?? 0;
     if ((wasFull && !this.isFull) || this.ledger.open === 0) this.onRoom();
