@@ -102,7 +102,8 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
     },
   },
   'retention that outruns a pause': {
-    settings: { merging: ['defined'], retentionMs: MINUTE_MS },
+    // On `log`, retention spares the inputs of a definition that merges.
+    settings: { merging: ['defined-kafka'], retentionMs: MINUTE_MS },
     finding: 'retention-loss',
     says: /retention has removed up to (12 events of topic \w+-north|18 events of topics) .*offsets \d+ to \d+ of/,
     async happen(stage, meters) {

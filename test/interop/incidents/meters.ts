@@ -24,8 +24,8 @@ export interface Reading {
 export interface Settings {
   /** The names of the pipelines and topics have the first propagator of each pair. */
   places: readonly (readonly [named: Place, used: Place])[];
-  /** Which forms merge both inputs. The others read only `north`. */
-  merging: readonly ('rc' | 'defined')[];
+  /** Which forms or pipelines merge both inputs. The others read only `north`. */
+  merging: readonly ('rc' | 'defined' | `defined-${Place}`)[];
   time: { outOfOrderMs: number; aheadMs: number };
   retentionMs: number | null;
 }
@@ -80,7 +80,8 @@ export class Meters {
     const { places, merging } = this.settings;
     return places.flatMap(([place, used]) =>
       (['rc', 'defined'] as const).map((form) => {
-        const inputs = merging.includes(form) ? (['north', 'south'] as const) : (['north'] as const);
+        const merges = merging.some((one) => one === form || one === `${form}-${place}`);
+        const inputs = merges ? (['north', 'south'] as const) : (['north'] as const);
         return { name: `${form}-${place}`, form, used, inputs, topics: inputs.map((input) => `${place}-${input}`) };
       }),
     );
