@@ -3,9 +3,8 @@
 import { keepTopicsOf } from '../../compat/keep-names.ts';
 import { isRecord } from '../envelope/envelope.ts';
 import type { SelectedKeys } from '../envelope/key-selection.ts';
-import { stateTopicOf } from '../operators/state-log.ts';
 import { handlerPipelineOf, inputsOf, isReader } from '../plan/config-shape.ts';
-import { deadLetterTopicOf, replyTopicOf } from '../topics/names.ts';
+import { deadLetterTopicOf, replyTopicOf, stateTopicOf } from '../topics/names.ts';
 import { ERASE_KEYS_MAX, type TopicContent } from './erased-records.ts';
 
 /** What `erase` removes: a key, a list of keys, or all keys that begin with a prefix. */

@@ -23,11 +23,6 @@ export const DEFINITION_ENTRY = '\u0001definition';
 /** The entry with the feeders that no configuration shows. After a restart, the hold has to wait for them before they have emitted again. */
 export const FEEDERS_ENTRY = '!feeders';
 
-/** The topic of a pipeline's change log. */
-export function stateTopicOf(pipeline: string): string {
-  return `${pipeline}.state`;
-}
-
 /** The names of operators in the change log: the second `window` is `window#2`. Adding or removing other operators does not change them. */
 export function loggedNames(operators: readonly { readonly name: string }[]): readonly string[] {
   const counts = new Map<string, number>();

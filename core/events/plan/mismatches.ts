@@ -7,12 +7,12 @@
 
 import { keyOfEntryRecord } from '../entries/stored-entries.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
-import { isOperatorEntry, stateTopicOf } from '../operators/state-log.ts';
+import { isOperatorEntry } from '../operators/state-log.ts';
 import { parseKeyRecord } from '../state/key-record.ts';
 import { eventTextsIn } from '../state/packs.ts';
 import { readStoreEvent } from '../state/record-format.ts';
 import { isTaskNote } from '../tasks/task-record.ts';
-import { deadLetterTopicOf } from '../topics/names.ts';
+import { deadLetterTopicOf, stateTopicOf } from '../topics/names.ts';
 import type { CatalogChange, CatalogEntry, EarlierPlace, Leftovers, NameProblem, WantedPipeline } from './catalog.ts';
 import { mergedTopicOf } from './outline.ts';
 

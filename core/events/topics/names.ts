@@ -91,6 +91,11 @@ export function transactionPath(producerId: number): string {
   return `${TRANSACTIONS_PATH}/${producerId}`;
 }
 
+/** The topic of a pipeline's change log. */
+export function stateTopicOf(pipeline: string): string {
+  return `${pipeline}.state`;
+}
+
 /** Where a pipeline on a durable topic keeps its dead letters, unless the configuration names a topic. */
 export function deadLetterTopicOf(pipeline: string): string {
   return `${pipeline}.dead-letters`;

@@ -5,13 +5,12 @@
  * Pipelines may share a topic, each as its own consumer group. They then share its propagator (topics.ts).
  */
 
-import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { flowOf, handlerPipelineOf, topicsOf } from '../../../core/events/plan/config-shape.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
 import { isMergedDefinition } from '../../../core/events/plan/outline.ts';
 import { NO_LIMITS } from '../../../core/events/scheduling/handling-limits.ts';
 import { EVENT_RETRY_SETTINGS } from '../../../core/events/scheduling/poison.ts';
-import { replyTopicOf } from '../../../core/events/topics/names.ts';
+import { replyTopicOf, stateTopicOf } from '../../../core/events/topics/names.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import { complete, type Written } from '../../../core/kit/fields.ts';
 import { isImportable, stepOf } from '../../pipelines/base/config/inline-plugin.ts';

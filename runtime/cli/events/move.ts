@@ -1,6 +1,6 @@
 /** `threadkeeper events move`: moves topics to Apache Kafka or back, shows its progress, and names the next step. */
 
-import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
+import { stateTopicOf } from '../../../core/events/topics/names.ts';
 import type { AllMoved } from '../../app/services/move/move-commands.ts';
 import { parseKafkaAddress } from '../../events/move/kafka-address.ts';
 import type { FinishedMove, MoveRequest } from '../../events/move/move-by-address.ts';

@@ -4,10 +4,10 @@
  */
 
 import { hasKeep } from '../../../core/compat/keep-names.ts';
-import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import type { CatalogEntry } from '../../../core/events/plan/catalog.ts';
 import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
 import { KEPT_VIEW } from '../../../core/events/results/kept-changes.ts';
+import { stateTopicOf } from '../../../core/events/topics/names.ts';
 import { CATALOG_PATH } from '../../app/services/catalog/catalog-znodes.ts';
 import { untilAborted } from '../../kit/race-abort.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';

@@ -1,9 +1,8 @@
 /** Opens both sides of topics that move to or from one Kafka cluster, and closes them whatever happens. */
 
 import { deletesAnything } from '../../../core/events/move/moved-records.ts';
-import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { type CopiedFrom, parseCopied } from '../../../core/events/topics/copied-from.ts';
-import { copiedPath, deadLetterTopicOf, OWN_TOPICS_PATH } from '../../../core/events/topics/names.ts';
+import { copiedPath, deadLetterTopicOf, OWN_TOPICS_PATH, stateTopicOf } from '../../../core/events/topics/names.ts';
 import type { NamedSettings } from '../../../core/events/topics/topic-settings.ts';
 import { isError } from '../../../core/kit/errors.ts';
 import type { EventLog } from '../topics/event-log.ts';

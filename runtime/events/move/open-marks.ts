@@ -10,10 +10,10 @@ import { parseMark } from '../../../core/compat/old-records.ts';
 import { keyOf } from '../../../core/events/envelope/envelope.ts';
 import { eventOfRecord } from '../../../core/events/envelope/passed-record.ts';
 import { EraseMarks } from '../../../core/events/erase/erase-marks.ts';
-import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { CANCEL_NOTES, type CancelMark, CancelMarks } from '../../../core/events/scheduling/cancel-marks.ts';
 import { trackDecision, unfinishedText } from '../../../core/events/scheduling/decision.ts';
 import { readStoreEvent } from '../../../core/events/state/record-format.ts';
+import { stateTopicOf } from '../../../core/events/topics/names.ts';
 import { erasedKeyHash } from '../shared/erased-key-hash.ts';
 import type { MoveSide } from './move-sides.ts';
 

@@ -16,9 +16,14 @@ import { markPublished } from '../../../core/events/envelope/shared-ids.ts';
 import { growthsPath, withGrowth } from '../../../core/events/groups/growths.ts';
 import type { GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import { isLogClosed, isLogStale, type TopicMoves } from '../../../core/events/move/topic-moves.ts';
-import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { duplicateWarning } from '../../../core/events/topics/dedupe-window.ts';
-import { checkName, groupRootPath, partitionPath, TOPICS_PATH } from '../../../core/events/topics/names.ts';
+import {
+  checkName,
+  groupRootPath,
+  partitionPath,
+  stateTopicOf,
+  TOPICS_PATH,
+} from '../../../core/events/topics/names.ts';
 import { encodeOwner, parseOwner, UNOWNED } from '../../../core/events/topics/partition-owner.ts';
 import type { NamedSettings, TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { EventLogAccess, TopicReading } from '../../../core/hooks/steps.ts';

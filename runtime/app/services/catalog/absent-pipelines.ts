@@ -3,11 +3,10 @@
  * topics that their pipeline has left.
  */
 
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { type CatalogEntry, hasName, type Place, type TopicPlace } from '../../../../core/events/plan/catalog.ts';
 import { abandonedTopics, type FormerTopic } from '../../../../core/events/plan/former-topics.ts';
 import { FORGOTTEN_PATH, forgottenIn } from '../../../../core/events/task-requests/forgotten.ts';
-import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
+import { deadLetterTopicOf, stateTopicOf } from '../../../../core/events/topics/names.ts';
 import { readMoves } from '../../../events/move/stored-moves.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import { PROCESSES_PATH, parseFacts } from '../health/process-facts.ts';

@@ -7,14 +7,13 @@
 
 import { type CurrentKey, committedKey } from '../../../../core/events/entries/viewed-key.ts';
 import { EraseMarks } from '../../../../core/events/erase/erase-marks.ts';
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { hasName, type TopicPlace } from '../../../../core/events/plan/catalog.ts';
 import { isReader, topicsOf } from '../../../../core/events/plan/config-shape.ts';
 import { KeyWindow, type WindowRange } from '../../../../core/events/plan/key-window.ts';
 import { KeyStore } from '../../../../core/events/state/key-store.ts';
 import { readStoreEvent } from '../../../../core/events/state/record-format.ts';
 import { memoryStore } from '../../../../core/events/store/ordered-store.ts';
-import { checkName } from '../../../../core/events/topics/names.ts';
+import { checkName, stateTopicOf } from '../../../../core/events/topics/names.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import { readerOf as jobReaderOf } from '../../../../plugins/job/reader.ts';
 import { WEEK_MS } from '../../../../plugins/runs/definition.ts';

@@ -3,7 +3,6 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { parseOffset } from '../../../../core/events/groups/group-state.ts';
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import {
   type CatalogEntry,
   hasName,
@@ -16,7 +15,12 @@ import { COUNTED_MAX, NOTHING_LEFT, StoreTally } from '../../../../core/events/p
 import { type OpenWork, OpenWorkTally } from '../../../../core/events/plan/open-work.ts';
 import { mergedTopicOf } from '../../../../core/events/plan/outline.ts';
 import { deadLetterIn } from '../../../../core/events/results/dead-letter.ts';
-import { deadLetterTopicOf, OWN_TOPICS_PATH, replyTopicOf } from '../../../../core/events/topics/names.ts';
+import {
+  deadLetterTopicOf,
+  OWN_TOPICS_PATH,
+  replyTopicOf,
+  stateTopicOf,
+} from '../../../../core/events/topics/names.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';
 import { jsonIn } from '../../../events/shared/znodes.ts';

@@ -6,10 +6,10 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { isOldAddress } from '../../../../core/events/plan/former-topics.ts';
 import { type Mismatch, strayEvents, textOfMismatch } from '../../../../core/events/plan/mismatches.ts';
 import { hasWork, type OpenWork, waitingFor } from '../../../../core/events/plan/open-work.ts';
+import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';
 import type { EventZnodes } from '../../../events/shared/event-znodes.ts';

@@ -1,8 +1,8 @@
 /** What the page shows of each pipeline in one process. */
 
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { inputsOf, outputsOf, sideOutputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
+import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { Finding } from '../../../../core/kit/findings/finding.ts';
 import type { FindingCode } from '../../../../core/kit/findings/kinds.ts';
 import type { Notice } from '../../../../core/kit/findings/notice.ts';

@@ -17,10 +17,9 @@ import {
   type TopicMoves,
   topicsWhere,
 } from '../../../../core/events/move/topic-moves.ts';
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
-import { OWN_TOPICS_PATH, replyTopicOf } from '../../../../core/events/topics/names.ts';
+import { OWN_TOPICS_PATH, replyTopicOf, stateTopicOf } from '../../../../core/events/topics/names.ts';
 import { type KafkaAddress, parseKafkaAddress } from '../../../events/move/kafka-address.ts';
 import {
   type FinishedMove,

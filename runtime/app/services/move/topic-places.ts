@@ -14,9 +14,8 @@ import {
   topicsWhere,
   unfinishedTopics,
 } from '../../../../core/events/move/topic-moves.ts';
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { type StepShape, topicsOf } from '../../../../core/events/plan/config-shape.ts';
-import { deadLetterTopicOf, TOPICS_PATH } from '../../../../core/events/topics/names.ts';
+import { deadLetterTopicOf, stateTopicOf, TOPICS_PATH } from '../../../../core/events/topics/names.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import { changeMoves, readMoves } from '../../../events/move/stored-moves.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../../events/shared/event-znodes.ts';

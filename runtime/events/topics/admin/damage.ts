@@ -1,6 +1,6 @@
 /** The damaged partitions of the event log, for the status, the metrics, the page and `/readyz`. */
 
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { DamagedPartition } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import type { Partition } from '../partition.ts';
 

@@ -3,8 +3,7 @@
  * them. Without this, a pipeline would miss its state, and nothing would read the partitions of a lost growth.
  */
 
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
-import { deadLetterTopicOf, OWN_TOPICS_PATH, topicPath } from '../../../../core/events/topics/names.ts';
+import { deadLetterTopicOf, OWN_TOPICS_PATH, stateTopicOf, topicPath } from '../../../../core/events/topics/names.ts';
 import { isBeingDeleted, parseTopic } from '../../../../core/events/topics/topic-settings.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { nodeFileSystem as files } from '../../../ensemble/storage/file-system.ts';

@@ -17,8 +17,7 @@ import {
   readPositionEvent,
   standingOf,
 } from '../../../../core/events/groups/position-note.ts';
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
-import { groupPath, notedPath, OWN_TOPICS_PATH } from '../../../../core/events/topics/names.ts';
+import { groupPath, notedPath, OWN_TOPICS_PATH, stateTopicOf } from '../../../../core/events/topics/names.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import type { Seams } from '../../shared/seams.ts';

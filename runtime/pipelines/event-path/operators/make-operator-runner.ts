@@ -2,9 +2,10 @@
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { completing, type FollowNotices, ofStep } from '../../../../core/events/notices/remarks.ts';
-import { loggedNames, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { loggedNames } from '../../../../core/events/operators/state-log.ts';
 import { flowOf } from '../../../../core/events/plan/config-shape.ts';
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
+import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
 import { type ChainLink, OperatorChain } from '../../../../core/hooks/operator-chain.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';

@@ -21,13 +21,13 @@ import {
   withSplitHandlers,
 } from '../../../../core/events/erase/erase-plan.ts';
 import { ERASE_KEYS_MAX, type EraseRule, type TopicContent } from '../../../../core/events/erase/erased-records.ts';
-import { readStateEvent, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { readStateEvent } from '../../../../core/events/operators/state-log.ts';
 import { inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import { tableLeadsIn } from '../../../../core/events/state/kept-values.ts';
 import type { PageRequest } from '../../../../core/events/state/state-pages.ts';
 import { pageRange } from '../../../../core/events/store/ordered-store.ts';
 import type { SentRequest } from '../../../../core/events/tasks/task-record.ts';
-import { replyTopicOf } from '../../../../core/events/topics/names.ts';
+import { replyTopicOf, stateTopicOf } from '../../../../core/events/topics/names.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { listPages } from '../../../events/shared/list-pages.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';

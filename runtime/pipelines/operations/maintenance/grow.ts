@@ -1,9 +1,8 @@
 /** `events grow` for a topic at an external broker. It refuses if a pipeline would lose state, or the order of a backlog. */
 
 import { growthsPath, withGrowth } from '../../../../core/events/groups/growths.ts';
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { unfinishedText } from '../../../../core/events/scheduling/decision.ts';
-import { replyTopicOf } from '../../../../core/events/topics/names.ts';
+import { replyTopicOf, stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { StateMovers } from '../../../events/shared/state-movers.ts';
 import { updateJson } from '../../../events/shared/znodes.ts';
 import type { PipelineConfig } from '../../base/config/pipeline-config.ts';

@@ -1,6 +1,6 @@
 /** `events move --split`: gives the change logs of operators on Kafka a partition for each one of their input, while events flow (E573). */
 
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import { FormatGate, SPLIT_FEATURE } from '../../base/state/format-gate.ts';
 import { needsChangeLog, partitionsOf } from '../../running/lifecycle/open-topics.ts';

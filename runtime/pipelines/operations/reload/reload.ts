@@ -10,9 +10,8 @@
  * Each generator has its own time.
  */
 
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { type Plan, type PlanStep, plan } from '../../../../core/events/plan/plan.ts';
-import { deadLetterTopicOf, replyTopicOf } from '../../../../core/events/topics/names.ts';
+import { deadLetterTopicOf, replyTopicOf, stateTopicOf } from '../../../../core/events/topics/names.ts';
 import { ConfigError, type ConfigProblem } from '../../../../core/kit/errors.ts';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';

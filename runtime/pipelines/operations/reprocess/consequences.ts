@@ -1,10 +1,10 @@
 /** What follows if a pipeline handles its events again: who gets its results, and the warnings of a reprocess and of a seek. */
 
 import type { SeenOutput } from '../../../../core/events/groups/merge-position.ts';
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { flowOf, inputsOf, isReader, outputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
 import type { PoolFeeder } from '../../../../core/events/plan/upstream.ts';
+import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { CheckedPipeline } from '../../base/config/check-pipelines.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 

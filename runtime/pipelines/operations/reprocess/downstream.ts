@@ -1,9 +1,9 @@
 /** Finds the later pipelines of a reprocess with `downstream` in the running configuration. later-pipelines.ts has the rule. */
 
 import { type SeenOutput, seenTopicsOf } from '../../../../core/events/groups/merge-position.ts';
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { type LaterPipelines, laterPipelines, type Stage } from '../../../../core/events/reprocess/later-pipelines.ts';
+import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { RunningPipelines } from '../../running/lifecycle/running-pipelines.ts';
 import { keepsState } from './consequences.ts';
 

@@ -8,8 +8,8 @@
 import { placeInCopy } from '../../../../core/compat/merged-copies.ts';
 import type { InputEnds } from '../../../../core/events/groups/input-ends.ts';
 import type { MergePosition } from '../../../../core/events/groups/merge-position.ts';
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { inputsOf } from '../../../../core/events/plan/config-shape.ts';
+import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { Propagator } from '../../../../core/hooks/steps.ts';
 import type { GroupMove } from '../../../../core/hooks/topic-rewind.ts';
 import { SerialQueue } from '../../../../core/kit/serial-queue.ts';

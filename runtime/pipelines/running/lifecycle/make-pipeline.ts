@@ -7,14 +7,13 @@
 
 import { wordForTasks } from '../../../../core/events/entries/run-kind.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { flowOf, inputsOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
 import { mixerOf } from '../../../../core/events/plan/upstream.ts';
 import { KEPT_VIEW } from '../../../../core/events/results/kept-changes.ts';
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import { abandonAfterMs } from '../../../../core/events/scheduling/generator-rules.ts';
-import { deadLetterTopicOf } from '../../../../core/events/topics/names.ts';
+import { deadLetterTopicOf, stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { MergeRequest } from '../../../../core/hooks/merge-access.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, StepContext } from '../../../../core/hooks/steps.ts';

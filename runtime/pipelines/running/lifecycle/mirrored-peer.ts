@@ -3,7 +3,7 @@
  * this process's pipelines. It joins no group, and costs only a watch until that pipeline has created its state topic.
  */
 
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
+import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';

@@ -3,10 +3,9 @@
  * logs of operators. Open topics stay as they are.
  */
 
-import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import { isMergedDefinition } from '../../../../core/events/plan/outline.ts';
-import { deadLetterTopicOf, replyTopicOf } from '../../../../core/events/topics/names.ts';
+import { deadLetterTopicOf, replyTopicOf, stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { PluginHealth } from '../../../../core/hooks/plugin-hooks.ts';
 import type { SplitRequest } from '../../../../core/hooks/split-change-log.ts';
 import type { EventLogAccess, HealthReport, StepContext } from '../../../../core/hooks/steps.ts';
