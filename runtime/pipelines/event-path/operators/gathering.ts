@@ -9,6 +9,8 @@ const QUICK_BATCH = { eventsMin: 250, msMax: 100 };
 const BATCHES = { min: 4, max: 32 };
 /** Beyond the minimum, a commit gathers only the batches of this long. */
 const GATHER_MS = 200;
+/** A batch shares its turns with the calls of `mapAsync`, so its duration says little. At 250 ms each, these take two seconds at most. */
+const BATCHES_WITH_CALLS = 8;
 /** So many events may wait for a commit that grows, beside those that `inFlightMax` allows. */
 const GROWN_EVENTS = 28_672;
 /** With so many bytes of outputs and changed entries uncommitted, commits don't grow. */
@@ -19,6 +21,7 @@ const OUTPUT_BYTES_MAX = 32 << 20;
 interface GatheringOptions {
   /** Only a definition's commits do, and not if `inFlightMax` is set. */
   readonly grows: boolean;
+  readonly hasCalls?: boolean;
   /** Whether an earlier process may have left events uncommitted. */
   readonly hasLeftovers: () => boolean;
 }
@@ -54,7 +57,9 @@ export class Gathering {
   /** How many batches the next commit waits for. @param running  the events of the running batch @param meanMs  of one event */
   batchesPerCommit(running: number, meanMs: number): number {
     const batchMs = running * meanMs;
-    if (running < QUICK_BATCH.eventsMin || batchMs > QUICK_BATCH.msMax) return 1;
+    if (running < QUICK_BATCH.eventsMin) return 1;
+    if (this.#options.hasCalls && this.freeEvents > 0) return BATCHES_WITH_CALLS;
+    if (batchMs > QUICK_BATCH.msMax) return 1;
     if (this.freeEvents === 0) return BATCHES.min;
     return Math.max(BATCHES.min, Math.min(BATCHES.max, Math.floor(GATHER_MS / batchMs)));
   }

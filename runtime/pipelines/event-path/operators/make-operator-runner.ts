@@ -132,6 +132,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     calls: await makeCalls(parts, links, services),
     gathering: new Gathering({
       grows: chain.inner !== undefined && checked.config.inFlightMax === null,
+      hasCalls: links[0]?.operator.calls !== undefined,
       hasLeftovers: () => intake.guard?.hasLeftovers === true,
     }),
     discards,

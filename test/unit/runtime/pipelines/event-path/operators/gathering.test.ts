@@ -23,6 +23,11 @@ t('a commit waits only for large and quick batches, and for more of them the qui
   assert.is(gathering({ grows: false }).batchesPerCommit(500, 0.01), 4);
 });
 
+t('with calls, a commit also waits for slow batches, but never for a small one', () => {
+  const calling = new Gathering({ grows: true, hasCalls: true, hasLeftovers: () => false });
+  assert.equal([calling.batchesPerCommit(500, 0.5), calling.batchesPerCommit(16, 0.01)], [8, 1]);
+});
+
 t('large uncommitted changes end the growth, and large outputs hold up the next batch', () => {
   const one = gathering();
   const settleChanges = one.onStaged({ events: 1, outputs: 0, changes: 64 * MIB });
