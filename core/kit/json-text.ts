@@ -127,6 +127,8 @@ function describe(text: string, from: number, { state, firstLine }: Fault): stri
 
 /** JSON with the keys of every object sorted. */
 export function canonicalJson(value: unknown): string {
+  // A replacer is slow, and only objects need one.
+  if (typeof value === 'string' || typeof value === 'number') return JSON.stringify(value);
   return JSON.stringify(value, (_, inner: unknown) => {
     if (typeof inner !== 'object' || inner === null || Array.isArray(inner)) return inner;
     return Object.fromEntries(Object.entries(inner).sort(([a], [b]) => (a < b ? -1 : 1)));

@@ -7,7 +7,7 @@
  */
 
 import type { StateStore } from 'threadkeeper/plugin';
-import { DUE_MAX } from '../../../core/events/operators/time-index.ts';
+import { DUE_MAX, firstKeyIn } from '../../../core/events/operators/time-index.ts';
 import { SEPARATOR } from './windows.ts';
 
 /** A set that has come from another partition has a string. */
@@ -18,6 +18,7 @@ export type Sets = readonly [first: SetId, ...others: SetId[]];
 /** Sorts before the windows. So an erase deletes a window after its pieces, and `release` gets those that were added meanwhile. */
 const PIECE = `a${SEPARATOR}`;
 const RELEASED = `g${SEPARATOR}`;
+const AFTER_RELEASED = after(RELEASED);
 const LAST_SET = '!set';
 const MOVE_MAX = DUE_MAX / 2;
 
@@ -113,16 +114,16 @@ export function hasSets(stored: unknown): stored is { readonly sets: Sets } {
 /** Deletes about `max` entries of released sets. @returns whether more may be left */
 export function sweep(state: StateStore, max: number): boolean {
   for (let left = max; left > 0; ) {
-    const [first] = state.range(RELEASED, after(RELEASED), 1);
+    const first = firstKeyIn(state, RELEASED, AFTER_RELEASED);
     if (first === undefined) return false;
-    for (const set of first[1] as Sets) {
+    for (const set of state.get(first) as Sets) {
       for (const [name] of pageOf(state, set, left)) {
         state.delete(name);
         left -= 1;
       }
       if (left === 0) return true;
     }
-    state.delete(first[0]);
+    state.delete(first);
     left -= 1;
   }
   return true;

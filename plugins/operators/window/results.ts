@@ -3,21 +3,23 @@
 import type { InspectedItem } from '../../../core/hooks/operator.ts';
 import type { InspectedWindow, WindowResult } from './windows.ts';
 
-/** The windows of all groups close together, with the same times. */
-function timeFormatter(): (ms: number) => string {
-  let last = { ms: Number.NaN, text: '' };
-  return (ms) => {
-    if (ms !== last.ms) last = { ms, text: new Date(ms).toISOString() };
-    return last.text;
-  };
-}
-
-const [startText, endText] = [timeFormatter(), timeFormatter()];
+const BOUNDS_MAX = 256;
+/** All keys have the same few windows, but a definition may have several kinds of them. */
+const BOUND_TEXTS = new Map<number, string>();
 const SPAN_IN_ID = /@([-+\d]+T[\d:.]+Z)\/([-+\d]+T[\d:.]+Z)(?:~(e?)(\d+))?[^@]*$/;
+
+function boundText(ms: number): string {
+  const known = BOUND_TEXTS.get(ms);
+  if (known !== undefined) return known;
+  if (BOUND_TEXTS.size === BOUNDS_MAX) BOUND_TEXTS.clear();
+  const text = new Date(ms).toISOString();
+  BOUND_TEXTS.set(ms, text);
+  return text;
+}
 
 export function itemOf({ startMs, endMs, results, isOpen, isPartial }: InspectedWindow): InspectedItem {
   const kind = `${isOpen ? 'open' : 'closed'} window${isPartial ? ', partial' : ''}`;
-  return { kind, start: startText(startMs), end: endText(endMs), value: results };
+  return { kind, start: boundText(startMs), end: boundText(endMs), value: results };
 }
 
 export interface ResultForm {
@@ -29,7 +31,7 @@ export interface ResultForm {
 /** A window that is emitted again has the same id after a crash, and a new one after a reprocess. */
 export function idOf({ key, startMs, endMs, revision, early }: WindowResult, round: string | undefined): string {
   const version = early === undefined ? (revision === 0 ? '' : `~${revision}`) : `~e${early}`;
-  return `${key}@${startText(startMs)}/${endText(endMs)}${version}${round === undefined ? '' : `~p${round}`}`;
+  return `${key}@${boundText(startMs)}/${boundText(endMs)}${version}${round === undefined ? '' : `~p${round}`}`;
 }
 
 /** Undoes `idOf`. `version` is 0 for an early result, and grows with each final one. Null for another id. */
@@ -41,7 +43,7 @@ export function spanOfId(id: string): Record<'startMs' | 'endMs' | 'version', nu
 
 /** Without the field `final`. */
 export function dataOf({ key, startMs, endMs, revision, results }: WindowResult): Record<string, unknown> {
-  return { key, start: startText(startMs), end: endText(endMs), ...results, ...(revision > 0 && { revision }) };
+  return { key, start: boundText(startMs), end: boundText(endMs), ...results, ...(revision > 0 && { revision }) };
 }
 
 /** @param timeMs  for an early result, that of its event */
@@ -53,7 +55,7 @@ export function eventOf(window: WindowResult, { type, round, hasFinal }: ResultF
   return {
     type,
     id: idOf(window, round),
-    time: isFinal ? endText(endMs) : new Date(timeMs).toISOString(),
+    time: isFinal ? boundText(endMs) : new Date(timeMs).toISOString(),
     data,
     ...(key === '' ? {} : { partitionkey: key }),
     ...(isPartial ? { partial: true } : {}),

@@ -50,9 +50,11 @@ export function topOfWindow(max: number): Aggregate {
     add(state, [text, weight], pieces) {
       const { sets, count } = state;
       const [piece, leaders] = [pieceOf(text), leadersOf(state, max, pieces)];
-      const isNew = !isIn(sets, piece, pieces);
-      pieces.put(sets[0], piece, Number(pieces.get(sets[0], piece) ?? 0) + weight);
-      return { sets, count: count + Number(isNew), leaders: raised(leaders, totalOf(sets, piece, pieces), max) };
+      const shares = sets.map((set) => pieces.get(set, piece));
+      const isNew = shares.every((share) => share === undefined);
+      shares[0] = Number(shares[0] ?? 0) + weight;
+      pieces.put(sets[0], piece, shares[0]);
+      return { sets, count: count + Number(isNew), leaders: raised(leaders, [text, sumOf(shares)], max) };
     },
     // It reads the smaller session, so a value is read again only when its session has doubled.
     merge(larger, smaller, pieces) {
@@ -101,7 +103,11 @@ function pieceOf(text: string): string {
 }
 
 function totalOf(sets: readonly SetId[], piece: string, pieces: Pieces): Weighted {
-  return [JSON.parse(piece), sets.reduce<number>((sum, set) => sum + Number(pieces.get(set, piece) ?? 0), 0)];
+  return [JSON.parse(piece), sumOf(sets.map((set) => pieces.get(set, piece)))];
+}
+
+function sumOf(shares: readonly unknown[]): number {
+  return shares.reduce<number>((sum, share) => sum + Number(share ?? 0), 0);
 }
 
 function isIn(sets: readonly SetId[], piece: string, pieces: Pieces): boolean {
