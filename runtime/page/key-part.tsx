@@ -28,6 +28,7 @@ export function Part({
 }: PartProps & { title: string; hasStream: boolean }): JSX.Element {
   const { pipeline, topic, state, timers, labels, hasTasks, hasEntries } = part;
   const run = isRun(state) ? state : null;
+  const [name, table] = title.split('/');
   const stored = (
     <>
       <section class="json" aria-label={`State in ${pipeline}`} tabIndex={0}>
@@ -52,13 +53,7 @@ export function Part({
     <article class="card part" aria-label={title}>
       <header>
         <h3>
-          <a
-            href={
-              run === null ? linkTo('pipelines', { name: title.replace(/\/.*/, '') }) : linkTo('runs', { pipeline })
-            }
-          >
-            {title}
-          </a>
+          <a href={run === null ? linkTo('pipelines', { name, table }) : linkTo('runs', { pipeline })}>{title}</a>
         </h3>
         <div class="actions">
           {part.run && <RunActions pipeline={pipeline} run={part.run} />}

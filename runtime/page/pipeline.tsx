@@ -7,6 +7,7 @@ import { ask } from './api.js';
 import { HistoryCharts } from './chart.js';
 import { shortName } from './graph.js';
 import { Findings, HealthBadge, hasBacklog, isQueue, isReader, nounOf, progressOf } from './health.js';
+import { KeptTables } from './kept-tables.js';
 import { Letters } from './letters.js';
 import { Notices } from './notices.js';
 import { Keys, Parked, ProblemKeys, Unfinished } from './pipeline-lists.js';
@@ -74,6 +75,7 @@ function OnePipeline({ dashboard, refresh, params }: ViewProps & { readonly dash
       {hasSpareProcess && <p class="quiet">One process reports: {pipeline.partitionProblem}</p>}
       {hasRuns && <RunTiles pipeline={name} />}
       <Tiles pipeline={pipeline} hasRuns={hasRuns} />
+      <KeptTables pipeline={pipeline} params={params} />
       {steps !== undefined && <StreamSteps pipeline={pipeline} />}
       {eventTime !== undefined && <StreamTime times={eventTime} />}
       {isReader(pipeline) && <HistoryCharts pipeline={name} noun={nounOf([pipeline])} />}
@@ -202,7 +204,8 @@ function Tabs({
   readonly pipeline: PipelineCard;
   readonly params: ViewProps['params'];
 }): JSX.Element {
-  const { name, running, retrying, delayed, parked, hasState, findings, tenants, problemKeys: problems = 0 } = pipeline;
+  const { name, running, retrying, delayed, parked, findings, tenants, problemKeys: problems = 0 } = pipeline;
+  const hasState = pipeline.hasState && pipeline.tables === undefined;
   // "Running events 0" beside a queue's running jobs would only confuse.
   const hasCalls = !isQueue(pipeline) && !hasOnlyOperators(pipeline);
   const eventTabs = Object.entries({ running, retrying, delayed }).filter(
@@ -225,7 +228,10 @@ function Tabs({
       <ul class="tabs" aria-label="Lists">
         {tabs.map(([one, count]) => (
           <li key={one}>
-            <a href={linkTo('pipelines', { name, tab: one })} aria-current={one === tab ? 'true' : undefined}>
+            <a
+              href={linkTo('pipelines', { name, tab: one, table: params.table })}
+              aria-current={one === tab ? 'true' : undefined}
+            >
               {TAB_NAMES[one] ?? capitalized(one)}
               {pipeline.tasks && EVENT_TABS.includes(one) && ' events'} <span>{count.toLocaleString()}</span>
             </a>

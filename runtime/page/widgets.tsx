@@ -83,7 +83,7 @@ export function Table({
           <tr>
             {heads.map((head, column) => (
               <th
-                key={head}
+                key={column}
                 scope="col"
                 class={kindOf(column)}
                 aria-sort={sorting?.column === column ? sorting.order : undefined}
@@ -110,7 +110,7 @@ export function Table({
           {rows.map((cells, row) => (
             <tr key={keys?.[row] ?? row}>
               {cells.map((cell, column) => (
-                <td key={heads[column]} class={kindOf(column)} data-head={heads[column]}>
+                <td key={column} class={kindOf(column)} data-head={heads[column]}>
                   {cell}
                 </td>
               ))}
@@ -136,11 +136,17 @@ export function When({ ms }: { readonly ms: number | null }): JSX.Element {
 }
 
 /** The same for an event's time, which may be before 1970. */
-export function Instant({ ms }: { readonly ms: number }): JSX.Element {
+export function Instant({
+  ms,
+  textOf = timeText,
+}: {
+  readonly ms: number;
+  readonly textOf?: typeof timeText;
+}): JSX.Element {
   const time = new Date(ms);
   return (
     <time dateTime={time.toISOString()} title={time.toISOString()}>
-      {timeText(ms)}
+      {textOf(ms)}
     </time>
   );
 }
@@ -155,6 +161,13 @@ export function timeText(ms: number): string {
   const time = new Date(ms);
   if (time.toDateString() === new Date().toDateString()) return clockText(ms);
   return `${time.toLocaleDateString(undefined, { dateStyle: 'medium' })} ${clockText(ms)}`;
+}
+
+/** For the bounds of windows, where midnight stands for its day. */
+export function boundText(ms: number): string {
+  return clockText(ms) === '00:00:00'
+    ? new Date(ms).toLocaleDateString(undefined, { dateStyle: 'medium' })
+    : timeText(ms);
 }
 
 export function bytesText(bytes: number): string {
@@ -225,6 +238,11 @@ export function capitalized(text: string): string {
 
 export function countText(count: number, noun: string): string {
   return `${count.toLocaleString()} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+/** A user's number, which may be tiny. */
+export function numberText(value: number | null): string {
+  return value?.toLocaleString(undefined, Math.abs(value) < 1 ? { maximumSignificantDigits: 3 } : {}) ?? '–';
 }
 
 export function rateText(rate: number | null): string {

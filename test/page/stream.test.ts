@@ -82,7 +82,7 @@ t('a definition shows its steps in order with their counts and state, and the ti
   await tableOf(page, 'Steps').getByRole('row', { name: /^keep/ }).getByText('10 entries').waitFor();
   const close = tableOf(page, 'Event time').locator('td:nth-child(4) time').first();
   assert.is(await close.getAttribute('datetime'), new Date(MINUTE_MS - 60_000).toISOString());
-  await tableOf(page, 'State').getByRole('link', { name: 'acme' }).waitFor();
+  await tableOf(page, 'usage').getByRole('link', { name: 'acme' }).waitFor();
   await assertAccessible(page);
   await lookAt(page, 'stream-healthy', tableOf(page, 'Steps'), tableOf(page, 'Event time'));
 });

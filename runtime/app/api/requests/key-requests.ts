@@ -113,6 +113,8 @@ export const KEY_REQUESTS = {
     const { entries, next } = await host.pipelines.keysOf(pipeline).entries(request);
     return { entries: entries.map(({ key, labels }) => ({ key, problem: labels?.[PROBLEM_LABEL] })), next };
   }),
+  'keys.states': plain('states', (found) => found),
+  'keys.history': plain('historyOf', (found) => found),
   'keys.tasks': plain('tasks', ({ entries, next }) => ({ entries: entries.map(({ data: _, ...task }) => task), next })),
   'keys.entries': answered(
     'read',

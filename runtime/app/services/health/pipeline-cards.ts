@@ -2,6 +2,7 @@
 
 import { inputsOf, outputsOf, sideOutputsOf } from '../../../../core/events/plan/config-shape.ts';
 import { definedSteps } from '../../../../core/events/plan/outline.ts';
+import type { KeptTableOutline } from '../../../../core/events/state/kept-values.ts';
 import { stateTopicOf } from '../../../../core/events/topics/names.ts';
 import type { Finding } from '../../../../core/kit/findings/finding.ts';
 import type { FindingCode } from '../../../../core/kit/findings/kinds.ts';
@@ -63,6 +64,8 @@ export interface PipelineCard extends PipelineStatus {
   /** The topics that its generator merges. Absent without `merge`. */
   readonly inputs?: readonly string[];
   readonly hasState: boolean;
+  /** One for each `keep`. Absent without any. */
+  readonly tables?: readonly KeptTableOutline[];
   /** The time per call, also of tasks and steps. */
   readonly callMs: number | null;
   /** Null: unknown, or it has neither a handler nor operators. */
@@ -134,6 +137,7 @@ function cardOf({ pipelines }: PipelinesHost, { flow, config, recent, lag }: Car
     outputs: [...outputs].sort(),
     ...(inputs.length > 0 && { inputs }),
     hasState: tables !== undefined && (tables.length === 0 || tables.some((table) => table.name === '')),
+    ...(tables !== undefined && tables.length > 0 && { tables }),
     lag,
     callMs: callMsOf(flow),
     rate: rateOf(recent),

@@ -1,0 +1,119 @@
+/** What a definition keeps: a live table for each `keep`, and charts of one key's history. */
+
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { PipelineCard } from '#runtime/app/api/page-server/dashboard.js';
+import { WindowsChart } from './chart.js';
+import { columnsOf, fieldsOfValue, Values } from './kept-values.js';
+import { KeyLink } from './key-search.js';
+import { usePages } from './pages.js';
+import { useSettled } from './requests.js';
+import { linkTo, type ViewProps } from './route.js';
+import { boundText, countText, Field, Instant, Pending } from './widgets.js';
+
+const KEYS_SHOWN = 10;
+const WINDOWS_SHOWN = 100;
+
+type Params = ViewProps['params'];
+
+export function KeptTables({ pipeline, params }: { pipeline: PipelineCard; params: Params }): JSX.Element | null {
+  const { name, tables = [] } = pipeline;
+  const [typed, setTyped] = useState('');
+  const prefix = useSettled(typed);
+  const chosen = tables.find((one) => one.name === params.table) ?? tables.find((one) => one.name === '') ?? tables[0];
+  if (chosen === undefined) return null;
+  const table = chosen.name === '' ? name : `${name}/${chosen.name}`;
+  return (
+    <section class="kept" aria-label="Live tables">
+      <header>
+        <h2>{tables.length === 1 ? 'Live table' : 'Live tables'}</h2>
+        <ul class="tabs" aria-label="Tables">
+          {tables.map((one) => (
+            <li key={one.name}>
+              <a href={linkTo('pipelines', { ...params, table: one.name })} aria-current={one === chosen || undefined}>
+                {one.name || name}
+              </a>
+            </li>
+          ))}
+        </ul>
+        <Field label="Key begins with" type="search" value={typed} onValue={setTyped} />
+      </header>
+      <LiveTable key={table} table={table} hasHistory={chosen.hasHistory} prefix={prefix} params={params} />
+    </section>
+  );
+}
+
+interface LiveTableProps {
+  readonly table: string;
+  readonly hasHistory: boolean;
+  readonly prefix: string;
+  readonly params: Params;
+}
+
+function LiveTable({ table, hasHistory, prefix, params }: LiveTableProps): JSX.Element {
+  const { items, problem, pager } = usePages<{ readonly key: string; readonly state?: unknown }>(
+    'keys.states',
+    { pipeline: table, prefix, limit: KEYS_SHOWN },
+    { everyMs: 1000 },
+  );
+  const charted = params.key ?? items?.[0]?.key;
+  const headOf = (key: string) =>
+    hasHistory ? (
+      <a href={linkTo('pipelines', { ...params, key })} aria-current={key === charted || undefined}>
+        {key}
+      </a>
+    ) : (
+      <KeyLink name={key} />
+    );
+  const rows = items?.map(({ key, state }) => ({ id: key, head: headOf(key), fields: fieldsOfValue(key, state) }));
+  const empty = prefix === '' ? 'No key has a value.' : 'No key begins with this.';
+  return (
+    <>
+      <Pending answer={items} problem={problem} />
+      {rows !== undefined && <Values caption={table} head="Key" rows={rows} empty={empty} />}
+      {pager}
+      {hasHistory && charted !== undefined && <KeyHistory key={charted} table={table} name={charted} />}
+    </>
+  );
+}
+
+function KeyHistory({ table, name: key }: { readonly table: string; readonly name: string }): JSX.Element {
+  const request = { pipeline: table, key, limit: WINDOWS_SHOWN, reverse: true };
+  const { items, problem, pager } = usePages<{ readonly name: string; readonly value: unknown }>(
+    'keys.history',
+    request,
+  );
+  const [wantsList, setWantsList] = useState(false);
+  const rows = (items ?? []).map(({ name, value }) => {
+    const [startMs = 0] = name.split('/').map(Date.parse);
+    return { id: name, startMs, head: <Instant ms={startMs} textOf={boundText} />, fields: fieldsOfValue(key, value) };
+  });
+  const charted = columnsOf(rows).numeric.filter((field) => field !== 'revision');
+  const windows = [...rows].reverse();
+  const valuesOf = (field: string) =>
+    windows.map(({ fields }) => fields.get(field)).map((value) => (typeof value === 'number' ? value : null));
+  return (
+    <section aria-label="History">
+      <header>
+        <h3>
+          History of <KeyLink name={key} /> {items !== null && <small>{countText(rows.length, 'window')}</small>}
+        </h3>
+        {charted.length > 0 && (
+          <button type="button" class="link" aria-expanded={wantsList} onClick={() => setWantsList(!wantsList)}>
+            {wantsList ? 'Hide the windows' : 'List the windows'}
+          </button>
+        )}
+      </header>
+      <Pending answer={items} problem={problem} />
+      <div class="charts">
+        {charted.map((field, at) => (
+          <WindowsChart key={`${at} ${field}`} title={field} position={at} windows={windows} values={valuesOf(field)} />
+        ))}
+      </div>
+      {items !== null && (wantsList || charted.length === 0) && (
+        <Values caption={`Windows of ${key}`} head="Window" rows={rows} empty="This key has no windows." />
+      )}
+      {pager}
+    </section>
+  );
+}
